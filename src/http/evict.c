@@ -13,7 +13,7 @@
 
 enum {
     YIELD_PART = 16,               /* at most 1 in so many connections is closed at a time */
-    TRIM_BYTES = 16 * 1024 * 1024, /* give memory back only after a burst above this */
+    TRIM_BYTES = 8 * 1024 * 1024,  /* give memory back only after a burst above this */
 };
 
 static uint64_t still_ms(const struct connection *connection)
@@ -120,12 +120,16 @@ bool evict_for_bytes(struct connection *connection, size_t bytes)
     return true;
 }
 
-/* The C library keeps freed memory: after a burst, up to held_max. */
+/* The C library keeps freed memory: after a burst, up to held_max.  Connections count, too: the
+ * buffers of thousands may be freed long after the last large response. */
 void evict_trim(struct http_server *server)
 {
-    if (server->held_most < TRIM_BYTES || server->held > server->held_most / 4)
+    size_t used = server->held + (size_t)server->stats.connections_open * HELD_SMALL;
+    if (used > server->held_most)
+        server->held_most = used;
+    if (server->held_most < TRIM_BYTES || used > server->held_most / 4)
         return;
-    server->held_most = server->held;
+    server->held_most = used;
 #ifdef __GLIBC__
     malloc_trim(0);
 #endif
