@@ -27,6 +27,7 @@ struct api_config {
     const char *listen;              /* host:port */
     bool redirect;                   /* answer 307 instead of forwarding */
     uint32_t default_timeout_ms, max_timeout_ms; /* of a request; ?timeout= chooses */
+    uint32_t idempotency_window_ms;
     uint32_t slow_ms;                /* requests that take so long are logged; 0: none */
     uint32_t connections_max;
     uint32_t http_threads;           /* that speak HTTP, up to HTTP_THREADS_MAX; 0: the loop does */

@@ -36,6 +36,8 @@ enum err {
     /* a lease is not there, has expired, or is another identity's */
     ERR_NO_LEASE,
     ERR_HELD,        /* another client has the lock */
+    ERR_KEY_REUSED,  /* the idempotency key belongs to another request */
+    ERR_KEYS_FULL,   /* no further idempotency key can be stored */
     /* the history does not reach back to that revision */
     ERR_COMPACTED,
     /* the cluster could not serve it */

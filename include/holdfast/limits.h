@@ -36,6 +36,11 @@ enum {
     LOCK_NAME_MAX = 256,
     LEASE_TTL_MIN_MS = 1000,
     LEASE_TTL_MAX_MS = 14 * 24 * 3600 * 1000, /* 14 days */
+    IDEMPOTENCY_KEY_MAX = 64,
+    IDEMPOTENCY_DONE_MAX = 16,                /* keys that one write acknowledges */
+    IDEMPOTENCY_KEYS_MAX = 256 * 1024,        /* stored with their answers, by number */
+    IDEMPOTENCY_BYTES_MAX = 64 * 1024 * 1024, /* and by size; the last answer may exceed it */
+    IDEMPOTENCY_WINDOW_MAX_MS = 7 * 24 * 3600 * 1000,
     SENDERS_MAX = 16 * 1024,                  /* identities and addresses with a rate of their own */
     ADDRESS_MAX = 261,                        /* host:port as text: 255 + 1 + 5 */
     PROPOSALS_MAX = 16 * 1024,                /* writes waiting to commit, by number */

@@ -187,7 +187,7 @@ struct op {
     uint64_t deadline_ms;          /* on the host's monotonic clock; COPY* and STATUS have none */
     bool at_leader;                /* if another node leads and clients can reach it, nothing is done: see `elsewhere` */
     struct blob *command;          /* WRITE: an encoded command; the reference is the op's.  Once an identity was found it
-                                      carries that, too: command_without_as */
+                                      carries that, too: command_unwrap */
     bool local_only;               /* WRITE: do not forward; ERR_NO_LEADER on a follower */
     enum consistency consistency;  /* READ, GET, LIST, as are the next two */
     uint64_t min_revision;         /* wait until the store has it; 0: none */
@@ -245,6 +245,8 @@ struct op {
     uint32_t node_state;
     struct past *past;
     bool node_keeps; /* it waits in leases_keep */
+    bool node_resent; /* an earlier copy of this write may have been applied */
+    uint32_t node_answer_bytes; /* reserved for storing its result */
     void *node_p;
 };
 
@@ -329,6 +331,7 @@ struct node_stats {
     struct histogram batch_entries; /* in one proposal */
     struct histogram log_us;        /* on each node: entries handed to the log until they are durable */
     uint64_t proposals_waiting, proposals_waiting_bytes, reads_waiting, pending_bytes;
+    uint64_t idempotency_keys;
     struct log_stats log;
     struct state_stats state;
 };

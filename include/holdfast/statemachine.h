@@ -48,6 +48,7 @@ raft_index statemachine_applied(const struct statemachine *sm);
 raft_term statemachine_applied_term(const struct statemachine *sm);
 uint64_t statemachine_revision(const struct statemachine *sm); /* 1 when empty */
 uint64_t statemachine_keys(const struct statemachine *sm);
+uint64_t statemachine_answers(const struct statemachine *sm); /* stored idempotency keys */
 
 /* The same on every node that has applied as much; see src/statemachine/digest.c. */
 uint64_t statemachine_digest(const struct statemachine *sm);

@@ -78,6 +78,7 @@ enum command_type {
     COMMAND_SET_LEASE = 10,
     COMMAND_END_LEASE = 11,  /* it has expired, or was revoked: its keys are deleted */
     COMMAND_KEEP_LEASE = 12, /* answered by the leader; never in the log */
+    COMMAND_ONCE = 13,       /* an idempotency key, then any command but 2, 7, 8, 12 and 13 */
 };
 
 enum kv_op_type {
@@ -178,6 +179,8 @@ struct lease_info {
 };
 struct blob *command_encode_lease(const struct lease_info *lease);
 struct blob *command_encode_end_lease(uint64_t id);
+/* The same, but fails with ERR_CONDITION_FAILED while a key is bound to the lease. */
+struct blob *command_encode_end_unused_lease(uint64_t id);
 /* `look`: only tells how much time is left. */
 struct blob *command_encode_keep_lease(uint64_t id, bool look);
 
@@ -185,8 +188,49 @@ struct blob *command_encode_keep_lease(uint64_t id, bool look);
 bool role_decode(struct slice bytes, struct auth_role *out);
 bool token_decode(struct slice bytes, struct auth_token *out);
 
+/* ---- idempotency keys */
+
+struct once {
+    struct slice key;     /* size 0: the command only acknowledges others */
+    struct slice done;    /* keys whose answers are no longer needed, separated by spaces */
+    uint64_t fingerprint; /* of the request; a repetition has the same */
+    uint32_t window_ms;   /* how long the answer is kept */
+};
+static inline bool once_is_given(const struct once *once)
+{
+    return once->key.size > 0 || once->done.size > 0;
+}
+bool once_key_valid(struct slice key);
+bool once_done_valid(struct slice done);
+bool once_next_done(struct slice *done, struct slice *key); /* takes the first key off */
+/* The result may be larger than COMMAND_SIZE_MAX. */
+struct blob *command_encode_once(const struct once *once, struct slice command);
+struct slice command_unwrap(struct slice command); /* without identity and idempotency key */
+bool command_is_repeatable(struct slice command);  /* it has an idempotency key */
+
+/* Their rows in the state.  The row whose key is ANSWER_ROW alone holds the clock. */
+enum { ANSWER_ROW = 'i', ANSWER_KEY_MAX = 9 + IDEMPOTENCY_KEY_MAX, ANSWER_CLOCK_SIZE = 24 };
+struct answer_row {
+    uint64_t owner; /* the token; 0: none */
+    struct slice key;
+    uint64_t fingerprint;
+    uint64_t since_ms; /* by answer_clock */
+    uint32_t window_ms;
+    struct slice result; /* for result_decode */
+};
+struct answer_clock {
+    uint64_t elapsed_ms; /* at the entry with this term and time stamp: */
+    raft_term term;
+    uint64_t stamp_ms;
+};
+struct slice answer_row_key(uint64_t owner, struct slice key, unsigned char out[ANSWER_KEY_MAX]);
+struct blob *answer_row_encode(const struct answer_row *row); /* the value */
+bool answer_row_decode(struct slice key, struct slice value, struct answer_row *out);
+void answer_clock_encode(const struct answer_clock *clock, unsigned char out[ANSWER_CLOCK_SIZE]);
+bool answer_clock_decode(struct slice value, struct answer_clock *out);
+
 struct command {
-    enum command_type type;    /* never COMMAND_AS: what it is about */
+    enum command_type type;    /* never COMMAND_AS or COMMAND_ONCE: what it is about */
     uint64_t as;               /* the id of the token that asks for it; 0: it is not judged */
     uint32_t n;                /* batch: 1..BATCH_OPS_MAX; transaction: all of its comparisons and operations */
     uint32_t n_if, n_then;     /* comparisons come first, then the operations for when they hold; a batch has only these */
@@ -194,6 +238,8 @@ struct command {
     struct member_info member; /* announce */
     struct lease_info lease;   /* set lease; end, keep: only the id */
     bool look;                 /* keep lease: does not renew it */
+    bool if_unused;            /* end lease: only if no key is bound to it */
+    struct once once;          /* zeros: it has no idempotency key */
     struct slice subject;      /* set role or token: the command's bytes, for role_decode and token_decode, which then
                                   succeed; delete: the name or id */
 };
@@ -243,11 +289,13 @@ struct command_result {
     raft_index index;         /* of the entry */
     raft_term term;
     bool otherwise;           /* transaction, OK: a comparison did not hold, and the results are those of `else` */
+    bool replayed;            /* all of this is from an earlier entry with the same idempotency key */
     uint32_t failed_op;       /* not OK: which operation, from 0; its place in command.ops */
     uint64_t failed_revision; /* condition failed: the key's current revision; 0: absent */
     uint32_t n;               /* OK: one per operation that was applied.  A command that sets (deletes) a role or a token has one
                                  result, of type KV_SET (KV_DELETE): `created` (`found`) holds.  COMMAND_KEEP_LEASE:
                                  one KV_SET, whose `version` is the time to live, and `revision` what is left of it, in ms.
+                                 COMMAND_SET_LEASE: one KV_SET, whose `revision` is the id.
                                  COMMAND_END_LEASE: a KV_DELETE for each key */
     struct kv_result *results;
 };

@@ -114,6 +114,8 @@ static void arrived(struct call *call)
 {
     call->submitted = false;
     call->knows_node = true;
+    if (call->once_sent && call->op.type == OP_WRITE && call->op.result != NULL)
+        call->replayed = call->replayed || call->op.result->replayed;
     if (call->front->worker && call->op.status != NULL)
         call->front->node = call->node;
     if (call->op.who.kind == WHO_TOKEN)
@@ -195,6 +197,12 @@ static void submit_with(struct call *call, enum op_type type, const struct param
 void call_submit(struct call *call, enum op_type type, void (*finish)(struct call *))
 {
     call->is_read = call->is_read || type == OP_READ || type == OP_GET || type == OP_LIST;
+    if (type == OP_WRITE && once_is_given(&call->once) && !call->once_sent) {
+        struct blob *plain = call->op.command;
+        call->op.command = command_encode_once(&call->once, blob_slice(plain));
+        call->once_sent = true;
+        blob_unref(plain);
+    }
     submit_with(call, type, &call->parameters, finish);
 }
 

@@ -45,6 +45,9 @@ struct call {
     uint64_t started_us;
     struct parameters parameters;
     struct slice key; /* borrowed from the request */
+    struct once once; /* the same; goes with the first write of the call */
+    bool once_sent;
+    bool replayed;    /* that write was a repetition */
 
     struct op op;
     bool from_node;                    /* it came on the raft port */

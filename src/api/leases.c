@@ -130,7 +130,7 @@ static void promised(struct call *call)
     bool made = command.type == COMMAND_SET_LEASE;
     json_init(&out);
     json_open(&out, NULL, '{');
-    json_id(&out, "lease", command.lease.id);
+    json_id(&out, "lease", made ? call->op.result->results[0].revision : command.lease.id);
     json_u64(&out, "ttl_ms", made ? command.lease.ttl_ms : call->op.result->results[0].version);
     json_close(&out, '}');
     call_reply_json(call, made ? 201 : 200, &out);

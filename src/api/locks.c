@@ -3,7 +3,11 @@
  * Lock "jobs" is the key `locks/jobs`.  Whoever waits has a key of its own behind it, `locks/jobs<NUL><lease>`, with its own
  * lease; the order is that in which these were created.  A transaction takes the lock if it is free and nobody is ahead.  Each
  * waiter watches only the one ahead of it, so a release wakes one of them.  The node renews a lease while its client waits; if the
- * node dies, the lease ends and the next in line has its turn. */
+ * node dies, the lease ends and the next in line has its turn.
+ *
+ * An idempotency key goes with the grant of the lease.  So all copies of a request share the lease
+ * and the place in the queue.  They may run at the same time: each looks whether another has taken
+ * the lock, and none ends the lease while the lock is bound to it. */
 #include "call.h"
 #include "json_in.h"
 
@@ -48,21 +52,26 @@ static bool read_name(struct call *call, struct slice *name)
     return false;
 }
 
+static void set_lease(struct locking *locking, uint64_t lease)
+{
+    locking->lease = lease;
+    snprintf(locking->text + locking->queue.size, LEASE_TEXT + 1, "%016" PRIx64, lease);
+}
+
 static struct locking *locking_new(struct call *call, struct slice name, struct slice value)
 {
     size_t held = 6 + name.size, own = held + 1 + LEASE_TEXT;
     struct locking *locking = call->room = memory_new(sizeof *locking + own + 1 + value.size);
     char *at = locking->text;
-    locking->lease = gate_new_id();
     memcpy(at, "locks/", 6);
     memcpy(at + 6, name.data, name.size);
-    snprintf(at + held + 1, LEASE_TEXT + 1, "%016" PRIx64, locking->lease);
     if (value.size > 0)
         memcpy(at + own + 1, value.data, value.size);
     locking->held = slice_of(at, held);
     locking->queue = slice_of(at, held + 1); /* with the NUL */
     locking->own = slice_of(at, own);
     locking->value = slice_of(at + own + 1, value.size);
+    set_lease(locking, gate_new_id());
     return locking;
 }
 
@@ -98,12 +107,23 @@ static void begin_anew(struct call *call)
     call->started_us = config->now_us(config->arg);
 }
 
+static void left(struct call *call);
+
+/* A request whose lease has ended has lost its place, or the lock. */
+static void fail(struct call *call)
+{
+    if (call->op.err == ERR_NO_LEASE)
+        left(call);
+    else
+        call_fail_op(call);
+}
+
 static void reply_taken(struct call *call)
 {
     struct locking *locking = call->room;
     struct json out;
     if (call->op.err != OK) {
-        call_fail_op(call);
+        fail(call);
         return;
     }
     begin_anew(call);
@@ -124,7 +144,9 @@ static void refuse(struct call *call)
     struct failure failure = { .problem = &problem, .outcome = OUTCOME_NOT_APPLIED, .has_holder = call->op.err == OK,
                                .holder = call->op.item.value };
     problem_set(&problem, ERR_HELD, "wait for it with ?wait=30s, or watch its key",
-                "another client holds the lock, or is ahead in the queue");
+                call->replayed && !failure.has_holder
+                    ? "the lease of this repeated request has ended; use a new Idempotency-Key"
+                    : "another client holds the lock, or is ahead in the queue");
     call_fail_with(call, &failure);
 }
 
@@ -143,6 +165,33 @@ static void left(struct call *call)
     read_holder(call, refuse);
 }
 
+/* After read_holder.  True: that failed, or another copy of the request has taken the lock; the
+ * call is being answered. */
+static bool is_settled(struct call *call)
+{
+    struct locking *locking = call->room;
+    if (call->op.err != OK && call->op.err != ERR_KEY_NOT_FOUND) {
+        call_fail_op(call);
+        return true;
+    }
+    if (call->op.err != OK || call->op.item.lease != locking->lease)
+        return false;
+    locking->place = call->op.item.create_revision;
+    submit(call, command_encode_keep_lease(locking->lease, false), reply_taken);
+    return true;
+}
+
+static void refuse_unless_settled(struct call *call)
+{
+    if (!is_settled(call))
+        refuse(call);
+}
+
+static void given_up(struct call *call)
+{
+    read_holder(call, refuse_unless_settled);
+}
+
 static void look_ahead(struct call *call);
 
 static void tried(struct call *call)
@@ -150,7 +199,7 @@ static void tried(struct call *call)
     struct locking *locking = call->room;
     const struct command_result *result = call->op.result;
     if (call->op.err != OK) {
-        call_fail_op(call);
+        fail(call);
         return;
     }
     if (!result->otherwise) {
@@ -162,7 +211,7 @@ static void tried(struct call *call)
         return;
     }
     if (locking->leaves) {
-        submit(call, command_encode_end_lease(locking->lease), left);
+        submit(call, command_encode_end_unused_lease(locking->lease), given_up);
         return;
     }
     if (locking->place == 0)
@@ -171,12 +220,12 @@ static void tried(struct call *call)
     look_ahead(call);
 }
 
-/* Takes the lock if it is free and nobody is ahead; otherwise queues up, once. */
+/* Takes the lock if it is free and nobody is ahead; otherwise queues up once, or leaves. */
 static void try(struct call *call)
 {
     struct locking *locking = call->room;
     bool queues = locking->place == 0 && !locking->leaves;
-    const struct kv_op ops[] = {
+    struct kv_op ops[] = {
         { .type = KV_COMPARE, .key = locking->held, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ },
         { .type = KV_COMPARE_PREFIX, .key = locking->queue, .aspect = ASPECT_CREATE_REVISION, .relation = RELATION_GTE,
           .number = locking->place != 0 ? locking->place : UINT64_MAX },
@@ -184,7 +233,9 @@ static void try(struct call *call)
         { .type = KV_DELETE, .key = locking->own },
         { .type = KV_SET, .key = locking->own, .value = locking->value, .lease = locking->lease },
     };
-    uint32_t n = queues ? 5 : 4;
+    if (locking->leaves)
+        ops[4] = ops[3];
+    uint32_t n = queues || locking->leaves ? 5 : 4;
     struct blob *txn = blob_new(command_txn_size(ops, n));
     command_encode_txn(ops, 2, 2, n - 4, txn->data);
     submit(call, txn, tried);
@@ -207,7 +258,7 @@ static void renewed(struct call *call)
     bool changed = locking->watch.n > 0 || locking->watch.revision == 0;
     watch_clear(&locking->watch);
     if (call->op.err != OK)
-        call_fail_op(call);
+        fail(call);
     else if (now_ms(call) >= locking->until_ms || call->front->stopping)
         leave(call);
     else if (changed)
@@ -239,6 +290,20 @@ static void wait(struct call *call)
     call_submit(call, OP_WATCH, woken);
 }
 
+static void wait_unless_settled(struct call *call)
+{
+    if (!is_settled(call))
+        wait(call);
+}
+
+static void begin_waiting(struct call *call)
+{
+    if (call->once.key.size > 0)
+        read_holder(call, wait_unless_settled);
+    else
+        wait(call);
+}
+
 /* Who is right ahead: the waiter that queued up last before this one, or the holder. */
 static void looked(struct call *call)
 {
@@ -264,14 +329,14 @@ static void looked(struct call *call)
     if (ahead.key.size == 0) { /* more waiters than a page has */
         locking->watch.lower = locking->held;
         locking->watch.upper = slice_prefix_end(locking->queue, locking->bounds);
-        wait(call);
+        begin_waiting(call);
         return;
     }
     memcpy(locking->bounds, ahead.key.data, ahead.key.size);
     locking->bounds[ahead.key.size] = '\0'; /* a key ends before the same with a zero behind it */
     locking->watch.lower = slice_of(locking->bounds, ahead.key.size);
     locking->watch.upper = slice_of(locking->bounds, ahead.key.size + 1);
-    wait(call);
+    begin_waiting(call);
 }
 
 static void list(struct call *call, void (*finish)(struct call *))
@@ -292,12 +357,31 @@ static void look_ahead(struct call *call)
 
 /* ---- POST /locks/{lock} */
 
-static void granted(struct call *call)
+static void try_unless_settled(struct call *call)
+{
+    if (!is_settled(call))
+        try(call);
+}
+
+static void resumed(struct call *call)
 {
     if (call->op.err == OK)
-        try(call);
+        read_holder(call, try_unless_settled);
     else
+        fail(call);
+}
+
+static void granted(struct call *call)
+{
+    struct locking *locking = call->room;
+    if (call->op.err != OK) {
         call_fail_op(call);
+    } else if (call->replayed) {
+        set_lease(locking, call->op.result->results[0].revision);
+        submit(call, command_encode_keep_lease(locking->lease, false), resumed);
+    } else {
+        try(call);
+    }
 }
 
 static void begin(struct call *call)
@@ -332,7 +416,7 @@ void lock_take(struct call *call)
         locking->ttl_ms = parameters->ttl_ms != 0 ? parameters->ttl_ms : LOCK_TTL_MS;
         locking->until_ms = now_ms(call) + parameters->wait_ms;
         locking->leaves = parameters->wait_ms == 0;
-        if (locking->leaves)
+        if (locking->leaves && !once_is_given(&call->once))
             read_holder(call, seen);
         else
             begin(call);
@@ -423,8 +507,12 @@ static void found(struct call *call)
         call_fail_op(call);
     } else if (call->op.err == OK && call->op.item.lease == call->parameters.lease) {
         submit(call, command_encode_end_lease(call->parameters.lease), released);
+    } else if (once_is_given(&call->once)) {
+        /* An earlier copy may have released it.  Ending a lease that was never granted changes
+         * nothing, and returns the stored answer if there is one. */
+        submit(call, command_encode_end_lease(gate_new_id()), released);
     } else {
-            call_fail_err(call, ERR_NO_LEASE, "this lease does not hold the lock; it may have expired");
+        call_fail_err(call, ERR_NO_LEASE, "this lease does not hold the lock; it may have expired");
     }
 }
 

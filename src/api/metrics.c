@@ -54,6 +54,8 @@ const struct metric metrics_table[] = {
       AT(node.proposals_waiting_bytes) },
     { "raft", "reads_waiting", "reads_waiting", "Reads waiting for their index.", METRIC_GAUGE,
       UNIT_ONE, AT(node.reads_waiting) },
+    { "raft", "idempotency_keys", "idempotency_keys", "Idempotency keys stored with their answers.",
+      METRIC_GAUGE, UNIT_ONE, AT(node.idempotency_keys) },
     { "log", "commits", "log_commits_total", "Commits of the log environment.", METRIC_COUNTER,
       UNIT_ONE, AT(node.log.commits) },
     { "log", "commit_us_total", "log_commit_seconds_total",

@@ -205,6 +205,7 @@ static const struct {
     { "wait", PARAM_WAIT, read_wait, TO(wait_ms) },
     { "ttl", PARAM_TTL, read_ttl, TO(ttl_ms) },
     { "lease", PARAM_LEASE, read_lease, TO(lease) },
+    { "idempotency_window", PARAM_IDEMPOTENCY, read_ttl, TO(idempotency_window_ms) },
 };
 
 enum { PARAMETERS = sizeof table / sizeof table[0] };
@@ -280,6 +281,16 @@ bool parameters_parse(const struct http_request *request, uint32_t accepted,
             return false;
     }
     return check_together(out, problem);
+}
+
+uint64_t parameters_checksum(const struct http_request *request, uint32_t bits)
+{
+    uint64_t sum = 0;
+    struct slice value;
+    for (size_t i = 0; i < PARAMETERS; i++)
+        if ((bits & table[i].bit) != 0 && http_request_query(request, table[i].name, &value))
+            sum += checksum(checksum(0, slice_text(table[i].name)), value);
+    return sum;
 }
 
 /* ---- conditions */

@@ -38,8 +38,10 @@ enum parameter_bit {
     PARAM_LEASE = 1 << 23,
     PARAM_REVISION = 1 << 24,
     PARAM_INITIAL = 1 << 25,
+    PARAM_IDEMPOTENCY = 1 << 26, /* idempotency_window; the route takes an Idempotency-Key */
 
     PARAMS_FORWARDED = PARAM_TIMEOUT | PARAM_REDIRECT,
+    PARAMS_WRITE = PARAMS_FORWARDED | PARAM_IDEMPOTENCY,
     PARAMS_READ = PARAMS_FORWARDED | PARAM_CONSISTENCY | PARAM_MAX_STALE | PARAM_MIN_REVISION,
     PARAMS_LIST = PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_LIMIT | PARAM_CURSOR |
                    PARAM_KEYS_ONLY | PARAM_ORDER | PARAM_COUNT_ONLY | PARAM_REVISION,
@@ -50,6 +52,7 @@ enum parameter_bit {
 struct parameter_defaults {
     atomic_uint timeout_ms, timeout_max_ms; /* may change while other threads read them */
     bool redirect;
+    atomic_uint idempotency_window_ms;
 };
 
 struct parameters {
@@ -67,6 +70,7 @@ struct parameters {
     uint64_t revision; /* of the state that is read; 0: the latest */
     bool previous, initial;
     uint32_t heartbeat_ms, wait_ms;
+    uint64_t idempotency_window_ms;
 };
 
 /* What the request's query says.  False: an unknown parameter, a value that makes no sense, or
@@ -79,6 +83,9 @@ bool parameters_parse(const struct http_request *request, uint32_t accepted,
  * and all that are given must say the same. */
 bool parameters_condition(const struct http_request *request, const struct parameters *parameters,
                        struct kv_op *op, struct problem *problem);
+
+/* Of the values of these parameters, in whatever order the request has them. */
+uint64_t parameters_checksum(const struct http_request *request, uint32_t bits);
 
 /* "500ms", "30s", "5m", "1h". */
 bool parameters_parse_duration(struct slice text, uint64_t *ms);

@@ -13,7 +13,8 @@
 #include <stdlib.h>
 
 const int reply_statuses[STATUS_SLOTS] = {
-    200, 201, 204, 304, 307, 400, 401, 403, 404, 405, 409, 410, 411, 412, 413, 414, 415, 429, 500, 503, 504,
+    200, 201, 204, 304, 307, 400, 401, 403, 404, 405, 409, 410, 411, 412, 413, 414, 415, 422,
+    429, 500, 503, 504,
 };
 
 /* One line a second; it says how many slow requests it stands for. */
@@ -111,6 +112,8 @@ static void add_own(const struct call *call, int status, struct reply_headers *h
         memcpy(h->etag + 1 + size, "\"", 2);
         add(h, "ETag", h->etag);
     }
+    if (call->replayed)
+        add(h, "Idempotency-Replayed", "true");
     if (call->nosniff)
         add(h, "X-Content-Type-Options", "nosniff");
     if (call->policy != NULL)
@@ -245,6 +248,10 @@ static const char *default_hint(enum err err, enum outcome outcome)
         return "GET /auth/tokens lists them";
     case ERR_NO_LEASE:
         return "POST /leases makes a new one; GET /leases lists yours";
+    case ERR_KEY_REUSED:
+        return "use a new key for each request, and the same key only to repeat it unchanged";
+    case ERR_KEYS_FULL:
+        return "acknowledge answers with Idempotency-Done, or shorten --idempotency-window";
     case ERR_OLDER_MEMBER:
         return "every member must run this release: upgrade or start that one, then try again";
     case ERR_NO_MEMBER:
@@ -331,10 +338,13 @@ void call_fail_with(struct call *call, const struct failure *failure)
     struct json out;
 
     json_init(&out);
-    /* The same write again is not safe while the first one may still be applied. */
+    /* Without a key, the same write again is not safe while the first one may still be applied. */
+    bool has_key = call->once.key.size > 0;
+    if (has_key && failure->outcome == OUTCOME_UNKNOWN && problem->hint[0] == '\0')
+        hint = "repeat the request with the same Idempotency-Key, at any node";
     write_error(&out, err_name(err), problem->message, hint,
-                err_retryable(err) && failure->outcome == OUTCOME_NOT_APPLIED, failure->outcome,
-                failure);
+                err_retryable(err) && (has_key || failure->outcome == OUTCOME_NOT_APPLIED),
+                failure->outcome, failure);
     call_reply_json(call, err_http_status(err), &out);
 }
 
@@ -394,7 +404,8 @@ static void fail_result(struct call *call)
     char where[40] = "";
 
     if (command_decode(blob_slice(call->op.command), call->front->ops, &command) == OK &&
-        result->failed_op < command.n)
+        result->failed_op < command.n && result->err != ERR_KEY_REUSED &&
+        result->err != ERR_KEYS_FULL)
         op = &command.ops[result->failed_op];
     if (call->route->class == CLASS_BATCH && op != NULL)
         find_operation(call, &command, result->failed_op, &failure, where);

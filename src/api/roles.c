@@ -97,7 +97,7 @@ static void set(struct call *call)
     }
     bool created = call->op.result->n > 0 && call->op.result->results[0].created;
     json_init(&out);
-    if (role_decode(command_without_as(blob_slice(call->op.command)), &role))
+    if (role_decode(command_unwrap(blob_slice(call->op.command)), &role))
         write_role(&out, &role);
     call_reply_json(call, created ? 201 : 200, &out);
 }

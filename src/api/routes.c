@@ -1,6 +1,7 @@
 /* routes.c - one table: method and path, and who handles them.  To add a route, add a row here and
  * the handler to call.h, and describe it in holdfast-api(7). */
 #include "call.h"
+#include "idempotency.h"
 
 #include <holdfast/text.h>
 
@@ -17,31 +18,31 @@ static const struct route table[] = {
     /* keys; the most frequent first */
     ROUTE(READ_METHODS, "/kv/", true, "GET /kv/{key}", CLASS_READ, PARAMS_READ | PARAM_RAW | PARAM_REVISION, kv_get, FOR_CLIENTS, KEYS),
     ROUTE(HTTP_PUT, "/kv/", true, "PUT /kv/{key}", CLASS_WRITE,
-      PARAMS_FORWARDED | PARAM_IF_REVISION | PARAM_RAW | PARAM_TTL | PARAM_LEASE, kv_put, FOR_CLIENTS, KEYS),
+      PARAMS_WRITE | PARAM_IF_REVISION | PARAM_RAW | PARAM_TTL | PARAM_LEASE, kv_put, FOR_CLIENTS, KEYS),
     ROUTE(HTTP_DELETE, "/kv/", true, "DELETE /kv/{key}", CLASS_WRITE,
-      PARAMS_FORWARDED | PARAM_IF_REVISION, kv_delete, FOR_CLIENTS, KEYS),
+      PARAMS_WRITE | PARAM_IF_REVISION, kv_delete, FOR_CLIENTS, KEYS),
     ROUTE(READ_METHODS, "/kv", false, "GET /kv", CLASS_LIST,
       PARAMS_READ | PARAMS_LIST | PARAM_KEY | PARAM_RAW, list_get, FOR_CLIENTS, KEYS),
     ROUTE(HTTP_PUT, "/kv", false, "PUT /kv?key=", CLASS_WRITE,
-      PARAMS_FORWARDED | PARAM_IF_REVISION | PARAM_RAW | PARAM_KEY | PARAM_TTL | PARAM_LEASE, kv_put, FOR_CLIENTS, KEYS),
+      PARAMS_WRITE | PARAM_IF_REVISION | PARAM_RAW | PARAM_KEY | PARAM_TTL | PARAM_LEASE, kv_put, FOR_CLIENTS, KEYS),
     ROUTE(HTTP_DELETE, "/kv", false, "DELETE /kv", CLASS_WRITE,
-      PARAMS_FORWARDED | PARAM_IF_REVISION | PARAM_KEY | PARAM_PREFIX, kv_collection_delete, FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_POST, "/batch", false, "POST /batch", CLASS_BATCH, PARAMS_FORWARDED, batch_post, FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_POST, "/txn", false, "POST /txn", CLASS_BATCH, PARAMS_FORWARDED, txn_post, FOR_CLIENTS, KEYS),
+      PARAMS_WRITE | PARAM_IF_REVISION | PARAM_KEY | PARAM_PREFIX, kv_collection_delete, FOR_CLIENTS, KEYS),
+    ROUTE(HTTP_POST, "/batch", false, "POST /batch", CLASS_BATCH, PARAMS_WRITE, batch_post, FOR_CLIENTS, KEYS),
+    ROUTE(HTTP_POST, "/txn", false, "POST /txn", CLASS_BATCH, PARAMS_WRITE, txn_post, FOR_CLIENTS, KEYS),
     ROUTE(HTTP_GET, "/watch", false, "GET /watch", CLASS_OTHER, PARAMS_READ | PARAMS_WATCH, watch_get, FOR_CLIENTS, KEYS),
     ROUTE(READ_METHODS, "/leases", false, "GET /leases", CLASS_OTHER, PARAMS_READ | PARAM_LIMIT | PARAM_CURSOR, lease_list,
       FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_POST, "/leases", false, "POST /leases", CLASS_WRITE, PARAMS_FORWARDED, lease_grant, FOR_CLIENTS, KEYS),
+    ROUTE(HTTP_POST, "/leases", false, "POST /leases", CLASS_WRITE, PARAMS_WRITE, lease_grant, FOR_CLIENTS, KEYS),
     ROUTE(READ_METHODS, "/leases/", true, "GET /leases/{lease}", CLASS_OTHER, PARAMS_FORWARDED, lease_get, FOR_CLIENTS, KEYS),
     ROUTE(HTTP_POST, "/leases/", true, "POST /leases/{lease}/keepalive", CLASS_WRITE, PARAMS_FORWARDED, lease_post,
       FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_DELETE, "/leases/", true, "DELETE /leases/{lease}", CLASS_WRITE, PARAMS_FORWARDED, lease_delete, FOR_CLIENTS,
+    ROUTE(HTTP_DELETE, "/leases/", true, "DELETE /leases/{lease}", CLASS_WRITE, PARAMS_WRITE, lease_delete, FOR_CLIENTS,
       KEYS),
     ROUTE(READ_METHODS, "/locks/", true, "GET /locks/{lock}", CLASS_OTHER, PARAMS_READ, lock_get, FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_POST, "/locks/", true, "POST /locks/{lock}", CLASS_WRITE, PARAM_TIMEOUT | PARAM_TTL | PARAM_WAIT, lock_take,
-      FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_DELETE, "/locks/", true, "DELETE /locks/{lock}", CLASS_WRITE, PARAM_TIMEOUT | PARAM_LEASE, lock_release,
-      FOR_CLIENTS, KEYS),
+    ROUTE(HTTP_POST, "/locks/", true, "POST /locks/{lock}", CLASS_WRITE,
+      PARAM_TIMEOUT | PARAM_TTL | PARAM_WAIT | PARAM_IDEMPOTENCY, lock_take, FOR_CLIENTS, KEYS),
+    ROUTE(HTTP_DELETE, "/locks/", true, "DELETE /locks/{lock}", CLASS_WRITE,
+      PARAM_TIMEOUT | PARAM_LEASE | PARAM_IDEMPOTENCY, lock_release, FOR_CLIENTS, KEYS),
     /* the node and the cluster */
     ROUTE(READ_METHODS, "/cluster/info", false, "GET /cluster/info", CLASS_OTHER, PARAM_TIMEOUT,
       cluster_info, FOR_CLIENTS, IDENTITY),
@@ -62,14 +63,14 @@ static const struct route table[] = {
     ROUTE(READ_METHODS, "/auth/roles", false, "GET /auth/roles", CLASS_OTHER, PARAMS_READ, roles_list, FOR_CLIENTS, AUTH),
     ROUTE(READ_METHODS, "/auth/roles/", true, "GET /auth/roles/{role}", CLASS_OTHER, PARAMS_READ, roles_get, FOR_CLIENTS,
       AUTH),
-    ROUTE(HTTP_PUT, "/auth/roles/", true, "PUT /auth/roles/{role}", CLASS_OTHER, PARAMS_FORWARDED, roles_put, FOR_CLIENTS,
+    ROUTE(HTTP_PUT, "/auth/roles/", true, "PUT /auth/roles/{role}", CLASS_OTHER, PARAMS_WRITE, roles_put, FOR_CLIENTS,
       AUTH),
-    ROUTE(HTTP_DELETE, "/auth/roles/", true, "DELETE /auth/roles/{role}", CLASS_OTHER, PARAMS_FORWARDED, roles_delete,
+    ROUTE(HTTP_DELETE, "/auth/roles/", true, "DELETE /auth/roles/{role}", CLASS_OTHER, PARAMS_WRITE, roles_delete,
       FOR_CLIENTS, AUTH),
     ROUTE(READ_METHODS, "/auth/tokens", false, "GET /auth/tokens", CLASS_OTHER, PARAMS_READ, tokens_list, FOR_CLIENTS, AUTH),
-    ROUTE(HTTP_POST, "/auth/tokens", false, "POST /auth/tokens", CLASS_OTHER, PARAMS_FORWARDED, tokens_post, FOR_CLIENTS,
+    ROUTE(HTTP_POST, "/auth/tokens", false, "POST /auth/tokens", CLASS_OTHER, PARAMS_WRITE, tokens_post, FOR_CLIENTS,
       AUTH),
-    ROUTE(HTTP_DELETE, "/auth/tokens/", true, "DELETE /auth/tokens/{token}", CLASS_OTHER, PARAMS_FORWARDED, tokens_delete,
+    ROUTE(HTTP_DELETE, "/auth/tokens/", true, "DELETE /auth/tokens/{token}", CLASS_OTHER, PARAMS_WRITE, tokens_delete,
       FOR_CLIENTS, AUTH),
     ROUTE(READ_METHODS, "/status", false, "GET /status", CLASS_OTHER, 0, info_status, FOR_CLIENTS, IDENTITY),
     ROUTE(READ_METHODS, "/stats", false, "GET /stats", CLASS_OTHER, 0, stats_get, FOR_CLIENTS, IDENTITY),
@@ -237,7 +238,8 @@ void route_request(struct call *call, bool from_node)
     else if (call->route == NULL)
         refuse(call, http_request_method(request), http_request_path(request));
     else if (!parameters_parse(request, call->route->parameters, &call->front->api->defaults,
-                               &call->parameters, &problem))
+                               &call->parameters, &problem) ||
+             !idempotency_read(call, &problem))
         call_fail(call, &problem);
     else
         admission_handle(call);

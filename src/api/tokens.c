@@ -45,6 +45,12 @@ void tokens_list(struct call *call)
 static void fail_creation(struct call *call)
 {
     struct problem problem;
+    if (call->op.err == OK && call->replayed) {
+        problem_set(&problem, ERR_TOKEN_EXISTS, "if its secret is lost, delete it and make another",
+                    "an earlier copy of this request made the token; secrets are not stored");
+        call_fail_with(call, &(struct failure) { .problem = &problem, .outcome = OUTCOME_APPLIED });
+        return;
+    }
     if (call->op.outcome != OUTCOME_UNKNOWN || call->op.result != NULL) {
         call_fail_op(call);
         return;
@@ -59,7 +65,8 @@ static void created(struct call *call)
     char *secret = call->room;
     struct auth_token token;
     struct json out;
-    if (call->op.err != OK || !token_decode(command_without_as(blob_slice(call->op.command)), &token)) {
+    if (call->op.err != OK || call->replayed ||
+        !token_decode(command_unwrap(blob_slice(call->op.command)), &token)) {
         explicit_bzero(secret, TOKEN_TEXT_SIZE);
         fail_creation(call);
         return;

@@ -45,6 +45,7 @@ static const char *reason_of(int status)
         { 413, "Content Too Large" },
         { 414, "URI Too Long" },
         { 415, "Unsupported Media Type" },
+        { 422, "Unprocessable Content" },
         { 417, "Expectation Failed" },
         { 429, "Too Many Requests" },
         { 431, "Request Header Fields Too Large" },

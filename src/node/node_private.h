@@ -76,6 +76,7 @@ struct node {
 
     /* requests of clients */
     uint64_t n_writes, writes_bytes, n_reads;
+    uint64_t answers_bytes;  /* that storing the results of those writes may take */
     uint64_t committed_us;   /* when this node learned that what it applies now is committed */
     struct op_list infos, changes;
     uint32_t n_changes;

@@ -195,6 +195,7 @@ static void check(struct node *node)
                     2 * (space->unchecked_bytes + statemachine_pending_bytes(node->sm));
     space->state_bytes = state.used_bytes;
     uint64_t flush = node->writes_bytes + 2 * space->unchecked_bytes + flush_bytes(node);
+    flush += least(node->answers_bytes, IDEMPOTENCY_BYTES_MAX);
     check_quota(node, state.used_bytes + need);
     /* Zero free bytes means full, even with nothing in flight. */
     space->full = log.room.bytes <= need || state.room.bytes <= flush;

@@ -77,6 +77,7 @@ void node_stats(struct node *node, struct node_stats *out)
 {
     *out = node->stats;
     out->reads_waiting = node->n_reads;
+    out->idempotency_keys = statemachine_answers(node->sm);
     out->proposals_waiting = node->n_writes;
     out->proposals_waiting_bytes = node->writes_bytes;
     out->pending_bytes = statemachine_unsaved_bytes(node->sm);

@@ -42,6 +42,13 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
 {
     node->n_writes--;
     node->writes_bytes -= op->command->size;
+    node->answers_bytes -= op->node_answer_bytes;
+    /* Only the table of answers knows what became of the earlier copy. */
+    if (op->node_resent && (op->result == NULL || err == ERR_UNAUTHENTICATED)) {
+        op->result = NULL;
+        err = node->stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
+        outcome = OUTCOME_UNKNOWN;
+    }
     op->err = err;
     op->outcome = outcome;
     if (err == ERR_FORBIDDEN && op->result != NULL)
@@ -141,6 +148,15 @@ static bool only_deletes(const struct command *command)
            command->type == COMMAND_END_LEASE;
 }
 
+/* What gets and lists return is stored with the idempotency key, and needs room. */
+static uint32_t answer_bytes(struct node *node, const struct command *batch)
+{
+    for (uint32_t i = 0; batch->once.key.size > 0 && i < batch->n; i++)
+        if (batch->ops[i].type == KV_GET || batch->ops[i].type == KV_LIST)
+            return returns_much(node, batch) ? BATCH_RESULT_MAX : WIDE_BYTES;
+    return 0;
+}
+
 static enum err check(const struct node *node, const struct op *op)
 {
     if (node->stopping || node->removed)
@@ -160,11 +176,16 @@ void writes_submit(struct node *node, struct op *op)
     struct command command;
     bool batch = false, keeps = leases_is_kept(op);
     op->result = NULL;
+    op->node_resent = false;
+    op->node_answer_bytes = 0;
     enum err err = check(node, op);
     if (err == OK && node->role == RAFT_LEADER && !keeps) {
-        enum space_for space = space_for_write(node, op->command->size);
         bool known = command_decode(blob_slice(op->command), steps, &command) == OK;
         batch = known && command_has_ops(&command);
+        op->node_answer_bytes = batch ? answer_bytes(node, &command) : 0;
+        node->answers_bytes += op->node_answer_bytes;
+        enum space_for space =
+            space_for_write(node, op->command->size + least(op->node_answer_bytes, WIDE_BYTES));
         if (space == SPACE_FOR_NONE ||
             (space == SPACE_FOR_DELETES && !(known && only_deletes(&command))))
             err = ERR_NO_SPACE;
@@ -247,8 +268,8 @@ static void propose(struct node *node)
     }
 }
 
-/* Once the command has left it is never sent again (RULE: reads and retries): if there is no
- * answer, its fate is unknown. */
+/* Once the command has left it is never sent again, unless it has an idempotency key (RULE: reads
+ * and retries): if there is no answer, its fate is unknown. */
 static void forward(struct node *node, struct op *op)
 {
     op->node_a = node->leader;
@@ -415,10 +436,37 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
     done(node, op, err, outcome);
 }
 
+/* A write with an idempotency key is sent again to the next leader.  Its client sent it once, and
+ * may acknowledge the key as soon as it has the answer.  So the first copy must not enter the log
+ * behind the second: a leader proposes a forwarded copy in the term that it names, or never. */
+static void resend_repeatable(struct node *node)
+{
+    struct writes *w = node->writes;
+    struct op_list *waiting[] = { &w->gathering, &w->wide };
+    struct op *op, *next;
+    for (size_t i = 0; i < 2; i++)
+        TAILQ_FOREACH_SAFE (op, waiting[i], link, next) {
+            if (!op->local_only || !command_is_repeatable(blob_slice(op->command)))
+                continue;
+            TAILQ_REMOVE(waiting[i], op, link);
+            done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
+        }
+    TAILQ_FOREACH_SAFE (op, &w->forwarded, link, next) {
+        if (node->leader == 0 || op->node_a == node->leader ||
+            !command_is_repeatable(blob_slice(op->command)))
+            continue;
+        TAILQ_REMOVE(&w->forwarded, op, link);
+        TAILQ_INSERT_TAIL(&w->gathering, op, link);
+        op->node_resent = true;
+        node_wake(node);
+    }
+}
+
 /* The old leader may still answer for a moment, but not later. */
 void writes_new_leader(struct node *node)
 {
     node->writes->wide_index = 0;
+    resend_repeatable(node);
     uint64_t soon = node_now(node) + node->config.election_min_ms;
     struct op *op;
     TAILQ_FOREACH (op, &node->writes->forwarded, link)

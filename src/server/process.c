@@ -348,6 +348,7 @@ static bool open_server(struct process *process)
         .redirect = options->redirect,
         .default_timeout_ms = (uint32_t)options->timeout_ms,
         .max_timeout_ms = (uint32_t)options->timeout_max_ms,
+        .idempotency_window_ms = (uint32_t)options->idempotency_window_ms,
         .slow_ms = (uint32_t)options->slow_ms,
         .connections_max = process->descriptors.clients,
         .now_ms = clocks.now_ms,

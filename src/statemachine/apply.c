@@ -376,6 +376,16 @@ static void apply_other(struct statemachine *sm, const struct record *entry, con
         result->err = members_announce(sm, &command->member, entry->payload);
 }
 
+/* A token that is gone does not get its stored answers either. */
+static bool is_answered(struct statemachine *sm, const struct record *entry,
+                        const struct command *command, struct command_result *result)
+{
+    if (command->as == 0 || statemachine_has_token(sm, command->as))
+        return answers_find(sm, entry, command, result);
+    result->err = ERR_UNAUTHENTICATED;
+    return true;
+}
+
 static enum err apply_command(struct statemachine *sm, const struct record *entry, uint64_t *work,
                               struct command_result *result)
 {
@@ -383,6 +393,8 @@ static enum err apply_command(struct statemachine *sm, const struct record *entr
     uint64_t ended = 0; /* a lease: its end is a batch that deletes its keys */
     if (command_decode(entry->payload, sm->ops, &command) != OK || command.type == COMMAND_KEEP_LEASE)
         result->err = ERR_BAD_REQUEST;
+    else if (once_is_given(&command.once) && is_answered(sm, entry, &command, result))
+        return OK;
     else if (command.type == COMMAND_END_LEASE)
         result->err = leases_end(sm, &command, &ended);
     if (result->err == OK && command.as != 0 && !sm->batch.paused)
@@ -432,7 +444,9 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
     history_add(&sm->history, &sm->changes);
     configuration_born(sm);
     identities_applied(sm, entry);
-    result->revision = sm->revision;
+    if (!result->replayed)
+        result->revision = sm->revision;
+    answers_applied(sm, entry, result);
     return OK;
 }
 

@@ -5,6 +5,7 @@
  *     r<name of the role>             COMMAND_SET_ROLE
  *     t<id, 8 bytes, big-endian>      COMMAND_SET_TOKEN
  *     c                               the clock, 8 bytes, big-endian
+ *     i...                            idempotency keys (answers.c)
  *     l...                            leases (leases.c)
  *
  * The clock changes with every entry, so its row is written with each batch only; in the digest it counts at
@@ -571,6 +572,9 @@ static enum err load_one(struct statemachine *sm, struct slice key, struct slice
         break;
     case KEY_CLOCK:
         valid = load_clock(all, key, value);
+        break;
+    case ANSWER_ROW:
+        valid = answers_load(sm, key, value);
         break;
     case LEASE_ROW:
         valid = leases_load(sm, key, value);

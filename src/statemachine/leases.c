@@ -279,6 +279,7 @@ void leases_grant(struct statemachine *sm, const struct command *command, struct
     if (entry == NULL)
         create(sm, &info);
     result->results[0] = (struct kv_result){ .type = KV_SET, .created = entry == NULL };
+    result->results[0].revision = info.id; /* a repeated request has drawn another one */
     result->n = 1;
 }
 
@@ -289,6 +290,8 @@ enum err leases_end(struct statemachine *sm, struct command *command, uint64_t *
     uint32_t n = 0;
     if (entry == NULL || !statemachine_owns_lease(&entry->lease, command->as))
         return ERR_NO_LEASE;
+    if (command->if_unused && entry->lease.n_keys > 0)
+        return ERR_CONDITION_FAILED;
     RB_FOREACH (key, bound_keys, &entry->keys) {
         ASSERT(n < BATCH_OPS_MAX);
         sm->ops[n++] = (struct kv_op){ .type = KV_DELETE, .key = slice_of(key->bytes, key->size) };

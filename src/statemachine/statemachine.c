@@ -156,6 +156,7 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     if (err == OK)
         err = members_load(sm);
     leases_init(sm);
+    answers_init(sm);
     if (err == OK)
         err = identities_load(sm);
     if (err == OK)
@@ -180,6 +181,7 @@ void statemachine_free(struct statemachine *sm)
     members_fini(sm);
     identities_fini(sm);
     leases_fini(sm);
+    answers_fini(sm);
     history_fini(&sm->history);
     past_fini(sm);
     pending_clear(&sm->stage);

@@ -53,6 +53,7 @@ struct statemachine {
     struct member members[MEMBERS_MAX]; /* by id */
     struct identities *identities;
     struct leases *leases;
+    struct answers *answers;
     bool configured;
     raft_index configuration_index;
     struct configuration configuration;
@@ -83,6 +84,8 @@ struct statemachine {
 
     /* room for one command and its result */
     struct batch batch;
+    struct once once; /* borrowed from the entry */
+    uint64_t once_owner;
     struct change_list changes; /* complete once the entry is applied */
     struct history history;
     unsigned char passed[KEY_SIZE_MAX];
@@ -233,6 +236,20 @@ void leases_grant(struct statemachine *sm, const struct command *command, struct
 /* Makes of a COMMAND_END_LEASE a batch that deletes its keys; leases_drop follows.  ERR_NO_LEASE. */
 enum err leases_end(struct statemachine *sm, struct command *command, uint64_t *id);
 void leases_drop(struct statemachine *sm, uint64_t id); /* fine if it is gone */
+
+/* ---- answers.c */
+
+void answers_init(struct statemachine *sm);
+void answers_fini(struct statemachine *sm);
+/* A row of TABLE_AUTH whose key begins with ANSWER_ROW.  False: it is invalid. */
+bool answers_load(struct statemachine *sm, struct slice key, struct slice value);
+uint64_t answers_sum(const struct statemachine *sm); /* of digest_item over their rows */
+/* Before each part of a command with `once`.  True: it must not be applied, and `result` is set. */
+bool answers_find(struct statemachine *sm, const struct record *entry,
+                  const struct command *command, struct command_result *result);
+/* After each entry: stores its result, and drops answers that are acknowledged or too old. */
+void answers_applied(struct statemachine *sm, const struct record *entry,
+                     const struct command_result *result);
 
 /* ---- configuration.c */
 

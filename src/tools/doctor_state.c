@@ -29,7 +29,7 @@ static void find_damage(struct state_check *check, const struct look_item *item)
     problem(check->patient->report, "state", doctor_replace,
             "the %s %s does not match its checksum",
             item->table == TABLE_KV        ? "value of key"
-            : item->table == TABLE_AUTH    ? "role, token or lease"
+            : item->table == TABLE_AUTH    ? "role, token, lease or idempotency key"
             : item->table == TABLE_HISTORY ? "list of changes"
                                            : "announcement of member",
             key);

@@ -45,6 +45,11 @@ void inspect_write_token_json(struct json *json, struct slice bytes);
 void inspect_write_lease(FILE *out, const struct lease_info *lease);
 void inspect_write_lease_json(struct json *json, const struct lease_info *lease);
 
+/* inspect_answers.c; with `json` nothing is written to `out`. */
+void inspect_write_once(FILE *out, struct json *json, const struct once *once);
+bool inspect_is_answer(const struct look_item *item);
+void inspect_write_answer(FILE *out, struct json *json, const struct look_item *item);
+
 /* inspect_history.c: a part of a revision's changes (changes.h). */
 void inspect_write_changes(FILE *out, struct slice part);
 void inspect_write_changes_json(struct json *json, struct slice part);

@@ -288,6 +288,8 @@ static void write_what(FILE *out, const struct decoded *decoded)
         fputs("does not match its checksum", out);
         break;
     }
+    if (decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH)
+        inspect_write_once(out, NULL, &command->once);
 }
 
 static void write_json(FILE *out, const struct look_entry *entry, const struct decoded *decoded)
@@ -310,6 +312,8 @@ static void write_json(FILE *out, const struct look_entry *entry, const struct d
     const struct command *command = &decoded->command;
     if ((decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH) && command->as != 0)
         json_id(&json, "by_token", command->as);
+    if (decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH)
+        inspect_write_once(out, &json, &command->once);
     if (decoded->kind == BATCH) {
         write_ops_json(&json, "ops", command, 0, command->n);
     } else if (decoded->kind == TXN) {

@@ -142,11 +142,14 @@ static bool decode(const struct look_item *item, struct kv_item *kv, struct comm
     if (item->table == TABLE_HISTORY)
         return changes_read_head(item->content, &(struct changes_head){ 0 });
     const unsigned char *type = item->content.data;
+    if (inspect_is_answer(item))
+        return true;
     if (is_clock(item))
         return item->content.size == 8;
     if (is_bound_key(item))
         return true;
     return item->content.size > 0 && type[0] != COMMAND_BATCH && type[0] != COMMAND_AS && type[0] != COMMAND_TXN &&
+           type[0] != COMMAND_ONCE &&
            command_decode(item->content, ops, command) == OK &&
            (item->table == TABLE_AUTH) == (command->type != COMMAND_ANNOUNCE);
 }
@@ -178,6 +181,8 @@ void inspect_write_item(FILE *out, bool as_json, const struct look_item *item)
         inspect_write_changes_json(&json, item->content);
     } else if (item->table == TABLE_HISTORY) {
         inspect_write_changes(out, item->content);
+    } else if (inspect_is_answer(item)) {
+        inspect_write_answer(out, as_json ? &json : NULL, item);
     } else if (item->table == TABLE_AUTH) {
         write_auth(out, as_json ? &json : NULL, item, &command);
     } else if (as_json) {

@@ -40,6 +40,8 @@ static const struct {
     { ERR_NO_LEASE, 30 },
     { ERR_COMPACTED, 31 },
     { ERR_HELD, 32 },
+    { ERR_KEY_REUSED, 33 },
+    { ERR_KEYS_FULL, 34 },
 };
 
 enum { CODES = sizeof codes / sizeof codes[0], CODE_INTERNAL = 16 };

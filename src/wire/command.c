@@ -4,6 +4,7 @@
  * here are part of the replicated behaviour: changing one needs a new command type. */
 #include "command_auth.h"
 #include "command_lease.h"
+#include "command_once.h"
 #include "cursor.h"
 
 #include <holdfast/wire.h>
@@ -277,6 +278,19 @@ static enum err decode(struct slice bytes, bool judged, struct kv_op *ops, struc
     return type == COMMAND_ANNOUNCE ? decode_announce(&reader, out) : command_decode_auth(bytes, out);
 }
 
+/* A command with or without an idempotency key. */
+static enum err decode_once(struct slice bytes, bool judged, struct kv_op *ops, struct command *out)
+{
+    struct once once;
+    struct slice inner;
+    if (!command_split_once(bytes, &once, &inner))
+        return decode(bytes, judged, ops, out);
+    if (decode(inner, true, ops, out) != OK || out->type == COMMAND_KEEP_LEASE)
+        return ERR_CORRUPT;
+    out->once = once;
+    return OK;
+}
+
 static enum err decode_as(struct slice bytes, struct kv_op *ops, struct command *out)
 {
     struct reader reader = reader_of(bytes);
@@ -286,7 +300,7 @@ static enum err decode_as(struct slice bytes, struct kv_op *ops, struct command 
     struct slice inner = read_slice(&reader, reader.left);
     if (reader.bad || as == 0)
         return ERR_CORRUPT;
-    enum err err = decode(inner, true, ops, out);
+    enum err err = decode_once(inner, true, ops, out);
     out->as = as;
     return err;
 }
@@ -296,5 +310,5 @@ enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *o
     if (bytes.size == 0 || bytes.size > COMMAND_SIZE_MAX)
         return ERR_CORRUPT;
     bool judged = *(const unsigned char *)bytes.data == COMMAND_AS;
-    return judged ? decode_as(bytes, ops, out) : decode(bytes, false, ops, out);
+    return judged ? decode_as(bytes, ops, out) : decode_once(bytes, false, ops, out);
 }

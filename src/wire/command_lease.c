@@ -32,6 +32,12 @@ struct blob *command_encode_end_lease(uint64_t id)
     return encode(COMMAND_END_LEASE, false, id, HEADER_SIZE, &writer);
 }
 
+struct blob *command_encode_end_unused_lease(uint64_t id)
+{
+    struct writer writer;
+    return encode(COMMAND_END_LEASE, true, id, HEADER_SIZE, &writer);
+}
+
 struct blob *command_encode_keep_lease(uint64_t id, bool look)
 {
     struct writer writer;
@@ -51,7 +57,8 @@ enum err command_decode_lease(struct slice bytes, struct command *out)
         lease.single = flag == FLAG_SINGLE;
     }
     *out = (struct command){ .type = type, .lease = lease, .look = type == COMMAND_KEEP_LEASE && flag == FLAG_LOOK };
-    bool valid = reader_ended(&reader) && lease.id != 0 && flag <= (type != COMMAND_END_LEASE) &&
+    out->if_unused = type == COMMAND_END_LEASE && flag != 0;
+    bool valid = reader_ended(&reader) && lease.id != 0 && flag <= 1 &&
                  (type != COMMAND_SET_LEASE || lease_ttl_valid(lease.ttl_ms));
     return valid ? OK : ERR_CORRUPT;
 }

@@ -113,7 +113,7 @@ static bool result_err_valid(enum err err)
            err == ERR_OUT_OF_RANGE ||
            err == ERR_BAD_REQUEST || err == ERR_UNAUTHENTICATED || err == ERR_FORBIDDEN ||
            err == ERR_NO_ROLE || err == ERR_NO_TOKEN || err == ERR_TOKEN_EXISTS ||
-           err == ERR_NO_LEASE;
+           err == ERR_NO_LEASE || err == ERR_KEY_REUSED || err == ERR_KEYS_FULL;
 }
 
 struct blob *result_encode(const struct command_result *result)
@@ -128,7 +128,8 @@ struct blob *result_encode(const struct command_result *result)
     struct writer writer = writer_of(blob->data, size);
     write_u8(&writer, code_of_err(result->err));
     write_u8(&writer, ok && result->otherwise);
-    write_zeros(&writer, 2);
+    write_u8(&writer, result->replayed);
+    write_zeros(&writer, 1);
     write_u32(&writer, ok ? result->n : result->failed_op);
     write_u64(&writer, result->revision);
     write_u64(&writer, result->index);
@@ -194,13 +195,17 @@ enum err result_decode(struct slice bytes, struct kv_result *results, struct com
     *out = (struct command_result){ .results = results };
     uint8_t code = read_u8(&reader);
     uint8_t otherwise = read_u8(&reader);
-    read_zeros(&reader, 2);
+    uint8_t replayed = read_u8(&reader);
+    read_zeros(&reader, 1);
     uint32_t number = read_u32(&reader);
     out->revision = read_u64(&reader);
     out->index = read_u64(&reader);
     out->term = read_u64(&reader);
     if (reader.bad || !code_to_err(code, &out->err) || !result_err_valid(out->err) || otherwise > (out->err == OK))
         return ERR_CORRUPT;
+    if (replayed > 1)
+        return ERR_CORRUPT;
+    out->replayed = replayed;
     out->otherwise = otherwise;
     if (out->err == OK) {
         out->n = number;

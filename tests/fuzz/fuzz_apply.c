@@ -212,6 +212,28 @@ static void apply_auth(struct fuzz_input *in, uint8_t how)
     }
 }
 
+/* ---- idempotency keys: few of them, with short windows.  A repetition changes nothing. */
+
+static void apply_once(struct fuzz_input *in, uint8_t how)
+{
+    char key = (char)('a' + how % 4), done = (char)('a' + how / 4 % 8);
+    uint8_t window_ms = fuzz_u8(in);
+    struct once once = { slice_of(&key, 1), slice_of(&done, 1), window_ms % 2, window_ms };
+    struct blob *txn = take_txn(in), *payload = command_encode_once(&once, blob_slice(txn));
+    blob_unref(txn);
+    struct command_result a = *machine_apply(&busy, blob_ref(payload));
+    check_same_answer(&a, machine_apply(&calm, payload));
+    FUZZ_MUST(a.replayed == (a.index < busy.last));
+    if (!a.replayed && a.err != ERR_KEY_REUSED) {
+        struct command_result wanted = model_apply(&model, command_unwrap(blob_slice(payload)));
+        wanted.index = a.index;
+        wanted.term = a.term;
+        check_same_answer(&a, &wanted);
+    }
+    FUZZ_MUST(statemachine_revision(busy.sm) == model.revision);
+    FUZZ_MUST(statemachine_digest(busy.sm) == statemachine_digest(calm.sm));
+}
+
 /* ---- what is a node's own affair */
 
 static void stir(struct fuzz_input *in)
@@ -296,6 +318,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             apply(take_announce(&in), false);
         else if ((what = fuzz_u8(&in)) < 64)
             apply_bytes(&in);
+        else if (what >= 192)
+            apply_once(&in, what);
         else
             apply_auth(&in, what);
     }

@@ -38,7 +38,8 @@ static struct blob *encode_auth(const struct command *command)
     case COMMAND_SET_LEASE:
         return command_encode_lease(&command->lease);
     case COMMAND_END_LEASE:
-        return command_encode_end_lease(command->lease.id);
+        return command->if_unused ? command_encode_end_unused_lease(command->lease.id)
+                                  : command_encode_end_lease(command->lease.id);
     case COMMAND_KEEP_LEASE:
         return command_encode_keep_lease(command->lease.id, command->look);
     default:
@@ -76,6 +77,13 @@ static void fuzz_command(struct slice bytes)
         FUZZ_MUST(address_valid(command.member.raft_addr));
         FUZZ_MUST(address_valid(command.member.http_addr));
         again = command_encode_announce(&command.member);
+    }
+    FUZZ_MUST(slice_equal(blob_slice(again), command_unwrap(bytes)));
+    FUZZ_MUST(command_is_repeatable(bytes) == (command.once.key.size > 0));
+    if (once_is_given(&command.once)) {
+        struct blob *once = command_encode_once(&command.once, blob_slice(again));
+        blob_unref(again);
+        again = once;
     }
     if (command.as != 0) {
         struct blob *as = command_encode_as(command.as, blob_slice(again));

@@ -146,6 +146,7 @@ void rest_server_start(struct gate *gate)
     struct api_config config = { .listen = "",
                                     .default_timeout_ms = 500,
                                     .max_timeout_ms = 1000,
+                                    .idempotency_window_ms = 60 * 1000,
                                     .connections_max = 8,
                                     .now_ms = now_ms,
                                     .now_us = now_us, .cpu_us = now_us,

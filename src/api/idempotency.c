@@ -1,0 +1,48 @@
+/* idempotency.c - reads a write's idempotency key, and takes the fingerprint of the request.
+ *
+ * The fingerprint is of the request and not of its command, which may hold random ids. */
+#include "idempotency.h"
+
+static struct slice header(const struct call *call, const char *name)
+{
+    const char *text = http_request_header(call->http, name);
+    return text != NULL ? slice_text(text) : slice_of(NULL, 0);
+}
+
+/* The upper bits depend on the route alone.  So even a crafted collision cannot hand the result of
+ * one route to the handler of another. */
+static uint64_t fingerprint(const struct call *call)
+{
+    const uint32_t ignored = PARAMS_FORWARDED | PARAM_IDEMPOTENCY;
+    uint64_t sum = parameters_checksum(call->http, call->parameters.given & ~ignored);
+    sum = checksum(sum, http_request_path(call->http));
+    sum = checksum(sum, header(call, "If-Match"));
+    sum = checksum(sum, header(call, "If-None-Match"));
+    sum = checksum(sum, http_request_body(call->http));
+    return checksum(call->route->methods, slice_text(call->route->path)) << 48 | sum >> 16;
+}
+
+bool idempotency_read(struct call *call, struct problem *problem)
+{
+    if ((call->route->parameters & PARAM_IDEMPOTENCY) == 0)
+        return true;
+    struct slice key = header(call, "Idempotency-Key"), done = header(call, "Idempotency-Done");
+    bool has_window = (call->parameters.given & PARAM_IDEMPOTENCY) != 0;
+    if ((key.data != NULL || has_window) && !once_key_valid(key))
+        return problem_set(problem, ERR_BAD_REQUEST, "curl -H \"Idempotency-Key: $(uuidgen)\" ...",
+                           "header Idempotency-Key must have 1 to %d visible ASCII characters",
+                           IDEMPOTENCY_KEY_MAX);
+    if (!once_done_valid(done))
+        return problem_set(problem, ERR_BAD_REQUEST, "",
+                           "header Idempotency-Done takes at most %d keys, with one space between "
+                           "them", IDEMPOTENCY_DONE_MAX);
+    call->once.done = done;
+    if (key.size == 0)
+        return true;
+    call->once.key = key;
+    call->once.fingerprint = fingerprint(call);
+    call->once.window_ms = call->front->api->defaults.idempotency_window_ms;
+    if (has_window && call->parameters.idempotency_window_ms < call->once.window_ms)
+        call->once.window_ms = (uint32_t)call->parameters.idempotency_window_ms;
+    return true;
+}

@@ -1,0 +1,63 @@
+/* inspect_answers.c - idempotency keys: in the log, and with their answers in the state. */
+#include "inspect.h"
+
+#include <inttypes.h>
+
+void inspect_write_once(FILE *out, struct json *json, const struct once *once)
+{
+    if (json != NULL && once->done.size > 0)
+        json_string(json, "idempotency_done", once->done);
+    if (once->key.size == 0)
+        return;
+    if (json != NULL)
+        json_string(json, "idempotency_key", once->key);
+    else
+        fprintf(out, "  idempotency key %.*s", (int)once->key.size, (const char *)once->key.data);
+}
+
+bool inspect_is_answer(const struct look_item *item)
+{
+    if (item->table != TABLE_AUTH || item->key.size == 0 ||
+        *(const char *)item->key.data != ANSWER_ROW)
+        return false;
+    if (item->key.size == 1)
+        return answer_clock_decode(item->content, &(struct answer_clock){ 0 });
+    return answer_row_decode(item->key, item->content, &(struct answer_row){ 0 });
+}
+
+static void write_clock(FILE *out, struct json *json, struct slice value)
+{
+    struct answer_clock clock;
+    answer_clock_decode(value, &clock);
+    if (json != NULL)
+        json_u64(json, "idempotency_clock_ms", clock.elapsed_ms);
+    else
+        fprintf(out, "idempotency clock at %" PRIu64 " ms", clock.elapsed_ms);
+}
+
+void inspect_write_answer(FILE *out, struct json *json, const struct look_item *item)
+{
+    static struct kv_result results[BATCH_OPS_MAX];
+    struct command_result result;
+    struct answer_row row;
+    if (!answer_row_decode(item->key, item->content, &row)) {
+        write_clock(out, json, item->content);
+        return;
+    }
+    if (result_decode(row.result, results, &result) != OK)
+        result = (struct command_result){ .err = ERR_CORRUPT };
+    if (json == NULL) {
+        fprintf(out, "idempotency key %.*s: %s at revision %" PRIu64 ", until %" PRIu64 " ms",
+                (int)row.key.size, (const char *)row.key.data, err_name(result.err),
+                result.revision, row.since_ms + row.window_ms);
+        if (row.owner != 0)
+            fprintf(out, ", token %016" PRIx64, row.owner);
+        return;
+    }
+    json_string(json, "idempotency_key", row.key);
+    json_text(json, "answer", err_name(result.err));
+    json_u64(json, "revision", result.revision);
+    json_u64(json, "until_ms", row.since_ms + row.window_ms);
+    if (row.owner != 0)
+        json_id(json, "token", row.owner);
+}
