@@ -90,6 +90,10 @@ PKG_CHECK_MODULES([MD], [libmd], [],
   [AC_MSG_ERROR([libmd is needed (Debian: libmd-dev)])])
 PKG_CHECK_MODULES([OPENSSL], [openssl >= 3.0], [],
   [AC_MSG_ERROR([OpenSSL 3.0 or newer is needed (Debian: libssl-dev)])])
+PKG_CHECK_MODULES([GRPC], [libnghttp2 >= 1.52 libprotobuf-c >= 1.4], [],
+  [AC_MSG_ERROR([nghttp2 and protobuf-c are needed (Debian: libnghttp2-dev libprotobuf-c-dev)])])
+AC_CHECK_PROGS([PROTOC_C], [protoc-c])
+AS_IF([test -z "$PROTOC_C"], [AC_MSG_ERROR([protoc-c is needed (Debian: protobuf-c-compiler)])])
 PKG_CHECK_MODULES([CHECK], [check >= 0.15], [have_check=yes], [have_check=no])
 AM_CONDITIONAL([HAVE_CHECK], [test "x$have_check" = xyes])
 
@@ -128,8 +132,8 @@ CFLAGS=$save_CFLAGS LIBS=$save_LIBS
 AC_SEARCH_LIBS([pthread_create], [pthread])
 AC_SEARCH_LIBS([ns_parserr], [resolv])
 # One list for all: --as-needed drops what a program does not use.
-AC_SUBST([LIBRARY_CFLAGS], ["$EVENT_CFLAGS $CJSON_CFLAGS $CURL_CFLAGS $XXHASH_CFLAGS $EDIT_CFLAGS $MD_CFLAGS $OPENSSL_CFLAGS $CHECK_CFLAGS"])
-AC_SUBST([LIBRARY_LIBS], ["$LMDB_LIBS $EVENT_LIBS $CJSON_LIBS $CURL_LIBS $XXHASH_LIBS $UNISTRING_LIBS $EDIT_LIBS $MD_LIBS $OPENSSL_LIBS"])
+AC_SUBST([LIBRARY_CFLAGS], ["$EVENT_CFLAGS $CJSON_CFLAGS $CURL_CFLAGS $XXHASH_CFLAGS $EDIT_CFLAGS $MD_CFLAGS $OPENSSL_CFLAGS $GRPC_CFLAGS $CHECK_CFLAGS"])
+AC_SUBST([LIBRARY_LIBS], ["$LMDB_LIBS $EVENT_LIBS $CJSON_LIBS $CURL_LIBS $XXHASH_LIBS $UNISTRING_LIBS $EDIT_LIBS $MD_LIBS $OPENSSL_LIBS $GRPC_LIBS"])
 AC_ARG_WITH([bash-completion-dir],
   [AS_HELP_STRING([--with-bash-completion-dir=DIR], [where the completion file is installed])],
   [bashcompletiondir=$withval], [bashcompletiondir='${datadir}/bash-completion/completions'])

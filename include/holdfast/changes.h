@@ -22,6 +22,7 @@ enum {
 struct kv_version {
     uint64_t create_revision, revision, version;
     struct slice value;
+    uint64_t lease; /* 0: none */
 };
 
 struct kv_change {
@@ -47,7 +48,7 @@ struct change_list {
 
 /* Empties the list, drops its references, and begins with this revision. */
 void changes_begin(struct change_list *list, uint64_t revision, uint64_t time_ms);
-/* Copies the change.  Of `after` only the value matters: the numbers follow from those before. */
+/* Copies the change.  Of `after` only value and lease matter: the numbers follow from those before. */
 void changes_add(struct change_list *list, const struct kv_change *change);
 /* The list is complete: `parts` may be read and referenced.  Without a change there are none. */
 void changes_end(struct change_list *list);

@@ -44,6 +44,8 @@ struct http_config {
     uint32_t write_timeout_ms;   /* a client that reads nothing for this long is disconnected */
     int priority;                /* libevent priority of its connections */
     bool large_io;               /* peer connections: 1 MiB reads and writes */
+    const char *grpc_too_large; /* if not NULL, gRPC is served too (grpc.h), and this is the error
+                                   text for a message above body_max */
     struct tls *tls; /* if not NULL, only TLS is spoken; the handshake has headers_timeout_ms */
 };
 

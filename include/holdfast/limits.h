@@ -13,11 +13,13 @@ enum {
     BATCH_RESULT_MAX = 4 * 1024 * 1024,       /* what its gets and lists return, in all */
     BATCH_PREFIXES_MAX = 16,                  /* its deletes, lists and comparisons by prefix */
     BATCH_PREFIX_KEYS_MAX = 100 * 1000,       /* keys that these deletes and comparisons may touch, in all */
+    PROGRAM_RANGES_MAX = 128,                 /* operations on ranges in one transaction of etcd */
     PAGE_KEYS_MAX = 1000,                     /* keys in one page of a list */
     PAGE_BYTES_MAX = 1024 * 1024,             /* keys and values in one page, but at least one key */
     COMMAND_SIZE_MAX = 2 * 1024 * 1024,       /* one encoded command; a full batch body fits */
     HTTP_THREADS_MAX = 16,                    /* that speak HTTP beside the loop */
     HTTP_HELD_MAX = 128 * 1024 * 1024,        /* bodies and unsent answers above 16 KiB, in all */
+    GRPC_STREAMS_MAX = 4096,                  /* calls at a time on one connection */
     PEER_STREAMS_MAX = 4,                     /* from one node; each may hold most of a body */
     PEER_HELD_MAX = 64 * 1024 * 1024,         /* the same on the port for the nodes, from strangers */
     PEER_BODY_MAX = 8 * 1024 * 1024,          /* one exchange between nodes */

@@ -118,6 +118,7 @@ enum op_type {
     OP_GET,      /* the same, and returns one item */
     OP_LIST,     /* the same, and returns a page of items */
     OP_WATCH,    /* completed when keys of a range have changed, or with OK and no changes at its deadline */
+    OP_HURRY,    /* completed at once; watches that are `hurried` then end within milliseconds */
     OP_STATUS,   /* completed at once: for what `status`, `cluster` and `stats` return */
     OP_INFO,     /* the cluster as the leader sees it */
     OP_CHANGE,   /* change the members */
@@ -290,6 +291,7 @@ struct node_status {
     raft_term term;
     raft_index commit, applied, first, last, durable; /* durable: applied and in the state store */
     uint64_t revision, keys;
+    uint64_t compacted; /* statemachine_compacted */
     uint64_t digest; /* of the state after the applied entry */
     enum state_doubt doubt;
     bool has_identities;        /* roles or tokens */

@@ -162,6 +162,8 @@ struct kv_count *statemachine_followed(const struct statemachine *sm);
 void statemachine_keep_history(struct statemachine *sm, uint64_t bytes, uint64_t age_ms);
 /* All changes from this revision on are here; the state's next revision if there are none. */
 uint64_t statemachine_first_change(const struct statemachine *sm);
+/* The revision of the latest COMMAND_COMPACT, or 0.  Only etcd's API is bound by it. */
+uint64_t statemachine_compacted(const struct statemachine *sm);
 /* A part of a revision's changes.  `shared`: it stands in memory, and may be kept by reference; NULL: it does not, and the
  * bytes are valid until the call returns.  False: no more. */
 typedef bool change_fn(void *arg, const struct changes_head *head, struct slice part, struct blob *shared);

@@ -79,6 +79,9 @@ enum command_type {
     COMMAND_END_LEASE = 11,  /* it has expired, or was revoked: its keys are deleted */
     COMMAND_KEEP_LEASE = 12, /* answered by the leader; never in the log */
     COMMAND_ONCE = 13,       /* an idempotency key, then any command but 2, 7, 8, 12 and 13 */
+    /* For etcd's API: */
+    COMMAND_PROGRAM = 16,    /* a batch in which guards decide which operations are skipped */
+    COMMAND_COMPACT = 17,    /* its clients may no longer read revisions before this one */
 };
 
 enum kv_op_type {
@@ -91,6 +94,12 @@ enum kv_op_type {
     KV_LIST = 6,
     KV_COMPARE = 7,        /* a comparison with what one key holds, */
     KV_COMPARE_PREFIX = 8, /* or with what each key that begins so holds */
+    /* Only in a COMMAND_PROGRAM, which also has KV_SET and KV_DELETE: */
+    KV_RANGE = 9,          /* counts the keys, and returns the first `number` of them */
+    KV_DELETE_RANGE = 10,  /* deletes the first `number` keys */
+    KV_GUARD = 11,         /* a comparison with the state before the program; skips unless it holds
+                              for every key.  An empty range counts as one absent key */
+    KV_SKIP = 12,          /* always skips.  Also the result of an operation that was skipped */
 };
 
 enum kv_condition {
@@ -108,6 +117,7 @@ enum kv_aspect {
     ASPECT_REVISION,
     ASPECT_CREATE_REVISION,
     ASPECT_VERSION,
+    ASPECT_LEASE,      /* only in a guard */
 };
 enum kv_relation { RELATION_EQ = 1, RELATION_NE, RELATION_LT, RELATION_LTE, RELATION_GT, RELATION_GTE };
 
@@ -123,12 +133,19 @@ struct kv_op {
     struct slice value; /* KV_SET, and comparisons with a value; 0..VALUE_SIZE_MAX bytes */
     uint64_t lease;     /* KV_SET in a COMMAND_TXN: the key ends with this lease; 0: with none */
     uint64_t ttl_ms;    /* the lease is a new one, for this key alone; 0: it exists */
+    /* Only in a COMMAND_PROGRAM: */
+    struct slice end;   /* of the range, excluded; size 0: no bound */
+    uint16_t skip;      /* KV_GUARD, KV_SKIP: how many of the following operations */
+    bool ranged;        /* it is about the keys from `key`, which may be empty, up to `end` */
+    bool keys_only;     /* KV_RANGE: without values */
+    bool keep_value, keep_lease; /* KV_SET: these stay as they are; the key must exist */
 };
 
 /* Else it only reads. */
 static inline bool kv_op_writes(const struct kv_op *op)
 {
-    return op->type == KV_SET || op->type == KV_ADD || op->type == KV_DELETE || op->type == KV_DELETE_PREFIX;
+    return op->type == KV_SET || op->type == KV_ADD || op->type == KV_DELETE ||
+           op->type == KV_DELETE_PREFIX || op->type == KV_DELETE_RANGE;
 }
 
 static inline bool kv_op_has_prefix(const struct kv_op *op)
@@ -153,6 +170,9 @@ size_t command_txn_size(const struct kv_op *ops, uint32_t n);
 size_t command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then, uint32_t n_else, unsigned char *out);
 /* These operations are not for a COMMAND_BATCH. */
 bool command_needs_txn(const struct kv_op *ops, uint32_t n);
+/* 0..BATCH_OPS_MAX operations.  The node refuses a result that is above COMMAND_SIZE_MAX. */
+struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
+struct blob *command_encode_compact(uint64_t revision);
 struct blob *command_encode_announce(const struct member_info *member);
 
 /* ---- roles and tokens; their commands are also the rows of the state */
@@ -236,6 +256,7 @@ struct command {
     uint32_t n_if, n_then;     /* comparisons come first, then the operations for when they hold; a batch has only these */
     struct kv_op *ops;         /* batch, transaction: points into the caller's array */
     struct member_info member; /* announce */
+    uint64_t revision;         /* compact */
     struct lease_info lease;   /* set lease; end, keep: only the id */
     bool look;                 /* keep lease: does not renew it */
     bool if_unused;            /* end lease: only if no key is bound to it */
@@ -246,7 +267,8 @@ struct command {
 
 static inline bool command_has_ops(const struct command *command)
 {
-    return command->type == COMMAND_BATCH || command->type == COMMAND_TXN;
+    return command->type == COMMAND_BATCH || command->type == COMMAND_TXN ||
+           command->type == COMMAND_PROGRAM;
 }
 
 /* Decodes into `ops`, an array of BATCH_OPS_MAX places. ERR_CORRUPT if it is no command. */
@@ -256,21 +278,22 @@ MUST_CHECK enum err command_decode(struct slice bytes, struct kv_op *ops, struct
 
 struct kv_result {
     enum kv_op_type type;
-    bool found;               /* get, delete: the key was there */
+    bool found;               /* get, delete: the key was there; guard: it holds */
     bool created;             /* set, add: it was not there before */
-    bool more;                /* list: there are further keys */
+    bool more;                /* list, delete range: there are further keys */
     uint64_t revision;        /* set, add, get: the key's revision after it */
     uint64_t create_revision; /* set, add, get */
     uint64_t version;         /* set, add, get: 1 when created, one more with each set */
-    uint64_t deleted;         /* delete, delete prefix: how many keys */
-    struct slice value;       /* get, add; list: its items, for kv_items_next */
+    uint64_t deleted;         /* deletes: how many keys */
+    uint64_t count;           /* range: all of its keys */
+    struct slice value;       /* get, add; list, range: its items, for kv_items_next */
 };
 
 struct kv_item {
     struct slice key;
     struct slice value;
     uint64_t revision, create_revision, version;
-    uint64_t lease; /* 0: none.  Not in lists that travel */
+    uint64_t lease; /* 0: none.  Not in the result of a KV_LIST */
 };
 
 /* Items one after the other, as a list returns them. */

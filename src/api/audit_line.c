@@ -53,6 +53,14 @@ static void write_bytes(struct json *out, const char *name, struct slice bytes, 
         json_bool(out, "cut", true);
 }
 
+static void write_operation(struct json *out, const struct kv_op *op, bool refused)
+{
+    json_text(out, "type", op->ranged ? "delete_range" : batch_type_name(op->type));
+    write_bytes(out, op->ranged ? "start" : batch_key_member(op->type), op->key, refused);
+    if (op->ranged)
+        write_bytes(out, "end", op->end, refused);
+}
+
 /* Each key that a batch or transaction was to change; of a transaction that was applied, those that it did. */
 static void write_operations(struct json *out, struct call *call, bool refused)
 {
@@ -69,11 +77,12 @@ static void write_operations(struct json *out, struct call *call, bool refused)
     end = cut ? first + CUT_OPERATIONS : end;
     json_open(out, "operations", '[');
     for (uint32_t i = first; i < end; i++) {
-        if (!kv_op_writes(&command.ops[i]))
+        bool skipped = command.type == COMMAND_PROGRAM && op->err == OK && op->result != NULL &&
+                       i < op->result->n && op->result->results[i].type == KV_SKIP;
+        if (skipped || !kv_op_writes(&command.ops[i]))
             continue;
         json_open(out, NULL, '{');
-        json_text(out, "type", batch_type_name(command.ops[i].type));
-        write_bytes(out, batch_key_member(command.ops[i].type), command.ops[i].key, refused);
+        write_operation(out, &command.ops[i], refused);
         json_close(out, '}');
     }
     json_close(out, ']');

@@ -31,7 +31,7 @@ struct wanted {
 /* How long it has been idle; 0: it must not be closed. */
 static uint64_t yielding_ms(const struct connection *c, const struct wanted *wanted)
 {
-    if (c == wanted->except || c->is_deferred || c->phase == PHASE_HANDLING ||
+    if (c == wanted->except || c->is_deferred || c->in_use || c->phase == PHASE_HANDLING ||
         c->trusted != wanted->trusted || (wanted->bytes && c->held == 0) ||
         still_ms(c) < c->server->config.still_ms)
         return 0;

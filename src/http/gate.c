@@ -11,6 +11,7 @@
 #include "connection.h"
 #include "refuse.h"
 #include "evict.h"
+#include "h2.h"
 
 #include <holdfast/panic.h>
 
@@ -159,13 +160,17 @@ static void gate_head(struct connection *connection)
     case SCAN_END:
         break;
     }
-    if (!head_parse(data, end, config->body_max, &connection->head, &refusal)) {
+    bool is_h2 = h2_begins(connection, slice_of(data, end));
+    if (!is_h2 && !head_parse(data, end, config->body_max, &connection->head, &refusal)) {
         refuse(connection, &refusal);
         return;
     }
     if (hidden)
         give_back(connection, size);
-    head_passed(connection, end);
+    if (is_h2)
+        h2_start(connection);
+    else
+        head_passed(connection, end);
 }
 
 /* Judges the last `added` bytes of the input. */
@@ -182,6 +187,8 @@ static void judge(struct connection *connection, size_t added)
     case PHASE_HANDLING:
     case PHASE_WRITING:
         break; /* sent ahead: judged in its turn */
+    case PHASE_H2:
+        break;
     case PHASE_TUNNEL:
         connection->since_ms = connection->server->now_ms;
         break;

@@ -5,8 +5,8 @@
 
 #include <holdfast/panic.h>
 
-#include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 
 static void decode_target(struct http_request *request, struct refusal *refusal)
 {
@@ -33,26 +33,40 @@ static void keep_peer(struct http_request *request)
     char *address = NULL;
     ev_uint16_t port;
     evhttp_connection_get_peer(request->connection->evcon, &address, &port);
-    snprintf(request->peer, sizeof request->peer, "%s", address != NULL ? address : "");
+    *stpncpy(request->peer, address != NULL ? address : "", sizeof request->peer - 1) = '\0';
+}
+
+static struct http_request *allocate(struct connection *connection, const char *target)
+{
+    size_t size = strlen(target);
+    /* Not zeroed: `query` and `space` are large, and few of them used. */
+    struct http_request *request = memory_grow(NULL, 1, sizeof *request + size + 1);
+    memset(request, 0, offsetof(struct http_request, query.parameters));
+    request->server = connection->server;
+    request->connection = connection;
+    request->target = slice_of(target, size);
+    keep_peer(request);
+    return request;
+}
+
+struct http_request *request_of_stream(struct connection *connection, struct grpc_stream *stream,
+                                       const char *path, struct slice headers, struct slice body)
+{
+    struct http_request *request = allocate(connection, path);
+    request->stream = stream;
+    request->method = HTTP_POST;
+    request->path = request->target;
+    request->headers = headers;
+    request->body = body;
+    return request;
 }
 
 struct http_request *request_new(struct connection *connection, struct evhttp_request *ev,
                                  struct refusal *refusal)
 {
-    const char *uri = evhttp_request_get_uri(ev);
-    size_t size = strlen(uri);
-    /* Not zeroed: `query` and `space` are large, and few of them used. */
-    struct http_request *request = memory_grow(NULL, 1, sizeof *request + size + 1);
-    request->answered = false;
-    request->server = connection->server;
-    request->connection = connection;
+    struct http_request *request = allocate(connection, evhttp_request_get_uri(ev));
     request->ev = ev;
     request->method = connection->head.method;
-    request->target = slice_of(uri, size);
-    request->path = slice_of(NULL, 0);
-    request->user = NULL;
-    keep_peer(request);
-    request->query.n = 0;
     refusal->status = 0;
     decode_target(request, refusal);
     connection->request = request;
@@ -78,7 +92,7 @@ struct slice http_request_target(const struct http_request *request)
 struct slice http_request_body(struct http_request *request)
 {
     if (request->ev == NULL)
-        return slice_of(NULL, 0);
+        return request->body;
     struct evbuffer *body = evhttp_request_get_input_buffer(request->ev);
     size_t size = evbuffer_get_length(body);
     return slice_of(size > 0 ? evbuffer_pullup(body, -1) : NULL, size);
@@ -114,10 +128,22 @@ void http_request_peer(const struct http_request *request, char out[HTTP_PEER_MA
     memcpy(out, request->peer, HTTP_PEER_MAX);
 }
 
+const char *request_find_header(struct slice headers, const char *name)
+{
+    for (size_t at = 0; at < headers.size;) {
+        const char *own = (const char *)headers.data + at;
+        size_t size = strlen(own) + 1;
+        if (strcasecmp(own, name) == 0)
+            return own + size;
+        at += size + strlen(own + size) + 1;
+    }
+    return NULL;
+}
+
 const char *http_request_header(const struct http_request *request, const char *name)
 {
     if (request->ev == NULL)
-        return NULL;
+        return request_find_header(request->headers, name);
     return evhttp_find_header(evhttp_request_get_input_headers(request->ev), name);
 }
 

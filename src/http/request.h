@@ -8,5 +8,9 @@
  * it. */
 struct http_request *request_new(struct connection *connection, struct evhttp_request *ev,
                                  struct refusal *refusal);
+/* For a gRPC call.  Everything is borrowed; `headers` holds name, NUL, value, NUL, ... */
+struct http_request *request_of_stream(struct connection *connection, struct grpc_stream *stream,
+                                       const char *path, struct slice headers, struct slice body);
+const char *request_find_header(struct slice headers, const char *name);
 
 #endif

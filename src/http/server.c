@@ -2,6 +2,7 @@
 #include "accept.h"
 #include "connection.h"
 #include "gate.h"
+#include "h2.h"
 #include "listen.h"
 #include "refuse.h"
 #include "request.h"
@@ -214,6 +215,8 @@ void http_server_stop(struct http_server *server)
         next = TAILQ_NEXT(c, entry);
         if (c->phase == PHASE_IDLE)
             connection_cut(c);
+        else if (c->phase == PHASE_H2)
+            h2_stop(c);
     }
 }
 
@@ -230,6 +233,8 @@ void http_server_free(struct http_server *server)
     struct connection *connection;
     TAILQ_FOREACH (connection, &server->connections, entry) {
         struct http_request *request = connection->request;
+        if (connection->phase == PHASE_H2)
+            h2_flush(connection);
         if (request == NULL)
             continue;
         /* evhttp frees its half with the connection; ours is freed by http_reply. */

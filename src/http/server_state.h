@@ -25,6 +25,7 @@ enum phase {
     PHASE_HANDLING, /* the handler has the request, or gets it in this loop turn */
     PHASE_WRITING,  /* the response is being sent */
     PHASE_TUNNEL,   /* no longer HTTP */
+    PHASE_H2,       /* HTTP/2 */
     PHASE_LEAVING,  /* sends its last response, then waits for the client to close */
 };
 
@@ -49,6 +50,8 @@ struct connection {
     struct evhttp_request *answered; /* WRITING: evhttp's half, until all is written */
     void (*lost)(void *arg);      /* a stream's or tunnel's: called when the connection is gone */
     void *lost_arg;
+    struct h2 *h2;    /* H2 */
+    bool in_use;      /* H2: its handlers are running, so it must not be closed for others */
     bool editing;     /* we change the input ourselves */
     bool shut;        /* LEAVING: the last response is sent */
     bool deaf;        /* LEAVING: the client sends no more, but may still read */
@@ -111,6 +114,8 @@ struct http_request {
     struct http_server *server;    /* NULL once the server was freed */
     struct connection *connection; /* NULL once it is gone */
     struct evhttp_request *ev;     /* NULL once the server was freed */
+    struct grpc_stream *stream;    /* instead of `ev`, with the next two; or NULL */
+    struct slice headers, body;
     enum http_method method;
     struct slice target, path;
     char peer[HTTP_PEER_MAX]; /* the client's address, which stays when the connection is gone */

@@ -9,6 +9,7 @@
 #include "connection.h"
 #include "refuse.h"
 #include "evict.h"
+#include "h2.h"
 #include "secure.h"
 
 #include <holdfast/clock.h>
@@ -116,6 +117,9 @@ static void look_at(struct connection *connection)
         break;
     case PHASE_WRITING:
         look_at_output(connection);
+        break;
+    case PHASE_H2:
+        h2_sweep(connection);
         break;
     case PHASE_LEAVING:
         if (passed > LINGER_MS)

@@ -162,9 +162,11 @@ void access_explain(struct op *op, uint32_t failed_op)
     if (command.type == COMMAND_END_LEASE)
         snprintf(op->why_room, sizeof op->why_room, "write on all keys of the lease");
     else if (!command_has_ops(&command))
-        auth_name_areas(AREA_AUTH, op->why_room);
+        auth_name_areas(command.type == COMMAND_COMPACT ? AREA_OPERATE : AREA_AUTH, op->why_room);
     else if (failed_op >= command.n)
         return;
+    else if (failed->ranged)
+        auth_name_range(access, failed->key, failed->end, op->why_room);
     else if (kv_op_has_prefix(failed))
         auth_name_prefix(access, failed->key, op->why_room);
     else

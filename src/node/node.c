@@ -134,6 +134,10 @@ static void carry_out(struct node *node, struct op *op)
     case OP_WATCH:
         watches_submit(node, op);
         break;
+    case OP_HURRY:
+        watches_hurry(node);
+        status_complete(node, op);
+        break;
     case OP_STATUS:
         status_complete(node, op);
         break;

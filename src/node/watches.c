@@ -12,6 +12,7 @@
 
 enum {
     SWEEP_MS = 200,             /* how exactly deadlines are kept: a scan of all watches */
+    SWEPT_PER_MS = 1000,        /* a sweep that is asked for waits 1 ms for this many watches */
     WORK_PER_TURN = 32 * 1024,  /* changes looked at */
     FIRST_CHANGE = 2,           /* revision 1 is the empty store */
     WORK_ANSWER = 64,           /* answering a watch is as much work as looking at so many */
@@ -300,6 +301,13 @@ void watches_sweep(struct node *node, uint64_t now_ms)
     all->auth_version = version;
     TAILQ_FOREACH_SAFE (op, &all->ops, link, next)
         look_at(node, op, now_ms, judge);
+}
+
+void watches_hurry(struct node *node)
+{
+    struct watches *all = node->watches;
+    all->sweep_ms = least(all->sweep_ms, node_now(node) + 1 + all->n / SWEPT_PER_MS);
+    node_wake(node);
 }
 
 void watches_refuse_all(struct node *node, enum err err)

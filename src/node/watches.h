@@ -14,6 +14,7 @@ void watches_applied(struct node *node);   /* after each entry */
 void watches_jumped(struct node *node, uint64_t revision); /* a snapshot has replaced the state, which was at this one */
 void watches_run(struct node *node);
 void watches_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
+void watches_hurry(struct node *node);                  /* brings the next sweep forward */
 void watches_refuse_all(struct node *node, enum err err);
 uint64_t watches_deadline(const struct node *node);
 

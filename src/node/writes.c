@@ -63,11 +63,31 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
  * every node.  So the leader proposes such writes one at a time, with pauses that leave most of the
  * time to others. */
 
-/* True: there are `*left` keys with this prefix, or more.  Else their number is taken off. */
-static bool has_many(struct node *node, struct slice prefix, uint64_t *left)
+static struct list_query query_of(const struct kv_op *op)
+{
+    struct list_query query = { .limit = (uint32_t)least(op->number, PAGE_KEYS_MAX),
+                                .end = op->end, .keys_only = op->keys_only };
+    *(op->ranged ? &query.start : &query.prefix) = op->key;
+    return query;
+}
+
+static bool returns_values(const struct kv_op *op)
+{
+    return op->type == KV_GET || op->type == KV_LIST || op->keep_value ||
+           (op->type == KV_RANGE && op->number > 0);
+}
+
+static bool names_one_key(const struct kv_op *op)
+{
+    return !op->ranged && !kv_op_has_prefix(op);
+}
+
+/* True: its prefix or range has `*left` keys, or more.  Else their number is taken off. */
+static bool has_many(struct node *node, const struct kv_op *op, uint64_t *left)
 {
     struct kv_count count;
-    kv_count_begin(&count, &(struct list_query){ .prefix = prefix });
+    const struct list_query query = query_of(op);
+    kv_count_begin(&count, &query);
     if (statemachine_read_begin(node->sm) != OK)
         return true;
     enum err err = statemachine_count(node->sm, &count, *left);
@@ -84,11 +104,11 @@ static void add_size(void *bytes, const struct kv_item *item)
 /* Bytes that a get or a list returns, by what the keys hold now. */
 static size_t returned_by(struct node *node, const struct kv_op *op)
 {
-    struct list_query query = { .prefix = op->key, .limit = (uint32_t)op->number };
+    struct list_query query = query_of(op);
     struct list_result list;
     struct kv_item item;
     size_t bytes = 0;
-    if (op->type == KV_GET)
+    if (names_one_key(op))
         return statemachine_get(node->sm, op->key, &item) == OK ? item.value.size : 0;
     bool read = statemachine_list(node->sm, &query, add_size, &bytes, &list) == OK;
     return read && (!list.more || list.count == query.limit) ? bytes : WIDE_BYTES + 1; /* or it was much work */
@@ -106,9 +126,9 @@ static bool returns_much(struct node *node, const struct command *batch)
         all += op->value.size;
         if (op->value.size > largest)
             largest = op->value.size;
-        if (op->type != KV_GET && op->type != KV_LIST)
+        if (!returns_values(op))
             continue;
-        size_t now = returned_by(node, op), set = op->type == KV_GET ? largest : all;
+        size_t now = returned_by(node, op), set = names_one_key(op) ? largest : all;
         bytes += now > set ? now : set;
     }
     statemachine_read_end(node->sm);
@@ -120,9 +140,9 @@ static bool is_wide(struct node *node, const struct command *batch)
     uint64_t left = WIDE_KEYS;
     bool returns = false;
     for (uint32_t i = 0; i < batch->n; i++) {
-        enum kv_op_type type = batch->ops[i].type;
-        returns |= type == KV_GET || type == KV_LIST;
-        if ((type == KV_DELETE_PREFIX || type == KV_COMPARE_PREFIX) && has_many(node, batch->ops[i].key, &left))
+        const struct kv_op *op = &batch->ops[i];
+        returns |= returns_values(op);
+        if (!names_one_key(op) && op->type != KV_LIST && has_many(node, op, &left))
             return true;
     }
     return returns && returns_much(node, batch);
@@ -145,7 +165,7 @@ static bool only_deletes(const struct command *command)
             return false;
     return command_has_ops(command) || command->type == COMMAND_DELETE_ROLE ||
            command->type == COMMAND_DELETE_TOKEN || command->type == COMMAND_TIME ||
-           command->type == COMMAND_END_LEASE;
+           command->type == COMMAND_END_LEASE || command->type == COMMAND_COMPACT;
 }
 
 /* What gets and lists return is stored with the idempotency key, and needs room. */

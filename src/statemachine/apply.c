@@ -35,11 +35,12 @@ static void list_change(struct statemachine *sm, struct slice key, const struct 
 {
     struct kv_change change = { .key = key, .existed = before != NULL, .exists = after != NULL };
     if (before != NULL)
-        change.before = (struct kv_version){ before->create_revision, before->revision, before->version, before->value };
+        change.before = (struct kv_version){ before->create_revision, before->revision,
+                                             before->version, before->value, before->lease };
     change.old_elsewhere = before != NULL && before->revision >= sm->changes.segment &&
                            before->revision < sm->changes.revision;
     if (after != NULL)
-        change.after.value = after->value;
+        change.after = (struct kv_version){ .value = after->value, .lease = after->lease };
     changes_add(&sm->changes, &change);
 }
 
@@ -107,10 +108,14 @@ static enum err apply_get(struct statemachine *sm, const struct row *row, struct
     return OK;
 }
 
-static enum err delete_walked(struct statemachine *sm, struct walk *walk, struct kv_result *result)
+static enum err delete_walked(struct statemachine *sm, struct walk *walk, uint64_t most,
+                              struct kv_result *result)
 {
     unsigned char key[KEY_SIZE_MAX];
     while (!walk->ended) {
+        result->more = result->deleted == most;
+        if (result->more)
+            break;
         if (++sm->batch.prefix_keys > BATCH_PREFIX_KEYS_MAX)
             return ERR_TOO_LARGE;
         /* Step on first, by a copy of the key: deleting may free the node that holds it. */
@@ -125,13 +130,13 @@ static enum err delete_walked(struct statemachine *sm, struct walk *walk, struct
     return OK;
 }
 
-static enum err delete_range(struct statemachine *sm, const struct range *range,
+static enum err delete_range(struct statemachine *sm, const struct range *range, uint64_t most,
                              struct kv_result *result)
 {
     struct walk walk;
     enum err err = walk_open(&walk, sm, range);
     if (err == OK)
-        err = delete_walked(sm, &walk, result);
+        err = delete_walked(sm, &walk, most, result);
     walk_close_part(&walk);
     return err;
 }
@@ -193,7 +198,7 @@ static enum err apply_delete_prefix(struct statemachine *sm, const struct kv_op 
             bool within = deleted != NULL && slice_has_prefix(deleted->key, op->key);
             struct range range = { .lower = from, .after = after, .work = batch->work,
                                    .upper = within ? deleted->key : slice_prefix_end(op->key, end) };
-            err = delete_range(sm, &range, result);
+            err = delete_range(sm, &range, UINT64_MAX, result);
             if (!within || batch->passed_size > 0)
                 break;
         }
@@ -224,6 +229,25 @@ static enum err apply_add(struct statemachine *sm, const struct kv_op *op, const
     return OK;
 }
 
+static enum err apply_delete_range(struct statemachine *sm, const struct kv_op *op,
+                                   struct kv_result *result)
+{
+    struct range range;
+    enum err err = txn_range_of(sm, op, &range);
+    return err == OK ? delete_range(sm, &range, op->number, result) : err;
+}
+
+/* The set that keeps what `op` wants to keep.  A value is copied, because its row is replaced. */
+static enum err keep_from(struct statemachine *sm, const struct row *row, struct kv_op *op)
+{
+    struct kv_result copy = { .value = op->value };
+    enum err err = op->keep_value ? apply_get(sm, row, &copy) : OK;
+    op->value = copy.value;
+    if (op->keep_lease)
+        op->lease = row->lease;
+    return err;
+}
+
 static enum err apply_op(struct statemachine *sm, const struct kv_op *op, struct kv_result *result)
 {
     struct batch *batch = &sm->batch;
@@ -233,6 +257,12 @@ static enum err apply_op(struct statemachine *sm, const struct kv_op *op, struct
         return apply_delete_prefix(sm, op, result);
     if (op->type == KV_LIST)
         return txn_list(sm, op, result);
+    if (op->type == KV_RANGE)
+        return txn_range(sm, op, result);
+    if (op->type == KV_DELETE_RANGE)
+        return apply_delete_range(sm, op, result);
+    if (op->type == KV_GUARD || op->type == KV_SKIP)
+        return txn_guard(sm, op, result);
 
     struct row row;
     struct pending_node probe = pending_probe(TABLE_KV, op->key), *here;
@@ -240,15 +270,19 @@ static enum err apply_op(struct statemachine *sm, const struct kv_op *op, struct
     bool exists = probe.existed = err == OK;
     if (err != OK && err != ERR_KEY_NOT_FOUND)
         return err;
-    uint64_t work = exists ? 1 + row.value.size / WORK_BYTES : 1;
-    batch->work -= work < batch->work ? work : batch->work;
+    spend_on(batch, exists ? &row : NULL);
     err = check_condition(batch, op, exists, &row);
     if (err == OK && op->lease != 0)
         err = leases_check(sm, op);
     if (err != OK)
         return err;
 
-    if (op->type == KV_SET) {
+    if (op->type == KV_SET && (op->keep_value || op->keep_lease)) {
+        struct kv_op set = *op;
+        err = keep_from(sm, &row, &set);
+        if (err == OK)
+            apply_set(sm, &set, &probe, here, &row, result);
+    } else if (op->type == KV_SET) {
         apply_set(sm, op, &probe, here, &row, result);
     } else if (op->type == KV_ADD) {
         err = apply_add(sm, op, &probe, here, &row, result);
@@ -290,7 +324,7 @@ static void commit_batch(struct statemachine *sm)
 static bool is_direct(const struct kv_op *ops, uint32_t n)
 {
     if (n == 1)
-        return !kv_op_has_prefix(ops);
+        return !kv_op_has_prefix(ops) && !ops->ranged;
     for (uint32_t i = 0; i < n; i++)
         if ((ops[i].type != KV_SET && ops[i].type != KV_DELETE) || ops[i].condition != CONDITION_NONE ||
             ops[i].lease != 0)
@@ -365,6 +399,10 @@ static void apply_other(struct statemachine *sm, const struct record *entry, con
 {
     if (command->type == COMMAND_SET_LEASE) {
         leases_grant(sm, command, result);
+        return;
+    }
+    if (command->type == COMMAND_COMPACT) {
+        result->err = history_compact(sm, command->revision);
         return;
     }
     if (command->type != COMMAND_ANNOUNCE) {

@@ -202,6 +202,37 @@ void history_flushed(struct history *history, const struct state_job *job)
     make_room(history);
 }
 
+/* ---- compaction, as etcd's clients see it.  It only sets a mark: the history has its own bounds. */
+
+static const char COMPACTED_ROW[] = "compacted";
+
+enum err history_compact(struct statemachine *sm, uint64_t revision)
+{
+    char text[24];
+    if (revision > sm->revision)
+        return ERR_OUT_OF_RANGE;
+    if (sm->compacted > 0 && revision <= sm->compacted)
+        return ERR_COMPACTED;
+    sm->compacted = revision;
+    size_t size = (size_t)snprintf(text, sizeof text, "%" PRIu64, revision);
+    memcpy(pending_put(&sm->open, TABLE_META, slice_text(COMPACTED_ROW), size), text, size);
+    return OK;
+}
+
+enum err history_load_compacted(struct statemachine *sm)
+{
+    struct slice text;
+    enum err err = sm->store->ops->get(sm->store, TABLE_META, slice_text(COMPACTED_ROW), &text);
+    if (err != OK)
+        return err == ERR_NOT_FOUND ? OK : err;
+    return text_read_number(text, &sm->compacted) ? OK : ERR_CORRUPT;
+}
+
+uint64_t statemachine_compacted(const struct statemachine *sm)
+{
+    return sm->compacted;
+}
+
 /* ---- life */
 
 /* "FIRST LAST": the revisions that the store has. */

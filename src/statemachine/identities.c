@@ -483,6 +483,10 @@ bool statemachine_has_token(const struct statemachine *sm, uint64_t token)
 static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
 {
     enum auth_access access = kv_op_writes(op) ? ACCESS_WRITE : ACCESS_READ;
+    if (op->type == KV_SKIP)
+        return true;
+    if (op->ranged)
+        return auth_may_range(rights, access, op->key, op->end);
     return kv_op_has_prefix(op) ? auth_may_prefix(rights, access, op->key) : auth_may_key(rights, access, op->key);
 }
 
@@ -498,6 +502,8 @@ enum err identities_judge(const struct statemachine *sm, const struct record *en
     fill_identity(all, &all->tokens[at]->token, &identity);
     if (command->type == COMMAND_SET_LEASE)
         return OK;
+    if (command->type == COMMAND_COMPACT)
+        return auth_may_areas(&identity.rights, AREA_OPERATE) ? OK : ERR_FORBIDDEN;
     if (!command_has_ops(command))
         return auth_may_areas(&identity.rights, AREA_AUTH) ? OK : ERR_FORBIDDEN;
     /* Also the comparisons, and the operations that will not be applied: which they are tells what the keys hold. */

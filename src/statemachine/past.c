@@ -194,8 +194,9 @@ static void add(struct gathering *gathering, uint64_t revision, const struct kv_
         gathering->omitted = revision;
     } else {
         const struct row row = { .create_revision = change->before.create_revision, .revision = change->before.revision,
-                                 .version = change->before.version, .value = old };
-        row_encode(&row, pending_put_found(&past->rows, &probe, NULL, ROW_HEADER_SIZE + row.value.size));
+                                 .version = change->before.version, .value = old,
+                                 .lease = change->before.lease };
+        row_encode(&row, pending_put_found(&past->rows, &probe, NULL, row_header_size(&row) + old.size));
     }
     give_up_end(past);
 }

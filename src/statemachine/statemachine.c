@@ -148,6 +148,8 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     if (err == OK)
         err = load_meta(sm);
     if (err == OK)
+        err = history_load_compacted(sm);
+    if (err == OK)
         err = load_digest(sm, &walk);
     if (err == OK)
         err = load_doubt(sm);

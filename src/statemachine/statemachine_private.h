@@ -47,6 +47,7 @@ struct statemachine {
     raft_index applied;
     raft_term applied_term;
     uint64_t revision; /* >= 1 */
+    uint64_t compacted; /* by the latest COMMAND_COMPACT; 0: none */
     uint64_t keys;
     uint64_t sum; /* of digest_item over all items */
     uint32_t n_members;
@@ -132,6 +133,13 @@ MUST_CHECK enum err view_look(struct statemachine *sm, const struct pending_node
 
 enum { WORK_BYTES = 4096 }; /* a row of so many bytes is as much work as a key */
 
+/* Counts the work of looking at one key; `row` is NULL if it is absent. */
+static inline void spend_on(struct batch *batch, const struct row *row)
+{
+    uint64_t work = row != NULL ? 1 + row->value.size / WORK_BYTES : 1;
+    batch->work -= work < batch->work ? work : batch->work;
+}
+
 struct range {
     struct slice lower; /* included; size 0: none */
     struct slice upper; /* excluded; size 0: none */
@@ -181,6 +189,13 @@ void count_correct_staged(struct statemachine *sm);
 MUST_CHECK enum err txn_compare(struct statemachine *sm, const struct command *command, bool *hold);
 /* Lists on, into sm->held; to be called again if batch.passed_size is not 0 afterwards. */
 MUST_CHECK enum err txn_list(struct statemachine *sm, const struct kv_op *op, struct kv_result *result);
+/* The same for KV_RANGE, and for KV_GUARD and KV_SKIP, which may move batch.next. */
+MUST_CHECK enum err txn_range(struct statemachine *sm, const struct kv_op *op,
+                              struct kv_result *result);
+MUST_CHECK enum err txn_guard(struct statemachine *sm, const struct kv_op *op,
+                              struct kv_result *result);
+/* What is left of the range of a program's operation.  ERR_TOO_LARGE: it has too many of them. */
+MUST_CHECK enum err txn_range_of(struct statemachine *sm, const struct kv_op *op, struct range *out);
 /* The sum of a value (NULL: the key is absent) and `by` as text.  ERR_NO_INTEGER, ERR_OUT_OF_RANGE. */
 enum { INTEGER_TEXT_MAX = 20 };
 enum err txn_add(const struct slice *value, int64_t by, char out[INTEGER_TEXT_MAX + 1]);
@@ -265,6 +280,9 @@ enum err configuration_move(struct statemachine *sm, raft_id id, struct slice ra
 
 /* ERR_IO and the like; a history that makes no sense begins anew. */
 MUST_CHECK enum err history_load(struct statemachine *sm);
+/* Applies a COMMAND_COMPACT.  ERR_COMPACTED: not above the last one; ERR_OUT_OF_RANGE: a future one. */
+enum err history_compact(struct statemachine *sm, uint64_t revision);
+MUST_CHECK enum err history_load_compacted(struct statemachine *sm);
 /* A replaced value that stands elsewhere (a changes_find_fn); valid until the store is closed. */
 bool history_find(void *sm, const struct kv_change *change, struct slice *value);
 /* Before each batch: forgets what is too old, and puts the row that says what is left. */

@@ -51,6 +51,13 @@ static bool holds(const struct kv_op *op, const struct row *row)
     case ASPECT_VERSION:
         number = row != NULL ? row->version : 0;
         break;
+    case ASPECT_LEASE:
+        number = row != NULL ? row->lease : 0;
+        break;
+    }
+    if (op->type == KV_GUARD) { /* etcd's numbers are signed */
+        int64_t is = (int64_t)number, other = (int64_t)op->number;
+        return is_related(op->relation, (is > other) - (is < other));
     }
     return is_related(op->relation, (number > op->number) - (number < op->number));
 }
@@ -70,24 +77,19 @@ static enum err compare_key(struct statemachine *sm, const struct kv_op *ops, ui
     enum err err = view_get(sm, ops->key, &row);
     if (err != OK && err != ERR_KEY_NOT_FOUND)
         return err;
-    uint64_t work = err == OK ? 1 + row.value.size / WORK_BYTES : 1;
-    batch->work -= work < batch->work ? work : batch->work;
+    spend_on(batch, err == OK ? &row : NULL);
     *hold = all_hold(ops, n, err == OK ? &row : NULL);
     return OK;
 }
 
-static enum err compare_prefix(struct statemachine *sm, const struct kv_op *ops, uint32_t n, bool *hold)
+/* Counts the keys that it compares in batch.listed. */
+static enum err compare_range(struct statemachine *sm, const struct range *range,
+                              const struct kv_op *ops, uint32_t n, bool *hold)
 {
-    struct batch *batch = &sm->batch;
-    unsigned char end[KEY_SIZE_MAX];
-    struct range range = { .lower = ops->key, .upper = slice_prefix_end(ops->key, end), .work = batch->work,
-                           .after = slice_of(sm->passed, batch->passed_size) };
     struct walk walk;
-    if (batch->passed_size == 0 && ++batch->prefixes > BATCH_PREFIXES_MAX)
-        return ERR_TOO_LARGE;
-    enum err err = walk_open(&walk, sm, &range);
-    while (err == OK && *hold && !walk.ended) {
-        if (++batch->prefix_keys > BATCH_PREFIX_KEYS_MAX)
+    enum err err = walk_open(&walk, sm, range);
+    for (; err == OK && *hold && !walk.ended; sm->batch.listed++) {
+        if (++sm->batch.prefix_keys > BATCH_PREFIX_KEYS_MAX)
             err = ERR_TOO_LARGE;
         else if (all_hold(ops, n, &walk.row))
             err = walk_next(&walk);
@@ -96,6 +98,17 @@ static enum err compare_prefix(struct statemachine *sm, const struct kv_op *ops,
     }
     walk_close_part(&walk);
     return err;
+}
+
+static enum err compare_prefix(struct statemachine *sm, const struct kv_op *ops, uint32_t n, bool *hold)
+{
+    struct batch *batch = &sm->batch;
+    unsigned char end[KEY_SIZE_MAX];
+    struct range range = { .lower = ops->key, .upper = slice_prefix_end(ops->key, end), .work = batch->work,
+                           .after = slice_of(sm->passed, batch->passed_size) };
+    if (batch->passed_size == 0 && ++batch->prefixes > BATCH_PREFIXES_MAX)
+        return ERR_TOO_LARGE;
+    return compare_range(sm, &range, ops, n, hold);
 }
 
 enum err txn_compare(struct statemachine *sm, const struct command *command, bool *hold)
@@ -178,6 +191,94 @@ enum err txn_list(struct statemachine *sm, const struct kv_op *op, struct kv_res
         err = list_walked(sm, &walk, op, result);
     if (result->more)
         walk.passed_size = 0;
+    walk_close_part(&walk);
+    return err;
+}
+
+/* ---- programs */
+
+enum err txn_range_of(struct statemachine *sm, const struct kv_op *op, struct range *out)
+{
+    struct batch *batch = &sm->batch;
+    *out = (struct range){ .lower = op->key, .upper = op->end, .work = batch->work,
+                           .after = slice_of(sm->passed, batch->passed_size) };
+    if (batch->passed_size > 0)
+        return OK;
+    batch->listed = 0;
+    return ++batch->prefixes > PROGRAM_RANGES_MAX ? ERR_TOO_LARGE : OK;
+}
+
+static enum err judge_guard(struct statemachine *sm, const struct kv_op *op, bool *hold)
+{
+    struct range range;
+    if (!op->ranged)
+        return compare_key(sm, op, 1, hold);
+    *hold = true;
+    enum err err = txn_range_of(sm, op, &range);
+    if (err == OK)
+        err = compare_range(sm, &range, op, 1, hold);
+    if (sm->batch.passed_size == 0 && sm->batch.listed == 0)
+        *hold = holds(op, NULL);
+    return err;
+}
+
+enum err txn_guard(struct statemachine *sm, const struct kv_op *op, struct kv_result *result)
+{
+    sm->applying = false; /* hides the stage, and with it what the program has changed so far */
+    enum err err = op->type == KV_GUARD ? judge_guard(sm, op, &result->found) : OK;
+    sm->applying = true;
+    if (err != OK || result->found)
+        return err;
+    for (uint32_t i = 1; i <= op->skip; i++)
+        result[i] = (struct kv_result){ .type = KV_SKIP };
+    sm->batch.next += op->skip;
+    return OK;
+}
+
+static enum err range_add(struct statemachine *sm, const struct kv_op *op, struct slice key,
+                          const struct row *row, struct kv_result *result)
+{
+    const struct kv_item item = { key, op->keys_only ? slice_of(NULL, 0) : row->value,
+                                  row->revision, row->create_revision, row->version, row->lease };
+    if (++sm->batch.prefix_keys > BATCH_PREFIX_KEYS_MAX)
+        return ERR_TOO_LARGE;
+    if (result->count++ >= op->number)
+        return OK;
+    sm->batch.value_bytes += kv_items_size(&item);
+    if (sm->batch.value_bytes > BATCH_RESULT_MAX)
+        return ERR_TOO_LARGE;
+    add_item(sm, &item, result);
+    return OK;
+}
+
+static enum err range_of_key(struct statemachine *sm, const struct kv_op *op,
+                             struct kv_result *result)
+{
+    struct row row;
+    enum err err = view_get(sm, op->key, &row);
+    spend_on(&sm->batch, err == OK ? &row : NULL);
+    if (err == OK)
+        return range_add(sm, op, op->key, &row, result);
+    return err == ERR_KEY_NOT_FOUND ? OK : err;
+}
+
+enum err txn_range(struct statemachine *sm, const struct kv_op *op, struct kv_result *result)
+{
+    struct range range;
+    struct walk walk;
+    if (sm->batch.passed_size == 0)
+        sm->held[sm->n_held++] = blob_new(0);
+    if (!op->ranged)
+        return range_of_key(sm, op, result);
+    enum err err = txn_range_of(sm, op, &range);
+    if (err != OK)
+        return err;
+    err = walk_open(&walk, sm, &range);
+    while (err == OK && !walk.ended) {
+        err = range_add(sm, op, walk.key, &walk.row, result);
+        if (err == OK)
+            err = walk_next(&walk);
+    }
     walk_close_part(&walk);
     return err;
 }

@@ -13,6 +13,20 @@ bool tls_reject(char *why, const char *begin, const char *path)
     return false;
 }
 
+/* HTTP/2 is only for gRPC, whose clients offer nothing else. */
+static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *size,
+                           const unsigned char *offered, unsigned offered_size, void *arg)
+{
+    static const unsigned char ours[] = "\x08http/1.1\x02h2";
+    unsigned char *chosen;
+    (void)ssl, (void)arg;
+    if (SSL_select_next_proto(&chosen, size, ours, sizeof ours - 1, offered, offered_size) !=
+        OPENSSL_NPN_NEGOTIATED)
+        return SSL_TLSEXT_ERR_NOACK;
+    *out = chosen;
+    return SSL_TLSEXT_ERR_OK;
+}
+
 /* No session is resumed: the other side's certificate is verified for each connection. */
 SSL_CTX *context_new(bool server, bool old_clients, char *why)
 {
@@ -28,6 +42,7 @@ SSL_CTX *context_new(bool server, bool old_clients, char *why)
     SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION |
                                      SSL_OP_NO_TICKET | SSL_OP_IGNORE_UNEXPECTED_EOF);
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+    SSL_CTX_set_alpn_select_cb(context, choose_protocol, NULL);
     /* An idle connection keeps no buffers: 19 KiB instead of 33. */
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
     return context;

@@ -27,20 +27,36 @@ static const char *op_name(enum kv_op_type type)
         return "compare";
     case KV_COMPARE_PREFIX:
         return "compare_prefix";
+    case KV_RANGE:
+        return "range";
+    case KV_DELETE_RANGE:
+        return "delete-range";
+    case KV_GUARD:
+        return "guard";
+    case KV_SKIP:
+        return "skip";
     }
     return "?";
 }
 
 static const char *const aspects[] = { [ASPECT_EXISTS] = "exists", [ASPECT_VALUE] = "value",
                                        [ASPECT_REVISION] = "revision", [ASPECT_CREATE_REVISION] = "create_revision",
-                                       [ASPECT_VERSION] = "version" };
+                                       [ASPECT_VERSION] = "version", [ASPECT_LEASE] = "lease" };
 static const char *const relations[] = { [RELATION_EQ] = "=",  [RELATION_NE] = "!=",  [RELATION_LT] = "<",
                                          [RELATION_LTE] = "<=", [RELATION_GT] = ">", [RELATION_GTE] = ">=" };
+
+static void write_keys(FILE *out, const struct kv_op *op)
+{
+    text_quote(out, op->key, PREVIEW_MAX);
+    fputs(op->ranged ? ".." : "", out);
+    if (op->end.size > 0)
+        text_quote(out, op->end, PREVIEW_MAX);
+}
 
 static void write_comparison(FILE *out, const struct kv_op *op)
 {
     fputs(op->type == KV_COMPARE_PREFIX ? "each " : "", out);
-    text_quote(out, op->key, PREVIEW_MAX);
+    write_keys(out, op);
     if (op->aspect == ASPECT_EXISTS) {
         fputs(op->number != 0 ? " exists" : " is absent", out);
         return;
@@ -55,12 +71,16 @@ static void write_comparison(FILE *out, const struct kv_op *op)
 static void write_op(FILE *out, const struct kv_op *op)
 {
     char size[TEXT_SIZE_MAX];
-    if (op->type == KV_COMPARE || op->type == KV_COMPARE_PREFIX) {
+    if (op->type == KV_GUARD || op->type == KV_SKIP)
+        fprintf(out, op->type == KV_GUARD ? "skip %u unless " : "skip %u", op->skip);
+    if (op->type == KV_SKIP)
+        return;
+    if (op->aspect != 0) {
         write_comparison(out, op);
         return;
     }
     fprintf(out, "%s ", op_name(op->type));
-    text_quote(out, op->key, PREVIEW_MAX);
+    write_keys(out, op);
     if (op->type == KV_ADD)
         fprintf(out, " %+" PRId64, (int64_t)op->number);
     if (op->type == KV_SET) {
@@ -92,7 +112,11 @@ static void write_op_json(struct json *json, const struct kv_op *op)
     }
     if (op->type == KV_LIST)
         json_u64(json, "limit", op->number);
-    if (op->type == KV_COMPARE || op->type == KV_COMPARE_PREFIX) {
+    if (op->ranged)
+        json_bytes(json, "end", op->end);
+    if (op->skip > 0)
+        json_u64(json, "skip", op->skip);
+    if (op->aspect != 0) {
         json_text(json, "aspect", aspects[op->aspect]);
         json_text(json, "relation", relations[op->relation]);
         if (op->aspect != ASPECT_VALUE)
@@ -176,6 +200,7 @@ static void decode(const struct look_entry *entry, struct kv_op *ops, struct dec
         enum err err = command_decode(record->payload, ops, &out->command);
         out->kind = err != OK                                 ? NO_COMMAND
                     : out->command.type == COMMAND_BATCH    ? BATCH
+                    : out->command.type == COMMAND_PROGRAM  ? BATCH
                     : out->command.type == COMMAND_TXN      ? TXN
                     : out->command.type == COMMAND_ANNOUNCE ? ANNOUNCE
                                                             : AUTH;
@@ -203,6 +228,9 @@ static void write_auth(FILE *out, const struct command *command)
         fputs(command->type == COMMAND_END_LEASE ? "end " : "set ", out);
         inspect_write_lease(out, &command->lease);
         break;
+    case COMMAND_COMPACT:
+        fprintf(out, "compact at revision %" PRIu64, command->revision);
+        break;
     default:
         fputs("the time, since a token expires", out);
     }
@@ -216,6 +244,8 @@ static void write_auth_json(struct json *json, const struct command *command)
         inspect_write_token_json(json, command->subject);
     else if (command->type == COMMAND_SET_LEASE || command->type == COMMAND_END_LEASE)
         inspect_write_lease_json(json, &command->lease);
+    else if (command->type == COMMAND_COMPACT)
+        json_u64(json, "compact", command->revision);
     else if (command->type != COMMAND_TIME)
         json_bytes(json, command->type == COMMAND_DELETE_ROLE ? "delete_role" : "delete_token",
                    command->subject);

@@ -16,6 +16,8 @@ enum {
     CHANGE_EXISTS = 2,
     CHANGE_OMITTED = 4,
     CHANGE_ELSEWHERE = 8,
+    CHANGE_LEASED = 16, /* the leases before and after follow */
+    LEASES_SIZE = 16,
 };
 
 /* ---- writing */
@@ -95,11 +97,18 @@ static struct writer make_room(struct change_list *list, size_t size)
     return writer;
 }
 
+static bool is_leased(const struct kv_change *change)
+{
+    return change->before.lease != 0 || change->after.lease != 0;
+}
+
 static size_t size_of(const struct kv_change *change)
 {
     size_t size = CHANGE_SIZE + change->key.size + change->before.value.size;
     if (change->exists)
         size += change->after.value.size;
+    if (is_leased(change))
+        size += LEASES_SIZE;
     return change->existed ? size + BEFORE_SIZE : size;
 }
 
@@ -108,7 +117,7 @@ static void write_change(struct writer *writer, const struct kv_change *change)
     struct slice value = change->exists ? change->after.value : slice_of(NULL, 0);
     int flags = (change->existed ? CHANGE_EXISTED : 0) | (change->exists ? CHANGE_EXISTS : 0) |
                 (change->old_omitted ? CHANGE_OMITTED : 0) | (change->old_elsewhere ? CHANGE_ELSEWHERE : 0);
-    write_u8(writer, (uint8_t)flags);
+    write_u8(writer, (uint8_t)(flags | (is_leased(change) ? CHANGE_LEASED : 0)));
     write_u16(writer, (uint16_t)change->key.size);
     write_u32(writer, (uint32_t)value.size);
     write_u32(writer, (uint32_t)change->before.value.size);
@@ -116,6 +125,10 @@ static void write_change(struct writer *writer, const struct kv_change *change)
         write_u64(writer, change->before.create_revision);
         write_u64(writer, change->before.revision);
         write_u64(writer, change->before.version);
+    }
+    if (is_leased(change)) {
+        write_u64(writer, change->before.lease);
+        write_u64(writer, change->after.lease);
     }
     write_slice(writer, change->key);
     write_slice(writer, value);
@@ -166,6 +179,10 @@ static void read_change(struct reader *reader, uint64_t revision, struct kv_chan
         out->before.create_revision = read_u64(reader);
         out->before.revision = read_u64(reader);
         out->before.version = read_u64(reader);
+    }
+    if (flags & CHANGE_LEASED) {
+        out->before.lease = read_u64(reader);
+        out->after.lease = read_u64(reader);
     }
     out->key = read_slice(reader, key_size);
     out->after.value = read_slice(reader, value_size);

@@ -5,6 +5,7 @@
 #include "command_auth.h"
 #include "command_lease.h"
 #include "command_once.h"
+#include "command_program.h"
 #include "cursor.h"
 
 #include <holdfast/wire.h>
@@ -271,6 +272,10 @@ static enum err decode(struct slice bytes, bool judged, struct kv_op *ops, struc
         return decode_batch(&reader, ops, out);
     if (type == COMMAND_TXN)
         return decode_txn(&reader, ops, out);
+    if (type == COMMAND_PROGRAM)
+        return command_decode_program(bytes, ops, out);
+    if (type == COMMAND_COMPACT)
+        return command_decode_compact(bytes, out);
     if (type >= COMMAND_SET_LEASE && type <= COMMAND_KEEP_LEASE)
         return command_decode_lease(bytes, out);
     if (judged && (type == COMMAND_ANNOUNCE || type == COMMAND_TIME))

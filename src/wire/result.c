@@ -21,7 +21,7 @@ enum { LISTED_HEADER_SIZE = 32 };
 
 size_t kv_items_size(const struct kv_item *item)
 {
-    return LISTED_HEADER_SIZE + item->key.size + item->value.size;
+    return LISTED_HEADER_SIZE + (item->lease != 0 ? 8u : 0) + item->key.size + item->value.size;
 }
 
 void kv_items_write(const struct kv_item *item, unsigned char *out)
@@ -30,8 +30,11 @@ void kv_items_write(const struct kv_item *item, unsigned char *out)
     write_u64(&writer, item->revision);
     write_u64(&writer, item->create_revision);
     write_u64(&writer, item->version);
-    write_u32(&writer, (uint32_t)item->key.size);
+    write_u16(&writer, (uint16_t)item->key.size);
+    write_u16(&writer, item->lease != 0);
     write_u32(&writer, (uint32_t)item->value.size);
+    if (item->lease != 0)
+        write_u64(&writer, item->lease);
     write_slice(&writer, item->key);
     write_slice(&writer, item->value);
 }
@@ -42,12 +45,14 @@ bool kv_items_next(struct slice *items, struct kv_item *out)
     out->revision = read_u64(&reader);
     out->create_revision = read_u64(&reader);
     out->version = read_u64(&reader);
-    size_t key_size = read_u32(&reader), value_size = read_u32(&reader);
+    size_t key_size = read_u16(&reader), leased = read_u16(&reader);
+    size_t value_size = read_u32(&reader);
+    out->lease = leased ? read_u64(&reader) : 0;
     out->key = read_slice(&reader, key_size);
     out->value = read_slice(&reader, value_size);
-    if (reader.bad || key_size == 0 || key_size > KEY_SIZE_MAX || value_size > VALUE_SIZE_MAX)
+    if (reader.bad || key_size == 0 || key_size > KEY_SIZE_MAX || value_size > VALUE_SIZE_MAX ||
+        leased != (out->lease != 0))
         return false;
-    out->lease = 0;
     *items = slice_of(reader.at, reader.left);
     return true;
 }
@@ -62,14 +67,37 @@ static bool items_valid(struct slice items)
 
 /* ---- results */
 
+/* The one flag that a type of result may have. */
+static const uint8_t flag_of[KV_SKIP + 1] = {
+    [KV_SET] = FLAG_CREATED,  [KV_ADD] = FLAG_CREATED, [KV_GET] = FLAG_FOUND,
+    [KV_DELETE] = FLAG_FOUND, [KV_GUARD] = FLAG_FOUND, [KV_LIST] = FLAG_MORE,
+    [KV_DELETE_RANGE] = FLAG_MORE,
+};
+
+static bool type_valid(unsigned type)
+{
+    return (type >= KV_SET && type <= KV_LIST) || (type >= KV_RANGE && type <= KV_SKIP);
+}
+
 static bool has_revisions(const struct kv_result *result)
 {
     return result->type == KV_SET || result->type == KV_ADD || (result->type == KV_GET && result->found);
 }
 
+static bool has_items(const struct kv_result *result)
+{
+    return result->type == KV_LIST || result->type == KV_RANGE;
+}
+
 static bool has_value(const struct kv_result *result)
 {
-    return result->type == KV_ADD || result->type == KV_LIST || (result->type == KV_GET && result->found);
+    return result->type == KV_ADD || has_items(result) || (result->type == KV_GET && result->found);
+}
+
+static bool has_count(const struct kv_result *result)
+{
+    return result->type == KV_DELETE_PREFIX || result->type == KV_DELETE_RANGE ||
+           result->type == KV_RANGE;
 }
 
 static size_t item_size(const struct kv_result *result)
@@ -77,7 +105,7 @@ static size_t item_size(const struct kv_result *result)
     size_t size = ITEM_HEADER_SIZE;
     if (has_revisions(result))
         size += ITEM_REVISIONS_SIZE;
-    if (result->type == KV_DELETE_PREFIX)
+    if (has_count(result))
         size += 8;
     if (has_value(result))
         size += result->value.size;
@@ -86,15 +114,13 @@ static size_t item_size(const struct kv_result *result)
 
 static void write_item(struct writer *writer, const struct kv_result *result)
 {
-    bool sets = result->type == KV_SET || result->type == KV_ADD;
-    bool found = (result->type == KV_GET || result->type == KV_DELETE) && result->found;
-    bool more = result->type == KV_LIST && result->more;
     struct slice value = has_value(result) ? result->value : slice_of(NULL, 0);
+    int flags = (result->found ? FLAG_FOUND : 0) | (result->created ? FLAG_CREATED : 0) |
+                (result->more ? FLAG_MORE : 0);
 
-    ASSERT(result->type >= KV_SET && result->type <= KV_LIST && value.size <= BATCH_RESULT_MAX);
+    ASSERT(type_valid(result->type) && value.size <= BATCH_RESULT_MAX);
     write_u8(writer, (uint8_t)result->type);
-    int flags = (found ? FLAG_FOUND : 0) | (sets && result->created ? FLAG_CREATED : 0) | (more ? FLAG_MORE : 0);
-    write_u8(writer, (uint8_t)flags);
+    write_u8(writer, (uint8_t)(flags & flag_of[result->type]));
     write_zeros(writer, 2);
     write_u32(writer, (uint32_t)value.size);
     if (has_revisions(result)) {
@@ -102,15 +128,15 @@ static void write_item(struct writer *writer, const struct kv_result *result)
         write_u64(writer, result->create_revision);
         write_u64(writer, result->version);
     }
-    if (result->type == KV_DELETE_PREFIX)
-        write_u64(writer, result->deleted);
+    if (has_count(result))
+        write_u64(writer, result->type == KV_RANGE ? result->count : result->deleted);
     write_slice(writer, value);
 }
 
 static bool result_err_valid(enum err err)
 {
     return err == OK || err == ERR_CONDITION_FAILED || err == ERR_TOO_LARGE || err == ERR_NO_INTEGER ||
-           err == ERR_OUT_OF_RANGE ||
+           err == ERR_OUT_OF_RANGE || err == ERR_COMPACTED ||
            err == ERR_BAD_REQUEST || err == ERR_UNAUTHENTICATED || err == ERR_FORBIDDEN ||
            err == ERR_NO_ROLE || err == ERR_NO_TOKEN || err == ERR_TOKEN_EXISTS ||
            err == ERR_NO_LEASE || err == ERR_KEY_REUSED || err == ERR_KEYS_FULL;
@@ -149,18 +175,14 @@ static bool read_item(struct reader *reader, struct kv_result *out)
     uint8_t flags = read_u8(reader);
     read_zeros(reader, 2);
     size_t value_size = read_u32(reader);
-    uint8_t known_flags = type == KV_SET || type == KV_ADD      ? FLAG_CREATED
-                          : type == KV_GET || type == KV_DELETE ? FLAG_FOUND
-                          : type == KV_LIST                     ? FLAG_MORE
-                                                                : 0;
-    if (reader->bad || type < KV_SET || type > KV_LIST || (flags & ~known_flags) != 0)
+    if (reader->bad || !type_valid(type) || (flags & ~flag_of[type]) != 0)
         return false;
 
     out->type = (enum kv_op_type)type;
     out->found = (flags & FLAG_FOUND) != 0;
     out->created = (flags & FLAG_CREATED) != 0;
     out->more = (flags & FLAG_MORE) != 0;
-    if (value_size > (type == KV_LIST ? BATCH_RESULT_MAX : has_value(out) ? VALUE_SIZE_MAX : 0))
+    if (value_size > (has_items(out) ? BATCH_RESULT_MAX : has_value(out) ? VALUE_SIZE_MAX : 0))
         return false;
     if (has_revisions(out)) {
         out->revision = read_u64(reader);
@@ -169,10 +191,10 @@ static bool read_item(struct reader *reader, struct kv_result *out)
     }
     if (type == KV_DELETE)
         out->deleted = out->found ? 1 : 0;
-    if (type == KV_DELETE_PREFIX)
-        out->deleted = read_u64(reader);
+    if (has_count(out))
+        *(type == KV_RANGE ? &out->count : &out->deleted) = read_u64(reader);
     out->value = read_slice(reader, value_size);
-    return !reader->bad && (type != KV_LIST || items_valid(out->value));
+    return !reader->bad && (!has_items(out) || items_valid(out->value));
 }
 
 /* Reads what follows the header of a command that succeeded. */

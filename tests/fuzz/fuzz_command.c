@@ -35,6 +35,10 @@ static struct blob *encode_auth(const struct command *command)
         return command_encode_delete_role(command->subject);
     case COMMAND_DELETE_TOKEN:
         return command_encode_delete_token(command->subject);
+    case COMMAND_PROGRAM:
+        return command_encode_program(command->ops, command->n);
+    case COMMAND_COMPACT:
+        return command_encode_compact(command->revision);
     case COMMAND_SET_LEASE:
         return command_encode_lease(&command->lease);
     case COMMAND_END_LEASE:
@@ -103,7 +107,7 @@ static void fuzz_result(struct slice bytes)
         return;
     FUZZ_MUST(result.n <= BATCH_OPS_MAX && result.failed_op < BATCH_OPS_MAX);
     for (uint32_t i = 0; i < result.n; i++) {
-        FUZZ_MUST(results[i].value.size <= (results[i].type == KV_LIST ? BATCH_RESULT_MAX : VALUE_SIZE_MAX));
+        FUZZ_MUST(results[i].value.size <= (results[i].type >= KV_LIST ? BATCH_RESULT_MAX : VALUE_SIZE_MAX));
         values += results[i].value.size;
     }
     FUZZ_MUST(values <= BATCH_RESULT_MAX);

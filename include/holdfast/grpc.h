@@ -1,0 +1,53 @@
+/* grpc.h - gRPC calls on the port of an HTTP server (see http_config).
+ *
+ * A call reaches the server's handler as an ordinary request once its first message is complete;
+ * that message is its body.  It is answered with the functions below instead of http_reply*.  None
+ * of them calls back before it returns. */
+#ifndef HOLDFAST_GRPC_H
+#define HOLDFAST_GRPC_H
+
+#include <holdfast/http.h>
+
+enum grpc_code {
+    GRPC_OK = 0,
+    GRPC_CANCELLED = 1,
+    GRPC_UNKNOWN = 2,
+    GRPC_INVALID_ARGUMENT = 3,
+    GRPC_DEADLINE_EXCEEDED = 4,
+    GRPC_NOT_FOUND = 5,
+    GRPC_PERMISSION_DENIED = 7,
+    GRPC_RESOURCE_EXHAUSTED = 8,
+    GRPC_FAILED_PRECONDITION = 9,
+    GRPC_OUT_OF_RANGE = 11,
+    GRPC_UNIMPLEMENTED = 12,
+    GRPC_INTERNAL = 13,
+    GRPC_UNAVAILABLE = 14,
+    GRPC_DATA_LOSS = 15,
+    GRPC_UNAUTHENTICATED = 16,
+};
+
+struct grpc_stream;
+
+/* NULL: the request came by HTTP/1. */
+struct grpc_stream *grpc_stream_of(const struct http_request *request);
+
+/* `ready`: input has arrived or ended, or the client has caught up.  `lost`: the client is gone;
+ * grpc_finish is still due.  Without events, the server's `hurry` reports that.  False: it is gone
+ * already. */
+bool grpc_listen(struct grpc_stream *stream, const struct http_feed_events *events);
+
+/* The next message, the first included; valid until the caller returns to the event loop or calls
+ * this again.  False: none is complete. */
+bool grpc_receive(struct grpc_stream *stream, struct slice *message);
+bool grpc_input_ended(const struct grpc_stream *stream); /* no more will arrive */
+
+/* Queues a message of this size, which the caller writes to the returned place right away.  NULL:
+ * it does not fit into held_max. */
+unsigned char *grpc_send(struct grpc_stream *stream, size_t size);
+/* Much is queued: wait for `ready` before sending more. */
+bool grpc_is_behind(const struct grpc_stream *stream);
+
+/* Ends the call after the queued messages.  The stream and its request are invalid afterwards. */
+void grpc_finish(struct grpc_stream *stream, enum grpc_code code, const char *message);
+
+#endif

@@ -1,0 +1,52 @@
+/* arena.c - see arena.h. */
+#include "arena.h"
+
+#include <stdlib.h>
+
+enum { FIRST_SIZE = 960, BLOCK_SIZE = 8 * 1024, ALIGNMENT = sizeof(uint64_t) };
+
+struct arena_block {
+    struct arena_block *older;
+    uint64_t space[];
+};
+
+void *arena_take(struct arena *arena, size_t size)
+{
+    size = (size + ALIGNMENT - 1) / ALIGNMENT * ALIGNMENT;
+    if (arena->newest == NULL || size > arena->left) {
+        size_t usual = arena->newest == NULL ? FIRST_SIZE : BLOCK_SIZE;
+        arena->left = size > usual / 2 ? size + FIRST_SIZE / 4 : usual;
+        struct arena_block *block = memory_grow(NULL, 1, sizeof *block + arena->left);
+        block->older = arena->newest;
+        arena->newest = block;
+    }
+    arena->left -= size;
+    return arena->newest->space + arena->left / ALIGNMENT;
+}
+
+void *arena_copy(struct arena *arena, struct slice bytes)
+{
+    char *copy = arena_take(arena, bytes.size + 1);
+    if (bytes.size > 0)
+        memcpy(copy, bytes.data, bytes.size);
+    copy[bytes.size] = '\0';
+    return copy;
+}
+
+void *arena_grow(struct arena *arena, void *array, size_t n, size_t element_size)
+{
+    if (n == 0)
+        return arena_take(arena, element_size);
+    if ((n & (n - 1)) != 0) /* its capacity is the next power of two */
+        return array;
+    return memcpy(arena_take(arena, 2 * n * element_size), array, n * element_size);
+}
+
+void arena_clear(struct arena *arena)
+{
+    while (arena->newest != NULL) {
+        struct arena_block *block = arena->newest;
+        arena->newest = block->older;
+        free(block);
+    }
+}

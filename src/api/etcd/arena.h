@@ -1,0 +1,19 @@
+/* arena.h - memory for the many small parts of a message, freed all at once. */
+#ifndef API_ETCD_ARENA_H
+#define API_ETCD_ARENA_H
+
+#include <holdfast/blob.h>
+
+struct arena { /* zeros: an empty one */
+    struct arena_block *newest;
+    size_t left; /* in the newest block */
+};
+
+void *arena_take(struct arena *arena, size_t size); /* not zeroed; never NULL */
+/* The copy is followed by a NUL. */
+void *arena_copy(struct arena *arena, struct slice bytes);
+/* Makes room for one more element in an array of n that has only been grown by this function. */
+void *arena_grow(struct arena *arena, void *array, size_t n, size_t element_size);
+void arena_clear(struct arena *arena);
+
+#endif

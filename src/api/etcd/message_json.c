@@ -1,0 +1,279 @@
+/* message_json.c - any message as the JSON of etcd's gateway, by its descriptor.
+ *
+ * 64-bit integers are strings, bytes are base64, enums are names, and zero values are left out.
+ * Input may also have bare numbers and names in camel case; unknown members are ignored. */
+#include "../json_check.h"
+#include "message.h"
+
+#include <holdfast/base64.h>
+
+#include <cjson/cJSON.h>
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+static size_t size_of(const ProtobufCFieldDescriptor *field)
+{
+    switch (field->type) {
+    case PROTOBUF_C_TYPE_INT64:
+    case PROTOBUF_C_TYPE_UINT64:
+        return sizeof(uint64_t);
+    case PROTOBUF_C_TYPE_BYTES:
+        return sizeof(ProtobufCBinaryData);
+    case PROTOBUF_C_TYPE_STRING:
+    case PROTOBUF_C_TYPE_MESSAGE:
+        return sizeof(void *);
+    default:
+        return sizeof(uint32_t);
+    }
+}
+
+/* ---- writing */
+
+static bool is_zero(const ProtobufCFieldDescriptor *field, const void *value)
+{
+    static const uint64_t zero;
+    if (field->type == PROTOBUF_C_TYPE_BYTES)
+        return ((const ProtobufCBinaryData *)value)->len == 0;
+    if (field->type == PROTOBUF_C_TYPE_STRING)
+        return **(char *const *)value == '\0';
+    return memcmp(value, &zero, size_of(field)) == 0;
+}
+
+static void write_base64(struct json *out, const char *name, struct slice bytes)
+{
+    char *text = memory_grow(NULL, 1, BASE64_ENCODED_SIZE(bytes.size) + 1);
+    json_string(out, name, slice_of(text, base64_encode(BASE64_STANDARD, bytes, text)));
+    free(text);
+}
+
+static void write_value(struct json *out, const char *name, const ProtobufCFieldDescriptor *field,
+                        const void *value)
+{
+    const ProtobufCEnumDescriptor *names = field->descriptor;
+    char digits[24];
+    switch (field->type) {
+    case PROTOBUF_C_TYPE_INT64:
+        snprintf(digits, sizeof digits, "%" PRId64, *(const int64_t *)value);
+        json_text(out, name, digits);
+        break;
+    case PROTOBUF_C_TYPE_UINT64:
+        snprintf(digits, sizeof digits, "%" PRIu64, *(const uint64_t *)value);
+        json_text(out, name, digits);
+        break;
+    case PROTOBUF_C_TYPE_BOOL:
+        json_bool(out, name, *(const protobuf_c_boolean *)value);
+        break;
+    case PROTOBUF_C_TYPE_ENUM:
+        json_text(out, name, names->values[*(const unsigned *)value].name);
+        break;
+    case PROTOBUF_C_TYPE_STRING:
+        json_text(out, name, *(char *const *)value);
+        break;
+    case PROTOBUF_C_TYPE_BYTES:
+        write_base64(out, name, slice_of_field(*(const ProtobufCBinaryData *)value));
+        break;
+    case PROTOBUF_C_TYPE_MESSAGE:
+        message_write_json(out, name, *(void *const *)value);
+        break;
+    default:
+        json_u64(out, name, *(const uint32_t *)value);
+    }
+}
+
+void message_write_json(struct json *out, const char *name, const ProtobufCMessage *message)
+{
+    json_open(out, name, '{');
+    for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
+        const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
+        const void *value = (const char *)message + field->offset;
+        const size_t *n = (const void *)((const char *)message + field->quantifier_offset);
+        if (field->label != PROTOBUF_C_LABEL_REPEATED) {
+            if (!is_zero(field, value))
+                write_value(out, field->name, field, value);
+        } else if (*n > 0) {
+            json_open(out, field->name, '[');
+            for (size_t j = 0; j < *n; j++)
+                write_value(out, NULL, field, *(char *const *)value + j * size_of(field));
+            json_close(out, ']');
+        }
+    }
+    json_close(out, '}');
+}
+
+/* ---- reading */
+
+static void *read_message(struct arena *arena, const ProtobufCMessageDescriptor *type,
+                          const cJSON *object, struct problem *problem);
+
+static bool read_signed(const char *text, int64_t *out)
+{
+    bool negative = text[0] == '-';
+    uint64_t number;
+    if (!slice_number(slice_text(text + negative), &number) ||
+        number > (uint64_t)INT64_MAX + negative)
+        return false;
+    *out = (int64_t)(negative ? 0 - number : number);
+    return true;
+}
+
+static bool read_enum(const ProtobufCEnumDescriptor *type, const char *text, unsigned *out)
+{
+    const ProtobufCEnumValue *named = protobuf_c_enum_descriptor_get_value_by_name(type, text);
+    uint64_t number = named != NULL ? (uint64_t)named->value : UINT64_MAX;
+    slice_number(slice_text(text), &number);
+    *out = (unsigned)number;
+    return number < type->n_values;
+}
+
+/* Line breaks are ignored: base64(1) writes them. */
+static bool read_bytes(struct arena *arena, char *text, ProtobufCBinaryData *out)
+{
+    size_t size = 0;
+    for (const char *c = text; *c != '\0'; c++)
+        if (*c != '\n' && *c != '\r')
+            text[size++] = *c;
+    out->data = arena_take(arena, BASE64_DECODED_MAX(size));
+    return base64_decode(BASE64_STANDARD, slice_of(text, size), out->data, &out->len);
+}
+
+/* Returns NULL, or what the value should be. */
+static const char *read_scalar(struct arena *arena, const ProtobufCFieldDescriptor *field,
+                               const cJSON *item, void *out)
+{
+    char *text = cJSON_GetStringValue(item);
+    switch (field->type) {
+    case PROTOBUF_C_TYPE_BOOL:
+        *(protobuf_c_boolean *)out = cJSON_IsTrue(item);
+        return cJSON_IsBool(item) ? NULL : "true or false";
+    case PROTOBUF_C_TYPE_INT64:
+        return text != NULL && read_signed(text, out) ? NULL : "a 64-bit integer";
+    case PROTOBUF_C_TYPE_UINT64:
+        return text != NULL && slice_number(slice_text(text), out) ? NULL : "an unsigned integer";
+    case PROTOBUF_C_TYPE_ENUM:
+        return text != NULL && read_enum(field->descriptor, text, out) ? NULL : "a name of its enum";
+    case PROTOBUF_C_TYPE_BYTES:
+        return text != NULL && read_bytes(arena, text, out) ? NULL : "base64";
+    case PROTOBUF_C_TYPE_STRING:
+        *(char **)out = arena_copy(arena, slice_text(text != NULL ? text : ""));
+        return text != NULL ? NULL : "a string";
+    default:
+        return field->type == PROTOBUF_C_TYPE_MESSAGE ? "an object" : "left out";
+    }
+}
+
+static bool read_value(struct arena *arena, const ProtobufCFieldDescriptor *field,
+                       const cJSON *item, void *out, struct problem *problem)
+{
+    if (field->type == PROTOBUF_C_TYPE_MESSAGE && cJSON_IsObject(item))
+        return (*(void **)out = read_message(arena, field->descriptor, item, problem)) != NULL;
+    const char *wanted = read_scalar(arena, field, item, out);
+    return wanted == NULL ||
+           problem_set(problem, ERR_BAD_REQUEST, "", "\"%s\" must be %s", field->name, wanted);
+}
+
+static bool read_field(struct arena *arena, const ProtobufCFieldDescriptor *field,
+                       const cJSON *item, char *message, struct problem *problem)
+{
+    void *place = message + field->offset;
+    size_t *n = (void *)(message + field->quantifier_offset), size = size_of(field);
+    if (field->label != PROTOBUF_C_LABEL_REPEATED)
+        return read_value(arena, field, item, place, problem);
+    if (!cJSON_IsArray(item))
+        return problem_set(problem, ERR_BAD_REQUEST, "", "\"%s\" must be an array", field->name);
+    for (item = item->child; item != NULL; item = item->next) {
+        char *array = *(void **)place = arena_grow(arena, *(void **)place, *n, size);
+        if (!read_value(arena, field, item, array + (*n)++ * size, problem))
+            return false;
+    }
+    return true;
+}
+
+/* range_end, rangeEnd and RangeEnd are the same. */
+static bool is_named(const char *name, const char *given)
+{
+    for (; *name != '\0'; name++) {
+        if (*name == '_' && *given != '_')
+            continue;
+        if (tolower((unsigned char)*name) != tolower((unsigned char)*given++))
+            return false;
+    }
+    return *given == '\0';
+}
+
+static void *read_message(struct arena *arena, const ProtobufCMessageDescriptor *type,
+                          const cJSON *object, struct problem *problem)
+{
+    void *message = message_new(arena, type);
+    for (const cJSON *item = object->child; item != NULL; item = item->next)
+        for (unsigned i = 0; i < type->n_fields && !cJSON_IsNull(item); i++)
+            if (is_named(type->fields[i].name, item->string) &&
+                !read_field(arena, &type->fields[i], item, message, problem))
+                return NULL;
+    return message;
+}
+
+/* The size of the string, number or single character that `text` begins with. */
+static size_t token_size(const char *text, size_t left)
+{
+    size_t size = 1;
+    if (*text == '"') {
+        while (size < left && text[size] != '"')
+            size += text[size] == '\\' ? 2 : 1;
+        return size < left ? size + 1 : left;
+    }
+    if (*text == '-' || isdigit((unsigned char)*text))
+        while (size < left && memchr("0123456789+-.eE", text[size], 15) != NULL)
+            size++;
+    return size;
+}
+
+static struct slice take_object(struct slice *rest)
+{
+    const char *text = rest->data;
+    size_t size = 0;
+    for (int depth = 0; size < rest->size;) {
+        char c = text[size];
+        size += token_size(text + size, rest->size - size);
+        depth += (c == '{') - (c == '}');
+        if (c == '}' && depth == 0)
+            break;
+    }
+    while (size < rest->size && isspace((unsigned char)text[size]))
+        size++;
+    *rest = slice_of(text + size, rest->size - size);
+    return slice_of(text, size);
+}
+
+/* cJSON would round numbers above 2^53, so all numbers are put in quotes first. */
+static cJSON *parse_exactly(struct slice json)
+{
+    const char *text = json.data;
+    char *quoted = memory_grow(NULL, 3, json.size), *out = quoted;
+    for (size_t at = 0, size; at < json.size; at += size) {
+        size_t quotes = text[at] == '-' || isdigit((unsigned char)text[at]);
+        size = token_size(text + at, json.size - at);
+        out = mempcpy(mempcpy(mempcpy(out, "\"", quotes), text + at, size), "\"", quotes);
+    }
+    cJSON *root = cJSON_ParseWithLength(quoted, (size_t)(out - quoted));
+    free(quoted);
+    return root;
+}
+
+void *message_read_json(struct arena *arena, const ProtobufCMessageDescriptor *type,
+                        struct slice *text, struct problem *problem)
+{
+    void *message = NULL;
+    if (text->size == 0)
+        return message_new(arena, type);
+    struct slice json = take_object(text);
+    if (!json_check(json, problem))
+        return NULL;
+    cJSON *root = parse_exactly(json);
+    if (cJSON_IsObject(root))
+        message = read_message(arena, type, root, problem);
+    else
+        problem_set(problem, ERR_BAD_REQUEST, "", "the body must be a JSON object");
+    cJSON_Delete(root);
+    return message;
+}
