@@ -16,6 +16,7 @@ enum {
     PROGRAM_RANGES_MAX = 128,                 /* operations on ranges in one transaction of etcd */
     PAGE_KEYS_MAX = 1000,                     /* keys in one page of a list */
     PAGE_BYTES_MAX = 1024 * 1024,             /* keys and values in one page, but at least one key */
+    RANGE_BYTES_MAX = 64 * 1024 * 1024,       /* one response to etcd's Range */
     COMMAND_SIZE_MAX = 2 * 1024 * 1024,       /* one encoded command; a full batch body fits */
     HTTP_THREADS_MAX = 16,                    /* that speak HTTP beside the loop */
     HTTP_HELD_MAX = 128 * 1024 * 1024,        /* bodies and unsent answers above 16 KiB, in all */

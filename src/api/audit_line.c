@@ -21,7 +21,8 @@ static bool matters(const struct call *call, int status)
 {
     if (status == 401 || status == 403 || call->is_over_limit)
         return true;
-    return call->route != NULL && (call->route->methods & (HTTP_GET | HTTP_HEAD)) == 0;
+    return call->route != NULL && call->route->class != CLASS_READ &&
+           (call->route->methods & (HTTP_GET | HTTP_HEAD)) == 0;
 }
 
 static void write_who(struct json *out, const struct op *op)
@@ -107,7 +108,7 @@ static void write_subject(struct json *out, struct call *call, bool refused)
         write_bytes(out, "prefix", value, refused);
     if (call->about[0] != '\0')
         json_text(out, "name", call->about);
-    if (route != NULL && route->class == CLASS_BATCH && call->op.command != NULL)
+    if (route != NULL && (route->class == CLASS_BATCH || call->rpc != NULL) && call->op.command != NULL)
         write_operations(out, call, refused);
 }
 

@@ -56,8 +56,7 @@ void batch_write_result(struct json *out, const struct kv_op *op, const struct k
     case KV_LIST:
         write_listed(out, result);
         break;
-    case KV_COMPARE:
-    case KV_COMPARE_PREFIX:
+    default:
         break;
     }
     json_close(out, '}');

@@ -47,7 +47,7 @@ struct http_request *call_take_request(struct call *call)
 void call_end(struct call *call)
 {
     if (call->submitted) {
-        call->finish = NULL;
+        call->abandoned = true; /* from here on the node's thread may free it */
         return;
     }
     blob_unref(call->op.command);
@@ -62,6 +62,8 @@ void call_end(struct call *call)
     if (call->op.leases != NULL)
         kv_page_free(&call->op.leases->keys);
     free(call->op.leases);
+    if (call->dialect != NULL)
+        call->dialect->free(call);
     free(call->location);
     free(call->room);
     free(call->more_room);
@@ -113,6 +115,10 @@ static void learn(const struct call *call)
 static void arrived(struct call *call)
 {
     call->submitted = false;
+    if (call->abandoned) { /* while it was on its way back from the node's thread */
+        call_end(call);
+        return;
+    }
     call->knows_node = true;
     if (call->once_sent && call->op.type == OP_WRITE && call->op.result != NULL)
         call->replayed = call->replayed || call->op.result->replayed;
@@ -154,7 +160,7 @@ static void keep_result(struct op *op)
 static void completed(struct op *op)
 {
     struct call *call = op->user;
-    if (call->finish == NULL) { /* the server may be gone, too */
+    if (call->abandoned) { /* the server may be gone, too */
         call->submitted = false;
         call_end(call);
         return;

@@ -37,11 +37,21 @@ struct route {
     enum route_needs needs;
 };
 
+struct failure;
+
+/* For calls of another API than REST. */
+struct dialect {
+    void (*fail)(struct call *call, const struct failure *failure); /* replaces call_fail_with */
+    void (*free)(struct call *call);                                /* on any thread */
+};
+
 struct call {
     TAILQ_ENTRY(call) link;
     struct front *front;
     struct http_request *http; /* NULL: answered, or there never was one */
     const struct route *route; /* NULL: none matches */
+    const struct dialect *dialect; /* NULL: REST */
+    struct rpc *rpc;           /* etcd's API: see etcd/rpc.h */
     uint64_t started_us;
     struct parameters parameters;
     struct slice key; /* borrowed from the request */
@@ -52,7 +62,9 @@ struct call {
     struct op op;
     bool from_node;                    /* it came on the raft port */
     bool submitted;                    /* the op is not completed yet */
-    void (*finish)(struct call *call); /* NULL: the result is not needed any more */
+    void (*finish)(struct call *call);
+    atomic_bool abandoned;             /* the result is not needed any more */
+    bool hung_up;                      /* the client is known to be gone */
     struct node_status node;           /* when the last op was completed */
     bool knows_node;                   /* one was */
     void *room;                        /* the handler's, for what the op writes to; freed with the call */
@@ -116,6 +128,8 @@ struct http_stream *call_reply_stream(struct call *call, const char *content_typ
 
 /* The same for one without a known end. */
 struct http_feed *call_reply_feed(struct call *call, const char *content_type, const struct http_feed_events *events);
+/* For metrics, limits and the audit log; call_reply* do it themselves. */
+void call_note_answer(struct call *call, int status, uint64_t size);
 /* Counts bytes that are sent behind the head. */
 void call_charge(struct call *call, uint64_t bytes);
 
@@ -152,6 +166,7 @@ void reply_common_headers(const struct front *front, const struct node_status *s
 /* The body of an error for which there is no call. */
 size_t reply_error_body(const char *code, const char *message, char *out, size_t size);
 
+const char *reply_row_name(const struct api *api, size_t row); /* of front->counts */
 /* One slot for each status that this server sends; the last one counts the rest. */
 extern const int reply_statuses[STATUS_SLOTS];
 
@@ -239,6 +254,15 @@ void batch_fail_damaged(struct call *call);
 void auth_deleted(struct call *call);
 void backup_cut(struct front *front); /* ends the answers under way */
 void watch_cut(struct front *front);  /* the same, with a last line for each client */
+
+/* ---- etcd/ */
+
+#define ETCD_VERSION "3.4.23" /* whose behaviour is matched; clients choose features by it */
+#define ETCD_TOO_LARGE_TEXT "etcdserver: request is too large"
+
+/* True: the request is for etcd's API, and call->route is its method, or NULL if there is none. */
+bool etcd_claim(struct call *call);
+void etcd_close_streams(struct front *front); /* it stops */
 
 /* ---- routes.c */
 

@@ -39,6 +39,7 @@ static bool on_hurry(void *arg, struct http_request *request, enum http_hurry wh
 {
     struct call *call = http_request_user(request);
     (void)arg;
+    call->hung_up = call->hung_up || why == HTTP_HUNG_UP;
     enum op_type type = call->op.type;
     bool may_end = type == OP_READ || type == OP_GET || type == OP_LIST || type == OP_WATCH ||
                    (type == OP_WRITE && why == HTTP_CONNECTION_WANTED);
@@ -103,6 +104,7 @@ enum err front_listen(struct front *front, const struct front *beside, char *mes
     http.address = front->api->config.listen;
     http.beside = beside != NULL ? beside->http : NULL;
     http.tls = front->api->config.tls;
+    http.grpc_too_large = ETCD_TOO_LARGE_TEXT;
     return listen_with(front, &http, on_request, &front->http, message);
 }
 
@@ -168,6 +170,7 @@ static void stop(struct front *front)
         http_server_stop(front->probes);
     backup_cut(front);
     watch_cut(front);
+    etcd_close_streams(front);
 }
 
 static void run_stop(struct task *task)
@@ -201,6 +204,8 @@ void front_join(struct front *front)
     }
     front->worker = false;
     backup_cut(front);
+    front->stopping = true;
+    etcd_close_streams(front);
 }
 
 /* ---- birth and death */
@@ -234,6 +239,7 @@ bool front_init(struct front *front, struct api *api, struct event_base *base)
     TAILQ_INIT(&front->calls);
     TAILQ_INIT(&front->streams);
     TAILQ_INIT(&front->watches);
+    TAILQ_INIT(&front->rpc_streams);
     front->ops = memory_new_array(BATCH_OPS_MAX, sizeof *front->ops);
     call_front_node(front); /* at once: there is no other thread yet */
     return base != NULL || init_worker(front);

@@ -22,7 +22,8 @@ enum route_class { CLASS_READ, CLASS_WRITE, CLASS_LIST, CLASS_BATCH, CLASS_OTHER
 
 enum { ROUTES_MAX = 64, STATUS_SLOTS = 24 };
 
-/* Answers by route and status.  One row more, for requests that match no route. */
+/* Answers by route and status.  Two rows more: for requests that match no route, and for etcd's API. */
+enum { ROW_NONE, ROW_ETCD, OTHER_ROWS };
 struct route_counts {
     uint64_t by_status[STATUS_SLOTS];
 };
@@ -45,6 +46,8 @@ struct front {
     TAILQ_HEAD(call_list, call) calls; /* not answered yet */
     struct call_list streams;          /* their answers are on their way */
     struct call_list watches;          /* their answers go on until the client leaves */
+    struct call_list rpc_streams;      /* the same in etcd's API */
+    uint64_t written;                  /* the latest revision that a write in that API returned */
     atomic_uint_fast64_t n_calls;      /* of `calls`; the node's loop looks at it, too */
 
     /* of a worker */
@@ -73,6 +76,7 @@ struct api {
     struct identity identity; /* the node's */
     struct parameter_defaults defaults;
     atomic_uint slow_ms; /* log requests that take so long; 0: none */
+    atomic_size_t reserved; /* see rpc_reserve */
     struct browser_rules browsers;
     uint64_t started_ms;
     bool stopping;

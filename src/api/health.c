@@ -44,6 +44,7 @@ static void health_done(struct call *call)
     json_init(&out);
     json_open(&out, NULL, '{');
     json_bool(&out, "healthy", why == NULL);
+    json_text(&out, "health", why == NULL ? "true" : "false"); /* for etcd's clients */
     json_text(&out, "state", info_state_name(status->role));
     if (why != NULL) {
         json_text(&out, "code",

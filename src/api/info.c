@@ -160,6 +160,8 @@ void info_version(struct call *call)
     json_open(&out, NULL, '{');
     json_text(&out, "holdfast", PACKAGE_VERSION);
     json_u64(&out, "api", 1);
+    json_text(&out, "etcdserver", ETCD_VERSION);
+    json_text(&out, "etcdcluster", "3.4.0");
     info_member_text(&out, "lmdb", call->front->api->config.lmdb_version);
     json_text(&out, "libevent", event_get_version());
     json_close(&out, '}');

@@ -92,18 +92,18 @@ static void put_table(FILE *out, const struct gathered *gathered)
 static void put_requests(FILE *out, const struct api *api, const struct gathered *gathered)
 {
     begin(out, "http_requests_total", "counter", "Requests by route and class of status.");
-    for (size_t i = 0; i <= api->n_routes; i++) {
+    for (size_t i = 0; i < api->n_routes + OTHER_ROWS; i++) {
         uint64_t classes[6] = { 0 };
         for (size_t slot = 0; slot < STATUS_SLOTS; slot++)
             classes[reply_statuses[slot] / 100] += gathered->counts[i].by_status[slot];
         for (int class = 2; class <= 5; class ++)
             fprintf(out, "holdfast_http_requests_total{route=\"%s\",code=\"%dxx\"} %" PRIu64 "\n",
-                    i < api->n_routes ? api->routes[i].shown : "none", class, classes[class]);
+                    reply_row_name(api, i), class, classes[class]);
     }
     begin(out, "http_responses_total", "counter", "Responses by status.");
     for (size_t slot = 0; slot < STATUS_SLOTS && reply_statuses[slot] != 0; slot++) {
         uint64_t n = 0;
-        for (size_t i = 0; i <= api->n_routes; i++)
+        for (size_t i = 0; i < api->n_routes + OTHER_ROWS; i++)
             n += gathered->counts[i].by_status[slot];
         fprintf(out, "holdfast_http_responses_total{code=\"%d\"} %" PRIu64 "\n",
                 reply_statuses[slot], n);

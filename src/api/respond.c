@@ -34,11 +34,20 @@ static void log_slow(struct call *call, int status, uint64_t took_us)
     front->slow_requests = 0;
 }
 
+const char *reply_row_name(const struct api *api, size_t row)
+{
+    if (row < api->n_routes)
+        return api->routes[row].shown;
+    return row == api->n_routes + ROW_ETCD ? "etcd" : "none";
+}
+
 static void count(struct call *call, int status)
 {
     struct front *front = call->front;
     const struct api *api = front->api;
-    size_t route = call->route != NULL ? (size_t)(call->route - api->routes) : api->n_routes;
+    size_t route = call->route == NULL ? api->n_routes + ROW_NONE
+                   : call->rpc != NULL ? api->n_routes + ROW_ETCD
+                                       : (size_t)(call->route - api->routes);
     enum route_class class = call->route != NULL ? call->route->class : CLASS_OTHER;
     size_t slot = 0;
 
@@ -159,8 +168,7 @@ static void fail_for_room(struct call *call)
     call_fail_with(call, &failure);
 }
 
-/* For the limits and the audit log. */
-static void note_answer(struct call *call, int status, uint64_t size)
+void call_note_answer(struct call *call, int status, uint64_t size)
 {
     count(call, status);
     call_charge(call, size);
@@ -183,7 +191,7 @@ void call_reply(struct call *call, int status, const char *content_type, struct 
         return;
     }
     make_headers(call, status, &headers);
-    note_answer(call, status, body.size);
+    call_note_answer(call, status, body.size);
     http_reply(call_take_request(call), status, content_type, headers.at, headers.n, body);
     call_end(call);
 }
@@ -197,7 +205,7 @@ struct http_stream *call_reply_stream(struct call *call, const char *content_typ
     make_headers(call, 200, &headers);
     for (size_t i = 0; i < n_more; i++)
         add(&headers, more[i].name, more[i].value);
-    note_answer(call, 200, size);
+    call_note_answer(call, 200, size);
     return http_reply_begin(call_take_request(call), 200, content_type, headers.at, headers.n, size,
                             events);
 }
@@ -209,7 +217,7 @@ struct http_feed *call_reply_feed(struct call *call, const char *content_type, c
     make_headers(call, 200, &headers);
     add(&headers, "Cache-Control", "no-store");
     add(&headers, "X-Accel-Buffering", "no"); /* a proxy is not to gather it */
-    note_answer(call, 200, 0);
+    call_note_answer(call, 200, 0);
     return http_reply_feed(call_take_request(call), content_type, headers.at, headers.n, events);
 }
 
@@ -337,6 +345,10 @@ void call_fail_with(struct call *call, const struct failure *failure)
         problem->hint[0] != '\0' ? problem->hint : default_hint(err, failure->outcome);
     struct json out;
 
+    if (call->dialect != NULL) {
+        call->dialect->fail(call, failure);
+        return;
+    }
     json_init(&out);
     /* Without a key, the same write again is not safe while the first one may still be applied. */
     bool has_key = call->once.key.size > 0;

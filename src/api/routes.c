@@ -3,6 +3,7 @@
 #include "call.h"
 #include "idempotency.h"
 
+#include <holdfast/grpc.h>
 #include <holdfast/text.h>
 
 #include <stdio.h>
@@ -88,7 +89,7 @@ static const struct route table[] = {
 };
 
 enum { ROUTES = sizeof table / sizeof table[0] };
-_Static_assert((int)ROUTES <= (int)ROUTES_MAX, "the counters have a row for each route");
+_Static_assert((int)ROUTES < (int)ROUTES_MAX, "the counters have a row for each route");
 
 const struct route *routes_all(size_t *n)
 {
@@ -224,9 +225,11 @@ void route_request(struct call *call, bool from_node)
 {
     struct http_request *request = call->http;
     struct problem problem;
-    bool welcome = from_node || may_come(call, &problem);
+    bool is_grpc = grpc_stream_of(request) != NULL; /* which no browser can send */
+    bool welcome = from_node || is_grpc || may_come(call, &problem);
 
-    call->route = find_route(request, from_node);
+    call->route = is_grpc ? NULL : find_route(request, from_node);
+    bool is_etcd = call->route == NULL && !from_node && etcd_claim(call);
     if (call->front->stopping)
         call_fail_err(call, ERR_SHUTTING_DOWN, "this node is stopping and takes no new requests");
     else if (welcome && !from_node && is_preflight(call))
@@ -235,6 +238,8 @@ void route_request(struct call *call, bool from_node)
         call_fail(call, &problem);
     else if (call->route == NULL && from_node)
         call_fail_err(call, ERR_NO_ROUTE, "this port is for the nodes of the cluster");
+    else if (call->route == NULL && is_etcd)
+        call_fail_err(call, ERR_NO_ROUTE, "etcd's API has no such method; all of them take POST");
     else if (call->route == NULL)
         refuse(call, http_request_method(request), http_request_path(request));
     else if (!parameters_parse(request, call->route->parameters, &call->front->api->defaults,

@@ -38,7 +38,7 @@ static void write_requests(struct json *out, const struct api *api, const struct
     json_open(out, "requests", '{');
     json_u64(out, "open", gathered->open);
     json_open(out, "by_route", '{');
-    for (size_t i = 0; i <= api->n_routes; i++) {
+    for (size_t i = 0; i < api->n_routes + OTHER_ROWS; i++) {
         const struct route_counts *counts = &gathered->counts[i];
         bool opened = false;
         for (size_t slot = 0; slot < STATUS_SLOTS; slot++) {
@@ -46,7 +46,7 @@ static void write_requests(struct json *out, const struct api *api, const struct
             if (counts->by_status[slot] == 0)
                 continue;
             if (!opened) {
-                json_open(out, i < api->n_routes ? api->routes[i].shown : "none", '{');
+                json_open(out, reply_row_name(api, i), '{');
                 opened = true;
             }
             if (slot < STATUS_SLOTS - 1)

@@ -98,7 +98,7 @@ bool http_feed_send(struct http_feed *feed, struct blob *bytes)
     bool writing = evbuffer_get_length(out) > 0;
     size_t size = bytes->size;
     char line[24];
-    ASSERT(size > 0 && !feed->behind);
+    ASSERT(size > 0);
     connection->server->stats.bytes_out += size;
     if (feed->chunked)
         add(out, line, (size_t)snprintf(line, sizeof line, "%zx\r\n", size));
@@ -107,7 +107,7 @@ bool http_feed_send(struct http_feed *feed, struct blob *bytes)
         add(out, "\r\n", 2);
     if (!writing)
         http_write_now(connection->bev);
-    feed->behind = evbuffer_get_length(out) > BEHIND;
+    feed->behind = feed->behind || evbuffer_get_length(out) > BEHIND;
     if (feed->behind)
         connection_hold(connection, size);
     return !feed->behind;

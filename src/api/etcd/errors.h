@@ -1,0 +1,27 @@
+/* errors.h - etcd's errors.  Its clients recognise them by their exact text. */
+#ifndef API_ETCD_ERRORS_H
+#define API_ETCD_ERRORS_H
+
+#include "../call.h"
+
+#include <holdfast/grpc.h>
+#include <holdfast/json.h>
+
+struct rpc_error {
+    enum grpc_code code;
+    const char *text;
+};
+
+#define ETCD_ERROR(code, text) ((struct rpc_error){ GRPC_##code, "etcdserver: " text })
+#define ETCD_OK ((struct rpc_error){ GRPC_OK, "" })
+#define ETCD_CANCELLED ((struct rpc_error){ GRPC_CANCELLED, "context canceled" })
+#define ETCD_EMPTY_KEY ETCD_ERROR(INVALID_ARGUMENT, "key is not provided")
+#define ETCD_TOO_LARGE ((struct rpc_error){ GRPC_INVALID_ARGUMENT, ETCD_TOO_LARGE_TEXT })
+
+/* etcd's error for one of ours.  If it has none, the text is `message`, which may be NULL. */
+struct rpc_error error_of(enum err err, const char *message);
+int error_http_status(struct rpc_error error);
+/* As the gateway writes it: as a whole response, or as the last line of a stream. */
+void error_write_json(struct json *out, struct rpc_error error, bool in_stream);
+
+#endif

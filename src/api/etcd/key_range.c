@@ -1,0 +1,44 @@
+/* key_range.c - see key_range.h. */
+#include "key_range.h"
+
+/* A bound that separates the same keys.  Size 0: it is above all of them. */
+static struct slice shorten(struct arena *arena, struct slice bound)
+{
+    if (bound.size <= KEY_SIZE_MAX)
+        return bound;
+    return slice_prefix_end(slice_of(bound.data, KEY_SIZE_MAX), arena_take(arena, KEY_SIZE_MAX));
+}
+
+struct key_range key_range_of(struct arena *arena, ProtobufCBinaryData key,
+                              ProtobufCBinaryData range_end)
+{
+    struct key_range range = { range_end.len > 0, shorten(arena, slice_of_field(key)),
+                               shorten(arena, slice_of_field(range_end)) };
+    if (slice_equal(slice_of_field(range_end), slice_of("", 1))) /* a NUL: to the end */
+        range.upper.size = 0;
+    if (key.len > KEY_SIZE_MAX && (!range.ranged || range.lower.size == 0)) {
+        range.ranged = true;
+        range.lower = range.upper = slice_of(key.data, KEY_SIZE_MAX);
+    }
+    return range;
+}
+
+bool key_range_holds(const struct key_range *range, struct slice key)
+{
+    if (!range->ranged)
+        return slice_equal(key, range->lower);
+    return slice_compare(key, range->lower) >= 0 &&
+           (range->upper.size == 0 || slice_compare(key, range->upper) < 0);
+}
+
+Etcd__KeyValue *key_value_of(struct arena *arena, const struct kv_item *item)
+{
+    Etcd__KeyValue *kv = MESSAGE_NEW(arena, key_value);
+    kv->key = field_of(item->key);
+    kv->value = field_of(item->value);
+    kv->create_revision = (int64_t)item->create_revision;
+    kv->mod_revision = (int64_t)item->revision;
+    kv->version = (int64_t)item->version;
+    kv->lease = (int64_t)item->lease;
+    return kv;
+}

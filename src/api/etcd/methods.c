@@ -1,0 +1,64 @@
+/* methods.c - the table of etcd's methods.  Like a route, each says what a client needs. */
+#include "services.h"
+
+#define METHOD(name, gateway_path, type, handler, class_word, needs_word)                          \
+    { { .methods = HTTP_POST, .path = "/" name, .shown = name, .class = CLASS_##class_word,        \
+        .handle = rpc_handle, .needs = NEEDS_##needs_word },                                       \
+      gateway_path, &etcd__##type##__descriptor, etcd_##handler }
+
+#define KV "etcdserverpb.KV/"
+#define LEASE "etcdserverpb.Lease/Lease"
+#define ELECTION "v3electionpb.Election/"
+
+/* KEYS is only for methods whose first operation names all that they touch. */
+static const struct method methods[] = {
+    METHOD(KV "Range", "/kv/range", range_request, range, READ, KEYS),
+    METHOD(KV "Put", "/kv/put", put_request, put, WRITE, KEYS),
+    METHOD(KV "Txn", "/kv/txn", txn_request, txn, BATCH, KEYS),
+    METHOD(KV "DeleteRange", "/kv/deleterange", delete_request, delete, WRITE, KEYS),
+    METHOD(KV "Compact", "/kv/compaction", compact_request, compact, WRITE, OPERATE),
+    METHOD("etcdserverpb.Watch/Watch", "/watch", watch_request, watch, READ, IDENTITY),
+
+    METHOD(LEASE "Grant", "/lease/grant", grant_request, lease_grant, WRITE, KEYS),
+    METHOD(LEASE "Revoke", "/lease/revoke", lease, lease_revoke, WRITE, KEYS),
+    METHOD(LEASE "KeepAlive", "/lease/keepalive", lease, lease_keep, WRITE, IDENTITY),
+    METHOD(LEASE "TimeToLive", "/lease/timetolive", lease, lease_time, READ, IDENTITY),
+    METHOD(LEASE "Leases", "/lease/leases", empty, lease_list, READ, KEYS),
+
+    METHOD("v3lockpb.Lock/Lock", "/lock/lock", lock_request, lock, WRITE, KEYS),
+    METHOD("v3lockpb.Lock/Unlock", "/lock/unlock", unlock_request, unlock, WRITE, KEYS),
+    METHOD(ELECTION "Campaign", "/election/campaign", lock_request, campaign, WRITE, KEYS),
+    METHOD(ELECTION "Proclaim", "/election/proclaim", proclaim_request, proclaim, WRITE, KEYS),
+    METHOD(ELECTION "Resign", "/election/resign", proclaim_request, resign, WRITE, KEYS),
+    METHOD(ELECTION "Leader", "/election/leader", lock_request, leader, READ, KEYS),
+    METHOD(ELECTION "Observe", "/election/observe", lock_request, observe, READ, IDENTITY),
+};
+
+/* Takes `prefix` off the path, except for its last `kept` bytes. */
+static bool strip(struct slice *path, const char *prefix, size_t kept)
+{
+    size_t size = strlen(prefix) - kept;
+    if (!slice_has_prefix(*path, slice_text(prefix)))
+        return false;
+    *path = slice_of((const char *)path->data + size, path->size - size);
+    return true;
+}
+
+bool etcd_claim(struct call *call)
+{
+    struct slice path = http_request_path(call->http);
+    bool is_grpc = grpc_stream_of(call->http) != NULL;
+    const struct method *found = NULL;
+    if (!is_grpc) {
+        if (!strip(&path, "/v3/", 1) && !strip(&path, "/v3beta/", 1) && !strip(&path, "/v3alpha/", 1))
+            return false;
+        strip(&path, "/kv/lease/", strlen("/lease/")); /* their older place */
+    }
+    for (size_t i = 0; i < sizeof methods / sizeof methods[0] && found == NULL; i++)
+        if (http_request_method(call->http) == HTTP_POST &&
+            slice_equal(path, slice_text(is_grpc ? methods[i].route.path : methods[i].gateway)))
+            found = &methods[i];
+    rpc_begin(call, found);
+    call->route = found != NULL ? &found->route : NULL;
+    return true;
+}

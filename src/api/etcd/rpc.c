@@ -1,0 +1,202 @@
+/* rpc.c - see rpc.h. */
+#include "rpc.h"
+
+#include <stdlib.h>
+
+/* ---- memory */
+
+void *rpc_state(struct call *call, size_t size)
+{
+    return call->rpc->state = memset(arena_take(&call->rpc->arena, size), 0, size);
+}
+
+bool rpc_reserve(struct call *call, size_t bytes)
+{
+    enum { ALWAYS = 4 * 1024 }; /* large reads must not shut out small ones */
+    atomic_size_t *all = &call->front->api->reserved;
+    call->rpc->reserved += bytes;
+    return atomic_fetch_add(all, bytes) + bytes <= HTTP_HELD_MAX || call->rpc->reserved <= ALWAYS;
+}
+
+void rpc_release(struct call *call, size_t bytes)
+{
+    call->rpc->reserved -= bytes;
+    if (bytes > 0)
+        atomic_fetch_sub(&call->front->api->reserved, bytes);
+}
+
+void rpc_drop_results(struct call *call)
+{
+    rpc_release(call, call->rpc->reserved);
+    arena_clear(&call->rpc->results);
+}
+
+static void free_rpc(struct call *call)
+{
+    arena_clear(&call->rpc->arena);
+    arena_clear(&call->rpc->results);
+    free(call->rpc);
+}
+
+/* ---- answers */
+
+Etcd__Header rpc_header(struct call *call, uint64_t revision)
+{
+    Etcd__Header header = ETCD__HEADER__INIT;
+    header.cluster_id = call->front->api->identity.cluster;
+    header.member_id = call->front->api->identity.id;
+    header.revision = (int64_t)revision;
+    header.raft_term = call_node(call)->term;
+    return header;
+}
+
+static void finish_grpc(struct call *call, struct rpc_error error, size_t size)
+{
+    call_note_answer(call, error_http_status(error), size);
+    call_take_request(call);
+    grpc_finish(call->rpc->grpc, error.code, error.text);
+    call_end(call);
+}
+
+static void finish_json(struct call *call, int status, struct json *out)
+{
+    call_reply(call, status, "application/json", json_slice(out));
+    json_fini(out);
+}
+
+void rpc_fail(struct call *call, struct rpc_error error)
+{
+    struct json out;
+    if (call->rpc->on_failure != NULL) {
+        call->rpc->on_failure(call, error);
+        return;
+    }
+    rpc_release(call, call->rpc->reserved);
+    if (call->rpc->grpc != NULL) {
+        finish_grpc(call, error, 0);
+    } else {
+        json_init(&out);
+        error_write_json(&out, error, false);
+        finish_json(call, error_http_status(error), &out);
+    }
+}
+
+/* Clients take "too many requests" and "no leader" for "not applied", and a timeout for "unknown". */
+static void fail_with(struct call *call, const struct failure *failure)
+{
+    enum err err = failure->outcome == OUTCOME_NOT_APPLIED ? failure->problem->err : ERR_TIMEOUT;
+    struct rpc_error error = error_of(err, failure->problem->message);
+    if (err == ERR_UNAUTHENTICATED && call->op.who.kind == WHO_NOBODY)
+        error = ETCD_ERROR(INVALID_ARGUMENT, "user name is empty");
+    if (err == ERR_FORBIDDEN && call->op.err != ERR_FORBIDDEN) /* by the rules for browsers */
+        error.text = failure->problem->message;
+    rpc_fail(call, error);
+}
+
+static uint64_t revision_seen(struct call *call)
+{
+    const struct op *op = &call->op;
+    bool wrote = op->type == OP_WRITE && op->result != NULL;
+    return wrote ? op->result->revision : call_node(call)->revision;
+}
+
+void rpc_reply(struct call *call, void *response)
+{
+    Etcd__Header header = rpc_header(call, revision_seen(call));
+    Etcd__Header **place = (void *)((char *)response + offsetof(Etcd__Done, header));
+    struct json out;
+    if (*place == NULL)
+        *place = &header;
+    rpc_release(call, call->rpc->reserved);
+    if (call->rpc->grpc == NULL) {
+        json_init(&out);
+        message_write_json(&out, NULL, response);
+        finish_json(call, 200, &out);
+        return;
+    }
+    size_t size = protobuf_c_message_get_packed_size(response);
+    unsigned char *bytes = grpc_send(call->rpc->grpc, size);
+    enum err unsent = call->op.command != NULL ? ERR_TIMEOUT : ERR_OVERLOADED;
+    if (bytes != NULL)
+        protobuf_c_message_pack(response, bytes);
+    finish_grpc(call, bytes != NULL || call->hung_up ? ETCD_OK : error_of(unsent, NULL), size);
+}
+
+void rpc_reply_done(struct call *call)
+{
+    if (!rpc_failed(call, 0))
+        rpc_reply(call, &(Etcd__Done)ETCD__DONE__INIT);
+}
+
+/* ---- operations */
+
+void rpc_write(struct call *call, struct blob *command, void (*finish)(struct call *))
+{
+    blob_unref(call->op.command);
+    blob_unref(call->op.bytes);
+    call->op.bytes = NULL;
+    call->op.command = command;
+    call_submit(call, OP_WRITE, finish);
+}
+
+bool rpc_failed(struct call *call, uint32_t n_results)
+{
+    const struct op *op = &call->op;
+    if (op->err != OK) {
+        call_fail_op(call);
+        return true;
+    }
+    if (op->type != OP_WRITE)
+        return false;
+    if (op->result == NULL || op->result->n < n_results) {
+        rpc_fail(call, error_of(ERR_INTERNAL, "the leader's answer cannot be read"));
+        return true;
+    }
+    if (op->result->revision > call->front->written)
+        call->front->written = op->result->revision;
+    return false;
+}
+
+/* ---- the request */
+
+void rpc_begin(struct call *call, const struct method *method)
+{
+    static const struct dialect etcd = { fail_with, free_rpc };
+    call->rpc = memory_new(sizeof *call->rpc);
+    call->rpc->method = method;
+    call->rpc->grpc = grpc_stream_of(call->http);
+    call->dialect = &etcd;
+}
+
+void *rpc_decode(struct call *call, struct arena *arena, struct problem *problem)
+{
+    struct rpc *rpc = call->rpc;
+    struct slice bytes;
+    problem->err = OK;
+    if (rpc->grpc == NULL)
+        return message_read_json(arena, rpc->method->request, &rpc->json, problem);
+    if (!grpc_receive(rpc->grpc, &bytes))
+        return NULL;
+    return message_unpack(arena, rpc->method->request, bytes, problem);
+}
+
+void rpc_handle(struct call *call)
+{
+    struct rpc *rpc = call->rpc;
+    struct problem problem;
+    const char *needs_leader = http_request_header(
+        call->http, rpc->grpc != NULL ? "hasleader" : "Grpc-Metadata-Hasleader");
+    rpc->needs_leader = needs_leader != NULL && strcmp(needs_leader, "true") == 0;
+    call->parameters.redirect = false; /* etcd's clients follow no redirects */
+    if (rpc->grpc == NULL)
+        rpc->json = http_request_body(call->http);
+    rpc->request = rpc_decode(call, &rpc->arena, &problem);
+    if (problem.err != OK)
+        call_fail(call, &problem);
+    else if (rpc->request == NULL)
+        rpc_fail(call, ETCD_CANCELLED);
+    else if (rpc->needs_leader && call_node(call)->leader == 0)
+        rpc_fail(call, error_of(ERR_NO_LEADER, NULL));
+    else
+        rpc->method->handle(call);
+}

@@ -1,0 +1,63 @@
+/* rpc.h - a call of etcd's API, whether it came by gRPC or through the JSON gateway.
+ *
+ * It is an ordinary `struct call`, which passes the same gate and submits the same operations.  Its
+ * handler finds the decoded message in rpc->request.  It answers once with rpc_reply, rpc_fail or
+ * call_fail*, or opens a stream (rpc_stream.h). */
+#ifndef API_ETCD_RPC_H
+#define API_ETCD_RPC_H
+
+#include "../call.h"
+#include "errors.h"
+#include "message.h"
+
+struct method {
+    struct route route;  /* its path is gRPC's */
+    const char *gateway; /* its path behind /v3 */
+    const ProtobufCMessageDescriptor *request;
+    void (*handle)(struct call *call);
+};
+
+struct rpc {
+    const struct method *method;
+    struct grpc_stream *grpc; /* NULL: the gateway */
+    struct slice json;        /* the gateway: messages that are not read yet */
+    bool needs_leader;        /* the client would rather try another node than wait for one */
+    void *request;
+    void *state;              /* the handler's */
+    struct arena arena;       /* lives as long as the call */
+    struct arena results;     /* the same, or until rpc_drop_results */
+    size_t reserved;          /* by rpc_reserve */
+    void (*on_failure)(struct call *call, struct rpc_error error); /* replaces rpc_fail; or NULL */
+    struct range_read *read;  /* range_read.c's */
+    struct rpc_stream *stream; /* rpc_stream.c's */
+};
+
+/* From now on, errors of the call are worded for etcd's clients.  `method` may be NULL. */
+void rpc_begin(struct call *call, const struct method *method);
+/* The route's handler for every method: decodes the request, then calls the method's handler. */
+void rpc_handle(struct call *call);
+/* The next message of the client.  NULL: none is complete, or else problem->err is not OK. */
+void *rpc_decode(struct call *call, struct arena *arena, struct problem *problem);
+
+/* Allocates rpc->state, zeroed. */
+void *rpc_state(struct call *call, size_t size);
+/* Counts memory for a response that is being gathered.  False: all calls together have too much;
+ * it is counted all the same. */
+bool rpc_reserve(struct call *call, size_t bytes);
+void rpc_release(struct call *call, size_t bytes);
+void rpc_drop_results(struct call *call); /* also releases everything */
+
+/* Submits a write, and takes the reference.  A call may write several times. */
+void rpc_write(struct call *call, struct blob *command, void (*finish)(struct call *));
+/* True: the last operation failed, and the call has ended with its error.  A write also fails if it
+ * has fewer than `n_results`, which only a broken leader can cause. */
+bool rpc_failed(struct call *call, uint32_t n_results);
+
+Etcd__Header rpc_header(struct call *call, uint64_t revision);
+/* If the response has no header, it gets one with the revision that the last operation saw. */
+void rpc_reply(struct call *call, void *response);
+/* A `finish` that answers with the operation's error, or with nothing but a header. */
+void rpc_reply_done(struct call *call);
+void rpc_fail(struct call *call, struct rpc_error error);
+
+#endif

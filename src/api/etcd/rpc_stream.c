@@ -1,0 +1,276 @@
+/* rpc_stream.c - see rpc_stream.h. */
+#include "rpc_stream.h"
+
+#include <holdfast/panic.h>
+
+#include <event2/event.h>
+
+enum {
+    LEADERLESS_MAX_MS = 2000, /* longer than an ordinary election */
+    MESSAGES_PER_TURN = 64,
+    FIRST_MESSAGE_MAX = 4 * 1024,
+};
+
+struct rpc_stream {
+    const struct stream_events *events;
+    struct event *turn;
+    bool woken; /* the timer is set to zero */
+    struct http_feed *feed; /* the gateway's; NULL once it is lost */
+    bool feed_is_behind;
+    struct call_list children;
+    struct arena input;  /* the latest message */
+    bool first_taken, input_ended;
+    unsigned received;   /* in this turn */
+    uint64_t leader_ms;  /* when a leader was last known */
+    bool closing;
+    struct rpc_error error;
+};
+
+static uint64_t now_ms(const struct call *call)
+{
+    const struct api_config *config = &call->front->api->config;
+    return config->now_ms(config->arg);
+}
+
+/* By a timer, so that sockets are polled between two turns. */
+void stream_wake(struct call *call)
+{
+    if (!call->rpc->stream->woken)
+        evtimer_add(call->rpc->stream->turn, &(struct timeval){ 0 });
+    call->rpc->stream->woken = true;
+}
+
+/* ---- children */
+
+struct call *stream_child(struct call *call, size_t room_size)
+{
+    struct call *child = call_new(call->front, NULL);
+    child->op.who = call->op.who;
+    child->parameters = call->parameters;
+    child->room = memory_new(room_size);
+    TAILQ_INSERT_TAIL(&call->rpc->stream->children, child, link);
+    return child;
+}
+
+static void cancel(struct call *call)
+{
+    atomic_store_explicit(&call->op.hurried, true, memory_order_relaxed);
+    call_end(call);
+}
+
+void stream_end_child(struct call *call, struct call *child)
+{
+    TAILQ_REMOVE(&call->rpc->stream->children, child, link);
+    cancel(child);
+}
+
+/* ---- messages */
+
+bool stream_is_behind(const struct call *call)
+{
+    const struct rpc *rpc = call->rpc;
+    return rpc->stream->closing ||
+           (rpc->grpc != NULL ? grpc_is_behind(rpc->grpc) : rpc->stream->feed_is_behind);
+}
+
+/* Each line is one chunk: some clients rely on that. */
+static bool send_line(struct call *call, struct json *line)
+{
+    struct rpc_stream *stream = call->rpc->stream;
+    json_end(line);
+    bool fits = http_feed_has_room(stream->feed, line->size);
+    if (fits)
+        stream->feed_is_behind = !http_feed_send(stream->feed, blob_copy(json_slice(line)));
+    call_charge(call, line->size);
+    json_fini(line);
+    return fits;
+}
+
+static bool send_json(struct call *call, const ProtobufCMessage *message)
+{
+    struct json line;
+    json_init(&line);
+    json_open(&line, NULL, '{');
+    message_write_json(&line, "result", message);
+    json_close(&line, '}');
+    return send_line(call, &line);
+}
+
+static bool send_grpc(struct call *call, const ProtobufCMessage *message)
+{
+    unsigned char *bytes = grpc_send(call->rpc->grpc, protobuf_c_message_get_packed_size(message));
+    if (bytes != NULL)
+        call_charge(call, protobuf_c_message_pack(message, bytes));
+    return bytes != NULL;
+}
+
+void stream_send(struct call *call, const void *message)
+{
+    if (!call->rpc->stream->closing &&
+        !(call->rpc->grpc != NULL ? send_grpc : send_json)(call, message))
+        rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
+}
+
+/* Each message counts as a request. */
+static bool is_within_limits(struct call *call)
+{
+    return !call->is_metered ||
+           gate_admit(call->front->api->config.gate, call->sender, 0, now_ms(call)) == 0;
+}
+
+void *stream_receive(struct call *call)
+{
+    struct rpc *rpc = call->rpc;
+    struct rpc_stream *stream = rpc->stream;
+    struct problem problem = { .err = OK };
+    void *message = NULL;
+    arena_clear(&stream->input);
+    if (stream_is_behind(call))
+        return NULL;
+    if (!stream->first_taken) {
+        stream->first_taken = true;
+        return rpc->request;
+    }
+    if (++stream->received > MESSAGES_PER_TURN) {
+        stream_wake(call);
+        return NULL;
+    }
+    if (rpc->grpc != NULL || rpc->json.size > 0)
+        message = rpc_decode(call, &stream->input, &problem);
+    stream->input_ended = message == NULL && (rpc->grpc == NULL || grpc_input_ended(rpc->grpc));
+    if (problem.err != OK)
+        call_fail(call, &problem);
+    else if (message != NULL && !is_within_limits(call))
+        rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
+    return stream->closing ? NULL : message;
+}
+
+bool stream_input_ended(const struct call *call)
+{
+    return call->rpc->stream->input_ended;
+}
+
+/* ---- the end */
+
+static void close_soon(struct call *call, struct rpc_error error)
+{
+    struct rpc_stream *stream = call->rpc->stream;
+    if (stream->closing)
+        return;
+    stream->closing = true;
+    /* Clients reopen a stream that was unavailable; any other error ends their watches for good. */
+    stream->error.code = error.code == GRPC_RESOURCE_EXHAUSTED ? GRPC_UNAVAILABLE : error.code;
+    stream->error.text = arena_copy(&call->rpc->arena, slice_text(error.text));
+    stream_wake(call);
+}
+
+static void close_now(struct call *call)
+{
+    struct rpc_stream *stream = call->rpc->stream;
+    struct json line;
+    if (stream->events->closed != NULL)
+        stream->events->closed(call);
+    while (!TAILQ_EMPTY(&stream->children))
+        stream_end_child(call, TAILQ_FIRST(&stream->children));
+    if (call->rpc->grpc != NULL)
+        grpc_finish(call->rpc->grpc, stream->error.code, stream->error.text);
+    if (stream->feed != NULL && stream->error.code != GRPC_OK) {
+        json_init(&line);
+        error_write_json(&line, stream->error, true);
+        send_line(call, &line);
+    }
+    if (stream->feed != NULL)
+        http_feed_end(stream->feed);
+    rpc_release(call, call->rpc->reserved);
+    arena_clear(&stream->input);
+    event_free(stream->turn);
+    TAILQ_REMOVE(&call->front->rpc_streams, call, link);
+    cancel(call);
+}
+
+void etcd_close_streams(struct front *front)
+{
+    for (struct call *call; (call = TAILQ_FIRST(&front->rpc_streams)) != NULL;) {
+        close_soon(call, error_of(ERR_SHUTTING_DOWN, NULL));
+        close_now(call);
+    }
+}
+
+/* ---- events */
+
+static void check_leader(struct call *call)
+{
+    struct rpc_stream *stream = call->rpc->stream;
+    evtimer_add(stream->turn, &(struct timeval){ .tv_sec = 1 });
+    if (call_front_node(call->front)->leader != 0)
+        stream->leader_ms = now_ms(call);
+    else if (now_ms(call) - stream->leader_ms > LEADERLESS_MAX_MS)
+        close_soon(call, error_of(ERR_NO_LEADER, NULL));
+}
+
+static void on_turn(evutil_socket_t fd, short what, void *arg)
+{
+    struct call *call = arg;
+    struct rpc_stream *stream = call->rpc->stream;
+    (void)fd, (void)what;
+    stream->woken = false;
+    stream->received = 0;
+    if (call->rpc->needs_leader)
+        check_leader(call);
+    if (stream->closing)
+        close_now(call);
+    else if (!stream_is_behind(call))
+        stream->events->ready(call);
+}
+
+static void on_ready(void *arg)
+{
+    struct call *call = arg;
+    call->rpc->stream->feed_is_behind = false;
+    stream_wake(call);
+}
+
+static void on_lost(void *arg)
+{
+    struct call *call = arg;
+    call->rpc->stream->feed = NULL;
+    close_soon(call, ETCD_CANCELLED);
+}
+
+/* False: the client is gone. */
+static bool respond(struct call *call)
+{
+    const struct http_feed_events events = { on_ready, on_lost, call };
+    struct rpc *rpc = call->rpc;
+    if (rpc->grpc == NULL) {
+        rpc->json.data = arena_copy(&rpc->arena, rpc->json);
+        rpc->stream->feed = call_reply_feed(call, "application/json", &events);
+        return rpc->stream->feed != NULL;
+    }
+    call_note_answer(call, 200, 0);
+    call_take_request(call);
+    return grpc_listen(rpc->grpc, &events);
+}
+
+void stream_open(struct call *call, const struct stream_events *events)
+{
+    struct front *front = call->front;
+    struct rpc *rpc = call->rpc;
+    struct rpc_stream *stream = rpc->stream = arena_take(&rpc->arena, sizeof *stream);
+    *stream = (struct rpc_stream){ .events = events, .leader_ms = now_ms(call),
+                                   .turn = evtimer_new(front->base, on_turn, call) };
+    if (stream->turn == NULL)
+        panic(EXIT_STATUS_IO, "out of memory");
+    event_priority_set(stream->turn, event_base_get_npriorities(front->base) - 1);
+    TAILQ_INIT(&stream->children);
+    rpc->on_failure = close_soon;
+    if (!respond(call))
+        close_soon(call, ETCD_CANCELLED);
+    /* The first message stays as long as the stream, and nothing counts its memory. */
+    if (protobuf_c_message_get_packed_size(rpc->request) > FIRST_MESSAGE_MAX)
+        close_soon(call, ETCD_TOO_LARGE);
+    TAILQ_INSERT_TAIL(&front->rpc_streams, call, link);
+    stream_wake(call);
+    if (front->stopping)
+        etcd_close_streams(front);
+}

@@ -1,0 +1,32 @@
+/* rpc_stream.h - calls that exchange many messages.
+ *
+ * A stream's handler is called back only from the event loop, never from inside these functions.
+ * It closes the stream with rpc_fail, also for ETCD_OK; the call stays valid until `closed`. */
+#ifndef API_ETCD_RPC_STREAM_H
+#define API_ETCD_RPC_STREAM_H
+
+#include "rpc.h"
+
+struct stream_events {
+    /* Time to receive and send what can be: after opening, after news from the client, after
+     * stream_wake, and perhaps at other times.  Not while the client is behind. */
+    void (*ready)(struct call *call);
+    void (*closed)(struct call *call); /* or NULL.  Then the call and its children end */
+};
+
+/* The call may end right away; `closed` is called then, too. */
+void stream_open(struct call *call, const struct stream_events *events);
+void stream_wake(struct call *call);
+
+/* The next message, beginning with rpc->request; valid until the next call.  NULL: none for now. */
+void *stream_receive(struct call *call);
+bool stream_input_ended(const struct call *call); /* and all of it was received */
+void stream_send(struct call *call, const void *message);
+bool stream_is_behind(const struct call *call); /* send no more than necessary until `ready` */
+
+/* A call without a request, for operations that run side by side, with the stream's identity.  Its
+ * `room` has this size. */
+struct call *stream_child(struct call *call, size_t room_size);
+void stream_end_child(struct call *call, struct call *child); /* cancels its operation */
+
+#endif

@@ -1,0 +1,34 @@
+/* services.h - the handlers of etcd's methods; methods.c has the table. */
+#ifndef API_ETCD_SERVICES_H
+#define API_ETCD_SERVICES_H
+
+#include "rpc.h"
+
+/* kv_service.c */
+void etcd_range(struct call *call);
+void etcd_put(struct call *call);
+void etcd_delete(struct call *call);
+void etcd_txn(struct call *call);
+void etcd_compact(struct call *call);
+
+/* watch_service.c */
+void etcd_watch(struct call *call);
+
+/* lease_service.c */
+void etcd_lease_grant(struct call *call);
+void etcd_lease_revoke(struct call *call);
+void etcd_lease_keep(struct call *call);
+void etcd_lease_time(struct call *call);
+void etcd_lease_list(struct call *call);
+uint64_t etcd_new_lease_id(void);
+
+/* lock_service.c */
+void etcd_lock(struct call *call);
+void etcd_unlock(struct call *call);
+void etcd_campaign(struct call *call);
+void etcd_proclaim(struct call *call);
+void etcd_resign(struct call *call);
+void etcd_leader(struct call *call);
+void etcd_observe(struct call *call);
+
+#endif
