@@ -39,6 +39,8 @@ void json_string(struct json *json, const char *name, struct slice text);
 void json_text(struct json *json, const char *name, const char *text);
 /* Anything: as `name` if it is UTF-8 without NUL, else in base64 as `name`_b64. */
 void json_bytes(struct json *json, const char *name, struct slice bytes);
+/* Whether json_bytes writes them without base64. */
+bool json_is_text(struct slice bytes);
 
 /* How many bytes at the beginning are ASCII and stand in a JSON string as they are. */
 size_t json_plain_prefix(const unsigned char *bytes, size_t size);

@@ -156,6 +156,7 @@ struct kv_watch {
     uint32_t part;             /* of that revision's changes (changes.h); 0: all of them */
     bool previous;             /* the parts are to have the values that were replaced */
     bool at_once;              /* not to wait: completed also if nothing has changed */
+    bool needs_leader; /* ends with ERR_NO_LEADER if the node is cut off from the cluster */
     /* set by the node */
     uint32_t n;                /* parts of which at least one change concerns the range */
     struct blob **parts;       /* the submitter's from then on: watch_clear */

@@ -35,11 +35,26 @@ static void write_lease(struct json *out, const struct lease_info *lease, uint32
     json_u64(out, "keys_count", n_keys);
 }
 
+/* The keys that are text, or the others in base64.  True: these were all. */
+static bool write_keys(struct json *out, const struct kv_page *keys, bool text)
+{
+    struct kv_item item;
+    bool all = true;
+    json_open(out, text ? "keys" : "keys_b64", '[');
+    for (size_t at = 0; kv_page_next(keys, &at, &item);) {
+        if (json_is_text(item.key) == text)
+            json_bytes(out, NULL, item.key);
+        else
+            all = false;
+    }
+    json_close(out, ']');
+    return all;
+}
+
 static void shown(struct call *call)
 {
     const struct lease_page *page = call->op.leases;
     const uint64_t *left_ms = call->room;
-    struct kv_item item;
     struct json out;
     if (call->op.err != OK || page->n == 0) {
         if (call->op.err != OK)
@@ -52,10 +67,8 @@ static void shown(struct call *call)
     json_open(&out, NULL, '{');
     write_lease(&out, &page->at[0].info, page->at[0].n_keys);
     json_u64(&out, "left_ms", *left_ms);
-    json_open(&out, "keys", '[');
-    for (size_t at = 0; kv_page_next(&page->keys, &at, &item);)
-        json_bytes(&out, NULL, item.key);
-    json_close(&out, ']');
+    if (!write_keys(&out, &page->keys, true))
+        write_keys(&out, &page->keys, false);
     json_close(&out, '}');
     call_reply_json(call, 200, &out);
 }

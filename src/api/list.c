@@ -92,7 +92,7 @@ void list_get(struct call *call)
         problem_set(&problem, ERR_BAD_REQUEST, "",
                     "parameter \"raw\" is for a single key, not for a list");
         call_fail(call, &problem);
-    } else if (call->parameters.given & PARAMS_LIST) {
+    } else if (call->parameters.given & PARAMS_LIST & ~(uint32_t)PARAM_REVISION) {
         problem_set(
             &problem, ERR_BAD_REQUEST, "",
             "parameter \"key\" asks for one key; those of a list cannot be combined with it");

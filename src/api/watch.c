@@ -355,6 +355,7 @@ void watch_get(struct call *call)
     }
     set_range(call);
     struct watching *watching = call->room;
+    watching->watch.needs_leader = parameters->consistency != CONSISTENCY_STALE;
     watching->text.previous = watching->watch.previous = parameters->previous;
     watching->text.server_sent = kv_accepts(call->http, "text/event-stream") && (parameters->given & PARAM_WAIT) == 0;
     if (watching->text.server_sent)

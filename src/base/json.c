@@ -231,7 +231,7 @@ void json_text(struct json *json, const char *name, const char *text)
 }
 
 /* Every reader gets such bytes back whole from a JSON string. */
-static bool is_text(struct slice bytes)
+bool json_is_text(struct slice bytes)
 {
     if (bytes.size == 0)
         return true;
@@ -243,7 +243,7 @@ static bool is_text(struct slice bytes)
 
 void json_bytes(struct json *json, const char *name, struct slice bytes)
 {
-    bool text = is_text(bytes);
+    bool text = json_is_text(bytes);
     begin_value(json, name, text ? "" : "_b64");
     append_char(json, '"');
     if (text)

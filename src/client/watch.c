@@ -156,6 +156,11 @@ static struct result *run_once(struct watching *w, struct holdfast *db, const st
         request.target = target.data;
         call_run(db, &request, call, result);
     }
+    if (result != NULL && w->end != NULL && w->may_pass) { /* continue at another node */
+        pthread_mutex_lock(&db->lock);
+        nodes_on_failure(&db->nodes, result->public.node, monotonic_ms());
+        pthread_mutex_unlock(&db->lock);
+    }
     buffer_free(&target);
     return result;
 }

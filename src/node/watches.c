@@ -13,6 +13,7 @@
 enum {
     SWEEP_MS = 200,             /* how exactly deadlines are kept: a scan of all watches */
     SWEPT_PER_MS = 1000,        /* a sweep that is asked for waits 1 ms for this many watches */
+    CUT_OFF_MS = 3000,          /* without a leader: longer than an election takes */
     WORK_PER_TURN = 32 * 1024,  /* changes looked at */
     FIRST_CHANGE = 2,           /* revision 1 is the empty store */
     WORK_ANSWER = 64,           /* answering a watch is as much work as looking at so many */
@@ -34,6 +35,7 @@ struct watches {
     struct op_list ops;                   /* of all watches */
     uint32_t n;
     uint64_t sweep_ms;
+    uint64_t cut_off_ms; /* when watches end, unless there is a leader by then */
     uint64_t auth_version; /* of roles and tokens when all were judged last */
 };
 
@@ -285,6 +287,9 @@ static void look_at(struct node *node, struct op *op, uint64_t now_ms, bool judg
         expire(node, op->watch, err);
     else if (node->stopping || now_ms == UINT64_MAX)
         expire(node, op->watch, ERR_SHUTTING_DOWN);
+    else if (op->watch->needs_leader && op->watch->topic != NULL && !has_news(op->watch) &&
+             now_ms >= node->watches->cut_off_ms)
+        expire(node, op->watch, ERR_NO_LEADER); /* heartbeats would keep its client here */
     else if ((now_ms >= op->deadline_ms || hurried) && !has_news(op->watch))
         expire(node, op->watch, OK);
 }
@@ -297,6 +302,9 @@ void watches_sweep(struct node *node, uint64_t now_ms)
     struct op *op, *next;
     if (now_ms < all->sweep_ms && !judge && !node->stopping)
         return;
+    /* After a gap between sweeps, it is not known since when there is no leader. */
+    if (node->leader != 0 || all->cut_off_ms == 0 || now_ms > all->sweep_ms + CUT_OFF_MS)
+        all->cut_off_ms = now_ms + CUT_OFF_MS;
     all->sweep_ms = now_ms == UINT64_MAX ? 0 : now_ms + SWEEP_MS;
     all->auth_version = version;
     TAILQ_FOREACH_SAFE (op, &all->ops, link, next)
