@@ -209,6 +209,7 @@ void info_routes(struct call *call);
 void stats_get(struct call *call);
 void metrics_get(struct call *call);
 void console_get(struct call *call);
+void openapi_get(struct call *call);
 void reload_post(struct call *call);
 void health_get(struct call *call);
 void health_livez(struct call *call);

@@ -233,6 +233,14 @@ static bool refuse_unknown(const struct http_request *request, uint32_t accepted
                        "there is no parameter %s here", problem_quote(slice_text(unknown)).text);
 }
 
+const char *parameters_name(uint32_t bit)
+{
+    for (size_t i = 0; i < PARAMETERS; i++)
+        if (table[i].bit == bit)
+            return table[i].name;
+    return NULL;
+}
+
 /* Parameters that are right each by itself and yet not together. */
 static bool check_together(struct parameters *o, struct problem *problem)
 {

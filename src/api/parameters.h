@@ -90,4 +90,7 @@ uint64_t parameters_checksum(const struct http_request *request, uint32_t bits);
 /* "500ms", "30s", "5m", "1h". */
 bool parameters_parse_duration(struct slice text, uint64_t *ms);
 
+/* Of one parameter bit; NULL if there is no such parameter. */
+const char *parameters_name(uint32_t bit);
+
 #endif
