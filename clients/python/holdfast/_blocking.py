@@ -1,0 +1,139 @@
+"""The blocking client: the same coroutines, run over blocking sockets (see _io.py)."""
+from __future__ import annotations
+
+import functools
+from typing import Any, Callable, Concatenate, Coroutine, ParamSpec, TypeVar
+
+from ._client import AsyncClient, BaseClient
+from ._io import BlockingIo, run
+from ._lease import AsyncLease, AsyncLock
+from ._values import Change
+from ._watch import AsyncWatch
+
+P = ParamSpec("P")
+T = TypeVar("T")
+U = TypeVar("U")
+Self = TypeVar("Self", bound="Lease")
+
+
+class Watch:
+    """An iterator of `Change`. It begins when it is entered, or else with the first read."""
+
+    def __init__(self, watch: AsyncWatch) -> None:
+        self._watch = watch
+
+    def __enter__(self) -> Watch:
+        run(self._watch.__aenter__())
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __iter__(self) -> Watch:
+        return self
+
+    def __next__(self) -> Change:
+        change = self.next()
+        if change is None:
+            raise StopIteration
+        return change
+
+    def next(self, timeout: float | None = None) -> Change | None:
+        """The next change; None after `timeout` seconds, or if the watch or client is closed."""
+        return run(self._watch.next(timeout))
+
+    def close(self) -> None:
+        """Ends the watch. Any thread may call it."""
+        self._watch.close()
+
+
+class Lease:
+    """A lease that is renewed from `acquire` to `release`, or inside a with block. Single use."""
+
+    def __init__(self, lease: AsyncLease) -> None:
+        self._lease = lease
+
+    def __enter__(self: Self) -> Self:
+        self.acquire()
+        return self
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        run(self._lease.__aexit__(kind))
+
+    @property
+    def id(self) -> str:
+        return self._lease.id
+
+    @property
+    def held(self) -> bool:
+        """Whether the promised time is still running. Once lost, it stays lost."""
+        return self._lease.held
+
+    def check(self) -> None:
+        """Raises LeaseLost unless it is held."""
+        self._lease.check()
+
+    def wait_lost(self, timeout: float | None = None) -> bool:
+        """Waits until it is no longer held. False: it still is after `timeout` seconds."""
+        return run(self._lease.wait_lost(timeout))
+
+    def acquire(self) -> None:
+        """Obtains it, and starts a thread that renews it."""
+        run(self._lease.acquire())
+
+    def release(self) -> None:
+        """Ends it and deletes its keys. If no node can be reached, it expires instead."""
+        run(self._lease.release())
+
+
+class Lock(Lease):
+    """A lock, and the lease that holds it."""
+    _lease: AsyncLock
+
+    @property
+    def key(self) -> str:
+        return self._lease.key
+
+    @property
+    def token(self) -> int:
+        """The fencing token: larger than that of every earlier holder."""
+        return self._lease.token
+
+
+def _wrapped(method: Callable[Concatenate[AsyncClient, P], T],
+             wrap: Callable[[T], U]) -> Callable[Concatenate[Client, P], U]:
+    @functools.wraps(method)
+    def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> U:
+        return wrap(method(self, *args, **kwargs))
+    return call
+
+
+def _blocking(method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]]
+              ) -> Callable[Concatenate[Client, P], T]:
+    finish: Callable[[Coroutine[Any, Any, T]], T] = run
+    return _wrapped(method, finish)
+
+
+class Client(BaseClient):
+    """The blocking client. Threads can share it; a forked process needs its own."""
+    _io = BlockingIo
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    get = _blocking(AsyncClient.get)
+    put = _blocking(AsyncClient.put)
+    delete = _blocking(AsyncClient.delete)
+    delete_prefix = _blocking(AsyncClient.delete_prefix)
+    add = _blocking(AsyncClient.add)
+    list = _blocking(AsyncClient.list)
+    count = _blocking(AsyncClient.count)
+    batch = _blocking(AsyncClient.batch)
+    txn = _blocking(AsyncClient.txn)
+    request = _blocking(AsyncClient.request)
+    watch = _wrapped(AsyncClient.watch, Watch)
+    lease = _wrapped(AsyncClient.lease, Lease)
+    lock = _wrapped(AsyncClient.lock, Lock)

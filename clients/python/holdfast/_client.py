@@ -1,0 +1,172 @@
+"""The requests of holdfast-api(7) as methods."""
+from __future__ import annotations
+
+import os
+import pathlib
+import ssl
+from typing import Any, Callable, Iterable, Sequence
+
+from . import op
+from ._caller import Caller, Request
+from ._errors import Error
+from ._io import AsyncIo, Io
+from ._lease import AsyncLease, AsyncLock
+from ._nodes import Nodes
+from ._values import (Consistency, Data, Item, Json, Listing, TxnResult, duration, read_item,
+                      read_txn, to_bytes)
+from ._watch import AsyncWatch
+
+_PAGE_KEYS_MAX = 1000
+
+
+def _setting(name: str) -> str | None:
+    return os.environ.get("HOLDFAST_" + name) or None
+
+
+class BaseClient:
+    _io: Callable[[], Io]
+
+    def __init__(self, endpoints: str | Sequence[str] | None = None, *, token: str | None = None,
+                 cacert: str | None = None, cert: str | None = None, key: str | None = None,
+                 timeout: float = 10.0, follow_leader: bool = True,
+                 insecure_token: bool = False) -> None:
+        """Connects on first use. Defaults come from the same variables as for holdfast(1).
+
+        endpoints: some of the nodes, such as "https://db1:8001,db2,db3".
+        cacert, cert, key: files with the authority of the nodes, and a client certificate.
+        timeout: seconds for a request with all its retries.
+        follow_leader: False keeps to `endpoints`, for example behind a load balancer.
+        insecure_token: allows a token over plain HTTP to other machines.
+        """
+        token = _setting("TOKEN") if token is None else token
+        if token is None and (path := _setting("TOKEN_FILE")):
+            token = pathlib.Path(path).read_text("ascii").strip()
+        cacert, cert = cacert or _setting("CACERT"), cert or _setting("CERT")
+        tls = ssl.create_default_context(cafile=cacert) if cacert or cert else None
+        if tls and cert:
+            tls.load_cert_chain(cert, key or _setting("KEY"))
+        if endpoints is None:
+            endpoints = _setting("ENDPOINTS") or "localhost:8001,8002,8003"
+        nodes = Nodes(endpoints, "https" if tls else "http", bool(token) and not insecure_token)
+        self._caller = Caller(self._io(), nodes, tls, token, timeout, follow_leader)
+
+    def close(self) -> None:
+        """Closes the connections. Watches end, and leases are no longer renewed."""
+        self._caller.close()
+
+    async def _write(self, method: str, path: str, query: Json, body: bytes | Json | None,
+                     key: str | None) -> Any:
+        return await self._caller.call(Request(method, path, query, body, keyed=True, key=key))
+
+
+class AsyncClient(BaseClient):
+    """The client for asyncio. The tasks of one event loop can share it."""
+    # `Client` borrows these methods, so they use only what `BaseClient` has.
+    _io = AsyncIo
+
+    async def __aenter__(self) -> AsyncClient:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
+
+    async def get(self, key: Data, *, revision: int | None = None,
+                  consistency: Consistency | None = None, min_revision: int | None = None,
+                  max_stale: float | None = None) -> Item | None:
+        """The key as it is, or as it was at `revision`; None if it is absent."""
+        query = {"key": to_bytes(key), "revision": revision, "consistency": consistency,
+                 "min_revision": min_revision, "max_stale": duration(max_stale)}
+        try:
+            return read_item(await self._caller.call(Request("GET", "/kv", query)))
+        except Error as error:
+            if error.code != "key_not_found":
+                raise
+            return None
+
+    async def put(self, key: Data, value: Data, *, if_revision: int | None = None,
+                  ttl: float | None = None, lease: str | None = None,
+                  idempotency_key: str | None = None) -> int:
+        """Sets a key and returns its revision. `if_revision=0`: only if it is absent."""
+        query = {"key": key, "if_revision": if_revision, "ttl": duration(ttl), "lease": lease}
+        answer = await self._write("PUT", "/kv", query, to_bytes(value), idempotency_key)
+        return int(answer["revision"])
+
+    async def delete(self, key: Data, *, if_revision: int | None = None,
+                     idempotency_key: str | None = None) -> bool:
+        """Deletes a key. False: it was absent."""
+        query = {"key": key, "if_revision": if_revision}
+        try:
+            await self._write("DELETE", "/kv", query, None, idempotency_key)
+        except Error as error:
+            if error.code != "key_not_found":
+                raise
+            return False
+        return True
+
+    async def delete_prefix(self, prefix: Data, *, idempotency_key: str | None = None) -> int:
+        """Deletes all keys under a prefix atomically, and returns their number."""
+        answer = await self._write("DELETE", "/kv", {"prefix": prefix}, None, idempotency_key)
+        return int(answer["deleted"])
+
+    async def add(self, key: Data, by: int = 1, *, idempotency_key: str | None = None) -> int:
+        """Adds to a counter, and returns its new value."""
+        body = {"operations": [op.add(key, by)]}
+        answer = await self._write("POST", "/batch", {}, body, idempotency_key)
+        return int(answer["results"][0]["value"])
+
+    async def list(self, prefix: Data | None = None, *, start: Data | None = None,
+                   end: Data | None = None, limit: int | None = None, reverse: bool = False,
+                   keys_only: bool = False, revision: int | None = None,
+                   consistency: Consistency | None = None) -> Listing:
+        """The keys of a range at one revision, from as many pages as it takes."""
+        query: Json = {"prefix": prefix, "start": start, "end": end, "keys_only": keys_only,
+                       "order": "desc" if reverse else None, "revision": revision,
+                       "consistency": consistency}
+        items = Listing(more=True)
+        while items.more and len(items) != limit:
+            if limit is not None:
+                query["limit"] = min(limit - len(items), _PAGE_KEYS_MAX)
+            page = await self._caller.call(Request("GET", "/kv", query))
+            items.extend(map(read_item, page["kvs"]))
+            items.revision, items.more = page["revision"], page["more"]
+            query["cursor"] = page.get("cursor")
+        return items
+
+    async def count(self, prefix: Data | None = None) -> int:
+        """The number of keys under a prefix, up to 1,000,000."""
+        request = Request("GET", "/kv", {"prefix": prefix, "count_only": True})
+        return int((await self._caller.call(request))["count"])
+
+    async def batch(self, operations: Iterable[Json], *,
+                    idempotency_key: str | None = None) -> TxnResult:
+        """Applies operations of `holdfast.op` in order, all or none."""
+        body = {"operations": [*operations]}
+        return read_txn(await self._write("POST", "/batch", {}, body, idempotency_key))
+
+    async def txn(self, when: Iterable[Json] = (), then: Iterable[Json] = (),
+                  otherwise: Iterable[Json] = (), *,
+                  idempotency_key: str | None = None) -> TxnResult:
+        """Atomically applies `then` if all comparisons of `when` hold, else `otherwise`."""
+        body = {"if": [*when], "then": [*then], "else": [*otherwise]}
+        return read_txn(await self._write("POST", "/txn", {}, body, idempotency_key))
+
+    async def request(self, /, method: str, path: str, body: Json | None = None,
+                      **query: Data | int) -> Any:
+        """Any other request; returns its JSON. A write in doubt is not repeated."""
+        return await self._caller.call(Request(method, path, query, body, once=method != "GET"))
+
+    def watch(self, prefix: Data | None = None, *, key: Data | None = None,
+              start: Data | None = None, end: Data | None = None, from_revision: int | None = None,
+              initial: bool = False, previous: bool = False, heartbeat: float = 3.0) -> AsyncWatch:
+        """The changes of a prefix, a key or a range. `initial`: first the keys that exist."""
+        query = {"prefix": prefix, "key": key, "start": start, "end": end, "previous": previous}
+        return AsyncWatch(self._caller, query, from_revision, initial, heartbeat)
+
+    def lease(self, ttl: float = 15.0) -> AsyncLease:
+        """A lease for a with block. Pass its `id` to `put`."""
+        return AsyncLease(self._caller, ttl)
+
+    def lock(self, name: str, value: Data = "", *, ttl: float = 15.0,
+             wait: float | None = None) -> AsyncLock:
+        """A lock for a with block, which raises Locked after `wait` seconds. None: no limit."""
+        return AsyncLock(self._caller, name, value, ttl, wait)

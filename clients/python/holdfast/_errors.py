@@ -1,0 +1,56 @@
+"""The exceptions, and how the error objects of holdfast-api(7) map to them."""
+from ._values import Json
+
+
+class Error(Exception):
+    """A request failed.
+
+    `code` is stable. `outcome` is the fate of a write: "applied", "not_applied" or "unknown".
+    `status` is 0 without an HTTP status. `details` is the node's whole error object.
+    """
+
+    def __init__(self, details: Json, status: int = 0) -> None:
+        super().__init__(details, status)
+        self.details, self.status = details, status
+        self.code: str = details["code"]
+        self.message: str = details.get("message", "")
+        self.hint: str = details.get("hint", "")
+        self.outcome: str = details.get("outcome", "not_applied")
+
+    def __str__(self) -> str:
+        hint = f" ({self.hint})" if self.hint else ""
+        doubt = "; the write may have been applied" if self.outcome == "unknown" else ""
+        return f"{self.code}: {self.message}{hint}{doubt}"
+
+
+class Unavailable(Error):
+    """No node could serve the request within the timeout."""
+
+
+class ConditionFailed(Error):
+    """The key is not at `if_revision`; it is at `details["revision"]`."""
+
+
+class Compacted(Error):
+    """The revision is older than the history, which begins at `details["oldest_revision"]`."""
+
+
+class Locked(Error):
+    """Another client holds the lock; `details.get("holder")` is its value."""
+
+
+class LeaseLost(Error):
+    """The lease or lock has ended, or could not be renewed in time."""
+
+
+_CLASSES: dict[str, type[Error]] = {
+    "condition_failed": ConditionFailed, "compacted": Compacted, "locked": Locked,
+    "no_such_lease": LeaseLost,
+    **dict.fromkeys(("no_leader", "overloaded", "request_timeout", "shutting_down",
+                     "state_differs", "timeout", "too_many_idempotency_keys", "too_stale"),
+                    Unavailable),
+}
+
+
+def error_from(details: Json, status: int = 0) -> Error:
+    return _CLASSES.get(details["code"], Error)(details, status)

@@ -1,0 +1,126 @@
+"""Leases and locks that renew themselves.
+
+The cluster keeps a lease for its time to live after the last answered request was *sent*. The
+client counts from that moment, so it gives a lease up before the cluster ends it.
+"""
+from __future__ import annotations
+
+import contextlib
+import math
+from typing import TypeVar
+
+from ._caller import Caller, Request
+from ._errors import Error, LeaseLost, Locked, Unavailable
+from ._io import now
+from ._values import Data, duration, member
+
+_RENEWALS = 3  # in each time to live
+_WAIT_MIN_S, _WAIT_MAX_S = 0.1, 600.0  # of one request for a lock
+Self = TypeVar("Self", bound="AsyncLease")
+
+
+class AsyncLease:
+    """A lease that is renewed from `acquire` to `release`, or inside a with block. Single use."""
+
+    def __init__(self, caller: Caller, ttl: float) -> None:
+        self.id, self.ttl = "", ttl
+        self._caller, self._renewed, self._ended = caller, 0.0, caller.io.flag()
+        self._released = False
+
+    async def __aenter__(self: Self) -> Self:
+        await self.acquire()
+        return self
+
+    async def __aexit__(self, kind: object, *_: object) -> None:
+        try:
+            if kind is None and not self._released:
+                self.check()
+        finally:
+            await self.release()
+
+    @property
+    def held(self) -> bool:
+        """Whether the promised time is still running. Once lost, it stays lost."""
+        if self.id and now() >= self._renewed + self.ttl:
+            self._ended.set()
+        return bool(self.id) and not self._ended.is_set()
+
+    def check(self) -> None:
+        """Raises LeaseLost unless it is held."""
+        if not self.held:
+            raise LeaseLost({"code": "no_such_lease",
+                             "message": "the lease has ended, or was not renewed in time"})
+
+    async def wait_lost(self, timeout: float | None = None) -> bool:
+        """Waits until it is no longer held. False: it still is after `timeout` seconds."""
+        deadline = math.inf if timeout is None else now() + timeout
+        while self.held and now() < deadline:
+            await self._ended.wait_until(min(deadline, self._renewed + self.ttl))
+        return not self.held
+
+    async def acquire(self) -> None:
+        """Obtains it, and starts to renew it."""
+        if self.id:
+            raise RuntimeError("a lease or lock can be acquired only once; make a new one")
+        begun = now()
+        while not self.id:
+            self._renewed = now()
+            with contextlib.suppress(LeaseLost):  # it ended before the response arrived
+                lease = await self._obtain(begun)
+                if now() > self._renewed + self.ttl / _RENEWALS:
+                    await self._renew(lease, self._caller.timeout)
+                self.id = lease
+        self._caller.io.spawn(self._keep())
+
+    async def release(self) -> None:
+        """Ends it and deletes its keys. If no node can be reached, it expires instead."""
+        if not self.id or self._released:
+            return
+        self._released = True
+        self._ended.set()
+        with contextlib.suppress(LeaseLost, Unavailable):
+            await self._caller.call(Request("DELETE", f"/leases/{self.id}",
+                                            timeout=min(self.ttl, self._caller.timeout)))
+
+    async def _obtain(self, begun: float) -> str:
+        request = Request("POST", "/leases", body={"ttl": duration(self.ttl)}, keyed=True)
+        return str((await self._caller.call(request))["lease"])
+
+    async def _renew(self, lease: str, timeout: float) -> None:
+        request = Request("POST", f"/leases/{lease}/keepalive", timeout=timeout)
+        self._renewed = (await self._caller.send(request)).sent
+
+    async def _keep(self) -> None:
+        try:
+            while not await self.wait_lost(self._renewed + self.ttl / _RENEWALS - now()):
+                with contextlib.suppress(Unavailable):
+                    await self._renew(self.id, self._renewed + self.ttl - now())
+        except Error:
+            pass  # revoked, forbidden or closed: the holder learns it from `held`
+        finally:
+            self._ended.set()
+
+
+class AsyncLock(AsyncLease):
+    """A lock, and the lease that holds it. `token` is the fencing token."""
+
+    def __init__(self, caller: Caller, name: str, value: Data, ttl: float,
+                 wait: float | None) -> None:
+        super().__init__(caller, ttl)
+        self.key, self.token = "locks/" + name, 0
+        self._body, self._wait = member("value", value), math.inf if wait is None else wait
+
+    async def _obtain(self, begun: float) -> str:
+        while True:
+            left = begun + self._wait - now()
+            wait = min(max(left, _WAIT_MIN_S), _WAIT_MAX_S) if left > 0 else 0
+            query = {"ttl": duration(self.ttl), "wait": duration(wait or None)}
+            try:
+                answer = await self._caller.call(
+                    Request("POST", "/" + self.key, query, self._body, keyed=True, wait=wait))
+            except (Locked, Unavailable) as error:
+                if now() >= begun + self._wait or error.code == "tls":
+                    raise
+            else:
+                self.token = answer["token"]
+                return str(answer["lease"])

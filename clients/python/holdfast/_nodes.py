@@ -1,0 +1,114 @@
+"""The nodes that a client knows: which one to ask next, and idle connections to them."""
+from __future__ import annotations
+
+import ipaddress
+import re
+import threading
+from typing import NamedTuple, Sequence
+
+from ._http import Connection
+from ._io import now
+
+_LEARNED_MAX = 16
+_IDLE_MAX = 32  # connections to each node
+_IDLE_S = 10.0  # nodes and proxies close connections that are idle for long
+_AVOID_S = 30.0  # a leader may be reachable for the other nodes only
+
+
+class Endpoint(NamedTuple):
+    scheme: str
+    host: str
+    port: int
+
+    @property
+    def authority(self) -> str:
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+    @property
+    def is_private(self) -> bool:
+        """Nobody on the network can read what is sent to it."""
+        if self.scheme == "https" or self.host == "localhost":
+            return True
+        try:
+            return ipaddress.ip_address(self.host).is_loopback
+        except ValueError:
+            return False
+
+
+def _parse(text: str, before: Endpoint) -> Endpoint | None:
+    """Missing parts are those of `before`."""
+    match = re.fullmatch(r"(?:(https?)://)?(?:\[([\w:.%]+)\]|([\w.-]+))?(?::(\d{1,5}))?/?",
+                         ":" + text if text.isdigit() else text, re.ASCII)
+    if not text or match is None or int(match[4] or 0) > 65535:
+        return None
+    return Endpoint(match[1] or before.scheme, match[2] or match[3] or before.host,
+                    int(match[4] or before.port))
+
+
+class Nodes:
+    """Thread-safe. With `private_only`, no node is used over plain HTTP across a network."""
+
+    def __init__(self, endpoints: str | Sequence[str], scheme: str, private_only: bool) -> None:
+        self._all: list[Endpoint] = []
+        before = Endpoint(scheme, "localhost", 8001)
+        for text in (endpoints if isinstance(endpoints, str) else ",".join(endpoints)).split(","):
+            node = _parse(text.strip(), before)
+            if node is None:
+                raise ValueError(f"invalid endpoint {text!r}; an example is https://db1:8001")
+            if private_only and not node.is_private:
+                raise ValueError(f"the token would go to {node.authority} unencrypted; "
+                                 "use https, or pass insecure_token=True")
+            self._all.append(before := node)
+        self.current = self._all[0]
+        self._given, self._private_only = len(self._all), private_only
+        self._avoided: dict[Endpoint, float] = {}
+        self._idle: dict[Endpoint, list[tuple[float, Connection]]] = {}
+        self._mutex = threading.Lock()
+
+    def learn_leader(self, url: str, source: Endpoint) -> None:
+        leader = _parse(url, source)
+        if leader is None or leader.scheme != source.scheme:
+            return
+        if self._private_only and not leader.is_private:
+            return
+        with self._mutex:
+            if leader not in self._all:
+                self._all.append(leader)
+            if len(self._all) > self._given + _LEARNED_MAX:
+                oldest = self._all.pop(self._given)
+                self._avoided.pop(oldest, None)
+                self._drop_idle(oldest)
+            if self._avoided.get(leader, 0) <= now():
+                self.current = leader
+
+    def failed(self, node: Endpoint) -> None:
+        """Moves on to the node whose last failure is the oldest."""
+        with self._mutex:
+            self._avoided[node] = now() + _AVOID_S
+            self._drop_idle(node)
+            if self.current == node:
+                self.current = min(self._all, key=lambda each: self._avoided.get(each, 0))
+
+    def take_idle(self, node: Endpoint) -> Connection | None:
+        with self._mutex:
+            idle = self._idle.get(node)
+            if idle and now() - idle[-1][0] < _IDLE_S:
+                return idle.pop()[1]
+            self._drop_idle(node)
+            return None
+
+    def keep_idle(self, node: Endpoint, connection: Connection) -> None:
+        with self._mutex:
+            idle = self._idle.setdefault(node, [])
+            idle.append((now(), connection))
+            if len(idle) > _IDLE_MAX:
+                idle.pop(0)[1].stream.close()
+
+    def _drop_idle(self, node: Endpoint) -> None:
+        for _, connection in self._idle.pop(node, ()):
+            connection.stream.close()
+
+    def close(self) -> None:
+        with self._mutex:
+            for node in list(self._idle):
+                self._drop_idle(node)

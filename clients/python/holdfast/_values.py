@@ -1,0 +1,134 @@
+"""What requests return, and how keys and values travel in JSON."""
+from __future__ import annotations
+
+import base64
+import math
+from dataclasses import dataclass
+from typing import Any, Iterable, Literal, Union
+
+Json = dict[str, Any]
+Data = Union[str, bytes]
+Consistency = Literal["linearizable", "lease", "stale"]
+
+
+def to_bytes(data: Data) -> bytes:
+    if isinstance(data, str):
+        return data.encode("utf-8", "surrogateescape")
+    return bytes(memoryview(data))  # bytes(5) would be five zeros
+
+
+def to_base64(data: Data) -> str:
+    return base64.b64encode(to_bytes(data)).decode()
+
+
+def member(name: str, data: Data) -> Json:
+    """A JSON member: as text if that needs no escapes for control characters, else base64."""
+    if isinstance(data, str) and data.isprintable():
+        return {name: data}
+    return {name + "_b64": to_base64(data)}
+
+
+def duration(seconds: float | None) -> str | None:
+    return None if seconds is None else f"{math.ceil(seconds * 1000)}ms"
+
+
+def _bytes(json: Json, name: str) -> bytes | None:
+    if name + "_b64" in json:
+        return base64.b64decode(json[name + "_b64"])
+    return None if json.get(name) is None else to_bytes(json[name])
+
+
+def _key(json: Json) -> str:
+    return (_bytes(json, "key") or _bytes(json, "prefix") or b"").decode("utf-8", "surrogateescape")
+
+
+@dataclass(frozen=True)
+class Item:
+    """A key and its value. `ttl` is the time left in seconds, if the node reported it."""
+    key: str
+    value: bytes
+    revision: int
+    create_revision: int
+    version: int
+    ttl: float | None = None
+
+    @property
+    def text(self) -> str:
+        return self.value.decode()
+
+
+class Listing(list[Item]):
+    """Items in the order of their keys, all as of `revision`. `more`: a limit cut it short."""
+
+    def __init__(self, items: Iterable[Item] = (), revision: int = 0, more: bool = False) -> None:
+        super().__init__(items)
+        self.revision, self.more = revision, more
+
+
+@dataclass(frozen=True)
+class Event:
+    """A key was put or deleted. The value of a deleted key is empty."""
+    type: Literal["put", "delete"]
+    key: str
+    value: bytes
+    revision: int
+    create_revision: int
+    version: int
+    previous: bytes | None
+
+    @property
+    def text(self) -> str:
+        return self.value.decode()
+
+
+@dataclass(frozen=True)
+class Change:
+    """All watched events of one revision; or, if `initial`, all keys that existed then."""
+    revision: int
+    events: list[Event]
+    initial: bool = False
+
+
+@dataclass(frozen=True)
+class Result:
+    """Of one operation: `value` for get (None: absent) and add, `items` for list."""
+    type: str
+    key: str
+    value: bytes | None
+    revision: int
+    version: int
+    deleted: int
+    items: Listing
+
+
+@dataclass(frozen=True)
+class TxnResult:
+    """True if the comparisons held."""
+    succeeded: bool
+    revision: int
+    results: list[Result]
+
+    def __bool__(self) -> bool:
+        return self.succeeded
+
+
+def read_item(json: Json) -> Item:
+    return Item(_key(json), _bytes(json, "value") or b"", json["revision"], json["create_revision"],
+                json["version"], json["ttl_ms"] / 1000 if "ttl_ms" in json else None)
+
+
+def read_event(json: Json, revision: int) -> Event:
+    return Event(json["type"], _key(json), _bytes(json, "value") or b"",
+                 json.get("revision", revision), json.get("create_revision", 0),
+                 json.get("version", 0), _bytes(json, "previous"))
+
+
+def _read_result(json: Json, revision: int) -> Result:
+    items = Listing(map(read_item, json.get("kvs", ())), revision, json.get("more", False))
+    return Result(json["type"], _key(json), _bytes(json, "value"), json.get("revision", 0),
+                  json.get("version", 0), json.get("deleted", 0), items)
+
+
+def read_txn(json: Json) -> TxnResult:
+    results = [_read_result(result, json["revision"]) for result in json["results"]]
+    return TxnResult(json.get("succeeded", True), json["revision"], results)
