@@ -8,6 +8,7 @@
 -- not be what is measured.
 local target, load = os.getenv("TARGET"), os.getenv("LOAD")
 local size, keys = tonumber(os.getenv("SIZE") or 256), tonumber(os.getenv("KEYS") or 10000)
+local lease = os.getenv("LEASE") -- for the load "keepalive"
 local prefix = os.getenv("PREFIX") or "bench-%05d"
 local requests_max = tonumber(os.getenv("REQUESTS") or 8192)
 local BATCH, BYTES_MAX = 100, 256 * 1024 * 1024
@@ -43,6 +44,9 @@ end
 
 local make = {
    holdfast = {
+      keepalive = function()
+         return wrk.format("POST", "/leases/" .. lease .. "/keepalive", {}, "")
+      end,
       put = function() return wrk.format("PUT", "/kv/" .. key(), json, '{"value":"' .. value .. '"}') end,
       get = function() return wrk.format("GET", "/kv/" .. key()) end,
       stale = function() return wrk.format("GET", "/kv/" .. key() .. "?consistency=stale") end,
@@ -56,6 +60,9 @@ local make = {
       end,
    },
    etcd = {
+      keepalive = function()
+         return wrk.format("POST", "/v3/lease/keepalive", json, '{"ID":"' .. lease .. '"}')
+      end,
       put = function() return wrk.format("POST", "/v3/kv/put", json, etcd_put(key())) end,
       get = function() return wrk.format("POST", "/v3/kv/range", json, '{"key":"' .. base64(key()) .. '"}') end,
       stale = function()

@@ -1,7 +1,7 @@
 """What is measured: the rows of the table."""
 import time
 
-from clusters import Trouble, get_json, run_wrk
+from clusters import Trouble, get_json, post_json, run_wrk
 
 KEYS = 10000
 
@@ -17,9 +17,10 @@ class Row:
             fill(cluster)
         leader = cluster.await_leader()
         place = leader if self.at == "leader" else (leader + 1) % len(cluster.urls)
+        lease = grant(cluster, cluster.urls[leader]) if self.load == "keepalive" else ""
         term, cpu, loop = cluster.term(), cluster.cpu_seconds(), cluster.loop_cpu_us(leader)
         result = run_wrk(cluster.urls[place], cluster.dialect, self.load, self.connections, seconds,
-                         size=self.size, keys=KEYS)
+                         size=self.size, keys=KEYS, lease=lease)
         per_request = 1 / max(1, result["requests"])
         result["cpu_ms"] = (cluster.cpu_seconds() - cpu) * 1000 * per_request
         result["elections"] = cluster.term() - term
@@ -27,6 +28,12 @@ class Row:
             result["loop_us"] = (cluster.loop_cpu_us(leader) - loop) * per_request
         result["rate"] *= self.sets
         return result
+
+
+def grant(cluster, url):
+    if cluster.dialect == "etcd":
+        return post_json(url + "/v3/lease/grant", {"TTL": 3600})["ID"]
+    return post_json(url + "/leases", {"ttl": "1h"})["lease"]
 
 
 def fill(cluster):
@@ -95,11 +102,13 @@ ROWS = [
     Row("mix-64", "mix", 64),
     *(Row(f"batch-{n}", "batch", n, sets=100) for n in (1, 16)),
     *(Row(f"txn-{n}", "txn", n) for n in (1, 64)),
+    *(Row(f"keepalive-{n}", "keepalive", n) for n in (1, 64)),
     Row("put-64KiB-16", "put", 16, size=65536),
     FailOver(),
 ]
 
 TITLES = {
+    "keepalive": "keepalive of a lease, {}",
     "put": "PUT 256 B, {}", "get-leader": "GET linearizable, leader, {}",
     "get-follower": "GET linearizable, follower, {}", "get-stale": "GET stale, {}", "mix": "90 % GET, 10 % PUT, {}",
     "batch": "batches of 100 sets, {} (sets/s)", "txn": "transaction: PUT if the key exists, {}", "put-64KiB": "PUT 64 KiB, {}",

@@ -50,6 +50,10 @@ class Bench(unittest.TestCase):
         table = self.check(run("idle.py", *self.flags, "--idle", "0,50"))
         self.assertRegex(table, r"(?m)^\s+50 .* 50$")
 
+    def test_watches(self):
+        table = self.check(run("watches.py", *self.flags, "--watchers", "20+5", "--nodes", "1"))
+        self.assertRegex(table, r"(?m)^20\+5 +holdfast +\d")
+
     @unittest.skipUnless(os.geteuid() == 0 and os.path.exists("/dev/net/tun"), "needs root and /dev/net/tun")
     def test_far(self):
         wire = os.path.join(BUILD, "tests/bench/wire")
