@@ -61,6 +61,11 @@ dist_doc_DATA = README.md NEWS docs/ARCHITECTURE.md docs/DIGESTS.md docs/MEMBERS
 	docs/PROTOCOL.md docs/RAFT.md docs/SECURITY.md docs/STORAGE.md docs/TESTING.md docs/console.png docs/playground.png
 exampledir = $(docdir)/examples
 dist_example_DATA = examples/holdfast-example.c
+pythonexampledir = $(exampledir)/python
+dist_pythonexample_DATA = examples/python/configuration.py examples/python/election.py \
+	examples/python/jobs.py examples/python/registry.py
+EXTRA_DIST += clients/python/README.md clients/python/pyproject.toml \
+	clients/python/holdfast/py.typed $(wildcard $(srcdir)/clients/python/holdfast/*.py)
 
 EXTRA_DIST += autogen.sh HACKING.md .clang-format .ci/run scripts/bench scripts/check scripts/demo scripts/fuzz \
 	scripts/lib.sh scripts/packages tests/sim/mutants.txt \

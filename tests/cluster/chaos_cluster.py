@@ -84,6 +84,7 @@ class Proxy:
     def close(self, _nodes=()):
         self.process.stdin.close()
         self.process.wait(10)
+        self.process.stdout.close()
 
 
 class ChaosCluster(Cluster):

@@ -23,6 +23,11 @@ import time
 import unittest
 import urllib.parse
 
+TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+PYTHON_CLIENT = os.path.join(TOP, "clients", "python")
+sys.path.insert(0, PYTHON_CLIENT)
+import holdfast  # pylint: disable=wrong-import-position
+
 PROGRAM = os.environ.get("HOLDFAST", os.path.join(os.environ.get("top_builddir", "."), "holdfast"))
 SEED = int(os.environ.get("HOLDFAST_SEED", random.randrange(1 << 32)))
 # Sanitizers, valgrind and a busy machine make everything slower; what must never happen still
@@ -184,6 +189,10 @@ class Node:
         with open(self.log_path, encoding="utf-8", errors="replace") as file:
             return file.read()
 
+    def client(self, **options):
+        """The Python client, for this node alone."""
+        return self.cluster.client([self], follow_leader=False, **options)
+
     # ---- requests, each on a connection of its own
 
     def connect(self, timeout=10.0):
@@ -284,6 +293,16 @@ class Cluster:
 
     def running(self):
         return [node for node in self.nodes if node.running()]
+
+    def client(self, nodes=None, kind=holdfast.Client, **options):
+        """The Python client, for tests that are not about HTTP: it rides out leader changes."""
+        return kind([node.url for node in nodes or self.nodes],
+                    **{"token": self.token, "timeout": 60 * PATIENCE, **options})
+
+    def client_environment(self):
+        """For a program that uses the Python client."""
+        return {**os.environ, "PYTHONPATH": PYTHON_CLIENT,
+                "HOLDFAST_ENDPOINTS": ",".join(node.url for node in self.nodes)}
 
     def leader(self):
         """The node that says it leads in the highest term, or None."""

@@ -111,16 +111,5 @@ class Load:
 
 def read_all(node, prefix="w"):
     """All keys that begin with `prefix`, page by page, linearizable."""
-    found, cursor = {}, ""
-    connection = node.connect()
-    while True:
-        answer = connection.request("GET", f"/kv?prefix={prefix}&limit=1000" + cursor)
-        if answer.status != 200:
-            raise AssertionError(f"list at {node.name}: {answer}")
-        page = answer.json()
-        for kv in page["kvs"]:
-            found[kv["key"]] = kv["value"].encode()
-        if not page["more"]:
-            connection.close()
-            return found
-        cursor = "&cursor=" + page["cursor"]
+    with node.client() as db:
+        return {item.key: item.value for item in db.list(prefix)}

@@ -76,6 +76,7 @@ ALLOWED = {
     "GET /readyz": ("GET", "/readyz", None, EVERYBODY),
     "GET /leader": ("GET", "/leader", None, EVERYBODY),
     "GET /version": ("GET", "/version", None, VALID),
+    "GET /openapi.json": ("GET", "/openapi.json", None, VALID),
     "POST /admin/reload": ("POST", "/admin/reload", None, ["operate", "root"]),
     "GET /ui": ("GET", "/ui", None, EVERYBODY),
     "GET /ui/{file}": ("GET", "/ui/console.js", None, EVERYBODY),

@@ -3,14 +3,14 @@
 
 HOLDFAST_BEFORE names the old program; without it, it is built from the history of this repository.
 """
+import contextlib
 import os
 import shutil
 import subprocess
 import threading
-import time
 import unittest
 
-from cluster import PATIENCE, Cluster, Node, main, wait_for
+from cluster import PATIENCE, Cluster, Node, holdfast, main, wait_for
 
 BEFORE = "07064a5cc988b78df77cf1c734d349377829bf79" # the last commit of the first release
 TOP, BUILD = os.environ.get("top_srcdir", "."), os.environ.get("top_builddir", ".")
@@ -55,13 +55,9 @@ class Writer(threading.Thread):
     def run(self):
         while not self.ended:
             node = self.cluster.nodes[self.written % len(self.cluster.nodes)]
-            try:
-                if node.put(f"key{self.written}", b"x", timeout=5.0).status == 200:
-                    self.written += 1
-                    continue
-            except OSError:
-                pass
-            time.sleep(0.05)
+            with node.client(timeout=5) as db, contextlib.suppress(holdfast.Unavailable):
+                db.put(f"key{self.written}", "x")
+                self.written += 1
 
     def wait_more(self, more=20):
         wanted = self.written + more

@@ -9,20 +9,19 @@ import time
 import unittest
 import urllib.parse
 
+from chaos_cluster import ChaosCluster
 from cluster import CALM, PATIENCE, PROGRAM, Cluster, SharedCluster, main, wait_for
 from watcher import Watch
 
 
 def batch(node, *operations):
-    answer = node.request("POST", "/batch", json.dumps({"operations": operations}))
-    assert answer.status == 200, answer
-    return answer.json()["revision"]
+    with node.client() as db:
+        return db.batch(operations).revision
 
 
 def put(node, key, value="x"):
-    answer = node.put(key, value.encode())
-    assert answer.status == 200, answer
-    return answer.json()["revision"]
+    with node.client() as db:
+        return db.put(key, value)
 
 
 def names(changes):
@@ -77,9 +76,11 @@ class Watching(SharedCluster):
         with Watch(node, key="quiet", heartbeat="100ms") as watch:
             self.assertEqual(set(watch.line()), {"revision"})
             revision = put(node, "loud")
-            lines = [watch.line() for _ in range(3)]
-            self.assertEqual([set(line) for line in lines], [{"revision"}] * 3)
-            self.assertGreaterEqual(lines[-1]["revision"], revision)
+            def has_passed():
+                line = watch.line()
+                self.assertEqual(set(line), {"revision"})
+                return line["revision"] >= revision
+            wait_for("a heartbeat has the new revision", has_passed)
 
     def test_a_long_poll_is_answered_with_the_first_changes(self):
         node = self.cluster.nodes[2]
@@ -296,6 +297,25 @@ class Hops(unittest.TestCase):
                 got += [json.loads(watch.stdout.readline()) for _ in range(12)]
                 watch.terminate()
             self.assertEqual([line["revision"] for line in got], written)
+
+    def test_watches_end_on_a_node_that_is_cut_off(self):
+        with ChaosCluster(3) as cluster:
+            node = cluster.wait_ready(60)
+            others = [other for other in cluster.nodes if other is not node]
+            command = [PROGRAM, "watch", "cut", f"--from-revision={put(node, 'cut')}",
+                       "--timeout=60s", "--endpoints=" + ",".join(n.url for n in [node, *others])]
+            with subprocess.Popen(["timeout", "120", *command], stdout=subprocess.PIPE) as moves, \
+                    Watch(node, timeout=60, key="x", from_revision=2) as ends, \
+                    Watch(node, timeout=60, key="cut", consistency="stale") as stays:
+                moves.stdout.readline()
+                cluster.isolate(node)
+                revision = put(others[0], "cut")
+                self.assertEqual(json.loads(moves.stdout.readline())["revision"], revision)
+                moves.terminate()
+                self.assertEqual(ends.next()["error"]["code"], "no_leader")
+                cluster.heal_all()
+                while stays.next()[0] != revision:
+                    pass
 
 
 class Ends(unittest.TestCase):

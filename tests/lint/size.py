@@ -11,7 +11,7 @@ import sources
 
 FILE_LINES_MAX = 800
 FUNCTION_LINES_MAX = 70
-FOLDERS = ("src", "include", "tests", "scripts")
+FOLDERS = ("src", "include", "tests", "scripts", "clients")
 
 
 def check_functions(path, lines):
