@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { SHA256_TEXT_MAX = 65, SUMS_PATH_MAX = 4096 };
+enum { SHA256_SIZE = 32, SHA256_TEXT_MAX = 65, SUMS_PATH_MAX = 4096 };
 
 struct sums;
 
@@ -16,6 +16,7 @@ void sums_reset(struct sums *sums);
 void sums_add(struct sums *sums, const void *data, size_t size);
 uint64_t sums_xxh3(const struct sums *sums);
 void sums_sha256(const struct sums *sums, char out[SHA256_TEXT_MAX]);
+void sums_sha256_bytes(const struct sums *sums, unsigned char out[SHA256_SIZE]);
 
 /* `<file>.sha256`, as `sha256sum -c` reads it in that directory; durable.  0 or errno. */
 int sums_write(const char *file, const char *sha256);
@@ -23,6 +24,9 @@ int sums_write(const char *file, const char *sha256);
 int sums_read(const char *file, char sha256[SHA256_TEXT_MAX]);
 /* SHA-256 of what is in the file now. 0 or errno. */
 int sums_of_file(const char *file, char sha256[SHA256_TEXT_MAX]);
+/* A file saved through etcd's API ends with the SHA-256 of the pages before it.  0: it matches;
+ * ENOENT: there is none; EINVAL: it differs; or errno. */
+int sums_check_trailer(const char *file);
 /* Flushes the directory that the file is in. 0 or errno. */
 int sums_sync_directory(const char *file);
 

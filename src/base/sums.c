@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 #include <xxhash.h>
 
@@ -53,11 +54,16 @@ uint64_t sums_xxh3(const struct sums *sums)
     return XXH3_64bits_digest(sums->xxh3);
 }
 
-void sums_sha256(const struct sums *sums, char out[SHA256_TEXT_MAX])
+void sums_sha256_bytes(const struct sums *sums, unsigned char out[SHA256_SIZE])
 {
     SHA256_CTX copy = sums->sha256;
-    uint8_t digest[SHA256_DIGEST_LENGTH];
-    SHA256_Final(digest, &copy);
+    SHA256_Final(out, &copy);
+}
+
+void sums_sha256(const struct sums *sums, char out[SHA256_TEXT_MAX])
+{
+    unsigned char digest[SHA256_SIZE];
+    sums_sha256_bytes(sums, digest);
     for (size_t i = 0; i < sizeof digest; i++)
         snprintf(out + 2 * i, 3, "%02x", digest[i]);
 }
@@ -133,4 +139,23 @@ int sums_of_file(const char *file, char sha256[SHA256_TEXT_MAX])
     sums_free(sums);
     close(fd);
     return code;
+}
+
+int sums_check_trailer(const char *file)
+{
+    unsigned char block[512], digest[SHA256_SIZE];
+    struct stat found;
+    if (stat(file, &found) == 0 && (size_t)found.st_size % sizeof block != SHA256_SIZE)
+        return ENOENT;
+    FILE *in = fopen(file, "re");
+    if (in == NULL)
+        return errno;
+    struct sums *sums = sums_new();
+    size_t got;
+    while ((got = fread(block, 1, sizeof block, in)) == sizeof block)
+        sums_add(sums, block, got);
+    sums_sha256_bytes(sums, digest);
+    sums_free(sums);
+    fclose(in);
+    return got != SHA256_SIZE ? EIO : memcmp(block, digest, got) != 0 ? EINVAL : 0;
 }

@@ -394,8 +394,8 @@ void serve_backup(struct node *node, struct op *op)
     if (op->type == OP_COPY) {
         begin_backup(node, op);
     } else if (op->type == OP_COPY_DROP) {
-        if (taker != NULL)
-            drop_backup(node, taker);
+        if (taker != NULL) /* a read in flight ends with this error */
+            end_backup(node, taker, ERR_SHUTTING_DOWN);
         complete(node, op, OK);
     } else if (taker == NULL || part == NULL) {
         complete(node, op, node->stopping ? ERR_SHUTTING_DOWN : ERR_OVERLOADED);

@@ -26,17 +26,27 @@ static int fail(const char *file, const char *sentence)
 
 /* ---- is it a backup, and whole? */
 
-static int check_sum(const char *file)
+static int check_trailer(const char *file)
 {
-    char wanted[SHA256_TEXT_MAX], found[SHA256_TEXT_MAX];
-    int code = sums_read(file, wanted);
-    if (code == ENOENT) {
+    int code = sums_check_trailer(file);
+    if (code == EINVAL)
+        return fail(file, "is damaged: it does not match the SHA-256 at its end");
+    if (code == ENOENT)
         fprintf(stderr,
                 "holdfast: there is no %s.sha256; the checksums inside the file are looked at "
                 "alone\n",
                 file);
-        return EXIT_STATUS_OK;
-    }
+    else if (code != 0)
+        return usage_error("cannot read %s: %s", file, strerror(code));
+    return EXIT_STATUS_OK;
+}
+
+static int check_sum(const char *file)
+{
+    char wanted[SHA256_TEXT_MAX], found[SHA256_TEXT_MAX];
+    int code = sums_read(file, wanted);
+    if (code == ENOENT)
+        return check_trailer(file);
     if (code == EINVAL)
         return fail(file, "has a .sha256 beside it that does not begin with a checksum");
     if (code == 0)

@@ -7,6 +7,8 @@
       gateway_path, &etcd__##type##__descriptor, etcd_##handler }
 
 #define KV "etcdserverpb.KV/"
+#define MEMBER "etcdserverpb.Cluster/Member"
+#define MAINTENANCE "etcdserverpb.Maintenance/"
 #define LEASE "etcdserverpb.Lease/Lease"
 #define ELECTION "v3electionpb.Election/"
 
@@ -24,6 +26,25 @@ static const struct method methods[] = {
     METHOD(LEASE "KeepAlive", "/lease/keepalive", lease, lease_keep, WRITE, IDENTITY),
     METHOD(LEASE "TimeToLive", "/lease/timetolive", lease, lease_time, READ, IDENTITY),
     METHOD(LEASE "Leases", "/lease/leases", empty, lease_list, READ, KEYS),
+
+    METHOD(MEMBER "List", "/cluster/member/list", empty, member_list, OTHER, IDENTITY),
+    METHOD(MEMBER "Add", "/cluster/member/add", member_add_request, member_add, OTHER, MEMBERS),
+    METHOD(MEMBER "Remove", "/cluster/member/remove", member_request, member_remove, OTHER,
+           MEMBERS),
+    METHOD(MEMBER "Update", "/cluster/member/update", member_request, member_update, OTHER,
+           MEMBERS),
+    METHOD(MEMBER "Promote", "/cluster/member/promote", member_request, member_promote, OTHER,
+           MEMBERS),
+
+    METHOD(MAINTENANCE "MoveLeader", "/maintenance/transfer-leadership", move_leader_request,
+           move_leader, OTHER, MEMBERS),
+    METHOD(MAINTENANCE "Status", "/maintenance/status", empty, status, OTHER, IDENTITY),
+    METHOD(MAINTENANCE "Alarm", "/maintenance/alarm", alarm_request, alarm, OTHER, IDENTITY),
+    METHOD(MAINTENANCE "Defragment", "/maintenance/defragment", empty, defragment, OTHER, OPERATE),
+    METHOD(MAINTENANCE "Hash", "/maintenance/hash", empty, hash, OTHER, OPERATE),
+    METHOD(MAINTENANCE "HashKV", "/maintenance/hashkv", hash_request, hash_keys, OTHER, OPERATE),
+    METHOD(MAINTENANCE "Snapshot", "/maintenance/snapshot", empty, snapshot, OTHER, BACKUP),
+    METHOD("grpc.health.v1.Health/Check", "", health_request, health, OTHER, PROBE),
 
     METHOD("v3lockpb.Lock/Lock", "/lock/lock", lock_request, lock, WRITE, KEYS),
     METHOD("v3lockpb.Lock/Unlock", "/lock/unlock", unlock_request, unlock, WRITE, KEYS),

@@ -22,6 +22,25 @@ void etcd_lease_time(struct call *call);
 void etcd_lease_list(struct call *call);
 uint64_t etcd_new_lease_id(void);
 
+/* cluster_service.c */
+void etcd_member_list(struct call *call);
+void etcd_member_add(struct call *call);
+void etcd_member_remove(struct call *call);
+void etcd_member_update(struct call *call);
+void etcd_member_promote(struct call *call);
+void etcd_move_leader(struct call *call);
+
+/* maintenance_service.c */
+void etcd_status(struct call *call);
+void etcd_alarm(struct call *call);
+void etcd_defragment(struct call *call);
+void etcd_hash(struct call *call);
+void etcd_hash_keys(struct call *call);
+void etcd_health(struct call *call);
+
+/* snapshot_service.c */
+void etcd_snapshot(struct call *call);
+
 /* lock_service.c */
 void etcd_lock(struct call *call);
 void etcd_unlock(struct call *call);
