@@ -1,12 +1,13 @@
 """Clients that write down all they ask and are told, as JSON lines for holdfast-linear.
 
-Each speaks HTTP by itself, for it must know whether a byte of a request left.  An operation is
+Each speaks HTTP or gRPC by itself, for it must know whether a byte of a request left.  An operation is
 `ok`, `condition` (refused, the answer says why), `failed` (certainly not done) or `unknown`."""
 import json
 import socket
 import threading
 import time
 
+import grpc_client
 from chaos_cluster import seeded
 from cluster import PATIENCE
 
@@ -323,12 +324,73 @@ class Client(threading.Thread):
                 step["value"] = result["value"]
 
 
+class GrpcWire(Wire):
+    """The same by etcd's API.  An error is translated to what REST would have said."""
+    NOT_APPLIED = ("no leader", "too many requests", "server stopped", "space exceeded", "not capable")
+
+    def ask(self, method, target, body, timeout_s):
+        if self.socket is not None and self.socket.going_away:
+            self.close()
+        try:
+            self.socket = self.socket or grpc_client.Channel(self.address, timeout_s / PATIENCE)
+        except OSError as error:
+            raise NotSent(str(error)) from error
+        try:
+            return 200, json.dumps(self.socket.call(body[0], **body[1]), default=bytes.decode)
+        except grpc_client.Status as status:
+            code, text = status.args
+            outcome = "not_applied" if method == "GET" or text.endswith(self.NOT_APPLIED) else "unknown"
+            return 503 if code in (8, 14, 15) else 400, json.dumps({"error": {"code": text, "outcome": outcome}})
+        except OSError:
+            self.close()
+            raise
+
+
+class GrpcClient(Client):
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.wires = [GrpcWire(address) for address in self.addresses]
+
+    def one(self):
+        kind = self.rng.choice(("get", "get", "get", "set", "set", "cas", "delete"))
+        record = {"op": kind, "key": self.key()}
+        key = {"key": record["key"].encode()}
+        call = (grpc_client.RANGE if kind == "get" else grpc_client.DELETE), key
+        if kind in ("set", "cas"):
+            record["value"] = self.value()
+            call = grpc_client.PUT, {**key, "value": record["value"].encode(), "prev_kv": 1}
+        if kind == "cas":
+            record["expected"] = self.expect(record["key"])
+            call = grpc_client.TXN, {"compare": [{**key, "target": 2, "mod_revision": record["expected"]}],
+                                     "success": [{"request_put": call[1]}], "failure": [{"request_range": key}]}
+        self.ask(record, "GET" if kind == "get" else "POST", "", [], call,
+                 lambda status, answer: self.judge(record, status, answer))
+
+    def judge(self, record, status, answer):
+        if status != 200:
+            self.error(record, status, answer)
+            return
+        result = answer["responses"][0].popitem()[1] if record["op"] == "cas" else answer
+        item, revision = result.get("kvs", [{}])[0], answer["header"]["revision"]
+        record["outcome"] = "ok"
+        if record["op"] == "cas" and not answer.get("succeeded"):
+            record.update(outcome="condition", failed_op=0, failed_revision=item.get("mod_revision", 0))
+        elif record["op"] == "delete":
+            record.update(found="deleted" in result, store_revision=revision)
+        elif record["op"] != "get":
+            record.update(revision=revision, version=result.get("prev_kv", {}).get("version", 0) + 1)
+        elif item:
+            record.update(value=item["value"], revision=item["mod_revision"], version=item["version"])
+        self.revisions[record["key"]] = record.get("revision", item.get("mod_revision", 0))
+
+
 class Crowd:
     """The clients of a run, for the length of a `with`."""
 
     def __init__(self, cluster, seed, clients=8, pause_s=0.004):
         self.shared = Shared(cluster)
-        self.clients = [Client(self.shared, cluster.places, n, seed, pause_s) for n in range(clients)]
+        self.clients = [(GrpcClient if n % 2 else Client)(self.shared, cluster.places, n, seed, pause_s)
+                        for n in range(clients)]
 
     def __enter__(self):
         for client in self.clients:

@@ -65,9 +65,10 @@ class Requests:
         return {"request_put": self.put()} if kind == 2 else {"request_range": self.range()}
 
     def txn(self, depth=0):
-        return {"compare": [self.comparison() for _ in range(random.randrange(3))],
+        n = random.randrange(3)
+        return {"compare": [self.comparison() for _ in range(n)],
                 "success": [self.operation(depth) for _ in range(random.randrange(4))],
-                "failure": [self.operation(depth) for _ in range(random.randrange(3))]}
+                "failure": [self.operation(depth) for _ in range(random.randrange(3) if n else 0)]}
 
     def next(self):
         lease = random.choice(LEASES)

@@ -687,7 +687,8 @@ END_TEST
 START_TEST(probes_are_answered)
 {
     const struct rest_answer *answer = rest_get(&rest, "/health");
-    rest_expect_body(answer, 200, "{\"healthy\":true,\"state\":\"leader\",\"alarms\":[]}");
+    rest_expect_body(answer, 200,
+                     "{\"healthy\":true,\"health\":\"true\",\"state\":\"leader\",\"alarms\":[]}");
     ck_assert_str_eq(rest_header(answer, "Holdfast-Consistency"), "linearizable");
     rest_expect_body(rest_get(&rest, "/livez"), 200, "ok\n");
     rest_expect_body(rest_get(&rest, "/readyz"), 200, "ok\n");
