@@ -57,7 +57,7 @@ include tests/include.am
 # ---- documentation
 dist_man_MANS = man/holdfast.1 man/holdfast-api.7 man/holdfast-metrics.7 man/holdfast-server.8 man/holdfast.conf.5 man/libholdfast.3
 dist_bashcompletion_DATA = completion/holdfast
-dist_doc_DATA = README.md NEWS docs/ARCHITECTURE.md docs/DIGESTS.md docs/MEMBERSHIP.md docs/OPERATIONS.md docs/PERFORMANCE.md \
+dist_doc_DATA = README.md NEWS docs/ARCHITECTURE.md docs/DIGESTS.md docs/ETCD.md docs/MEMBERSHIP.md docs/OPERATIONS.md docs/PERFORMANCE.md \
 	docs/PROTOCOL.md docs/RAFT.md docs/SECURITY.md docs/STORAGE.md docs/TESTING.md docs/console.png docs/playground.png
 exampledir = $(docdir)/examples
 dist_example_DATA = examples/holdfast-example.c

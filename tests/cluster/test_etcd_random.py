@@ -75,7 +75,8 @@ class Requests:
         past = {**self.range(), "revision": self.revision()}
         return random.choices([
             (RANGE, self.range()), (RANGE, past), (TXN, self.txn()),
-            (PUT, {**self.put(), **some(0.15, lease=lease, ignore_value=1, ignore_lease=1)}),
+            (PUT, {**self.put(), **some(0.1, ignore_lease=1),
+                   **(some(0.2, lease=lease) or some(0.15, ignore_value=1))}),
             (DELETE, self.delete()), (TXN, {"success": [{"request_range": past}]}),
             (GRANT, {"ID": lease, "TTL": 9999}), (REVOKE, {"ID": lease}),
             (COMPACT, {"revision": self.revision()})], [15, 10, 30, 35, 4, 2, 2, 1, 1])[0]

@@ -44,7 +44,7 @@ START_TEST(pauses_and_flushes_do_not_show_in_results)
         for (bool done = false; !done; pauses += !done) {
             uint64_t work = 1 + next_random(&seed) % 3;
             ck_assert_int_eq(statemachine_apply_part(busy.sm, &entry, &work, &parts, &done), OK);
-            if (next_random(&seed) % 64 == 0)
+            if (next_random(&seed) % 64 == 0 && statemachine_unsaved(busy.sm))
                 machine_flush(&busy);
         }
         struct blob *a = result_encode(&whole), *b = result_encode(&parts);
