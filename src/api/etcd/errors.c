@@ -47,7 +47,7 @@ int error_http_status(struct rpc_error error)
     static const int statuses[] = {
         [GRPC_OK] = 200,
         [GRPC_INVALID_ARGUMENT] = 400,
-        [GRPC_FAILED_PRECONDITION] = 400,
+        [GRPC_FAILED_PRECONDITION] = 412,
         [GRPC_OUT_OF_RANGE] = 400,
         [GRPC_UNAUTHENTICATED] = 401,
         [GRPC_PERMISSION_DENIED] = 403,
