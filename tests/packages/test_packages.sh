@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the Debian packages and uses them in a fresh Debian: install, run, upgrade, remove, purge.
 #
-# tests/packages/test_packages.sh FOLDER    FOLDER keeps the packages; needs root, five minutes and 1 GB
+# tests/packages/test_packages.sh FOLDER    FOLDER keeps the packages; needs root, five minutes and 3 GB
 set -eu
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 folder=$(mkdir -p "$1" && cd "$1" && pwd)
@@ -63,11 +63,78 @@ service() {
     serve holdfast /var/lib/holdfast $command
 }
 
-# What a container made from the example would run.
+# crun, podman's default, refuses machines that still have cgroups of version 1.
+pod() {
+    podman --root "$folder/podman" --runroot "$podman_run" --storage-driver vfs \
+        --cgroup-manager cgroupfs --events-backend none --runtime runc "$@"
+}
+
+# retry WHAT COMMAND...
+retry() {
+    local what=$1 deadline=$((SECONDS + 120))
+    shift
+    until "$@" >"$folder/status" 2>&1; do
+        [ "$SECONDS" -lt "$deadline" ] || fail "$what: $(cat "$folder/status")"
+        sleep 0.5
+    done
+}
+
+# The example's image, built on the fresh Debian.
 container() {
-    local file=$top/examples/kubernetes/Containerfile words
-    mapfile -t words < <(sed -n 's/^\(ENTRYPOINT\|CMD\) //p' "$file" | jq -r '.[]')
-    serve "$(sed -n 's/^USER //p' "$file")" /data "${words[@]}"
+    local limits=(--ulimit nofile=1024:1024 --ulimit nproc=1024:1024)
+    local run=(run --rm --network none "${limits[@]}")
+    tar -c --one-file-system -C "$root" . | pod import -q - localhost/base >/dev/null
+    mkdir -p "$folder/context"
+    cp "$folder"/holdfast_*.deb "$folder/context"
+    pod build --isolation chroot "${limits[@]}" --layers=false --build-arg BASE=localhost/base \
+        -t holdfast -f "$top/examples/kubernetes/Containerfile" "$folder/context" \
+        >"$folder/podman.log" 2>&1 || fail "podman build failed, see $folder/podman.log"
+    if ! pod "${run[@]}" localhost/base true 2>"$folder/status"; then
+        echo "SKIPPED: podman cannot run the image here: $(tail -n 1 "$folder/status")"
+        return
+    fi
+    pod "${run[@]}" --name node holdfast 2>"$folder/node.log" &
+    node=$!
+    retry "the container does not serve" pod exec node holdfast put greeting hello
+    stop
+}
+
+booted() {
+    local init
+    init=$(pgrep -P "$node" -x systemd) &&
+        nsenter -a -t "$init" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin "$@"
+}
+
+# The fresh Debian with its own systemd and no network.
+under_systemd() {
+    local nspawn=(systemd-nspawn -q -D "$root" --private-network --register=no --keep-unit)
+    if ! "${nspawn[@]}" true </dev/null 2>"$folder/status"; then
+        echo "SKIPPED: systemd cannot boot here: $(tail -n 1 "$folder/status")"
+        return
+    fi
+    rm -r "$root/var/lib/holdfast"
+    cp "$folder"/holdfast_*.deb "$root/srv/holdfast.deb"
+    "${nspawn[@]}" --boot </dev/null >"$folder/node.log" 2>&1 &
+    node=$!
+    retry "systemd does not boot" booted systemctl is-active multi-user.target
+    booted apt-get -q -y install /srv/holdfast.deb >"$folder/install.log" 2>&1
+    retry "the installed service does not serve" booted holdfast put greeting hello
+    booted sh -ex >"$folder/systemd.log" 2>&1 <<'END' || fail "$(tail "$folder/systemd.log")"
+holdfast status
+curl -fsS localhost:8001/ui | grep '<title>Holdfast'
+pid=$(systemctl show -P MainPID holdfast)
+grep 'Seccomp:.2' "/proc/$pid/status"
+[ "$(stat -c %U "/proc/$pid")" = holdfast ]
+systemctl reload holdfast
+printf 'id = b\nhttp-addr = localhost:8002\nraft-addr = localhost:9002\n' >/etc/holdfast/b.conf
+echo 'join = localhost:9001' >>/etc/holdfast/b.conf
+timeout 120 systemctl start holdfast@b
+[ "$(curl -fsS --retry 9 'localhost:8002/kv/greeting?raw')" = hello ]
+apt-get -q -y install --reinstall /srv/holdfast.deb </dev/null
+[ "$(systemctl show -P MainPID holdfast)" != "$pid" ]
+[ "$(holdfast get greeting --timeout=60s)" = hello ]
+END
+    stop
 }
 
 client() {
@@ -80,13 +147,16 @@ stop() {
     node=
 }
 
-node=
-trap '[ -z "$node" ] || kill "$node"; umount "$root/proc" 2>/dev/null || true' EXIT
+node='' podman_run=$(mktemp -d) # podman needs a short path
+trap 'rm -rf "$podman_run"; [ -z "$node" ] || kill "$node"; umount "$root/proc" 2>/dev/null || true' EXIT
 build
 check_packages
 mirror=$(awk '/^deb /{for (i = 2; i <= NF; i++) if ($i ~ /^http/) {print $i; exit}} /^URIs:/{print $2; exit}' \
     /etc/apt/sources.list /etc/apt/sources.list.d/* 2>/dev/null || true)
-[ -d "$root/etc" ] || debootstrap --variant=minbase bookworm "$root" ${mirror:+"$mirror"} >"$folder/debootstrap.log"
+[ -x "$folder/base/usr/bin/curl" ] || debootstrap --variant=minbase --include=systemd,dbus,curl \
+    bookworm "$folder/base" ${mirror:+"$mirror"} >"$folder/debootstrap.log"
+rm -rf --one-file-system "$root" "$folder/podman" "$folder/context"
+cp -a "$folder/base" "$root"
 # The fixed libevent comes from the security archive: use what this machine uses.
 rm -f "$root/etc/apt/sources.list"
 cp -r /etc/apt/sources.list* /etc/apt/apt.conf.d "$root/etc/apt/"
@@ -94,9 +164,8 @@ echo "127.0.0.1 localhost" >"$root/etc/hosts"
 mount -t proc proc "$root/proc"
 inside apt-get -q -y update >"$folder/install.log" 2>&1 || fail "apt-get update failed, see $folder/install.log"
 
-install_packages
 container
-stop
+install_packages
 service
 client put greeting hello >/dev/null
 stop
@@ -110,4 +179,6 @@ stop
 inside apt-get -q -y purge holdfast >"$folder/purge.log" 2>&1 || fail "purge failed, see $folder/purge.log"
 [ ! -e "$root/etc/holdfast" ] || fail "purge left /etc/holdfast"
 [ -d "$root/var/lib/holdfast/node1" ] || fail "purge removed the data, which only the operator may do"
+umount "$root/proc"
+under_systemd
 echo "test_packages: built, installed, served, upgraded and purged"
