@@ -8,6 +8,7 @@ import time
 import unittest
 
 from cluster import CALM, Cluster, Connection, Ports, main, wait_for
+from watcher import Watch
 
 EXAMPLES = os.path.join(os.environ.get("top_srcdir", "."), "examples", "load-balancers")
 
@@ -17,13 +18,16 @@ class Balancer:
 
     def __init__(self, cluster, example, command):
         self.ports = Ports()
-        self.port = self.ports.take()
+        self.port = self.http_port = self.ports.take()
         with open(os.path.join(EXAMPLES, example), encoding="utf-8") as file:
             text = file.read()
         for node in cluster.nodes:
             text = text.replace(f"{node.name}.example.net:8001", node.http_addr)
         text, n = re.subn(r"(bind :|listen )8000", rf"\g<1>{self.port}", text)
         assert n == 1 and "example.net" not in text
+        folders = "".join(f"{kind}_temp_path {kind}; " # nginx's own belong to root
+                          for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+        text = text.replace("\nhttp {", "\nhttp { access_log off; " + folders)
         path = os.path.join(cluster.directory, example)
         with open(path, "w", encoding="utf-8") as file:
             file.write(text)
@@ -67,7 +71,19 @@ class LoadBalancers(unittest.TestCase):
             answer = put("first")
             return answer is not None and answer.status == 200
         wait_for("a write passes the balancer", serves)
-        self.assertEqual(balancer.request("GET", "/kv/a%2Fb?raw").status, 404)
+
+        def get(key):
+            """A balancer takes nodes out of service during an election."""
+            def answered():
+                answer = balancer.request("GET", f"/kv/{key}?raw")
+                return answer.status < 500 and answer
+            return wait_for("a read passes the balancer", answered)
+
+        def watches():
+            with Watch(balancer, key="first", timeout=30) as watch:
+                return watch.status == 200 and serves() and watch.next()
+        self.assertEqual(get("a%2Fb").status, 404)
+        wait_for("a change passes the balancer at once", watches)
         acknowledged = ["first"]
         killed, deadline = False, time.monotonic() + 60
         while len(acknowledged) < 300 and time.monotonic() < deadline:
@@ -80,7 +96,7 @@ class LoadBalancers(unittest.TestCase):
                 leader.kill()
         self.assertEqual(len(acknowledged), 300, "writes go on with the next leader")
         for key in acknowledged:
-            answer = balancer.request("GET", f"/kv/{key}?raw")
+            answer = get(key)
             self.assertEqual((answer.status, answer.body), (200, key.encode()))
 
     def test_haproxy(self):
