@@ -166,7 +166,7 @@ static bool run(struct demo *demo, const struct demo_flags *flags, const sigset_
     struct event_base *base = event_base_new();
     struct playground *playground = base != NULL ? playground_new(base, demo) : NULL;
     demo->page = playground != NULL ? playground_url(playground) : NULL;
-    bool fine = start(demo, flags, &leader);
+    bool fine = (playground == NULL || demo_add_network(demo)) && start(demo, flags, &leader);
     if (fine) {
         print_lines_to_try(demo, (unsigned)leader);
         fine = base != NULL && stay(demo, base, watched);

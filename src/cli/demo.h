@@ -4,6 +4,7 @@
 
 #include <holdfast/client.h>
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -18,6 +19,8 @@ struct demo_node {
     pid_t pid;   /* 0: not running */
     bool killed; /* by another program: started again soon */
     bool paused;
+    uint16_t listen_port; /* behind the demo's network; 0: it listens on raft_port itself */
+    atomic_bool cut;      /* off from the other nodes */
 };
 
 struct demo {
@@ -25,9 +28,10 @@ struct demo {
     bool dir_is_ours; /* made by this run under TMPDIR: removed at the end, if all went well */
     unsigned n_nodes;
     struct demo_node nodes[DEMO_NODES_MAX];
-    int held[2 * DEMO_NODES_MAX]; /* sockets that keep ports for nodes that are down */
+    int held[3 * DEMO_NODES_MAX]; /* sockets that keep ports for nodes that are down */
     unsigned n_held;
     struct holdfast *db;
+    struct demo_network *network; /* or NULL */
     const char *page; /* its origin may use the nodes; NULL: there is none */
 };
 
@@ -36,6 +40,8 @@ struct demo {
 /* Makes the directory and chooses ports: those of an earlier run in it, else 8001.. and 9001.. if
  * they are all free, else free ones. `dir` NULL: a fresh directory. */
 bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes);
+/* Lets the nodes reach each other through demo_network.h; before they start. */
+bool demo_add_network(struct demo *demo);
 bool demo_start_node(struct demo *demo, unsigned i);
 /* Waits until a node says that it leads; -1 after the deadline or if a child died. */
 int demo_wait_leader(struct demo *demo, uint64_t within_ms);

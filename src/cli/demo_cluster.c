@@ -1,5 +1,6 @@
 /* demo_cluster.c - the demo's processes: ports, data directory, start, watch, stop. */
 #include "demo.h"
+#include "demo_network.h"
 
 #include <holdfast/clock.h>
 
@@ -75,21 +76,36 @@ static bool usual_ports_are_free(const struct demo *demo)
 
 /* The kernel gives a port to no other process while a socket is bound to it, listening or not: a
  * node that is down for a while must find its own port again. */
+static bool hold_port(struct demo *demo, uint16_t *port)
+{
+    struct sockaddr_in address = { .sin_family = AF_INET,
+                                   .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+    struct sockaddr *any = (struct sockaddr *)(void *)&address;
+    socklen_t size = sizeof address;
+    int fd = bind_to(any, size);
+    if (fd < 0 || getsockname(fd, any, &size) != 0)
+        return complain("no free port on", "127.0.0.1");
+    *port = ntohs(address.sin_port);
+    demo->held[demo->n_held++] = fd;
+    return true;
+}
+
 static bool find_ports(struct demo *demo)
 {
-    while (demo->n_held < 2 * demo->n_nodes) {
-        struct demo_node *node = &demo->nodes[demo->n_held / 2];
-        struct sockaddr_in address = { .sin_family = AF_INET,
-                                       .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
-        struct sockaddr *any = (struct sockaddr *)(void *)&address;
-        socklen_t size = sizeof address;
-        int fd = bind_to(any, size);
-        if (fd < 0 || getsockname(fd, any, &size) != 0)
-            return complain("no free port on", "127.0.0.1");
-        *(demo->n_held % 2 == 0 ? &node->http_port : &node->raft_port) = ntohs(address.sin_port);
-        demo->held[demo->n_held++] = fd;
-    }
+    for (unsigned i = 0; i < demo->n_nodes; i++)
+        if (!hold_port(demo, &demo->nodes[i].http_port) ||
+            !hold_port(demo, &demo->nodes[i].raft_port))
+            return false;
     return true;
+}
+
+bool demo_add_network(struct demo *demo)
+{
+    for (unsigned i = 0; i < demo->n_nodes; i++)
+        if (!hold_port(demo, &demo->nodes[i].listen_port))
+            return false;
+    demo->network = demo_network_new(demo);
+    return demo->network != NULL;
 }
 
 /* A node's raft address is its identity, so a directory keeps its ports from run to run. */
@@ -203,7 +219,7 @@ bool demo_start_node(struct demo *demo, unsigned i)
 {
     struct demo_node *node = &demo->nodes[i];
     char id[32], raft[64], http[64], dir[DEMO_PATH_MAX + 16],
-        peers[DEMO_NODES_MAX * 24] = "--peers=", origin[64];
+        peers[DEMO_NODES_MAX * 24] = "--peers=", origin[64], listen[64];
     snprintf(id, sizeof id, "--id=%s", node->name);
     snprintf(raft, sizeof raft, "--raft-addr=localhost:%u", node->raft_port);
     snprintf(http, sizeof http, "--http-addr=localhost:%u", node->http_port);
@@ -215,10 +231,12 @@ bool demo_start_node(struct demo *demo, unsigned i)
                      peers[used - 1] == '=' ? "" : ",", demo->nodes[j].raft_port);
     }
     char program[] = "holdfast", command[] = "server";
-    char *argv[] = { program, command, id, raft, http, dir, peers, NULL, NULL };
+    char *argv[] = { program, command, id, raft, http, dir, peers, NULL, NULL, NULL };
     if (demo->page != NULL) {
         snprintf(origin, sizeof origin, "--allow-origin=%s", demo->page);
         argv[7] = origin;
+        snprintf(listen, sizeof listen, "--raft-listen=127.0.0.1:%u", node->listen_port);
+        argv[8] = listen;
     }
 
     fflush(NULL); /* or the child would carry a copy of what is not yet written */
@@ -362,6 +380,7 @@ static int remove_one(const char *path, const struct stat *about, int kind, stru
 void demo_close(struct demo *demo, bool fine)
 {
     stop_all(demo);
+    demo_network_free(demo->network);
     holdfast_close(demo->db);
     while (demo->n_held > 0)
         close(demo->held[--demo->n_held]);

@@ -1,6 +1,6 @@
 /* playground.c - see playground.h.  GET /nodes lists the demo's processes, and
- * POST /nodes/{name}/kill|start|pause|resume acts on one.  What a node believes, the page asks that
- * node itself; the demo starts the nodes with --allow-origin for this page. */
+ * POST /nodes/{name}/kill|start|pause|resume|cut|connect acts on one.  The page asks each node for
+ * its own view; the demo starts the nodes with --allow-origin for this page. */
 #include "playground.h"
 
 #include <holdfast/http.h>
@@ -50,6 +50,7 @@ static void list_nodes(const struct playground *playground, struct http_request 
         json_text(&out, "name", node->name);
         json_text(&out, "url", node->url);
         json_text(&out, "state", node->pid == 0 ? "stopped" : node->paused ? "paused" : "running");
+        json_bool(&out, "cut", node->cut);
         json_close(&out, '}');
     }
     json_close(&out, ']');
@@ -67,6 +68,8 @@ static bool act(struct demo *demo, unsigned i, const char *action)
         demo_kill_node(demo, i);
     else if (strcmp(action, "pause") == 0 || strcmp(action, "resume") == 0)
         demo_pause_node(demo, i, action[0] == 'p');
+    else if (strcmp(action, "cut") == 0 || strcmp(action, "connect") == 0)
+        node->cut = strcmp(action, "cut") == 0;
     else
         return false;
     return true;
@@ -84,7 +87,8 @@ static void on_action(struct playground *playground, struct http_request *reques
                 list_nodes(playground, request);
                 return;
             }
-    reply_text(request, playground, 404, "POST /nodes/{name}/kill, start, pause or resume\n");
+    reply_text(request, playground, 404,
+               "POST /nodes/{name}/kill, start, pause, resume, cut or connect\n");
 }
 
 /* ---- requests */

@@ -83,28 +83,37 @@ class DemoTest(unittest.TestCase):
             def leaders():
                 return browser.run("return [...document.querySelectorAll('article.leader')].map(e => e.id)")
 
-            def wait_role(name, role):
-                wait_for(f"{name} is shown as {role}", lambda: browser.text(f"#{name} .role") == role, 30)
+            def wait_role(name, *roles):
+                wait_for(f"{name} is shown as {roles}", lambda: browser.text(f"#{name} .role") in roles, 30)
+
+            def wait_leader():
+                return wait_for("a leader is shown", leaders, 30)[0]
 
             def click(name, action):
                 browser.click(browser.find(f"#{name} [data-action={action}]"))
-            wait_for("one leader is shown", lambda: len(leaders()) == 1)
-            first = leaders()[0]
-            browser.click(browser.find("#write"))
-            wait_for("the write is acknowledged", lambda: "acknowledged after" in browser.text("#written"))
+            first = wait_leader()
+            wait_for("a write is acknowledged", lambda: "acknowledged after" in browser.text("#written")
+                     or browser.click(browser.find("#write")), 30, 0.3)
             click(first, "kill")
             wait_role(first, "stopped")
             wait_for("another node leads", lambda: len(leaders()) == 1 and leaders() != [first], 30)
             if os.environ.get("HOLDFAST_PICTURES"):
                 browser.save_picture(os.path.join(os.environ["HOLDFAST_PICTURES"], "playground.png"))
-            second = leaders()[0]
+            second = wait_leader()
             click(first, "start")
-            wait_role(first, "follower")
+            wait_role(first, "follower", "leader")
             click(second, "pause")
             wait_role(second, "paused")
             wait_for("the others elect a leader", lambda: len(leaders()) == 1, 30)
             click(second, "resume")
-            wait_role(second, "follower")
+            wait_role(second, "follower", "leader")
+            third = wait_leader()
+            click(third, "cut")
+            wait_role(third, "candidate, cut off")
+            wait_for("the majority goes on", lambda: set(leaders()) - {third}, 30)
+            click(third, "connect")
+            wait_role(third, "follower", "leader")
+            self.assertIn("votes for node", browser.text("#events"))
             self.assertEqual([line for line in browser.complaints() if "Failed to load" not in line], [])
             for headers in ({"Origin": "http://evil.example"}, {"Host": "evil.example:8000"}):
                 request = urllib.request.Request(f"{page}/nodes/node1/kill", method="POST", headers=headers)

@@ -4,6 +4,7 @@
 const $ = id => document.getElementById(id);
 const SHOWN = 24, REFRESH_MS = 250;
 const cards = new Map(); // by name: { element, said }
+const names = new Map(); // by id
 
 function happened(text) {
   const now = new Date();
@@ -27,9 +28,9 @@ function newCard(node) {
   element.id = node.name;
   element.querySelector(".name").textContent = node.name;
   element.querySelector("a").href = `${node.url}/ui`;
-  for (const action of ["kill", "start", "pause", "resume"]) {
+  for (const action of ["kill", "start", "pause", "resume", "cut", "connect"]) {
     const button = document.createElement("button");
-    button.textContent = action[0].toUpperCase() + action.slice(1);
+    button.textContent = action === "cut" ? "Cut off" : action[0].toUpperCase() + action.slice(1);
     button.ariaLabel = `${button.textContent} ${node.name}`;
     button.dataset.action = action;
     button.onclick = () => json(`nodes/${node.name}/${action}`, { method: "POST" }).then(refresh, failure => happened(`${button.ariaLabel}: ${failure.message}`));
@@ -53,6 +54,10 @@ function drawLog(element, status, end) {
 function tell(name, was, is) {
   if (was.process !== undefined && was.process !== is.process)
     happened(`${name} is ${is.process}`);
+  if (was.cut !== undefined && was.cut !== is.cut)
+    happened(`${name} is ${is.cut ? "cut off from the others" : "connected again"}`);
+  if (is.vote && (was.vote !== is.vote || was.term !== is.term))
+    happened(`${name} votes for ${is.vote} in term ${is.term}`);
   if (is.state === "leader" && (was.state !== "leader" || was.term !== is.term))
     happened(`${name} leads in term ${is.term}`);
   if (is.state === "candidate" && was.state !== "candidate")
@@ -65,16 +70,17 @@ function show(node, status, end) {
   const answered = status !== null;
   status ??= card.said; // of a silent node: what it said last
   const state = node.state === "running" ? (answered ? status.state : "starting") : node.state;
-  const said = { ...status, state, process: node.state };
+  const said = { ...status, state, process: node.state, cut: node.cut, vote: names.get(status.voted_for) };
   tell(node.name, card.said, said);
   card.said = said;
   element.className = state;
-  element.querySelector(".role").textContent = state;
-  for (const [name, value] of Object.entries({ term: status.term, last: status.log_last_index, commit: status.commit_index, applied: status.applied_index }))
+  element.classList.toggle("cut", node.cut);
+  element.querySelector(".role").textContent = node.cut ? `${state}, cut off` : state;
+  for (const [name, value] of Object.entries({ term: status.term, vote: said.vote, last: status.log_last_index, commit: status.commit_index, applied: status.applied_index }))
     element.querySelector(`.${name}`).textContent = value ?? "–";
   drawLog(element.querySelector(".log"), said, end);
   for (const button of element.querySelectorAll("button"))
-    button.hidden = !ALLOWED[node.state].includes(button.dataset.action);
+    button.hidden = ![...ALLOWED[node.state], node.cut ? "connect" : "cut"].includes(button.dataset.action);
 }
 
 let nodes = [], timer = 0;
@@ -86,10 +92,12 @@ async function refresh() {
     const said = await Promise.all(nodes.map(node =>
       node.state === "running" ? json(`${node.url}/status`, { signal: AbortSignal.timeout(400) }).catch(() => null) : null));
     const end = Math.max(1, ...said.map(status => status?.log_last_index ?? 0), ...[...cards.values()].map(card => card.said.log_last_index ?? 0));
+    for (const status of said) if (status) names.set(status.id, status.name);
     nodes.forEach((node, i) => show(node, said[i], end));
   } catch {
     $("written").textContent = "The demo has ended.";
   }
+  clearTimeout(timer); // a button may have started a second refresh meanwhile
   timer = setTimeout(refresh, REFRESH_MS);
 }
 

@@ -1,0 +1,212 @@
+/* demo_network.c - see demo_network.h. */
+#include "demo_network.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/thread.h>
+
+#include <errno.h>
+#include <event2/buffer.h>
+#include <event2/bufferevent.h>
+#include <event2/event.h>
+#include <event2/listener.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/queue.h>
+
+enum { RELAYS_MAX = 256, HEAD_MAX = 8192, BUFFER_MAX = 1024 * 1024, STOP_LOOK_US = 100 * 1000 };
+
+struct relay {
+    LIST_ENTRY(relay) link;
+    struct demo_network *network;
+    struct bufferevent *ends[2];       /* the caller's, the receiver's */
+    const struct demo_node *from, *to; /* from: NULL until the greeting is complete */
+    bool closing;                      /* one end has closed; the other gets the rest */
+};
+
+struct entrance {
+    struct demo_network *network;
+    const struct demo_node *node;
+    struct evconnlistener *listeners[2]; /* IPv4, IPv6 */
+};
+
+struct demo_network {
+    const struct demo *demo;
+    struct event_base *base;
+    struct entrance entrances[DEMO_NODES_MAX];
+    LIST_HEAD(, relay) relays;
+    unsigned n_relays;
+    pthread_t thread;
+    atomic_bool running;
+};
+
+static void relay_free(struct relay *relay)
+{
+    for (int i = 0; i < 2; i++)
+        if (relay->ends[i] != NULL)
+            bufferevent_free(relay->ends[i]);
+    LIST_REMOVE(relay, link);
+    relay->network->n_relays--;
+    free(relay);
+}
+
+static struct bufferevent *other_end(const struct relay *relay, const struct bufferevent *end)
+{
+    return relay->ends[end == relay->ends[0]];
+}
+
+static bool contains(struct evbuffer *input, const char *text)
+{
+    return evbuffer_search(input, text, strlen(text), NULL).pos >= 0;
+}
+
+/* A greeting names its sender.  A caller from outside the demo is cut off with the receiver. */
+static const struct demo_node *find_caller(const struct relay *relay, struct evbuffer *input)
+{
+    const struct demo *demo = relay->network->demo;
+    char header[64];
+    for (unsigned i = 0; i < demo->n_nodes; i++) {
+        snprintf(header, sizeof header, "Raft-Addr: localhost:%u\r", demo->nodes[i].raft_port);
+        if (contains(input, header))
+            return &demo->nodes[i];
+    }
+    return contains(input, "\r\n\r\n") || evbuffer_get_length(input) > HEAD_MAX ? relay->to : NULL;
+}
+
+static void on_read(struct bufferevent *end, void *arg)
+{
+    struct relay *relay = arg;
+    struct evbuffer *input = bufferevent_get_input(end);
+    struct evbuffer *output = bufferevent_get_output(other_end(relay, end));
+    if (relay->from == NULL && (relay->from = find_caller(relay, input)) == NULL)
+        return;
+    if (relay->from->cut || relay->to->cut || evbuffer_add_buffer(output, input) != 0)
+        relay_free(relay);
+    else if (evbuffer_get_length(output) > BUFFER_MAX)
+        bufferevent_disable(end, EV_READ);
+}
+
+static void on_drained(struct bufferevent *end, void *arg)
+{
+    struct relay *relay = arg;
+    if (relay->closing)
+        relay_free(relay);
+    else
+        bufferevent_enable(other_end(relay, end), EV_READ);
+}
+
+static void on_event(struct bufferevent *end, short what, void *arg)
+{
+    struct relay *relay = arg;
+    if (what & BEV_EVENT_CONNECTED)
+        return;
+    if (relay->closing || evbuffer_get_length(bufferevent_get_output(other_end(relay, end))) == 0)
+        relay_free(relay);
+    else
+        relay->closing = true;
+}
+
+/* Takes the socket. */
+static struct bufferevent *open_end(struct relay *relay, int fd)
+{
+    int on = 1, options = BEV_OPT_CLOSE_ON_FREE | BEV_OPT_DEFER_CALLBACKS;
+    if (fd < 0)
+        return NULL;
+    struct bufferevent *end = bufferevent_socket_new(relay->network->base, fd, options);
+    if (end == NULL) {
+        evutil_closesocket(fd);
+        return NULL;
+    }
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    bufferevent_setcb(end, on_read, on_drained, on_event, relay);
+    bufferevent_enable(end, EV_READ);
+    return end;
+}
+
+static struct sockaddr_in loopback(uint16_t port)
+{
+    return (struct sockaddr_in){ .sin_family = AF_INET, .sin_port = htons(port),
+                                 .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+}
+
+static void on_accept(struct evconnlistener *listener, int fd, struct sockaddr *caller, int size,
+                      void *arg)
+{
+    const struct entrance *entrance = arg;
+    struct sockaddr_in to = loopback(entrance->node->listen_port);
+    struct relay *relay = memory_new(sizeof *relay);
+    (void)listener, (void)caller, (void)size;
+    relay->network = entrance->network;
+    relay->to = entrance->node;
+    LIST_INSERT_HEAD(&relay->network->relays, relay, link);
+    relay->ends[0] = open_end(relay, fd);
+    relay->ends[1] = open_end(relay, socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+    if (++relay->network->n_relays > RELAYS_MAX || relay->ends[0] == NULL ||
+        relay->ends[1] == NULL ||
+        bufferevent_socket_connect(relay->ends[1], (void *)&to, sizeof to) != 0)
+        relay_free(relay);
+}
+
+static bool open_entrance(struct demo_network *network, unsigned i)
+{
+    struct entrance *entrance = &network->entrances[i];
+    unsigned options = LEV_OPT_CLOSE_ON_FREE | LEV_OPT_CLOSE_ON_EXEC | LEV_OPT_REUSEABLE;
+    *entrance = (struct entrance){ .network = network, .node = &network->demo->nodes[i] };
+    struct sockaddr_in v4 = loopback(entrance->node->raft_port);
+    struct sockaddr_in6 v6 = { .sin6_family = AF_INET6, .sin6_port = v4.sin_port,
+                               .sin6_addr = in6addr_loopback };
+    entrance->listeners[1] = evconnlistener_new_bind(network->base, on_accept, entrance, options,
+                                                     -1, (void *)&v6, sizeof v6);
+    entrance->listeners[0] = evconnlistener_new_bind(network->base, on_accept, entrance, options,
+                                                     -1, (void *)&v4, sizeof v4);
+    return entrance->listeners[0] != NULL; /* the machine may have no IPv6 */
+}
+
+static void *run(void *arg)
+{
+    struct demo_network *network = arg;
+    while (network->running) {
+        event_base_loopexit(network->base, &(struct timeval){ .tv_usec = STOP_LOOK_US });
+        event_base_dispatch(network->base);
+    }
+    return NULL;
+}
+
+struct demo_network *demo_network_new(const struct demo *demo)
+{
+    struct demo_network *network = memory_new(sizeof *network);
+    network->demo = demo;
+    network->base = event_base_new();
+    bool fine = network->base != NULL;
+    for (unsigned i = 0; fine && i < demo->n_nodes; i++)
+        fine = open_entrance(network, i);
+    network->running = true;
+    if (fine && thread_start(&network->thread, "network", run, network))
+        return network;
+    fprintf(stderr, "holdfast: demo: cannot listen on the raft ports in %s/ports: %s\n", demo->dir,
+            strerror(errno));
+    network->running = false;
+    demo_network_free(network);
+    return NULL;
+}
+
+void demo_network_free(struct demo_network *network)
+{
+    if (network == NULL)
+        return;
+    if (atomic_exchange(&network->running, false))
+        pthread_join(network->thread, NULL);
+    for (struct relay *relay = LIST_FIRST(&network->relays), *next; relay != NULL; relay = next) {
+        next = LIST_NEXT(relay, link);
+        relay_free(relay);
+    }
+    for (unsigned i = 0; i < DEMO_NODES_MAX; i++)
+        for (int j = 0; j < 2; j++)
+            if (network->entrances[i].listeners[j] != NULL)
+                evconnlistener_free(network->entrances[i].listeners[j]);
+    if (network->base != NULL) {
+        event_base_loop(network->base, EVLOOP_NONBLOCK); /* deferred callbacks hold references */
+        event_base_free(network->base);
+    }
+    free(network);
+}
