@@ -44,8 +44,24 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The state of {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its room."
+      - alert: HoldfastDiskFilling
+        expr: predict_linear(holdfast_state_free_bytes[1h], 6 * 3600) < 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "At this rate {{ $labels.instance }} has no room left in six hours."
+      - alert: HoldfastMemberIll
+        expr: max by (job, member, cause) (holdfast_member_ill) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.cause }} of {{ $labels.member }} is much worse than the others'."
+      - alert: HoldfastCertificateExpiring
+        expr: (holdfast_certificate_expiry_timestamp_seconds > 0) - time() < 21 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires within three weeks."
       - alert: HoldfastAlarm
-        expr: holdfast_alarm == 1
+        expr: holdfast_alarm{alarm!~"network_slow|clock_wrong"} == 1
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} raises the alarm {{ $labels.alarm }}."

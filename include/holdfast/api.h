@@ -59,6 +59,9 @@ MUST_CHECK enum err api_new(struct event_base *base, const struct api_config *co
 /* Takes a request that came elsewhere, on the raft port: a node that wants to join knows that one
  * alone.  An http_handler_fn; `api` as from api_new. */
 void api_handle(void *api, struct http_request *request);
+/* Adds the spans of a write that node_host.traced reports. */
+void api_trace_forwarded(struct tracer *tracer, const struct op *op, uint64_t took_us);
+
 /* Takes over the timeouts and slow_ms; nothing else. */
 void api_tune(struct api *api, const struct api_config *config);
 uint16_t api_port(const struct api *api); /* the one listened on */

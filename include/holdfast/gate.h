@@ -27,6 +27,8 @@ void gate_close(struct gate *gate);
 /* Reads the root tokens again, and opens the audit log anew: it may have been renamed.  False with a sentence in `why`: the
  * old root tokens stay valid. */
 bool gate_reload(struct gate *gate, char *why);
+/* Takes over the four limits; nothing else. */
+void gate_tune(struct gate *gate, const struct gate_config *config);
 
 /* ---- who asks */
 

@@ -41,6 +41,7 @@ struct node_config {
     uint32_t election_min_ms, election_max_ms, heartbeat_ms;
     uint32_t batch_entries;    /* entries in one append message */
     uint32_t linger_ms;        /* entries for followers that a commit does not need may gather so long */
+    uint32_t illness_ms;       /* symptoms that last so long are an illness; 0: no probes are sent */
     uint32_t flush_ms;         /* longest time that applied state waits for the state store */
     uint64_t log_keep;         /* entries kept behind the durable state for followers that lag... */
     uint64_t log_keep_bytes;   /* ...but not more than about so many bytes */
@@ -53,6 +54,8 @@ struct node_config {
     unsigned char secret[RECEIPT_KEY_SIZE]; /* random; a new data directory keeps it (receipt.h) */
     bool pre_vote, check_quorum;
 };
+
+struct op;
 
 /* What the node asks of its runner. */
 struct node_host {
@@ -72,6 +75,8 @@ struct node_host {
     void (*damaged)(void *arg, enum err err);
     /* The root token that this WHO_ROOT has shown is still one.  May be NULL: each stays one. */
     bool (*is_root)(void *arg, const struct who *who);
+    /* A write that a follower has forwarded with a trace has ended.  May be NULL. */
+    void (*traced)(void *arg, const struct op *op, uint64_t took_us);
     void *arg;
 };
 
@@ -94,7 +99,7 @@ struct network_events node_network_events(struct node *node);
 /* Called by readers of the state machine that got ERR_CORRUPT or ERR_IO. */
 void node_damaged(struct node *node, enum err err);
 
-/* Takes over linger_ms, flush_ms, log_keep, quota, snapshot_rate, cache_bytes and the history's; nothing else. */
+/* Takes over illness_ms, linger_ms, flush_ms, log_keep, quota, snapshot_rate, cache_bytes and the history's; nothing else. */
 void node_tune(struct node *node, const struct node_config *config);
 
 void node_run(struct node *node);
@@ -190,6 +195,7 @@ struct op {
     bool at_leader;                /* if another node leads and clients can reach it, nothing is done: see `elsewhere` */
     struct blob *command;          /* WRITE: an encoded command; the reference is the op's.  Once an identity was found it
                                       carries that, too: command_unwrap */
+    struct slice trace;            /* WRITE: empty, or FORWARD_TRACE_SIZE bytes for the leader */
     bool local_only;               /* WRITE: do not forward; ERR_NO_LEADER on a follower */
     enum consistency consistency;  /* READ, GET, LIST, as are the next two */
     uint64_t min_revision;         /* wait until the store has it; 0: none */
@@ -226,6 +232,7 @@ struct op {
     const struct command_result *result; /* WRITE, applied: lives until done returns */
     uint64_t queue_us, replicate_us; /* WRITE on the leader: until it was proposed; from there until
                                         it was committed */
+    uint64_t log_us;               /* from the proposal until it was durable here; 0: not yet */
     struct kv_item item;           /* GET, OK; without the key */
     uint64_t seen_revision;        /* GET, LIST, OK: of the state that was read; ERR_COMPACTED: the first that can be */
     struct blob *bytes;            /* GET, OK: its value stands here.  COPY_READ, OK.  The reference is the submitter's */
@@ -287,7 +294,7 @@ struct statemachine *node_statemachine(struct node *node);
 /* ---- what people may see */
 
 struct node_status {
-    raft_id id, leader;
+    raft_id id, leader, vote;
     enum raft_role role;
     raft_term term;
     raft_index commit, applied, first, last, durable; /* durable: applied and in the state store */
@@ -302,6 +309,9 @@ struct node_status {
     uint32_t heartbeat_ms;      /* how often an idle leader is heard of */
     uint64_t leader_silence_ms; /* since the leader was last heard of; 0 on the leader */
     uint64_t log_write_us; /* how long entries take to be durable here, smoothed; 0: none lately */
+    uint8_t ill;                /* bits by enum illness */
+    uint64_t majority_round_trip_us; /* 0: not known */
+    int64_t clock_ahead_ms;     /* of the clocks of a majority */
     bool disk_stalled, stopping, no_space;
     bool no_copy_space;         /* for a copy of the state, which a follower needs */
     long pinned_by;             /* the process that keeps free pages, if that is why; else 0 */
@@ -333,6 +343,8 @@ struct node_stats {
     struct histogram queue_us, replicate_us, answer_us;
     struct histogram batch_entries; /* in one proposal */
     struct histogram log_us;        /* on each node: entries handed to the log until they are durable */
+    struct histogram flush_us, round_trip_us; /* of the state; of probes */
+    uint64_t ill_handovers, watches, leases, leased_keys, leases_expired, history_revisions;
     uint64_t proposals_waiting, proposals_waiting_bytes, reads_waiting, pending_bytes;
     uint64_t idempotency_keys;
     struct log_stats log;
@@ -350,6 +362,10 @@ struct node_member {
     uint64_t silence_ms; /* since it was last heard of here; UINT64_MAX: never; 0: this node */
     uint64_t acknowledge_us; /* on the leader: how long it takes to acknowledge entries, smoothed;
                                 0: not known */
+    bool has_vitals;         /* it answers probes, or is this node; else these are 0: */
+    uint32_t round_trip_us;  /* from this node */
+    int64_t clock_ahead_ms;  /* of this node's clock */
+    struct vitals vitals;
     char name[NODE_NAME_MAX + 1];
     char raft_addr[ADDRESS_MAX + 1], http_addr[ADDRESS_MAX + 1];
 };

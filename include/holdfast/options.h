@@ -65,6 +65,7 @@ struct options {
     uint64_t stop_timeout_ms;
     char trace_url[OPTION_PATH_MAX]; /* of a collector, or "" */
     uint64_t trace_per_million;      /* requests that begin a trace */
+    uint64_t illness_ms;
     uint64_t slow_ms; /* requests that take so long are logged */
     uint64_t connections_max;
     uint64_t http_threads;

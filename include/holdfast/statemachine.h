@@ -239,6 +239,7 @@ struct lease {
 };
 /* Borrowed until the next apply; NULL: there is none. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id);
+uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys);
 struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id); /* the first with a greater id */
 /* The one with the least due_ms, or NULL. */
 struct lease *statemachine_first_due(const struct statemachine *sm);

@@ -21,6 +21,8 @@ enum { TRACE_PARENT_SIZE = 55 }; /* of the header's value, without NUL */
 /* Reads a `traceparent` header.  False: it is malformed, and to be ignored. */
 bool trace_parse(const char *header, struct trace_context *out);
 void trace_format(const struct trace_context *context, char out[TRACE_PARENT_SIZE + 1]);
+/* Begins a new span in the same trace; `parent` gets the one before. */
+void trace_descend(struct trace_context *context, unsigned char parent[8]);
 static inline bool trace_exists(const struct trace_context *context)
 {
     static const unsigned char none[16];

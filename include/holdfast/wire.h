@@ -338,6 +338,8 @@ enum { INCARNATION_SIZE = 16, ENVELOPE_SIZE = 64, WIRE_VERSION = 1 };
 enum {
     LEVEL_FIRST = 1,
     LEVEL_AUTH = 3, /* roles, tokens, and commands carried out as an identity */
+    LEVEL_PROBES = 3,
+    LEVEL_TRACE = 3, /* forwarded writes carry their trace */
     LEVEL_TXN = 3,  /* transactions */
     LEVEL_LEASE = 3,
     LEVEL_NOW = 3,
@@ -378,6 +380,8 @@ enum frame_type {
     FRAME_ACKNOWLEDGED = 16, /* a member's receipt for what it has acknowledged; a leader returns it.
                                 `request` is the proof */
     FRAME_ROOM = 17,         /* a member tells the leader what it can still store; to level 2 only */
+    FRAME_PROBE = 18,        /* members measure each other; from LEVEL_PROBES on */
+    FRAME_PROBE_REPLY = 19,
 };
 
 /* What became of a forwarded request, so that the follower can answer truthfully. */
@@ -429,6 +433,21 @@ struct snapshot_info {
     uint64_t checksum; /* XXH3 of the whole file, seed 0 */
 };
 
+enum illness { ILL_DISK, ILL_NETWORK, ILL_CLOCK, ILLNESSES };
+const char *illness_name(enum illness illness);
+
+/* What a member has measured lately. */
+struct vitals {
+    uint32_t log_write_us; /* 0: not known */
+    uint8_t symptoms, ill; /* bits by enum illness: at its last look; for a long time */
+    uint8_t n;             /* peers that answer it */
+    raft_id peer[MEMBERS_MAX];
+    uint32_t round_trip_us[MEMBERS_MAX];
+};
+uint32_t vitals_round_trip_us(const struct vitals *vitals, raft_id peer); /* 0: no answer */
+
+enum { FORWARD_TRACE_SIZE = 24 }; /* a trace id and a span id */
+
 struct frame {
     enum frame_type type;
     uint64_t request; /* of all but FRAME_RAFT: echoes in the reply */
@@ -442,6 +461,7 @@ struct frame {
             uint32_t timeout_ms;
             raft_term term;       /* in which the receiver leads, as the asker believes */
             struct slice command; /* 1..COMMAND_SIZE_MAX bytes, not decoded yet */
+            struct slice trace;   /* empty, or FORWARD_TRACE_SIZE bytes */
         } forward;
         struct {
             enum err err; /* OK: `result` holds a command_result; what cannot be told a peer
@@ -510,6 +530,10 @@ struct frame {
             uint64_t bytes;   /* 0: it has no room for client writes */
             raft_index index; /* last of its log: what follows must fit, too */
         } room;
+        struct {
+            uint64_t wall_ms;
+            struct vitals vitals;
+        } probe_reply;
     };
 };
 

@@ -97,6 +97,7 @@ static bool is_within_limits(struct call *call, struct problem *problem)
     call->is_metered = true;
     size_t bytes = http_request_target(call->http).size + http_request_body(call->http).size;
     uint64_t wait_ms = gate_admit(gate, call->sender, bytes, clock_of(call));
+    call->front->rate_limited += wait_ms > 0;
     return wait_ms == 0 || must_wait(call, wait_ms, "more requests or bytes came than --request-rate, --request-bytes, "
                                                     "--identity-rate or --identity-bytes allow", problem);
 }

@@ -42,6 +42,26 @@ static void write_progress(struct json *out, const struct frame *info, const str
 
 /* ---- /cluster/info */
 
+static void write_vitals(struct json *out, const struct node_member *member)
+{
+    const struct vitals *vitals = &member->vitals;
+    if (!member->has_vitals)
+        return;
+    json_open(out, "ill", '[');
+    for (int i = 0; i < ILLNESSES; i++)
+        if (vitals->ill >> i & 1)
+            json_text(out, NULL, illness_name((enum illness)i));
+    json_close(out, ']');
+    json_open(out, "reaches", '[');
+    for (uint32_t i = 0; i < vitals->n; i++) {
+        json_open(out, NULL, '{');
+        json_id(out, "id", vitals->peer[i]);
+        json_u64(out, "round_trip_us", vitals->round_trip_us[i]);
+        json_close(out, '}');
+    }
+    json_close(out, ']');
+}
+
 static void write_info_member(struct json *out, const struct node_member *member,
                               const struct node_status *status, const struct frame *info)
 {
@@ -60,6 +80,7 @@ static void write_info_member(struct json *out, const struct node_member *member
     write_number(out, "match_index", said != NULL, said != NULL ? said->match : 0);
     write_progress(out, info, said);
     json_bool(out, "self", member->id == status->id);
+    write_vitals(out, member);
     json_close(out, '}');
 }
 

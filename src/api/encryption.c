@@ -17,7 +17,7 @@ static int64_t expiry(const struct tls *tls)
     return tls != NULL ? tls_expires(tls) : 0;
 }
 
-static int64_t first_expiry(const struct api *api)
+int64_t encryption_expiry(const struct api *api)
 {
     int64_t clients = expiry(api->config.tls), peers = expiry(api->config.peer_tls);
     return clients == 0 || (peers != 0 && peers < clients) ? peers : clients;
@@ -25,7 +25,7 @@ static int64_t first_expiry(const struct api *api)
 
 int64_t encryption_days(const struct api *api, uint64_t wall_ms)
 {
-    int64_t first = first_expiry(api), left = first - (int64_t)(wall_ms / 1000);
+    int64_t first = encryption_expiry(api), left = first - (int64_t)(wall_ms / 1000);
     return first == 0 ? INT64_MAX : left < 0 ? -1 - -left / DAY_S : left / DAY_S;
 }
 
@@ -36,7 +36,7 @@ static const char *kind(const struct tls *tls)
 
 void encryption_write(struct json *out, const struct api *api, uint64_t wall_ms)
 {
-    int64_t first = first_expiry(api), days = encryption_days(api, wall_ms);
+    int64_t first = encryption_expiry(api), days = encryption_days(api, wall_ms);
     char text[TEXT_TIME_MAX];
     json_open(out, "tls", '{');
     json_text(out, "clients", kind(api->config.tls));

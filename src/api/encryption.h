@@ -13,5 +13,7 @@ const char *encryption_scheme(const struct api *api);
 int64_t encryption_days(const struct api *api, uint64_t wall_ms);
 /* The member "tls" of /status. */
 void encryption_write(struct json *out, const struct api *api, uint64_t wall_ms);
+/* When the first certificate expires, in seconds since 1970; 0: there is none. */
+int64_t encryption_expiry(const struct api *api);
 
 #endif

@@ -65,6 +65,7 @@ struct front {
     struct kv_op *ops;       /* BATCH_OPS_MAX places, scratch within one function */
     struct route_counts counts[ROUTES_MAX + 1];
     struct histogram latency[ROUTE_CLASSES];
+    uint64_t errors[ERR_COUNT], rate_limited;
     unsigned slow_requests; /* since the last one that was logged */
     uint64_t slow_logged_ms;
 };

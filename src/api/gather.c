@@ -1,5 +1,6 @@
 /* gather.c - collects what /stats and /metrics report: from the node, then from thread to thread,
  * since each reads its own counters. */
+#include "encryption.h"
 #include "metrics.h"
 
 #include <holdfast/panic.h>
@@ -29,6 +30,9 @@ static void add_front(struct gathered *gathered, const struct front *front)
             gathered->counts[i].by_status[slot] += front->counts[i].by_status[slot];
     for (size_t i = 0; i < ROUTE_CLASSES; i++)
         histogram_merge(&gathered->latency[i], &front->latency[i]);
+    for (size_t i = 0; i < ERR_COUNT; i++)
+        gathered->errors[i] += front->errors[i];
+    gathered->rate_limited += front->rate_limited;
     if (front->http == NULL)
         return;
     http_server_stats(front->http, &http);
@@ -57,6 +61,9 @@ static void visit_loop(struct call *call)
         gathered->has_network = config->network_stats != NULL;
         if (gathered->has_network)
             config->network_stats(config->arg, &gathered->network);
+        if (config->tracer != NULL)
+            tracer_stats(config->tracer, &gathered->tracer);
+        gathered->certificate_expiry_s = (uint64_t)encryption_expiry(api);
         gathered->loop_cpu_us = config->cpu_us(config->arg);
         call_from_loop(call, call->front, gathered->finish);
     } else {

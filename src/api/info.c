@@ -101,6 +101,7 @@ static void status_done(struct call *call)
     const struct api *api = call->front->api;
     const struct identity *identity = &api->identity;
     const struct node_status *status = &call->node;
+    char ahead[24];
     struct json out;
 
     json_init(&out);
@@ -112,6 +113,7 @@ static void status_done(struct call *call)
         json_id(&out, "recovered_from", identity->recovered_from);
     json_text(&out, "state", info_state_name(status->role));
     json_u64(&out, "term", status->term);
+    info_member_id(&out, "voted_for", status->vote);
     info_write_leader(&out, api, status, call->op.cluster);
     json_u64(&out, "commit_index", status->commit);
     json_u64(&out, "applied_index", status->applied);
@@ -127,6 +129,9 @@ static void status_done(struct call *call)
         json_u64(&out, "leader_silence_ms", status->leader_silence_ms);
     json_u64(&out, "heartbeat_ms", status->heartbeat_ms);
     json_u64(&out, "log_write_us", status->log_write_us);
+    json_u64(&out, "majority_round_trip_us", status->majority_round_trip_us);
+    snprintf(ahead, sizeof ahead, "%lld", (long long)status->clock_ahead_ms);
+    json_digits(&out, "clock_ahead_ms", slice_text(ahead));
     json_text(&out, "storage", api->config.storage);
     json_text(&out, "version", PACKAGE_VERSION);
     json_u64(&out, "uptime_ms",

@@ -19,6 +19,8 @@ struct gathered {
     struct route_counts counts[ROUTES_MAX + 1];
     struct histogram latency[ROUTE_CLASSES];
     struct http_stats http;
+    uint64_t errors[ERR_COUNT], rate_limited, certificate_expiry_s;
+    struct tracer_stats tracer;
     /* of gather.c */
     unsigned next_front;
     void (*finish)(struct call *call);

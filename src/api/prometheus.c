@@ -1,7 +1,7 @@
 /* prometheus.c - GET /metrics: the text format of Prometheus, version 0.0.4.
  *
  * Every series is there from the first answer on, at 0 if nothing has happened, so that rates and
- * alerts see the first event.  Only what the leader alone knows comes and goes with leadership. */
+ * alerts see the first event.  What the leader alone knows is 0 on the others. */
 #include "alarms.h"
 #include "encryption.h"
 #include "metrics.h"
@@ -108,6 +108,12 @@ static void put_requests(FILE *out, const struct api *api, const struct gathered
         fprintf(out, "holdfast_http_responses_total{code=\"%d\"} %" PRIu64 "\n",
                 reply_statuses[slot], n);
     }
+    begin(out, "http_errors_total", "counter",
+          "Error responses by code; overloaded, too_large and no_space mean that a limit was "
+          "reached.");
+    for (int err = OK + 1; err <= ERR_INTERNAL; err++)
+        fprintf(out, "holdfast_http_errors_total{error=\"%s\"} %" PRIu64 "\n",
+                err_name((enum err)err), gathered->errors[err]);
     static const char *const labels[ROUTE_CLASSES] = {
         [CLASS_READ] = "kind=\"read\",",   [CLASS_WRITE] = "kind=\"write\",",
         [CLASS_LIST] = "kind=\"list\",",   [CLASS_BATCH] = "kind=\"batch\",",
@@ -199,14 +205,35 @@ static void put_members(FILE *out, const struct gathered *gathered)
     begin(out, "member_acknowledge_seconds", "gauge",
           "How long a member takes to acknowledge entries, smoothed; only on the leader.");
     for (uint32_t i = 0; i < cluster->n; i++)
-        if (cluster->at[i].acknowledge_us > 0)
-            put_member(out, "member_acknowledge_seconds", &cluster->at[i],
-                       (double)cluster->at[i].acknowledge_us / 1e6);
+        put_member(out, "member_acknowledge_seconds", &cluster->at[i],
+                   (double)cluster->at[i].acknowledge_us / 1e6);
     begin(out, "member_lag_entries", "gauge",
           "Entries of the leader's log that a member has not acknowledged; only on the leader.");
     for (uint32_t i = 0; i < cluster->n; i++)
-        if (member_lag(gathered, cluster->at[i].id, &lag))
-            put_member(out, "member_lag_entries", &cluster->at[i], (double)lag);
+        put_member(out, "member_lag_entries", &cluster->at[i],
+                   member_lag(gathered, cluster->at[i].id, &lag) ? (double)lag : 0);
+}
+
+static void put_vitals(FILE *out, const struct node_cluster *cluster)
+{
+    const struct node_member *member, *end = cluster->at + cluster->n;
+    begin(out, "member_round_trip_seconds", "gauge",
+          "Round trip to a member, the best of the last five; 0: it does not answer.");
+    for (member = cluster->at; member < end; member++)
+        put_member(out, "member_round_trip_seconds", member, member->round_trip_us / 1e6);
+    begin(out, "member_clock_ahead_seconds", "gauge",
+          "How far a member's clock is ahead of this node's, at least.");
+    for (member = cluster->at; member < end; member++)
+        put_member(out, "member_clock_ahead_seconds", member, (double)member->clock_ahead_ms / 1e3);
+    begin(out, "member_ill", "gauge",
+          "1 while a member reports that its disk, network or clock is bad.");
+    for (member = cluster->at; member < end; member++)
+        for (int i = 0; i < ILLNESSES; i++) {
+            fputs("holdfast_member_ill{member=\"", out);
+            put_label(out, member->name[0] != '\0' ? member->name : member->raft_addr);
+            fprintf(out, "\",cause=\"%s\"} %d\n", illness_name((enum illness)i),
+                    member->vitals.ill >> i & 1);
+        }
 }
 
 /* ---- the process, by the names that Prometheus' own clients use */
@@ -249,6 +276,7 @@ static void reply(struct call *call)
         panic(EXIT_STATUS_IO, "out of memory");
     put_status(out, api, gathered);
     put_members(out, gathered);
+    put_vitals(out, &gathered->cluster);
     put_table(out, gathered);
     put_messages(out, &gathered->node);
     put_requests(out, api, gathered);

@@ -27,9 +27,10 @@ static void log_slow(struct call *call, int status, uint64_t took_us)
         return;
     log_warn("slow request",
              "route=\"%s\" status=%d took_ms=%" PRIu64 " queue_ms=%" PRIu64 " replicate_ms=%" PRIu64
-             " requests=%u",
+             " log_ms=%" PRIu64 " requests=%u",
              call->route != NULL ? call->route->shown : "none", status, took_us / 1000,
-             call->op.queue_us / 1000, call->op.replicate_us / 1000, front->slow_requests);
+             call->op.queue_us / 1000, call->op.replicate_us / 1000, call->op.log_us / 1000,
+             front->slow_requests);
     front->slow_logged_ms = now_ms;
     front->slow_requests = 0;
 }
@@ -357,6 +358,7 @@ void call_fail_with(struct call *call, const struct failure *failure)
     write_error(&out, err_name(err), problem->message, hint,
                 err_retryable(err) && (has_key || failure->outcome == OUTCOME_NOT_APPLIED),
                 failure->outcome, failure);
+    call->front->errors[err]++;
     call_reply_json(call, err_http_status(err), &out);
 }
 

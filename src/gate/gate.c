@@ -80,6 +80,14 @@ bool gate_reload(struct gate *gate, char *why)
     return gate->root_tokens == NULL || root_tokens_reload(gate->root_tokens, why);
 }
 
+void gate_tune(struct gate *gate, const struct gate_config *config)
+{
+    rates_set_limit(gate->requests, config->request_rate);
+    rates_set_limit(gate->bytes, config->request_bytes);
+    rates_set_limit(gate->identity_requests, config->identity_rate);
+    rates_set_limit(gate->identity_bytes, config->identity_bytes);
+}
+
 /* ---- who asks */
 
 bool gate_is_closed(const struct gate *gate)
@@ -215,8 +223,8 @@ void gate_charge(struct gate *gate, uint64_t sender, uint64_t bytes, uint64_t no
 
 bool gate_has_limits(const struct gate *gate)
 {
-    return gate->requests != NULL || gate->bytes != NULL || gate->identity_requests != NULL ||
-           gate->identity_bytes != NULL;
+    return rates_are_limited(gate->requests) || rates_are_limited(gate->bytes) ||
+           rates_are_limited(gate->identity_requests) || rates_are_limited(gate->identity_bytes);
 }
 
 bool gate_has_failures(const struct gate *gate, uint64_t now_ms)

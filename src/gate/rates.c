@@ -8,6 +8,7 @@
 #include <holdfast/blob.h>
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 
 enum { WAYS = 8 };
@@ -19,20 +20,20 @@ struct bucket {
 };
 
 struct rates {
-    pthread_mutex_t mutex; /* for the buckets */
-    uint64_t limit, window_ms;
+    pthread_mutex_t mutex; /* for the buckets and the limit */
+    atomic_bool limited;
+    uint64_t limit, window_ms; /* not 0 once `limited` was set */
     uint32_t sets;
     struct bucket buckets[];
 };
 
 struct rates *rates_new(uint64_t limit, uint32_t window_ms, uint32_t senders)
 {
-    if (limit == 0)
-        return NULL;
     uint32_t sets = senders > WAYS ? senders / WAYS : 1;
     struct rates *rates = memory_new(sizeof *rates + (size_t)sets * WAYS * sizeof rates->buckets[0]);
     pthread_mutex_init(&rates->mutex, NULL);
     rates->limit = limit;
+    rates->limited = limit > 0;
     rates->window_ms = window_ms;
     rates->sets = sets;
     return rates;
@@ -44,6 +45,22 @@ void rates_free(struct rates *rates)
         return;
     pthread_mutex_destroy(&rates->mutex);
     free(rates);
+}
+
+void rates_set_limit(struct rates *rates, uint64_t limit)
+{
+    pthread_mutex_lock(&rates->mutex);
+    if (limit > 0 && limit != rates->limit) {
+        memset(rates->buckets, 0, (size_t)rates->sets * WAYS * sizeof rates->buckets[0]);
+        rates->limit = limit;
+    }
+    rates->limited = limit > 0;
+    pthread_mutex_unlock(&rates->mutex);
+}
+
+bool rates_are_limited(const struct rates *rates)
+{
+    return rates->limited;
 }
 
 static void leak(const struct rates *rates, struct bucket *bucket, uint64_t now_ms)
@@ -74,7 +91,7 @@ static struct bucket *find(struct rates *rates, uint64_t sender, uint64_t now_ms
 uint64_t rates_wait_ms(struct rates *rates, uint64_t sender, uint64_t now_ms)
 {
     uint64_t wait = 0;
-    if (rates == NULL)
+    if (!rates->limited)
         return 0;
     pthread_mutex_lock(&rates->mutex);
     const struct bucket *bucket = find(rates, sender, now_ms, false);
@@ -87,7 +104,7 @@ uint64_t rates_wait_ms(struct rates *rates, uint64_t sender, uint64_t now_ms)
 
 void rates_use(struct rates *rates, uint64_t sender, uint64_t units, uint64_t now_ms)
 {
-    if (rates == NULL || units == 0)
+    if (!rates->limited || units == 0)
         return;
     pthread_mutex_lock(&rates->mutex);
     struct bucket *bucket = find(rates, sender, now_ms, true);

@@ -24,6 +24,7 @@ struct applying {
     struct state_job *job;  /* sealed, waits for the log to be durable up to job_applied */
     raft_index job_applied;
     bool submitted;
+    uint64_t submitted_us;
     uint64_t replay_bytes;  /* of entries applied since the last job was sealed */
 };
 
@@ -121,6 +122,7 @@ void apply_flush(struct node *node)
     if (applying->job == NULL || applying->submitted || ahead || node->installing)
         return;
     applying->submitted = true;
+    applying->submitted_us = node_now_us(node);
     node->state->ops->submit(node->state, applying->job);
 }
 
@@ -133,6 +135,7 @@ void apply_flushed(struct node *node, struct state_job *job)
     applying->submitted = false;
     applying->unsaved_ms = node_now(node); /* what was applied meanwhile */
     node->stats.flushes++;
+    histogram_add(&node->stats.flush_us, node_now_us(node) - applying->submitted_us);
     node_wake(node); /* writes that waited for room in the pending table */
 }
 

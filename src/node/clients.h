@@ -17,6 +17,7 @@ void writes_applied(struct node *node, const struct record *record,
                     const struct command_result *result);
 /* A snapshot has jumped over all entries up to `index`: their results are not known here. */
 void writes_jumped(struct node *node, raft_index index);
+void writes_logged(struct node *node); /* node->durable has moved */
 void writes_new_leader(struct node *node);
 
 void writes_on_unsent(struct node *node, raft_id to, uint64_t request);

@@ -9,6 +9,7 @@
 #include "membership.h"
 #include "pace.h"
 #include "peers.h"
+#include "probes.h"
 #include "snapshots.h"
 #include "space.h"
 
@@ -128,6 +129,8 @@ static void (*const handlers[])(struct node *node, raft_id from, const struct fr
     [FRAME_DIGEST_REPLY] = digest_on_reply,
     [FRAME_ACKNOWLEDGED] = lost_on_acknowledged,
     [FRAME_ROOM] = space_on_room,
+    [FRAME_PROBE] = probes_on_probe,
+    [FRAME_PROBE_REPLY] = probes_on_reply,
 };
 
 enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob *body,

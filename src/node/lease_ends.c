@@ -20,6 +20,7 @@ static void end(struct node *node, struct lease *lease, uint64_t now_ms)
     struct op *op = memory_new(sizeof *op);
     *op = (struct op){ .type = OP_WRITE, .deadline_ms = now_ms + END_AGAIN_MS, .local_only = true,
                        .command = command_encode_end_lease(lease->info.id), .done = ended };
+    node->stats.leases_expired += lease->ending != node->term;
     lease->ending = node->term;
     statemachine_lease_due(node->sm, lease, now_ms + END_AGAIN_MS);
     writes_submit(node, op);

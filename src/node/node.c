@@ -13,6 +13,7 @@
 #include "outbox.h"
 #include "pace.h"
 #include "peers.h"
+#include "probes.h"
 #include "promise.h"
 #include "receipt.h"
 #include "stamp.h"
@@ -55,6 +56,7 @@ static void check_removed(struct node *node)
 
 static void on_step(struct node *node, const struct raft_update *update, bool new_leader)
 {
+    node->vote = update->vote;
     if (update->what & RAFT_FETCH)
         fetch_wanted(node);
     if (update->what & RAFT_CONTRADICTED)
@@ -216,6 +218,7 @@ static void start_modules(struct node *node, const struct log_boot *log)
     outbox_start(node);
     start_raft(node, log);
     space_start(node);
+    probes_start(node);
     serve_start(node);
     fetch_start(node);
     compact_start(node, log->base);
@@ -448,6 +451,7 @@ static void stop(struct node *node, uint64_t now_ms)
 void node_tune(struct node *node, const struct node_config *config)
 {
     node->config.linger_ms = config->linger_ms;
+    node->config.illness_ms = config->illness_ms;
     node->config.flush_ms = config->flush_ms;
     node->config.log_keep = config->log_keep;
     node->config.quota = config->quota;
@@ -490,6 +494,7 @@ void node_run(struct node *node)
     look_for_leader(node, now_ms);
     change_run(node, now_ms);
     plan_run(node, now_ms);
+    probes_run(node, now_ms);
     writes_run(node);
     reads_run(node);
     stop(node, now_ms);
@@ -510,6 +515,7 @@ uint64_t node_deadline(const struct node *node)
     due = least(due, least(digest_deadline(node), plan_deadline(node)));
     due = least(due, least(space_deadline(node), clock_deadline(node)));
     due = least(due, least(watches_deadline(node), leases_deadline(node)));
+    due = least(due, probes_deadline(node));
     if (has_requests(node))
         due = least(due, node->turns.sweep_ms);
     if (node->stopping) /* it does not announce itself any more */
@@ -529,6 +535,7 @@ static void log_done(void *arg, struct log_job *job)
     void (*end_life)(void *, const char *) =
         node->host.removed != NULL ? node->host.removed : node->host.refused;
     log_writer_done(node, job);
+    writes_logged(node);
     lost_saved(node, job);
     promise_saved(node, job);
     receipt_saved(node, job);
@@ -593,7 +600,7 @@ void node_free(struct node *node)
     log_writer_stop(node);
     configs_fini(node);
     statemachine_free(node->sm);
-    void *rest[] = { node->peers, node->raft, node->core, node->outbox, node->space,
+    void *rest[] = { node->peers, node->raft, node->core, node->outbox, node->space, node->probes,
                      node->compaction, node->applying, node->digests, node->writes, node->reads, node->leases };
     for (size_t i = 0; i < sizeof rest / sizeof rest[0]; i++)
         free(rest[i]);

@@ -8,7 +8,7 @@
  *   clients.h     requests of clients: writes, reads, questions about the cluster
  *   watches.h     clients that wait for changes
  *   membership.h  what the members are to be; which peer is which
- *   apply_log.h, compact.h, snapshots.h, digests.h, space.h
+ *   apply_log.h, compact.h, snapshots.h, digests.h, space.h, probes.h
  *   access.h      judges what clients ask for
  *   core.h        steps the Raft core and carries out its updates
  *   outbox.h, pace.h, log_writer.h, configs.h, peers.h
@@ -43,7 +43,7 @@ struct node {
 
     /* where the Raft core stands after the last step */
     raft_term term;
-    raft_id leader;
+    raft_id leader, vote;
     enum raft_role role;
     raft_index commit;
     raft_term born_term;       /* the term in which this life began */
@@ -90,6 +90,7 @@ struct node {
     struct compaction *compaction;
     struct applying *applying;
     struct digests *digests;
+    struct probes *probes;
     struct server *server;   /* of snapshots */
     struct fetch *fetch;
     struct writes *writes;

@@ -5,6 +5,11 @@
 
 #include "node_private.h"
 
+enum { TIMINGS = 5 };
+struct timings { /* the last samples; 0: none */
+    uint32_t us[TIMINGS], next;
+};
+
 struct peer {
     raft_id id;
     char raft_addr[ADDRESS_MAX + 1];
@@ -51,6 +56,13 @@ struct peer {
         uint64_t bytes;
         raft_index index;
     } room;
+    struct {                    /* probes.c */
+        uint64_t sent_us, answered_us; /* when the last probe left, and the last answered one */
+        uint64_t valid_until_ms;       /* of the following */
+        struct timings trips;
+        struct vitals vitals;
+        int64_t clock_ahead_ms;
+    } probe;
     struct {                    /* member_plan.c, on the leader */
         uint64_t since_ms;      /* 0: not seen as a learner yet */
         raft_index catch_up_to; /* what was committed at the last look */

@@ -17,6 +17,8 @@ struct remote {
     raft_id from;
     uint64_t request;
     struct member_change change;
+    unsigned char trace[FORWARD_TRACE_SIZE];
+    uint64_t arrived_us; /* if it has a trace */
 };
 
 static struct remote *remote_new(struct node *node, raft_id from, uint64_t request,
@@ -55,6 +57,9 @@ static void written(struct op *op)
     if (result != NULL)
         frame.forward_reply.result = blob_slice(result);
     peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
+    const struct node_host *host = &remote->node->host;
+    if (op->trace.size > 0 && host->traced != NULL)
+        host->traced(host->arg, op, node_now_us(remote->node) - remote->arrived_us);
     blob_unref(result);
     blob_unref(op->command);
     free(remote);
@@ -67,6 +72,11 @@ void remote_on_write(struct node *node, raft_id from, const struct frame *frame)
     struct remote *remote = remote_new(node, from, frame->request, OP_WRITE, written);
     remote->op.deadline_ms = node_now(node) + frame->forward.timeout_ms;
     remote->op.command = blob_copy(frame->forward.command);
+    if (frame->forward.trace.size > 0) {
+        memcpy(remote->trace, frame->forward.trace.data, sizeof remote->trace);
+        remote->op.trace = slice_of(remote->trace, sizeof remote->trace);
+        remote->arrived_us = node_now_us(node);
+    }
     node->stats.forwarded_in++;
     if (frame->forward.term == node->term)
         writes_submit(node, &remote->op);

@@ -5,8 +5,10 @@
 #include "configs.h"
 #include "log_writer.h"
 #include "peers.h"
+#include "probes.h"
 #include "snapshots.h"
 #include "space.h"
+#include "watches.h"
 
 #include <stdio.h>
 
@@ -38,6 +40,7 @@ void node_status(const struct node *node, struct node_status *out)
     *out = (struct node_status){
         .id = node->config.identity.id,
         .leader = node->leader,
+        .vote = node->vote,
         .role = node->role,
         .term = node->term,
         .commit = node->commit,
@@ -62,6 +65,7 @@ void node_status(const struct node *node, struct node_status *out)
         out->clock_ms = out->wall_ms;
     space_status(node, out);
     fetch_status(node, out);
+    probes_status(node, out);
     if (node->role != RAFT_LEADER)
         out->leader_silence_ms =
             node->leader_heard_ms == 0 ? UINT64_MAX : now_ms - node->leader_heard_ms;
@@ -82,6 +86,10 @@ void node_stats(struct node *node, struct node_stats *out)
     out->proposals_waiting = node->n_writes;
     out->proposals_waiting_bytes = node->writes_bytes;
     out->pending_bytes = statemachine_unsaved_bytes(node->sm);
+    out->watches = watches_count(node);
+    out->leases = statemachine_count_leases(node->sm, &out->leased_keys);
+    out->history_revisions =
+        statemachine_revision(node->sm) + 1 - statemachine_first_change(node->sm);
     node->log->ops->stats(node->log, &out->log);
     node->state->ops->stats(node->state, &out->state);
 }
@@ -113,6 +121,7 @@ uint32_t node_members(const struct node *node, struct node_member *out)
                                         .replaces = current->replaces[i],
                                         .silence_ms = silence_of(node, at->id),
                                         .acknowledge_us = acknowledge_us(node, at->id) };
+        probes_member(node, member);
         snprintf(member->raft_addr, sizeof member->raft_addr, "%s", current->raft_addr[i]);
         for (uint32_t j = 0; j < n; j++) {
             if (announced[j].id != member->id)

@@ -47,6 +47,11 @@ void watches_start(struct node *node)
     TAILQ_INIT(&all->ops);
 }
 
+uint32_t watches_count(const struct node *node)
+{
+    return node->watches->n;
+}
+
 /* ---- topics */
 
 static struct topic *topic_of(struct watches *all, const struct kv_watch *watch)

@@ -280,6 +280,7 @@ static void propose(struct node *node)
     uint64_t now_us = node_now_us(node);
     for (struct op *op; (op = op_list_pop(&batch)) != NULL;) {
         op->queue_us = now_us - op->node_us;
+        op->log_us = 0;
         histogram_add(&node->stats.queue_us, op->queue_us);
         op->node_us = now_us;
         op->node_a = index++;
@@ -297,10 +298,21 @@ static void forward(struct node *node, struct op *op)
     struct frame frame = { .type = FRAME_FORWARD, .request = op->node_b };
     frame.forward.timeout_ms = op_time_left(op, node_now(node));
     frame.forward.term = node->term;
+    if (configs_current(node)->members.level >= LEVEL_TRACE)
+        frame.forward.trace = op->trace;
     frame.forward.command = blob_slice(op->command);
     TAILQ_INSERT_TAIL(&node->writes->forwarded, op, link);
     node->stats.forwarded_out++;
     peers_send(node, node->leader, LANE_BULK, false, &frame);
+}
+
+void writes_logged(struct node *node)
+{
+    uint64_t now_us = node_now_us(node);
+    struct op *op = TAILQ_LAST(&node->writes->proposed, op_list);
+    for (; op != NULL && op->log_us == 0; op = TAILQ_PREV(op, op_list, link))
+        if (op->node_a <= node->durable)
+            op->log_us = now_us > op->node_us ? now_us - op->node_us : 1;
 }
 
 /* This node leads: it answers keepalives itself. */

@@ -57,6 +57,7 @@ void server_data_path(const struct options *options, char *out, size_t size)
 void server_tune(const struct options *options, struct node_config *config)
 {
     config->linger_ms = (uint32_t)options->linger_ms;
+    config->illness_ms = (uint32_t)options->illness_ms;
     config->flush_ms = (uint32_t)options->flush_ms;
     config->log_keep = options->log_keep;
     config->quota = options->quota;

@@ -272,6 +272,12 @@ static bool is_root(void *arg, const struct who *who)
     return gate_is_root(process_of(arg)->gate, who, clock_monotonic_ms());
 }
 
+static void traced(void *arg, const struct op *op, uint64_t took_us)
+{
+    if (process_of(arg)->tracer != NULL)
+        api_trace_forwarded(process_of(arg)->tracer, op, took_us);
+}
+
 static int open_node(struct process *process)
 {
     char message[STORAGE_MESSAGE_MAX];
@@ -280,6 +286,7 @@ static int open_node(struct process *process)
     host.removed = removed;
     host.damaged = damaged;
     host.is_root = is_root;
+    host.traced = traced;
     process->config.begins = !server_has_joined(&process->config.identity);
     enum err err =
         node_new(&process->config, &host, process->log, process->state, process->snapshots,

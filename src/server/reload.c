@@ -22,6 +22,11 @@ static void apply(struct process *process)
                                         (uint32_t)options->idempotency_window_ms,
                                     .slow_ms = (uint32_t)options->slow_ms };
     api_tune(process->api, &api);
+    const struct gate_config gate = { .request_rate = options->request_rate,
+                                      .request_bytes = options->request_bytes,
+                                      .identity_rate = options->identity_rate,
+                                      .identity_bytes = options->identity_bytes };
+    gate_tune(process->gate, &gate);
 }
 
 static void add_name(char *list, size_t size, const char *name)

@@ -309,6 +309,12 @@ struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id)
     return entry != NULL ? &entry->lease : NULL;
 }
 
+uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys)
+{
+    *keys = sm->leases->n_keys;
+    return sm->leases->n;
+}
+
 struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id)
 {
     struct entry probe = { .lease.info.id = id + 1 };

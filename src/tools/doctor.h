@@ -17,6 +17,7 @@ enum severity { FINDING_OK, FINDING_WARNING, FINDING_PROBLEM, SEVERITIES };
 
 struct report {
     FILE *out;
+    struct json *bundle; /* an open array that gets each finding, too; or NULL */
     bool json;
     bool progress; /* on a terminal: how far a long walk has come */
     unsigned n[SEVERITIES];
@@ -34,6 +35,18 @@ void report_find(struct report *report, enum severity severity, const char *abou
 void report_progress(struct report *report, const char *what, uint64_t done, uint64_t all);
 /* In words how it ended; returns the exit status. */
 int report_end(struct report *report);
+
+/* ---- doctor_bundle.c: one JSON document for a bug report */
+
+struct bundle {
+    const char *path;
+    FILE *file;
+    struct json json;
+};
+
+/* Creates the file and begins the findings.  Both print why they return false. */
+bool bundle_open(struct bundle *bundle, const char *path);
+bool bundle_close(struct bundle *bundle);
 
 /* ---- offline */
 
@@ -69,6 +82,7 @@ struct seen_node {
     uint64_t term, commit, applied;
     uint64_t heartbeat_ms; /* UINT64_MAX: an older version, which does not say */
     uint64_t log_write_us; /* 0, UINT64_MAX: not known */
+    double round_trip_us, clock_ahead_ms; /* compared with a majority, as it has measured */
     bool stopping, fetching;
     bool waits; /* for the other first members of a new cluster */
     bool clock_known;
@@ -91,6 +105,10 @@ struct seen_cluster {
     char id[20];      /* of the cluster that the members are of; "": not known */
     char refused[512], hint[512]; /* why the doctor may not ask; "": it may */
 };
+
+/* Ends the findings, and adds what each node reports. */
+void bundle_add_nodes(struct json *bundle, struct holdfast *db, const struct seen_cluster *cluster,
+                      uint32_t timeout_ms);
 
 int doctor_online(struct report *report, struct connect *connect, uint32_t timeout_ms);
 /* Reads what /status answers; false: that is no status. */

@@ -53,6 +53,8 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     out->term = number(json, "term");
     out->heartbeat_ms = number(json, "heartbeat_ms");
     out->log_write_us = number(json, "log_write_us");
+    out->round_trip_us = cJSON_GetNumberValue(cJSON_GetObjectItem(json, "majority_round_trip_us"));
+    out->clock_ahead_ms = cJSON_GetNumberValue(cJSON_GetObjectItem(json, "clock_ahead_ms"));
     out->commit = number(json, "commit_index");
     out->applied = number(json, "applied_index");
     out->stopping = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "stopping"));
@@ -266,6 +268,8 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
         problem(report, "cluster",
                 "start the nodes, or name others with --endpoints or HOLDFAST_ENDPOINTS",
                 "no node answers at %s", connect->endpoints);
+    if (report->bundle != NULL)
+        bundle_add_nodes(report->bundle, asking.db, cluster, timeout_ms);
     holdfast_close(asking.db);
     free(cluster);
     int status = report_end(report);

@@ -397,14 +397,33 @@ static void judge_quorum(struct report *report, const struct seen_cluster *clust
 
 /* ---- how they are */
 
+/* The measurement behind an alarm, or "". */
+static void write_figure(const struct seen_node *node, const char *alarm, char *out, size_t size)
+{
+    double ahead_s = node->clock_ahead_ms / 1000;
+    out[0] = '\0';
+    if (strcmp(alarm, "disk_slow") == 0)
+        snprintf(out, size, ": a log write takes %" PRIu64 " ms", node->log_write_us / 1000);
+    else if (strcmp(alarm, "network_slow") == 0)
+        snprintf(out, size, ": a round trip to a majority takes %.0f ms",
+                 node->round_trip_us / 1000);
+    else if (strcmp(alarm, "clock_wrong") == 0)
+        snprintf(out, size, ": %.1f s %s the majority", ahead_s < 0 ? -ahead_s : ahead_s,
+                 ahead_s < 0 ? "behind" : "ahead of");
+}
+
 static void judge_alarms(struct report *report, const struct seen_node *node)
 {
     static const struct {
         const char *alarm, *what, *todo;
     } known[] = {
         { "disk_stalled", "its disk does not answer in time", "look at the disk" },
-        { "disk_slow", "its disk takes more than 250 ms for a log write",
-          "see what else uses the disk, or replace it" },
+        { "disk_slow", "its disk is slow", "see what else uses the disk, or replace it" },
+        { "network_slow", "its network is much slower than that of the others",
+          "check its link and its load; if it is that far away, raise --election-timeout" },
+        { "clock_wrong", "its clock is wrong", "on its machine: timedatectl set-ntp true" },
+        { "certificate_expires", "a certificate expires within 14 days, or has expired",
+          "replace the file (holdfast cert issue), then: holdfast reload" },
         { "no_space", "its storage is full: writes are refused",
           "delete keys, free space on the disk, end the process that its /status names as "
           "pinned_by, or "
@@ -432,7 +451,9 @@ static void judge_alarms(struct report *report, const struct seen_node *node)
                 what = known[i].what;
                 todo = known[i].todo;
             }
-        problem(report, called(node), todo, "alarm %s: %s", alarm, what);
+        char figure[400];
+        write_figure(node, alarm, figure, sizeof figure);
+        problem(report, called(node), todo, "alarm %s: %s%s", alarm, what, figure);
     }
     if (node->stopping)
         warning(report, called(node), "", "is stopping");

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 struct asked {
-    const char *data_dir, *id;
+    const char *data_dir, *id, *bundle;
     struct connect connect;
     uint64_t timeout_ms;
     bool json;
@@ -21,6 +21,8 @@ static const struct flag flags[] = {
     CONNECT_FLAGS(struct asked, connect, 0),
     { "timeout", "DURATION", "deadline for the answer of one node", flag_duration, AT(timeout_ms),
       .fallback = "2s", .min = 1, .max = 3600 * 1000 },
+    { "bundle", "FILE", "also write what a bug report needs to this new file", flag_text,
+      AT(bundle) },
     { "output", "KIND", "text (default) or json: one object per line", flag_output, AT(json) },
     { .name = NULL },
 };
@@ -34,6 +36,17 @@ static const struct usage usage = {
     .flags = flags,
 };
 
+static int make_bundle(struct report *report, struct asked *asked)
+{
+    struct bundle bundle;
+    if (!bundle_open(&bundle, asked->bundle))
+        return COMMAND_USAGE;
+    report->bundle = &bundle.json;
+    int status = doctor_online(report, &asked->connect, (uint32_t)asked->timeout_ms);
+    report->bundle = NULL;
+    return bundle_close(&bundle) ? status : COMMAND_USAGE;
+}
+
 int doctor_command(int argc, char **argv)
 {
     struct asked asked = { 0 };
@@ -46,6 +59,11 @@ int doctor_command(int argc, char **argv)
     if (asked.connect.endpoints != NULL && offline)
         return usage_error("doctor looks at a data directory or at a cluster: give --data-dir or "
                            "--endpoints, not both");
+    if (asked.bundle != NULL && offline)
+        return usage_error("--bundle is for a cluster: findings about a data directory may name "
+                           "keys; use --output=json and review them");
+    if (asked.bundle != NULL)
+        return make_bundle(&report, &asked);
     if (!offline)
         return doctor_online(&report, &asked.connect, (uint32_t)asked.timeout_ms);
     if (!tool_directory(asked.data_dir != NULL ? asked.data_dir : "./data", asked.id, path))

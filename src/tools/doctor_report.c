@@ -20,6 +20,18 @@ static void clear_progress(struct report *report)
     report->shown_us = 0;
 }
 
+static void write_finding(struct json *json, enum severity severity, const char *about,
+                          const char *what, const char *todo)
+{
+    json_open(json, NULL, '{');
+    json_text(json, "severity", names[severity]);
+    json_text(json, "about", about);
+    json_bytes(json, "finding", slice_text(what)); /* may quote a damaged file */
+    if (todo[0] != '\0')
+        json_text(json, "todo", todo);
+    json_close(json, '}');
+}
+
 void report_find(struct report *report, enum severity severity, const char *about, const char *todo,
                  const char *format, ...)
 {
@@ -30,6 +42,8 @@ void report_find(struct report *report, enum severity severity, const char *abou
     vsnprintf(what, sizeof what, format, args);
     va_end(args);
     report->n[severity]++;
+    if (report->bundle != NULL)
+        write_finding(report->bundle, severity, about, what, todo);
     clear_progress(report);
     if (!report->json) {
         fprintf(report->out, "%-8s %s: %s%s%s\n", names[severity], about, what,
@@ -37,13 +51,7 @@ void report_find(struct report *report, enum severity severity, const char *abou
         return;
     }
     json_init(&json);
-    json_open(&json, NULL, '{');
-    json_text(&json, "severity", names[severity]);
-    json_text(&json, "about", about);
-    json_bytes(&json, "finding", slice_text(what)); /* may quote a damaged file */
-    if (todo[0] != '\0')
-        json_text(&json, "todo", todo);
-    json_close(&json, '}');
+    write_finding(&json, severity, about, what, todo);
     json_print_line(&json, report->out);
     json_fini(&json);
 }

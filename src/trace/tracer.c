@@ -158,21 +158,32 @@ void tracer_free(struct tracer *tracer)
     free(tracer);
 }
 
+/* Drawn for every request, so a system call would be too expensive. */
+static uint32_t draw_lot(void)
+{
+    static _Thread_local uint64_t state;
+    if (state == 0)
+        random_bytes(&state, sizeof state);
+    state = state * 6364136223846793005U + 1;
+    return (uint32_t)((state >> 24) % 1000000);
+}
+
+void trace_descend(struct trace_context *context, unsigned char parent[8])
+{
+    memcpy(parent, context->span, sizeof context->span);
+    random_bytes(context->span, sizeof context->span);
+}
+
 void tracer_begin(struct tracer *tracer, const char *header, struct trace_context *out,
                   unsigned char parent[8])
 {
-    uint32_t lot;
     memset(parent, 0, 8);
     if (header != NULL && trace_parse(header, out)) {
-        memcpy(parent, out->span, 8);
-        random_bytes(out->span, sizeof out->span);
+        trace_descend(out, parent);
         return;
     }
     memset(out, 0, sizeof *out);
-    if (tracer->per_million == 0)
-        return;
-    random_bytes(&lot, sizeof lot);
-    if (lot % 1000000 >= tracer->per_million)
+    if (draw_lot() >= tracer->per_million)
         return;
     random_bytes(out->trace, sizeof out->trace);
     random_bytes(out->span, sizeof out->span);
@@ -202,8 +213,7 @@ void tracer_add_part(struct tracer *tracer, const struct trace_context *of, cons
     struct trace_span span = {
         .context = *of, .name = name, .began_us = began_us, .ended_us = ended_us
     };
-    memcpy(span.parent, of->span, sizeof span.parent);
-    random_bytes(span.context.span, sizeof span.context.span);
+    trace_descend(&span.context, span.parent);
     tracer_add(tracer, span);
 }
 

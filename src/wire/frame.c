@@ -16,7 +16,7 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_RAFT:
         return frame_raft_checked_size(&frame->raft.msg);
     case FRAME_FORWARD:
-        return 16 + frame->forward.command.size;
+        return 16 + frame->forward.trace.size + frame->forward.command.size;
     case FRAME_FORWARD_REPLY:
         return 8 + frame->forward_reply.result.size;
     case FRAME_READ_INDEX:
@@ -24,7 +24,10 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_READ_INDEX_REPLY:
         return 16;
     case FRAME_INFO:
+    case FRAME_PROBE:
         return 0;
+    case FRAME_PROBE_REPLY:
+        return frame_probe_reply_size(frame);
     case FRAME_INFO_REPLY:
         return INFO_HEADER_SIZE + (size_t)frame->info_reply.n * INFO_MEMBER_SIZE;
     case FRAME_SNAPSHOT_OPEN:
@@ -96,8 +99,10 @@ static void write_body(struct writer *writer, const struct frame *frame)
     case FRAME_FORWARD:
         ASSERT(frame->forward.command.size <= COMMAND_SIZE_MAX);
         write_u32(writer, frame->forward.timeout_ms);
-        write_zeros(writer, 4);
+        write_u8(writer, frame->forward.trace.size > 0);
+        write_zeros(writer, 3);
         write_u64(writer, frame->forward.term);
+        write_slice(writer, frame->forward.trace);
         write_slice(writer, frame->forward.command);
         return;
     case FRAME_FORWARD_REPLY:
@@ -113,6 +118,10 @@ static void write_body(struct writer *writer, const struct frame *frame)
         write_u64(writer, frame->read_index_reply.ok ? frame->read_index_reply.index : 0);
         return;
     case FRAME_INFO:
+    case FRAME_PROBE:
+        return;
+    case FRAME_PROBE_REPLY:
+        frame_probe_reply_write(writer, frame);
         return;
     case FRAME_INFO_REPLY:
         write_info_reply(writer, frame);
@@ -186,8 +195,11 @@ static bool read_bool(struct reader *reader)
 static bool read_forward(struct reader *reader, struct frame *out)
 {
     out->forward.timeout_ms = read_u32(reader);
-    read_zeros(reader, 4);
+    bool traced = read_bool(reader);
+    read_zeros(reader, 3);
     out->forward.term = read_u64(reader);
+    if (traced)
+        out->forward.trace = read_slice(reader, FORWARD_TRACE_SIZE);
     out->forward.command = read_slice(reader, reader->left);
     return out->forward.command.size > 0 && out->forward.command.size <= COMMAND_SIZE_MAX;
 }
@@ -273,7 +285,10 @@ static bool read_body(struct reader *reader, struct frame_scratch *scratch, stru
     case FRAME_READ_INDEX_REPLY:
         return read_read_index_reply(reader, out);
     case FRAME_INFO:
+    case FRAME_PROBE:
         return true;
+    case FRAME_PROBE_REPLY:
+        return frame_probe_reply_read(reader, out);
     case FRAME_INFO_REPLY:
         return read_info_reply(reader, out);
     case FRAME_SNAPSHOT_OPEN:

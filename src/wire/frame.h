@@ -37,4 +37,9 @@ size_t frame_change_reply_size(const struct frame *frame);
 void frame_change_reply_write(struct writer *writer, const struct frame *frame);
 bool frame_change_reply_read(struct reader *reader, struct frame *out);
 
+/* frame_probe.c */
+size_t frame_probe_reply_size(const struct frame *frame);
+void frame_probe_reply_write(struct writer *writer, const struct frame *frame);
+bool frame_probe_reply_read(struct reader *reader, struct frame *out);
+
 #endif

@@ -5,9 +5,12 @@ import shutil
 import subprocess
 import unittest
 
+import npm
 from cluster import Connection, Ports, wait_for
 
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
+AXE = """return axe.run({ preload: false }).then(result => result.violations.flatMap(
+    rule => rule.nodes.map(node => `${rule.id}: ${node.html}`)))"""
 
 
 class Browser:
@@ -86,6 +89,18 @@ class Browser:
     def complaints(self):
         """What the browser's console says."""
         return [row["message"] for row in self.command("POST", "se/log", {"type": "browser"})]
+
+    def barriers(self):
+        """What axe-core finds on the page, in the light and in the dark scheme."""
+        with open(npm.package("axe-core", "4.10.3") + "/axe.min.js", encoding="utf-8") as file:
+            self.run(file.read())
+        found = []
+        for scheme in ("dark", "light"):
+            features = [{"name": "prefers-color-scheme", "value": scheme}]
+            self.command("POST", "goog/cdp/execute",
+                         {"cmd": "Emulation.setEmulatedMedia", "params": {"features": features}})
+            found += self.run(AXE)
+        return found
 
     def save_picture(self, path):
         with open(path, "wb") as file:

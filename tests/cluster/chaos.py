@@ -240,7 +240,8 @@ class Run:
             return all(said) and len({(s["applied_index"], s["commit_index"], s["revision"], s["keys"],
                                        s["log_last_index"]) for s in said}) == 1 and said
         said = wait_for("all nodes have applied the same entries", same_index, 60)
-        if len({s["digest"] for s in said}) != 1 or any(s["alarms"] for s in said):
+        lasting = {"clock_wrong", "network_slow"} # clocks stay wrong, and recovery takes time
+        if len({s["digest"] for s in said}) != 1 or any(set(s["alarms"]) - lasting for s in said):
             self.problem(f"at entry {said[0]['applied_index']} the nodes tell these digests and alarms: "
                          f"{[(s['name'], s['digest'], s['alarms']) for s in said]}")
         first = self.listing(self.cluster.nodes[0], "&consistency=stale")

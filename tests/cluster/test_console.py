@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""The web console, used in a real browser.  HOLDFAST_PICTURES=DIR keeps screenshots of it."""
+"""The web console, used in a real browser.  HOLDFAST_PICTURES=DIR keeps screenshots of it.
+HOLDFAST_CONSOLE_KEYS: how many keys the large folder has."""
 import os
 import tempfile
 import unittest
 
 from browser import Browser
-from cluster import CALM, Cluster, main, wait_for
+from cluster import CALM, Cluster, main, number, wait_for
 
 # Texts whose contrast with their background is below what WCAG 2 asks for (AA).
 PALE = """
@@ -19,11 +20,24 @@ return [...document.querySelectorAll("body *")].filter(e => e.checkVisibility() 
         const [a, b] = [light(parse(getComputedStyle(e).color)), light(ground(e))];
         return (Math.max(a, b) + 0.05) / (Math.min(a, b) + 0.05) < 4.5; }).map(e => e.outerHTML);
 """
+# Bytes and milliseconds until each file and document has arrived once.
+FIRST_VIEW = """
+const loads = performance.getEntries().filter(entry => "transferSize" in entry)
+    .filter((entry, i, all) => all.findIndex(other => other.name === entry.name) === i);
+return [loads.reduce((sum, entry) => sum + entry.transferSize, 0),
+        Math.max(...loads.map(entry => entry.responseEnd))];
+"""
 
 
 def picture(browser, name):
     if os.environ.get("HOLDFAST_PICTURES"):
         browser.save_picture(os.path.join(os.environ["HOLDFAST_PICTURES"], name))
+
+
+def freeze(browser):
+    """Ends the page's refreshing, which would replace elements during a check."""
+    browser.run("refresh = () => window.frozen = true")
+    wait_for("the page stands still", lambda: browser.run("return window.frozen"))
 
 
 def open_console(browser, node):
@@ -41,7 +55,7 @@ class Console(unittest.TestCase):
         self.assertEqual(browser.run(PALE), [])
 
     def edit_keys(self, browser, node):
-        self.assertIn("No keys", browser.text("#keys"))
+        wait_for("the keys are listed", lambda: "No keys" in browser.text("#keys"))
         browser.click(browser.find("#new-key"))
         browser.write(browser.find("#editor-key"), "app/grüße/1")
         browser.write(browser.find("#editor-value"), "hello & <world>")
@@ -61,20 +75,27 @@ class Console(unittest.TestCase):
         browser.click(browser.find_text("#editor button", "Close"))
 
     def test_keys_are_browsed_and_a_new_leader_is_shown(self):
-        with Cluster(3, environment=CALM) as cluster, Browser() as browser:
+        with Cluster(3, environment=CALM) as cluster, Browser(height=1250) as browser:
             leader = cluster.wait_ready()
             leader.request("DELETE", "/kv?prefix=")
-            follower = cluster.followers()[0]
+            follower = next(node for node in cluster.nodes if node is not leader)
             open_console(browser, follower)
             self.edit_keys(browser, follower)
             self.check_access(browser)
+            wait_for("all reach each other", lambda: browser.text("#links").count(" ms") == 6)
             picture(browser, "console.png")
             leader.kill()
             wait_for("the page shows the new leader",
                      lambda: any(f"{node.name} leads" in browser.text("#summary") for node in cluster.running()))
             wait_for("and the missing one", lambda: f"{leader.name} does not answer" in (browser.text("#trouble") or ""))
+            wait_for("which nobody reaches", lambda: browser.text("#links").count("no answer") == 2)
             picture(browser, "console-member-lost.png")
             self.assertEqual([line for line in browser.complaints() if "412" not in line], [])
+            with self.subTest("axe-core"):
+                freeze(browser)
+                self.assertEqual(browser.barriers(), [])
+                browser.click(browser.find("#new-key"))
+                self.assertEqual(browser.barriers(), [])
 
     @staticmethod
     def is_ready(node):
@@ -105,7 +126,7 @@ class Console(unittest.TestCase):
         with Cluster(3, environment=CALM) as cluster, Browser(width=420, dark=True) as browser:
             node = cluster.wait_ready()
             node.request("DELETE", "/kv?prefix=")
-            for first in range(0, 5000, 1000):
+            for first in range(0, number("HOLDFAST_CONSOLE_KEYS", 5000), 1000):
                 sets = ",".join(f'{{"type":"set","key":"a/{i}","value":"1"}}' for i in range(first, first + 1000))
                 self.assertEqual(node.request("POST", "/batch", f'{{"operations":[{sets}]}}'.encode()).status, 200)
             node.put("b", "1")
@@ -114,8 +135,15 @@ class Console(unittest.TestCase):
             wait_for("both entries are listed", lambda: browser.text("#keys") == "a/\nb")
             after = node.request("GET", "/stats").json()["requests"]["by_route"]["GET /kv"]["200"]
             self.assertLessEqual(after - before, 3)
+            size, took_ms = browser.run(FIRST_VIEW)
+            print(f"first view: {size} bytes in {took_ms:.0f} ms")
+            self.assertTrue(10000 < size < 100000, size)
             self.check_access(browser)
             picture(browser, "console-phone.png")
+            browser.click(browser.find_text("#keys button", "a/"))
+            wait_for("a page of keys is listed", lambda: len(browser.text("#keys").split()) == 200)
+            browser.click(browser.find("#more"))
+            wait_for("and the next", lambda: len(set(browser.text("#keys").split())) == 400)
 
 
 if __name__ == "__main__":

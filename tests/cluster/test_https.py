@@ -82,6 +82,7 @@ class Https(unittest.TestCase):
         status = self.ask(new, "GET", "/status")
         self.assertIn('"alarms":["certificate_expires"]', status[1])
         self.assertRegex(status[1], '"days_left":[45]')
+        self.assertRegex(self.plain("/metrics").text, r"certificate_expiry_timestamp_seconds \d{10}")
         self.assertEqual(status[2]["Holdfast-Leader"], f"https://127.0.0.1:{self.node.http_port}")
         self.assertIn("certificate_expires", self.plain("/health").text)
         wait_for("it warns", lambda: "a certificate expires soon" in self.node.log())

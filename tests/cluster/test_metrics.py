@@ -4,11 +4,14 @@ import json
 import os
 import re
 import shutil
+import signal
 import subprocess
+import tempfile
 import unittest
 import urllib.parse
 
 from cluster import CALM, Cluster, Connection, Ports, main, wait_for
+from watcher import Watch
 
 TOP = os.environ.get("top_srcdir", ".")
 EXAMPLES = os.path.join(TOP, "examples", "monitoring")
@@ -85,6 +88,7 @@ class Metrics(unittest.TestCase):
     def test_every_series_is_there_from_the_start_and_in_the_manual(self):
         with Cluster(3, environment=CALM) as cluster:
             leader = cluster.wait_ready()
+            wait_for("all members have a name", lambda: 'member="127.' not in metrics(leader))
             first = metrics(leader)
             self.assertEqual(families(first), documented())
             self.assertEqual(series(first)["holdfast_is_leader"], 1)
@@ -103,6 +107,40 @@ class Metrics(unittest.TestCase):
             self.assertGreater(after["holdfast_log_write_seconds_sum"], 0)
             for follower in cluster.followers():
                 self.assertEqual(series(metrics(follower))["holdfast_is_leader"], 0)
+
+    def test_watches_leases_and_reloaded_limits_are_counted(self):
+        config = self.enterContext(tempfile.NamedTemporaryFile())
+        with Cluster(1, f"--config={config.name}", environment=CALM) as cluster:
+            node = cluster.wait_ready()
+
+            def value(name):
+                return series(metrics(node))[f"holdfast_{name}"]
+
+            def reload(text, changed):
+                with open(config.name, "w", encoding="utf-8") as file:
+                    file.write(text)
+                node.process.send_signal(signal.SIGHUP)
+                wait_for(f"{changed} changes", lambda: f"changed={changed} " in node.log())
+            for key, ttl in (("long", "1h"), ("short", "1s")):
+                wait_for("the key is set", lambda: node.put(key, b"", f"?ttl={ttl}").status == 200)
+            with Watch(node, prefix="a/"):
+                wait_for("the watch is counted", lambda: value("watches") == 1)
+            wait_for("one lease expires", lambda: value("leases") == value("leased_keys") == 1)
+            self.assertGreater(value("leases_expired_total"), 0)
+            self.assertEqual(value("history_revisions"), value("revision") - 1)
+            reload("request-bytes = 1KiB\n", "request-bytes")
+            node.put("large", bytes(500000))
+            self.assertEqual(node.get("long").status, 429)
+            reload("history-age = 1s\n", "request-bytes,history-age")
+            self.assertEqual(node.get("long").status, 200)
+            self.assertEqual(value("http_rate_limited_total"), 1)
+            self.assertEqual(value('http_errors_total{error="overloaded"}'), 1)
+
+    def test_each_alert_has_a_runbook(self):
+        with open(f"{EXAMPLES}/holdfast-alerts.yml", encoding="utf-8") as rules, \
+                open(f"{TOP}/man/holdfast-metrics.7", encoding="utf-8") as manual:
+            self.assertEqual(re.findall(r"alert: (\w+)", rules.read()),
+                             re.findall(r"\.It (Holdfast\w+)", manual.read()))
 
     def test_promtool_finds_no_fault(self):
         need("promtool")

@@ -326,7 +326,7 @@ static void be_born(struct real_world *w, struct real_node *m, void *arg)
     struct birth *birth = arg;
     (void)w;
     struct node_host host = { now_ms, now_us, wall_ms, wake, NULL, on_refused, on_removed, on_damaged, NULL,
-                              m };
+                              NULL, m };
     birth->err = node_new(&birth->config, &host, m->log, m->state, m->snapshots, &m->network, &m->node,
                           birth->message);
 }

@@ -191,7 +191,8 @@ START_TEST(lengths_that_lie_are_refused)
                 work[8 + b] = (unsigned char)(size >> (8 * b));
             forge(work, size < blob->size ? size : blob->size);
             ck_assert_int_eq(feed_frame(slice_of(work, blob->size)),
-                             samples.frames[i].type == FRAME_FORWARD && size >= 41 &&
+                             samples.frames[i].type == FRAME_FORWARD &&
+                                     size >= 41 + samples.frames[i].forward.trace.size &&
                                      size < blob->size
                                  ? OK /* a shorter command is a frame too */
                              : samples.frames[i].type == FRAME_FORWARD_REPLY && size >= 33 &&

@@ -125,7 +125,7 @@ static inline struct command_result sample_result(struct kv_result results[SAMPL
                                     .n = SAMPLE_RESULTS, .results = results };
 }
 
-enum { SAMPLE_FRAMES = 19, SAMPLE_RAFT_FRAMES = 8, SAMPLE_RECORDS = 3 };
+enum { SAMPLE_FRAMES = 22, SAMPLE_RAFT_FRAMES = 8, SAMPLE_RECORDS = 3 };
 
 /* One frame of every type and every Raft message; `records` become the append's and are to be
  * released by the caller, as is `result`. */
@@ -240,6 +240,13 @@ static inline void samples_init(struct samples *samples)
     frames[18] = (struct frame){ .type = FRAME_ROOM };
     frames[18].room.bytes = 1 << 20;
     frames[18].room.index = 103;
+    frames[19] = (struct frame){ .type = FRAME_PROBE, .request = 5 };
+    frames[20] = (struct frame){ .type = FRAME_PROBE_REPLY, .request = 5 };
+    frames[20].probe_reply.wall_ms = 1795488714009;
+    frames[20].probe_reply.vitals = (struct vitals){ 640, 3, 1, 2, { 7, 8 }, { 150, 90000 } };
+    frames[21] = (struct frame){ .type = FRAME_FORWARD, .request = 6 };
+    frames[21].forward.command = slice_text("command");
+    frames[21].forward.trace = slice_text("a trace id of 16span id8");
 }
 
 static inline void samples_fini(struct samples *samples)

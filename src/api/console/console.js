@@ -146,6 +146,22 @@ function showMembers(members) {
       : member.last_contact_ms == null ? "not yet" : `${span(member.last_contact_ms)} ago`;
   });
   draw(members);
+  showLinks(members);
+}
+
+function link(from, to) {
+  if (from === to || !from.reaches) return element("td", {}, from === to ? "–" : "unknown");
+  const trip = from.reaches.find(peer => peer.id === to.id);
+  return trip ? element("td", {}, `${(trip.round_trip_us / 1000).toFixed(1)} ms`)
+    : element("td", { className: "broken" }, "no answer");
+}
+
+function showLinks(members) {
+  $("links").parentElement.hidden = members.length < 2;
+  $("links").tHead.replaceChildren(element("tr", {}, element("th", { scope: "col" }, "From"),
+    ...members.map(to => element("th", { scope: "col" }, `to ${nameOf(to)}`))));
+  $("links").tBodies[0].replaceChildren(...members.map(from => element("tr", {},
+    element("th", { scope: "row" }, nameOf(from)), ...members.map(to => link(from, to)))));
 }
 
 // ---- this node
@@ -172,6 +188,20 @@ function showFigures(status, stats) {
     element("div", {}, element("dt", { textContent: name }), element("dd", { textContent: value }))));
 }
 
+const ADVICE = {
+  disk_stalled: "See what uses its disk: iostat -x 1",
+  disk_slow: "See what uses its disk: iostat -x 1",
+  clock_wrong: "On its machine: timedatectl set-ntp true",
+  no_space: "Delete keys, or free space on its disk: df -h",
+  no_copy_space: "Free space on its disk: df -h",
+  quota: "Delete keys, or raise quota in the configuration, then: holdfast reload",
+  certificate_expires: "Replace the certificate, then: holdfast reload",
+  auth_open: "Restart it with --auth.",
+};
+const ILLNESSES = { disk: "disk_slow", network: "network_slow", clock: "clock_wrong" };
+const alarmLine = (name, alarm) =>
+  `Alarm on ${name}: ${alarm}. ${ADVICE[alarm] ?? "For figures and advice: holdfast doctor"}`;
+
 function showTrouble(lines) {
   const text = lines.join("\n");
   $("trouble").hidden = text === "";
@@ -188,7 +218,9 @@ async function refresh() {
     const [info, status, stats] = await Promise.all([get("cluster/info?timeout=1s"), get("status"), get("stats")]);
     showMembers(info.members);
     showFigures(status, stats);
-    const trouble = status.alarms.map(alarm => `Alarm on ${status.name}: ${alarm}. holdfast doctor says what to do.`);
+    const trouble = status.alarms.map(alarm => alarmLine(status.name, alarm));
+    for (const member of info.members.filter(member => !member.self))
+      trouble.push(...(member.ill ?? []).map(cause => alarmLine(nameOf(member), ILLNESSES[cause])));
     if (!info.leader) trouble.push("The cluster has no leader: writes fail until more than half of the voters reach each other.");
     for (const member of info.members.filter(isSilent))
       if (info.leader) trouble.push(`${nameOf(member)} does not answer the leader.`);
@@ -200,6 +232,7 @@ async function refresh() {
     $("summary").textContent = needsToken(failure) ? "Not signed in" : "Not connected";
     showTrouble([failure instanceof Failure ? failure.message : "This node does not answer. The console goes on when it is back, or open it on another node."]);
   }
+  clearTimeout(timer); // an action may have started a second refresh meanwhile
   timer = setTimeout(refresh, REFRESH_MS);
 }
 

@@ -1,0 +1,86 @@
+/* doctor_bundle.c - `holdfast doctor --bundle`.  It asks only for documents that never contain a
+ * key, a value or a secret, so nothing has to be filtered out. */
+#include "doctor.h"
+
+#include <holdfast/clock.h>
+
+#include <cjson/cJSON.h>
+#include <errno.h>
+#include <string.h>
+#include <sys/utsname.h>
+
+static bool complain(const struct bundle *bundle)
+{
+    fprintf(stderr, "holdfast: cannot write the bundle %s: %s\n", bundle->path, strerror(errno));
+    return false;
+}
+
+bool bundle_open(struct bundle *bundle, const char *path)
+{
+    struct json *json = &bundle->json;
+    struct utsname system;
+    char now[TEXT_TIME_MAX];
+    bundle->path = path;
+    bundle->file = fopen(path, "wxe");
+    if (bundle->file == NULL)
+        return complain(bundle);
+    text_time(clock_wall_ms(), now);
+    json_init(json);
+    json_open(json, NULL, '{');
+    json_text(json, "holdfast", PACKAGE_VERSION);
+    json_text(json, "time", now);
+    if (uname(&system) == 0) {
+        json_text(json, "kernel", system.release);
+        json_text(json, "machine", system.machine);
+    }
+    json_open(json, "findings", '[');
+    return true;
+}
+
+/* The document, or a sentence that says why it is missing. */
+static void add_document(struct json *out, struct holdfast *db, const char *path,
+                         const struct holdfast_call *call)
+{
+    struct holdfast_result *result = holdfast_document(db, path, call);
+    cJSON *parsed = cJSON_ParseWithLength(result->json.data, result->json.size);
+    char *text = cJSON_PrintUnformatted(parsed);
+    if (text != NULL)
+        json_digits(out, path, slice_text(text));
+    else
+        json_text(out, path, result->error != HOLDFAST_OK ? result->message : "not JSON");
+    cJSON_free(text);
+    cJSON_Delete(parsed);
+    holdfast_result_free(result);
+}
+
+void bundle_add_nodes(struct json *bundle, struct holdfast *db, const struct seen_cluster *cluster,
+                      uint32_t timeout_ms)
+{
+    static const char *const paths[] = { "/version", "/status",       "/health",
+                                         "/stats",   "/cluster/info", "/cluster/members" };
+    json_close(bundle, ']');
+    json_open(bundle, "nodes", '[');
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct seen_node *node = &cluster->nodes[i];
+        struct holdfast_call call = HOLDFAST_CALL_INIT;
+        call.node = node->url;
+        call.timeout_ms = timeout_ms;
+        json_open(bundle, NULL, '{');
+        json_text(bundle, "url", node->url);
+        if (!node->answers)
+            json_text(bundle, "error", node->why);
+        for (size_t j = 0; node->answers && j < sizeof paths / sizeof paths[0]; j++)
+            add_document(bundle, db, paths[j], &call);
+        json_close(bundle, '}');
+    }
+}
+
+bool bundle_close(struct bundle *bundle)
+{
+    json_close(&bundle->json, ']');
+    json_close(&bundle->json, '}');
+    json_print_line(&bundle->json, bundle->file);
+    json_fini(&bundle->json);
+    bool written = !ferror(bundle->file);
+    return (fclose(bundle->file) == 0 && written) || complain(bundle);
+}

@@ -1,0 +1,26 @@
+"""Checkers that only npm has.  They are installed once, in the build folder."""
+import fcntl
+import os
+import shutil
+import subprocess
+import unittest
+
+
+def package(name, version):
+    """The package's folder; skips the test if it cannot be installed."""
+    prefix = os.path.abspath(os.path.join(os.environ.get("top_builddir", "."), "tests", "npm",
+                                          f"{os.path.basename(name)}-{version}"))
+    if shutil.which("npm") is None:
+        raise unittest.SkipTest(f"npm is not installed, and {name} comes from there")
+    os.makedirs(prefix, exist_ok=True)
+    with open(os.path.join(prefix, "installed"), "a", encoding="utf-8") as stamp:
+        fcntl.flock(stamp, fcntl.LOCK_EX)
+        if os.path.getsize(stamp.name) == 0:
+            try:
+                subprocess.run(["npm", "install", "--ignore-scripts", "--no-audit", "--no-fund",
+                                "--fetch-retries=0", f"--prefix={prefix}", f"{name}@{version}"],
+                               capture_output=True, timeout=60, check=True)
+            except (OSError, subprocess.SubprocessError):
+                raise unittest.SkipTest(f"npm cannot install {name}") from None
+            stamp.write("yes\n")
+    return os.path.join(prefix, "node_modules", name)
