@@ -27,6 +27,7 @@ static const struct subcommand commands[] = {
     { "restore", "create the data directory of a new cluster from a backup", restore_command },
     { "recover", "turn a stopped node into a new cluster after the majority is lost",
       recover_command },
+    { "etcd-import", "copy the keys and leases of etcd into an empty cluster", import_command },
     { "keygen", "make the key by which the nodes of a cluster know each other", keygen_command },
     { "cert", "make a certificate authority and certificates, or look at one", cert_command },
     { "version", "print the versions of the program and its libraries", version_command },
@@ -80,10 +81,10 @@ static int help_command(int argc, char **argv)
     }
     puts("usage: holdfast COMMAND [FLAGS]\n\nnodes and their data:");
     for (size_t i = 0; i < COMMANDS; i++)
-        printf("  %-10s %s\n", commands[i].name, commands[i].summary);
+        printf("  %-11s %s\n", commands[i].name, commands[i].summary);
     puts("\nrequests to a cluster:");
     for (const struct client_command *c = client_commands; c->name != NULL; c++)
-        printf("  %-10s %s\n", c->name, c->summary);
+        printf("  %-11s %s\n", c->name, c->summary);
     puts("\nTry: holdfast demo          a cluster on this machine, with lines to try\n"
          "     holdfast server        a cluster of one node on localhost:8001\n"
          "     holdfast help COMMAND  the flags of one command\n"

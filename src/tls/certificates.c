@@ -97,8 +97,10 @@ static bool use_others(SSL_CTX *context, const struct tls_files *files, bool ser
     }
     if (is_set(files->crl)) {
         X509_LOOKUP *lookup = X509_STORE_add_lookup(store, X509_LOOKUP_file());
-        if (lookup == NULL || X509_load_crl_file(lookup, files->crl, X509_FILETYPE_PEM) <= 0)
+        if (lookup == NULL || (X509_load_crl_file(lookup, files->crl, X509_FILETYPE_PEM) <= 0 &&
+                               X509_load_crl_file(lookup, files->crl, X509_FILETYPE_ASN1) <= 0))
             return tls_reject(why, "cannot read the list of revoked certificates", files->crl);
+        ERR_clear_error(); /* of the first format */
         X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK);
     }
     /* Between nodes both sides are servers: a certificate that is for clients alone joins no cluster. */

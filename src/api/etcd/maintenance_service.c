@@ -7,9 +7,9 @@
 
 /* ---- status and alarms */
 
-static bool is_raised(const struct node_status *node, Etcd__Alarm__Type type)
+static bool is_raised(const struct node_status *node, Etcd__AlarmType type)
 {
-    return type == ETCD__ALARM__TYPE__NOSPACE ? node->no_space || node->at_quota
+    return type == ETCD__ALARM_TYPE__NOSPACE ? node->no_space || node->at_quota
                                               : node->doubt == DOUBT_DIFFERS;
 }
 
@@ -30,9 +30,9 @@ static void reply_status(struct call *call)
     response->islearner = node->learner;
     if (node->leader == 0)
         MESSAGE_ADD(arena, response, errors, field_of_text(error_of(ERR_NO_LEADER, NULL).text));
-    for (unsigned type = ETCD__ALARM__TYPE__NOSPACE; type <= ETCD__ALARM__TYPE__CORRUPT; type++) {
+    for (unsigned type = ETCD__ALARM_TYPE__NOSPACE; type <= ETCD__ALARM_TYPE__CORRUPT; type++) {
         snprintf(text, sizeof text, "memberID:%" PRIu64 " alarm:%s ", node->id,
-                 etcd__alarm__type__descriptor.values[type].name);
+                 etcd__alarm_type__descriptor.values[type].name);
         if (is_raised(node, type))
             MESSAGE_ADD(arena, response, errors, arena_copy(arena, slice_text(text)));
     }
@@ -53,9 +53,9 @@ static void reply_alarms(struct call *call)
     Etcd__AlarmResponse *response = MESSAGE_NEW(arena, alarm_response);
     if (rpc_failed(call, 0))
         return;
-    for (unsigned type = ETCD__ALARM__TYPE__NOSPACE; type <= ETCD__ALARM__TYPE__CORRUPT; type++) {
+    for (unsigned type = ETCD__ALARM_TYPE__NOSPACE; type <= ETCD__ALARM_TYPE__CORRUPT; type++) {
         if (request->action != ETCD__ALARM_REQUEST__ACTION__GET || !is_raised(&call->node, type) ||
-            (request->alarm != ETCD__ALARM__TYPE__NONE && request->alarm != type))
+            (request->alarm != ETCD__ALARM_TYPE__NONE && request->alarm != type))
             continue;
         Etcd__Alarm *alarm = MESSAGE_NEW(arena, alarm);
         alarm->memberid = call->node.id;

@@ -1,0 +1,148 @@
+#!/usr/bin/env python3
+"""Operating a cluster with etcd's tools: members, snapshots, hashes, alarms and health."""
+import contextlib
+import os
+import pathlib
+import subprocess
+import tempfile
+import unittest
+
+from upstream import STEADY, Etcdctl, single_node
+from cluster import CALM, PROGRAM, Cluster, Node, main, wait_for
+from grpc_client import Channel, Method, Status
+
+SNAPSHOT = Method("/etcdserverpb.Maintenance/Snapshot", "Empty", "SnapshotResponse")
+HEALTH = Method("/grpc.health.v1.Health/Check", "HealthRequest", "HealthResponse")
+
+
+def channel_to(node, **options):
+    return contextlib.closing(Channel(("127.0.0.1", node.http_port), **options))
+
+
+def hash_of(ctl, *flags):
+    return ctl.json("endpoint", "hashkv", *flags)[0]["HashKV"]["hash"]
+
+
+class Maintenance(unittest.TestCase):
+    def test_a_member_is_added_started_promoted_moved_and_removed(self):
+        with Cluster(2, environment=CALM) as cluster:
+            old = cluster.wait_ready()
+            ctl = Etcdctl(old.url)
+            new = Node(cluster, "new", cluster.ports.take(), cluster.ports.take())
+            cluster.nodes.append(new)
+
+            def listed():
+                return next((member for member in ctl.json("member", "list")["members"]
+                             if member["peerURLs"] == [f"http://{new.raft_addr}"]), {})
+
+            def repeat(command, done): # an election may interrupt any change
+                wait_for(command, lambda: done(ctl.run(*command.split())), 60)
+
+            def start():
+                flags = [flag for flag in new.flags() if not flag.startswith("--peers")]
+                new.launch([PROGRAM, "server", *flags, f"--join={old.raft_addr}"])
+                wait_for("it has started", lambda: listed().get("clientURLs") == [new.url], 60)
+
+            repeat(f"member add new --learner --peer-urls=http://{new.raft_addr}",
+                   lambda _: listed())
+            start()
+            self.assertTrue(listed()["isLearner"])
+            member = f"{listed()['ID']:x}"
+            repeat(f"member promote {member}", lambda _: "isLearner" not in listed())
+            new.raft_addr = f"127.0.0.1:{cluster.ports.take()}"
+            repeat(f"member update {member} --peer-urls=http://{new.raft_addr}",
+                   lambda ran: ran.returncode == 0)
+            new.stop()
+            start()
+            everyone = ",".join(node.url for node in cluster.nodes)
+            repeat(f"move-leader {member} --endpoints={everyone}",
+                   lambda _: cluster.leader() is new)
+            repeat(f"member remove {member}", lambda _: not listed())
+
+    def test_a_snapshot_is_restored_unless_it_is_damaged(self):
+        with single_node() as node, contextlib.closing(Cluster(1, "--timeout=60s")) as second:
+            ctl, copy = Etcdctl(node.url), second.nodes[0]
+            path = pathlib.Path(second.directory, "snapshot")
+            for key in "abc":
+                self.assertEqual(node.put(key, os.urandom(700_000), timeout=60).status, 200)
+            ctl("snapshot", "save", path)
+            saved, whole = hash_of(ctl), path.read_bytes()
+            ctl("put", "c", "later")
+            self.assertNotEqual(hash_of(ctl), saved)
+            self.assertEqual(hash_of(ctl, "--rev=4"), saved)
+            self.assertIn("future revision", ctl.run("endpoint", "hashkv", "--rev=9").stderr)
+
+            def restore(content):
+                path.write_bytes(content)
+                return subprocess.run([PROGRAM, "restore", *copy.flags(), path], text=True,
+                                      capture_output=True, check=False).stderr
+            self.assertIn("SHA-256 at its end", restore(whole[:-1] + bytes([whole[-1] ^ 1])))
+            self.assertEqual(restore(whole), "")
+            copy.start()
+            self.assertEqual(hash_of(Etcdctl(copy.url).wait_ready()), saved)
+
+    def test_abandoned_snapshots_free_their_place_and_do_not_delay_a_stop(self):
+        def begin(channel):
+            with contextlib.suppress(Status):
+                return channel.call(SNAPSHOT)["remaining_bytes"]
+            return None
+
+        for threads in 0, 1:
+            with single_node(f"--http-threads={threads}") as node:
+                self.assertEqual(node.put("a", bytes(1 << 20), timeout=60).status, 200)
+                for last in False, False, False, True:
+                    with channel_to(node, window=100_000) as channel:
+                        wait_for("a snapshot begins", lambda: begin(channel), 60)
+                        if last:
+                            self.assertEqual(node.stop(60), 0)
+
+    def test_the_alarm_lasts_as_long_as_the_quota_is_used_up(self):
+        with single_node("--quota=2MiB", "--history-size=0") as node:
+            ctl = Etcdctl(node.url)
+            self.assertEqual(ctl("alarm", "list"), "")
+            alarm = f"memberID:{ctl.json('member', 'list')['members'][0]['ID']} alarm:NOSPACE"
+
+            def fill():
+                node.put(os.urandom(8).hex(), bytes(500_000), timeout=60)
+                return alarm in ctl("alarm", "list") and alarm in ctl("endpoint", "status")
+            wait_for("the alarm is raised", fill, 60)
+            ctl("del", "", "--prefix")
+            wait_for("the alarm ends", lambda: ctl("alarm", "list") == "", 60)
+
+    def test_each_method_needs_its_permission(self):
+        needs = {"cluster/member/list": None, "maintenance/status": None, "maintenance/alarm": None,
+                 "maintenance/snapshot": "backup", "maintenance/transfer-leadership": "members"}
+        for name in "add", "remove", "update", "promote":
+            needs[f"cluster/member/{name}"] = "members"
+        for name in "defragment", "hash", "hashkv":
+            needs[f"maintenance/{name}"] = "operate"
+        root = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "root.token")
+        subprocess.run([PROGRAM, "keygen", root], capture_output=True, check=True)
+        with Cluster(1, *STEADY, "--auth", f"--root-token-file={root}") as cluster:
+            node = cluster.nodes[0]
+            cluster.token = pathlib.Path(root).read_text("ascii").strip()
+            cluster.wait_leader(60)
+            cluster.token = None
+            holdfast = [PROGRAM, f"--endpoints={node.url}", f"--token-file={root}", "--timeout=60s"]
+            for area in "members", "backup", "operate":
+                subprocess.check_output([*holdfast, "role", "set", area, f"admin:{area}", "read:"])
+                token = subprocess.check_output([*holdfast, "token", "create", area,
+                                                 f"--role={area}"], text=True).strip()
+                for path, needed in needs.items():
+                    answer = node.request("POST", f"/v3/{path}", b"{}",
+                                          {"Authorization": f"Bearer {token}"}, 60)
+                    self.assertEqual(answer.status == 403, needed not in (None, area),
+                                     (area, path, answer))
+            for path in filter(needs.get, needs):
+                answer = node.request("POST", f"/v3/{path}", b"{}")
+                self.assertIn(b"user name is empty", answer.body)
+
+    def test_health(self):
+        with single_node() as node, channel_to(node) as channel:
+            self.assertEqual(channel.call(HEALTH), {"status": 1})
+            with self.assertRaisesRegex(Status, "unknown service"):
+                channel.call(HEALTH, service=b"other")
+
+
+if __name__ == "__main__":
+    main()
