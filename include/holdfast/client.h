@@ -27,9 +27,10 @@
  * BLOCKING.  A call returns at its deadline at the latest (5 s unless said otherwise).  Until
  * then it tries other nodes and waits, growing and with jitter, between rounds.  It repeats
  * only what is safe to repeat: what never left this machine, what a node says was not applied,
- * and reads.  A write that may have been applied is never sent again: it ends in
- * HOLDFAST_UNKNOWN, and only the caller can know whether repeating it does harm (a condition,
- * see `if_revision`, makes it harmless).
+ * reads, and writes with an idempotency key.  The library gives each write such a key, so it is
+ * applied at most once.  HOLDFAST_UNKNOWN remains if the deadline comes first, or if the cluster
+ * takes no keys; only the caller can know whether another call then does harm (`if_revision`, or
+ * an `idempotency_key` of its own, makes it harmless).
  *
  * NODES.  Any node serves any request.  The library learns the leader from the nodes' answers
  * and asks it first; it learns the other members too, so that a handle outlives the nodes that
@@ -59,6 +60,7 @@ enum {
     HOLDFAST_NODES_MAX = 64,    /* nodes that a handle remembers; the first 32 are endpoints */
     HOLDFAST_ENDPOINTS_MAX = 32,
     HOLDFAST_KEY_MAX = 511,
+    HOLDFAST_IDEMPOTENCY_KEY_MAX = 64,
     HOLDFAST_VALUE_MAX = 1024 * 1024,
 };
 
@@ -140,10 +142,13 @@ struct holdfast_options {
     const char *cacert;     /* PEM file: who signs the nodes' certificates; NULL: the system's list */
     const char *cert, *key; /* PEM files: this client's certificate and its key; NULL: none */
     bool insecure;          /* send the token over plain HTTP to other machines, too */
+    uint64_t flags;         /* HOLDFAST_NO_IDEMPOTENCY_KEYS, or 0 */
 };
+/* The library makes no keys, and never repeats a write that may have been applied. */
+enum { HOLDFAST_NO_IDEMPOTENCY_KEYS = 1 };
 #define HOLDFAST_OPTIONS_INIT                                                                      \
     {                                                                                              \
-        sizeof(struct holdfast_options), 0, 0, false, NULL, NULL, NULL, NULL, NULL, false          \
+        sizeof(struct holdfast_options), 0, 0, false, NULL, NULL, NULL, NULL, NULL, false, 0       \
     }
 
 /* `endpoints` lists nodes, separated by commas or spaces: "http://db1:8001,http://db2:8001".
@@ -184,10 +189,13 @@ struct holdfast_call {
     /* put: the key ends so long after its last put, or with this lease (an id of 16 digits); 0 and NULL: it stays */
     uint64_t ttl_ms;
     const char *lease;
+    /* writes: 1 to 64 visible characters; all calls with this key are applied once.  NULL: the
+     * library makes a key for this call */
+    const char *idempotency_key;
 };
 #define HOLDFAST_CALL_INIT                                                                         \
     {                                                                                              \
-        sizeof(struct holdfast_call), 0, HOLDFAST_LINEARIZABLE, 0, 0, false, 0, NULL, 0, NULL             \
+        sizeof(struct holdfast_call), 0, HOLDFAST_LINEARIZABLE, 0, 0, false, 0, NULL, 0, NULL, NULL \
     }
 
 /* ---- results */
@@ -402,7 +410,44 @@ struct holdfast_result *holdfast_request(struct holdfast *db, const char *method
                                          struct holdfast_bytes json,
                                          const struct holdfast_call *call);
 
-/* ---- a copy of all data */
+/* ---- leases and locks that renew themselves, each on a thread of its own */
+
+struct holdfast_lease;
+
+/* NULL in its place, or all zero but `size`, is the default. */
+struct holdfast_lease_options {
+    size_t size;
+    uint64_t ttl_ms;             /* 1 s to 14 days; 0: 15,000 */
+    uint64_t wait_ms;            /* lock: how long to wait in the queue; below 100: not at all */
+    struct holdfast_bytes value; /* lock: what others see as its holder */
+    /* Called at most once, on the lease's thread; renewals end with it.  `revoked`: the lease is
+     * gone.  Otherwise renewals have failed, and at most a quarter of `ttl_ms` is left.  It must
+     * not close the lease.  May be NULL. */
+    void (*lost)(void *arg, bool revoked);
+    void *arg;
+};
+#define HOLDFAST_LEASE_OPTIONS_INIT                                                                \
+    {                                                                                              \
+        sizeof(struct holdfast_lease_options), 0, 0, { NULL, 0 }, NULL, NULL                       \
+    }
+#define HOLDFAST_WAIT_FOREVER UINT64_MAX
+
+/* *out is NULL unless the result is OK.  Close all leases before their handle. */
+struct holdfast_result *holdfast_lease_open(struct holdfast *db,
+                                            const struct holdfast_lease_options *options,
+                                            struct holdfast_lease **out);
+/* The same for a lease that holds this lock.  CONDITION_FAILED: another client has it. */
+struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes name,
+                                      const struct holdfast_lease_options *options,
+                                      struct holdfast_lease **out);
+/* Revokes the lease, which deletes its keys and releases its lock.  Frees it even if that fails;
+ * it then expires.  `lost` is not called after this has returned. */
+struct holdfast_result *holdfast_lease_close(struct holdfast_lease *lease);
+
+const char *holdfast_lease_id(const struct holdfast_lease *lease); /* for `holdfast_call.lease` */
+uint64_t holdfast_lease_token(const struct holdfast_lease *lease); /* a lock's fencing token */
+/* It does not expire before this time has passed; 0: it may be gone. */
+uint64_t holdfast_lease_left_ms(struct holdfast_lease *lease);
 
 /* ---- watching */
 

@@ -29,6 +29,8 @@ const struct flag client_flags[] = {
     { "reverse", NULL, "in descending order", flag_true, AT(reverse), .groups = FLAG_RANGE },
     { "if-revision", "N", "only if the key is at this revision (0: if it does not exist)",
       read_condition, AT(condition), .groups = FLAG_CONDITION },
+    { "idempotency-key", "KEY", "apply the write once, however often this command is run",
+      flag_text, AT(idempotency_key), .groups = FLAG_WRITE },
     { "raw", NULL, "print only the bytes of the value, without a newline", flag_true, AT(raw),
       .groups = FLAG_RAW },
     { "percent", NULL, "keys are percent-encoded: a%20b, %00", flag_true, AT(percent),

@@ -1,13 +1,12 @@
 /* lock_command.c - holdfast lock NAME [-- COMMAND ARG...]: runs a command while this process holds a lock.
  *
- * The lock may be counted on for its time to live from the moment when the last answered renewal was *sent*.  It is renewed four
- * times in that time.  If this fails, the command is asked to end when a quarter is left, and killed before another client can
- * have the lock. */
+ * libholdfast renews the lock.  If that fails, the command is asked to end when a quarter of the
+ * time to live is left, and killed before another client can have the lock. */
 #include "session.h"
 
-#include <cjson/cJSON.h>
 #include <errno.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,21 +16,17 @@
 #include <unistd.h>
 
 enum {
-    TTL_MS = 15 * 1000,
-    WAIT_MS = 10 * 60 * 1000, /* the most that one request may */
-    PARTS = 4,
-    ANSWER_MS = 5000,         /* beyond the time that a request waits */
-    REVOKED_MS = 1000,        /* a command may take so long to end if somebody has taken the lock away */
+    REVOKED_MS = 1000, /* a command may take so long to end if somebody has taken the lock away */
+    LOOK_MS = 250,     /* timers stand still while the machine is suspended */
     NOT_RUN = 127,
 };
 
 struct lock {
-    struct session *session;
-    const struct client_flags *flags;
-    char path[3 * 256 + 32], lease[TABLE_CELL_MAX], token[TABLE_CELL_MAX];
-    uint64_t ttl_ms, until_ms, renew_ms;
-    pid_t child; /* 0: none */
-    bool asked;  /* it was asked to end */
+    struct holdfast_lease *lease;
+    char token[24];
+    atomic_bool lost, revoked;
+    pid_t child;      /* 0: none */
+    uint64_t kill_ms; /* 0: it was not asked to end */
     sigset_t signals;
 };
 
@@ -44,75 +39,34 @@ static uint64_t now_ms(void)
 
 /* ---- the lock */
 
-static bool renew(struct lock *lock)
+/* On the library's thread. */
+static void on_lost(void *arg, bool revoked)
 {
-    struct holdfast_call call = client_call(lock->flags);
-    char path[TABLE_CELL_MAX + 32];
-    uint64_t sent_ms = now_ms();
-    call.timeout_ms = (uint32_t)(lock->ttl_ms / PARTS);
-    snprintf(path, sizeof path, "/leases/%s/keepalive", lock->lease);
-    struct holdfast_result *result = holdfast_request(lock->session->db, "POST", path, holdfast_bytes(NULL, 0), &call);
-    bool renewed = result->error == HOLDFAST_OK;
-    if (renewed)
-        lock->until_ms = sent_ms + lock->ttl_ms;
-    else if (result->http_status == 404 && lock->until_ms > now_ms() + REVOKED_MS)
-        lock->until_ms = now_ms() + REVOKED_MS;
-    lock->renew_ms = now_ms() + (renewed ? lock->ttl_ms / PARTS : 100);
-    holdfast_result_free(result);
-    return renewed;
-}
-
-static void release(struct lock *lock)
-{
-    struct holdfast_call call = client_call(lock->flags);
-    char path[TABLE_CELL_MAX + 32];
-    call.timeout_ms = ANSWER_MS;
-    snprintf(path, sizeof path, "/leases/%s", lock->lease);
-    holdfast_result_free(holdfast_request(lock->session->db, "DELETE", path, holdfast_bytes(NULL, 0), &call));
-}
-
-static char *body_of(const char *value)
-{
-    char own[128];
-    if (value == NULL) {
-        gethostname(own, 100);
-        own[99] = '\0';
-        snprintf(own + strlen(own), 24, ":%ld", (long)getpid());
-        value = own;
-    }
-    cJSON *body = cJSON_CreateObject();
-    cJSON_AddStringToObject(body, "value", value);
-    char *text = cJSON_PrintUnformatted(body);
-    cJSON_Delete(body);
-    return text;
+    struct lock *lock = arg;
+    lock->revoked = revoked;
+    lock->lost = true;
+    kill(getpid(), SIGCHLD); /* wakes hold() */
 }
 
 /* COMMAND_OK, or the exit status after a message. */
-static int take(struct lock *lock, const char *value)
+static int take(struct lock *lock, struct session *session, const struct client_flags *flags,
+                const char *name)
 {
-    const struct client_flags *flags = lock->flags;
-    char *body = body_of(value), path[sizeof lock->path + 64];
-    bool forever = flags->wait_ms == 0;
-    uint64_t until_ms = now_ms() + flags->wait_ms;
-    struct holdfast_result *result = NULL;
-    do {
-        struct holdfast_call call = client_call(flags);
-        uint64_t now = now_ms(), left_ms = forever ? WAIT_MS : until_ms > now ? until_ms - now : 0;
-        left_ms = left_ms > WAIT_MS ? WAIT_MS : left_ms;
-        int used = snprintf(path, sizeof path, "%s?ttl=%llums", lock->path, (unsigned long long)lock->ttl_ms);
-        if (left_ms >= 100)
-            snprintf(path + used, sizeof path - (size_t)used, "&wait=%llums", (unsigned long long)left_ms);
-        call.timeout_ms = (uint32_t)left_ms + ANSWER_MS;
-        holdfast_result_free(result);
-        result = holdfast_request(lock->session->db, "POST", path, holdfast_text(body), &call);
-    } while (result->http_status == 409 && (forever || now_ms() + 100 < until_ms));
-    cJSON_free(body);
+    struct holdfast_lease_options options = HOLDFAST_LEASE_OPTIONS_INIT;
+    char host[100] = "", own[128];
+    gethostname(host, sizeof host - 1);
+    snprintf(own, sizeof own, "%s:%ld", host, (long)getpid());
+    options.ttl_ms = flags->lock_ttl_ms;
+    options.wait_ms = flags->wait_ms > 0 ? flags->wait_ms : HOLDFAST_WAIT_FOREVER;
+    options.value = holdfast_text(flags->value != NULL ? flags->value : own);
+    options.lost = on_lost;
+    options.arg = lock;
+    struct holdfast_result *result =
+        holdfast_lock(session->db, holdfast_text(name), &options, &lock->lease);
     if (result->error != HOLDFAST_OK)
-        return client_fail(lock->session, flags, result);
-    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
-    client_cell(json, "lease", lock->lease);
-    client_cell(json, "token", lock->token);
-    cJSON_Delete(json);
+        return client_fail(session, flags, result);
+    snprintf(lock->token, sizeof lock->token, "%llu",
+             (unsigned long long)holdfast_lease_token(lock->lease));
     holdfast_result_free(result);
     return COMMAND_OK;
 }
@@ -152,24 +106,26 @@ static bool has_ended(struct lock *lock, int *status)
     return true;
 }
 
-/* True: the lock is lost, and the command gone. */
-static bool is_lost(struct lock *lock)
+/* How long the command may still run, as far as is known; 0: it has been killed. */
+static uint64_t enforce(struct lock *lock)
 {
+    if (!lock->lost)
+        return LOOK_MS;
     uint64_t now = now_ms();
-    if (now >= lock->until_ms) {
-        if (lock->child != 0) {
-            kill(lock->child, SIGKILL);
-            waitpid(lock->child, NULL, 0);
-        }
-        return true;
-    }
-    if (!lock->asked && now + lock->ttl_ms / PARTS >= lock->until_ms) {
-        lock->asked = true;
-        fprintf(stderr, "holdfast: the lock cannot be renewed%s\n", lock->child != 0 ? "; the command has to end" : "");
+    if (lock->kill_ms == 0) {
+        lock->kill_ms = now + (lock->revoked ? REVOKED_MS : holdfast_lease_left_ms(lock->lease));
+        fprintf(stderr, "holdfast: the lock cannot be renewed%s\n",
+                lock->child != 0 ? "; the command has to end" : "");
         if (lock->child != 0)
             kill(lock->child, SIGTERM);
     }
-    return false;
+    if (lock->child == 0)
+        return 0;
+    if (now < lock->kill_ms)
+        return lock->kill_ms - now;
+    kill(lock->child, SIGKILL);
+    waitpid(lock->child, NULL, 0);
+    return 0;
 }
 
 /* Until the command ends, or a signal if there is none. */
@@ -177,17 +133,12 @@ static int hold(struct lock *lock)
 {
     int status = COMMAND_OK;
     while (!has_ended(lock, &status)) {
-        if (is_lost(lock)) {
+        uint64_t left_ms = enforce(lock);
+        if (left_ms == 0) {
             fputs("holdfast: the lock is lost\n", stderr);
             return COMMAND_NO_CLUSTER;
         }
-        uint64_t now = now_ms();
-        if (now >= lock->renew_ms) {
-            renew(lock);
-            continue;
-        }
-        uint64_t next = lock->renew_ms < lock->until_ms ? lock->renew_ms : lock->until_ms;
-        struct timespec rest = { (time_t)((next - now) / 1000), (long)((next - now) % 1000) * 1000000 };
+        struct timespec rest = { 0, (long)(left_ms < LOOK_MS ? left_ms : LOOK_MS) * 1000000 };
         siginfo_t info;
         int signal = sigtimedwait(&lock->signals, &info, &rest);
         if (signal <= 0 || signal == SIGCHLD)
@@ -197,36 +148,29 @@ static int hold(struct lock *lock)
         if (info.si_code != SI_KERNEL) /* what comes from the terminal has reached the command, too */
             kill(lock->child, signal);
     }
-    return lock->asked ? COMMAND_NO_CLUSTER : status;
+    return lock->lost ? COMMAND_NO_CLUSTER : status;
 }
 
 int client_lock(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
     static const int passed[] = { SIGCHLD, SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2 };
-    struct lock lock = { .session = session, .flags = flags, .ttl_ms = flags->lock_ttl_ms > 0 ? flags->lock_ttl_ms : TTL_MS };
-    size_t used = (size_t)sprintf(lock.path, "/locks/");
+    struct lock lock = { 0 };
     if (session->in_shell)
         return usage_error("lock runs outside of the shell only");
     if (argv[0][0] == '\0' || strlen(argv[0]) > 256)
         return usage_error("the name of a lock has 1 to 256 bytes");
-    for (const unsigned char *c = (const unsigned char *)argv[0]; *c != '\0'; c++)
-        used += (size_t)sprintf(lock.path + used, "%%%02X", *c);
-    int status = take(&lock, flags->value);
+    int status = take(&lock, session, flags, argv[0]);
     if (status != COMMAND_OK)
         return status;
     sigemptyset(&lock.signals);
     for (size_t i = 0; i < sizeof passed / sizeof passed[0]; i++)
         sigaddset(&lock.signals, passed[i]);
-    if (!renew(&lock)) {
-        fputs("holdfast: the lock was lost before it could be used\n", stderr);
-        return COMMAND_NO_CLUSTER;
-    }
     if (argc == 1) {
         printf("%s\n", lock.token);
         fflush(stdout);
     }
     char *none[] = { NULL };
     status = start(&lock, argc > 1 ? argv + 1 : none) ? hold(&lock) : NOT_RUN;
-    release(&lock);
+    holdfast_result_free(holdfast_lease_close(lock.lease));
     return status;
 }

@@ -24,6 +24,7 @@ struct holdfast_call client_call(const struct client_flags *flags)
     call.if_revision = flags->condition.revision;
     call.ttl_ms = flags->key_ttl_ms;
     call.lease = flags->lease;
+    call.idempotency_key = flags->idempotency_key;
     return call;
 }
 

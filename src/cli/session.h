@@ -25,6 +25,7 @@ struct bench_plan {
 };
 
 struct client_flags {
+    const char *idempotency_key;
     /* how to reach the cluster; in the shell these stand before the first command */
     struct connect connect;
     /* any command */
@@ -66,6 +67,7 @@ enum client_flag {
     FLAG_LOCK = 1 << 13,    /* --ttl, --wait, --value */
     FLAG_PUT = 1 << 14,     /* --ttl, --lease */
     FLAG_WATCH = 1 << 15,   /* --exact, --initial, --previous, --from-revision */
+    FLAG_WRITE = 1 << 16,   /* --idempotency-key */
 };
 
 extern const struct flag client_flags[]; /* into struct client_flags */

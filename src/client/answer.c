@@ -113,6 +113,8 @@ static const struct {
     { "locked", HOLDFAST_CONDITION_FAILED },
     { "token_exists", HOLDFAST_CONFLICT },
     { "older_member", HOLDFAST_CONFLICT },
+    { "idempotency_key_reused", HOLDFAST_BAD_REQUEST },
+    { "too_many_idempotency_keys", HOLDFAST_OVERLOADED },
     { "compacted", HOLDFAST_COMPACTED },
     { "not_an_integer", HOLDFAST_CONFLICT },
     { "out_of_range", HOLDFAST_CONFLICT },

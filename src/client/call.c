@@ -1,7 +1,8 @@
 /* call.c - a request's way from node to node until it has an end.
  *
- * The rule that everything here serves: a write that may have been applied is not sent again.
- * A node that is suspended, or that has no leader, would therefore keep a write until the deadline.
+ * The rule that everything here serves: a write that may have been applied is not sent again,
+ * unless it has an idempotency key.
+ * A node that is suspended, or that has no leader, would keep other writes until the deadline.
  * So a node that has not served lately is first asked whether it is ready, if there are others. */
 #include "internal.h"
 
@@ -17,6 +18,8 @@ struct call {
     const char *only; /* the node that the caller named, or NULL */
     uint64_t deadline_ms;
     uint64_t last_resort_ms; /* from then on nodes that are not ready are asked as well */
+    struct write_key key;
+    bool dropped_key; /* the node refused it, which does not count as an attempt */
     struct round round;
     unsigned rounds; /* finished ones */
     unsigned redirects;
@@ -258,12 +261,15 @@ static enum verdict try_node(struct call *call, const char *node, uint64_t now)
     struct exchange exchange;
     struct result before;
     bool alone = is_alone(call);
+    struct request request = *call->request;
+    request.key = call->key.key[0] != '\0' ? &call->key : NULL;
+    bool waits = strncmp(request.target, "/locks/", 7) == 0;
     /* One node that is silent must not cost a read, nor a connect, all of its time. */
-    if (!alone && !call->request->is_write && remaining / 2 > 300)
+    if (!alone && (!request.is_write || (request.key != NULL && !waits)) && remaining / 2 > 300)
         timeout = remaining / 2;
     uint32_t connect = !alone && remaining / 4 > 200 ? remaining / 4 : remaining;
     connect = time_to_connect(node, connect, remaining);
-    exchange_run(db, call->connection, call->request, node, timeout, connect, &exchange);
+    exchange_run(db, call->connection, &request, node, timeout, connect, &exchange);
     result_put_aside(call->result, &before);
     call->result->public.attempts++;
     call->result->public.node = result_text(call->result, node);
@@ -271,8 +277,14 @@ static enum verdict try_node(struct call *call, const char *node, uint64_t now)
     enum verdict verdict = exchange.end == EXCHANGE_ANSWERED ? judge_answer(call, node, &exchange)
                                                              : judge_failure(call, node, &exchange);
     exchange_fini(&exchange);
+    enum write_key_next next = write_key_judge(db, &call->key, &call->result->public);
     result_prefer_answer(call->result, &before);
-    return verdict;
+    if (next == KEY_SEND_WITHOUT) {
+        snprintf(call->next, sizeof(call->next), "%s", node);
+        call->wait_ms = 0;
+        call->dropped_key = true;
+    }
+    return next == KEY_NO_OPINION ? verdict : CALL_TRY_NEXT;
 }
 
 static uint32_t random_below(struct holdfast *db, uint32_t n)
@@ -315,7 +327,7 @@ static bool choose(struct call *call, char node[HOLDFAST_URL_MAX])
     struct holdfast *db = call->db;
     if (call->only != NULL) {
         snprintf(node, HOLDFAST_URL_MAX, "%s", call->only);
-        return call->result->public.attempts == 0;
+        return call->result->public.attempts == (call->dropped_key ? 1 : 0);
     }
     if (call->next[0] != '\0') {
         memcpy(node, call->next, HOLDFAST_URL_MAX);
@@ -440,6 +452,11 @@ static bool call_init(struct call *call, const struct holdfast_call *asked,
         }
         call->only = only;
     }
+    if (!write_key_begin(db, call->request, asked->idempotency_key, timeout_ms, &call->key)) {
+        result_error(call->result, HOLDFAST_BAD_ARGUMENT,
+                     "an idempotency key has 1 to 64 visible ASCII characters");
+        return false;
+    }
     call->connection = connection_take(db);
     if (call->connection == NULL)
         call->result->failed = true;
@@ -456,6 +473,7 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
     if (call.only == NULL)
         ask_members(db, call.connection, call.deadline_ms);
     run(&call);
+    write_key_end(db, &call.key, &result->public);
     connection_give(db, call.connection);
     if (result->public.error == HOLDFAST_OK) {
         pthread_mutex_lock(&db->lock);

@@ -27,6 +27,9 @@ enum {
     LEARN_EVERY_MS = 30 * 1000,
     SILENCE_MAX_S = 60, /* of an answer that takes its time */
     TOKEN_MAX = 1024,
+    OWN_KEY_SIZE = 32,   /* of the idempotency keys that the library makes */
+    DONE_MAX = 256,      /* keys that wait to be acknowledged; further ones expire */
+    DONE_PER_WRITE = 16,
     PROBE_MS = 500,  /* to find out whether a port speaks TLS */
 };
 
@@ -140,13 +143,14 @@ struct request {
     const char *content_type;
     struct holdfast_bytes body;
     bool has_body;
-    bool is_write;      /* must not be sent twice */
+    bool is_write;      /* must not be sent twice without a key */
     bool takes_timeout; /* the node understands ?timeout= here */
     bool is_document;   /* any answer will do, JSON or not, and ends the call */
     bool wants_leader;
     bool any_node; /* a node without a leader serves it as well */
     bool is_stream; /* an answer that has begun is not asked for again */
     const struct holdfast_sink *sink; /* takes the body of a 200; NULL: it is kept in memory */
+    const struct write_key *key;      /* set by call.c; or NULL */
 };
 
 enum exchange_end {
@@ -189,6 +193,9 @@ struct holdfast {
     uint64_t random;
     uint64_t learn_at_ms; /* when to ask for the members next; 0: after the first answer */
     char token[TOKEN_MAX + 1]; /* "": none */
+    char done[DONE_MAX][OWN_KEY_SIZE + 1];
+    uint32_t n_done;
+    uint64_t keyless_until_ms; /* the library makes no idempotency keys before this */
 
     /* constant */
     uint32_t timeout_ms;
@@ -212,6 +219,27 @@ void trust_explain_plain(const char *node, struct exchange *out);
 /* After a failed exchange: whether TLS was the reason.  Then nothing was applied, and `error` and `hint`
  * are written. */
 bool trust_explain(const struct holdfast *db, const char *node, CURLcode code, struct exchange *out);
+
+/* ---- idempotency.c: the key of one call */
+
+struct write_key {
+    char key[HOLDFAST_IDEMPOTENCY_KEY_MAX + 1];     /* "": the request has none */
+    char done[DONE_PER_WRITE * (OWN_KEY_SIZE + 1)]; /* Idempotency-Done */
+    char token[TOKEN_MAX + 1]; /* keys belong to an identity, so all copies show the same */
+    uint32_t window_s;
+    bool own;      /* made by the library */
+    bool in_doubt; /* a copy may have been applied, or may still be */
+};
+
+/* *out is zeroed before.  False: `given`, the caller's key or NULL, is malformed. */
+bool write_key_begin(struct holdfast *db, const struct request *request, const char *given,
+                     uint32_t timeout_ms, struct write_key *out);
+/* After each attempt. */
+enum write_key_next { KEY_NO_OPINION, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
+enum write_key_next write_key_judge(struct holdfast *db, struct write_key *key,
+                                    const struct holdfast_result *r);
+/* Makes the outcome true for all attempts together. */
+void write_key_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r);
 
 /* ---- clock.c */
 

@@ -132,15 +132,26 @@ static size_t on_header(char *line, size_t size, size_t n, void *arg)
 static struct curl_slist *make_headers(struct holdfast *db, const struct request *request)
 {
     char type[128], identity[TOKEN_MAX + 32] = "";
+    const struct write_key *with = request->key;
+    char key[sizeof(with->key) + 32] = "", done[sizeof(with->done) + 32] = "";
+    if (with != NULL)
+        snprintf(key, sizeof(key), "Idempotency-Key: %s", with->key);
+    if (with != NULL && with->done[0] != '\0')
+        snprintf(done, sizeof(done), "Idempotency-Done: %s", with->done);
     snprintf(type, sizeof(type), "Content-Type: %s",
              request->content_type == NULL ? "" : request->content_type);
     pthread_mutex_lock(&db->lock);
     if (db->token[0] != '\0')
-        snprintf(identity, sizeof(identity), "Authorization: Bearer %s", db->token);
+        snprintf(identity, sizeof(identity), "Authorization: Bearer %s",
+                 with != NULL ? with->token : db->token);
     pthread_mutex_unlock(&db->lock);
-    const char *const lines[] = { "Accept: application/json", type, "Expect:", identity };
+    const char *const lines[] = {
+        "Accept: application/json", type, "Expect:", identity, key, done,
+    };
     struct curl_slist *list = NULL;
-    for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]) && lines[i][0] != '\0'; i++) {
+    for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
+        if (lines[i][0] == '\0')
+            continue;
         struct curl_slist *longer = curl_slist_append(list, lines[i]);
         if (longer == NULL) {
             curl_slist_free_all(list);
@@ -238,6 +249,8 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
     if (request->takes_timeout)
         buffer_format(&url, "%ctimeout=%ums", strchr(request->target, '?') == NULL ? '?' : '&',
                       node_ms < NODE_TIMEOUT_MAX_MS ? node_ms : NODE_TIMEOUT_MAX_MS);
+    if (request->key != NULL) /* every write takes a timeout */
+        buffer_format(&url, "&idempotency_window=%us", request->key->window_s);
     if (headers != NULL && !url.failed && set_options(curl, request, url.data, headers, &sending)) {
         curl_easy_setopt(curl, CURLOPT_USERAGENT, db->user_agent);
         trust_set_options(curl, db);

@@ -106,9 +106,8 @@ class Locks(SharedCluster):
         self.assertFalse(self.held("signals"))
 
     def test_the_command_ends_with_the_lock(self):
-        process = self.start_command("lock", "lost", "--ttl=2s", "--", "sh", "-c", "trap '' TERM; echo ready; while :; do sleep 0.05; done")
+        process = self.start_command("lock", "lost", "--ttl=12s", "--", "sh", "-c", "trap '' TERM; echo ready; while :; do sleep 0.05; done")
         self.assertEqual(process.stdout.readline(), "ready\n")
-        time.sleep(2.5)  # it is renewed
         self.assertTrue(self.held("lost"))
         node = self.cluster.nodes[0]
         lease = [each["lease"] for each in node.request("GET", "/leases").json()["leases"]

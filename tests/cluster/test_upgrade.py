@@ -10,7 +10,7 @@ import subprocess
 import threading
 import unittest
 
-from cluster import PATIENCE, Cluster, Node, holdfast, main, wait_for
+from cluster import PATIENCE, PROGRAM, Cluster, Node, holdfast, main, wait_for
 
 BEFORE = "07064a5cc988b78df77cf1c734d349377829bf79" # the last commit of the first release
 TOP, BUILD = os.environ.get("top_srcdir", "."), os.environ.get("top_builddir", ".")
@@ -108,6 +108,12 @@ class Upgrade(unittest.TestCase):
                            ("/batch", b'{"operations":[{"type":"add","key":"n"}]}')):
             answer = new.request("POST", path, body)
             self.assertEqual((answer.status, answer.code()), (409, "older_member"))
+        answer = new.request("PUT", "/kv/a?raw", b"1", {"Idempotency-Key": "early"})
+        self.assertEqual((answer.status, answer.code()), (409, "older_member"))
+        for node in (new, old[0]):  # the command line leaves its own key out, but not the user's
+            put = [PROGRAM, "put", "a", "1", f"--endpoints={node.url}", "--only-endpoints"]
+            wait_for("the command line writes", lambda put=put: subprocess.call(put) == 0)
+            self.assertNotEqual(subprocess.call([*put, "--idempotency-key=early"]), 0)
 
     def no_way_back(self, cluster, old):
         """The old program would take the new log for damaged; it says which program can read it."""

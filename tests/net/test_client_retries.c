@@ -99,10 +99,74 @@ START_TEST(a_silent_node_does_not_cost_a_read_all_its_time)
 }
 END_TEST
 
+/* ---- idempotency keys */
+
+#define REFUSAL(code, message)                                                                     \
+    "{\"error\":{\"code\":\"" code "\",\"message\":\"" message "\",\"outcome\":\"not_applied\"}}"
+
+static const struct fake_step key_refusals[] = {
+    { .status = 400, .body = REFUSAL("bad_request", "no parameter idempotency_window here") },
+    { .status = 409, .body = REFUSAL("older_member", "") },
+    { .status = 429, .body = REFUSAL("too_many_idempotency_keys", "") },
+};
+
+/* Of the ith request; "" if it has none.  Valid until the next call for that request. */
+static const char *sent(unsigned i, const char *header)
+{
+    static char values[8][128];
+    struct fake_request request = fake_request(a, i);
+    const char *line = strstr(request.headers, header);
+    return line != NULL && sscanf(line, "%*s %127[^\r]", values[i]) == 1 ? values[i] : "";
+}
+
+static void expect_put(const char *key, enum holdfast_outcome outcome)
+{
+    struct holdfast_call call = HOLDFAST_CALL_INIT;
+    call.idempotency_key = key;
+    struct holdfast_result *r = holdfast_put(db, holdfast_text("k"), holdfast_text("v"), &call);
+    ck_assert_int_eq(r->outcome, outcome);
+    holdfast_result_free(r);
+}
+
+START_TEST(a_key_is_acknowledged_only_if_no_copy_can_be_on_its_way)
+{
+    fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
+    fake_answer(a, 504, NULL, TIMEOUT_UNKNOWN);
+    fake_add(a, (struct fake_step) { .status = 200, .body = PUT_DONE, .forever = true });
+    open_a(20000);
+    for (int i = 0; i < 4; i++)
+        expect_put(i == 2 ? "mine" : NULL, HOLDFAST_APPLIED);
+    ck_assert_str_eq(sent(0, "Idempotency-Key"), sent(2, "Idempotency-Key"));
+    ck_assert_str_ne(sent(0, "Idempotency-Key"), sent(3, "Idempotency-Key"));
+    ck_assert_str_eq(sent(3, "Idempotency-Done"), "");
+    ck_assert_str_eq(sent(4, "Idempotency-Done"), sent(3, "Idempotency-Key"));
+    ck_assert_str_eq(sent(5, "Idempotency-Done"), "");
+    expect_put("a\r\nb", HOLDFAST_NOT_APPLIED);
+}
+END_TEST
+
+START_TEST(a_refused_key_is_left_out_only_if_that_is_safe)
+{
+    open_a(20000);
+    fake_add(a, key_refusals[_i]);
+    expect_put("mine", HOLDFAST_NOT_APPLIED);
+    fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
+    fake_add(a, key_refusals[_i]);
+    expect_put(NULL, HOLDFAST_UNKNOWN);
+    ck_assert_uint_eq(fake_count(a), 3);
+    fake_add(a, key_refusals[_i]);
+    fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
+    expect_put(NULL, HOLDFAST_UNKNOWN);
+    ck_assert_uint_eq(fake_count(a), 5);
+    ck_assert_str_eq(sent(4, "Idempotency-Key"), "");
+}
+END_TEST
+
 /* ---- what is not (B48: only three ends, and the truth about which) */
 
 START_TEST(a_write_whose_connection_broke_is_unknown_and_not_repeated)
 {
+    db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
     fake_answer(b, 200, NULL, PUT_DONE);
     open_a_b(1000);
@@ -117,6 +181,7 @@ END_TEST
 /* libcurl alone would send it a second time: the kept connection closed before an answer. */
 START_TEST(a_write_on_a_kept_connection_that_breaks_is_sent_once)
 {
+    db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_answer(a, 200, NULL, PUT_DONE);
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
     fake_answer(a, 200, NULL, PUT_DONE);
@@ -134,6 +199,7 @@ END_TEST
 
 START_TEST(a_write_without_an_answer_in_time_is_unknown)
 {
+    db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_add(a, (struct fake_step) { .kind = FAKE_SILENT });
     open_a_b(400);
     uint64_t before = now_ms();
@@ -148,6 +214,7 @@ END_TEST
 
 START_TEST(a_write_that_the_node_calls_unknown_is_not_repeated)
 {
+    db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_answer(a, 504, NULL, TIMEOUT_UNKNOWN);
     open_a_b(1000);
     struct holdfast_result *r = put("k", "v");
@@ -171,6 +238,7 @@ static const char *const garbage[] = {
 
 START_TEST(a_write_answered_with_garbage_is_unknown)
 {
+    db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_answer(a, _i % 2 == 0 ? 200 : 502, NULL, garbage[_i / 2]);
     open_a_b(1000);
     struct holdfast_result *r = put("k", "v");
@@ -516,6 +584,9 @@ int main(void)
     tcase_add_test(retries, a_write_without_an_answer_in_time_is_unknown);
     tcase_add_test(retries, a_write_that_the_node_calls_unknown_is_not_repeated);
     tcase_add_loop_test(retries, a_write_answered_with_garbage_is_unknown, 0, 2 * COUNT(garbage));
+    tcase_add_test(retries, a_key_is_acknowledged_only_if_no_copy_can_be_on_its_way);
+    tcase_add_loop_test(retries, a_refused_key_is_left_out_only_if_that_is_safe, 0,
+                        COUNT(key_refusals));
     tcase_add_test(retries, an_answer_beyond_the_limit_is_cut);
     tcase_add_test(retries, a_deadline_ends_the_tries);
     tcase_add_test(retries, an_overloaded_node_is_given_the_time_it_asks_for);

@@ -8,12 +8,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Planted once their features exist. */
-static const char *const waiting[] = {
-    "lose the deduplication table in a snapshot (B47): there is none yet",
-    "lose a watch event at a compaction: no watches yet",
-};
-
 struct found {
     bool found;
     uint64_t seeds;
@@ -87,8 +81,6 @@ int mutants_table(uint32_t jobs, bool slow_too, char **names, uint32_t n)
                found[i].found ? "found after" : "NOT FOUND in", found[i].seeds, p->what, "",
                found[i].why);
     }
-    for (size_t i = 0; n == 0 && i < sizeof waiting / sizeof waiting[0]; i++)
-        printf("waiting: %s\n", waiting[i]);
     printf("mutants=%u found=%u missed=%u %s\n", tried, tried - missed, missed,
            missed == 0 && tried > 0 ? "ok" : "FAILED");
     munmap(found, n_planted * sizeof *found);

@@ -4,7 +4,7 @@
  * real_world.c is the runner of each node (as src/server is in the product) and its disk;
  * real_net.c carries bodies; real_client.c asks and writes the history; real_check.c compares with
  * ghosts; real_auth.c has identities ask, and a model that judges them; real_leases.c keeps leases;
- * real_watches.c watches; real_run.c lets things happen. */
+ * real_watches.c watches; real_retries.c repeats writes; real_run.c lets things happen. */
 #ifndef TESTS_SIM_REAL_H
 #define TESTS_SIM_REAL_H
 
@@ -113,7 +113,8 @@ enum real_mark {
     REAL_AUTH_RUNS, REAL_JUDGED_WRITES, REAL_FORBIDDEN_WRITES, REAL_REVOKED_WRITES, REAL_JUDGED_READS,
     REAL_REFUSED_READS, REAL_TXNS, REAL_TXNS_ELSE, REAL_COUNTS, REAL_COUNTS_FAILED,
     REAL_LEASE_RUNS, REAL_LEASES_KEPT, REAL_LEASES_ENDED,
-    REAL_WATCH_RUNS, REAL_WATCHED, REAL_WATCHES_COMPACTED, REAL_MARKS
+    REAL_WATCH_RUNS, REAL_WATCHED, REAL_WATCHES_COMPACTED,
+    REAL_REPLAYED, REAL_RESENT, REAL_LOCKS_TAKEN, REAL_MARKS
 };
 
 /* A client's request; lives until the node has done it, though its client may have given up. */
@@ -183,7 +184,8 @@ struct real_world {
     uint64_t acked_revision;        /* highest revision that a client was told */
 };
 
-enum real_event { REAL_TIMER, REAL_DELIVER, REAL_DISK, REAL_CLIENT, REAL_FAULT, REAL_CHANGE, REAL_RESTART, REAL_RESUME, REAL_GIVE_UP, REAL_LINGERED, REAL_AUTH, REAL_LEASE, REAL_WATCH };
+enum real_event { REAL_TIMER, REAL_DELIVER, REAL_DISK, REAL_CLIENT, REAL_FAULT, REAL_CHANGE, REAL_RESTART, REAL_RESUME, REAL_GIVE_UP, REAL_LINGERED, REAL_AUTH, REAL_LEASE, REAL_WATCH,
+    REAL_RETRY };
 
 struct real_world *real_world(void); /* one for all runs of this process */
 
@@ -259,6 +261,11 @@ void real_auth_committed(struct real_world *w, const struct record *record);
 void real_leases_begin(struct real_world *w);
 void real_leases_next(struct real_world *w);
 void real_leases_committed(struct real_world *w, const struct record *record);
+uint64_t real_lease_promised_us(const struct real_world *w); /* of LEASE_TTL_MIN_MS */
+
+/* ---- real_retries.c */
+void real_retries_begin(struct real_world *w);
+void real_retries_next(struct real_world *w);
 
 /* ---- real_watches.c */
 uint64_t real_history_bytes(const struct real_world *w); /* of each node */

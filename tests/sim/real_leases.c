@@ -24,7 +24,7 @@ struct ask {
 };
 
 /* In the time of the world: the leader's clock may run fast. */
-static uint64_t promised_us(const struct real_world *w)
+uint64_t real_lease_promised_us(const struct real_world *w)
 {
     return (uint64_t)TTL_MS * 1000 * 1000 / (w->options.wild_clocks ? 2000 : 1045);
 }
@@ -42,7 +42,7 @@ static void done(struct op *op)
     struct ask *ask = op->user;
     struct real_node *m = &w->node[ask->node];
     if (!m->dying && m->life == ask->life && op->err == OK && leases[ask->slot].id == ask->id) {
-        uint64_t until_us = ask->sent_us + promised_us(w);
+        uint64_t until_us = ask->sent_us + real_lease_promised_us(w);
         real_check_commit(w, m);
         leases[ask->slot].granted = true;
         if (until_us > leases[ask->slot].until_us)

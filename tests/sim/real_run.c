@@ -152,6 +152,7 @@ static void begin(struct real_world *w)
     real_auth_begin(w);
     real_leases_begin(w);
     real_watches_begin(w);
+    real_retries_begin(w);
 }
 
 /* ---- faults */
@@ -410,6 +411,10 @@ static void happen(struct real_world *w)
     case REAL_LEASE:
         if (!w->healed)
             real_leases_next(w);
+        break;
+    case REAL_RETRY:
+        if (!w->healed)
+            real_retries_next(w);
         break;
     case REAL_WATCH:
         if (!w->healed)

@@ -17,6 +17,7 @@
 
 static struct fake *a, *b;
 static struct holdfast *db;
+static uint64_t db_flags;
 
 static void setup(void)
 {
@@ -28,6 +29,7 @@ static void teardown(void)
 {
     holdfast_close(db);
     db = NULL;
+    db_flags = 0;
     fake_free(a);
     fake_free(b);
 }
@@ -37,6 +39,7 @@ static void open_db(const char *endpoints, uint32_t timeout_ms)
     struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
     char why[HOLDFAST_MESSAGE_MAX] = "";
     options.timeout_ms = timeout_ms;
+    options.flags = db_flags;
     ck_assert_msg(holdfast_open(endpoints, &options, &db, why) == HOLDFAST_OK, "%s", why);
 }
 

@@ -1,0 +1,114 @@
+/* idempotency.c - the key that makes it safe to send a write again.
+ *
+ * A key always goes with ?idempotency_window=.  An older node would ignore the header, but it
+ * refuses the parameter.  So a copy whose answer was lost was never applied without its key.
+ *
+ * The library acknowledges its own keys with later writes, but only if every copy was answered: a
+ * copy that is still on its way must find the key. */
+#include "internal.h"
+
+#include <stdio.h>
+#include <sys/random.h>
+
+enum {
+    /* A first copy asks for its call's time and this, since a short process never acknowledges. */
+    WINDOW_SLACK_S = 5 * 60,
+    WINDOW_FULL_S = 7 * 24 * 3600, /* the node's setting limits it */
+    UNSUPPORTED_MS = 2000,         /* without keys after an older member was met */
+};
+
+static bool begins(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+static bool takes_key(const struct request *request)
+{
+    static const char *const paths[] = { "/kv", "/batch", "/txn", "/leases", "/locks/", "/auth/" };
+    if (begins(request->target, "/leases/") && strcmp(request->method, "POST") == 0)
+        return false; /* a keepalive */
+    for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++)
+        if (begins(request->target, paths[i]))
+            return request->is_write;
+    return false;
+}
+
+static void draw_key(char key[OWN_KEY_SIZE + 1])
+{
+    unsigned long long bits[2];
+    if (getrandom(bits, sizeof(bits), GRND_NONBLOCK) == sizeof(bits))
+        snprintf(key, OWN_KEY_SIZE + 1, "%016llx%016llx", bits[0], bits[1]);
+}
+
+bool write_key_begin(struct holdfast *db, const struct request *request, const char *given,
+                     uint32_t timeout_ms, struct write_key *out)
+{
+    if (!takes_key(request))
+        return true;
+    if (given != NULL && (given[0] == '\0' || strlen(given) > HOLDFAST_IDEMPOTENCY_KEY_MAX ||
+                          !trust_is_token(given)))
+        return false;
+    out->own = given == NULL;
+    out->window_s = out->own && timeout_ms / 1000 < WINDOW_FULL_S
+                        ? timeout_ms / 1000 + WINDOW_SLACK_S
+                        : WINDOW_FULL_S;
+    pthread_mutex_lock(&db->lock);
+    if (given != NULL)
+        strcpy(out->key, given);
+    else if (monotonic_ms() >= db->keyless_until_ms)
+        draw_key(out->key);
+    char *end = out->done;
+    for (int i = 0; out->key[0] != '\0' && i < DONE_PER_WRITE && db->n_done > 0; i++)
+        end = stpcpy(stpcpy(end, i > 0 ? " " : ""), db->done[--db->n_done]);
+    strcpy(out->token, db->token);
+    pthread_mutex_unlock(&db->lock);
+    return true;
+}
+
+static bool is_unsupported(const struct holdfast_result *r)
+{
+    return strcmp(r->code, "older_member") == 0 ||
+           (r->http_status == 400 && strstr(r->message, "idempotency_window") != NULL);
+}
+
+enum write_key_next write_key_judge(struct holdfast *db, struct write_key *key,
+                                    const struct holdfast_result *r)
+{
+    if (key->key[0] == '\0')
+        return KEY_NO_OPINION;
+    if (r->outcome == HOLDFAST_UNKNOWN) {
+        key->in_doubt = true;
+        key->window_s = WINDOW_FULL_S;
+        return r->error == HOLDFAST_TOO_LARGE ? KEY_NO_OPINION : KEY_SEND_AGAIN;
+    }
+    bool full = strcmp(r->code, "too_many_idempotency_keys") == 0;
+    if (!key->own || key->in_doubt || !(full || is_unsupported(r)))
+        return KEY_NO_OPINION;
+    key->key[0] = '\0';
+    pthread_mutex_lock(&db->lock);
+    if (!full)
+        db->keyless_until_ms = monotonic_ms() + UNSUPPORTED_MS;
+    pthread_mutex_unlock(&db->lock);
+    return KEY_SEND_WITHOUT;
+}
+
+/* The answer is stored with the key, and so holds for all copies. */
+static bool is_final(const struct holdfast_result *r)
+{
+    return r->outcome == HOLDFAST_APPLIED || r->error == HOLDFAST_NOT_FOUND ||
+           r->error == HOLDFAST_CONDITION_FAILED ||
+           (r->error == HOLDFAST_CONFLICT && !is_unsupported(r));
+}
+
+void write_key_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r)
+{
+    explicit_bzero(key->token, strlen(key->token));
+    if (key->in_doubt && !is_final(r))
+        r->outcome = HOLDFAST_UNKNOWN;
+    if (key->key[0] == '\0' || !key->own || key->in_doubt)
+        return;
+    pthread_mutex_lock(&db->lock);
+    if (db->n_done < DONE_MAX)
+        memcpy(db->done[db->n_done++], key->key, OWN_KEY_SIZE + 1);
+    pthread_mutex_unlock(&db->lock);
+}
