@@ -6,6 +6,7 @@
 #define HOLDFAST_AUTH_H
 
 #include <holdfast/blob.h>
+#include <holdfast/err.h>
 #include <holdfast/limits.h>
 
 #include <stdbool.h>
@@ -14,17 +15,19 @@
 /* ---- who asks */
 
 enum who_kind {
-    WHO_ANYONE = 0,  /* the node's gate is open: nothing is judged */
+    WHO_ANYONE = 0,  /* the node's gate is open: nothing is judged, unless auth is enabled */
     WHO_NOBODY,      /* no credential */
     WHO_ROOT,        /* the gate has checked this node's root token, with that `digest`: may do everything */
     WHO_TOKEN,       /* `id`, and the SHA-256 digest of the secret; `name`: the token must have it, "": any */
     WHO_CERTIFICATE, /* `name`: the common name of a verified client certificate */
+    WHO_NODE,        /* this node or another member, not a client: may do everything */
 };
 
-enum { AUTH_DIGEST_SIZE = 32 };
+enum { AUTH_DIGEST_SIZE = 32, AUTH_SALT_SIZE = 16 };
 
 struct who {
     enum who_kind kind;
+    uint32_t generation; /* of the token's password; set by the node */
     uint64_t id;
     unsigned char digest[AUTH_DIGEST_SIZE];
     char name[IDENTITY_NAME_MAX + 1];
@@ -44,16 +47,23 @@ enum auth_area {
     AREA_ALL = AREA_MEMBERS | AREA_BACKUP | AREA_AUTH | AREA_OPERATE,
 };
 
-enum auth_access { ACCESS_READ = 1, ACCESS_WRITE = 2 }; /* to write includes to read */
+/* A permission with ACCESS_WRITE includes reading.  Decisions ask only for the first two. */
+enum auth_access { ACCESS_READ = 1, ACCESS_WRITE = 2, ACCESS_WRITE_ONLY = 3 };
+const char *auth_access_name(enum auth_access access);
 
-enum auth_scope { SCOPE_KEY = 1, SCOPE_PREFIX = 2, SCOPE_ADMIN = 3 };
+enum auth_scope { SCOPE_KEY = 1, SCOPE_PREFIX = 2, SCOPE_ADMIN = 3, SCOPE_RANGE = 4 };
+const char *auth_scope_name(enum auth_scope scope); /* of `key`: "key", "prefix" or "start" */
 
 struct auth_permission {
     enum auth_scope scope;
-    enum auth_access access; /* KEY, PREFIX */
+    enum auth_access access; /* KEY, PREFIX, RANGE */
     uint32_t areas;          /* ADMIN: at least one */
     struct slice key;        /* KEY: 1..KEY_SIZE_MAX bytes; PREFIX: may be empty, which is every key */
+    struct slice end;        /* RANGE: from `key` up to this one, excluded; size 0: no bound */
 };
+
+/* Turns a range that is a prefix into one, so that edits recognise it. */
+void auth_simplify(struct auth_permission *permission);
 
 struct auth_role {
     struct slice name;
@@ -66,19 +76,27 @@ struct auth_token {
     struct slice name;   /* of the identity; no two tokens have the same */
     bool certificate;    /* no secret: who has a client certificate with this common name is this identity */
     unsigned char digest[AUTH_DIGEST_SIZE]; /* SHA-256 of the secret; zeros with `certificate` */
+    /* Not 0: it is a user, whose secret is derived from a password and the salt.  Counts the
+     * passwords that it has had.  A client certificate with its name is accepted, too. */
+    uint32_t generation;
+    unsigned char salt[AUTH_SALT_SIZE];
     uint64_t expires_ms; /* wall clock; 0: never */
     uint32_t n_roles;
     struct slice roles[TOKEN_ROLES_MAX]; /* names; each must exist, none twice */
 };
 
-/* Holds everything, exists always and is in no list. */
+/* Holds everything and always exists.  etcd's clients may store a role of this name, whose
+ * permissions are ignored, and a user. */
 #define AUTH_ROOT "root"
 const struct auth_role *auth_root_role(void);
 
 /* 1..IDENTITY_NAME_MAX bytes of letters, digits and "-_.@+:/ " that begin and end without a blank, are not "root",
  * nor 16 hexadecimal digits like the id of a token.  Of roles and tokens. */
 bool auth_name_valid(struct slice name);
+bool auth_name_is_root(struct slice name);
+bool auth_name_storable(struct slice name); /* either of the two */
 /* Names, numbers and sizes are within their limits. */
+bool auth_permission_valid(const struct auth_permission *permission);
 bool auth_role_valid(const struct auth_role *role);
 bool auth_token_valid(const struct auth_token *token);
 
@@ -86,6 +104,35 @@ bool auth_token_valid(const struct auth_token *token);
 uint32_t auth_area_of(struct slice name);
 /* NULL: not exactly one area, nor all. */
 const char *auth_area_name(uint32_t area);
+
+/* ---- edits: changes to a part of a role or token, so that concurrent ones all take effect */
+
+enum auth_edit_kind {
+    EDIT_ENABLE = 1,        /* every node requires an identity from here on */
+    EDIT_DISABLE,
+    EDIT_SET_PASSWORD,      /* user, salt, digest */
+    EDIT_GRANT_ROLE,        /* user, role */
+    EDIT_REVOKE_ROLE,
+    EDIT_ADD_ROLE,          /* role */
+    EDIT_GRANT_PERMISSION,  /* role, permission; replaces those for exactly the same keys */
+    EDIT_REVOKE_PERMISSION,
+};
+
+struct auth_edit {
+    enum auth_edit_kind kind;
+    struct slice user, role; /* size 0 if the kind has none */
+    struct auth_permission permission;
+    unsigned char salt[AUTH_SALT_SIZE], digest[AUTH_DIGEST_SIZE];
+};
+
+bool auth_edit_has_user(enum auth_edit_kind kind);
+bool auth_edit_has_role(enum auth_edit_kind kind);
+bool auth_edit_has_permission(enum auth_edit_kind kind);
+bool auth_edit_valid(const struct auth_edit *edit);
+/* The result borrows from the edit.  ERR_TOO_LARGE; ERR_CONDITION_FAILED: nothing to revoke. */
+enum err auth_edit_role(struct auth_role *role, const struct auth_edit *edit);
+enum err auth_edit_token(struct auth_token *token, const struct auth_edit *edit);
+bool auth_has_role(const struct auth_token *token, struct slice role);
 
 /* ---- decisions */
 

@@ -48,6 +48,15 @@ uint64_t gate_new_id(void);
 enum { TOKEN_TEXT_SIZE = 63 }; /* hf_ID_SECRET */
 void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1]);
 
+/* ---- passwords.  Both hash for tens of milliseconds: not for an event loop.
+ * ERR_OVERLOADED: there is no memory for that. */
+
+/* Fills in a new `salt`, and `digest`.  An empty password allows no login. */
+enum err password_set(struct auth_token *user, struct slice password);
+/* The user's token.  ERR_UNAUTHENTICATED: the password is wrong, or the user has none. */
+enum err password_check(const struct auth_token *user, struct slice password,
+                        char text[TOKEN_TEXT_SIZE + 1]);
+
 /* ---- how much they may send */
 
 /* The cluster has recognised the token, or has not.  From then on it has a share of its own, or none any more. */
@@ -66,6 +75,12 @@ bool gate_has_limits(const struct gate *gate); /* else the above need not be cal
 bool gate_has_failures(const struct gate *gate, uint64_t now_ms); /* else no address has failed often */
 void gate_count_failure(struct gate *gate, const char *address, uint64_t now_ms);
 uint64_t gate_failed_often(struct gate *gate, const char *address, uint64_t now_ms);
+
+/* The same for passwords, by address and name, so that one client's wrong password does not lock
+ * out all users on its machine. */
+uint64_t gate_guesser(const struct gate *gate, const char *address, struct slice name);
+void gate_count_guess(struct gate *gate, uint64_t guesser, uint64_t now_ms);
+bool gate_may_guess(struct gate *gate, uint64_t guesser, uint64_t now_ms);
 
 /* ---- the audit log */
 

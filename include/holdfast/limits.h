@@ -31,6 +31,8 @@ enum {
     ROLES_MAX = 256,
     ROLE_PERMISSIONS_MAX = 64,                /* in one role */
     TOKENS_MAX = 4096,                        /* expired ones make room for new ones */
+    PASSWORD_SIZE_MAX = 1024,
+    LOGINS_MAX = 256,                         /* that wait for the cluster, or for their hash */
     TOKEN_ROLES_MAX = 16,                     /* of one token */
     LEASES_MAX = 256 * 1024,                  /* keys with a time to live count, too */
     LEASE_KEYS_MAX = 1000,                    /* bound to one lease; they are deleted in one revision */

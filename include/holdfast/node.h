@@ -285,6 +285,9 @@ struct op {
  * Roles and tokens are changed by an OP_WRITE with a command of wire.h (command_encode_role, ...), also with an open
  * gate.  Until all members support it that ends with ERR_OLDER_MEMBER. */
 
+/* Auth is enabled in the applied state: WHO_ANYONE counts as WHO_NOBODY.  Any thread may ask. */
+bool node_auth_enabled(const struct node *node);
+
 /* Takes the op until done. */
 void node_submit(struct node *node, struct op *op);
 
@@ -303,6 +306,7 @@ struct node_status {
     uint64_t digest; /* of the state after the applied entry */
     enum state_doubt doubt;
     bool has_identities;        /* roles or tokens */
+    bool auth_enabled;
     uint64_t wall_ms;           /* this node's wall clock */
     uint64_t clock_ms;          /* what a token's `expires_ms` is to be counted from: wall_ms, or the state's clock if
                                    that is ahead */

@@ -213,10 +213,14 @@ struct auth_identity {
 bool statemachine_identify(const struct statemachine *sm, const struct who *who, struct auth_identity *out);
 
 bool statemachine_has_identities(const struct statemachine *sm); /* there are any */
+bool statemachine_auth_enabled(const struct statemachine *sm);   /* by EDIT_ENABLE */
+/* The command's credential is still valid, or it needs none. */
+bool statemachine_admits(const struct statemachine *sm, const struct command *command);
 
 /* Each role and token as the command that made it: role_decode, token_decode (wire.h). */
 struct auth_list {
     bool own; /* set by who asks: only the asker's own token, if it has one, and the roles of that */
+    struct slice user; /* with `own`, only for WHO_NODE: the token of this name instead */
     uint32_t n_roles, n_tokens;
     struct blob *roles[ROLES_MAX], *tokens[TOKENS_MAX]; /* by name; by id */
 };
@@ -248,8 +252,6 @@ void statemachine_lease_due(struct statemachine *sm, struct lease *lease, uint64
 struct slice statemachine_lease_key(const struct lease *lease, struct slice after);
 /* This token may use it.  0: the command is not judged. */
 bool statemachine_owns_lease(const struct lease *lease, uint64_t token);
-/* The token is there and has not expired. */
-bool statemachine_has_token(const struct statemachine *sm, uint64_t token);
 
 /* ---- the configuration as of the applied index (meta row `configuration`, readable text)
  *

@@ -82,6 +82,7 @@ enum command_type {
     /* For etcd's API: */
     COMMAND_PROGRAM = 16,    /* a batch in which guards decide which operations are skipped */
     COMMAND_COMPACT = 17,    /* its clients may no longer read revisions before this one */
+    COMMAND_EDIT_AUTH = 18,  /* a struct auth_edit */
 };
 
 enum kv_op_type {
@@ -183,8 +184,12 @@ struct blob *command_encode_token(const struct auth_token *token);
 /* By name, or by id as 16 hexadecimal digits. */
 struct blob *command_encode_delete_token(struct slice name_or_id);
 struct blob *command_encode_time(void);
+struct blob *command_encode_edit(const struct auth_edit *edit);
 /* To be judged by what this token may do when it is applied. */
 struct blob *command_encode_as(uint64_t token, struct slice command);
+/* The same, but refused once the user's password is of another generation.  Token 0: a node vouches
+ * for the command, which is then applied even if auth is enabled. */
+struct blob *command_encode_as_user(uint64_t token, uint32_t generation, struct slice command);
 enum { COMMAND_AS_SIZE = 16 }; /* it is longer by this */
 /* What the token asks for; any other command as it is. */
 struct slice command_without_as(struct slice command);
@@ -207,6 +212,7 @@ struct blob *command_encode_keep_lease(uint64_t id, bool look);
 /* What a COMMAND_SET_ROLE or COMMAND_SET_TOKEN holds; its slices are borrowed from the bytes.  False: they are none. */
 bool role_decode(struct slice bytes, struct auth_role *out);
 bool token_decode(struct slice bytes, struct auth_token *out);
+bool edit_decode(struct slice bytes, struct auth_edit *out); /* a COMMAND_EDIT_AUTH's `subject` */
 
 /* ---- idempotency keys */
 
@@ -252,6 +258,8 @@ bool answer_clock_decode(struct slice value, struct answer_clock *out);
 struct command {
     enum command_type type;    /* never COMMAND_AS or COMMAND_ONCE: what it is about */
     uint64_t as;               /* the id of the token that asks for it; 0: it is not judged */
+    uint32_t generation;       /* of that token's password, when the command was accepted */
+    bool vouched;              /* it is from a node, or from the holder of its root token */
     uint32_t n;                /* batch: 1..BATCH_OPS_MAX; transaction: all of its comparisons and operations */
     uint32_t n_if, n_then;     /* comparisons come first, then the operations for when they hold; a batch has only these */
     struct kv_op *ops;         /* batch, transaction: points into the caller's array */

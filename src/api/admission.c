@@ -18,6 +18,13 @@ static uint64_t clock_of(const struct call *call)
     return config->now_ms(config->arg);
 }
 
+static uint32_t areas_of(enum route_needs needs)
+{
+    static const uint32_t areas[] = { [NEEDS_MEMBERS] = AREA_MEMBERS, [NEEDS_BACKUP] = AREA_BACKUP,
+                                      [NEEDS_AUTH] = AREA_AUTH, [NEEDS_OPERATE] = AREA_OPERATE };
+    return needs < sizeof areas / sizeof areas[0] ? areas[needs] : 0;
+}
+
 /* ---- refusals */
 
 static bool must_wait(struct call *call, uint64_t wait_ms, const char *what, struct problem *problem)
@@ -43,6 +50,18 @@ static bool refuse_credential(struct call *call, const char *why, struct problem
                        "a token may have expired or been deleted; who may manage tokens makes a new one", "%s", why);
 }
 
+static bool is_stranger(const struct call *call)
+{
+    return call->op.who.kind == WHO_ANYONE || call->op.who.kind == WHO_NOBODY;
+}
+
+static bool refuse_stranger(struct problem *problem)
+{
+    return problem_set(problem, ERR_UNAUTHENTICATED,
+                       "curl -H 'Authorization: Bearer TOKEN' ..., or holdfast --token-file=FILE ...",
+                       "this node serves only those who show a token or a client certificate");
+}
+
 static const char unknown_identity[] = "this token or client certificate belongs to no identity of the cluster";
 
 void admission_explain(const struct call *call, struct problem *problem)
@@ -51,39 +70,73 @@ void admission_explain(const struct call *call, struct problem *problem)
     if (op->err == ERR_FORBIDDEN)
         problem_set(problem, op->err, "GET /auth/whoami shows what this identity may do; PUT /auth/roles/{role} changes it",
                     "%s may not do this: it needs %s", problem_quote(slice_text(op->who_name)).text, op->why);
+    else if (is_stranger(call))
+        refuse_stranger(problem);
     else
         problem_set(problem, op->err, "", "%s", unknown_identity);
+}
+
+/* ---- before the request is looked at */
+
+bool admission_read_token(const struct call *call, const char *token, struct who *who, char *why)
+{
+    char header[512] = "Bearer "; /* what is cut off is too long for a token anyway */
+    strncat(header, token, sizeof header - sizeof "Bearer ");
+    return gate_identify(call->front->api->config.gate, header, NULL, clock_of(call), who, why);
+}
+
+static bool read_credential(struct call *call, char *why)
+{
+    const char *given = call->dialect != NULL ? call->dialect->credential(call)
+                                              : http_request_header(call->http, "Authorization");
+    if (call->dialect != NULL && given != NULL && strchr(given, ' ') == NULL)
+        return admission_read_token(call, given, &call->op.who, why);
+    return gate_identify(call->front->api->config.gate, given, http_request_certificate(call->http),
+                         clock_of(call), &call->op.who, why);
+}
+
+/* Auth was enabled before this node knew it, so the gate has ignored the credential. */
+static bool retry_with_credential(struct call *call)
+{
+    struct op *op = &call->op;
+    char why[WHY_MAX];
+    bool repeatable = op->type == OP_READ || op->type == OP_GET || op->type == OP_LIST ||
+                      (op->type == OP_WRITE && op->outcome == OUTCOME_NOT_APPLIED);
+    if (op->who.kind != WHO_ANYONE || !repeatable || call->front->stopping ||
+        !read_credential(call, why) || op->who.kind == WHO_NOBODY)
+        return false;
+    op->need.areas = areas_of(call->route->needs);
+    call_submit_again(call);
+    return true;
 }
 
 /* The node has judged the call's operation. */
 static void refused(struct call *call)
 {
     struct problem problem;
-    if (call->op.err == ERR_FORBIDDEN)
+    if (retry_with_credential(call))
+        return;
+    if (call->op.err == ERR_FORBIDDEN || is_stranger(call))
         admission_explain(call, &problem);
     else
         refuse_credential(call, unknown_identity, &problem);
     call_fail(call, &problem);
 }
 
-/* ---- before the request is looked at */
-
 static bool identify(struct call *call, struct problem *problem)
 {
-    struct gate *gate = call->front->api->config.gate;
-    struct who *who = &call->op.who;
     char why[WHY_MAX];
-    if (!gate_is_closed(gate) || (call->route != NULL && call->route->needs == NEEDS_NOTHING))
+    if (call->route != NULL && call->route->needs == NEEDS_NOTHING) {
+        call->op.who.kind = call_needs_identity(call) ? WHO_NOBODY : WHO_ANYONE;
         return true;
+    }
     call->refused = refused;
-    if (!gate_identify(gate, http_request_header(call->http, "Authorization"), http_request_certificate(call->http),
-                       clock_of(call), who, why))
-        return refuse_credential(call, why, problem);
-    if (who->kind != WHO_NOBODY)
+    call->op.need.identity = true; /* auth may be enabled while the call lasts */
+    if (!call_needs_identity(call))
         return true;
-    return problem_set(problem, ERR_UNAUTHENTICATED,
-                       "curl -H 'Authorization: Bearer TOKEN' ..., or holdfast --token-file=FILE ...",
-                       "this node serves only those who show a token or a client certificate");
+    if (!read_credential(call, why))
+        return refuse_credential(call, why, problem);
+    return call->op.who.kind != WHO_NOBODY || refuse_stranger(problem);
 }
 
 static bool is_within_limits(struct call *call, struct problem *problem)
@@ -139,15 +192,13 @@ static bool is_suspect(struct call *call)
 
 void admission_handle(struct call *call)
 {
-    static const uint32_t areas[] = { [NEEDS_MEMBERS] = AREA_MEMBERS, [NEEDS_BACKUP] = AREA_BACKUP,
-                                      [NEEDS_AUTH] = AREA_AUTH, [NEEDS_OPERATE] = AREA_OPERATE };
     enum who_kind kind = call->op.who.kind;
     enum route_needs needs = call->route->needs;
-    if (kind == WHO_ANYONE || kind == WHO_ROOT || (needs == NEEDS_KEYS && !is_suspect(call))) {
+    if (kind == WHO_ANYONE || kind == WHO_ROOT || kind == WHO_NODE || needs == NEEDS_NOTHING ||
+        (needs == NEEDS_KEYS && !is_suspect(call))) {
         call->route->handle(call);
         return;
     }
-    call->op.need.identity = true;
-    call->op.need.areas = needs < sizeof areas / sizeof areas[0] ? areas[needs] : 0;
+    call->op.need.areas = areas_of(needs);
     call_submit_check(call, call->op.need.areas != 0 ? OP_READ : OP_STATUS, judged);
 }

@@ -1,5 +1,6 @@
 /* api.c - the server as a whole: its fronts, its stop, its end. */
 #include "call.h"
+#include "hasher.h"
 
 #include <holdfast/panic.h>
 
@@ -92,6 +93,7 @@ bool api_idle(const struct api *api)
 
 void api_detach(struct api *api)
 {
+    hasher_stop(api);
     for (unsigned i = 0; i < api->n_fronts; i++)
         front_join(&api->fronts[i]);
     if (api->inbox.event != NULL)

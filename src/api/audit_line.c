@@ -28,7 +28,8 @@ static bool matters(const struct call *call, int status)
 static void write_who(struct json *out, const struct op *op)
 {
     static const char *const kinds[] = { [WHO_ANYONE] = "anyone", [WHO_NOBODY] = "nobody", [WHO_ROOT] = "root",
-                                         [WHO_TOKEN] = "token", [WHO_CERTIFICATE] = "certificate" };
+                                         [WHO_TOKEN] = "token", [WHO_CERTIFICATE] = "certificate",
+                                         [WHO_NODE] = "node" };
     const char *name = op->who_name != NULL ? op->who_name : "";
     if (op->who.kind == WHO_ROOT)
         name = AUTH_ROOT;
@@ -149,6 +150,8 @@ void audit_answer(struct call *call, int status)
     char address[HTTP_PEER_MAX];
     struct json out;
 
+    if (call->dialect != NULL && call->op.who.kind == WHO_NOBODY && status != 429)
+        status = 401; /* etcd has other statuses for strangers */
     if (gate == NULL || !gate_has_audit(gate) || !matters(call, status))
         return;
     uint64_t now_ms = config->now_ms(config->arg);

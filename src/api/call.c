@@ -219,6 +219,16 @@ void call_submit_check(struct call *call, enum op_type type, void (*finish)(stru
     submit_with(call, type, &latest, finish);
 }
 
+void call_submit_again(struct call *call)
+{
+    if (call->op.type == OP_WRITE) { /* see keep_result */
+        blob_unref(call->op.bytes);
+        call->op.bytes = NULL;
+    }
+    call->submitted = true;
+    call_to_loop(call, call->front, submit);
+}
+
 void call_read_auth(struct call *call, bool own, void (*finish)(struct call *))
 {
     call->op.auth = memory_new(sizeof *call->op.auth);
@@ -254,4 +264,11 @@ const struct node_status *call_front_node(struct front *front)
 const struct node_status *call_node(struct call *call)
 {
     return call->knows_node ? &call->node : call_front_node(call->front);
+}
+
+bool call_needs_identity(const struct call *call)
+{
+    const struct api *api = call->front->api;
+    return api->config.gate != NULL &&
+           (gate_is_closed(api->config.gate) || api->detached || node_auth_enabled(api->node));
 }

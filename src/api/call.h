@@ -43,6 +43,7 @@ struct failure;
 struct dialect {
     void (*fail)(struct call *call, const struct failure *failure); /* replaces call_fail_with */
     void (*free)(struct call *call);                                /* on any thread */
+    const char *(*credential)(const struct call *call);             /* perhaps bare; or NULL */
 };
 
 struct call {
@@ -104,6 +105,8 @@ void call_end(struct call *call);
 void call_submit(struct call *call, enum op_type type, void (*finish)(struct call *));
 /* Before the handler: linearizable and by this node, whatever the parameters ask for. */
 void call_submit_check(struct call *call, enum op_type type, void (*finish)(struct call *));
+/* The operation that has just been refused, with the same deadline and `finish`. */
+void call_submit_again(struct call *call);
 /* An OP_READ that fills call->op.auth with roles and tokens: all, or those of who asks. */
 void call_read_auth(struct call *call, bool own, void (*finish)(struct call *));
 /* For probes, and questions to the leader that are answered without it, too: allows no more than a second. */
@@ -114,6 +117,8 @@ void call_from_loop(struct call *call, struct front *front, void (*next)(struct 
 /* How the node is, for answers: when the last op of the call was completed, or as the front knows it. */
 const struct node_status *call_node(struct call *call);
 const struct node_status *call_front_node(struct front *front);
+/* By --auth, or because the cluster has auth enabled. */
+bool call_needs_identity(const struct call *call);
 
 /* ---- respond.c: answers */
 
@@ -174,6 +179,8 @@ extern const int reply_statuses[STATUS_SLOTS];
 
 /* False with 401 or 429 in `problem`, or, if the call is not `welcome`, with what stands there already. */
 bool admission_begin(struct call *call, bool welcome, struct problem *problem);
+/* gate_identify for a token without "Bearer". */
+bool admission_read_token(const struct call *call, const char *token, struct who *who, char *why);
 /* The node has refused the call's operation: what the identity lacks. */
 void admission_explain(const struct call *call, struct problem *problem);
 /* Calls the handler of the call's route, if the client may use it. */

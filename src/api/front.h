@@ -77,6 +77,9 @@ struct api {
     struct identity identity; /* the node's */
     struct parameter_defaults defaults;
     atomic_uint slow_ms; /* log requests that take so long; 0: none */
+    atomic_uint logins;     /* that wait for the cluster */
+    struct hasher *hasher;  /* NULL until a password is hashed */
+    bool hasher_stopped;
     atomic_size_t reserved; /* see rpc_reserve */
     struct browser_rules browsers;
     uint64_t started_ms;

@@ -87,7 +87,7 @@ static void ask_for_time(struct call *call)
         memcpy(kept->value, op->item.value.data, op->item.value.size);
     blob_unref(op->bytes);
     op->bytes = NULL;
-    op->who = (struct who){ .kind = WHO_ANYONE }; /* who may read the key may know its time */
+    op->who = (struct who){ .kind = WHO_NODE }; /* who may read the key may know its time */
     op->command = command_encode_keep_lease(op->item.lease, true);
     call_limit_timeout(call);
     call_submit_check(call, OP_WRITE, time_known);

@@ -106,3 +106,10 @@ void outbox_flush(struct outbox *outbox)
     if (idle)
         check_eventfd(eventfd_write(inbox->fd, 1));
 }
+
+void inbox_put(struct inbox *inbox, struct task *task)
+{
+    struct outbox one = { .to = inbox, .tasks = STAILQ_HEAD_INITIALIZER(one.tasks) };
+    STAILQ_INSERT_TAIL(&one.tasks, task, next);
+    outbox_flush(&one);
+}

@@ -33,6 +33,7 @@ struct outbox {
 
 /* On the thread that runs `base`, or before it runs.  False: the system gives no eventfd. */
 bool inbox_init(struct inbox *inbox, struct event_base *base);
+void inbox_put(struct inbox *inbox, struct task *task); /* from a thread without an event loop */
 void inbox_run(struct inbox *inbox);  /* what is in it now, without waiting for the loop */
 void inbox_fini(struct inbox *inbox); /* what is left in it is forgotten */
 

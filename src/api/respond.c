@@ -179,7 +179,8 @@ void call_note_answer(struct call *call, int status, uint64_t size)
 static void make_headers(struct call *call, int status, struct reply_headers *headers)
 {
     headers->n = 0;
-    reply_common_headers(call->front, call_node(call), headers);
+    if (call->dialect == NULL || status == 200) /* etcd's errors reveal nothing */
+        reply_common_headers(call->front, call_node(call), headers);
     add_own(call, status, headers);
 }
 

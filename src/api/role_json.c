@@ -39,19 +39,25 @@ static bool read_access(const struct json_value *value, const char *where, struc
         out->access = ACCESS_READ;
     else if (value->present && slice_equal(value->text, slice_text("write")))
         out->access = ACCESS_WRITE;
+    else if (value->present && slice_equal(value->text, slice_text("write-only")))
+        out->access = ACCESS_WRITE_ONLY;
     else
         return problem_set(problem, ERR_BAD_REQUEST, "write includes read",
-                           "%smember \"access\" must be \"read\" or \"write\"", where);
+                           "%smember \"access\" must be \"read\", \"write\" or \"write-only\"",
+                           where);
     return true;
 }
 
 static bool read_permission(const struct cJSON *object, const char *where, struct auth_permission *out,
                             struct problem *problem)
 {
-    enum { PREFIX, PREFIX_B64, KEY, KEY_B64, ADMIN, ACCESS, MEMBERS };
+    enum { PREFIX, PREFIX_B64, KEY, KEY_B64, START, START_B64, ADMIN, ACCESS,
+           END, END_B64, MEMBERS };
     static const struct json_member_spec specs[MEMBERS] = {
         [PREFIX] = { "prefix", JSON_STRING }, [PREFIX_B64] = { "prefix_b64", JSON_BASE64 },
         [KEY] = { "key", JSON_STRING },       [KEY_B64] = { "key_b64", JSON_BASE64 },
+        [START] = { "start", JSON_STRING },   [START_B64] = { "start_b64", JSON_BASE64 },
+        [END] = { "end", JSON_STRING },       [END_B64] = { "end_b64", JSON_BASE64 },
         [ADMIN] = { "admin", JSON_ARRAY },    [ACCESS] = { "access", JSON_STRING },
     };
     struct json_value values[MEMBERS];
@@ -65,16 +71,22 @@ static bool read_permission(const struct cJSON *object, const char *where, struc
         if (values[i].present)
             subject = &values[i];
     }
-    if (subjects != 1 || (subject == &values[ADMIN] && values[ACCESS].present))
+    bool ranged = values[START].present || values[START_B64].present;
+    if (subjects != 1 || values[END].present + values[END_B64].present > (ranged ? 1 : 0) ||
+        (subject == &values[ADMIN] && values[ACCESS].present))
         return problem_set(problem, ERR_BAD_REQUEST, permission_example,
-                           "%sa permission is for a prefix, for a key, or for areas of administrators", where);
+                           "%sa permission is for a prefix, a key, a range, or admin areas",
+                           where);
     *out = (struct auth_permission){ .key = subject->text };
     if (subject == &values[ADMIN])
         return read_areas(subject->first, where, out, problem);
-    out->scope = subject <= &values[PREFIX_B64] ? SCOPE_PREFIX : SCOPE_KEY;
-    if (out->key.size > KEY_SIZE_MAX || (out->scope == SCOPE_KEY && out->key.size == 0))
+    out->scope = ranged ? SCOPE_RANGE : subject <= &values[PREFIX_B64] ? SCOPE_PREFIX : SCOPE_KEY;
+    out->end = values[values[END].present ? END : END_B64].text;
+    if (out->key.size > KEY_SIZE_MAX || out->end.size > KEY_SIZE_MAX ||
+        (out->scope == SCOPE_KEY && out->key.size == 0))
         return problem_set(problem, ERR_BAD_REQUEST, "{\"prefix\":\"\"} means all keys",
                            "%sa key has 1 to %d bytes, a prefix at most as many", where, KEY_SIZE_MAX);
+    auth_simplify(out);
     return read_access(&values[ACCESS], where, out, problem);
 }
 
@@ -121,8 +133,10 @@ void role_write_permissions(struct json *out, const struct auth_role *role)
         if (permission->scope == SCOPE_ADMIN) {
             write_areas(out, permission->areas);
         } else {
-            json_bytes(out, permission->scope == SCOPE_KEY ? "key" : "prefix", permission->key);
-            json_text(out, "access", permission->access == ACCESS_WRITE ? "write" : "read");
+            json_bytes(out, auth_scope_name(permission->scope), permission->key);
+            if (permission->end.size > 0)
+                json_bytes(out, "end", permission->end);
+            json_text(out, "access", auth_access_name(permission->access));
         }
         json_close(out, '}');
     }
@@ -210,4 +224,6 @@ void token_write_members(struct json *out, const struct auth_token *token)
     json_close(out, ']');
     token_write_expiry(out, token->expires_ms);
     json_bool(out, "certificate", token->certificate);
+    if (token->generation != 0)
+        json_bool(out, "password", true);
 }

@@ -45,7 +45,7 @@ static void listed(struct call *call)
     json_open(&out, NULL, '{');
     json_open(&out, "roles", '[');
     for (uint32_t i = 0; i < list->n_roles; i++)
-        if (role_decode(blob_slice(list->roles[i]), &role))
+        if (role_decode(blob_slice(list->roles[i]), &role) && !auth_name_is_root(role.name))
             write_role(&out, &role);
     json_close(&out, ']');
     json_close(&out, '}');
@@ -121,6 +121,10 @@ void roles_put(struct call *call)
 void auth_deleted(struct call *call)
 {
     struct json out;
+    if (call->op.err == ERR_BAD_REQUEST) {
+        call_fail_err(call, ERR_BAD_REQUEST, "the user root is needed until etcdctl auth disable");
+        return;
+    }
     if (call->op.err != OK) {
         call_fail_op(call);
         return;

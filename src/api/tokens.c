@@ -164,7 +164,8 @@ static void found_own(struct call *call)
     else if (list->n_tokens == 0 || !token_decode(blob_slice(list->tokens[0]), &token))
         call_fail_err(call, ERR_NO_TOKEN, err_text(ERR_NO_TOKEN));
     else
-        reply_whoami(call, token.certificate ? "certificate" : "token", &token, list);
+        reply_whoami(call, call->op.who.kind == WHO_CERTIFICATE ? "certificate" : "token", &token,
+                     list);
 }
 
 void tokens_whoami(struct call *call)

@@ -49,26 +49,48 @@ bool auth_name_valid(struct slice name)
     for (size_t i = 0; i < name.size; i++)
         if (!is_letter_or_digit(text[i]) && (text[i] == '\0' || strchr("-_.@+:/ ", text[i]) == NULL))
             return false;
-    return !slice_equal(name, slice_text(AUTH_ROOT)) && !looks_like_id(name);
+    return !auth_name_is_root(name) && !looks_like_id(name);
 }
 
-static bool permission_valid(const struct auth_permission *permission)
+bool auth_name_is_root(struct slice name)
 {
+    return slice_equal(name, slice_text(AUTH_ROOT));
+}
+
+bool auth_name_storable(struct slice name)
+{
+    return auth_name_valid(name) || auth_name_is_root(name);
+}
+
+const char *auth_access_name(enum auth_access access)
+{
+    return access == ACCESS_READ ? "read" : access == ACCESS_WRITE ? "write" : "write-only";
+}
+
+const char *auth_scope_name(enum auth_scope scope)
+{
+    return scope == SCOPE_KEY ? "key" : scope == SCOPE_PREFIX ? "prefix" : "start";
+}
+
+bool auth_permission_valid(const struct auth_permission *permission)
+{
+    if (permission->end.size > (permission->scope == SCOPE_RANGE ? KEY_SIZE_MAX : 0))
+        return false;
     if (permission->scope == SCOPE_ADMIN)
         return permission->access == 0 && permission->key.size == 0 && permission->areas != 0 &&
                (permission->areas & ~(uint32_t)AREA_ALL) == 0;
-    return (permission->scope == SCOPE_KEY || permission->scope == SCOPE_PREFIX) &&
-           (permission->access == ACCESS_READ || permission->access == ACCESS_WRITE) &&
+    return permission->scope >= SCOPE_KEY && permission->scope <= SCOPE_RANGE &&
+           permission->access >= ACCESS_READ && permission->access <= ACCESS_WRITE_ONLY &&
            permission->areas == 0 && permission->key.size <= KEY_SIZE_MAX &&
-           (permission->key.size > 0 || permission->scope == SCOPE_PREFIX);
+           (permission->key.size > 0 || permission->scope != SCOPE_KEY);
 }
 
 bool auth_role_valid(const struct auth_role *role)
 {
-    if (!auth_name_valid(role->name) || role->n > ROLE_PERMISSIONS_MAX)
+    if (!auth_name_storable(role->name) || role->n > ROLE_PERMISSIONS_MAX)
         return false;
     for (uint32_t i = 0; i < role->n; i++)
-        if (!permission_valid(&role->permissions[i]))
+        if (!auth_permission_valid(&role->permissions[i]))
             return false;
     return true;
 }
@@ -76,11 +98,12 @@ bool auth_role_valid(const struct auth_role *role)
 bool auth_token_valid(const struct auth_token *token)
 {
     static const unsigned char none[AUTH_DIGEST_SIZE];
-    if (token->id == 0 || !auth_name_valid(token->name) || token->n_roles > TOKEN_ROLES_MAX ||
+    if (token->id == 0 || !auth_name_storable(token->name) || token->n_roles > TOKEN_ROLES_MAX ||
+        (token->certificate && token->generation != 0) ||
         token->certificate != (memcmp(token->digest, none, sizeof none) == 0))
         return false;
     for (uint32_t i = 0; i < token->n_roles; i++) {
-        if (!auth_name_valid(token->roles[i]) && !slice_equal(token->roles[i], slice_text(AUTH_ROOT)))
+        if (!auth_name_storable(token->roles[i]))
             return false;
         for (uint32_t j = 0; j < i; j++)
             if (slice_equal(token->roles[i], token->roles[j]))

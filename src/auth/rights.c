@@ -15,8 +15,12 @@ bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE], const unsigned ch
 
 static bool covers_key(const struct auth_permission *permission, enum auth_access access, struct slice key)
 {
-    if (permission->scope == SCOPE_ADMIN || permission->access < access)
+    enum auth_access too_little = access == ACCESS_READ ? ACCESS_WRITE_ONLY : ACCESS_READ;
+    if (permission->scope == SCOPE_ADMIN || permission->access == too_little)
         return false;
+    if (permission->scope == SCOPE_RANGE)
+        return slice_compare(key, permission->key) >= 0 &&
+               (permission->end.size == 0 || slice_compare(key, permission->end) < 0);
     return permission->scope == SCOPE_PREFIX ? slice_has_prefix(key, permission->key)
                                              : slice_equal(key, permission->key);
 }
@@ -47,6 +51,12 @@ static void end_of(const struct auth_permission *permission, struct reach *out)
 {
     if (permission->scope == SCOPE_PREFIX) {
         out->size = slice_prefix_end(permission->key, out->key).size;
+        return;
+    }
+    if (permission->scope == SCOPE_RANGE) {
+        out->size = permission->end.size;
+        if (out->size > 0)
+            memcpy(out->key, permission->end.data, out->size);
         return;
     }
     memcpy(out->key, permission->key.data, permission->key.size);

@@ -84,10 +84,15 @@ static void print_permission(const cJSON *permission)
         cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(permission, "prefix"));
     const char *access =
         cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(permission, "access"));
+    const char *start = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(permission, "start"));
+    const char *end = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(permission, "end"));
+    const char *no_end = cJSON_HasObjectItem(permission, "end_b64") ? "?" : "";
     char areas[TABLE_CELL_MAX];
     client_cell(permission, "admin", areas);
     if (areas[0] != '\0')
         snprintf(text, sizeof text, "admin:%s", areas);
+    else if (start != NULL && access != NULL)
+        snprintf(text, sizeof text, "%s[%s,%s)", access, start, end != NULL ? end : no_end);
     else
         snprintf(text, sizeof text, "%s%c%s", access != NULL ? access : "?",
                  key != NULL ? '=' : ':',
@@ -187,8 +192,9 @@ static void print_tokens(const struct client_flags *flags, const struct holdfast
     (void)flags;
     cJSON_ArrayForEach(token, tokens)
     {
+        const char *secret = cJSON_HasObjectItem(token, "password") ? "password" : "token";
         bool certificate = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(token, "certificate"));
-        cJSON_AddStringToObject(token, "by", certificate ? "certificate" : "token");
+        cJSON_AddStringToObject(token, "by", certificate ? "certificate" : secret);
     }
     client_print_rows(tokens, sizeof names / sizeof names[0], headings, names);
     cJSON_Delete(json);

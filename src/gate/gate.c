@@ -191,6 +191,7 @@ uint64_t gate_sender(const struct gate *gate, const struct who *who, const char 
         return number_of(gate, who->kind, who->name, strlen(who->name));
     case WHO_ANYONE:
     case WHO_NOBODY:
+    case WHO_NODE:
         break;
     }
     return number_of_address(gate, address);
@@ -241,6 +242,25 @@ void gate_count_failure(struct gate *gate, const char *address, uint64_t now_ms)
 uint64_t gate_failed_often(struct gate *gate, const char *address, uint64_t now_ms)
 {
     return rates_wait_ms(gate->failures, number_of_address(gate, address), now_ms);
+}
+
+/* Names fall into a few groups, so that inventing names gains little. */
+uint64_t gate_guesser(const struct gate *gate, const char *address, struct slice name)
+{
+    enum { GROUPS = 16 };
+    const uint64_t both[] = { number_of_address(gate, address),
+                              number_of(gate, WHO_NOBODY, name.data, name.size) % GROUPS };
+    return number_of(gate, WHO_NOBODY, both, sizeof both);
+}
+
+void gate_count_guess(struct gate *gate, uint64_t guesser, uint64_t now_ms)
+{
+    rates_use(gate->failures, guesser, 1, now_ms);
+}
+
+bool gate_may_guess(struct gate *gate, uint64_t guesser, uint64_t now_ms)
+{
+    return rates_wait_ms(gate->failures, guesser, now_ms) == 0;
 }
 
 /* ---- the audit log */

@@ -28,6 +28,11 @@ static bool is_administration(const struct op *op)
     return op->type == OP_CHANGE || op->type == OP_TRANSFER;
 }
 
+static bool is_vouched(const struct op *op)
+{
+    return op->who.kind == WHO_ROOT || op->who.kind == WHO_NODE;
+}
+
 static bool needs_identity(const struct op *op)
 {
     return op->need.identity || areas_of(op) != 0 || op->type == OP_GET || op->type == OP_LIST ||
@@ -65,13 +70,31 @@ static enum err judge_keys(const struct auth_rights *rights, const struct op *op
     return OK;
 }
 
+/* A lease may have keys that other identities have bound to it. */
+static enum err judge_lease(struct node *node, const struct auth_rights *rights, struct op *op)
+{
+    const struct lease *lease = statemachine_lease(node->sm, op->leases->id);
+    struct slice key = { 0 };
+    if (lease == NULL || !statemachine_owns_lease(lease, op->who.id))
+        return OK;
+    while ((key = statemachine_lease_key(lease, key)).size > 0) {
+        if (auth_may_key(rights, ACCESS_READ, key))
+            continue;
+        snprintf(op->why_room, sizeof op->why_room, "read on all keys of the lease");
+        return ERR_FORBIDDEN;
+    }
+    return OK;
+}
+
 static enum err judge(struct node *node, struct op *op)
 {
     struct auth_identity identity;
     struct who *who = &op->who;
     op->why = NULL;
-    if (who->kind == WHO_ANYONE)
+    if (who->kind == WHO_NODE)
         return OK;
+    if (who->kind == WHO_ANYONE)
+        return statemachine_auth_enabled(node->sm) && needs_identity(op) ? ERR_UNAUTHENTICATED : OK;
     if (who->kind == WHO_ROOT)
         return node->host.is_root == NULL || node->host.is_root(node->host.arg, who) ? OK : ERR_UNAUTHENTICATED;
     if (who->kind == WHO_NOBODY || !statemachine_identify(node->sm, who, &identity))
@@ -79,6 +102,7 @@ static enum err judge(struct node *node, struct op *op)
     memcpy(who->name, identity.token->name.data, identity.token->name.size);
     who->name[identity.token->name.size] = '\0';
     who->id = identity.token->id;
+    who->generation = identity.token->generation;
     op->who_name = who->name;
 
     uint32_t areas = areas_of(op);
@@ -86,6 +110,8 @@ static enum err judge(struct node *node, struct op *op)
     if (!auth_may_areas(&identity.rights, areas)) {
         auth_name_areas(areas, op->why_room);
         err = ERR_FORBIDDEN;
+    } else if (op->type == OP_READ && op->leases != NULL) {
+        err = judge_lease(node, &identity.rights, op);
     } else {
         err = judge_keys(&identity.rights, op, op->why_room);
     }
@@ -96,7 +122,7 @@ static enum err judge(struct node *node, struct op *op)
 
 enum err access_read(struct node *node, struct op *op)
 {
-    return op->who.kind == WHO_ANYONE ? OK : judge(node, op);
+    return judge(node, op);
 }
 
 /* ---- writes */
@@ -132,11 +158,11 @@ static bool is_new(const struct blob *command)
 }
 
 /* The command carries the identity from now on, also to the leader. */
-static enum err tie(struct op *op)
+static enum err tie(struct op *op, uint64_t token)
 {
     if (op->command->size > COMMAND_SIZE_MAX - COMMAND_AS_SIZE)
         return ERR_TOO_LARGE;
-    struct blob *tied = command_encode_as(op->who.id, blob_slice(op->command));
+    struct blob *tied = command_encode_as_user(token, op->who.generation, blob_slice(op->command));
     blob_unref(op->command);
     op->command = tied;
     return OK;
@@ -144,11 +170,13 @@ static enum err tie(struct op *op)
 
 static enum err judge_write(struct node *node, struct op *op)
 {
-    bool judged = op->who.kind != WHO_ANYONE && op->who.kind != WHO_ROOT;
+    bool judged = op->who.kind != WHO_ANYONE && !is_vouched(op);
     enum err err = judge(node, op);
     if (err == OK && (judged || is_new(op->command)) && statemachine_level(node->sm) < LEVEL_AUTH)
         err = too_early(node, op);
-    return err == OK && judged ? tie(op) : err;
+    if (err == OK && is_vouched(op) && statemachine_level(node->sm) >= LEVEL_AUTH)
+        return tie(op, 0);
+    return err == OK && judged ? tie(op, op->who.id) : err;
 }
 
 void access_explain(struct op *op, uint32_t failed_op)
@@ -202,8 +230,10 @@ enum access access_submit(struct node *node, struct op *op)
         return refuse(op, ERR_UNAUTHENTICATED);
     bool writes = op->type == OP_WRITE && (kind != WHO_ANYONE || is_new(op->command));
     enum err err = writes ? judge_write(node, op) : judge(node, op);
+    /* Where there are users, auth may just have been enabled. */
+    bool may_change = kind == WHO_ANYONE ? statemachine_has_identities(node->sm) : !is_vouched(op);
     if (err == OK)
-        return is_administration(op) && kind != WHO_ANYONE && kind != WHO_ROOT ? ACCESS_LATER : ACCESS_GRANTED;
+        return is_administration(op) && may_change ? ACCESS_LATER : ACCESS_GRANTED;
     if (err != ERR_UNAUTHENTICATED && err != ERR_FORBIDDEN)
         return ACCESS_LATER;
     return is_final(node, op) ? refuse(op, err) : ACCESS_DOUBTED;

@@ -28,8 +28,18 @@ struct applying {
     uint64_t replay_bytes;  /* of entries applied since the last job was sealed */
 };
 
+static void publish_auth(struct node *node)
+{
+    bool enabled = statemachine_auth_enabled(node->sm);
+    if (node->auth_enabled == enabled)
+        return;
+    node->auth_enabled = enabled;
+    log_info("the cluster's auth setting applies", "enabled=%s", enabled ? "yes" : "no");
+}
+
 void apply_start(struct node *node)
 {
+    publish_auth(node);
     if (node->applying == NULL)
         node->applying = memory_new(sizeof *node->applying);
     *node->applying = (struct applying){ .work = TURN_WORK,
@@ -60,6 +70,7 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
     if (err != OK)
         storage_failed(err, "the state cannot be read");
     if (done) {
+        publish_auth(node);
         node->stats.applied_entries++;
         applying->replay_bytes += bytes.size;
         applying->fn(node, &record, &result);

@@ -67,7 +67,7 @@ static enum err renew(struct node *node, const struct command *command, struct k
     struct lease *lease = statemachine_lease(node->sm, command->lease.id);
     if (node->role != RAFT_LEADER)
         return ERR_NO_LEADER;
-    if (command->as != 0 && !statemachine_has_token(node->sm, command->as))
+    if (!statemachine_admits(node->sm, command))
         return ERR_UNAUTHENTICATED;
     bool ends = lease != NULL && lease->ending == node->term;
     if (lease == NULL || !statemachine_owns_lease(lease, command->as))

@@ -331,6 +331,11 @@ struct statemachine *node_statemachine(struct node *node)
     return node->sm;
 }
 
+bool node_auth_enabled(const struct node *node)
+{
+    return node->auth_enabled;
+}
+
 const struct identity *node_identity(const struct node *node)
 {
     return &node->config.identity;
@@ -372,7 +377,7 @@ static void announce(struct node *node, uint64_t now_ms)
     struct op *op = memory_new(sizeof *op);
     *op = (struct op){ .type = OP_WRITE, .deadline_ms = now_ms + ANNOUNCE_RETRY_MS,
                        .command = command_encode_announce(&member), .done = own_write_done };
-    node_submit(node, op);
+    writes_submit(node, op);
 }
 
 /* ---- the state's clock moves with each entry.  While none is written a token would live on after its time, so
@@ -399,7 +404,7 @@ static void move_clock(struct node *node, uint64_t now_ms)
     struct op *op = memory_new(sizeof *op);
     *op = (struct op){ .type = OP_WRITE, .deadline_ms = now_ms + CLOCK_RETRY_MS, .local_only = true,
                        .command = command_encode_time(), .done = own_write_done };
-    node_submit(node, op);
+    writes_submit(node, op);
 }
 
 /* A node without a vote does not campaign.  It finds the leader by greeting the others; or learns

@@ -33,6 +33,7 @@ struct node {
     struct state_store *state;
     struct snapshot_store *snapshots; /* or NULL */
     struct network *network;
+    atomic_bool auth_enabled; /* the state's, for other threads */
     struct statemachine *sm;
     struct raft *raft;
 

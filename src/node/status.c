@@ -52,6 +52,7 @@ void node_status(const struct node *node, struct node_status *out)
         .keys = statemachine_keys(node->sm),
         .digest = statemachine_digest(node->sm),
         .doubt = statemachine_doubt(node->sm),
+        .auth_enabled = statemachine_auth_enabled(node->sm),
         .has_identities = statemachine_has_identities(node->sm),
         .heartbeat_ms = node->config.heartbeat_ms,
         .wall_ms = node->host.wall_ms(node->host.arg),

@@ -160,6 +160,10 @@ static bool wide_is_due(const struct node *node)
 /* Also what takes a permission away, which must not wait for room. */
 static bool only_deletes(const struct command *command)
 {
+    struct auth_edit edit;
+    if (command->type == COMMAND_EDIT_AUTH && edit_decode(command->subject, &edit))
+        return edit.kind != EDIT_ADD_ROLE && edit.kind != EDIT_GRANT_ROLE &&
+               edit.kind != EDIT_GRANT_PERMISSION;
     for (uint32_t i = 0; i < command->n; i++)
         if (command->ops[i].type == KV_SET || command->ops[i].type == KV_ADD)
             return false;

@@ -429,7 +429,7 @@ static void warn_of_open_doors(const struct process *process)
         log_warn("without --root-token-file this node has no administrator who could make tokens",
                  "advice=\"holdfast keygen > root.token, and add --root-token-file=root.token\"");
     if (!options->auth && has_roots)
-        log_warn("--root-token-file has no effect without --auth", "");
+        log_warn("--root-token-file has no effect without --auth or etcdctl auth enable", "");
     if (!options->auth && !options->insecure && !address_is_loopback(options->http_listen, true))
         log_warn("everybody who reaches the port for clients can read and change all data",
                  "listen=%s advice=\"see docs/SECURITY.md: --tls-cert, --tls-key, --auth\"",

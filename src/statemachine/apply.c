@@ -414,16 +414,6 @@ static void apply_other(struct statemachine *sm, const struct record *entry, con
         result->err = members_announce(sm, &command->member, entry->payload);
 }
 
-/* A token that is gone does not get its stored answers either. */
-static bool is_answered(struct statemachine *sm, const struct record *entry,
-                        const struct command *command, struct command_result *result)
-{
-    if (command->as == 0 || statemachine_has_token(sm, command->as))
-        return answers_find(sm, entry, command, result);
-    result->err = ERR_UNAUTHENTICATED;
-    return true;
-}
-
 static enum err apply_command(struct statemachine *sm, const struct record *entry, uint64_t *work,
                               struct command_result *result)
 {
@@ -431,7 +421,9 @@ static enum err apply_command(struct statemachine *sm, const struct record *entr
     uint64_t ended = 0; /* a lease: its end is a batch that deletes its keys */
     if (command_decode(entry->payload, sm->ops, &command) != OK || command.type == COMMAND_KEEP_LEASE)
         result->err = ERR_BAD_REQUEST;
-    else if (once_is_given(&command.once) && is_answered(sm, entry, &command, result))
+    else if (!statemachine_admits(sm, &command)) /* nor does it get a stored answer */
+        result->err = ERR_UNAUTHENTICATED;
+    else if (once_is_given(&command.once) && answers_find(sm, entry, &command, result))
         return OK;
     else if (command.type == COMMAND_END_LEASE)
         result->err = leases_end(sm, &command, &ended);

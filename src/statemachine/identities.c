@@ -5,6 +5,7 @@
  *     r<name of the role>             COMMAND_SET_ROLE
  *     t<id, 8 bytes, big-endian>      COMMAND_SET_TOKEN
  *     c                               the clock, 8 bytes, big-endian
+ *     e                               COMMAND_EDIT_AUTH, while auth is enabled
  *     i...                            idempotency keys (answers.c)
  *     l...                            leases (leases.c)
  *
@@ -31,11 +32,13 @@ struct identities {
     struct role *roles[ROLES_MAX];       /* by name */
     struct token *tokens[TOKENS_MAX];    /* by id */
     struct token *by_name[TOKENS_MAX];
+    struct blob *enabled;                /* its row, or NULL */
     uint64_t clock_ms, next_expiry_ms;   /* 0: none */
     uint64_t changes;                    /* of what somebody may do, since the start */
 };
 
-enum { KEY_ROLE = 'r', KEY_TOKEN = 't', KEY_CLOCK = 'c', AUTH_KEY_MAX = 1 + IDENTITY_NAME_MAX };
+enum { KEY_ROLE = 'r', KEY_TOKEN = 't', KEY_CLOCK = 'c', KEY_ENABLED = 'e' };
+enum { AUTH_KEY_MAX = 1 + IDENTITY_NAME_MAX };
 
 /* ---- rows */
 
@@ -93,6 +96,8 @@ uint64_t identities_sum(const struct statemachine *sm)
     const struct identities *all = sm->identities;
     unsigned char key[AUTH_KEY_MAX];
     uint64_t sum = clock_item(all);
+    if (all->enabled != NULL)
+        sum += digest_item(TABLE_AUTH, slice_of("e", 1), blob_slice(all->enabled));
     for (uint32_t i = 0; i < all->n_roles; i++)
         sum += digest_item(TABLE_AUTH, role_key(all->roles[i]->role.name, key),
                            blob_slice(all->roles[i]->row));
@@ -150,9 +155,9 @@ static const struct auth_role *find_role(const struct identities *all, struct sl
 {
     bool found;
     uint32_t i = role_place(all, name, &found);
-    if (found)
-        return &all->roles[i]->role;
-    return slice_equal(name, slice_text(AUTH_ROOT)) ? auth_root_role() : NULL;
+    if (auth_name_is_root(name))
+        return auth_root_role();
+    return found ? &all->roles[i]->role : NULL;
 }
 
 /* ---- the clock */
@@ -177,6 +182,11 @@ static void find_next_expiry(struct identities *all)
 bool statemachine_has_identities(const struct statemachine *sm)
 {
     return sm->identities->n_roles > 0 || sm->identities->n_tokens > 0;
+}
+
+bool statemachine_auth_enabled(const struct statemachine *sm)
+{
+    return sm->identities->enabled != NULL;
 }
 
 uint64_t statemachine_clock(const struct statemachine *sm)
@@ -310,15 +320,28 @@ static enum err set_role(struct statemachine *sm, struct slice row, struct kv_re
     return OK;
 }
 
-/* The token without this role, or NULL if it does not have it. */
-static struct blob *without_role(const struct auth_token *token, struct slice name)
+static enum err edit_token(struct statemachine *sm, struct token *token,
+                           const struct auth_edit *edit)
 {
-    struct auth_token without = *token;
-    without.n_roles = 0;
-    for (uint32_t i = 0; i < token->n_roles; i++)
-        if (!slice_equal(token->roles[i], name))
-            without.roles[without.n_roles++] = token->roles[i];
-    return without.n_roles < token->n_roles ? command_encode_token(&without) : NULL;
+    struct auth_token edited = token->token;
+    unsigned char key[AUTH_KEY_MAX];
+    enum err err = auth_edit_token(&edited, edit);
+    if (err != OK)
+        return err;
+    struct blob *row = command_encode_token(&edited);
+    sm->sum -= digest_item(TABLE_AUTH, token_key(edited.id, key), blob_slice(token->row));
+    blob_unref(token->row);
+    token->row = row;
+    bool valid = token_decode(blob_slice(row), &token->token);
+    ASSERT(valid);
+    put_row(sm, token_key(edited.id, key), blob_slice(row));
+    return OK;
+}
+
+/* While auth is enabled, the user root stays, with the role root: it can disable it again. */
+static bool is_protected(const struct identities *all, struct slice name)
+{
+    return all->enabled != NULL && auth_name_is_root(name);
 }
 
 /* Tokens lose it too: a role that is made later under the same name must not be theirs at once. */
@@ -328,20 +351,13 @@ static enum err delete_role(struct statemachine *sm, struct slice name, struct k
     unsigned char key[AUTH_KEY_MAX];
     bool found;
     uint32_t i = role_place(all, name, &found);
+    const struct auth_edit revoke = { .kind = EDIT_REVOKE_ROLE, .role = name };
+    if (is_protected(all, name))
+        return ERR_BAD_REQUEST;
     if (!found)
         return ERR_NO_ROLE;
-    for (uint32_t j = 0; j < all->n_tokens; j++) {
-        struct token *token = all->tokens[j];
-        struct blob *row = without_role(&token->token, name);
-        if (row == NULL)
-            continue;
-        sm->sum -= digest_item(TABLE_AUTH, token_key(token->token.id, key), blob_slice(token->row));
-        blob_unref(token->row);
-        token->row = row;
-        bool valid = token_decode(blob_slice(row), &token->token);
-        ASSERT(valid);
-        put_row(sm, token_key(token->token.id, key), blob_slice(row));
-    }
+    for (uint32_t j = 0; j < all->n_tokens; j++)
+        (void)edit_token(sm, all->tokens[j], &revoke);
     delete_row(sm, role_key(name, key), all->roles[i]->row);
     free_role(all->roles[i]);
     all->n_roles--;
@@ -408,9 +424,81 @@ static enum err delete_token(struct statemachine *sm, struct slice name, struct 
     i = token_place(all, id, &found);
     if (!found)
         return ERR_NO_TOKEN;
+    if (is_protected(all, all->tokens[i]->token.name))
+        return ERR_BAD_REQUEST;
     drop_token(sm, i);
     find_next_expiry(all);
     *result = (struct kv_result){ .type = KV_DELETE, .found = true, .deleted = 1 };
+    return OK;
+}
+
+static enum err edit_user(struct statemachine *sm, const struct auth_edit *edit)
+{
+    struct identities *all = sm->identities;
+    bool found;
+    uint32_t i = name_place(all, edit->user, &found);
+    if (!found)
+        return ERR_NO_TOKEN;
+    if (edit->kind == EDIT_GRANT_ROLE && find_role(all, edit->role) == NULL)
+        return ERR_NO_ROLE;
+    if (edit->kind == EDIT_REVOKE_ROLE && is_protected(all, edit->user) &&
+        is_protected(all, edit->role))
+        return ERR_BAD_REQUEST;
+    return edit_token(sm, all->by_name[i], edit);
+}
+
+static enum err edit_role(struct statemachine *sm, const struct auth_edit *edit,
+                          struct kv_result *result)
+{
+    struct identities *all = sm->identities;
+    bool found;
+    uint32_t i = role_place(all, edit->role, &found);
+    if (found == (edit->kind == EDIT_ADD_ROLE))
+        return found ? ERR_CONDITION_FAILED : ERR_NO_ROLE;
+    struct auth_role role = found ? all->roles[i]->role : (struct auth_role){ .name = edit->role };
+    enum err err = found ? auth_edit_role(&role, edit) : OK;
+    if (err != OK)
+        return err;
+    struct blob *row = command_encode_role(&role);
+    err = set_role(sm, blob_slice(row), result);
+    blob_unref(row);
+    return err;
+}
+
+static enum err enable(struct statemachine *sm, struct slice row)
+{
+    struct identities *all = sm->identities;
+    bool found;
+    uint32_t i = name_place(all, slice_text(AUTH_ROOT), &found);
+    if (!found)
+        return ERR_NO_TOKEN;
+    if (!auth_has_role(&all->by_name[i]->token, slice_text(AUTH_ROOT)))
+        return ERR_CONDITION_FAILED;
+    if (all->enabled != NULL)
+        return OK;
+    all->enabled = blob_copy(row);
+    put_row(sm, slice_of("e", 1), row);
+    sm->urgent = true; /* or a crash would reopen the node until it has a leader again */
+    return OK;
+}
+
+static enum err apply_edit(struct statemachine *sm, struct slice bytes, struct kv_result *result)
+{
+    struct identities *all = sm->identities;
+    struct auth_edit edit;
+    bool valid = edit_decode(bytes, &edit);
+    ASSERT(valid);
+    *result = (struct kv_result){ .type = KV_SET };
+    if (auth_edit_has_user(edit.kind))
+        return edit_user(sm, &edit);
+    if (auth_edit_has_role(edit.kind))
+        return edit_role(sm, &edit, result);
+    if (edit.kind == EDIT_ENABLE)
+        return enable(sm, bytes);
+    if (all->enabled != NULL)
+        delete_row(sm, slice_of("e", 1), all->enabled);
+    blob_unref(all->enabled);
+    all->enabled = NULL;
     return OK;
 }
 
@@ -429,6 +517,9 @@ void identities_apply(struct statemachine *sm, const struct record *entry, const
         break;
     case COMMAND_DELETE_TOKEN:
         result->err = delete_token(sm, command->subject, result->results);
+        break;
+    case COMMAND_EDIT_AUTH:
+        result->err = apply_edit(sm, command->subject, result->results);
         break;
     default: /* COMMAND_TIME: the entry's time is enough */
         return;
@@ -457,7 +548,7 @@ bool statemachine_identify(const struct statemachine *sm, const struct who *who,
     if (who->kind == WHO_CERTIFICATE) {
         uint32_t i = name_place(all, name, &found);
         token = found ? all->by_name[i] : token;
-        valid = found && token->token.certificate;
+        valid = found && (token->token.certificate || token->token.generation != 0);
     } else {
         uint32_t i = token_place(all, who->id, &found);
         token = found ? all->tokens[i] : token;
@@ -472,12 +563,16 @@ bool statemachine_identify(const struct statemachine *sm, const struct who *who,
     return true;
 }
 
-bool statemachine_has_token(const struct statemachine *sm, uint64_t token)
+bool statemachine_admits(const struct statemachine *sm, const struct command *command)
 {
     const struct identities *all = sm->identities;
     bool found;
-    uint32_t i = token_place(all, token, &found);
-    return found && !has_expired(&all->tokens[i]->token, all->clock_ms);
+    if (command->as == 0)
+        return all->enabled == NULL || command->vouched || command->type == COMMAND_ANNOUNCE ||
+               command->type == COMMAND_TIME;
+    uint32_t i = token_place(all, command->as, &found);
+    return found && !has_expired(&all->tokens[i]->token, all->clock_ms) &&
+           command->generation == all->tokens[i]->token.generation;
 }
 
 static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
@@ -485,6 +580,9 @@ static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
     enum auth_access access = kv_op_writes(op) ? ACCESS_WRITE : ACCESS_READ;
     if (op->type == KV_SKIP)
         return true;
+    bool reveals = op->type == KV_ADD || op->condition != CONDITION_NONE;
+    if (reveals && !auth_may_key(rights, ACCESS_READ, op->key))
+        return false;
     if (op->ranged)
         return auth_may_range(rights, access, op->key, op->end);
     return kv_op_has_prefix(op) ? auth_may_prefix(rights, access, op->key) : auth_may_key(rights, access, op->key);
@@ -522,7 +620,8 @@ void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struc
 {
     const struct identities *all = sm->identities;
     bool found;
-    uint32_t at = token_place(all, token, &found);
+    uint32_t at = name_place(all, list->user, &found);
+    at = token_place(all, found ? all->by_name[at]->token.id : token, &found);
     list->n_roles = list->n_tokens = 0;
     for (uint32_t i = 0; !list->own && i < all->n_tokens; i++)
         list->tokens[list->n_tokens++] = blob_ref(all->tokens[i]->row);
@@ -566,6 +665,7 @@ static enum err load_one(struct statemachine *sm, struct slice key, struct slice
     unsigned char wanted[AUTH_KEY_MAX];
     struct auth_role role;
     struct auth_token token;
+    struct auth_edit edit;
     bool valid = false;
     switch (*(const char *)key.data) {
     case KEY_ROLE:
@@ -575,6 +675,11 @@ static enum err load_one(struct statemachine *sm, struct slice key, struct slice
     case KEY_TOKEN:
         valid = token_decode(value, &token) && slice_equal(key, token_key(token.id, wanted)) &&
                 keep_token(all, value);
+        break;
+    case KEY_ENABLED:
+        valid = key.size == 1 && edit_decode(value, &edit) && edit.kind == EDIT_ENABLE;
+        if (valid)
+            all->enabled = blob_copy(value);
         break;
     case KEY_CLOCK:
         valid = load_clock(all, key, value);
@@ -613,5 +718,7 @@ void identities_fini(struct statemachine *sm)
         free_role(all->roles[i]);
     for (uint32_t i = 0; all != NULL && i < all->n_tokens; i++)
         free_token(all->tokens[i]);
+    if (all != NULL)
+        blob_unref(all->enabled);
     free(all);
 }

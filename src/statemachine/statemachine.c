@@ -243,7 +243,7 @@ bool statemachine_unsaved(const struct statemachine *sm)
 
 bool statemachine_urgent(const struct statemachine *sm)
 {
-    return sm->doubt_unsaved;
+    return sm->doubt_unsaved || sm->urgent;
 }
 
 enum state_doubt statemachine_doubt(const struct statemachine *sm)
@@ -275,6 +275,7 @@ struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied
     ASSERT(!sm->sealed_out && !sm->reading);
     if (!statemachine_unsaved(sm))
         return NULL;
+    sm->urgent = false;
     sm->bootstrapped = false;
     past_forget(sm);
     put_meta(sm);

@@ -75,6 +75,7 @@ struct statemachine {
     bool doubt_unsaved;
     bool failed;        /* the store did, perhaps within an entry: nothing is sealed any more */
     bool reading;       /* between read_begin and read_end */
+    bool urgent;        /* the open table is to be flushed at once */
     bool applying;      /* within a call of apply: the stage is seen */
     struct kv_count *followed; /* or NULL */
     struct past *past;  /* is read, or NULL */

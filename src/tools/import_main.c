@@ -7,7 +7,7 @@
 
 #include <inttypes.h>
 
-enum { PASSWORD_SIZE_MAX = 1024, IMPORT_REFUSED = 1 };
+enum { PASSWORD_FILE_MAX = 1024, IMPORT_REFUSED = 1 };
 
 struct import {
     struct connect connect;
@@ -46,7 +46,7 @@ static int fail_source(const struct gateway *etcd)
 static int open_source(struct import *import, const char *endpoint)
 {
     struct gateway *etcd = &import->etcd;
-    char password[PASSWORD_SIZE_MAX + 1];
+    char password[PASSWORD_FILE_MAX + 1];
     size_t size = strlen(endpoint);
     const char *scheme = etcd->cacert != NULL || etcd->cert != NULL ? "https://" : "http://";
     if (strncmp(endpoint, "http://", 7) == 0 || strncmp(endpoint, "https://", 8) == 0)
@@ -60,7 +60,7 @@ static int open_source(struct import *import, const char *endpoint)
         return usage_error("give both --etcd-user and --etcd-password-file");
     if (import->user == NULL)
         return COMMAND_OK;
-    if (!secret_file_read(import->password_file, PASSWORD_SIZE_MAX, password, &size, etcd->why))
+    if (!secret_file_read(import->password_file, PASSWORD_FILE_MAX, password, &size, etcd->why))
         return usage_error("%s", etcd->why);
     password[strcspn(password, "\r\n")] = '\0';
     return import_log_in(etcd, import->user, password) ? COMMAND_OK : fail_source(etcd);

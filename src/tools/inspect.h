@@ -40,6 +40,8 @@ int inspect_close(struct inspect *inspect, struct look *look, const char *what, 
 /* inspect_auth.c: roles and tokens, without the digests of secrets.  `bytes`: a command that sets one. */
 void inspect_write_role(FILE *out, struct slice bytes);
 void inspect_write_role_json(struct json *json, struct slice bytes);
+void inspect_write_edit(FILE *out, struct slice bytes);
+void inspect_write_edit_json(struct json *json, struct slice bytes);
 void inspect_write_token(FILE *out, struct slice bytes);
 void inspect_write_token_json(struct json *json, struct slice bytes);
 void inspect_write_lease(FILE *out, const struct lease_info *lease);

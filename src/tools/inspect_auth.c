@@ -7,11 +7,6 @@
 
 enum { KEY_SHOWN_MAX = 128 };
 
-static const char *access_name(const struct auth_permission *permission)
-{
-    return permission->access == ACCESS_WRITE ? "write" : "read";
-}
-
 /* ---- roles */
 
 static void write_areas(FILE *out, uint32_t areas)
@@ -25,6 +20,37 @@ static void write_areas(FILE *out, uint32_t areas)
         }
 }
 
+static void write_permission(FILE *out, const struct auth_permission *permission)
+{
+    if (permission->scope == SCOPE_ADMIN) {
+        write_areas(out, permission->areas);
+        return;
+    }
+    fprintf(out, "%s %s ", auth_access_name(permission->access),
+            auth_scope_name(permission->scope));
+    text_quote(out, permission->key, KEY_SHOWN_MAX);
+    if (permission->end.size > 0) {
+        fputs(" end ", out);
+        text_quote(out, permission->end, KEY_SHOWN_MAX);
+    }
+}
+
+static void write_permission_json(struct json *json, const struct auth_permission *permission)
+{
+    if (permission->scope == SCOPE_ADMIN) {
+        json_open(json, "admin", '[');
+        for (uint32_t area = 1; area < AREA_ALL; area <<= 1)
+            if ((permission->areas & area) != 0)
+                json_text(json, NULL, auth_area_name(area));
+        json_close(json, ']');
+        return;
+    }
+    json_bytes(json, auth_scope_name(permission->scope), permission->key);
+    if (permission->end.size > 0)
+        json_bytes(json, "end", permission->end);
+    json_text(json, "access", auth_access_name(permission->access));
+}
+
 void inspect_write_role(FILE *out, struct slice bytes)
 {
     struct auth_role role;
@@ -32,15 +58,8 @@ void inspect_write_role(FILE *out, struct slice bytes)
         return;
     fprintf(out, "role %.*s:", (int)role.name.size, (const char *)role.name.data);
     for (uint32_t i = 0; i < role.n; i++) {
-        const struct auth_permission *permission = &role.permissions[i];
         fputs(i > 0 ? "; " : " ", out);
-        if (permission->scope == SCOPE_ADMIN) {
-            write_areas(out, permission->areas);
-            continue;
-        }
-        fprintf(out, "%s %s ", access_name(permission),
-                permission->scope == SCOPE_PREFIX ? "prefix" : "key");
-        text_quote(out, permission->key, KEY_SHOWN_MAX);
+        write_permission(out, &role.permissions[i]);
     }
 }
 
@@ -52,18 +71,8 @@ void inspect_write_role_json(struct json *json, struct slice bytes)
     json_string(json, "role", role.name);
     json_open(json, "permissions", '[');
     for (uint32_t i = 0; i < role.n; i++) {
-        const struct auth_permission *permission = &role.permissions[i];
         json_open(json, NULL, '{');
-        if (permission->scope == SCOPE_ADMIN) {
-            json_open(json, "admin", '[');
-            for (uint32_t area = 1; area < AREA_ALL; area <<= 1)
-                if ((permission->areas & area) != 0)
-                    json_text(json, NULL, auth_area_name(area));
-            json_close(json, ']');
-        } else {
-            json_bytes(json, permission->scope == SCOPE_PREFIX ? "prefix" : "key", permission->key);
-            json_text(json, "access", access_name(permission));
-        }
+        write_permission_json(json, &role.permissions[i]);
         json_close(json, '}');
     }
     json_close(json, ']');
@@ -105,6 +114,45 @@ void inspect_write_token_json(struct json *json, struct slice bytes)
         return;
     text_time(token.expires_ms, time);
     json_text(json, "expires", time);
+}
+
+/* ---- edits */
+
+static const char *const edit_names[] = {
+    [EDIT_ENABLE] = "enable auth",                [EDIT_DISABLE] = "disable auth",
+    [EDIT_SET_PASSWORD] = "set password",         [EDIT_ADD_ROLE] = "add",
+    [EDIT_GRANT_ROLE] = "grant role",             [EDIT_REVOKE_ROLE] = "revoke role",
+    [EDIT_GRANT_PERMISSION] = "grant permission", [EDIT_REVOKE_PERMISSION] = "revoke permission",
+};
+
+void inspect_write_edit(FILE *out, struct slice bytes)
+{
+    struct auth_edit edit;
+    if (!edit_decode(bytes, &edit))
+        return;
+    fputs(edit_names[edit.kind], out);
+    if (edit.user.size > 0)
+        fprintf(out, ", user %.*s", (int)edit.user.size, (const char *)edit.user.data);
+    if (edit.role.size > 0)
+        fprintf(out, ", role %.*s", (int)edit.role.size, (const char *)edit.role.data);
+    if (auth_edit_has_permission(edit.kind)) {
+        fputs(": ", out);
+        write_permission(out, &edit.permission);
+    }
+}
+
+void inspect_write_edit_json(struct json *json, struct slice bytes)
+{
+    struct auth_edit edit;
+    if (!edit_decode(bytes, &edit))
+        return;
+    json_text(json, "edit", edit_names[edit.kind]);
+    if (edit.user.size > 0)
+        json_string(json, "user", edit.user);
+    if (edit.role.size > 0)
+        json_string(json, "role", edit.role);
+    if (auth_edit_has_permission(edit.kind))
+        write_permission_json(json, &edit.permission);
 }
 
 /* ---- leases; of one that ends only the id is known */

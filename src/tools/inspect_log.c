@@ -218,6 +218,9 @@ static void write_auth(FILE *out, const struct command *command)
         fputs("set ", out);
         inspect_write_token(out, command->subject);
         break;
+    case COMMAND_EDIT_AUTH:
+        inspect_write_edit(out, command->subject);
+        break;
     case COMMAND_DELETE_ROLE:
     case COMMAND_DELETE_TOKEN:
         fprintf(out, "delete %s %.*s", command->type == COMMAND_DELETE_ROLE ? "role" : "token",
@@ -240,6 +243,8 @@ static void write_auth_json(struct json *json, const struct command *command)
 {
     if (command->type == COMMAND_SET_ROLE)
         inspect_write_role_json(json, command->subject);
+    else if (command->type == COMMAND_EDIT_AUTH)
+        inspect_write_edit_json(json, command->subject);
     else if (command->type == COMMAND_SET_TOKEN)
         inspect_write_token_json(json, command->subject);
     else if (command->type == COMMAND_SET_LEASE || command->type == COMMAND_END_LEASE)

@@ -107,6 +107,10 @@ static void write_auth(FILE *out, struct json *json, const struct look_item *ite
         inspect_write_lease_json(json, &command->lease);
     else if (command->type == COMMAND_SET_LEASE)
         inspect_write_lease(out, &command->lease);
+    else if (command->type == COMMAND_EDIT_AUTH && json != NULL)
+        inspect_write_edit_json(json, item->content);
+    else if (command->type == COMMAND_EDIT_AUTH)
+        inspect_write_edit(out, item->content);
     else if (command->type == COMMAND_SET_ROLE && json != NULL)
         inspect_write_role_json(json, item->content);
     else if (command->type == COMMAND_SET_ROLE)

@@ -300,13 +300,16 @@ static enum err decode_as(struct slice bytes, struct kv_op *ops, struct command 
 {
     struct reader reader = reader_of(bytes);
     read_u8(&reader);
-    read_zeros(&reader, 7);
+    read_zeros(&reader, 3);
+    uint32_t generation = read_u32(&reader);
     uint64_t as = read_u64(&reader);
     struct slice inner = read_slice(&reader, reader.left);
-    if (reader.bad || as == 0)
+    if (reader.bad || (as == 0 && generation != 0))
         return ERR_CORRUPT;
     enum err err = decode_once(inner, true, ops, out);
     out->as = as;
+    out->generation = generation;
+    out->vouched = as == 0;
     return err;
 }
 

@@ -7,17 +7,52 @@ enum {
     PERMISSION_HEADER_SIZE = 8,
     TOKEN_HEADER_SIZE = 8 + 8 + 8 + AUTH_DIGEST_SIZE,
     DELETE_HEADER_SIZE = 8,
+    EDIT_HEADER_SIZE = 8,
     FLAG_CERTIFICATE = 1 << 0,
 };
 
+static void read_into(struct reader *reader, unsigned char *out, size_t size)
+{
+    struct slice bytes = read_slice(reader, size);
+    if (!reader->bad)
+        memcpy(out, bytes.data, size);
+}
+
 /* ---- roles */
+
+static size_t permission_size(const struct auth_permission *permission)
+{
+    return PERMISSION_HEADER_SIZE + permission->key.size + permission->end.size;
+}
+
+static void write_permission(struct writer *writer, const struct auth_permission *permission)
+{
+    write_u8(writer, (uint8_t)permission->scope);
+    write_u8(writer, (uint8_t)permission->access);
+    write_u16(writer, (uint16_t)permission->key.size);
+    write_u16(writer, (uint16_t)permission->areas);
+    write_u16(writer, (uint16_t)permission->end.size);
+    write_slice(writer, permission->key);
+    write_slice(writer, permission->end);
+}
+
+static void read_permission(struct reader *reader, struct auth_permission *out)
+{
+    out->scope = (enum auth_scope)read_u8(reader);
+    out->access = (enum auth_access)read_u8(reader);
+    size_t key_size = read_u16(reader);
+    out->areas = read_u16(reader);
+    size_t end_size = read_u16(reader);
+    out->key = read_slice(reader, key_size);
+    out->end = read_slice(reader, end_size);
+}
 
 struct blob *command_encode_role(const struct auth_role *role)
 {
     size_t size = ROLE_HEADER_SIZE + role->name.size;
     ASSERT(auth_role_valid(role));
     for (uint32_t i = 0; i < role->n; i++)
-        size += PERMISSION_HEADER_SIZE + role->permissions[i].key.size;
+        size += permission_size(&role->permissions[i]);
 
     struct blob *blob = blob_new(size);
     struct writer writer = writer_of(blob->data, size);
@@ -26,14 +61,8 @@ struct blob *command_encode_role(const struct auth_role *role)
     write_u8(&writer, (uint8_t)role->n);
     write_zeros(&writer, 5);
     write_slice(&writer, role->name);
-    for (uint32_t i = 0; i < role->n; i++) {
-        const struct auth_permission *permission = &role->permissions[i];
-        write_u8(&writer, (uint8_t)permission->scope);
-        write_u8(&writer, (uint8_t)permission->access);
-        write_u16(&writer, (uint16_t)permission->key.size);
-        write_u32(&writer, permission->areas);
-        write_slice(&writer, permission->key);
-    }
+    for (uint32_t i = 0; i < role->n; i++)
+        write_permission(&writer, &role->permissions[i]);
     ASSERT(writer.left == 0);
     return blob;
 }
@@ -48,14 +77,8 @@ bool role_decode(struct slice bytes, struct auth_role *out)
     out->name = read_slice(&reader, name_size);
     if (reader.bad || type != COMMAND_SET_ROLE || out->n > ROLE_PERMISSIONS_MAX)
         return false;
-    for (uint32_t i = 0; i < out->n; i++) {
-        struct auth_permission *permission = &out->permissions[i];
-        permission->scope = (enum auth_scope)read_u8(&reader);
-        permission->access = (enum auth_access)read_u8(&reader);
-        size_t key_size = read_u16(&reader);
-        permission->areas = read_u32(&reader);
-        permission->key = read_slice(&reader, key_size);
-    }
+    for (uint32_t i = 0; i < out->n; i++)
+        read_permission(&reader, &out->permissions[i]);
     return reader_ended(&reader) && auth_role_valid(out);
 }
 
@@ -63,7 +86,8 @@ bool role_decode(struct slice bytes, struct auth_role *out)
 
 struct blob *command_encode_token(const struct auth_token *token)
 {
-    size_t size = TOKEN_HEADER_SIZE + token->name.size;
+    struct slice salt = slice_of(token->salt, token->generation != 0 ? sizeof token->salt : 0);
+    size_t size = TOKEN_HEADER_SIZE + token->name.size + salt.size;
     ASSERT(auth_token_valid(token));
     for (uint32_t i = 0; i < token->n_roles; i++)
         size += 1 + token->roles[i].size;
@@ -74,7 +98,7 @@ struct blob *command_encode_token(const struct auth_token *token)
     write_u8(&writer, (uint8_t)token->name.size);
     write_u8(&writer, (uint8_t)token->n_roles);
     write_u8(&writer, token->certificate ? FLAG_CERTIFICATE : 0);
-    write_zeros(&writer, 4);
+    write_u32(&writer, token->generation);
     write_u64(&writer, token->id);
     write_u64(&writer, token->expires_ms);
     write_slice(&writer, slice_of(token->digest, sizeof token->digest));
@@ -83,6 +107,7 @@ struct blob *command_encode_token(const struct auth_token *token)
         write_u8(&writer, (uint8_t)token->roles[i].size);
         write_slice(&writer, token->roles[i]);
     }
+    write_slice(&writer, salt);
     ASSERT(writer.left == 0);
     return blob;
 }
@@ -94,7 +119,7 @@ bool token_decode(struct slice bytes, struct auth_token *out)
     size_t name_size = read_u8(&reader);
     out->n_roles = read_u8(&reader);
     uint8_t flags = read_u8(&reader);
-    read_zeros(&reader, 4);
+    out->generation = read_u32(&reader);
     out->id = read_u64(&reader);
     out->expires_ms = read_u64(&reader);
     struct slice digest = read_slice(&reader, sizeof out->digest);
@@ -108,7 +133,59 @@ bool token_decode(struct slice bytes, struct auth_token *out)
         size_t size = read_u8(&reader);
         out->roles[i] = read_slice(&reader, size);
     }
+    memset(out->salt, 0, sizeof out->salt);
+    if (out->generation != 0)
+        read_into(&reader, out->salt, sizeof out->salt);
     return reader_ended(&reader) && auth_token_valid(out);
+}
+
+/* ---- edits */
+
+struct blob *command_encode_edit(const struct auth_edit *edit)
+{
+    size_t size = EDIT_HEADER_SIZE + edit->user.size + edit->role.size;
+    ASSERT(auth_edit_valid(edit));
+    if (auth_edit_has_permission(edit->kind))
+        size += permission_size(&edit->permission);
+    if (edit->kind == EDIT_SET_PASSWORD)
+        size += sizeof edit->salt + sizeof edit->digest;
+
+    struct blob *blob = blob_new(size);
+    struct writer writer = writer_of(blob->data, size);
+    write_u8(&writer, COMMAND_EDIT_AUTH);
+    write_u8(&writer, (uint8_t)edit->kind);
+    write_u8(&writer, (uint8_t)edit->user.size);
+    write_u8(&writer, (uint8_t)edit->role.size);
+    write_zeros(&writer, 4);
+    write_slice(&writer, edit->user);
+    write_slice(&writer, edit->role);
+    if (auth_edit_has_permission(edit->kind))
+        write_permission(&writer, &edit->permission);
+    if (edit->kind == EDIT_SET_PASSWORD) {
+        write_slice(&writer, slice_of(edit->salt, sizeof edit->salt));
+        write_slice(&writer, slice_of(edit->digest, sizeof edit->digest));
+    }
+    ASSERT(writer.left == 0);
+    return blob;
+}
+
+bool edit_decode(struct slice bytes, struct auth_edit *out)
+{
+    struct reader reader = reader_of(bytes);
+    uint8_t type = read_u8(&reader);
+    *out = (struct auth_edit){ .kind = (enum auth_edit_kind)read_u8(&reader) };
+    size_t user_size = read_u8(&reader);
+    size_t role_size = read_u8(&reader);
+    read_zeros(&reader, 4);
+    out->user = read_slice(&reader, user_size);
+    out->role = read_slice(&reader, role_size);
+    if (auth_edit_has_permission(out->kind))
+        read_permission(&reader, &out->permission);
+    if (out->kind == EDIT_SET_PASSWORD) {
+        read_into(&reader, out->salt, sizeof out->salt);
+        read_into(&reader, out->digest, sizeof out->digest);
+    }
+    return type == COMMAND_EDIT_AUTH && reader_ended(&reader) && auth_edit_valid(out);
 }
 
 /* ---- the others */
@@ -145,11 +222,18 @@ struct blob *command_encode_time(void)
 
 struct blob *command_encode_as(uint64_t token, struct slice command)
 {
-    ASSERT(token != 0 && command.size > 0 && command.size <= COMMAND_SIZE_MAX - COMMAND_AS_SIZE);
+    ASSERT(token != 0);
+    return command_encode_as_user(token, 0, command);
+}
+
+struct blob *command_encode_as_user(uint64_t token, uint32_t generation, struct slice command)
+{
+    ASSERT(command.size > 0 && command.size <= COMMAND_SIZE_MAX - COMMAND_AS_SIZE);
     struct blob *blob = blob_new(COMMAND_AS_SIZE + command.size);
     struct writer writer = writer_of(blob->data, blob->size);
     write_u8(&writer, COMMAND_AS);
-    write_zeros(&writer, 7);
+    write_zeros(&writer, 3);
+    write_u32(&writer, generation);
     write_u64(&writer, token);
     write_slice(&writer, command);
     return blob;
@@ -204,6 +288,9 @@ enum err command_decode_auth(struct slice bytes, struct command *out)
     case COMMAND_DELETE_ROLE:
     case COMMAND_DELETE_TOKEN:
         return decode_delete(bytes, out);
+    case COMMAND_EDIT_AUTH:
+        *out = (struct command){ .type = type, .subject = bytes };
+        return edit_decode(bytes, &(struct auth_edit){ 0 }) ? OK : ERR_CORRUPT;
     case COMMAND_TIME:
         return decode_time(bytes, out);
     default:

@@ -24,7 +24,11 @@ static struct blob *encode_auth(const struct command *command)
 {
     struct auth_role role;
     struct auth_token token;
+    struct auth_edit edit;
     switch (command->type) {
+    case COMMAND_EDIT_AUTH:
+        FUZZ_MUST(edit_decode(command->subject, &edit));
+        return command_encode_edit(&edit);
     case COMMAND_SET_ROLE:
         FUZZ_MUST(role_decode(command->subject, &role) && auth_role_valid(&role));
         return command_encode_role(&role);
@@ -89,8 +93,8 @@ static void fuzz_command(struct slice bytes)
         blob_unref(again);
         again = once;
     }
-    if (command.as != 0) {
-        struct blob *as = command_encode_as(command.as, blob_slice(again));
+    if (command.as != 0 || command.vouched) {
+        struct blob *as = command_encode_as_user(command.as, command.generation, blob_slice(again));
         blob_unref(again);
         again = as;
     }

@@ -211,6 +211,57 @@ START_TEST(who_has_no_roles_has_no_clock)
 }
 END_TEST
 
+static enum err edit(struct machine *m, struct auth_edit change)
+{
+    return machine_apply(m, command_encode_edit(&change))->err;
+}
+
+static enum err as_user(struct machine *m, uint64_t id, uint32_t generation, struct blob *command)
+{
+    struct blob *tied = command_encode_as_user(id, generation, blob_slice(command));
+    blob_unref(command);
+    return machine_apply(m, tied)->err;
+}
+
+START_TEST(enabled_auth_refuses_the_entries_behind_it)
+{
+    const struct auth_edit enable = { .kind = EDIT_ENABLE }, disable = { .kind = EDIT_DISABLE };
+    const struct kv_op write = op_set("app/a", "2");
+    struct machine m;
+    begin(&m);
+    machine_apply(&m, token_of(9, "root", "root", 0));
+    ck_assert_int_eq(edit(&m, enable), OK);
+    ck_assert(statemachine_urgent(m.sm));
+    ck_assert_int_eq(machine_apply(&m, batch_of(&write, 1))->err, ERR_UNAUTHENTICATED);
+    ck_assert_int_eq(edit(&m, disable), ERR_UNAUTHENTICATED);
+    ck_assert_int_eq(as_user(&m, 1, 0, command_encode_edit(&disable)), ERR_FORBIDDEN);
+    ck_assert_int_eq(machine_apply(&m, command_encode_time())->err, OK);
+    ck_assert_int_eq(as_user(&m, 0, 0, batch_of(&write, 1)), OK);
+    expect_sound_digest(&m);
+    ck_assert_int_eq(as_user(&m, 9, 0, command_encode_edit(&disable)), OK);
+    ck_assert_int_eq(machine_apply(&m, batch_of(&write, 1))->err, OK);
+    expect_sound_digest(&m);
+    machine_fini(&m);
+}
+END_TEST
+
+START_TEST(a_new_password_refuses_the_entries_behind_it)
+{
+    const struct auth_edit password = { .kind = EDIT_SET_PASSWORD, .user = slice_text("one"),
+                                        .digest = { 1 } };
+    const struct kv_op write = op_set("app/a", "2");
+    struct machine m;
+    begin(&m);
+    for (uint32_t old = 0; old < 2; old++) {
+        ck_assert_int_eq(edit(&m, password), OK);
+        ck_assert_int_eq(as_user(&m, 1, old, batch_of(&write, 1)), ERR_UNAUTHENTICATED);
+        ck_assert_int_eq(as_user(&m, 1, old + 1, batch_of(&write, 1)), OK);
+    }
+    expect_sound_digest(&m);
+    machine_fini(&m);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -218,6 +269,7 @@ int main(void)
         a_crash_changes_no_judgement, a_deleted_role_leaves_its_tokens_for_good, names_and_ids_are_unique,
         only_the_area_auth_changes_roles_and_tokens, there_are_limits_and_expired_tokens_make_room,
         who_has_no_roles_has_no_clock,
+        enabled_auth_refuses_the_entries_behind_it, a_new_password_refuses_the_entries_behind_it,
     };
     return run_tests("roles and tokens", tests, sizeof tests / sizeof tests[0], 30);
 }

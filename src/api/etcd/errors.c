@@ -18,6 +18,12 @@ struct rpc_error error_of(enum err err, const char *message)
         return ETCD_ERROR(OUT_OF_RANGE, "mvcc: required revision has been compacted");
     case ERR_TOO_LARGE:
         return ETCD_TOO_LARGE;
+    case ERR_NO_ROLE:
+        return ETCD_ERROR(FAILED_PRECONDITION, "role name not found");
+    case ERR_NO_TOKEN:
+        return ETCD_ERROR(FAILED_PRECONDITION, "user name not found");
+    case ERR_TOKEN_EXISTS:
+        return ETCD_ERROR(FAILED_PRECONDITION, "user name already exists");
     case ERR_NO_LEASE:
         return ETCD_ERROR(NOT_FOUND, "requested lease not found");
     case ERR_OLDER_MEMBER:

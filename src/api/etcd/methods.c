@@ -9,6 +9,7 @@
 #define KV "etcdserverpb.KV/"
 #define MEMBER "etcdserverpb.Cluster/Member"
 #define MAINTENANCE "etcdserverpb.Maintenance/"
+#define AUTH "etcdserverpb.Auth/"
 #define LEASE "etcdserverpb.Lease/Lease"
 #define ELECTION "v3electionpb.Election/"
 
@@ -45,6 +46,25 @@ static const struct method methods[] = {
     METHOD(MAINTENANCE "HashKV", "/maintenance/hashkv", hash_request, hash_keys, OTHER, OPERATE),
     METHOD(MAINTENANCE "Snapshot", "/maintenance/snapshot", empty, snapshot, OTHER, BACKUP),
     METHOD("grpc.health.v1.Health/Check", "", health_request, health, OTHER, PROBE),
+
+    METHOD(AUTH "Authenticate", "/auth/authenticate", name_request, login, WRITE, NOTHING),
+    METHOD(AUTH "AuthEnable", "/auth/enable", empty, auth_enable, WRITE, AUTH),
+    METHOD(AUTH "AuthDisable", "/auth/disable", empty, auth_disable, WRITE, AUTH),
+    METHOD(AUTH "UserAdd", "/auth/user/add", name_request, user_add, WRITE, AUTH),
+    METHOD(AUTH "UserDelete", "/auth/user/delete", name_request, user_delete, WRITE, AUTH),
+    METHOD(AUTH "UserChangePassword", "/auth/user/changepw", name_request, password, WRITE, AUTH),
+    METHOD(AUTH "UserGrantRole", "/auth/user/grant", grant_role_request, user_grant, WRITE, AUTH),
+    METHOD(AUTH "UserRevokeRole", "/auth/user/revoke", revoke_role_request, user_revoke, WRITE,
+           AUTH),
+    METHOD(AUTH "RoleAdd", "/auth/role/add", name_request, role_add, WRITE, AUTH),
+    METHOD(AUTH "RoleDelete", "/auth/role/delete", role_request, role_delete, WRITE, AUTH),
+    METHOD(AUTH "RoleGrantPermission", "/auth/role/grant", permit_request, role_grant, WRITE, AUTH),
+    METHOD(AUTH "RoleRevokePermission", "/auth/role/revoke", role_request, role_revoke, WRITE,
+           AUTH),
+    METHOD(AUTH "UserGet", "/auth/user/get", name_request, user_get, READ, IDENTITY),
+    METHOD(AUTH "UserList", "/auth/user/list", empty, user_list, READ, AUTH),
+    METHOD(AUTH "RoleGet", "/auth/role/get", role_request, role_get, READ, IDENTITY),
+    METHOD(AUTH "RoleList", "/auth/role/list", empty, role_list, READ, AUTH),
 
     METHOD("v3lockpb.Lock/Lock", "/lock/lock", lock_request, lock, WRITE, KEYS),
     METHOD("v3lockpb.Lock/Unlock", "/lock/unlock", unlock_request, unlock, WRITE, KEYS),

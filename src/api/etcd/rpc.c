@@ -81,13 +81,24 @@ void rpc_fail(struct call *call, struct rpc_error error)
     }
 }
 
+static const char *credential_of(const struct call *call)
+{
+    const char *name = call->rpc->grpc != NULL ? "token" : "Grpc-Metadata-Token";
+    const char *given = http_request_header(call->http, name);
+    if (given == NULL)
+        given = http_request_header(call->http, "Authorization");
+    return given != NULL && given[0] != '\0' ? given : NULL;
+}
+
 /* Clients take "too many requests" and "no leader" for "not applied", and a timeout for "unknown". */
 static void fail_with(struct call *call, const struct failure *failure)
 {
     enum err err = failure->outcome == OUTCOME_NOT_APPLIED ? failure->problem->err : ERR_TIMEOUT;
     struct rpc_error error = error_of(err, failure->problem->message);
-    if (err == ERR_UNAUTHENTICATED && call->op.who.kind == WHO_NOBODY)
-        error = ETCD_ERROR(INVALID_ARGUMENT, "user name is empty");
+    if (err == ERR_UNAUTHENTICATED && call->op.who.kind == WHO_CERTIFICATE)
+        error = error_of(ERR_FORBIDDEN, NULL);
+    else if (err == ERR_UNAUTHENTICATED && call->http != NULL && credential_of(call) == NULL)
+        error = ETCD_NO_USER;
     if (err == ERR_FORBIDDEN && call->op.err != ERR_FORBIDDEN) /* by the rules for browsers */
         error.text = failure->problem->message;
     rpc_fail(call, error);
@@ -161,7 +172,7 @@ bool rpc_failed(struct call *call, uint32_t n_results)
 
 void rpc_begin(struct call *call, const struct method *method)
 {
-    static const struct dialect etcd = { fail_with, free_rpc };
+    static const struct dialect etcd = { fail_with, free_rpc, credential_of };
     call->rpc = memory_new(sizeof *call->rpc);
     call->rpc->method = method;
     call->rpc->grpc = grpc_stream_of(call->http);

@@ -46,6 +46,7 @@ struct call *stream_child(struct call *call, size_t room_size)
 {
     struct call *child = call_new(call->front, NULL);
     child->op.who = call->op.who;
+    child->op.need = call->op.need;
     child->parameters = call->parameters;
     child->room = memory_new(room_size);
     TAILQ_INSERT_TAIL(&call->rpc->stream->children, child, link);

@@ -11,6 +11,28 @@ void etcd_delete(struct call *call);
 void etcd_txn(struct call *call);
 void etcd_compact(struct call *call);
 
+/* auth_login.c */
+void etcd_login(struct call *call);
+
+/* auth_service.c */
+void etcd_auth_enable(struct call *call);
+void etcd_auth_disable(struct call *call);
+void etcd_user_add(struct call *call);
+void etcd_user_delete(struct call *call);
+void etcd_password(struct call *call);
+void etcd_user_grant(struct call *call);
+void etcd_user_revoke(struct call *call);
+void etcd_role_add(struct call *call);
+void etcd_role_delete(struct call *call);
+void etcd_role_grant(struct call *call);
+void etcd_role_revoke(struct call *call);
+
+/* auth_lists.c */
+void etcd_user_get(struct call *call);
+void etcd_user_list(struct call *call);
+void etcd_role_get(struct call *call);
+void etcd_role_list(struct call *call);
+
 /* watch_service.c */
 void etcd_watch(struct call *call);
 
