@@ -56,8 +56,12 @@ class Writer(threading.Thread):
         while not self.ended:
             node = self.cluster.nodes[self.written % len(self.cluster.nodes)]
             with node.client(timeout=5) as db, contextlib.suppress(holdfast.Unavailable):
-                db.put(f"key{self.written}", "x")
-                self.written += 1
+                try:
+                    db.put(f"key{self.written}", "x")
+                    self.written += 1
+                except holdfast.Error as error:
+                    if error.code != "older_member": # the retry after a lost answer was refused
+                        raise
 
     def wait_more(self, more=20):
         wanted = self.written + more
