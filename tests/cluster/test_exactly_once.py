@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""curl and libholdfast count through proxies that cut connections: the counters are exact.
+"""curl, libholdfast and Python count through proxies that cut connections: the counts are exact.
 
 HOLDFAST_INCREMENTS: how many by each kind of client (1000)."""
+import asyncio
+import concurrent.futures
 import contextlib
 import os
 import random
@@ -14,7 +16,7 @@ import threading
 import time
 import unittest
 
-from cluster import CALM, PATIENCE, Cluster, SharedCluster, main, number, wait_for
+from cluster import CALM, PATIENCE, Cluster, SharedCluster, holdfast, main, number, wait_for
 from test_idempotency import ask, run
 
 INCREMENTS = number("HOLDFAST_INCREMENTS", 1000)
@@ -99,13 +101,34 @@ class Counting(SharedCluster):
         command = [CLIENT, ",".join(c.url for c in cutters), how, f"library-{how}", str(each)]
         self.count(f"library-{how}", [command] * clients, clients * each, cutters)
 
+    def stored(self):
+        self.cluster.wait_applied()
+        return ask(self.cluster.nodes[0], "GET", "/stats").json()["raft"]["idempotency_keys"]
+
     def test_library(self):
-        def stored():
-            self.cluster.wait_applied()
-            return ask(self.cluster.nodes[0], "GET", "/stats").json()["raft"]["idempotency_keys"]
-        before = stored()
+        before = self.stored()
         self.library("add", 10, INCREMENTS // 10, 25)
-        self.assertLess(stored() - before, INCREMENTS / 2, "most keys are acknowledged")
+        self.assertLess(self.stored() - before, INCREMENTS / 2, "most keys are acknowledged")
+
+    def test_python(self):
+        cutters, each = self.proxies(25), INCREMENTS // 20
+        options = {"nodes": cutters, "follow_leader": False}
+
+        async def add(db):
+            return [await db.add("python") for _ in range(each)]
+
+        async def tasks():
+            async with self.cluster.client(kind=holdfast.AsyncClient, **options) as db:
+                return await asyncio.gather(*(add(db) for _ in range(10)))
+
+        before = self.stored()
+        with concurrent.futures.ThreadPoolExecutor(10) as pool, \
+                self.cluster.client(**options) as db:
+            threads = pool.map(lambda _: [db.add("python") for _ in range(each)], range(10))
+            values = sum([*asyncio.run(tasks()), *threads], [])
+        self.count("python", [], 20 * each, cutters)
+        self.assertEqual(len(set(values)), 20 * each, "each increment got its own answer")
+        self.assertLess(self.stored() - before, INCREMENTS * 0.8, "keys are acknowledged")
 
     def test_library_under_a_lock(self):
         self.library("lock", 5, max(15, INCREMENTS // 500), 10)
