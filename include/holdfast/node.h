@@ -196,6 +196,7 @@ struct op {
     struct blob *command;          /* WRITE: an encoded command; the reference is the op's.  Once an identity was found it
                                       carries that, too: command_unwrap */
     struct slice trace;            /* WRITE: empty, or FORWARD_TRACE_SIZE bytes for the leader */
+    raft_term only_term;           /* WRITE: dropped unless proposed in this term; 0: any */
     bool local_only;               /* WRITE: do not forward; ERR_NO_LEADER on a follower */
     enum consistency consistency;  /* READ, GET, LIST, as are the next two */
     uint64_t min_revision;         /* wait until the store has it; 0: none */
@@ -253,7 +254,7 @@ struct op {
     uint64_t node_a, node_b, node_us;
     uint32_t node_state;
     struct past *past;
-    bool node_keeps; /* it waits in leases_keep */
+    raft_term node_keeps; /* it waits in leases_keep since this term; 0: it does not */
     bool node_resent; /* an earlier copy of this write may have been applied */
     uint32_t node_answer_bytes; /* reserved for storing its result */
     void *node_p;

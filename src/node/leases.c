@@ -7,6 +7,7 @@
  *   leader was elected after that moment, and gives each lease its full time again.
  * - Once the end was proposed there is no way back in this term: the entry may be applied whatever this node answers.  A
  *   later leader has applied it, or its log does not have it, before it answers a keepalive.
+ * - An end that still waits to be proposed is dropped with its term, even if this node leads again.
  *
  * The state machine keeps the leases sorted by `due_ms`.  After an election they are looked at when their old time has come,
  * so that a change of the leader costs nothing. */
@@ -55,7 +56,7 @@ bool leases_is_kept(const struct op *op)
 
 void leases_keep(struct node *node, struct op *op)
 {
-    op->node_keeps = true;
+    op->node_keeps = node->term;
     op->result = NULL;
     op->outcome = OUTCOME_NOT_APPLIED;
     reads_submit_admission(node, op);
@@ -92,9 +93,13 @@ bool leases_confirmed(struct node *node, struct op *op)
     struct kv_result renewed = { 0 };
     struct command command;
     struct command_result result = { .revision = statemachine_revision(node->sm), .n = 1, .results = &renewed };
-    if (!op->node_keeps)
+    if (op->node_keeps == 0)
         return false;
-    op->node_keeps = false;
+    if (op->node_keeps != node->term && node->role == RAFT_LEADER) {
+        leases_keep(node, op); /* an end may be in the log behind an earlier term's read index */
+        return true;
+    }
+    op->node_keeps = 0;
     op->err = command_decode(blob_slice(op->command), none, &command) != OK || command.type != COMMAND_KEEP_LEASE
                   ? ERR_BAD_REQUEST : renew(node, &command, &renewed);
     if (op->err == OK) {

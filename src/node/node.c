@@ -308,7 +308,7 @@ enum err node_new(const struct node_config *config, const struct node_host *host
 
 void node_submit(struct node *node, struct op *op)
 {
-    op->node_keeps = false;
+    op->node_keeps = 0;
     if (op->at_leader && status_leads_elsewhere(node, op))
         return;
     enum access access = access_submit(node, op);

@@ -498,10 +498,22 @@ static void resend_repeatable(struct node *node)
     }
 }
 
+static void drop_outdated(struct node *node)
+{
+    struct op *op, *next;
+    TAILQ_FOREACH_SAFE (op, &node->writes->gathering, link, next) {
+        if (op->only_term == 0 || op->only_term == node->term)
+            continue;
+        TAILQ_REMOVE(&node->writes->gathering, op, link);
+        done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
+    }
+}
+
 /* The old leader may still answer for a moment, but not later. */
 void writes_new_leader(struct node *node)
 {
     node->writes->wide_index = 0;
+    drop_outdated(node);
     resend_repeatable(node);
     uint64_t soon = node_now(node) + node->config.election_min_ms;
     struct op *op;

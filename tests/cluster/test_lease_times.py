@@ -82,6 +82,9 @@ class Holders:
         for watcher in watchers:
             watcher.result()
         margins = [self.ended[key] - until for key, until in self.promised.items()]
+        for key, margin in zip(self.promised, margins):
+            if margin < 0:
+                print(f"{key} ended {-margin:.4f} s early")
         print(f"{len(margins)} leases with {len(self.renewals)} renewals ended "
               f"{min(margins):.4f} to {max(margins):.3f} s after their time")
         return margins
