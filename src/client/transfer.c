@@ -110,7 +110,7 @@ static size_t on_header(char *line, size_t size, size_t n, void *arg)
     size_t bytes = size * n;
     take_snapshot_header(&exchange->snapshot, line, bytes);
     if (header_value(line, bytes, "Holdfast-Leader", text, sizeof(exchange->leader))) {
-        snprintf(exchange->leader, sizeof(exchange->leader), "%s", text);
+        memcpy(exchange->leader, text, strlen(text) + 1);
     } else if (header_value(line, bytes, "Holdfast-Revision", text, sizeof(text))) {
         exchange->revision = strtoull(text, NULL, 10);
     } else if (header_value(line, bytes, "Retry-After", text, sizeof(text))) {
