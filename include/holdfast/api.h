@@ -25,6 +25,7 @@ typedef bool api_reload_fn(void *arg, struct reloaded *out, char *why);
 
 struct api_config {
     const char *listen;              /* host:port */
+    bool open_discovery;             /* /version and etcd's member list need no identity */
     bool redirect;                   /* answer 307 instead of forwarding */
     uint32_t default_timeout_ms, max_timeout_ms; /* of a request; ?timeout= chooses */
     uint32_t idempotency_window_ms;

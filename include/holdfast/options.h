@@ -33,6 +33,7 @@ struct options {
     char replace[ADDRESS_MAX + 1];    /* whose place is taken in joining, or "" */
     char data_dir[OPTION_PATH_MAX];   /* the node's own directory is data_dir/id */
     size_t storage;                   /* enum storage_kind */
+    bool open_discovery;
     bool redirect;
     char allow_hosts[OPTION_LIST_MAX];   /* names in Host that lead to this node, besides its own */
     char allow_origins[OPTION_LIST_MAX]; /* of web pages that may use this node */

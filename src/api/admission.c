@@ -123,10 +123,16 @@ static void refused(struct call *call)
     call_fail(call, &problem);
 }
 
+static bool is_open(const struct call *call)
+{
+    return call->route->needs == NEEDS_NOTHING ||
+           (call->route->needs == NEEDS_DISCOVERY && call->front->api->config.open_discovery);
+}
+
 static bool identify(struct call *call, struct problem *problem)
 {
     char why[WHY_MAX];
-    if (call->route != NULL && call->route->needs == NEEDS_NOTHING) {
+    if (call->route != NULL && is_open(call)) {
         call->op.who.kind = call_needs_identity(call) ? WHO_NOBODY : WHO_ANYONE;
         return true;
     }
@@ -194,7 +200,7 @@ void admission_handle(struct call *call)
 {
     enum who_kind kind = call->op.who.kind;
     enum route_needs needs = call->route->needs;
-    if (kind == WHO_ANYONE || kind == WHO_ROOT || kind == WHO_NODE || needs == NEEDS_NOTHING ||
+    if (kind == WHO_ANYONE || kind == WHO_ROOT || kind == WHO_NODE || is_open(call) ||
         (needs == NEEDS_KEYS && !is_suspect(call))) {
         call->route->handle(call);
         return;

@@ -16,6 +16,7 @@
 enum route_needs {
     NEEDS_PROBE = 1,   /* open to everybody, and never limited: it is to tell how the node is */
     NEEDS_NOTHING,     /* open to everybody */
+    NEEDS_DISCOVERY,   /* an identity; nothing with --open-discovery */
     NEEDS_IDENTITY,    /* any valid one */
     NEEDS_KEYS,        /* the node judges the operation by the keys that it touches */
     NEEDS_MEMBERS,     /* these are areas of administrators (auth.h) */

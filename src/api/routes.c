@@ -83,7 +83,7 @@ static const struct route table[] = {
     ROUTE(READ_METHODS, "/livez", false, "GET /livez", CLASS_OTHER, PARAM_VERBOSE, health_livez, FOR_CLIENTS, PROBE),
     ROUTE(READ_METHODS, "/readyz", false, "GET /readyz", CLASS_OTHER, PARAM_VERBOSE, health_readyz, FOR_CLIENTS, PROBE),
     ROUTE(READ_METHODS, "/leader", false, "GET /leader", CLASS_OTHER, 0, health_leader, FOR_CLIENTS, PROBE),
-    ROUTE(READ_METHODS, "/version", false, "GET /version", CLASS_OTHER, 0, info_version, FOR_CLIENTS, IDENTITY),
+    ROUTE(READ_METHODS, "/version", false, "GET /version", CLASS_OTHER, 0, info_version, FOR_CLIENTS, DISCOVERY),
     ROUTE(READ_METHODS, "/openapi.json", false, "GET /openapi.json", CLASS_OTHER, 0, openapi_get,
       FOR_CLIENTS, IDENTITY),
     ROUTE(READ_METHODS, "/", false, "GET /", CLASS_OTHER, 0, info_routes, FOR_CLIENTS, IDENTITY),

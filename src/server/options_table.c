@@ -186,6 +186,8 @@ const struct flag options_table[] = {
       AT(insecure), .fallback = "false" },
     { "auth", NULL, "serve only clients with a token or a client certificate", flag_true, AT(auth),
       .fallback = "false" },
+    { "open-discovery", NULL, "serve /version and etcd's member list without an identity",
+      flag_true, AT(open_discovery), .fallback = "false" },
     { "root-token-file", "FILE", "tokens that may do everything, one a line", read_path, AT(root_token_file) },
     { "audit-log", "FILE", "log each change and each refused request as a line of JSON", read_path, AT(audit_log) },
     { "request-rate", "N", "maximum requests per second of all clients; 0: unlimited", flag_count, AT(request_rate),

@@ -352,6 +352,7 @@ static bool open_server(struct process *process)
         .allow_hosts = options->allow_hosts,
         .allow_origins = options->allow_origins,
         .gate = process->gate,
+        .open_discovery = options->open_discovery,
         .redirect = options->redirect,
         .default_timeout_ms = (uint32_t)options->timeout_ms,
         .max_timeout_ms = (uint32_t)options->timeout_max_ms,

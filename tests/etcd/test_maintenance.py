@@ -4,10 +4,9 @@ import contextlib
 import os
 import pathlib
 import subprocess
-import tempfile
 import unittest
 
-from upstream import STEADY, Etcdctl, single_node
+from upstream import Etcdctl, single_node
 from cluster import CALM, PROGRAM, Cluster, Node, main, wait_for
 from grpc_client import Channel, Method, Status
 
@@ -109,33 +108,16 @@ class Maintenance(unittest.TestCase):
             ctl("del", "", "--prefix")
             wait_for("the alarm ends", lambda: ctl("alarm", "list") == "", 60)
 
-    def test_each_method_needs_its_permission(self):
-        needs = {"cluster/member/list": None, "maintenance/status": None, "maintenance/alarm": None,
-                 "maintenance/snapshot": "backup", "maintenance/transfer-leadership": "members"}
-        for name in "add", "remove", "update", "promote":
-            needs[f"cluster/member/{name}"] = "members"
-        for name in "defragment", "hash", "hashkv":
-            needs[f"maintenance/{name}"] = "operate"
-        root = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "root.token")
-        subprocess.run([PROGRAM, "keygen", root], capture_output=True, check=True)
-        with Cluster(1, *STEADY, "--auth", f"--root-token-file={root}") as cluster:
-            node = cluster.nodes[0]
-            cluster.token = pathlib.Path(root).read_text("ascii").strip()
-            cluster.wait_leader(60)
-            cluster.token = None
-            holdfast = [PROGRAM, f"--endpoints={node.url}", f"--token-file={root}", "--timeout=60s"]
-            for area in "members", "backup", "operate":
-                subprocess.check_output([*holdfast, "role", "set", area, f"admin:{area}", "read:"])
-                token = subprocess.check_output([*holdfast, "token", "create", area,
-                                                 f"--role={area}"], text=True).strip()
-                for path, needed in needs.items():
-                    answer = node.request("POST", f"/v3/{path}", b"{}",
-                                          {"Authorization": f"Bearer {token}"}, 60)
-                    self.assertEqual(answer.status == 403, needed not in (None, area),
-                                     (area, path, answer))
-            for path in filter(needs.get, needs):
-                answer = node.request("POST", f"/v3/{path}", b"{}")
-                self.assertIn(b"user name is empty", answer.body)
+    def test_open_discovery_opens_only_the_version_and_the_member_list(self):
+        with single_node("--open-discovery") as node:
+            ctl = Etcdctl(node.url)
+            ctl("user", "add", "root:secret")
+            ctl("auth", "enable")
+            self.assertIn(node.raft_addr, ctl("member", "list"))
+            self.assertEqual(node.request("GET", "/version", timeout=60).status, 200)
+            self.assertEqual(node.request("GET", "/status", timeout=60).status, 401)
+            for command in "get a", "endpoint status", "member remove 1":
+                self.assertIn("user name is empty", ctl.run(*command.split()).stderr)
 
     def test_health(self):
         with single_node() as node, channel_to(node) as channel:

@@ -100,11 +100,12 @@ static void reply_known(struct call *call)
     reply_members(call, members, n);
 }
 
-/* The latest list if there is a quorum; otherwise what this node knows. */
+/* The latest list if there is a quorum; otherwise, and for strangers, what this node knows. */
 void etcd_member_list(struct call *call)
 {
+    bool latest = call_node(call)->leader != 0 && call->op.who.kind != WHO_NOBODY;
     call_limit_timeout(call);
-    read_members(call, call_node(call)->leader != 0 ? OP_READ : OP_STATUS, reply_known);
+    read_members(call, latest ? OP_READ : OP_STATUS, reply_known);
 }
 
 /* ---- changes */

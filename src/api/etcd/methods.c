@@ -28,7 +28,7 @@ static const struct method methods[] = {
     METHOD(LEASE "TimeToLive", "/lease/timetolive", lease, lease_time, READ, IDENTITY),
     METHOD(LEASE "Leases", "/lease/leases", empty, lease_list, READ, KEYS),
 
-    METHOD(MEMBER "List", "/cluster/member/list", empty, member_list, OTHER, IDENTITY),
+    METHOD(MEMBER "List", "/cluster/member/list", empty, member_list, OTHER, DISCOVERY),
     METHOD(MEMBER "Add", "/cluster/member/add", member_add_request, member_add, OTHER, MEMBERS),
     METHOD(MEMBER "Remove", "/cluster/member/remove", member_request, member_remove, OTHER,
            MEMBERS),
