@@ -30,6 +30,7 @@ def contents(ctl):
 
 class Import(unittest.TestCase):
     def start_etcd(self):
+        """The channel ignores flow control, so it is only for requests below 64 KiB."""
         ctl = Etcdctl(self.enterContext(real_etcd("--max-txn-ops=2000"))).wait_ready()
         channel = Channel(("127.0.0.1", int(ctl.url.split(":")[2])))
         return ctl, self.enterContext(contextlib.closing(channel))
@@ -48,7 +49,7 @@ class Import(unittest.TestCase):
                          lease=(0, -5, (1 << 62) + 1)[i % 3])
         channel.call(TXN, success=[{"request_put": {"key": b"t%d" % i}} for i in range(900)])
         channel.call(PUT, key=b"\0", value=b"\0\xff")
-        channel.call(PUT, key=b"\xff" * 511, value=os.urandom(1 << 20))
+        etcd("put", b"\xff" * 511, stdin=os.urandom(1 << 19).hex())
         with Cluster(3, "--timeout=30s", environment=CALM) as cluster:
             leader = cluster.wait_leader()
             command = ["etcd-import", etcd.url, "--timeout=60s",
@@ -87,7 +88,7 @@ class Import(unittest.TestCase):
                                    for i in range(1000)])
         channel.call(PUT, key=b"l" * 501, lease=7)
         channel.call(PUT, key=b"k" * 512)
-        channel.call(PUT, key=b"big", value=bytes((1 << 20) + 1))
+        etcd("put", "big", stdin="x" * ((1 << 20) + 1))
         with single_node() as node:
             self.check(holdfast("etcd-import", etcd.url, f"--endpoints={node.url}",
                                 "--timeout=60s"), 1, "has 501 bytes", "has 512 bytes",
