@@ -156,7 +156,7 @@ class SameAsEtcd(unittest.TestCase):
             connection.close()
 
     def test_responses_errors_and_events(self):
-        with Cluster(3, "--election-timeout=3000-4000ms") as cluster:
+        with Cluster(3, "--election-timeout=3000-4000ms", "--timeout=30s") as cluster:
             ports = [self.start_etcd(cluster), cluster.followers()[0].http_port][::-1]
             channels = [Channel(("127.0.0.1", port)) for port in ports]
             for channel in channels:

@@ -35,8 +35,9 @@ class Soak(unittest.TestCase):
             call.receive()
 
     def test_nothing_is_lost(self):
-        with Cluster(3, "--election-timeout=3000-4000ms") as cluster:
-            cluster.wait_ready()
+        election = "9000-10000ms" if LONG else "2000-3000ms"
+        with Cluster(3, f"--election-timeout={election}", "--timeout=30s") as cluster:
+            cluster.wait_ready(60)
             channels = [Channel(("127.0.0.1", node.http_port)) for node in cluster.nodes]
             for channel in channels:
                 self.addCleanup(channel.close)

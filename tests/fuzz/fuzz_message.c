@@ -27,7 +27,8 @@ static void check_round_trips(struct arena *arena, const ProtobufCMessage *messa
     FUZZ_MUST(again != NULL && same_json(again, &json));
     struct slice text = json_slice(&json);
     again = message_read_json(arena, message->descriptor, &text, &problem);
-    FUZZ_MUST(again != NULL ? same_json(again, &json) : !was_json); /* JSON may nest less deeply */
+    bool lossy = memmem(json.data, json.size, "\\ufffd", 6) != NULL; /* a string was not UTF-8 */
+    FUZZ_MUST(again != NULL ? lossy || same_json(again, &json) : !was_json); /* JSON may nest less deeply */
     json_fini(&json);
 }
 
