@@ -28,7 +28,7 @@ end
 
 local value = string.rep("v", size)
 local encoded = target == "etcd" and base64(value)
-local json = { ["Content-Type"] = "application/json" }
+local json = { ["Content-Type"] = "application/json", Authorization = wrk.headers.Authorization }
 
 local function key() return string.format(prefix, math.random(0, keys - 1)) end
 

@@ -93,10 +93,9 @@ container() {
         echo "SKIPPED: podman cannot run the image here: $(tail -n 1 "$folder/status")"
         return
     fi
-    pod "${run[@]}" --name node holdfast 2>"$folder/node.log" &
-    node=$!
+    pod "${run[@]}" -d --name node holdfast >/dev/null
     retry "the container does not serve" pod exec node holdfast put greeting hello
-    stop
+    pod stop node >/dev/null
 }
 
 booted() {
@@ -147,8 +146,16 @@ stop() {
     node=
 }
 
+clean_up() {
+    set +e
+    [ -z "$node" ] || kill "$node"
+    [ -z "$(ls "$podman_run")" ] || pod rm --force --ignore node >/dev/null
+    umount "$root/proc" 2>/dev/null
+    rm -rf "$podman_run"
+}
+
 node='' podman_run=$(mktemp -d) # podman needs a short path
-trap 'rm -rf "$podman_run"; [ -z "$node" ] || kill "$node"; umount "$root/proc" 2>/dev/null || true' EXIT
+trap clean_up EXIT
 build
 check_packages
 mirror=$(awk '/^deb /{for (i = 2; i <= NF; i++) if ($i ~ /^http/) {print $i; exit}} /^URIs:/{print $2; exit}' \
