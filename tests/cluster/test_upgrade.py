@@ -56,12 +56,8 @@ class Writer(threading.Thread):
         while not self.ended:
             node = self.cluster.nodes[self.written % len(self.cluster.nodes)]
             with node.client(timeout=5) as db, contextlib.suppress(holdfast.Unavailable):
-                try:
-                    db.put(f"key{self.written}", "x")
-                    self.written += 1
-                except holdfast.Error as error:
-                    if error.code != "older_member": # the retry after a lost answer was refused
-                        raise
+                db.put(f"key{self.written}", "x")
+                self.written += 1
 
     def wait_more(self, more=20):
         wanted = self.written + more

@@ -115,6 +115,8 @@ class Caller:
                     del request.query["idempotency_window"]
                     return await self.send(replace(request, keyed=False, once=True))
                 transient = isinstance(error, Unavailable)
+                if in_doubt and not transient and _refuses_keys(error):
+                    raise Unavailable(error.details | {"outcome": "unknown"}) from None
                 if transient:
                     self.nodes.failed(node)
                 if not transient or now() + pause >= deadline or (in_doubt and request.once):
