@@ -83,5 +83,7 @@ typedef bool changes_find_fn(void *arg, const struct kv_change *change, struct s
 struct blob *changes_complete(struct blob *part, changes_find_fn *find, void *arg);
 /* The change at *at, which moves on; *at begins with 0.  Slices are borrowed from the part.  False: there are no more. */
 bool changes_next(struct slice part, size_t *at, struct kv_change *out);
+/* The value that this part gave the key last.  False: none. */
+bool changes_find_value(struct slice part, struct slice key, struct slice *value);
 
 #endif

@@ -171,9 +171,10 @@ typedef bool change_fn(void *arg, const struct changes_head *head, struct slice 
 MUST_CHECK enum err statemachine_read_changes(struct statemachine *sm, struct change_position from, change_fn *fn,
                                               void *arg);
 
-/* The part with the values that its changes have replaced, which may stand elsewhere; a new reference.  Those that are not
- * kept any more are left out. */
-struct blob *statemachine_complete_changes(struct statemachine *sm, struct blob *part);
+/* Inside `fn` or a read: the old value of a change with `old_elsewhere`.  The search is taken off
+ * *work, which counts changes.  False: the value is not kept any more. */
+bool statemachine_replaced_value(struct statemachine *sm, const struct kv_change *change,
+                                 struct slice *value, uint64_t *work);
 
 /* ---- the state as of an earlier revision (src/statemachine/past.c)
  *

@@ -201,9 +201,12 @@ struct lease_info {
     uint64_t ttl_ms; /* LEASE_TTL_MIN_MS..LEASE_TTL_MAX_MS */
     uint64_t owner;  /* the token that made it, and alone may use it; 0: none.  Set when the command is applied */
     bool single;     /* made for one key by its time to live; goes with it */
+    raft_index granted; /* the entry that granted it, since an id may be used again; or 0 */
 };
 struct blob *command_encode_lease(const struct lease_info *lease);
 struct blob *command_encode_end_lease(uint64_t id);
+/* The same, unless the id has been granted again since. */
+struct blob *command_encode_expiry(const struct lease_info *lease);
 /* The same, but fails with ERR_CONDITION_FAILED while a key is bound to the lease. */
 struct blob *command_encode_end_unused_lease(uint64_t id);
 /* `look`: only tells how much time is left. */

@@ -12,12 +12,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static uint64_t clock_of(const struct call *call)
-{
-    const struct api_config *config = &call->front->api->config;
-    return config->now_ms(config->arg);
-}
-
 static uint32_t areas_of(enum route_needs needs)
 {
     static const uint32_t areas[] = { [NEEDS_MEMBERS] = AREA_MEMBERS, [NEEDS_BACKUP] = AREA_BACKUP,
@@ -40,7 +34,7 @@ static bool refuse_credential(struct call *call, const char *why, struct problem
 {
     struct gate *gate = call->front->api->config.gate;
     char address[HTTP_PEER_MAX];
-    uint64_t now_ms = clock_of(call);
+    uint64_t now_ms = call_now_ms(call);
     http_request_peer(call->http, address);
     uint64_t wait_ms = gate_failed_often(gate, address, now_ms);
     if (wait_ms > 0)
@@ -82,7 +76,7 @@ bool admission_read_token(const struct call *call, const char *token, struct who
 {
     char header[512] = "Bearer "; /* what is cut off is too long for a token anyway */
     strncat(header, token, sizeof header - sizeof "Bearer ");
-    return gate_identify(call->front->api->config.gate, header, NULL, clock_of(call), who, why);
+    return gate_identify(call->front->api->config.gate, header, NULL, call_now_ms(call), who, why);
 }
 
 static bool read_credential(struct call *call, char *why)
@@ -92,7 +86,7 @@ static bool read_credential(struct call *call, char *why)
     if (call->dialect != NULL && given != NULL && strchr(given, ' ') == NULL)
         return admission_read_token(call, given, &call->op.who, why);
     return gate_identify(call->front->api->config.gate, given, http_request_certificate(call->http),
-                         clock_of(call), &call->op.who, why);
+                         call_now_ms(call), &call->op.who, why);
 }
 
 /* Auth was enabled before this node knew it, so the gate has ignored the credential. */
@@ -155,7 +149,7 @@ static bool is_within_limits(struct call *call, struct problem *problem)
     call->sender = gate_sender(gate, &call->op.who, address);
     call->is_metered = true;
     size_t bytes = http_request_target(call->http).size + http_request_body(call->http).size;
-    uint64_t wait_ms = gate_admit(gate, call->sender, bytes, clock_of(call));
+    uint64_t wait_ms = gate_admit(gate, call->sender, bytes, call_now_ms(call));
     call->front->rate_limited += wait_ms > 0;
     return wait_ms == 0 || must_wait(call, wait_ms, "more requests or bytes came than --request-rate, --request-bytes, "
                                                     "--identity-rate or --identity-bytes allow", problem);
@@ -190,10 +184,10 @@ static bool is_suspect(struct call *call)
 {
     struct gate *gate = call->front->api->config.gate;
     char address[HTTP_PEER_MAX];
-    if (!gate_has_failures(gate, clock_of(call)))
+    if (!gate_has_failures(gate, call_now_ms(call)))
         return false;
     http_request_peer(call->http, address);
-    return gate_failed_often(gate, address, clock_of(call)) > 0;
+    return gate_failed_often(gate, address, call_now_ms(call)) > 0;
 }
 
 void admission_handle(struct call *call)

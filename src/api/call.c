@@ -212,6 +212,21 @@ void call_submit(struct call *call, enum op_type type, void (*finish)(struct cal
     submit_with(call, type, &call->parameters, finish);
 }
 
+void call_write(struct call *call, struct blob *command, void (*finish)(struct call *))
+{
+    blob_unref(call->op.command);
+    blob_unref(call->op.bytes);
+    call->op.bytes = NULL;
+    call->op.command = command;
+    call_submit(call, OP_WRITE, finish);
+}
+
+uint64_t call_now_ms(const struct call *call)
+{
+    const struct api_config *config = &call->front->api->config;
+    return config->now_ms(config->arg);
+}
+
 void call_submit_check(struct call *call, enum op_type type, void (*finish)(struct call *))
 {
     const struct parameters latest = { .timeout_ms = call->parameters.timeout_ms,

@@ -112,6 +112,9 @@ void call_submit_again(struct call *call);
 void call_read_auth(struct call *call, bool own, void (*finish)(struct call *));
 /* For probes, and questions to the leader that are answered without it, too: allows no more than a second. */
 void call_limit_timeout(struct call *call);
+/* Submits a write, and takes the reference.  A call may write several times. */
+void call_write(struct call *call, struct blob *command, void (*finish)(struct call *));
+uint64_t call_now_ms(const struct call *call);
 /* `next` on the thread of the node's loop, coming from `front`'s; and back. */
 void call_to_loop(struct call *call, struct front *front, void (*next)(struct call *));
 void call_from_loop(struct call *call, struct front *front, void (*next)(struct call *));

@@ -32,7 +32,9 @@ struct locking {
     struct slice held, queue, own; /* keys: the lock, what all waiters begin with, this waiter */
     struct slice value;
     struct kv_watch watch;
-    unsigned char bounds[2 * KEY_SIZE_MAX + 1];
+    unsigned char ahead[KEY_SIZE_MAX + 1]; /* the watched key */
+    uint64_t ahead_place;
+    unsigned char bounds[KEY_SIZE_MAX], after[KEY_SIZE_MAX]; /* of the page */
     struct kv_page page;
     char text[]; /* of the keys and the value */
 };
@@ -79,23 +81,6 @@ static struct locking *locking_new(struct call *call, struct slice name, struct 
 static struct slice name_of(const struct locking *locking)
 {
     return slice_of((const char *)locking->held.data + 6, locking->held.size - 6);
-}
-
-/* ---- operations, one after the other */
-
-static void submit(struct call *call, struct blob *command, void (*finish)(struct call *))
-{
-    blob_unref(call->op.command);
-    blob_unref(call->op.bytes);
-    call->op.bytes = NULL;
-    call->op.command = command;
-    call_submit(call, OP_WRITE, finish);
-}
-
-static uint64_t now_ms(const struct call *call)
-{
-    const struct api_config *config = &call->front->api->config;
-    return config->now_ms(config->arg);
 }
 
 /* ---- taking it */
@@ -177,7 +162,7 @@ static bool is_settled(struct call *call)
     if (call->op.err != OK || call->op.item.lease != locking->lease)
         return false;
     locking->place = call->op.item.create_revision;
-    submit(call, command_encode_keep_lease(locking->lease, false), reply_taken);
+    call_write(call, command_encode_keep_lease(locking->lease, false), reply_taken);
     return true;
 }
 
@@ -205,13 +190,13 @@ static void tried(struct call *call)
     if (!result->otherwise) {
         locking->place = result->results[0].create_revision; /* from now on the token */
         if (locking->waited)
-            submit(call, command_encode_keep_lease(locking->lease, false), reply_taken);
+            call_write(call, command_encode_keep_lease(locking->lease, false), reply_taken);
         else
             reply_taken(call);
         return;
     }
     if (locking->leaves) {
-        submit(call, command_encode_end_unused_lease(locking->lease), given_up);
+        call_write(call, command_encode_end_unused_lease(locking->lease), given_up);
         return;
     }
     if (locking->place == 0)
@@ -238,7 +223,7 @@ static void try(struct call *call)
     uint32_t n = queues || locking->leaves ? 5 : 4;
     struct blob *txn = blob_new(command_txn_size(ops, n));
     command_encode_txn(ops, 2, 2, n - 4, txn->data);
-    submit(call, txn, tried);
+    call_write(call, txn, tried);
 }
 
 /* ---- waiting */
@@ -259,7 +244,7 @@ static void renewed(struct call *call)
     watch_clear(&locking->watch);
     if (call->op.err != OK)
         fail(call);
-    else if (now_ms(call) >= locking->until_ms || call->front->stopping)
+    else if (call_now_ms(call) >= locking->until_ms || call->front->stopping)
         leave(call);
     else if (changed)
         look_ahead(call);
@@ -267,9 +252,25 @@ static void renewed(struct call *call)
         wait(call);
 }
 
+/* The client is gone, or its connection is needed.  With an idempotency key it may come back, so
+ * it keeps its place until the lease expires. */
+static void stop_waiting(struct call *call)
+{
+    const struct locking *locking = call->room;
+    call->op.hurried = false;
+    if (call->once.key.size > 0)
+        call_fail_err(call, ERR_OVERLOADED, "this connection is needed for other clients");
+    else
+        call_write(call, command_encode_end_lease(locking->lease), given_up);
+}
+
 static void woken(struct call *call)
 {
     struct locking *locking = call->room;
+    if (call->op.hurried) {
+        stop_waiting(call);
+        return;
+    }
     if (call->op.err == ERR_COMPACTED)
         locking->watch.revision = 0;
     else if (call->op.err != OK) {
@@ -277,13 +278,13 @@ static void woken(struct call *call)
         return;
     }
     call->parameters.timeout_ms = (uint32_t)locking->ttl_ms;
-    submit(call, command_encode_keep_lease(locking->lease, false), renewed);
+    call_write(call, command_encode_keep_lease(locking->lease, false), renewed);
 }
 
 static void wait(struct call *call)
 {
     struct locking *locking = call->room;
-    uint64_t now = now_ms(call), left = locking->until_ms > now ? locking->until_ms - now : 1;
+    uint64_t now = call_now_ms(call), left = locking->until_ms > now ? locking->until_ms - now : 1;
     uint64_t renew = locking->ttl_ms / RENEWALS;
     call->op.watch = &locking->watch;
     call->parameters.timeout_ms = (uint32_t)(left < renew ? left : renew);
@@ -304,55 +305,63 @@ static void begin_waiting(struct call *call)
         wait(call);
 }
 
-/* Who is right ahead: the waiter that queued up last before this one, or the holder. */
+/* Watches the key, whose range is [key, key + NUL). */
+static void set_ahead(struct locking *locking, struct slice key)
+{
+    *(char *)mempcpy(locking->ahead, key.data, key.size) = '\0';
+    locking->watch.lower = slice_of(locking->ahead, key.size);
+    locking->watch.upper = slice_of(locking->ahead, key.size + 1);
+}
+
+/* Finds the waiter that queued up last before this one, or else the holder.  The watch begins at
+ * the first page's revision, so it also sees what changes while the others are read. */
 static void looked(struct call *call)
 {
     struct locking *locking = call->room;
-    struct kv_item item, ahead = { 0 };
+    struct kv_page *page = &locking->page;
+    struct kv_item item;
     if (call->op.err != OK) {
         call_fail_op(call);
         return;
     }
-    bool ahead_waits = false;
-    for (size_t at = 0; kv_page_next(&locking->page, &at, &item);) {
-        bool waits = !slice_equal(item.key, locking->held);
-        if (waits && (item.create_revision >= locking->place || (ahead_waits && item.create_revision < ahead.create_revision)))
-            continue;
-        ahead = item;
-        ahead_waits = waits;
+    if (locking->watch.revision == 0)
+        locking->watch.revision = call->op.seen_revision + 1;
+    for (size_t at = 0; kv_page_next(page, &at, &item);) {
+        uint64_t place = slice_equal(item.key, locking->held) ? 0 : item.create_revision;
+        if (place < locking->place && place >= locking->ahead_place) {
+            locking->ahead_place = place;
+            set_ahead(locking, item.key);
+        }
     }
-    locking->watch = (struct kv_watch){ .revision = call->node.revision + 1 };
-    if (ahead.key.size == 0 && !locking->page.result.more) {
+    kv_page_free(page);
+    if (page->result.more) {
+        memcpy(locking->after, page->result.last, page->result.last_size);
+        page->query.after = slice_of(locking->after, page->result.last_size);
+        call_submit(call, OP_LIST, looked);
+    } else if (locking->watch.lower.size == 0) {
         try(call);
-        return;
-    }
-    if (ahead.key.size == 0) { /* more waiters than a page has */
-        locking->watch.lower = locking->held;
-        locking->watch.upper = slice_prefix_end(locking->queue, locking->bounds);
+    } else {
         begin_waiting(call);
-        return;
     }
-    memcpy(locking->bounds, ahead.key.data, ahead.key.size);
-    locking->bounds[ahead.key.size] = '\0'; /* a key ends before the same with a zero behind it */
-    locking->watch.lower = slice_of(locking->bounds, ahead.key.size);
-    locking->watch.upper = slice_of(locking->bounds, ahead.key.size + 1);
-    begin_waiting(call);
 }
 
-static void list(struct call *call, void (*finish)(struct call *))
+static void list(struct call *call, bool keys_only, void (*finish)(struct call *))
 {
     struct locking *locking = call->room;
     kv_page_free(&locking->page);
     /* The lock itself, then all that wait for it: no other key lies between. */
     locking->page.query = (struct list_query){ .start = locking->held, .end = slice_prefix_end(locking->queue, locking->bounds),
-                                               .limit = PAGE_KEYS_MAX };
+                                               .limit = PAGE_KEYS_MAX, .keys_only = keys_only };
     call->op.page = &locking->page;
     call_submit(call, OP_LIST, finish);
 }
 
 static void look_ahead(struct call *call)
 {
-    list(call, looked);
+    struct locking *locking = call->room;
+    locking->watch = (struct kv_watch){ 0 };
+    locking->ahead_place = 0;
+    list(call, true, looked);
 }
 
 /* ---- POST /locks/{lock} */
@@ -378,7 +387,7 @@ static void granted(struct call *call)
         call_fail_op(call);
     } else if (call->replayed) {
         set_lease(locking, call->op.result->results[0].revision);
-        submit(call, command_encode_keep_lease(locking->lease, false), resumed);
+        call_write(call, command_encode_keep_lease(locking->lease, false), resumed);
     } else {
         try(call);
     }
@@ -387,7 +396,7 @@ static void granted(struct call *call)
 static void begin(struct call *call)
 {
     const struct locking *locking = call->room;
-    submit(call, command_encode_lease(&(struct lease_info){ .id = locking->lease, .ttl_ms = locking->ttl_ms }), granted);
+    call_write(call, command_encode_lease(&(struct lease_info){ .id = locking->lease, .ttl_ms = locking->ttl_ms }), granted);
 }
 
 /* Whoever does not wait costs no log entry while the lock is held. */
@@ -414,7 +423,7 @@ void lock_take(struct call *call)
     } else {
         struct locking *locking = locking_new(call, name, value);
         locking->ttl_ms = parameters->ttl_ms != 0 ? parameters->ttl_ms : LOCK_TTL_MS;
-        locking->until_ms = now_ms(call) + parameters->wait_ms;
+        locking->until_ms = call_now_ms(call) + parameters->wait_ms;
         locking->leaves = parameters->wait_ms == 0;
         if (locking->leaves && !once_is_given(&call->once))
             read_holder(call, seen);
@@ -480,7 +489,7 @@ void lock_get(struct call *call)
     if (!read_name(call, &name))
         return;
     locking_new(call, name, slice_of("", 0));
-    list(call, listed);
+    list(call, false, listed);
 }
 
 /* ---- DELETE /locks/{lock}?lease= */
@@ -506,11 +515,11 @@ static void found(struct call *call)
     if (call->op.err != OK && call->op.err != ERR_KEY_NOT_FOUND) {
         call_fail_op(call);
     } else if (call->op.err == OK && call->op.item.lease == call->parameters.lease) {
-        submit(call, command_encode_end_lease(call->parameters.lease), released);
+        call_write(call, command_encode_end_lease(call->parameters.lease), released);
     } else if (once_is_given(&call->once)) {
         /* An earlier copy may have released it.  Ending a lease that was never granted changes
          * nothing, and returns the stored answer if there is one. */
-        submit(call, command_encode_end_lease(gate_new_id()), released);
+        call_write(call, command_encode_end_lease(gate_new_id()), released);
     } else {
         call_fail_err(call, ERR_NO_LEASE, "this lease does not hold the lock; it may have expired");
     }

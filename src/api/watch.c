@@ -275,15 +275,13 @@ static void look(struct call *call)
 static void look_at_keys(struct call *call)
 {
     struct watching *watching = call->room;
-    const struct parameters *parameters = &call->parameters;
     struct keys *keys = call->more_room = memory_new(sizeof *keys);
     struct kv_page *page = call->op.page = &keys->page;
     watching->stage = STAGE_KEYS;
-    if (parameters->given & PARAM_KEY) /* the first key that begins with it, if there is one */
+    page->query = (struct list_query){ .start = watching->watch.lower, .end = watching->watch.upper,
+                                       .limit = PAGE_KEYS_MAX };
+    if (page->query.end.size > KEY_SIZE_MAX) /* one key of the largest size */
         page->query = (struct list_query){ .prefix = watching->watch.lower, .limit = 1 };
-    else
-        page->query = (struct list_query){ .start = watching->watch.lower, .end = watching->watch.upper,
-                                           .limit = PAGE_KEYS_MAX };
     call->op.watch = &watching->watch;
     call_submit(call, OP_LIST, begin);
 }

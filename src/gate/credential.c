@@ -60,10 +60,8 @@ bool credential_is_token(struct slice secret, struct who *out)
 uint64_t gate_new_id(void)
 {
     uint64_t id;
-    do
-        random_bytes(&id, sizeof id);
-    while (id == 0);
-    return id;
+    random_bytes(&id, sizeof id);
+    return id >> 2 | UINT64_C(1) << 62; /* etcd's clients take ids as signed numbers */
 }
 
 static void write_token(uint64_t id, const unsigned char secret[SECRET_BYTES],

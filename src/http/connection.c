@@ -41,10 +41,18 @@ void connection_drain(struct connection *connection)
     connection->editing = false;
 }
 
+static atomic_size_t held_by_all; /* servers of this process */
+
+size_t connection_held_by_all(void)
+{
+    return held_by_all;
+}
+
 void connection_hold(struct connection *connection, size_t bytes)
 {
     struct http_server *server = connection->server;
     connection->held += bytes;
+    held_by_all += bytes;
     server->held += bytes;
     server->held_most = server->held > server->held_most ? server->held : server->held_most;
     server->stats.bytes_held = server->held;
@@ -52,6 +60,9 @@ void connection_hold(struct connection *connection, size_t bytes)
 
 void connection_release(struct connection *connection)
 {
+    if (connection->held == 0)
+        return;
+    held_by_all -= connection->held;
     connection->server->held -= connection->held;
     connection->server->stats.bytes_held = connection->server->held;
     connection->held = 0;

@@ -21,6 +21,7 @@ void connection_drain(struct connection *connection);
 /* Counts bytes of a large body or response until connection_release. */
 void connection_hold(struct connection *connection, size_t bytes);
 void connection_release(struct connection *connection);
+size_t connection_held_by_all(void); /* on all threads */
 /* Closes it once its output is sent and the client had time to read it. */
 void connection_leave(struct connection *connection);
 /* Ends it now: evhttp frees everything. */

@@ -57,10 +57,18 @@ static void count_as(struct grpc_stream *stream, size_t bytes)
     connection_hold(h2->connection, h2->bytes > UNCOUNTED ? h2->bytes - UNCOUNTED : 0);
 }
 
+/* A message is one piece of memory, which its last unread byte still keeps. */
+static size_t held_by(struct evbuffer *buffer, size_t *peak)
+{
+    size_t length = evbuffer_get_length(buffer);
+    return *peak = length == 0 || length > *peak ? length : *peak;
+}
+
 static void recount(struct grpc_stream *stream)
 {
-    count_as(stream, STREAM_COST + stream->headers_size + evbuffer_get_length(stream->input) +
-                         evbuffer_get_length(stream->output));
+    count_as(stream, STREAM_COST + stream->headers_size +
+                         held_by(stream->input, &stream->input_peak) +
+                         held_by(stream->output, &stream->output_peak));
 }
 
 static bool has_room(struct grpc_stream *stream, size_t more)
@@ -217,7 +225,7 @@ void grpc_finish(struct grpc_stream *stream, enum grpc_code code, const char *me
 static void refuse_for_room(struct grpc_stream *stream)
 {
     grpc_refuse(stream, GRPC_RESOURCE_EXHAUSTED,
-                "requests and responses in flight take all the memory that they may");
+                "the memory limit for requests and responses in flight has been reached");
 }
 
 void grpc_on_header(struct grpc_stream *stream, struct slice name, struct slice value)

@@ -15,6 +15,7 @@ enum {
     WINDOW = 2 * 1024 * 1024,
     OUTPUT_MAX = 32 * 1024,                   /* nghttp2 keeps the rest, in a fair order */
     FRAMES_QUEUED_MAX = 2 * GRPC_STREAMS_MAX, /* for a client that sends and does not read */
+    REFUSALS_QUEUED_MAX = 16,                 /* the same while memory is short */
     RESETS_PER_S = 100 * 1000,                /* each cancelled call is one */
 };
 
@@ -149,7 +150,7 @@ static bool floods(const struct h2 *h2)
     size_t queued = nghttp2_session_get_outbound_queue_size(h2->session);
     bool blocked = evbuffer_get_length(bufferevent_get_output(h2->connection->bev)) > 0;
     return queued > FRAMES_QUEUED_MAX ||
-           (blocked && h2->connection->held > 0 && server->held > server->config.held_max);
+           (blocked && queued > REFUSALS_QUEUED_MAX && server->held > server->config.held_max);
 }
 
 static void on_read(struct bufferevent *bev, void *arg)

@@ -33,6 +33,7 @@ struct grpc_stream {
     size_t headers_size;
     struct evbuffer *input, *output;
     size_t taken;   /* bytes at the front of `input` that the handler has received */
+    size_t input_peak, output_peak; /* since the buffer was last empty */
     size_t counted; /* its share of h2->bytes */
     uint64_t input_ms, output_ms; /* when the front message began to arrive; last progress */
     bool is_due;

@@ -18,7 +18,7 @@ static void ended(struct op *op)
 static void end(struct node *node, struct lease *lease, uint64_t now_ms)
 {
     struct op *op = memory_new(sizeof *op);
-    struct blob *plain = command_encode_end_lease(lease->info.id);
+    struct blob *plain = command_encode_expiry(&lease->info);
     *op = (struct op){ .type = OP_WRITE, .deadline_ms = now_ms + END_AGAIN_MS, .local_only = true,
                        .only_term = node->term,
                        .command = command_encode_as_user(0, 0, blob_slice(plain)), .done = ended };

@@ -15,6 +15,7 @@ enum {
     SWEPT_PER_MS = 1000,        /* a sweep that is asked for waits 1 ms for this many watches */
     CUT_OFF_MS = 3000,          /* without a leader: longer than an election takes */
     WORK_PER_TURN = 32 * 1024,  /* changes looked at */
+    SENT_PER_WORK = 32,         /* bytes that take as long to send as a change takes to look at */
     FIRST_CHANGE = 2,           /* revision 1 is the empty store */
     WORK_ANSWER = 64,           /* answering a watch is as much work as looking at so many */
 };
@@ -134,51 +135,57 @@ static bool concerns(const struct kv_watch *watch, struct slice part, uint64_t *
 }
 
 struct reading {
+    struct statemachine *sm;
     struct kv_watch *watch;
     size_t bytes;
     uint64_t work; /* left for this turn */
 };
+
+static bool find_replaced(void *arg, const struct kv_change *change, struct slice *value)
+{
+    struct reading *reading = arg;
+    return watch_holds(reading->watch, change->key) &&
+           statemachine_replaced_value(reading->sm, change, value, &reading->work);
+}
 
 /* Takes a part if it concerns the watch.  False: it has enough, or the turn's work is done. */
 static bool take_part(void *arg, const struct changes_head *head, struct slice part, struct blob *shared)
 {
     struct reading *reading = arg;
     struct kv_watch *watch = reading->watch;
-    if (reading->work == 0 || reading->bytes >= (head->at.part == 0 ? WATCH_BYTES : WATCH_REVISION_BYTES))
+    bool is_begun = head->at.part > 0 && watch->n > 0; /* a revision comes whole if it fits */
+    if ((reading->work == 0 && !is_begun) ||
+        reading->bytes >= (head->at.part == 0 ? WATCH_BYTES : WATCH_REVISION_BYTES))
         return false;
     watch->revision = head->last ? head->at.revision + 1 : head->at.revision;
     watch->part = head->last ? 0 : head->at.part + 1;
     if (concerns(watch, part, &reading->work)) {
         struct blob *bytes = shared != NULL ? blob_ref(shared) : blob_copy(part);
+        if (watch->previous) {
+            struct blob *whole = changes_complete(bytes, find_replaced, reading);
+            blob_unref(bytes);
+            bytes = whole;
+        }
         watch_add(watch, bytes);
+        reading->bytes += bytes->size;
+        reading->work -= least(reading->work, bytes->size / SENT_PER_WORK);
         blob_unref(bytes);
-        reading->bytes += part.size;
     }
     return true;
-}
-
-static void add_replaced(struct node *node, struct kv_watch *watch)
-{
-    for (uint32_t i = 0; i < watch->n; i++) {
-        struct blob *part = watch->parts[i];
-        watch->parts[i] = statemachine_complete_changes(node->sm, part);
-        blob_unref(part);
-    }
 }
 
 /* It is in no list. */
 static void read_on(struct node *node, struct kv_watch *watch, uint64_t *work)
 {
     struct watches *all = node->watches;
-    struct reading reading = { .watch = watch, .work = *work > WORK_ANSWER ? *work - WORK_ANSWER : 1 };
+    struct reading reading = { .sm = node->sm, .watch = watch,
+                               .work = *work > WORK_ANSWER ? *work - WORK_ANSWER : 1 };
     struct change_position from = { watch->revision, watch->part };
     enum err err = statemachine_read_changes(node->sm, from, take_part, &reading);
     *work = *work > WORK_ANSWER ? reading.work : 0;
     bool ended = watch->revision > statemachine_revision(node->sm);
     if (err != OK || watch->n > 0 || (ended && watch->at_once)) {
         watch->oldest = statemachine_first_change(node->sm);
-        if (watch->previous)
-            add_replaced(node, watch);
         done(node, watch, err);
     } else if (ended) {
         park(all, watch);

@@ -8,6 +8,7 @@
  *
  * The state may be flushed while an entry is half applied.  So answers_find changes nothing; all
  * changes are made by answers_applied, once the entry is complete. */
+#include "shares.h"
 #include "statemachine_private.h"
 
 #include <stdlib.h>
@@ -16,8 +17,8 @@ enum { TICK_MS = 1000, EXPIRED_PER_ENTRY = 64 };
 
 struct answer {
     RB_ENTRY(answer) by_key, by_end;
-    uint64_t end_ms;
-    raft_index unsaved_since; /* no older table knows its key if this entry is not sealed; or 0 */
+    uint64_t owner, end_ms;
+    raft_index unsaved_since; /* until this entry is sealed, deleting needs no tombstone; or 0 */
     struct blob *row;
     uint8_t key_size;
     unsigned char key[ANSWER_KEY_MAX];
@@ -29,6 +30,7 @@ struct answers {
     struct answer_keys by_key;
     struct answer_ends by_end;
     uint64_t n, bytes;
+    struct shares own_n, own_bytes;
     bool has_clock;
     struct answer_clock clock;
 };
@@ -107,6 +109,7 @@ static struct answer *answer_new(const struct answer_row *row)
 {
     struct answer *answer = memory_new(sizeof *answer);
     answer->key_size = (uint8_t)answer_row_key(row->owner, row->key, answer->key).size;
+    answer->owner = row->owner;
     answer->end_ms = row->since_ms + row->window_ms;
     answer->row = answer_row_encode(row);
     return answer;
@@ -116,6 +119,8 @@ static void keep(struct answers *all, struct answer *answer)
 {
     RB_INSERT(answer_keys, &all->by_key, answer);
     RB_INSERT(answer_ends, &all->by_end, answer);
+    shares_add(&all->own_n, answer->owner, 1);
+    shares_add(&all->own_bytes, answer->owner, (int64_t)answer->row->size);
     all->n++;
     all->bytes += answer->row->size;
 }
@@ -124,6 +129,8 @@ static void forget(struct answers *all, struct answer *answer)
 {
     RB_REMOVE(answer_keys, &all->by_key, answer);
     RB_REMOVE(answer_ends, &all->by_end, answer);
+    shares_add(&all->own_n, answer->owner, -1);
+    shares_add(&all->own_bytes, answer->owner, -(int64_t)answer->row->size);
     all->n--;
     all->bytes -= answer->row->size;
     blob_unref(answer->row);
@@ -185,7 +192,8 @@ bool answers_find(struct statemachine *sm, const struct record *entry,
         replay(sm, answer, command, result);
         return true;
     }
-    if (all->n >= IDEMPOTENCY_KEYS_MAX || all->bytes >= IDEMPOTENCY_BYTES_MAX)
+    if (all->n + shares_get(&all->own_n, command->as) >= IDEMPOTENCY_KEYS_MAX ||
+        all->bytes + shares_get(&all->own_bytes, command->as) >= IDEMPOTENCY_BYTES_MAX)
         result->err = ERR_KEYS_FULL;
     return result->err != OK;
 }

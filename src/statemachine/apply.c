@@ -273,7 +273,7 @@ static enum err apply_op(struct statemachine *sm, const struct kv_op *op, struct
     spend_on(batch, exists ? &row : NULL);
     err = check_condition(batch, op, exists, &row);
     if (err == OK && op->lease != 0)
-        err = leases_check(sm, op);
+        err = leases_check(sm, op, exists && row.lease == op->lease);
     if (err != OK)
         return err;
 

@@ -16,6 +16,7 @@
 
 enum {
     PART_OVERHEAD = 64, /* a small part is small beside its own bookkeeping */
+    SCANNED_PER_WORK = 256, /* bytes that take as long to search as one change takes to read */
     TRIM_ROWS = 10 * 1000,
     SEGMENTS = 16,                    /* of a full history */
     SEGMENT_REVISIONS = 1024 * 1024,  /* in one of them, at most */
@@ -333,28 +334,15 @@ static enum err read_stored(struct statemachine *sm, struct change_position *at,
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
-bool history_find(void *arg, const struct kv_change *change, struct slice *value)
+bool statemachine_replaced_value(struct statemachine *sm, const struct kv_change *change,
+                                 struct slice *value, uint64_t *work)
 {
-    struct statemachine *sm = arg;
-    struct kv_change other;
     struct slice bytes;
-    bool found = false;
     if (read_part(sm, change->before.revision, &bytes) != OK)
         return false;
-    for (size_t at = 0; changes_next(bytes, &at, &other);) {
-        if (!other.exists || !slice_equal(other.key, change->key))
-            continue;
-        *value = other.after.value;
-        found = true; /* it may be set again behind this */
-    }
-    return found;
-}
-
-struct blob *statemachine_complete_changes(struct statemachine *sm, struct blob *part)
-{
-    struct blob *whole = changes_complete(part, history_find, sm);
-    view_close_store(sm);
-    return whole;
+    uint64_t cost = 1 + bytes.size / SCANNED_PER_WORK;
+    *work -= cost < *work ? cost : *work;
+    return changes_find_value(bytes, change->key, value);
 }
 
 static enum err read_changes(struct statemachine *sm, struct change_position from, change_fn *fn, void *arg)

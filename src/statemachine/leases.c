@@ -7,6 +7,7 @@
  *
  * The key's own row names its lease, too.  A batch that sets and deletes keys notes what becomes of their leases, and
  * carries it out once it has succeeded as a whole. */
+#include "shares.h"
 #include "statemachine_private.h"
 
 #include <stdlib.h>
@@ -35,6 +36,7 @@ struct leases {
     struct entries all;
     struct due_entries due;
     uint32_t n;
+    struct shares own_n;
     uint64_t n_keys;
     struct move *moves; /* of the batch that is being applied */
     size_t n_moves, capacity;
@@ -125,6 +127,7 @@ static struct entry *keep(struct statemachine *sm, const struct lease_info *info
     RB_INSERT(entries, &sm->leases->all, entry);
     RB_INSERT(due_entries, &sm->leases->due, entry);
     sm->leases->n++;
+    shares_add(&sm->leases->own_n, info->owner, 1);
     return entry;
 }
 
@@ -153,6 +156,7 @@ static void forget(struct statemachine *sm, struct entry *entry)
     }
     sm->leases->n_keys -= entry->lease.n_keys;
     sm->leases->n--;
+    shares_add(&sm->leases->own_n, entry->lease.info.owner, -1);
     RB_REMOVE(entries, &sm->leases->all, entry);
     RB_REMOVE(due_entries, &sm->leases->due, entry);
     free(entry);
@@ -217,17 +221,24 @@ void leases_begin(struct statemachine *sm)
     leases->n_bound = leases->n_new = 0;
 }
 
-enum err leases_check(struct statemachine *sm, const struct kv_op *op)
+static bool is_full(struct leases *leases, uint64_t owner, uint32_t n_new)
+{
+    return leases->n + n_new + shares_get(&leases->own_n, owner) >= LEASES_MAX;
+}
+
+enum err leases_check(struct statemachine *sm, const struct kv_op *op, bool is_bound)
 {
     const struct leases *leases = sm->leases;
     const struct entry *entry = find(sm, op->lease);
-    if (op->key.size > LEASED_KEY_SIZE_MAX || leases->n_keys + leases->n_bound >= LEASED_KEYS_MAX)
+    if (op->key.size > LEASED_KEY_SIZE_MAX ||
+        (!is_bound && leases->n_keys + leases->n_bound >= LEASED_KEYS_MAX))
         return ERR_TOO_LARGE;
     if (op->ttl_ms != 0) /* nobody else has this id, but a repeated entry */
-        return entry != NULL ? ERR_BAD_REQUEST : leases->n + leases->n_new >= LEASES_MAX ? ERR_TOO_LARGE : OK;
+        return entry != NULL ? ERR_BAD_REQUEST
+               : is_full(sm->leases, sm->batch.as, leases->n_new) ? ERR_TOO_LARGE : OK;
     if (entry == NULL || entry->lease.info.single || !statemachine_owns_lease(&entry->lease, sm->batch.as))
         return ERR_NO_LEASE;
-    return entry->lease.n_keys + leases->n_bound >= LEASE_KEYS_MAX ? ERR_TOO_LARGE : OK;
+    return !is_bound && entry->lease.n_keys + leases->n_bound >= LEASE_KEYS_MAX ? ERR_TOO_LARGE : OK;
 }
 
 void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to, uint64_t ttl_ms)
@@ -253,7 +264,7 @@ void leases_settle(struct statemachine *sm)
         struct slice key = blob_slice(move->key);
         struct entry *to = move->to != 0 ? find(sm, move->to) : NULL;
         if (move->to != 0 && to == NULL)
-            to = create(sm, &(struct lease_info){ move->to, move->ttl_ms, sm->batch.as, true });
+            to = create(sm, &(struct lease_info){ move->to, move->ttl_ms, sm->batch.as, true, 0 });
         if (to != NULL && bind(sm, to, key))
             put_row(sm, row_key(move->to, key, room), slice_of("", 0));
         if (move->from != 0)
@@ -270,9 +281,10 @@ void leases_grant(struct statemachine *sm, const struct command *command, struct
     const struct entry *entry = find(sm, info.id);
     info.owner = command->as;
     info.single = false;
+    info.granted = result->index;
     if (entry != NULL && (entry->lease.info.owner != info.owner || entry->lease.info.ttl_ms != info.ttl_ms))
         result->err = ERR_BAD_REQUEST;
-    else if (entry == NULL && sm->leases->n >= LEASES_MAX)
+    else if (entry == NULL && is_full(sm->leases, info.owner, 0))
         result->err = ERR_TOO_LARGE;
     if (result->err != OK)
         return;
@@ -292,6 +304,8 @@ enum err leases_end(struct statemachine *sm, struct command *command, uint64_t *
         return ERR_NO_LEASE;
     if (command->if_unused && entry->lease.n_keys > 0)
         return ERR_CONDITION_FAILED;
+    if (command->lease.granted != 0 && command->lease.granted != entry->lease.info.granted)
+        return ERR_NO_LEASE;
     RB_FOREACH (key, bound_keys, &entry->keys) {
         ASSERT(n < BATCH_OPS_MAX);
         sm->ops[n++] = (struct kv_op){ .type = KV_DELETE, .key = slice_of(key->bytes, key->size) };

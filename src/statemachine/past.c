@@ -190,7 +190,9 @@ static void add(struct gathering *gathering, uint64_t revision, const struct kv_
         return; /* it was deleted and is created again */
     if (!change->existed) {
         pending_delete(&past->rows, TABLE_KV, change->key);
-    } else if (change->old_omitted || (change->old_elsewhere && !history_find(gathering->sm, change, &old))) {
+    } else if (change->old_omitted ||
+               (change->old_elsewhere &&
+                !statemachine_replaced_value(gathering->sm, change, &old, &gathering->work))) {
         gathering->omitted = revision;
     } else {
         const struct row row = { .create_revision = change->before.create_revision, .revision = change->before.revision,

@@ -242,7 +242,7 @@ bool leases_load(struct statemachine *sm, struct slice key, struct slice value);
 uint64_t leases_sum(const struct statemachine *sm); /* of digest_item over their rows */
 
 /* May the operation bind its key to its lease?  ERR_NO_LEASE, ERR_TOO_LARGE. */
-enum err leases_check(struct statemachine *sm, const struct kv_op *op);
+enum err leases_check(struct statemachine *sm, const struct kv_op *op, bool is_bound /* already */);
 /* A batch binds keys and frees them; that counts once all of it has succeeded. */
 void leases_begin(struct statemachine *sm);
 void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to, uint64_t ttl_ms);
@@ -284,8 +284,6 @@ MUST_CHECK enum err history_load(struct statemachine *sm);
 /* Applies a COMMAND_COMPACT.  ERR_COMPACTED: not above the last one; ERR_OUT_OF_RANGE: a future one. */
 enum err history_compact(struct statemachine *sm, uint64_t revision);
 MUST_CHECK enum err history_load_compacted(struct statemachine *sm);
-/* A replaced value that stands elsewhere (a changes_find_fn); valid until the store is closed. */
-bool history_find(void *sm, const struct kv_change *change, struct slice *value);
 /* Before each batch: forgets what is too old, and puts the row that says what is left. */
 void history_prepare(struct statemachine *sm);
 

@@ -207,32 +207,51 @@ bool changes_next(struct slice part, size_t *at, struct kv_change *out)
     return !reader.bad;
 }
 
-static bool complete(struct kv_change *change, changes_find_fn *find, void *arg)
+/* Only the sizes of the other changes are read, because this runs once for each replaced value. */
+bool changes_find_value(struct slice part, struct slice key, struct slice *value)
 {
-    if (!change->old_elsewhere)
-        return false;
-    change->old_elsewhere = false;
-    change->old_omitted = !find(arg, change, &change->before.value);
-    return true;
+    struct reader reader = reader_of(part);
+    bool found = false;
+    read_bytes(&reader, HEAD_SIZE);
+    while (reader.left > 0 && !reader.bad) {
+        uint8_t flags = read_u8(&reader);
+        size_t key_size = read_u16(&reader), size = read_u32(&reader), old_size = read_u32(&reader);
+        read_bytes(&reader, (flags & CHANGE_EXISTED ? BEFORE_SIZE : 0u) +
+                                (flags & CHANGE_LEASED ? LEASES_SIZE : 0u));
+        struct slice own = read_slice(&reader, key_size), own_value = read_slice(&reader, size);
+        read_bytes(&reader, old_size);
+        if (!reader.bad && (flags & CHANGE_EXISTS) && slice_equal(own, key)) {
+            *value = own_value;
+            found = true; /* a later change may set it again */
+        }
+    }
+    return found;
 }
 
 struct blob *changes_complete(struct blob *part, changes_find_fn *find, void *arg)
 {
-    struct kv_change change;
-    size_t size = HEAD_SIZE;
+    struct kv_change change, *all = NULL;
+    size_t size = HEAD_SIZE, n = 0;
     bool any = false;
     for (size_t at = 0; changes_next(blob_slice(part), &at, &change);) {
-        any = complete(&change, find, arg) || any;
+        if (change.old_elsewhere)
+            change.old_omitted = !find(arg, &change, &change.before.value);
+        any = any || change.old_elsewhere;
+        change.old_elsewhere = false;
         size += size_of(&change);
+        if ((n & (n - 1)) == 0)
+            all = memory_grow(all, n > 0 ? 2 * n : 1, sizeof *all);
+        all[n++] = change;
     }
-    if (!any)
+    if (!any) {
+        free(all);
         return blob_ref(part);
+    }
     struct blob *whole = blob_new(size);
     struct writer writer = writer_of(whole->data, size);
     write_slice(&writer, slice_of(part->data, HEAD_SIZE));
-    for (size_t at = 0; changes_next(blob_slice(part), &at, &change);) {
-        complete(&change, find, arg);
-        write_change(&writer, &change);
-    }
+    for (size_t i = 0; i < n; i++)
+        write_change(&writer, &all[i]);
+    free(all);
     return whole;
 }

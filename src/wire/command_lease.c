@@ -19,10 +19,13 @@ static struct blob *encode(enum command_type type, bool flag, uint64_t id, size_
 struct blob *command_encode_lease(const struct lease_info *lease)
 {
     struct writer writer;
-    struct blob *blob = encode(COMMAND_SET_LEASE, lease->single, lease->id, SET_SIZE, &writer);
+    size_t size = SET_SIZE + (lease->granted != 0 ? 8u : 0);
+    struct blob *blob = encode(COMMAND_SET_LEASE, lease->single, lease->id, size, &writer);
     ASSERT(lease_ttl_valid(lease->ttl_ms));
     write_u64(&writer, lease->ttl_ms);
     write_u64(&writer, lease->owner);
+    if (lease->granted != 0)
+        write_u64(&writer, lease->granted);
     return blob;
 }
 
@@ -30,6 +33,16 @@ struct blob *command_encode_end_lease(uint64_t id)
 {
     struct writer writer;
     return encode(COMMAND_END_LEASE, false, id, HEADER_SIZE, &writer);
+}
+
+struct blob *command_encode_expiry(const struct lease_info *lease)
+{
+    struct writer writer;
+    if (lease->granted == 0)
+        return command_encode_end_lease(lease->id);
+    struct blob *blob = encode(COMMAND_END_LEASE, false, lease->id, HEADER_SIZE + 8, &writer);
+    write_u64(&writer, lease->granted);
+    return blob;
 }
 
 struct blob *command_encode_end_unused_lease(uint64_t id)
@@ -56,6 +69,9 @@ enum err command_decode_lease(struct slice bytes, struct command *out)
         lease.owner = read_u64(&reader);
         lease.single = flag == FLAG_SINGLE;
     }
+    bool may_name_grant = type == COMMAND_SET_LEASE || (type == COMMAND_END_LEASE && flag == 0);
+    if (may_name_grant && reader.left > 0 && (lease.granted = read_u64(&reader)) == 0)
+        return ERR_CORRUPT;
     *out = (struct command){ .type = type, .lease = lease, .look = type == COMMAND_KEEP_LEASE && flag == FLAG_LOOK };
     out->if_unused = type == COMMAND_END_LEASE && flag != 0;
     bool valid = reader_ended(&reader) && lease.id != 0 && flag <= 1 &&

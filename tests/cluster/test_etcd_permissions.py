@@ -226,6 +226,18 @@ class Permissions(unittest.TestCase):
                                           {"Authorization": tokens["root"][:20] + "A" * 43}).json()
                 self.assertEqual((said.get("code"), said.get("message")), BAD_TOKEN)
 
+    def test_an_identity_with_one_key_watches_it_and_cannot_take_all_idempotency_keys(self):
+        node, tokens = self.prepare()
+        own = {"Authorization": "Bearer " + tokens["other"]}
+        must(node.put("x", b"v" * 1_000_000), 200)
+        with contextlib.closing(node.connect()) as connection:
+            connection.http.request("GET", "/watch?key=x&initial", headers=own)
+            self.assertEqual(connection.http.getresponse().status, 200)
+        gets = json.dumps({"then": [{"type": "get", "key": "x"}] * 4})
+        answers = [node.request("POST", "/txn", gets, {**own, "Idempotency-Key": str(i)}) for i in range(20)]
+        self.assertEqual(answers[-1].code(), "too_many_idempotency_keys")
+        must(node.request("DELETE", "/kv/x", None, {"Idempotency-Key": "root"}), 200)
+
     def test_a_watch_on_one_key_shows_no_later_keys(self):
         node, tokens = self.prepare()
         for key in b"x\0", b"x1", b"y", b"x":

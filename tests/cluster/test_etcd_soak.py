@@ -14,7 +14,7 @@ SECONDS = number("HOLDFAST_SOAK_SECONDS", 2)
 LONG = SECONDS >= 600
 WATCHERS = 1000 if LONG else 100
 LEASES = 10 * WATCHERS
-AT_A_TIME, TTL_S = 200, 180
+AT_A_TIME, TTL_S = 200, 900
 
 
 class Soak(unittest.TestCase):

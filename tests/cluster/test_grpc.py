@@ -115,6 +115,35 @@ class OneNode(WithChannels, SharedCluster):
         self.assert_ends(calls[2], 2, "session is expired")
         self.assertEqual(calls[3].receive()["key"], b"l/4")
 
+    def test_giving_up_spares_the_key_of_a_retry(self):
+        channel = self.connect()
+        holder, lease = channel.call(g.LOCK, name=b"r"), channel.call(g.GRANT, TTL=600)["ID"]
+        first, retry, other = (channel.start(g.LOCK, name=b"r", lease=each) for each in (lease, lease, 0))
+        wait_for("all wait", lambda: channel.call(g.RANGE, **under(b"r"))["count"] == 3)
+        first.cancel()
+        other.cancel()
+        wait_for("the last one has left", lambda: channel.call(g.RANGE, **under(b"r"))["count"] < 3)
+        channel.call(g.UNLOCK, key=holder["key"])
+        self.assertEqual(retry.receive()["key"], b"r/%x" % lease)
+
+    def test_a_full_lease_and_a_response_above_the_share_of_a_thread(self):
+        channel = self.connect()
+        lease = int(self.cluster.nodes[0].request("POST", "/leases", '{"ttl":"1h"}').json()["lease"], 16)
+        self.assertLess(lease, 1 << 63, "etcdctl takes no negative id")
+        channel.call(g.TXN, success=[{"request_put": {"key": b"f/%d" % i, "lease": lease}} for i in range(1000)])
+        self.assert_ends(channel.start(g.PUT, key=b"f/more", lease=lease), 3, "too large")
+        for i in range(18):
+            channel.call(g.PUT, key=b"f/%d" % i, lease=lease, value=bytes(MIB))
+        self.assertEqual(len(channel.call(g.RANGE, **under(b"f"))["kvs"]), 1000)
+
+    def test_no_request_of_http_1_is_served_after_the_preface(self):
+        node, channel = self.cluster.nodes[0], self.connect()
+        channel.socket.sendall(b"PUT /kv/smuggled?raw HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n")
+        with self.assertRaises(ConnectionError):
+            while True:
+                channel.read_frame()
+        self.assertEqual(node.get("smuggled").status, 404)
+
     def test_an_observer_sees_each_value_of_the_leader(self):
         channel = self.connect()
         leader = channel.call(g.CAMPAIGN, name=b"e", lease=channel.call(g.GRANT, TTL=600)["ID"], value=b"0")["leader"]
@@ -130,6 +159,7 @@ class OneNode(WithChannels, SharedCluster):
             nested = g.delimited(2, g.delimited(4, nested))
         for content, code, text in [(g.prefixed(nested), 3, "nested deeper"),
                                     (g.prefixed(g.delimited(1, b"") * 20_000), 3, "fields"),
+                                    (g.prefixed(b"\x78\0" * 100), 3, "fields"),
                                     (g.prefixed(g.delimited(1, b"\x08\x63")), 3, "invalid"),
                                     (struct.pack(">BI", 0, 1 << 31), 3, "request is too large"),
                                     (struct.pack(">BI", 1, 0), 12, "compressed"),
@@ -153,6 +183,31 @@ class OneNode(WithChannels, SharedCluster):
                 written.receive()
         self.assertEqual(channel.call(g.RANGE, key=b"gone")["kvs"][0]["version"], 30)
 
+    def test_a_response_counts_until_its_last_byte_is_read(self):
+        self.connect().call(g.PUT, key=b"tail", value=bytes(MIB))
+        channel = self.connect(window=MIB)
+        for _ in range(200):
+            stream = channel.start(g.RANGE, key=b"tail")
+            while stream.status is None and len(stream.input) < MIB:
+                channel.read_frame()
+            stream.input.clear()
+        self.assertIsNotNone(stream.status, "200 MiB were held")
+        channel.close()
+        wait_for("there is room again", lambda: self.cluster.nodes[0].get("tail").status == 200)
+
+    def test_previous_values_cost_little_more_than_events(self):
+        channel, costs = self.connect(), []
+        puts = [{"request_put": {"key": b"v/%d" % i, "value": b"1"}} for i in range(1000)]
+        channel.call(g.TXN, success=puts)
+        for previous in (0, 1):
+            watch = self.watch(channel, *[{"key": b"v/7", "prev_kv": previous}] * 100)
+            before = self.cluster.nodes[0].request("GET", "/stats").json()["loop"]["cpu_us"]
+            channel.call(g.TXN, success=puts)
+            self.assertEqual({"prev_kv" in watch.receive()["events"][0] for _ in range(100)}, {previous})
+            costs.append(self.cluster.nodes[0].request("GET", "/stats").json()["loop"]["cpu_us"] - before)
+            watch.cancel()
+        self.assertLess(costs[1], 200 * costs[0], "microseconds of CPU; a quadratic search takes thousands of times more")
+
     def test_half_sent_messages_take_bounded_memory(self):
         node, channel = self.cluster.nodes[0], self.connect()
         before = private_bytes(node.process.pid)
@@ -169,7 +224,7 @@ class OneNode(WithChannels, SharedCluster):
 class WithThreads(OneNode):
     @classmethod
     def start(cls):
-        cls.cluster.extra = ["--http-threads=2"]
+        cls.cluster.extra = ["--http-threads=8"]
         cls.cluster.start()
 
 

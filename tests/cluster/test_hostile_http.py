@@ -249,7 +249,7 @@ SMUGGLING = {
     "bare line feeds": (request(H, CL, body=INNER).replace(b"\r\n", b"\n"), [400]),
     "an empty line first": (b"\r\n" + request(H, CL, body=INNER), [400]),
     "HTTP/1.10": (request(H, CL, body=INNER).replace(b"1.1", b"1.10", 1), [400]),
-    "HTTP/2": (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + INNER, [505]),
+    "HTTP/2": (b"GET / HTTP/2.0\r\n\r\n" + INNER, [505]),
     "HTTP/0.9": (b"GET /kv/canary\r\n" + INNER, [400]),
     "a TLS greeting": (b"\x16\x03\x01\x02\x00\x01\x00" + INNER, [400]),
     "chunk with an extension": (request(H, TE, body=b"1;a=b\r\nx\r\n" + NONE + INNER), [400]),

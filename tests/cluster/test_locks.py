@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Locks: one holder at a time, tokens that only grow, waiters in order; and `holdfast lock`, which runs a command with one."""
+import base64
 import json
 import signal
 import subprocess
@@ -59,6 +60,21 @@ class Locks(SharedCluster):
             thread.join()
         self.assertEqual([(i, status) for i, status, _ in served], [(i, 200) for i in range(8)])
         self.assertEqual(sorted(token for _, _, token in served), [token for _, _, token in served])
+
+    def test_a_queue_longer_than_a_page_and_a_waiter_that_hangs_up(self):
+        node = self.cluster.nodes[0]
+        holder, waiters = take(node, "long", "first", ttl="5m"), [node.connect(60) for _ in range(2)]
+        for i, waiter in enumerate(waiters):
+            self.addCleanup(waiter.close)
+            waiter.http.request("POST", "/locks/long?ttl=5m&wait=5m", json.dumps({"value": str(i)}))
+            wait_for("it waits", lambda n=i + 1: len(self.waiters("long")) == n)
+        waiters[0].close()
+        wait_for("the first has left the queue", lambda: self.waiters("long") == ["1"])
+        later = [{"type": "set", "key_b64": base64.b64encode(b"locks/long\0!%d" % i).decode(), "value": ""}
+                 for i in range(1010)]
+        self.assertEqual(node.request("POST", "/batch", json.dumps({"operations": later})).status, 200)
+        release(node, "long", holder)
+        self.assertEqual(waiters[1].http.getresponse().status, 200)
 
     def test_a_holder_that_is_gone_loses_the_lock(self):
         nodes = self.cluster.nodes

@@ -47,7 +47,7 @@ static struct blob *encode_auth(const struct command *command)
         return command_encode_lease(&command->lease);
     case COMMAND_END_LEASE:
         return command->if_unused ? command_encode_end_unused_lease(command->lease.id)
-                                  : command_encode_end_lease(command->lease.id);
+                                  : command_encode_expiry(&command->lease);
     case COMMAND_KEEP_LEASE:
         return command_encode_keep_lease(command->lease.id, command->look);
     default:

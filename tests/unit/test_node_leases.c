@@ -12,6 +12,12 @@ static void granted(struct op *op)
     blob_unref(op->command);
 }
 
+static void refused(struct op *op)
+{
+    ck_assert_int_eq(op->err, ERR_NO_LEASE);
+    blob_unref(op->command);
+}
+
 static bool has_no_leader(struct cluster *cluster, void *arg)
 {
     (void)arg;
@@ -51,12 +57,35 @@ START_TEST(an_end_that_was_not_proposed_is_dropped_with_its_term)
 }
 END_TEST
 
+/* While commits stall the log becomes: expiry, grant of the same id, expiry once more. */
+START_TEST(a_repeated_expiry_spares_a_new_lease_with_the_same_id)
+{
+    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 1, .seed = 1 });
+    cluster_run(cluster, 2000);
+    struct node *node = cluster_node(cluster, 0);
+    struct statemachine *sm = node_statemachine(node);
+    struct lease_info lease = { .id = LEASE, .ttl_ms = TTL_MS };
+    for (int i = 0; i < 4; i++) {
+        struct op op = { .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + TTL_MS,
+                         .command = (i % 2 ? command_encode_expiry : command_encode_lease)(&lease),
+                         .done = i < 3 ? granted : refused };
+        node_submit(node, &op);
+        cluster_run(cluster, 100);
+        if (i == 0)
+            lease = statemachine_lease(sm, LEASE)->info;
+    }
+    ck_assert_ptr_nonnull(statemachine_lease(sm, LEASE));
+    cluster_free(cluster);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("leases");
     TCase *all = tcase_create("all");
     tcase_set_timeout(all, 60);
     tcase_add_loop_test(all, an_end_that_was_not_proposed_is_dropped_with_its_term, 1, 6);
+    tcase_add_test(all, a_repeated_expiry_spares_a_new_lease_with_the_same_id);
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

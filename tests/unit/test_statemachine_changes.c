@@ -3,6 +3,11 @@
 
 #include <holdfast/limits.h>
 
+static bool find_replaced(void *sm, const struct kv_change *change, struct slice *value)
+{
+    return statemachine_replaced_value(sm, change, value, &(uint64_t){ 0 });
+}
+
 static void add_values(const struct kv_change *change, char *out, size_t room)
 {
     size_t size = strlen(out);
@@ -28,7 +33,9 @@ static const char *changes(struct machine *m)
     struct changes_head head;
     text[0] = '\0';
     for (uint32_t i = 0; i < list->n; i++) {
-        struct blob *whole = statemachine_complete_changes(m->sm, list->parts[i]);
+        ck_assert_int_eq(statemachine_read_begin(m->sm), OK);
+        struct blob *whole = changes_complete(list->parts[i], find_replaced, m->sm);
+        statemachine_read_end(m->sm);
         struct slice part = blob_slice(whole);
         struct kv_change change;
         size_t at = 0;

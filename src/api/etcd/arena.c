@@ -17,6 +17,7 @@ void *arena_take(struct arena *arena, size_t size)
         size_t usual = arena->newest == NULL ? FIRST_SIZE : BLOCK_SIZE;
         arena->left = size > usual / 2 ? size + FIRST_SIZE / 4 : usual;
         struct arena_block *block = memory_grow(NULL, 1, sizeof *block + arena->left);
+        arena->size += arena->left;
         block->older = arena->newest;
         arena->newest = block;
     }
@@ -49,4 +50,5 @@ void arena_clear(struct arena *arena)
         arena->newest = block->older;
         free(block);
     }
+    arena->size = 0;
 }

@@ -7,6 +7,7 @@
 struct arena { /* zeros: an empty one */
     struct arena_block *newest;
     size_t left; /* in the newest block */
+    size_t size; /* of all blocks */
 };
 
 void *arena_take(struct arena *arena, size_t size); /* not zeroed; never NULL */

@@ -69,7 +69,7 @@ static void submit(struct call *call, struct auth_edit edit)
 {
     *(enum auth_edit_kind *)rpc_state(call, sizeof edit.kind) = edit.kind;
     if (auth_edit_valid(&edit))
-        rpc_write(call, command_encode_edit(&edit), edited);
+        call_write(call, command_encode_edit(&edit), edited);
     else
         rpc_fail(call, INVALID);
 }
@@ -107,7 +107,7 @@ static void add_user(struct call *call)
     if (call->op.err != OK)
         rpc_fail(call, error_of(call->op.err, NULL));
     else
-        rpc_write(call, command_encode_token(call->rpc->state), changed);
+        call_write(call, command_encode_token(call->rpc->state), changed);
 }
 
 void etcd_user_add(struct call *call)
@@ -151,7 +151,7 @@ void etcd_user_delete(struct call *call)
 {
     const Etcd__NameRequest *request = call->rpc->request;
     if (take_name(call, request->name, error_of(ERR_NO_TOKEN, NULL)))
-        rpc_write(call, command_encode_delete_token(slice_text(request->name)), changed);
+        call_write(call, command_encode_delete_token(slice_text(request->name)), changed);
 }
 
 static void edit_roles(struct call *call, enum auth_edit_kind kind, const char *user,
@@ -191,7 +191,7 @@ void etcd_role_delete(struct call *call)
 {
     const Etcd__RoleRequest *request = call->rpc->request;
     if (take_name(call, request->role, error_of(ERR_NO_ROLE, NULL)))
-        rpc_write(call, command_encode_delete_role(slice_text(request->role)), changed);
+        call_write(call, command_encode_delete_role(slice_text(request->role)), changed);
 }
 
 static void edit_permissions(struct call *call, enum auth_edit_kind kind, const char *role,

@@ -22,6 +22,7 @@ struct running {
     Etcd__RequestOp request;
     struct program program;
     size_t pasts_read;
+    int64_t past_keys; /* in these */
 };
 
 static void reply_program(struct call *call)
@@ -47,12 +48,16 @@ static void read_past_then_write(struct call *call, Etcd__RangeResponse *read)
 {
     struct running *running = call->rpc->state;
     struct program *program = &running->program;
-    if (read != NULL)
+    if (read != NULL) {
+        running->past_keys += read->count;
         program->pasts[running->pasts_read++].response = read;
-    if (running->pasts_read < program->n_pasts)
+    }
+    if (running->past_keys > BATCH_PREFIX_KEYS_MAX)
+        rpc_fail(call, ETCD_TOO_LARGE);
+    else if (running->pasts_read < program->n_pasts)
         range_read(call, program->pasts[running->pasts_read].request, read_past_then_write);
     else
-        rpc_write(call, command_encode_program(program->ops, (uint32_t)program->n_ops),
+        call_write(call, command_encode_program(program->ops, (uint32_t)program->n_ops),
                   reply_program);
 }
 
@@ -95,7 +100,7 @@ static void deleted_part(struct call *call)
     const struct kv_result *result = call->op.result->results;
     deleting->response.deleted += (int64_t)result->deleted;
     if (result->more)
-        rpc_write(call, command_encode_program(&deleting->op, 1), deleted_part);
+        call_write(call, command_encode_program(&deleting->op, 1), deleted_part);
     else
         rpc_reply(call, &deleting->response);
 }
@@ -112,7 +117,7 @@ void etcd_delete(struct call *call)
     etcd__delete_response__init(&deleting->response);
     deleting->op = (struct kv_op){ .type = KV_DELETE_RANGE, .key = range.lower, .end = range.upper,
                                    .ranged = true, .number = BATCH_PREFIX_KEYS_MAX };
-    rpc_write(call, command_encode_program(&deleting->op, 1), deleted_part);
+    call_write(call, command_encode_program(&deleting->op, 1), deleted_part);
 }
 
 void etcd_compact(struct call *call)
@@ -121,5 +126,5 @@ void etcd_compact(struct call *call)
     if (request->revision < 0)
         rpc_fail(call, error_of(ERR_COMPACTED, NULL));
     else
-        rpc_write(call, command_encode_compact((uint64_t)request->revision), rpc_reply_done);
+        call_write(call, command_encode_compact((uint64_t)request->revision), rpc_reply_done);
 }

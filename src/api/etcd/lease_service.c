@@ -7,11 +7,6 @@ enum {
     RENEWALS_MAX = 1024, /* in flight for one stream */
 };
 
-uint64_t etcd_new_lease_id(void)
-{
-    return (gate_new_id() >> 2) | UINT64_C(1) << 62; /* positive, with 16 hexadecimal digits */
-}
-
 static Etcd__LeaseResponse *new_response(struct call *call, int64_t id)
 {
     Etcd__LeaseResponse *response = MESSAGE_NEW(&call->rpc->arena, lease_response);
@@ -40,11 +35,11 @@ void etcd_lease_grant(struct call *call)
         return;
     }
     Etcd__LeaseResponse *response =
-        new_response(call, request->id != 0 ? request->id : (int64_t)etcd_new_lease_id());
+        new_response(call, request->id != 0 ? request->id : (int64_t)gate_new_id());
     response->ttl = request->ttl > TTL_MIN_S ? request->ttl : TTL_MIN_S;
     const struct lease_info lease = { .id = (uint64_t)response->id,
                                       .ttl_ms = 1000 * (uint64_t)response->ttl };
-    rpc_write(call, command_encode_lease(&lease), granted);
+    call_write(call, command_encode_lease(&lease), granted);
 }
 
 void etcd_lease_revoke(struct call *call)
@@ -53,7 +48,7 @@ void etcd_lease_revoke(struct call *call)
     if (lease->id == 0)
         rpc_fail(call, error_of(ERR_NO_LEASE, NULL));
     else
-        rpc_write(call, command_encode_end_lease((uint64_t)lease->id), rpc_reply_done);
+        call_write(call, command_encode_end_lease((uint64_t)lease->id), rpc_reply_done);
 }
 
 /* ---- keepalives: a client sends those of all its leases on one stream */
@@ -105,7 +100,7 @@ static void renew_more(struct call *call)
         struct call *child = stream_child(call, sizeof(struct renewal));
         *(struct renewal *)child->room = (struct renewal){ call, lease->id };
         ++*in_flight;
-        rpc_write(child, command_encode_keep_lease((uint64_t)lease->id, false), renewed);
+        call_write(child, command_encode_keep_lease((uint64_t)lease->id, false), renewed);
     }
     if (*in_flight == 0 && stream_input_ended(call))
         rpc_fail(call, ETCD_OK);
@@ -160,7 +155,7 @@ void etcd_lease_time(struct call *call)
     if (lease->id == 0)
         rpc_reply(call, response);
     else
-        rpc_write(call, command_encode_keep_lease((uint64_t)lease->id, true), timed);
+        call_write(call, command_encode_keep_lease((uint64_t)lease->id, true), timed);
 }
 
 /* ---- the list */

@@ -19,6 +19,7 @@ struct queue {
     struct kv_watch watch;
     bool is_election;
     Etcd__LeaderKey own;
+    uint64_t written;   /* the revision at which this call wrote that key */
     int64_t announced;  /* Observe: the mod_revision that was sent last */
     bool observing;     /* Observe: an operation is in flight */
     char key[KEY_SIZE_MAX + 1], watched[KEY_SIZE_MAX + 1];
@@ -58,13 +59,12 @@ static void wait_for_change(struct call *call, const Etcd__RangeResponse *seen,
     call_submit(call, OP_WATCH, finish);
 }
 
-/* A program that does `op` on a candidate's key, unless that has been replaced. */
-static struct blob *if_still_there(const Etcd__LeaderKey *own, struct kv_op op)
+/* A program that does `op` if its key still has this revision. */
+static struct blob *guarded(struct kv_op op, enum kv_aspect aspect, uint64_t revision)
 {
-    op.key = slice_of_field(own->key);
     const struct kv_op ops[] = {
-        { .type = KV_GUARD, .key = op.key, .aspect = ASPECT_CREATE_REVISION,
-          .relation = RELATION_EQ, .number = (uint64_t)own->rev, .skip = 1 },
+        { .type = KV_GUARD, .key = op.key, .aspect = aspect, .relation = RELATION_EQ,
+          .number = revision, .skip = 1 },
         op,
     };
     return command_encode_program(ops, 2);
@@ -77,10 +77,11 @@ static void give_up(struct call *call, struct rpc_error error)
 {
     struct queue *queue = call->rpc->state;
     if (!call->front->api->detached) {
+        const struct kv_op leave = { .type = KV_DELETE, .key = slice_of_field(queue->own.key) };
         struct call *last = call_new(call->front, NULL);
         last->op.who = call->op.who;
         last->parameters = call->parameters;
-        rpc_write(last, if_still_there(&queue->own, (struct kv_op){ .type = KV_DELETE }), call_end);
+        call_write(last, guarded(leave, ASPECT_REVISION, queue->written), call_end);
     }
     call->rpc->on_failure = NULL;
     rpc_fail(call, error);
@@ -132,18 +133,14 @@ static void check_turn(struct call *call, Etcd__RangeResponse *seen)
     }
 }
 
-enum { ENQUEUE_OPS = 5 };
-
 static void enqueued(struct call *call)
 {
     struct queue *queue = call->rpc->state;
-    struct kv_item own = { 0 };
-    if (rpc_failed(call, ENQUEUE_OPS))
+    if (rpc_failed(call, 1))
         return;
-    const struct kv_result *results = call->op.result->results;
-    struct slice items = results[ENQUEUE_OPS - 1].value;
-    kv_items_next(&items, &own);
-    if (results[0].found) /* else an earlier call made the key, and may hold the lock with it */
+    const struct kv_result own = call->op.result->results[0];
+    queue->written = own.revision;
+    if (own.created) /* else an earlier call made the key, and may hold the lock with it */
         call->rpc->on_failure = give_up;
     queue->own.rev = queue->candidates.max_create_revision = (int64_t)own.create_revision;
     queue->candidates.sort_order = ETCD__RANGE_REQUEST__ORDER__DESCEND;
@@ -152,7 +149,7 @@ static void enqueued(struct call *call)
     range_read(call, &queue->candidates, check_turn);
 }
 
-/* Writes the key if it is absent or has another value, and reads it. */
+/* A retry writes the key again.  It keeps its place, and the first attempt leaves it alone. */
 static void enqueue(struct call *call)
 {
     const Etcd__LockRequest *request = call->rpc->request;
@@ -163,16 +160,10 @@ static void enqueue(struct call *call)
     struct slice key = slice_of(queue->key, (size_t)(end - queue->key));
     const struct kv_op set = { .type = KV_SET, .key = key, .lease = lease,
                                .value = slice_of_field(request->value) };
-    const struct kv_op ops[ENQUEUE_OPS] = {
-        { .type = KV_GUARD, .key = key, .aspect = ASPECT_VERSION, .relation = RELATION_EQ, .skip = 1 },
-        set,
-        { .type = KV_GUARD, .key = key, .aspect = ASPECT_VALUE, .relation = RELATION_NE,
-          .value = set.value, .skip = 1 },
-        set,
-        { .type = KV_RANGE, .key = key, .keys_only = true, .number = 1 },
-    };
+    /* The read is there for its permission, which waiting will need. */
+    const struct kv_op ops[] = { set, { .type = KV_RANGE, .key = key } };
     queue->own.key = field_of(key);
-    rpc_write(call, command_encode_program(ops, ENQUEUE_OPS), enqueued);
+    call_write(call, command_encode_program(ops, 2), enqueued);
 }
 
 static void granted(struct call *call)
@@ -195,9 +186,9 @@ static void apply_for(struct call *call, bool is_election)
         enqueue(call);
         return;
     }
-    const struct lease_info lease = { .id = etcd_new_lease_id(), .ttl_ms = DEFAULT_TTL_MS };
+    const struct lease_info lease = { .id = gate_new_id(), .ttl_ms = DEFAULT_TTL_MS };
     queue->own.lease = (int64_t)lease.id;
-    rpc_write(call, command_encode_lease(&lease), granted);
+    call_write(call, command_encode_lease(&lease), granted);
 }
 
 void etcd_lock(struct call *call)
@@ -226,7 +217,7 @@ void etcd_unlock(struct call *call)
     const Etcd__UnlockRequest *request = call->rpc->request;
     const struct kv_op op = { .type = KV_DELETE, .key = slice_of_field(request->key) };
     if (check_key(call, request->key, 0))
-        rpc_write(call, command_encode_program(&op, 1), rpc_reply_done);
+        call_write(call, command_encode_program(&op, 1), rpc_reply_done);
 }
 
 static void write_as_leader(struct call *call, enum kv_op_type type, void (*finish)(struct call *))
@@ -237,9 +228,11 @@ static void write_as_leader(struct call *call, enum kv_op_type type, void (*fini
         return;
     }
     const struct kv_op op = { .type = type, .value = slice_of_field(request->value),
+                              .key = slice_of_field(request->leader->key),
                               .keep_lease = type == KV_SET };
     if (check_key(call, request->leader->key, op.value.size))
-        rpc_write(call, if_still_there(request->leader, op), finish);
+        call_write(call, guarded(op, ASPECT_CREATE_REVISION, (uint64_t)request->leader->rev),
+                   finish);
 }
 
 static void proclaimed(struct call *call)

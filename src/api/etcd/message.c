@@ -4,6 +4,8 @@
 
 enum { VARINT = 0, FIXED64 = 1, DELIMITED = 2, FIXED32 = 5 }; /* wire types */
 
+enum { UNKNOWN_COST = MESSAGE_FIELDS_MAX / 32 };
+
 void *message_new(struct arena *arena, const ProtobufCMessageDescriptor *type)
 {
     void *message = arena_take(arena, type->sizeof_message);
@@ -72,8 +74,10 @@ static bool is_valid(const ProtobufCMessageDescriptor *type, struct slice rest, 
             return false;
         const ProtobufCFieldDescriptor *field =
             protobuf_c_message_descriptor_get_field(type, (unsigned)(tag >> 3));
-        if (field == NULL)
+        if (field == NULL) { /* protobuf-c keeps each, at many times its size */
+            *fields_left -= UNKNOWN_COST;
             continue;
+        }
         /* protobuf-c would merge the two, in quadratic time.  No client sends that. */
         uint64_t bit = UINT64_C(1) << (field - type->fields);
         if ((seen & bit) != 0 && field->label != PROTOBUF_C_LABEL_REPEATED)

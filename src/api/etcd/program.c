@@ -28,7 +28,7 @@ static struct kv_op op_on(enum kv_op_type type, struct key_range range)
                            .ranged = range.ranged, .number = UINT64_MAX };
 }
 
-struct rpc_error program_check_put(const Etcd__PutRequest *put)
+static struct rpc_error check_put(const Etcd__PutRequest *put)
 {
     if (put->key.len == 0)
         return ETCD_EMPTY_KEY;
@@ -50,7 +50,7 @@ static struct rpc_error compile_put(struct program *program, const Etcd__PutRequ
     emit(program, (struct kv_op){ .type = KV_SET, .key = key, .value = slice_of_field(put->value),
                                   .lease = (uint64_t)put->lease, .keep_value = put->ignore_value,
                                   .keep_lease = put->ignore_lease });
-    return program_check_put(put);
+    return check_put(put);
 }
 
 static struct rpc_error compile_delete(struct program *program, const Etcd__DeleteRequest *request)

@@ -18,7 +18,6 @@ struct program {
     size_t n_pasts;
 };
 
-struct rpc_error program_check_put(const Etcd__PutRequest *put);
 /* Fills a program that has only its arena.  It borrows from the request. */
 struct rpc_error program_compile(struct program *program, const Etcd__RequestOp *request);
 /* `result` has one item for each operation, and the past ranges have their responses.  Borrows from

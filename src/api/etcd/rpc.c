@@ -141,15 +141,6 @@ void rpc_reply_done(struct call *call)
 
 /* ---- operations */
 
-void rpc_write(struct call *call, struct blob *command, void (*finish)(struct call *))
-{
-    blob_unref(call->op.command);
-    blob_unref(call->op.bytes);
-    call->op.bytes = NULL;
-    call->op.command = command;
-    call_submit(call, OP_WRITE, finish);
-}
-
 bool rpc_failed(struct call *call, uint32_t n_results)
 {
     const struct op *op = &call->op;
@@ -206,6 +197,8 @@ void rpc_handle(struct call *call)
         call_fail(call, &problem);
     else if (rpc->request == NULL)
         rpc_fail(call, ETCD_CANCELLED);
+    else if (rpc->arena.size > RPC_ARENA_SMALL && !rpc_reserve(call, rpc->arena.size))
+        rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
     else if (rpc->needs_leader && call_node(call)->leader == 0)
         rpc_fail(call, error_of(ERR_NO_LEADER, NULL));
     else

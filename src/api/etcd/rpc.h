@@ -10,6 +10,8 @@
 #include "errors.h"
 #include "message.h"
 
+enum { RPC_ARENA_SMALL = 10 * 1024 }; /* a decoded request up to this size is not counted */
+
 struct method {
     struct route route;  /* its path is gRPC's */
     const char *gateway; /* its path behind /v3 */
@@ -47,8 +49,6 @@ bool rpc_reserve(struct call *call, size_t bytes);
 void rpc_release(struct call *call, size_t bytes);
 void rpc_drop_results(struct call *call); /* also releases everything */
 
-/* Submits a write, and takes the reference.  A call may write several times. */
-void rpc_write(struct call *call, struct blob *command, void (*finish)(struct call *));
 /* True: the last operation failed, and the call has ended with its error.  A write also fails if it
  * has fewer than `n_results`, which only a broken leader can cause. */
 bool rpc_failed(struct call *call, uint32_t n_results);

@@ -8,7 +8,7 @@
 enum {
     LEADERLESS_MAX_MS = 2000, /* longer than an ordinary election */
     MESSAGES_PER_TURN = 64,
-    FIRST_MESSAGE_MAX = 4 * 1024,
+    BODY_MAX = 16 * 1024, /* in the gateway; it stays in memory as long as the stream */
 };
 
 struct rpc_stream {
@@ -25,12 +25,6 @@ struct rpc_stream {
     bool closing;
     struct rpc_error error;
 };
-
-static uint64_t now_ms(const struct call *call)
-{
-    const struct api_config *config = &call->front->api->config;
-    return config->now_ms(config->arg);
-}
 
 /* By a timer, so that sockets are polled between two turns. */
 void stream_wake(struct call *call)
@@ -116,7 +110,7 @@ void stream_send(struct call *call, const void *message)
 static bool is_within_limits(struct call *call)
 {
     return !call->is_metered ||
-           gate_admit(call->front->api->config.gate, call->sender, 0, now_ms(call)) == 0;
+           gate_admit(call->front->api->config.gate, call->sender, 0, call_now_ms(call)) == 0;
 }
 
 void *stream_receive(struct call *call)
@@ -204,8 +198,8 @@ static void check_leader(struct call *call)
     struct rpc_stream *stream = call->rpc->stream;
     evtimer_add(stream->turn, &(struct timeval){ .tv_sec = 1 });
     if (call_front_node(call->front)->leader != 0)
-        stream->leader_ms = now_ms(call);
-    else if (now_ms(call) - stream->leader_ms > LEADERLESS_MAX_MS)
+        stream->leader_ms = call_now_ms(call);
+    else if (call_now_ms(call) - stream->leader_ms > LEADERLESS_MAX_MS)
         close_soon(call, error_of(ERR_NO_LEADER, NULL));
 }
 
@@ -258,17 +252,17 @@ void stream_open(struct call *call, const struct stream_events *events)
     struct front *front = call->front;
     struct rpc *rpc = call->rpc;
     struct rpc_stream *stream = rpc->stream = arena_take(&rpc->arena, sizeof *stream);
-    *stream = (struct rpc_stream){ .events = events, .leader_ms = now_ms(call),
+    *stream = (struct rpc_stream){ .events = events, .leader_ms = call_now_ms(call),
                                    .turn = evtimer_new(front->base, on_turn, call) };
     if (stream->turn == NULL)
         panic(EXIT_STATUS_IO, "out of memory");
     event_priority_set(stream->turn, event_base_get_npriorities(front->base) - 1);
     TAILQ_INIT(&stream->children);
     rpc->on_failure = close_soon;
+    bool too_large = rpc->grpc == NULL && http_request_body(call->http).size > BODY_MAX;
     if (!respond(call))
         close_soon(call, ETCD_CANCELLED);
-    /* The first message stays as long as the stream, and nothing counts its memory. */
-    if (protobuf_c_message_get_packed_size(rpc->request) > FIRST_MESSAGE_MAX)
+    if (too_large)
         close_soon(call, ETCD_TOO_LARGE);
     TAILQ_INSERT_TAIL(&front->rpc_streams, call, link);
     stream_wake(call);

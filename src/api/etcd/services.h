@@ -42,7 +42,6 @@ void etcd_lease_revoke(struct call *call);
 void etcd_lease_keep(struct call *call);
 void etcd_lease_time(struct call *call);
 void etcd_lease_list(struct call *call);
-uint64_t etcd_new_lease_id(void);
 
 /* cluster_service.c */
 void etcd_member_list(struct call *call);

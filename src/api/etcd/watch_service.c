@@ -2,7 +2,7 @@
  *
  * Each watcher is a cursor into the history with an operation of its own.  While the client is
  * behind, changes are dropped and the cursor stays, so a slow client holds no memory.  A response
- * has only whole revisions, because clients resume behind the last event that they got.
+ * has only whole revisions, because clients resume after the last event that they got.
  *
  * A progress response at revision R promises that every watcher has all events up to R, and none
  * beyond.  So later events are held back until all watchers have passed R. */
@@ -322,7 +322,7 @@ static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *r
     watcher->cost = size + sizeof *child;
     memcpy(mempcpy(watcher->bounds, lower.data, lower.size), upper.data, upper.size);
     watcher->watch.lower = slice_of(watcher->bounds, lower.size);
-    /* One key ends before the same with a zero behind it. */
+    /* The range of a single key is [key, key + NUL). */
     watcher->watch.upper = slice_of(watcher->bounds + lower.size, upper.size + !range.ranged);
     arena_clear(&arena);
     watcher->next = request->start_revision > 0 ? (uint64_t)request->start_revision : 0;
