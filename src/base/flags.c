@@ -167,6 +167,8 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
     }
     for (i++; i < *argc; i++) /* behind -- */
         argv[n++] = argv[i];
+    if (n < *argc)
+        argv[n] = NULL;
     *argc = n;
     return FLAGS_READ;
 }

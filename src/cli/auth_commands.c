@@ -58,8 +58,9 @@ static cJSON *read_permission(const char *word)
     const char *rest = word + size + 1;
     bool read = size == 4 && strncmp(word, "read", size) == 0;
     bool write = size == 5 && strncmp(word, "write", size) == 0;
+    bool only = size == 10 && strncmp(word, "write-only", size) == 0;
     bool admin = size == 5 && strncmp(word, "admin", size) == 0;
-    if (word[size] == '\0' || !(read || write || admin) || (admin && word[size] != ':')) {
+    if (word[size] == '\0' || !(read || write || only || admin) || (admin && word[size] != ':')) {
         usage_error("\"%s\" is no permission; write read:PREFIX or write:PREFIX for all keys that "
                     "begin with it (read: for every key), read=KEY or write=KEY for one, or "
                     "admin:members,backup,auth,operate",
@@ -72,7 +73,11 @@ static cJSON *read_permission(const char *word)
         return permission;
     }
     cJSON_AddStringToObject(permission, word[size] == ':' ? "prefix" : "key", rest);
-    cJSON_AddStringToObject(permission, "access", read ? "read" : "write");
+    cJSON_AddStringToObject(permission, "access", read ? "read" : only ? "write-only" : "write");
+    if (word[strlen(word) - 1] == '*')
+        fprintf(stderr, "holdfast: the * in \"%s\" is no wildcard, it matches only a star; for all "
+                        "keys with the prefix write %.*s:%.*s\n",
+                word, (int)size, word, (int)strlen(rest) - 1, rest);
     return permission;
 }
 

@@ -14,6 +14,21 @@ static bool read_condition(const struct flag *flag, const char *text, void *at, 
     return value_count(text, 0, UINT64_MAX, &condition->revision, why);
 }
 
+static bool read_wait(const struct flag *flag, const char *text, void *at, char *why)
+{
+    struct lock_wait *wait = at;
+    wait->given = true;
+    return flag_duration(flag, text, &wait->ms, why);
+}
+
+/* `at` is all of the flags. */
+static bool read_output(const struct flag *flag, const char *text, void *at, char *why)
+{
+    struct client_flags *flags = at;
+    flags->output_given = true;
+    return flag_output(flag, text, &flags->json, why);
+}
+
 #define AT(member) .at = offsetof(struct client_flags, member)
 #define WORDS(...) ((const char *const[]) { __VA_ARGS__, NULL })
 
@@ -53,8 +68,8 @@ const struct flag client_flags[] = {
     { "lease", "LEASE", "delete the key when this lease ends", flag_text, AT(lease), .groups = FLAG_PUT },
     { "ttl", "TIME", "lock: how long it survives this process (15s)", flag_duration, AT(lock_ttl_ms), .min = 1000,
       .max = LEASE_TTL_MAX_MS, .groups = FLAG_LOCK },
-    { "wait", "TIME", "lock: give up after this time, at least 100ms (default: never)", flag_duration, AT(wait_ms), .min = 100,
-      .max = LEASE_TTL_MAX_MS, .groups = FLAG_LOCK },
+    { "wait", "TIME", "lock: give up after this time; 0 tries once (default: never)", read_wait,
+      AT(wait), .max = LEASE_TTL_MAX_MS, .groups = FLAG_LOCK },
     { "value", "TEXT", "lock: what others see as its holder (default: host and process)", flag_text, AT(value),
       .groups = FLAG_LOCK },
     { "ttl", "TIME", "create: how long it is valid, such as 720h or 30d (default: for ever)",
@@ -96,7 +111,7 @@ const struct flag client_flags[] = {
     CONNECT_FLAGS(struct client_flags, connect, FLAG_CONNECTION),
     { "only-endpoints", NULL, "connect to no other node", flag_true, AT(connect.only_endpoints),
       .groups = FLAG_CONNECTION },
-    { "output", "KIND", "text (default) or json", flag_output, AT(json), .groups = FLAG_COMMON },
+    { "output", "KIND", "text (default) or json", read_output, .at = 0, .groups = FLAG_COMMON },
     { "timeout", "DURATION", "deadline for the command (default: 5s)", flag_duration,
       AT(timeout_ms), .min = 1, .max = TIMEOUT_MAX_MS, .groups = FLAG_COMMON },
     { .name = NULL },

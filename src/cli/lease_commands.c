@@ -71,8 +71,13 @@ int client_lease(struct session *session, const struct client_flags *flags, int 
     char path[64];
     if (strcmp(what, "list") == 0 && argc <= 1)
         return client_show(session, flags, holdfast_document(session->db, "/leases", &call), print_leases);
-    if (strcmp(what, "grant") == 0 && argc == 2)
+    if (strcmp(what, "grant") == 0 && argc == 2) {
+        char why[WHY_MAX];
+        uint64_t ms;
+        if (!value_duration(argv[1], LEASE_TTL_MIN_MS, LEASE_TTL_MAX_MS, &ms, why))
+            return usage_error("%s", why);
         return client_show(session, flags, grant(session, &call, argv[1]), print_id);
+    }
     bool keeps = strcmp(what, "keepalive") == 0, revokes = strcmp(what, "revoke") == 0;
     if ((keeps || revokes) && argc == 2 && is_id(argv[1])) {
         snprintf(path, sizeof path, "/leases/%s%s", argv[1], keeps ? "/keepalive" : "");

@@ -2,8 +2,10 @@
  *
  * libholdfast renews the lock.  If that fails, the command is asked to end when a quarter of the
  * time to live is left, and killed before another client can have the lock. */
+#include "descendants.h"
 #include "session.h"
 
+#include <cjson/cJSON.h>
 #include <errno.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -18,6 +20,7 @@
 enum {
     REVOKED_MS = 1000, /* a command may take so long to end if somebody has taken the lock away */
     LOOK_MS = 250,     /* timers stand still while the machine is suspended */
+    REST_MS = 10,      /* between looks at what the command has left behind */
     NOT_RUN = 127,
 };
 
@@ -27,6 +30,8 @@ struct lock {
     atomic_bool lost, revoked;
     pid_t child;      /* 0: none */
     uint64_t kill_ms; /* 0: it was not asked to end */
+    bool ended;       /* the child; its descendants may still run */
+    bool interrupted; /* by a signal */
     sigset_t signals;
 };
 
@@ -48,6 +53,22 @@ static void on_lost(void *arg, bool revoked)
     kill(getpid(), SIGCHLD); /* wakes hold() */
 }
 
+static int fail_held(struct session *session, const struct client_flags *flags,
+                     struct holdfast_result *result)
+{
+    char holder[TABLE_CELL_MAX], hint[TABLE_CELL_MAX + 64] = "allow more time with --wait";
+    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
+    client_cell(cJSON_GetObjectItemCaseSensitive(json, "error"), "holder", holder);
+    cJSON_Delete(json);
+    for (char *c = holder; *c != '\0'; c++) {
+        if ((unsigned char)*c < ' ')
+            *c = '?';
+    }
+    if (holder[0] != '\0')
+        snprintf(hint, sizeof hint, "the holder is \"%s\"; allow more time with --wait", holder);
+    return client_fail_with(session, flags, result, hint);
+}
+
 /* COMMAND_OK, or the exit status after a message. */
 static int take(struct lock *lock, struct session *session, const struct client_flags *flags,
                 const char *name)
@@ -57,12 +78,14 @@ static int take(struct lock *lock, struct session *session, const struct client_
     gethostname(host, sizeof host - 1);
     snprintf(own, sizeof own, "%s:%ld", host, (long)getpid());
     options.ttl_ms = flags->lock_ttl_ms;
-    options.wait_ms = flags->wait_ms > 0 ? flags->wait_ms : HOLDFAST_WAIT_FOREVER;
+    options.wait_ms = flags->wait.given ? flags->wait.ms : HOLDFAST_WAIT_FOREVER;
     options.value = holdfast_text(flags->value != NULL ? flags->value : own);
     options.lost = on_lost;
     options.arg = lock;
     struct holdfast_result *result =
         holdfast_lock(session->db, holdfast_text(name), &options, &lock->lease);
+    if (result->error == HOLDFAST_CONDITION_FAILED)
+        return fail_held(session, flags, result);
     if (result->error != HOLDFAST_OK)
         return client_fail(session, flags, result);
     snprintf(lock->token, sizeof lock->token, "%llu",
@@ -80,9 +103,11 @@ static bool start(struct lock *lock, char **argv)
     sigprocmask(SIG_BLOCK, &lock->signals, &before);
     if (argv[0] == NULL)
         return true;
+    descendants_adopt();
     lock->child = fork();
     if (lock->child == 0) {
         sigprocmask(SIG_SETMASK, &before, NULL);
+        signal(SIGPIPE, SIG_DFL);
         prctl(PR_SET_PDEATHSIG, SIGKILL); /* without this process nobody renews the lock */
         if (getppid() != parent)
             _exit(NOT_RUN);
@@ -96,14 +121,43 @@ static bool start(struct lock *lock, char **argv)
     return lock->child > 0;
 }
 
-/* True: the command has ended. */
+/* True: the command has ended.  Also reaps its orphans. */
 static bool has_ended(struct lock *lock, int *status)
 {
     int how;
-    if (lock->child == 0 || waitpid(lock->child, &how, WNOHANG) != lock->child)
-        return false;
-    *status = WIFEXITED(how) ? WEXITSTATUS(how) : 128 + WTERMSIG(how);
-    return true;
+    for (pid_t pid; (pid = waitpid(-1, &how, WNOHANG)) > 0;) {
+        if (pid != lock->child)
+            continue;
+        *status = WIFEXITED(how) ? WEXITSTATUS(how) : 128 + WTERMSIG(how);
+        lock->interrupted |= WIFSIGNALED(how);
+        lock->ended = true;
+    }
+    return lock->ended;
+}
+
+static void signal_all(const struct lock *lock, int signal)
+{
+    kill(lock->child, signal); /* first, or a shell would go on to its next command */
+    descendants_signal(signal, lock->child);
+}
+
+/* Ends what an interrupted command has left behind. */
+static void end_descendants(struct lock *lock)
+{
+    int status;
+    if (lock->kill_ms == 0) {
+        uint64_t left_ms = holdfast_lease_left_ms(lock->lease);
+        lock->kill_ms = now_ms() + (left_ms < REVOKED_MS ? left_ms : REVOKED_MS);
+        descendants_signal(SIGTERM, 0);
+    }
+    for (int kills = 0; kills < REVOKED_MS / REST_MS;) {
+        bool late = now_ms() + REST_MS >= lock->kill_ms;
+        has_ended(lock, &status);
+        if (descendants_signal(late ? SIGKILL : 0, 0) == 0)
+            return;
+        kills += late;
+        nanosleep(&(struct timespec){ 0, REST_MS * 1000000L }, NULL);
+    }
 }
 
 /* How long the command may still run, as far as is known; 0: it has been killed. */
@@ -117,13 +171,13 @@ static uint64_t enforce(struct lock *lock)
         fprintf(stderr, "holdfast: the lock cannot be renewed%s\n",
                 lock->child != 0 ? "; the command has to end" : "");
         if (lock->child != 0)
-            kill(lock->child, SIGTERM);
+            signal_all(lock, SIGTERM);
     }
     if (lock->child == 0)
         return 0;
     if (now < lock->kill_ms)
         return lock->kill_ms - now;
-    kill(lock->child, SIGKILL);
+    signal_all(lock, SIGKILL);
     waitpid(lock->child, NULL, 0);
     return 0;
 }
@@ -145,7 +199,13 @@ static int hold(struct lock *lock)
             continue;
         if (lock->child == 0)
             return COMMAND_OK;
-        if (info.si_code != SI_KERNEL) /* what comes from the terminal has reached the command, too */
+        bool ends = signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
+        lock->interrupted |= ends;
+        if (info.si_code == SI_KERNEL) /* from the terminal: it has reached the command, too */
+            continue;
+        if (ends)
+            signal_all(lock, signal);
+        else
             kill(lock->child, signal);
     }
     return lock->lost ? COMMAND_NO_CLUSTER : status;
@@ -169,8 +229,9 @@ int client_lock(struct session *session, const struct client_flags *flags, int a
         printf("%s\n", lock.token);
         fflush(stdout);
     }
-    char *none[] = { NULL };
-    status = start(&lock, argc > 1 ? argv + 1 : none) ? hold(&lock) : NOT_RUN;
+    status = start(&lock, argv + 1) ? hold(&lock) : NOT_RUN;
+    if (lock.child > 0 && (lock.lost || lock.interrupted))
+        end_descendants(&lock);
     holdfast_result_free(holdfast_lease_close(lock.lease));
     return status;
 }

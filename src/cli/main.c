@@ -95,7 +95,7 @@ static int help_command(int argc, char **argv)
 /* Removes -mode from the arguments and returns its value, or NULL. */
 static const char *take_mode(int *argc, char **argv)
 {
-    for (int i = 1; i < *argc; i++) {
+    for (int i = 1; i < *argc && strcmp(argv[i], "--") != 0; i++) {
         const char *bare = argv[i] + strspn(argv[i], "-");
         if (argv[i][0] != '-' || strncmp(bare, "mode", 4) != 0)
             continue;

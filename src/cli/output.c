@@ -56,15 +56,17 @@ enum command_status client_status_of(const struct holdfast_result *result)
     }
 }
 
+#define BY_PASSWORD "; with a password from etcdctl, see /v3/auth/authenticate in holdfast(1)"
+
 /* The node's hints are for people with curl; here some have words of their own. */
 static const char *hint_for(const struct session *session, const struct holdfast_result *result)
 {
     if (result->error == HOLDFAST_UNAUTHENTICATED && session->connect.token == NULL)
         return "give a token with --token-file or HOLDFAST_TOKEN; an administrator makes one with: "
-               "holdfast token create NAME --role=ROLE > NAME.token";
+               "holdfast token create NAME --role=ROLE > NAME.token" BY_PASSWORD;
     if (result->error == HOLDFAST_UNAUTHENTICATED)
         return "it may have expired, or been deleted; an administrator makes another with: holdfast "
-               "token create NAME --role=ROLE > NAME.token";
+               "token create NAME --role=ROLE > NAME.token" BY_PASSWORD;
     if (result->error == HOLDFAST_FORBIDDEN)
         return "holdfast whoami shows what you may do; an administrator allows more with: holdfast "
                "role set";

@@ -70,7 +70,10 @@ int client_reload(struct session *session, const struct client_flags *flags, int
         }
         fflush(stdout);
         fprintf(stderr, "%s: ", address);
+        bool bad_file = result->error == HOLDFAST_BAD_REQUEST;
         status = client_fail(session, flags, result);
+        if (bad_file)
+            status = COMMAND_NOT_FOUND;
     }
     char *text = flags->json ? cJSON_PrintUnformatted(nodes) : NULL;
     if (text != NULL)

@@ -24,12 +24,17 @@ struct bench_plan {
     bool keep; /* do not delete the keys at the end */
 };
 
+struct lock_wait {
+    bool given;
+    uint64_t ms;
+};
+
 struct client_flags {
     const char *idempotency_key;
     /* how to reach the cluster; in the shell these stand before the first command */
     struct connect connect;
     /* any command */
-    bool json;
+    bool json, output_given;
     uint64_t timeout_ms; /* 0: the library's */
     /* one or the other command */
     size_t consistency; /* enum holdfast_consistency */
@@ -45,7 +50,8 @@ struct client_flags {
     uint64_t ttl_ms;
     uint64_t key_ttl_ms; /* of a put, as is the next */
     const char *lease;
-    uint64_t lock_ttl_ms, wait_ms;
+    uint64_t lock_ttl_ms;
+    struct lock_wait wait;
     const char *value; /* of a lock */
     struct bench_plan bench;
 };

@@ -440,7 +440,7 @@ static void judge_alarms(struct report *report, const struct seen_node *node)
         { "state_undecided", "the members hold different data and none has a majority",
           "start all members, so that a majority can tell" },
         { "auth_open", "the cluster has roles or tokens, but this node lets everybody do everything",
-          "start it with --auth" },
+          "start it with --auth, or close all nodes with: etcdctl auth enable" },
     };
     char alarms[sizeof node->alarms], *save, *alarm;
     memcpy(alarms, node->alarms, sizeof alarms);

@@ -37,9 +37,16 @@ static const struct flag flags[] = {
     { .name = NULL },
 };
 
+static const char *plural(size_t n)
+{
+    return n == 1 ? "" : "s";
+}
+
 static int fail_source(const struct gateway *etcd)
 {
-    fprintf(stderr, "holdfast: cannot read etcd at %s: %s\n", etcd->url, etcd->why);
+    bool no_user = strstr(etcd->why, "user name is empty") != NULL;
+    fprintf(stderr, "holdfast: cannot read etcd at %s: %s%s\n", etcd->url, etcd->why,
+            no_user ? "; give --etcd-user and --etcd-password-file" : "");
     return COMMAND_NO_CLUSTER;
 }
 
@@ -51,11 +58,15 @@ static int open_source(struct import *import, const char *endpoint)
     const char *scheme = etcd->cacert != NULL || etcd->cert != NULL ? "https://" : "http://";
     if (strncmp(endpoint, "http://", 7) == 0 || strncmp(endpoint, "https://", 8) == 0)
         scheme = "";
-    if (size == 0 || size + strlen(scheme) >= sizeof etcd->url || strchr(endpoint, ',') != NULL)
+    if (size == 0 || size + strlen(scheme) + sizeof ":2379" > sizeof etcd->url ||
+        strchr(endpoint, ',') != NULL)
         return usage_error("give one client URL of etcd, as in http://localhost:2379");
     char *end = stpcpy(stpcpy(etcd->url, scheme), endpoint);
     if (end[-1] == '/')
-        end[-1] = '\0';
+        *--end = '\0';
+    const char *host = strchr(etcd->url, '/') + 2;
+    if (host < end && (strpbrk(host, ":/") == NULL || end[-1] == ']'))
+        memcpy(end, ":2379", sizeof ":2379");
     if ((import->user == NULL) != (import->password_file == NULL))
         return usage_error("give both --etcd-user and --etcd-password-file");
     if (import->user == NULL)
@@ -96,8 +107,8 @@ static int read_source(struct import *import)
     if (!import_read(&import->etcd, data))
         return fail_source(&import->etcd);
     text_size(data->bytes, size);
-    printf("etcd has %zu keys (%s) and %zu leases at revision %" PRId64 "\n", data->n_keys, size,
-           data->n_leases, data->revision);
+    printf("etcd has %zu key%s (%s) and %zu lease%s at revision %" PRId64 "\n", data->n_keys,
+           plural(data->n_keys), size, data->n_leases, plural(data->n_leases), data->revision);
     fflush(stdout);
     if (import_fits(data))
         return COMMAND_OK;
@@ -126,7 +137,7 @@ static int write_target(struct import *import)
     }
     for (size_t i = 0; i < data->n_keys; i++)
         expired += import_is_expired(data, &data->keys[i]);
-    printf("imported %zu keys\n", data->n_keys - expired);
+    printf("imported %zu key%s\n", data->n_keys - expired, plural(data->n_keys - expired));
     if (expired > 0)
         printf("%zu more keys expired with their leases meanwhile\n", expired);
     warn_of_changes(import);

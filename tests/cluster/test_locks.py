@@ -2,6 +2,7 @@
 """Locks: one holder at a time, tokens that only grow, waiters in order; and `holdfast lock`, which runs a command with one."""
 import base64
 import json
+import os
 import signal
 import subprocess
 import threading
@@ -111,8 +112,33 @@ class Locks(SharedCluster):
         self.assertFalse(self.held("run"))
         self.assertEqual(self.run_command("lock", "run", "--", "/nothing/here").returncode, 127)
         answer = take(self.cluster.nodes[0], "run", "other")
-        self.assertEqual(self.run_command("lock", "run", "--wait=200ms", "--", "true").returncode, 1)
+        for wait in "--wait=200ms", "--wait=0":
+            done = self.run_command("lock", "run", wait, "--", "true")
+            self.assertEqual(done.returncode, 1, done)
+        self.assertIn('the holder is "other"', done.stderr)
         release(self.cluster.nodes[0], "run", answer)
+
+    def test_the_command_gets_its_arguments(self):
+        done = self.run_command("lock", "words", "--", "echo", "a", "-mode=b", "c")
+        self.assertEqual(done.stdout, "a -mode=b c\n")
+
+    def start_family(self, name):
+        """Also returns the /proc entry of a grandchild that is hard to end."""
+        script = """setsid sh -c 'trap "" TERM; echo $$; exec sleep 300' & wait"""
+        process = self.start_command("lock", name, "--ttl=12s", "--", "sh", "-c", script)
+        return process, f"/proc/{int(process.stdout.readline())}"
+
+    def test_descendants_end_with_a_signal(self):
+        process, grandchild = self.start_family("family")
+        process.terminate()
+        self.assertEqual(process.wait(20 * PATIENCE), 128 + signal.SIGTERM)
+        self.assertFalse(os.path.exists(grandchild))
+
+    def test_descendants_end_with_the_lock(self):
+        process, grandchild = self.start_family("orphans")
+        self.revoke("orphans")
+        self.assertEqual(process.wait(20 * PATIENCE), 3)
+        self.assertFalse(os.path.exists(grandchild))
 
     def test_signals_reach_the_command(self):
         process = self.start_command("lock", "signals", "--", "sh", "-c", "trap 'exit 9' TERM; echo ready; while :; do sleep 0.05; done")
@@ -125,11 +151,14 @@ class Locks(SharedCluster):
         process = self.start_command("lock", "lost", "--ttl=12s", "--", "sh", "-c", "trap '' TERM; echo ready; while :; do sleep 0.05; done")
         self.assertEqual(process.stdout.readline(), "ready\n")
         self.assertTrue(self.held("lost"))
+        self.revoke("lost")
+        self.assertEqual(process.wait(20 * PATIENCE), 3)
+
+    def revoke(self, name):
         node = self.cluster.nodes[0]
         lease = [each["lease"] for each in node.request("GET", "/leases").json()["leases"]
-                 if node.request("GET", f"/leases/{each['lease']}").json().get("keys") == ["locks/lost"]]
+                 if node.request("GET", f"/leases/{each['lease']}").json().get("keys") == ["locks/" + name]]
         self.assertEqual(self.run_command("lease", "revoke", *lease).returncode, 0)
-        self.assertEqual(process.wait(20 * PATIENCE), 3)
 
     def test_leases_by_the_command(self):
         lease = self.run_command("lease", "grant", "30s").stdout.strip()

@@ -110,7 +110,7 @@ class Import(unittest.TestCase):
         own = [f"--etcd-cert={cert}", f"--etcd-key={key}"]
         self.check(holdfast(*command[:-1], *own), 3, "certificate")
         self.check(holdfast(*command), 3)
-        self.check(holdfast(*command, *own), 0, "has 1 keys")
+        self.check(holdfast(*command, *own), 0, "has 1 key ")
 
         etcd = self.start_etcd()[0]
         for words in "put a 1", f"user add root:{password}", "auth enable":
@@ -122,7 +122,7 @@ class Import(unittest.TestCase):
             wait_for("the node serves", lambda: holdfast("list", *ours).returncode == 0, 60)
             self.check(holdfast("etcd-import", etcd.url, *ours), 3, "user name is empty")
             self.check(holdfast("etcd-import", etcd.url, *ours, "--etcd-user=root",
-                                f"--etcd-password-file={secret}"), 0, "imported 1 keys")
+                                f"--etcd-password-file={secret}"), 0, "imported 1 key\n")
             self.check(holdfast("get", "a", *ours), 0, "1")
 
 

@@ -203,7 +203,7 @@ bool linear_read(struct linear_history *history, FILE *in, char *message)
         good = read_line(history, line, full);
         if (good)
             continue;
-        snprintf(why, sizeof why, "%s", full);
+        snprintf(why, sizeof why, "%.*s", (int)sizeof why - 1, full);
         snprintf(message, MESSAGE_SIZE, "line %" PRIu64 ": %s", number, why);
     }
     free(line);

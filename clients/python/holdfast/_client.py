@@ -40,7 +40,8 @@ class BaseClient:
         """
         token = _setting("TOKEN") if token is None else token
         if token is None and (path := _setting("TOKEN_FILE")):
-            token = pathlib.Path(path).read_text("ascii").strip()
+            token = pathlib.Path(path).read_text("ascii")
+        token = token and token.strip()
         cacert, cert = cacert or _setting("CACERT"), cert or _setting("CERT")
         tls = ssl.create_default_context(cafile=cacert) if cacert or cert else None
         if tls and cert:

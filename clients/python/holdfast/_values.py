@@ -14,7 +14,10 @@ Consistency = Literal["linearizable", "lease", "stale"]
 def to_bytes(data: Data) -> bytes:
     if isinstance(data, str):
         return data.encode("utf-8", "surrogateescape")
-    return bytes(memoryview(data))  # bytes(5) would be five zeros
+    try:
+        return bytes(memoryview(data))  # bytes(5) would be five zeros
+    except TypeError:
+        raise TypeError(f"keys and values are str or bytes, not {type(data).__name__}") from None
 
 
 def to_base64(data: Data) -> str:
