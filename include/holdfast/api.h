@@ -1,5 +1,5 @@
-/* api.h - the REST API over one node: routes, JSON, errors.  The contract: holdfast-api(7).
- * Loop thread only; the threads that it may have are not seen outside. */
+/* api.h - the REST API over one node: routes, JSON, errors.  The contract: holdfast-api(7). Loop
+ * thread only; its HTTP threads are internal. */
 #ifndef HOLDFAST_API_H
 #define HOLDFAST_API_H
 
@@ -13,7 +13,7 @@
 struct event_base;
 struct tls;
 
-/* What reading the options again led to: names of options, with commas between them. */
+/* The result of a reload: comma-separated option names. */
 struct reloaded {
     char changed[1024], needs_restart[1024];
     char files[256];    /* options whose certificates or keys were read again */
@@ -29,9 +29,9 @@ struct api_config {
     bool redirect;                   /* answer 307 instead of forwarding */
     uint32_t default_timeout_ms, max_timeout_ms; /* of a request; ?timeout= chooses */
     uint32_t idempotency_window_ms;
-    uint32_t slow_ms;                /* requests that take so long are logged; 0: none */
+    uint32_t slow_ms;                /* requests that take this long are logged; 0: none */
     uint32_t connections_max;
-    uint32_t http_threads;           /* that speak HTTP, up to HTTP_THREADS_MAX; 0: the loop does */
+    uint32_t http_threads;           /* up to HTTP_THREADS_MAX; 0: the main loop serves HTTP */
     /* The next three are called on any of the server's threads. */
     uint64_t (*now_ms)(void *arg);   /* the node's clock */
     uint64_t (*now_us)(void *arg);   /* monotonic, for latencies only */
@@ -39,38 +39,39 @@ struct api_config {
     /* Statistics of the peer network for /stats; or NULL. */
     void (*network_stats)(void *arg, struct network_stats *out);
     struct tracer *tracer; /* NULL: requests are not traced */
-    api_reload_fn *reload; /* NULL: this node cannot */
+    api_reload_fn *reload; /* NULL: reloading is not supported */
     void *arg;
-    struct gate *gate;               /* borrowed; NULL: everybody may do everything */
+    struct gate *gate;               /* borrowed; NULL: no access control */
     const char *storage;             /* "lmdb" or "memory", as /status shows it */
     const char *lmdb_version;        /* as /version shows it; NULL: not known */
     const char *http_addr;           /* host:port of this node, for clients */
     struct tls *tls;                 /* of the port for clients; NULL: it is plain */
     const struct tls *peer_tls;      /* of the links to other nodes, for /status alone */
     const char *probes_listen;       /* a second, plain port that answers probes alone; or NULL */
-    const char *allow_hosts, *allow_origins; /* holdfast-server(8), --allow-host and --allow-origin; or NULL */
+    const char *allow_hosts, *allow_origins; /* holdfast-server(8), --allow-host and --allow-origin;
+                                              * or NULL */
 };
 
 struct api;
 
-/* Listens at once; requests go to the node once `base` is run.  What `config` points at and the node
- * are borrowed.  ERR_IO with a sentence in `message` (HTTP_MESSAGE_MAX). */
+/* Listens at once; requests go to the node once `base` is run.  What `config` points at and the
+ * node are borrowed.  ERR_IO with a sentence in `message` (HTTP_MESSAGE_MAX). */
 MUST_CHECK enum err api_new(struct event_base *base, const struct api_config *config,
                                struct node *node, struct api **out, char *message);
-/* Takes a request that came elsewhere, on the raft port: a node that wants to join knows that one
- * alone.  An http_handler_fn; `api` as from api_new. */
+/* Handles a request from the raft port, the only port that a joining node knows.  An
+ * http_handler_fn; `api` as from api_new. */
 void api_handle(void *api, struct http_request *request);
 /* Adds the spans of a write that node_host.traced reports. */
 void api_trace_forwarded(struct tracer *tracer, const struct op *op, uint64_t took_us);
 
-/* Takes over the timeouts and slow_ms; nothing else. */
+/* Updates only the timeouts and slow_ms. */
 void api_tune(struct api *api, const struct api_config *config);
 uint16_t api_port(const struct api *api); /* the one listened on */
 /* New requests are answered 503 shutting_down and their connections closed. */
 void api_stop(struct api *api);
 bool api_idle(const struct api *api); /* no request is waiting for its answer */
-/* Ends the HTTP threads and the streams, before the node and its stores go.  The loop must have
- * stopped; what the threads had sent to the node reaches it here. */
+/* Ends the HTTP threads and the streams, before the node and its stores are freed.  The loop must
+ * have stopped; what the threads had sent to the node reaches it here. */
 void api_detach(struct api *api);
 /* Requests still open are answered shutting_down, writes among them with outcome unknown.  After
  * api_detach the node may be freed before (its waiting ops then answer these) or after. */

@@ -1,7 +1,7 @@
-/* auth.h - who asks, and what an identity may do.
+/* auth.h - credentials, identities and permissions.
  *
- * Pure: no I/O, no clock.  The gate in src/api finds out what a request claims; the node judges it by
- * the replicated roles and tokens, a write when it is applied. */
+ * Pure: no I/O, no clock.  The gate extracts a request's credential.  The node checks it against
+ * the replicated roles and tokens; writes are checked at apply time. */
 #ifndef HOLDFAST_AUTH_H
 #define HOLDFAST_AUTH_H
 
@@ -12,13 +12,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* ---- who asks */
+/* ---- credentials */
 
 enum who_kind {
-    WHO_ANYONE = 0,  /* the node's gate is open: nothing is judged, unless auth is enabled */
+    WHO_ANYONE = 0,  /* the gate is open: no checks, unless auth is enabled */
     WHO_NOBODY,      /* no credential */
-    WHO_ROOT,        /* the gate has checked this node's root token, with that `digest`: may do everything */
-    WHO_TOKEN,       /* `id`, and the SHA-256 digest of the secret; `name`: the token must have it, "": any */
+    WHO_ROOT,        /* the root token with this `digest`, verified by the gate: full access */
+    WHO_TOKEN,       /* `id`, the secret's SHA-256 `digest`, and the required `name` ("": any) */
     WHO_CERTIFICATE, /* `name`: the common name of a verified client certificate */
     WHO_NODE,        /* this node or another member, not a client: may do everything */
 };
@@ -33,12 +33,12 @@ struct who {
     char name[IDENTITY_NAME_MAX + 1];
 };
 
-/* Takes as long for any two digests. */
+/* Compares in constant time. */
 bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE], const unsigned char b[AUTH_DIGEST_SIZE]);
 
 /* ---- permissions, roles, tokens */
 
-/* Bits of what only administrators may do. */
+/* Administrative permissions, as bits. */
 enum auth_area {
     AREA_MEMBERS = 1 << 0, /* change the members, move leadership */
     AREA_BACKUP = 1 << 1,  /* copy the whole state */
@@ -58,7 +58,8 @@ struct auth_permission {
     enum auth_scope scope;
     enum auth_access access; /* KEY, PREFIX, RANGE */
     uint32_t areas;          /* ADMIN: at least one */
-    struct slice key;        /* KEY: 1..KEY_SIZE_MAX bytes; PREFIX: may be empty, which is every key */
+    struct slice key;        /* KEY: 1..KEY_SIZE_MAX bytes; PREFIX: may be empty, which is every
+                              * key */
     struct slice end;        /* RANGE: from `key` up to this one, excluded; size 0: no bound */
 };
 
@@ -67,14 +68,15 @@ void auth_simplify(struct auth_permission *permission);
 
 struct auth_role {
     struct slice name;
-    uint32_t n; /* none is fine */
+    uint32_t n; /* may be 0 */
     struct auth_permission permissions[ROLE_PERMISSIONS_MAX];
 };
 
 struct auth_token {
     uint64_t id;         /* not 0 */
-    struct slice name;   /* of the identity; no two tokens have the same */
-    bool certificate;    /* no secret: who has a client certificate with this common name is this identity */
+    struct slice name;   /* of the identity; unique */
+    bool certificate;    /* no secret: authenticates by a client certificate with this common
+                          * name */
     unsigned char digest[AUTH_DIGEST_SIZE]; /* SHA-256 of the secret; zeros with `certificate` */
     /* Not 0: it is a user, whose secret is derived from a password and the salt.  Counts the
      * passwords that it has had.  A client certificate with its name is accepted, too. */
@@ -85,13 +87,13 @@ struct auth_token {
     struct slice roles[TOKEN_ROLES_MAX]; /* names; each must exist, none twice */
 };
 
-/* Holds everything and always exists.  etcd's clients may store a role of this name, whose
- * permissions are ignored, and a user. */
+/* This role has all permissions and always exists.  etcd's clients may store a role of this name,
+ * whose permissions are ignored, and a user. */
 #define AUTH_ROOT "root"
 const struct auth_role *auth_root_role(void);
 
-/* 1..IDENTITY_NAME_MAX bytes of letters, digits and "-_.@+:/ " that begin and end without a blank, are not "root",
- * nor 16 hexadecimal digits like the id of a token.  Of roles and tokens. */
+/* A role or token name is 1..IDENTITY_NAME_MAX letters, digits and "-_.@+:/ ", with no leading or
+ * trailing space.  It may not be "root", or 16 hexadecimal digits like a token id. */
 bool auth_name_valid(struct slice name);
 bool auth_name_is_root(struct slice name);
 bool auth_name_storable(struct slice name); /* either of the two */
@@ -136,7 +138,7 @@ bool auth_has_role(const struct auth_token *token, struct slice role);
 
 /* ---- decisions */
 
-/* What an identity has. */
+/* The roles of an identity. */
 struct auth_rights {
     uint32_t n;
     const struct auth_role *roles[TOKEN_ROLES_MAX];
@@ -145,16 +147,16 @@ struct auth_rights {
 bool auth_may_key(const struct auth_rights *rights, enum auth_access access, struct slice key);
 /* All keys with this prefix. */
 bool auth_may_prefix(const struct auth_rights *rights, enum auth_access access, struct slice prefix);
-/* All keys from `lower` on, up to `upper`, excluded; size 0: to the end of all.  Several permissions may
+/* All keys from `lower` on, up to `upper`, excluded; size 0: no bound.  Several permissions may
  * cover it together. */
 bool auth_may_range(const struct auth_rights *rights, enum auth_access access, struct slice lower,
                     struct slice upper);
 /* All of these areas. */
 bool auth_may_areas(const struct auth_rights *rights, uint32_t areas);
 
-/* The missing permission in the words of the API, to go on after "this needs": `write on key "app/a"`,
- * `read on prefix "app/"`, `read on all keys`, `read on keys from "a" to "b"`, `admin on "members"`.  Of long keys
- * the beginning; what is not printable ASCII as \xNN. */
+/* The missing permission in the words of the API, to follow "this needs": `write on key "app/a"`,
+ * `read on prefix "app/"`, `read on all keys`, `read on keys from "a" to "b"`, `admin on
+ * "members"`.  Long keys are truncated; bytes outside printable ASCII appear as \xNN. */
 enum { AUTH_WHY_MAX = 240 };
 void auth_name_key(enum auth_access access, struct slice key, char out[AUTH_WHY_MAX + 1]);
 void auth_name_prefix(enum auth_access access, struct slice prefix, char out[AUTH_WHY_MAX + 1]);

@@ -51,14 +51,14 @@ static inline struct slice blob_slice(const struct blob *blob)
     return (struct slice){ blob->data, blob->size };
 }
 
-/* Bytewise order, a prefix before what it begins: the order of LMDB's default keys. */
+/* Bytewise order, with a prefix sorting first: LMDB's default key order. */
 int slice_compare(struct slice a, struct slice b);
 bool slice_equal(struct slice a, struct slice b);
 bool slice_has_prefix(struct slice bytes, struct slice prefix);
-/* The least bytes above all that begin with `prefix`, written to `out`, which has room for as many; size 0 if there
- * are none, as with a prefix of 0xff alone. */
+/* The smallest key above all keys with `prefix`, written to `out` (prefix.size bytes).  Size 0 if
+ * no such key exists, as for a prefix of only 0xff bytes. */
 struct slice slice_prefix_end(struct slice prefix, unsigned char *out);
-/* Of decimal digits only; false, and nothing written, if it is not or does not fit. */
+/* Parses decimal digits.  False, with *number unchanged, on other input or overflow. */
 bool slice_number(struct slice text, uint64_t *number);
 
 #endif

@@ -1,12 +1,12 @@
 /* changes.h - what an applied entry has changed, in order, as bytes.
  *
- * Everything that follows the data reads this one list: watches, the history, leases.  The same bytes stand in memory
- * for recent revisions and in the state's history.  An entry that changes nothing has no revision of its own, and no
- * list.  A key may be changed several times within a revision; then each change begins with what the one before it
- * left.
+ * Everything that follows the data reads this one list: watches, the history, leases.  The same
+ * bytes are kept in memory for recent revisions and in the state's history.  An entry that changes
+ * nothing has no revision of its own, and no list.  A key may be changed several times within a
+ * revision; then each change starts from the result of the previous one.
  *
- * A list is cut into *parts* of about CHANGES_PART_BYTES, so that no revision is too large to be passed on.  A part is
- * written once and then shared by reference. */
+ * A list is cut into *parts* of about CHANGES_PART_BYTES, so that no revision is too large to be
+ * passed on.  A part is written once and then shared by reference. */
 #ifndef HOLDFAST_CHANGES_H
 #define HOLDFAST_CHANGES_H
 
@@ -14,11 +14,10 @@
 
 enum {
     CHANGES_PART_BYTES = 64 * 1024,          /* a part is longer only if a single change is */
-    CHANGES_OLD_BYTES_MAX = 8 * 1024 * 1024, /* replaced values that the list of one revision holds; the others are
-                                                left out */
+    CHANGES_OLD_BYTES_MAX = 8 * 1024 * 1024, /* replaced values per revision; the rest is omitted */
 };
 
-/* A key at some time. */
+/* One version of a key. */
 struct kv_version {
     uint64_t create_revision, revision, version;
     struct slice value;
@@ -29,7 +28,8 @@ struct kv_change {
     struct slice key;
     bool existed, exists; /* before and after: it is created, replaced or deleted */
     bool old_omitted;     /* it existed, but `before.value` was left out */
-    bool old_elsewhere;   /* the same, because it stands in the history: in the list of `before.revision`, which has one part */
+    bool old_elsewhere;   /* the same, because the history has it, in the single-part list of
+                           * `before.revision` */
     struct kv_version before, after;
 };
 
@@ -37,8 +37,8 @@ struct kv_change {
 
 struct change_list {
     uint64_t revision, time_ms;
-    uint64_t position;   /* bytes of all lists before this one; persists from list to list, as does the next */
-    uint64_t segment;    /* a revision: from there on replaced values may stand elsewhere */
+    uint64_t position;   /* bytes of all earlier lists; kept across lists, as is `segment` */
+    uint64_t segment;    /* the oldest revision that `old_elsewhere` may refer to */
     struct blob **parts; /* n of them */
     uint32_t n, capacity;
     unsigned char *room; /* the part that is being written */
@@ -48,7 +48,7 @@ struct change_list {
 
 /* Empties the list, drops its references, and begins with this revision. */
 void changes_begin(struct change_list *list, uint64_t revision, uint64_t time_ms);
-/* Copies the change.  Of `after` only value and lease matter: the numbers follow from those before. */
+/* Copies the change.  Uses only the value and lease of `after`; its numbers are derived. */
 void changes_add(struct change_list *list, const struct kv_change *change);
 /* The list is complete: `parts` may be read and referenced.  Without a change there are none. */
 void changes_end(struct change_list *list);
@@ -56,7 +56,7 @@ void changes_free(struct change_list *list); /* all that it holds */
 
 /* ---- reading */
 
-/* Where a part stands in the order of all changes. */
+/* A part's position in the order of all changes. */
 struct change_position {
     uint64_t revision;
     uint32_t part; /* from 0 */
@@ -65,7 +65,7 @@ static inline bool change_is_before(struct change_position a, struct change_posi
 {
     return a.revision < b.revision || (a.revision == b.revision && a.part < b.part);
 }
-/* The first bytes of a part: its place, in an order that bytewise comparison keeps. */
+/* The first bytes of a part: its position, encoded to sort bytewise. */
 enum { CHANGES_KEY_SIZE = 12 };
 void changes_write_key(struct change_position at, unsigned char out[CHANGES_KEY_SIZE]);
 
@@ -76,12 +76,13 @@ struct changes_head {
     uint64_t time_ms; /* when the leader proposed the entry, by its wall clock */
     bool last;        /* the revision ends with this part */
 };
-/* False: the bytes are no part of a list. */
+/* False: the bytes are not a valid part. */
 bool changes_read_head(struct slice part, struct changes_head *out);
-/* The same part with the replaced values that stand elsewhere, as far as `find` has them; a new reference. */
+/* Returns a new reference to the part, with the `old_elsewhere` values that `find` supplies. */
 typedef bool changes_find_fn(void *arg, const struct kv_change *change, struct slice *value);
 struct blob *changes_complete(struct blob *part, changes_find_fn *find, void *arg);
-/* The change at *at, which moves on; *at begins with 0.  Slices are borrowed from the part.  False: there are no more. */
+/* Returns the change at *at (initially 0) and advances *at.  Slices borrow from the part.  False at
+ * the end. */
 bool changes_next(struct slice part, size_t *at, struct kv_change *out);
 /* The value that this part gave the key last.  False: none. */
 bool changes_find_value(struct slice part, struct slice key, struct slice *value);

@@ -13,35 +13,35 @@
  *
  * Compile and link with `pkg-config --cflags --libs libholdfast`.  See libholdfast(3).
  *
- * THREADS.  A handle may be used by any number of threads at once; calls run side by side, each
- * on a connection of its own.  holdfast_close comes after every other call has returned.  A
- * result belongs to the caller that got it.  After fork(2) the child opens a handle of its own.
+ * THREADS.  A handle may be used by any number of threads at once; calls run concurrently, each on
+ * a connection of its own.  holdfast_close comes after every other call has returned.  A result
+ * belongs to the caller that got it.  After fork(2) the child opens a handle of its own.
  *
- * OWNERSHIP.  What is passed in is borrowed for the call.  Every call returns a result, never
- * NULL, also when memory ran out; the caller frees it with holdfast_result_free, and with it
- * all that it points to.
+ * OWNERSHIP.  What is passed in is borrowed for the call.  Every call returns a result, never NULL,
+ * also when memory ran out; the caller frees it with holdfast_result_free, and with it all that it
+ * points to.
  *
- * UNITS.  Sizes are bytes, times milliseconds.  Keys (1 to 511 bytes) and values (0 bytes to
- * 1 MiB) are bytes of any kind.  Bytes in a result are followed by a NUL that is not counted.
+ * UNITS.  Sizes are bytes, times milliseconds.  Keys (1 to 511 bytes) and values (0 bytes to 1 MiB)
+ * are bytes of any kind.  Bytes in a result are followed by a NUL that is not counted.
  *
- * BLOCKING.  A call returns at its deadline at the latest (5 s unless said otherwise).  Until
- * then it tries other nodes and waits, growing and with jitter, between rounds.  It repeats
- * only what is safe to repeat: what never left this machine, what a node says was not applied,
- * reads, and writes with an idempotency key.  The library gives each write such a key, so it is
- * applied at most once.  HOLDFAST_UNKNOWN remains if the deadline comes first, or if the cluster
- * takes no keys; only the caller can know whether another call then does harm (`if_revision`, or
- * an `idempotency_key` of its own, makes it harmless).
+ * BLOCKING.  A call returns at its deadline at the latest (5 s unless said otherwise).  Until then
+ * it tries other nodes and backs off with jitter between rounds.  It repeats only what is safe to
+ * repeat: what never left this machine, what a node says was not applied, reads, and writes with an
+ * idempotency key.  The library gives each write such a key, so it is applied at most once.
+ * HOLDFAST_UNKNOWN remains if the deadline comes first, or if the cluster takes no keys; only the
+ * caller can know whether another call then does harm (`if_revision`, or an `idempotency_key` of
+ * its own, makes it harmless).
  *
- * NODES.  Any node serves any request.  The library learns the leader from the nodes' answers
- * and asks it first; it learns the other members too, so that a handle outlives the nodes that
- * it was opened with, unless `only_endpoints` is set.  A node that has not served lately is first
- * asked whether it is ready, and passed over if it is not.  It sends nothing to a loopback address
- * that a distant node named, and nothing from https to http.  Proxies in the environment are not
- * used.  The library raises no signals and needs no initialisation.
+ * NODES.  Any node serves any request.  The library learns the leader from the nodes' answers and
+ * asks it first; it learns the other members too, so that a handle outlives the nodes that it was
+ * opened with, unless `only_endpoints` is set.  A node that has not served lately is first asked
+ * whether it is ready, and skipped if it is not.  It sends nothing to a loopback address that a
+ * remote node named, and nothing from https to http.  Proxies in the environment are not used.  The
+ * library raises no signals and needs no initialisation.
  *
  * SECURITY.  A node at https:// is sent nothing before its certificate was verified.  A token goes
- * over plain HTTP only to this machine, whoever names a node: endpoints, redirects, the list of the
- * members.  The files are read again for each new connection, so they can be replaced. */
+ * over plain HTTP only to this machine, whether the URL comes from the endpoints, a redirect or the
+ * member list.  The files are read again for each new connection, so they can be replaced. */
 #ifndef HOLDFAST_CLIENT_H
 #define HOLDFAST_CLIENT_H
 
@@ -72,7 +72,8 @@ enum holdfast_error {
     HOLDFAST_BAD_ARGUMENT,     /* refused by the library; nothing was sent */
     HOLDFAST_BAD_REQUEST,      /* refused by the node: 400, 405, 411, 414, 415 */
     HOLDFAST_NOT_FOUND,        /* no such key: 404 */
-    HOLDFAST_CONDITION_FAILED, /* the key is at another revision: 412; another client has the lock: 409 */
+    HOLDFAST_CONDITION_FAILED, /* the key is at another revision: 412; another client has the lock:
+                                * 409 */
     HOLDFAST_TOO_LARGE,        /* key, value, batch or answer; the message names the limit */
     /* the cluster; the same call may succeed later */
     HOLDFAST_OVERLOADED,    /* 429 */
@@ -83,16 +84,18 @@ enum holdfast_error {
     HOLDFAST_STATE_DIFFERS, /* its data differs from the other members' */
     HOLDFAST_TIMEOUT,       /* no answer before the deadline */
     HOLDFAST_UNREACHABLE,   /* no node accepted a connection */
-    /* surprises */
+    /* unexpected failures */
     HOLDFAST_BROKEN_ANSWER, /* the connection broke, or the answer is not Holdfast's */
     HOLDFAST_SERVER_ERROR,  /* 500, or an error that this library does not know; see `code` */
     HOLDFAST_NO_MEMORY,
-    HOLDFAST_CONFLICT, /* 409: a change of the members that cannot be made now, or not so; or a value that is not
-                          an integer, or too large, to add to */
-    /* who may do what */
+    HOLDFAST_CONFLICT, /* 409: a membership change that is invalid or not possible now; or an add to
+                        * a value that is not an integer or would overflow */
+    /* authentication and authorization */
     HOLDFAST_UNAUTHENTICATED, /* 401: no valid token or client certificate */
-    HOLDFAST_FORBIDDEN,       /* 403: the identity may not do this; the message names what is missing */
-    HOLDFAST_UNTRUSTED, /* the node's certificate is not accepted, or ours is not, or only one speaks TLS */
+    HOLDFAST_FORBIDDEN,       /* 403: the identity may not do this; the message names what is
+                               * missing */
+    HOLDFAST_UNTRUSTED, /* the node's certificate is not accepted, or ours is not, or only one
+                         * speaks TLS */
     /* history */
     HOLDFAST_COMPACTED, /* 410: the changes of that revision are not kept any more */
 };
@@ -138,8 +141,8 @@ struct holdfast_options {
     size_t answer_max;      /* bytes of one answer; 0: 32 MiB */
     bool only_endpoints;    /* speak to no node but the endpoints (tunnels, port forwarding) */
     const char *user_agent; /* put before the library's own; NULL: nothing */
-    const char *token;      /* who asks; NULL: nobody, or whom the certificate names */
-    const char *cacert;     /* PEM file: who signs the nodes' certificates; NULL: the system's list */
+    const char *token;      /* the credential; NULL: none, or the client certificate */
+    const char *cacert;     /* PEM file: the nodes' CA certificates; NULL: the system's */
     const char *cert, *key; /* PEM files: this client's certificate and its key; NULL: none */
     bool insecure;          /* send the token over plain HTTP to other machines, too */
     uint64_t flags;         /* HOLDFAST_NO_IDEMPOTENCY_KEYS, or 0 */
@@ -152,17 +155,17 @@ enum { HOLDFAST_NO_IDEMPOTENCY_KEYS = 1 };
     }
 
 /* `endpoints` lists nodes, separated by commas or spaces: "http://db1:8001,http://db2:8001".
- * Scheme (http, https), host and port may be left out; they are then those of the entry before,
- * at first http (https with `cacert` or `cert`), localhost and 8001: "localhost:8001,8002,8003".  No
- * path, no user name.  Some
- * of the nodes suffice.  Connects to nothing yet.  On failure (BAD_ARGUMENT, NO_MEMORY) a
- * sentence is left in `message`, which may be NULL, and *out is NULL. */
+ * Scheme (http, https), host and port may be left out; they are then those of the entry before, at
+ * first http (https with `cacert` or `cert`), localhost and 8001: "localhost:8001,8002,8003".  No
+ * path, no user name.  Some of the nodes suffice.  Connects to nothing yet.  On failure
+ * (BAD_ARGUMENT, NO_MEMORY) a sentence is left in `message`, which may be NULL, and *out is
+ * NULL. */
 enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_options *options,
                                   struct holdfast **out, char message[HOLDFAST_MESSAGE_MAX]);
 void holdfast_close(struct holdfast *db); /* NULL is allowed */
 
-/* From the next request on another token is sent, for tokens that expire.  BAD_ARGUMENT if it is no
- * token, or the handle was opened without one; nothing is changed then. */
+/* Replaces the token for later requests, for example before it expires.  BAD_ARGUMENT, with no
+ * change, if it is malformed or the handle was opened without one. */
 enum holdfast_error holdfast_set_token(struct holdfast *db, const char *token);
 
 /* ---- how a call is made */
@@ -184,9 +187,10 @@ struct holdfast_call {
     /* put and delete of one key */
     bool conditional;
     uint64_t if_revision; /* apply only if the key is at this revision; 0: only if absent */
-    /* Ask this node alone (a base URL), whoever leads, and once; NULL: the library chooses. */
+    /* Ask only this node (a base URL), once, leader or not; NULL: the library chooses. */
     const char *node;
-    /* put: the key ends so long after its last put, or with this lease (an id of 16 digits); 0 and NULL: it stays */
+    /* put: the key expires this long after its last put, or with this lease (a 16-digit id); 0 and
+     * NULL: never */
     uint64_t ttl_ms;
     const char *lease;
     /* writes: 1 to 64 visible characters; all calls with this key are applied once.  NULL: the
@@ -219,17 +223,18 @@ enum holdfast_op_type {
 
 struct holdfast_op_result {
     enum holdfast_op_type type;
-    bool ok;               /* set, add, list: always; get: found; delete: there was something to delete */
+    bool ok;               /* set, add, list: always; get: found; delete: there was something to
+                            * delete */
     struct holdfast_kv kv; /* get: what was found; add: the new value; else key and revision */
     uint64_t deleted;      /* delete and delete by prefix: keys removed */
     bool created;          /* set, add: the key is new */
     bool more;             /* list: there are further keys */
-    uint32_t n_kvs;        /* list: so many of the result's `kvs` are this list's; those of the next list follow */
+    uint32_t n_kvs;        /* list: its number of items in the result's `kvs`, in list order */
 };
 
 struct holdfast_member {
     const char *id;        /* 64 bits, as the node writes them */
-    const char *name;      /* of people, "" if not announced */
+    const char *name;      /* human-readable; "" if not announced */
     const char *role;      /* leader, voter, learner */
     const char *raft_addr; /* host:port */
     const char *http_addr; /* "" if not announced */
@@ -247,7 +252,7 @@ struct holdfast_status {
     uint64_t term, commit_index, applied_index, log_first_index, log_last_index;
     uint64_t revision, keys, uptime_ms;
     const char *digest; /* of all data after the applied entry, 16 hexadecimal digits */
-    const char *alarms; /* names, by commas; "" if all is well */
+    const char *alarms; /* comma-separated names; "" if there are none */
 };
 
 /* Filled by the library.  Strings are "" when there is nothing to say, never NULL. */
@@ -257,7 +262,7 @@ struct holdfast_result {
     int http_status;     /* of the last answer; 0: there was none */
     unsigned attempts;   /* requests made, connections refused included */
     const char *code;    /* the node's stable code, "no_leader"; see holdfast-api(7) */
-    const char *message; /* one sentence for people, without a full stop */
+    const char *message; /* one readable sentence, without a full stop */
     const char *hint;    /* what to do about it */
     const char *node;    /* base URL of the node that answered last, or was asked last */
     const char *leader;  /* base URL of the leader as that node sees it */
@@ -271,7 +276,8 @@ struct holdfast_result {
     uint64_t count;   /* list: keys in this page, with count_only in the whole range */
     bool more;        /* list: there is another page; ask with this cursor */
     const char *cursor;
-    const struct holdfast_op_result *ops; /* batch, transaction: one for each operation that was applied */
+    const struct holdfast_op_result *ops; /* batch, transaction: one for each operation that was
+                                           * applied */
     size_t n_ops;
     size_t failed_op; /* the operation that failed, or whose condition did; SIZE_MAX: none */
 
@@ -281,8 +287,9 @@ struct holdfast_result {
 
     struct holdfast_bytes json; /* the answer's body as it came */
 
-    bool succeeded;     /* transaction: all comparisons held, and the operations of `then` were applied */
-    const char *branch; /* transaction: where `failed_op` stands, "then" or "else"; or "" */
+    bool succeeded;     /* transaction: all comparisons held, and the operations of `then` were
+                         * applied */
+    const char *branch; /* transaction: the branch of `failed_op`, "then" or "else"; or "" */
 };
 
 void holdfast_result_free(struct holdfast_result *result); /* NULL is allowed */
@@ -328,8 +335,8 @@ struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast
 struct holdfast_op {
     enum holdfast_op_type type;
     struct holdfast_bytes key;
-    struct holdfast_bytes value; /* set: the value; add: what is added, as text (none: "1"); list: how many keys at
-                                    most, as text (none: 1,000) */
+    struct holdfast_bytes value; /* set: the value; add: what is added, as text (none: "1"); list:
+                                  * how many keys at most, as text (none: 1,000) */
     bool conditional;            /* not with a prefix, nor in a transaction */
     uint64_t if_revision;
 };
@@ -345,8 +352,8 @@ struct holdfast_result *holdfast_batch_json(struct holdfast *db, struct holdfast
 
 /* ---- transactions */
 
-/* What a comparison looks at.  An absent key has the revisions and the version 0, and no value: every comparison with
- * its value fails. */
+/* What a comparison looks at.  An absent key has the revisions and the version 0, and no value:
+ * every comparison with its value fails. */
 enum holdfast_aspect {
     HOLDFAST_IS_PRESENT, /* the key exists */
     HOLDFAST_IS_ABSENT,
@@ -367,7 +374,7 @@ enum holdfast_relation {
 
 struct holdfast_comparison {
     struct holdfast_bytes key;
-    bool is_prefix; /* it must hold for each key that begins so; if there is none, it does */
+    bool is_prefix; /* must hold for every key with this prefix; true if there are none */
     enum holdfast_aspect aspect;
     enum holdfast_relation relation;
     struct holdfast_bytes value; /* with HOLDFAST_HAS_VALUE; */
@@ -386,8 +393,9 @@ struct holdfast_txn {
         sizeof(struct holdfast_txn), NULL, 0, NULL, NULL, 0, 0                                     \
     }
 
-/* If all comparisons hold, the operations of `then_ops` are applied, else those of `else_ops`, atomically and as one
- * entry of the log.  `succeeded` in the result tells which; that a comparison does not hold is no error. */
+/* If all comparisons hold, the operations of `then_ops` are applied, else those of `else_ops`,
+ * atomically and as one entry of the log.  `succeeded` in the result tells which; a failed
+ * comparison is not an error. */
 struct holdfast_result *holdfast_txn(struct holdfast *db, const struct holdfast_txn *txn,
                                      const struct holdfast_call *call);
 
@@ -404,8 +412,8 @@ struct holdfast_result *holdfast_info(struct holdfast *db, const struct holdfast
 struct holdfast_result *holdfast_document(struct holdfast *db, const char *path,
                                           const struct holdfast_call *call);
 
-/* Any other request of holdfast-api(7) that changes something: POST, PUT or DELETE, with a JSON body or
- * without one (NULL data).  The text of the answer is in `json`. */
+/* Any other request of holdfast-api(7) that changes something: POST, PUT or DELETE, with a JSON
+ * body or without one (NULL data).  The text of the answer is in `json`. */
 struct holdfast_result *holdfast_request(struct holdfast *db, const char *method, const char *path,
                                          struct holdfast_bytes json,
                                          const struct holdfast_call *call);
@@ -458,13 +466,13 @@ struct holdfast_event {
     struct holdfast_bytes previous;
 };
 
-/* What one revision has changed, all of it; or, without events, how far everything has come. */
+/* All changes of one revision; without events, a progress notification. */
 struct holdfast_change {
     uint64_t revision;
     const struct holdfast_event *events;
     size_t n_events;
-    bool initial; /* keys that there were at this revision, with `initial` */
-    bool synced;  /* those were all; from here on come changes */
+    bool initial; /* with `initial`: the keys that existed at this revision */
+    bool synced;  /* the initial keys are complete; changes follow */
     struct holdfast_bytes json; /* as the node wrote it, in one line */
 };
 
@@ -474,10 +482,12 @@ struct holdfast_watch {
     struct holdfast_bytes key;                /* one key; or */
     struct holdfast_bytes prefix, start, end; /* a range, as in `holdfast_range` */
     uint64_t from_revision; /* the first revision whose changes are wanted; 0: the next */
-    bool initial;           /* first the keys that there are */
+    bool initial;           /* deliver the existing keys first */
     bool previous;          /* with the values that were replaced */
-    uint32_t heartbeat_ms;  /* the longest time without a call of `changed`; 0: 15,000; at most 30,000 */
-    /* Called by holdfast_watch, in order.  What it gets is valid until it returns.  False: no more. */
+    uint32_t heartbeat_ms;  /* the longest time without a call of `changed`; 0: 15,000; at most
+                             * 30,000 */
+    /* Called by holdfast_watch, in order.  What it gets is valid until it returns.  False: no
+     * more. */
     bool (*changed)(void *arg, const struct holdfast_change *change);
     void *arg;
 };
@@ -487,10 +497,11 @@ struct holdfast_watch {
             false, false, 0, NULL, NULL                                                            \
     }
 
-/* Returns when `changed` has returned false, with OK; or when no node can go on.  If a connection breaks it goes on at
- * another node, where it was: no change is missing or comes twice.  (Keys with `initial` do, if it breaks before `synced`.)
- * `revision` in the result is the last whose changes have all come: to go on later, pass the next.  The timeout is for finding
- * a node, each time. */
+/* Returns OK when `changed` returns false, or an error when no node can continue the watch.  If a
+ * connection breaks, the watch resumes on another node with no change lost or repeated.  (Initial
+ * keys are repeated if it breaks before `synced`.)  The result's `revision` is the last one
+ * delivered completely: to resume later, pass the next.  The timeout applies to each search for a
+ * node. */
 struct holdfast_result *holdfast_watch(struct holdfast *db, const struct holdfast_watch *watch,
                                        const struct holdfast_call *call);
 
@@ -501,12 +512,12 @@ struct holdfast_snapshot {
     uint64_t checksum; /* XXH3, 64 bits, seed 0, of all of them */
     uint64_t index, term, revision, keys;
     uint64_t digest;   /* as in `holdfast_status.digest` */
-    const char *node;  /* who gives it */
+    const char *node;  /* the node that sends it */
 };
 
-/* Where it goes.  `begin` comes before the first byte, and again if the library begins anew with
- * another node: what came before is then void.  Either returns false to end the call, which then
- * ends in BAD_ARGUMENT. */
+/* Receives a snapshot.  `begin` is called before the first byte, and again if the library restarts
+ * with another node: discard the earlier data then.  If either callback returns false, the call
+ * ends with BAD_ARGUMENT. */
 struct holdfast_sink {
     size_t size; /* of this struct */
     bool (*begin)(void *arg, const struct holdfast_snapshot *snapshot);
@@ -514,9 +525,9 @@ struct holdfast_sink {
     void *arg;
 };
 
-/* A consistent copy of the state, an LMDB file; any node gives it.  OK: all `size` bytes have come;
- * the checksum is the caller's to compare.  The timeout is for finding a node; the copying and the
- * sending take as long as they take, but for a minute of silence. */
+/* Downloads a consistent copy of the state, an LMDB file, from any node.  OK: all `size` bytes
+ * arrived; the caller verifies the checksum.  The timeout applies to finding a node; the transfer
+ * times out only after a minute without data. */
 struct holdfast_result *holdfast_get_snapshot(struct holdfast *db, const struct holdfast_sink *sink,
                                               const struct holdfast_call *call);
 

@@ -7,7 +7,7 @@
 
 #include <stdio.h>
 
-/* How a command on the client's side ends; documented in holdfast(1). */
+/* Exit statuses of client commands; documented in holdfast(1). */
 enum command_status {
     COMMAND_OK = 0,
     COMMAND_NOT_FOUND = 1, /* no such key, a condition does not hold; a failed tour */
@@ -44,16 +44,16 @@ flag_read_fn flag_output;   /* bool: "json", not "text" */
 flag_read_fn flag_count;    /* uint64_t */
 flag_read_fn flag_duration; /* uint64_t, ms */
 flag_read_fn flag_size;     /* uint64_t, bytes */
-flag_read_fn flag_choice;   /* size_t: the place among `words` */
+flag_read_fn flag_choice;   /* size_t: the index in `words` */
 
 enum flags_end { FLAGS_WRONG, FLAGS_READ, FLAGS_HELP };
 
-/* Reads the flags of any of `groups` (0: all of the table) behind argv[0], the command's name.  The
+/* Reads the flags of any of `groups` (0: all of the table) after argv[0], the command's name.  The
  * other arguments move to the front of argv, *argc of them.  A flag may have one dash or two, and
  * may be shortened; -- ends the flags.  FLAGS_WRONG with a sentence in `why`. */
 enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, char **argv,
                           void *out, char *why);
-/* The flag that a word means, with or without dashes, and its value behind '=', or NULL. */
+/* The flag that a word means, with or without dashes, and its value after '=', or NULL. */
 const struct flag *flags_find(const struct flag *flags, unsigned groups, const char *word,
                               const char **value);
 /* The name that was probably meant, or NULL. */
@@ -65,7 +65,7 @@ void flags_print(FILE *out, const struct flag *flags, unsigned groups);
 /* ---- whole command lines */
 
 struct usage {
-    const char *arguments; /* behind the name: "KEY VALUE", or "" */
+    const char *arguments; /* after the name: "KEY VALUE", or "" */
     const char *summary;
     const char *exit_status; /* what the exit statuses mean; NULL: not said */
     const struct flag *flags;
@@ -78,7 +78,7 @@ enum { COMMAND_GOES_ON = -1 };
 /* Reads flags and counts arguments.  COMMAND_GOES_ON, or the exit status after --help or a mistake,
  * which was reported. */
 int command_read(const struct usage *usage, int *argc, char **argv, void *out);
-/* Its second half, behind flags_read or what ended like it: `end` and `why` are its results. */
+/* The second half of command_read.  `end` and `why` come from flags_read or an equivalent. */
 int command_check(const struct usage *usage, const char *name, enum flags_end end, const char *why,
                   int argc, char **argv);
 

@@ -1,4 +1,4 @@
-/* connect.h - how the commands reach a cluster, and as whom.
+/* connect.h - how the commands reach a cluster, and with which credentials.
  *
  * Each setting comes from a flag, else from the environment, else from the user's profile
  * (~/.config/holdfast).  The profile describes one cluster: it is used only if the nodes are named

@@ -9,14 +9,14 @@ enum {
     DESCRIPTORS_OWN = 28,        /* files, the event loop, listeners, name lookups; and to spare */
     DESCRIPTORS_HTTP_THREAD = 5, /* its loop, its inbox, its listeners */
     DESCRIPTORS_CLIENTS_MIN = 8,
-    DESCRIPTORS_STRANGERS = 8, /* on the port for the nodes, in addition to the peers' */
+    DESCRIPTORS_STRANGERS = 8, /* on the raft port, in addition to the peers' */
     DESCRIPTORS_PEERS_MAX = 256,
 };
 
 struct descriptors {
     uint64_t needed;     /* with fewer the node does not start */
     uint32_t clients;    /* connections of clients at a time */
-    uint32_t from_peers; /* connections to the port for the nodes */
+    uint32_t from_peers; /* connections to the raft port */
 };
 
 /* Shares out `limit`.  False if it is less than what is needed. */
@@ -26,8 +26,8 @@ bool descriptors_share(uint64_t limit, uint32_t n_peers, uint32_t http_threads,
 /* Raises the limit as far as it goes, and returns it. */
 uint64_t descriptors_limit(void);
 
-/* Lets the kernel's table of descriptors grow to n entries now.  Once there are threads, each
- * growth stops the one that accepts connections for tens of milliseconds. */
+/* Grows the kernel's descriptor table to n entries now.  Once there are threads, each growth stalls
+ * the accepting thread for tens of milliseconds. */
 void descriptors_reserve(uint64_t n);
 
 #endif

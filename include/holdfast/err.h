@@ -1,7 +1,7 @@
-/* err.h - expected trouble: one code, one name, one sentence, one HTTP status.
+/* err.h - expected errors: one code, one name, one sentence, one HTTP status.
  *
- * What only a bug can cause is an ASSERT, what the machine broke is a panic (panic.h);
- * all the rest is an `enum err`, returned and handled. */
+ * A bug is an ASSERT and a machine failure is a panic (panic.h); all the rest is an `enum err`,
+ * returned and handled. */
 #ifndef HOLDFAST_ERR_H
 #define HOLDFAST_ERR_H
 
@@ -23,12 +23,12 @@ enum err {
     ERR_TOO_LARGE,
     ERR_URI_TOO_LONG,
     ERR_UNSUPPORTED_MEDIA_TYPE,
-    /* a change of the members was wrong, or came at a wrong time */
+    /* a membership change was invalid, or is not possible now */
     ERR_NO_MEMBER,
     ERR_MEMBER_EXISTS,
     ERR_QUORUM_AT_RISK,
     ERR_CHANGE_UNDER_WAY,
-    /* so was one of roles or tokens */
+    /* the same for a change to roles or tokens */
     ERR_NO_ROLE,
     ERR_NO_TOKEN,
     ERR_TOKEN_EXISTS,
@@ -49,7 +49,7 @@ enum err {
     ERR_STATE_DIFFERS,
     ERR_TIMEOUT,
     ERR_INTERNAL,
-    /* storage and start-up; these never travel over HTTP */
+    /* storage and start-up; never sent over HTTP */
     ERR_NOT_FOUND,   /* no such record, file or directory */
     ERR_LOCKED,      /* another process holds the data directory */
     ERR_FOREIGN,     /* the directory is another node's, another cluster's or not ours at all */
@@ -63,10 +63,10 @@ enum err {
 /* The stable code string, as in the REST API: "key_not_found".  Never NULL. */
 const char *err_name(enum err err);
 
-/* One sentence for people, without a full stop.  Never NULL. */
+/* One readable sentence, without a full stop.  Never NULL. */
 const char *err_text(enum err err);
 
-/* The HTTP status that carries it; 500 for codes that never travel. */
+/* Its HTTP status; 500 for internal codes. */
 int err_http_status(enum err err);
 
 /* True if the same request may succeed a little later. */

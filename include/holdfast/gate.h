@@ -1,9 +1,9 @@
-/* gate.h - what stands between clients and the handlers of the API: who they claim to be, how much they may send, and
- * the audit log.
+/* gate.h - the checks between clients and the API handlers: credentials, rate limits and the audit
+ * log.
  *
- * Knows neither HTTP nor the node: src/api asks, and the node judges what is claimed here by the replicated roles and
- * tokens (auth.h).  Every thread may call all of it but gate_open and gate_close; the time is the caller's, in
- * milliseconds of a monotonic clock. */
+ * Independent of HTTP and of the node: src/api calls it, and the node verifies the credentials
+ * against the replicated roles and tokens (auth.h).  Thread-safe, except gate_open and gate_close.
+ * The caller supplies the time, in milliseconds of a monotonic clock. */
 #ifndef HOLDFAST_GATE_H
 #define HOLDFAST_GATE_H
 
@@ -14,35 +14,36 @@ struct gate_config {
     bool auth;                              /* requests need an identity */
     const char *root_token_file;            /* NULL or "": there is no root token */
     const char *audit_log;                  /* NULL or "": none is written */
-    uint64_t request_rate, request_bytes;   /* of all clients together, a second; 0: unlimited */
-    uint64_t identity_rate, identity_bytes; /* of each identity, or address without one */
+    uint64_t request_rate, request_bytes;   /* per second, for all clients; 0: unlimited */
+    uint64_t identity_rate, identity_bytes; /* per identity, or per anonymous address */
 };
 
 struct gate;
 
 /* False with a sentence in `why` (WHY_MAX of values.h): a file cannot be used. */
 bool gate_open(const struct gate_config *config, struct gate **out, char *why);
-/* Writes out the audit log.  Nothing may use the gate any more.  NULL is fine. */
+/* Flushes the audit log.  The gate must no longer be in use.  NULL is fine. */
 void gate_close(struct gate *gate);
-/* Reads the root tokens again, and opens the audit log anew: it may have been renamed.  False with a sentence in `why`: the
- * old root tokens stay valid. */
+/* Reads the root tokens again, and reopens the audit log, which may have been rotated.  False with
+ * a sentence in `why`: the old root tokens stay valid. */
 bool gate_reload(struct gate *gate, char *why);
-/* Takes over the four limits; nothing else. */
+/* Updates only the four rate limits. */
 void gate_tune(struct gate *gate, const struct gate_config *config);
 
-/* ---- who asks */
+/* ---- credentials */
 
 bool gate_is_closed(const struct gate *gate); /* `auth` was set */
 
-/* What a request claims: `authorization` is that header or NULL, `certificate` the common name in a verified client
- * certificate or NULL.  False with a sentence in `why`: the header makes no sense, or no such token can exist. */
+/* Extracts a request's credential. `authorization` is that header or NULL, `certificate` the common
+ * name in a verified client certificate or NULL.  False with a sentence in `why`: the header is
+ * malformed, or no such token can exist. */
 bool gate_identify(struct gate *gate, const char *authorization, const char *certificate, uint64_t now_ms,
                    struct who *out, char *why);
 
-/* The root token that was identified so is still in the file.  Also for who has come before, and stays long. */
+/* Whether this root token is still in the file.  Used to recheck long-running requests. */
 bool gate_is_root(struct gate *gate, const struct who *who, uint64_t now_ms);
 
-/* Random and not 0: of a token, or a lease. */
+/* A random, nonzero id for a token or a lease. */
 uint64_t gate_new_id(void);
 /* A new secret: fills in `id` and `digest`; the text is shown once and stored nowhere. */
 enum { TOKEN_TEXT_SIZE = 63 }; /* hf_ID_SECRET */
@@ -57,22 +58,22 @@ enum err password_set(struct auth_token *user, struct slice password);
 enum err password_check(const struct auth_token *user, struct slice password,
                         char text[TOKEN_TEXT_SIZE + 1]);
 
-/* ---- how much they may send */
+/* ---- rate limits */
 
-/* The cluster has recognised the token, or has not.  From then on it has a share of its own, or none any more. */
+/* Records whether the cluster recognised the token.  Only a recognised token has its own limit. */
 void gate_learn(struct gate *gate, const struct who *who, bool is_known);
-/* Whose requests are counted together: an identity, or an address.  A token counts for its address until the cluster has
- * recognised it, since everybody can invent some. */
+/* The rate-limit key of a request: an identity or an address.  A token counts against its address
+ * until the cluster has recognised it, since any client can make up tokens. */
 uint64_t gate_sender(const struct gate *gate, const struct who *who, const char *address);
-/* Milliseconds that this sender has to wait; 0: the request may pass, and is counted with so many bytes. */
+/* Milliseconds that this sender must wait; 0: the request is admitted and charged `bytes`. */
 uint64_t gate_admit(struct gate *gate, uint64_t sender, size_t bytes, uint64_t now_ms);
 /* Counts bytes of an answer, which may delay later requests. */
 void gate_charge(struct gate *gate, uint64_t sender, uint64_t bytes, uint64_t now_ms);
 bool gate_has_limits(const struct gate *gate); /* else the above need not be called */
 
-/* Wrong credentials came from this address.  After many of them within a short time it has failed too often; then the
- * answer is "wait" instead of "wrong" for so many milliseconds. */
-bool gate_has_failures(const struct gate *gate, uint64_t now_ms); /* else no address has failed often */
+/* Authentication failures per address.  After too many in a short time, the response is "wait"
+ * instead of "wrong"; gate_failed_often returns the wait in milliseconds. */
+bool gate_has_failures(const struct gate *gate, uint64_t now_ms); /* false: none is blocked */
 void gate_count_failure(struct gate *gate, const char *address, uint64_t now_ms);
 uint64_t gate_failed_often(struct gate *gate, const char *address, uint64_t now_ms);
 
@@ -85,14 +86,14 @@ bool gate_may_guess(struct gate *gate, uint64_t guesser, uint64_t now_ms);
 /* ---- the audit log */
 
 bool gate_has_audit(const struct gate *gate);
-/* One line of JSON with its line feed.  Never waits for the disk: what does not fit into the queue is lost, and the log
- * says how much. */
+/* Queues one line of JSON, including its line feed.  Never waits for the disk: if the queue is full
+ * the line is dropped, and the log reports the loss. */
 void gate_audit(struct gate *gate, struct slice line);
 
-/* A refusal may have a line of its own, unless too many came from this sender.  Else it is to be left out. */
+/* Whether to log a refusal.  False if this sender caused too many; call gate_leave_out then. */
 bool gate_may_audit(struct gate *gate, uint64_t sender, uint64_t now_ms);
 void gate_leave_out(struct gate *gate);
-/* How many were left out since this was last said: at most once a second, otherwise 0. */
+/* Refusals omitted since the last report.  Nonzero at most once a second. */
 uint64_t gate_left_out(struct gate *gate, uint64_t now_ms);
 
 #endif

@@ -1,7 +1,7 @@
 /* json.h - writes JSON into a buffer that grows.
  *
- * Commas come by themselves; the caller closes what it opens.  Each value is given its member's
- * name, which is ours and needs no escapes, or NULL inside an array. */
+ * Commas are inserted automatically; the caller closes what it opens.  Each value is given its
+ * member's name, which is ours and needs no escapes, or NULL inside an array. */
 #ifndef HOLDFAST_JSON_H
 #define HOLDFAST_JSON_H
 
@@ -19,12 +19,12 @@ struct json {
 void json_init(struct json *json);
 void json_fini(struct json *json);
 struct slice json_slice(const struct json *json);
-/* Writes a line feed behind what was gathered, sends it to `out` and empties the buffer. */
+/* Writes the buffer and a line feed to `out`, then empties the buffer. */
 void json_print_line(struct json *json, FILE *out);
 
 void json_open(struct json *json, const char *name, char bracket); /* '{' or '[' */
 void json_close(struct json *json, char bracket);                  /* '}' or ']' */
-/* The end of the whole: a line feed, so that a terminal's next line is its own. */
+/* Ends the document with a line feed, for terminals. */
 void json_end(struct json *json);
 
 void json_u64(struct json *json, const char *name, uint64_t number);
@@ -42,7 +42,7 @@ void json_bytes(struct json *json, const char *name, struct slice bytes);
 /* Whether json_bytes writes them without base64. */
 bool json_is_text(struct slice bytes);
 
-/* How many bytes at the beginning are ASCII and stand in a JSON string as they are. */
+/* The number of leading ASCII bytes that need no escaping in a JSON string. */
 size_t json_plain_prefix(const unsigned char *bytes, size_t size);
 
 #endif

@@ -5,24 +5,24 @@
 #define HOLDFAST_LIMITS_H
 
 enum {
-    KEY_SIZE_MAX = 511,                       /* LMDB's; the least is 1 */
+    KEY_SIZE_MAX = 511,                       /* LMDB's limit; the minimum is 1 */
     VALUE_SIZE_MAX = 1024 * 1024,
     REQUEST_BODY_MAX = 1536 * 1024,           /* client HTTP */
     REQUEST_HEADERS_MAX = 16 * 1024,          /* request line included */
-    BATCH_OPS_MAX = 1024,                     /* operations in one batch, or in one transaction with its comparisons */
-    BATCH_RESULT_MAX = 4 * 1024 * 1024,       /* what its gets and lists return, in all */
+    BATCH_OPS_MAX = 1024,                     /* per batch or transaction, comparisons included */
+    BATCH_RESULT_MAX = 4 * 1024 * 1024,       /* total returned by its gets and lists */
     BATCH_PREFIXES_MAX = 16,                  /* its deletes, lists and comparisons by prefix */
-    BATCH_PREFIX_KEYS_MAX = 100 * 1000,       /* keys that these deletes and comparisons may touch, in all */
-    PROGRAM_RANGES_MAX = 128,                 /* operations on ranges in one transaction of etcd */
+    BATCH_PREFIX_KEYS_MAX = 100 * 1000,       /* total keys these deletes and comparisons touch */
+    PROGRAM_RANGES_MAX = 128,                 /* range operations in one etcd transaction */
     PAGE_KEYS_MAX = 1000,                     /* keys in one page of a list */
-    PAGE_BYTES_MAX = 1024 * 1024,             /* keys and values in one page, but at least one key */
+    PAGE_BYTES_MAX = 1024 * 1024,             /* per page, which has at least one key */
     RANGE_BYTES_MAX = 64 * 1024 * 1024,       /* one response to etcd's Range */
     COMMAND_SIZE_MAX = 2 * 1024 * 1024,       /* one encoded command; a full batch body fits */
-    HTTP_THREADS_MAX = 16,                    /* that speak HTTP beside the loop */
-    HTTP_HELD_MAX = 128 * 1024 * 1024,        /* bodies and unsent answers above 16 KiB, in all */
+    HTTP_THREADS_MAX = 16,                    /* in addition to the main loop */
+    HTTP_HELD_MAX = 128 * 1024 * 1024,        /* total of bodies and responses above 16 KiB */
     GRPC_STREAMS_MAX = 4096,                  /* calls at a time on one connection */
     PEER_STREAMS_MAX = 4,                     /* from one node; each may hold most of a body */
-    PEER_HELD_MAX = 64 * 1024 * 1024,         /* the same on the port for the nodes, from strangers */
+    PEER_HELD_MAX = 64 * 1024 * 1024,         /* HTTP_HELD_MAX for non-members on the raft port */
     PEER_BODY_MAX = 8 * 1024 * 1024,          /* one exchange between nodes */
     MEMBERS_MAX = 16,                         /* voters and learners */
     VOTERS_MAX = 7,
@@ -32,11 +32,11 @@ enum {
     ROLE_PERMISSIONS_MAX = 64,                /* in one role */
     TOKENS_MAX = 4096,                        /* expired ones make room for new ones */
     PASSWORD_SIZE_MAX = 1024,
-    LOGINS_MAX = 256,                         /* that wait for the cluster, or for their hash */
+    LOGINS_MAX = 256,                         /* waiting for the cluster or for hashing */
     TOKEN_ROLES_MAX = 16,                     /* of one token */
     LEASES_MAX = 256 * 1024,                  /* keys with a time to live count, too */
-    LEASE_KEYS_MAX = 1000,                    /* bound to one lease; they are deleted in one revision */
-    LEASED_KEYS_MAX = 1024 * 1024,            /* bound to any */
+    LEASE_KEYS_MAX = 1000,                    /* per lease; they are deleted in one revision */
+    LEASED_KEYS_MAX = 1024 * 1024,            /* across all leases */
     LEASED_KEY_SIZE_MAX = 500,                /* of a key that is bound to a lease */
     LOCK_NAME_MAX = 256,
     LEASE_TTL_MIN_MS = 1000,
@@ -46,27 +46,27 @@ enum {
     IDEMPOTENCY_KEYS_MAX = 256 * 1024,        /* stored with their answers, by number */
     IDEMPOTENCY_BYTES_MAX = 64 * 1024 * 1024, /* and by size; the last answer may exceed it */
     IDEMPOTENCY_WINDOW_MAX_MS = 7 * 24 * 3600 * 1000,
-    SENDERS_MAX = 16 * 1024,                  /* identities and addresses with a rate of their own */
+    SENDERS_MAX = 16 * 1024,                  /* identities and addresses with own rate limits */
     ADDRESS_MAX = 261,                        /* host:port as text: 255 + 1 + 5 */
     PROPOSALS_MAX = 16 * 1024,                /* writes waiting to commit, by number */
     PROPOSALS_BYTES_MAX = 64 * 1024 * 1024,   /* the same, by size */
     LOG_KEEP_BYTES_MAX = 256 * 1024 * 1024,   /* of entries kept for slow followers */
     SNAPSHOT_PART_MAX = 1024 * 1024,          /* of a snapshot, in one frame */
-    SNAPSHOT_LATER_MS = 500,                  /* a follower asks again after this, */
-    SNAPSHOT_NO_ROOM_MS = 1000,               /* or this: the disk of whom it asked has no room for a copy */
-    BACKUPS_MAX = 2,                          /* copies of the state that clients take at a time */
+    SNAPSHOT_LATER_MS = 500,                  /* a follower's retry delay */
+    SNAPSHOT_NO_ROOM_MS = 1000,               /* the same if the sender has no space for a copy */
+    BACKUPS_MAX = 2,                          /* concurrent state copies for clients */
     READS_MAX = 64 * 1024,                    /* reads waiting for their index */
-    DOUBTS_MAX = 1024,                        /* of those, by who has no permission as far as this node knows */
+    DOUBTS_MAX = 1024,                        /* of those, rechecks of a local access denial */
     PROBES_MAX = 256,                         /* connections to the plain port for probes */
-    CERTIFICATE_WARN_DAYS = 14,               /* before a certificate expires, an alarm is raised */
+    CERTIFICATE_WARN_DAYS = 14,               /* an alarm is raised this long before expiry */
     WATCHES_MAX = 64 * 1024,                  /* open watches on one node */
-    WATCH_BYTES = 256 * 1024,                 /* a watch gets whole revisions up to this size at a time, */
-    WATCH_REVISION_BYTES = 1024 * 1024,       /* or so much of a larger one */
+    WATCH_BYTES = 256 * 1024,                 /* whole revisions delivered to a watch at a time */
+    WATCH_REVISION_BYTES = 1024 * 1024,       /* delivered at a time from one larger revision */
     WATCH_HEARTBEAT_MIN_MS = 100,
     WATCH_WAIT_MAX_MS = 10 * 60 * 1000,       /* between heartbeats, and with ?wait= */
     RECENT_BYTES_MAX = 16 * 1024 * 1024,      /* changes kept in memory for them, */
     RECENT_PARTS_MAX = 64 * 1024,             /* and by number */
-    WAITS_MAX = 1024,                         /* of those, for a revision that is not there yet */
+    WAITS_MAX = 1024,                         /* reads waiting for a future revision */
 };
 
 #endif

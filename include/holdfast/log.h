@@ -15,7 +15,7 @@ enum log_level {
 
 enum log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
 
-/* To be called before any thread is started.  `name` is copied and stands in each line. */
+/* To be called before any thread is started.  `name` is copied and appears in each line. */
 void log_setup(enum log_level level, enum log_format format, const char *name);
 void log_set_level(enum log_level level);
 enum log_level log_get_level(void);

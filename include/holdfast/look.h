@@ -1,7 +1,7 @@
-/* look.h - what stands in a data directory, read-only: beside a running node, or without one.
+/* look.h - read-only inspection of a data directory, whether or not its node is running.
  *
- * Takes no lock of ours and changes nothing that counts; LMDB notes the reader in lock.mdb, as
- * its own tools do.  What is damaged is shown as damaged, and the walk goes on.  One thread. */
+ * Does not lock the directory or change data; LMDB registers the reader in lock.mdb, as for its own
+ * tools.  Damaged records are reported, and the walk continues.  Single-threaded. */
 #ifndef HOLDFAST_LOOK_H
 #define HOLDFAST_LOOK_H
 
@@ -11,10 +11,10 @@
 
 struct look_directory {
     bool exists, lock, log, state; /* the last two: with a data file in it */
-    bool creating, old_state, incoming, copies; /* what only passing work leaves */
-    char other[256];           /* one name that is none of ours; "": there is none */
+    bool creating, old_state, incoming, copies; /* temporary files and directories */
+    char other[256];           /* one unexpected file name, or "" */
     bool running;              /* a process holds the lock */
-    long holder;               /* its id as the file LOCK tells; 0: not known */
+    long holder;               /* its pid, from the LOCK file; 0: unknown */
     bool incoming_known;       /* the incoming snapshot's info could be read */
     bool incoming_verified;
     struct snapshot_info incoming_info;
@@ -30,8 +30,9 @@ enum look_env { LOOK_LOG, LOOK_STATE };
 
 struct look;
 
-/* Opens `<path>/log` or `<path>/state`.  ERR_NOT_FOUND: there is none; ERR_FOREIGN: not ours, or of
- * another format; ERR_CORRUPT, ERR_IO; each with a sentence in `message` (STORAGE_MESSAGE_MAX). */
+/* Opens `<path>/log` or `<path>/state`.  ERR_NOT_FOUND: it does not exist; ERR_FOREIGN: not ours,
+ * or of another format; ERR_CORRUPT, ERR_IO; each with a sentence in `message`
+ * (STORAGE_MESSAGE_MAX). */
 MUST_CHECK enum err look_open(const char *path, enum look_env which, struct look **out,
                               char *message);
 void look_close(struct look *look); /* NULL is fine */
@@ -57,7 +58,7 @@ struct look_entry {
     struct record record; /* if OK */
 };
 typedef bool look_entry_fn(void *arg, const struct look_entry *entry);
-/* Of the log, those from `first` on, in order, holes or not. */
+/* Visits the log entries from `first` on, in order, continuing past gaps. */
 MUST_CHECK enum err look_entries(struct look *look, raft_index first, look_entry_fn *fn, void *arg);
 /* 0 and 0: there are none. */
 MUST_CHECK enum err look_bounds(struct look *look, raft_index *first, raft_index *last,
@@ -71,7 +72,7 @@ struct look_item {
     uint64_t sum;         /* its part of the digest */
 };
 typedef bool look_item_fn(void *arg, const struct look_item *item);
-/* Of the state, those with keys from `first` on (behind it, if `behind`). */
+/* Visits the state's items, starting at `first` (after it, if `behind`). */
 MUST_CHECK enum err look_items(struct look *look, enum state_table table, struct slice first,
                                bool behind, look_item_fn *fn, void *arg);
 /* The digest of a state whose items' sums add up to `sum`. */
@@ -84,7 +85,7 @@ struct look_stats {
 };
 MUST_CHECK enum err look_stats(struct look *look, struct look_stats *out);
 
-/* Who reads; `reads` false: has a place and reads nothing at the moment. */
+/* Called for each reader; `reads` false: it holds a slot but is idle. */
 typedef void look_reader_fn(void *arg, long pid, bool reads, uint64_t transaction);
 void look_readers(struct look *look, look_reader_fn *fn, void *arg);
 

@@ -1,8 +1,8 @@
-/* options.h - what `holdfast server` is asked to do.
+/* options.h - the options of `holdfast server`.
  *
  * One table names every option; flags (--election-timeout=150-300ms), environment variables
- * (HOLDFAST_ELECTION_TIMEOUT) and the configuration file (election-timeout = 150-300ms) share
- * it.  Flags go before the environment, that before the file, that before the defaults. */
+ * (HOLDFAST_ELECTION_TIMEOUT) and the configuration file (election-timeout = 150-300ms) share it.
+ * Precedence, highest first: flags, environment, file, defaults. */
 #ifndef HOLDFAST_OPTIONS_H
 #define HOLDFAST_OPTIONS_H
 
@@ -25,12 +25,12 @@ struct options {
     char http_listen[ADDRESS_MAX + 1]; /* where this node listens for them */
     char raft_listen[ADDRESS_MAX + 1];
     struct address_list peers;
-    struct address_list join;         /* members of a cluster that is there already */
+    struct address_list join;         /* members of an existing cluster */
     struct discover_source discover;  /* where to look for them */
-    uint64_t expect;                  /* nodes that begin a cluster together; 0: none is begun */
+    uint64_t expect;                  /* nodes that bootstrap together; 0: no bootstrap */
     char dns_server[ADDRESS_MAX + 1]; /* IP:port, or "" */
-    bool learner;                     /* joins without ever asking for a vote */
-    char replace[ADDRESS_MAX + 1];    /* whose place is taken in joining, or "" */
+    bool learner;                     /* joins as a permanent learner */
+    char replace[ADDRESS_MAX + 1];    /* the member that this node replaces, or "" */
     char data_dir[OPTION_PATH_MAX];   /* the node's own directory is data_dir/id */
     size_t storage;                   /* enum storage_kind */
     bool open_discovery;
@@ -45,12 +45,12 @@ struct options {
     char peer_cert[OPTION_PATH_MAX], peer_key[OPTION_PATH_MAX];
     char peer_ca[OPTION_PATH_MAX], peer_crl[OPTION_PATH_MAX];
     char cluster_key_file[OPTION_PATH_MAX]; /* instead of the four above */
-    bool insecure;                          /* the raft port may be open to everybody */
+    bool insecure;                          /* allows an unprotected raft port */
     bool auth;                             /* clients need a token or a certificate */
     char root_token_file[OPTION_PATH_MAX]; /* "": none */
     char audit_log[OPTION_PATH_MAX];       /* the same */
-    uint64_t request_rate, request_bytes;  /* a second, of all clients; 0: unlimited */
-    uint64_t identity_rate, identity_bytes; /* of each */
+    uint64_t request_rate, request_bytes;  /* per second, for all clients; 0: unlimited */
+    uint64_t identity_rate, identity_bytes; /* per identity */
     struct duration_range election;
     uint64_t heartbeat_ms;
     uint64_t batch_entries;
@@ -67,7 +67,7 @@ struct options {
     char trace_url[OPTION_PATH_MAX]; /* of a collector, or "" */
     uint64_t trace_per_million;      /* requests that begin a trace */
     uint64_t illness_ms;
-    uint64_t slow_ms; /* requests that take so long are logged */
+    uint64_t slow_ms; /* requests that take this long are logged */
     uint64_t connections_max;
     uint64_t http_threads;
     uint64_t log_map_bytes, state_map_bytes; /* 0: storage's default */
@@ -88,7 +88,7 @@ extern const struct flag options_table[]; /* into struct options */
 /* Bytes of an option's value: up to the next one in the struct. */
 size_t option_size(const struct flag *flag);
 
-/* Reads all four sources.  argv[0] is the command's name; arguments that are no flags move to the
+/* Reads all four sources.  argv[0] is the command's name; arguments that are not flags move to the
  * front of argv, *argc of them.  FLAGS_WRONG: one sentence in `why` (WHY_MAX bytes) names the
  * place, be it a flag, a variable or file:line. */
 enum flags_end options_load(int *argc, char **argv, struct options *out, char *why);

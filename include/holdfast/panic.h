@@ -1,9 +1,8 @@
-/* panic.h - the end of the process, on purpose.
+/* panic.h - deliberate termination of the process.
  *
- * Two ways in.  ASSERT is for what only a programmer's error can break; it is always
- * compiled in.  panic() is for a promise that the machine broke (a commit failed, a
- * record is corrupt).  Input from a network, a disk or a user never reaches ASSERT.
- * Any thread may call either; neither returns. */
+ * ASSERT is for what only a programmer's error can break; it is always compiled in.  panic() is for
+ * machine failures (a commit failed, a record is corrupt).  Input from a network, a disk or a user
+ * never reaches ASSERT. Any thread may call either; neither returns. */
 #ifndef HOLDFAST_PANIC_H
 #define HOLDFAST_PANIC_H
 

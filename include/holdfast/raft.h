@@ -32,16 +32,17 @@ enum {
     RAFT_WINDOW_MAX = 64,     /* appends in flight to one follower */
     RAFT_OUTBOX_MAX = 4 * RAFT_MEMBERS_MAX + 4,
     RAFT_VOTERS_MAX = 7,      /* equals VOTERS_MAX of limits.h */
-    RAFT_CONFIGS_MAX = 64,    /* configurations kept behind the latest committed one, the newest of them.
-                                 Only the last of a log can still be erased, because each was appended
-                                 when the one before was committed */
+    RAFT_CONFIGS_MAX = 64,    /* the newest configurations kept after the latest committed one.
+                               * Only the last in a log can still be erased, because each was
+                               * appended after the previous one was committed */
 };
 
 /* Every way a step can end.  There is no "out of memory" and no "I/O error".  In the three
  * failing cases nothing has changed, and only the update's standing fields are filled in. */
 enum raft_status {
     RAFT_OK,
-    RAFT_NOT_LEADER, /* propose, read, transfer, change: this server does not lead (or is handing over) */
+    RAFT_NOT_LEADER, /* propose, read, transfer, change: this server does not lead (or is handing
+                      * over) */
     RAFT_BUSY,       /* a bound is reached; the same event may succeed later */
     RAFT_INVALID,    /* an event that no correct driver or peer sends; a message is ignored */
 };
@@ -54,19 +55,19 @@ enum raft_role { RAFT_FOLLOWER, RAFT_PRECANDIDATE, RAFT_CANDIDATE, RAFT_LEADER }
 struct raft_members {
     uint32_t n;
     bool joint;
-    bool unborn;    /* the first members of a cluster that has no entry yet: each decision needs all of
-                       them.  The first leader's first entry is the same configuration, born, with the
-                       lives that voted for it */
-    uint32_t level; /* what every member understands (wire.h).  From RAFT_LEVEL_LIVES on each voter of a
-                       cluster that is born has a life; it never falls */
+    bool unborn;    /* the first members of a cluster that has no entry yet: each decision needs all
+                     * of them.  The first leader's first entry is the same configuration, born,
+                     * with the lives that voted for it */
+    uint32_t level; /* what every member understands (wire.h).  From RAFT_LEVEL_LIVES on each voter
+                     * of a cluster that is born has a life; it never falls */
     struct raft_member {
         raft_id id;
         bool voter;     /* (joint: in the new configuration.)  false: a learner, which gets the log
                            but does not vote */
         bool old_voter; /* joint only: votes in the old configuration */
-        bool leaving;   /* joint only: no member of the new configuration */
-        raft_life life; /* a voter's answers count only from this data directory; 0: from any.  An id
-                           never gets a second one */
+        bool leaving;   /* joint only: not a member of the new configuration */
+        raft_life life; /* a voter's answers count only from this data directory; 0: from any.  An
+                         * id never gets a second one */
     } at[RAFT_MEMBERS_MAX];
 };
 
@@ -140,8 +141,8 @@ struct raft_msg {
         struct {
             uint64_t round;
             uint64_t question;   /* the leader answers it in its next heartbeat */
-            uint32_t promise_ms; /* since the heartbeat arrived: votes for nobody else so long, unless
-                                    the leader asks another to stand (thesis 6.4.1) */
+            uint32_t promise_ms; /* the follower votes for no other server for this long after the
+                                  * heartbeat, except in a leadership transfer (thesis 6.4.1) */
         } heartbeat_reply;
         struct { /* the leader's log begins after this entry */
             raft_index base;
@@ -156,19 +157,19 @@ enum raft_event_type {
     RAFT_PROPOSE,     /* a client's entries; the leader puts its term on them */
     RAFT_READ,        /* a linearizable read (or many that share it), thesis 6.4 */
     RAFT_TRANSFER,    /* hand leadership over; `to` 0: to the most advanced voter */
-    RAFT_UNREACHABLE, /* messages to this peer may be lost: probe it again.  Ignored (RAFT_OK) if the peer
-                         is no member, as is RAFT_SENT */
+    RAFT_UNREACHABLE, /* messages to this peer may be lost: probe it again.  Ignored (RAFT_OK) if
+                       * the peer is not a member, as is RAFT_SENT */
     RAFT_SENT,        /* only a part of the last append to a peer was sent (it was too large) */
     RAFT_DISK,        /* the disk stalls (no leading, no campaigning) or has recovered */
-    RAFT_CHANGE,      /* change the configuration (§6; thesis 4.3): one at a time.  RAFT_BUSY: another
-                         is under way, or nothing of this term is committed yet (B29).
-                         RAFT_INVALID: no voter, too many (old and new ones together), an id twice, or
-                         nothing would change.  The core fills in the lives from the members' answers;
-                         RAFT_BUSY: a future voter has not answered yet */
-    RAFT_COMPACTED,   /* the log up to `last` <= commit is being dropped; from now on the core does not
-                         ask for it.  RAFT_INVALID: not committed; no news: RAFT_OK */
-    RAFT_INSTALLED,   /* a verified, durable snapshot shall replace state and log.  RAFT_INVALID: it holds
-                         nothing new (last <= commit), or this server leads; drop it */
+    RAFT_CHANGE,      /* change the configuration (§6; thesis 4.3): one at a time.  RAFT_BUSY:
+                       * another is under way, or nothing of this term is committed yet (B29).
+                       * RAFT_INVALID: no voter, too many (old and new ones together), an id twice,
+                       * or nothing would change.  The core fills in the lives from the members'
+                       * answers; RAFT_BUSY: a future voter has not answered yet */
+    RAFT_COMPACTED,   /* the log up to `last` <= commit is being dropped; from now on the core does
+                       * not ask for it.  RAFT_INVALID: not committed; no news: RAFT_OK */
+    RAFT_INSTALLED,   /* a verified, durable snapshot shall replace state and log.  RAFT_INVALID: it
+                       * holds nothing new (last <= commit), or this server leads; drop it */
     RAFT_EVENT_TYPES
 };
 
@@ -220,40 +221,41 @@ enum { /* raft_update.what: what this step changed */
     RAFT_SAVE_VOTE = 1 << 0,    /* store term and vote */
     RAFT_SAVE_ENTRIES = 1 << 1, /* erase the log from save.first on, then store entries */
     RAFT_SAVE_NOOP = 1 << 2,    /* with SAVE_ENTRIES: the only entry is an empty one of `term` */
-    RAFT_COMMITTED = 1 << 3,    /* `commit` has grown: apply up to it.  Not with SAVE_BASE: what is up
-                                   to it is in the snapshot */
+    RAFT_COMMITTED = 1 << 3,    /* `commit` has grown: apply up to it.  Not with SAVE_BASE: what is
+                                 * up to it is in the snapshot */
     RAFT_NEW_ROLE = 1 << 4,     /* role, leader or term differs from before */
     RAFT_SAVE_MEMBERS = 1 << 5, /* with SAVE_ENTRIES: the only entry is a configuration of `term`,
                                    raft_members(): of a RAFT_CHANGE, or the leader's own second step
                                    (in the step that commits the joint one: of a RAFT_RECV) */
-    RAFT_SAVE_BASE = 1 << 6,    /* RAFT_INSTALLED: the log begins after save.base now: erase all entries up
-                                   to it, and if !save.keep all behind it, too.  Has a ticket; the
-                                   snapshot itself is durable already */
+    RAFT_SAVE_BASE = 1 << 6,    /* RAFT_INSTALLED: the log begins after save.base now: erase all
+                                 * entries up to it, and if !save.keep all after it, too.  Has a
+                                 * ticket; the snapshot itself is durable already */
     RAFT_NEW_MEMBERS = 1 << 7,  /* the configuration in use has changed: raft_members() */
-    RAFT_CONTRADICTED = 1 << 9, /* a leader's log differs from what is committed here: update.contradiction.
-                                   One of the two has lost what it stored.  The message was ignored */
-    RAFT_FETCH = 1 << 8,        /* this server needs a snapshot: fetch one from `leader`.  Said again
-                                   at each RAFT_SNAPSHOT that finds it still so */
+    RAFT_CONTRADICTED = 1 << 9, /* a leader's log differs from what is committed here:
+                                 * update.contradiction.  One of the two has lost what it stored.
+                                 * The message was ignored */
+    RAFT_FETCH = 1 << 8,        /* this server needs a snapshot: fetch one from `leader`.  Repeated
+                                 * on each RAFT_SNAPSHOT while it is needed */
 };
 
 struct raft_update {
     /* standing fields, valid after every step */
     raft_term term;
-    raft_id vote, leader; /* 0: nobody, unknown */
+    raft_id vote, leader; /* 0: none, or unknown */
     enum raft_role role;
     raft_index commit;
     raft_msec deadline;   /* RAFT_TICK is due no later than this */
 
     /* what this step asks for */
     uint32_t what;
-    raft_ticket ticket;   /* of this step's write; 0 if SAVE_VOTE, SAVE_ENTRIES, SAVE_BASE are all off.
-                             Vote and entries of one step are one transaction */
+    raft_ticket ticket;   /* of this step's write; 0 if SAVE_VOTE, SAVE_ENTRIES, SAVE_BASE are all
+                           * off.  Vote and entries of one step are one transaction */
     struct {
         raft_index first;
         uint32_t skip, n; /* store the event's entries[skip .. skip+n) as first .. first+n-1 */
         raft_index base;  /* SAVE_BASE */
         raft_term base_term;
-        bool keep;        /* SAVE_BASE: the entries behind base stay (the log matches there, §7) */
+        bool keep;        /* SAVE_BASE: the entries after base stay (the log matches there, §7) */
     } save;               /* for PROPOSE: skip 0, all of them, with term `term` */
     struct {
         raft_id leader;
@@ -276,10 +278,11 @@ struct raft_boot {
     raft_index base_index;   /* the log begins after this */
     raft_term base_term;
     raft_index last_index;   /* base_index if the log is empty */
-    raft_index commit;       /* known committed and durable here: the applied index; >= base_index */
+    raft_index commit;       /* known committed and durable here: the applied index; >=
+                              * base_index */
     raft_msec promised_ms;   /* the longest promise that an earlier life may have made */
     struct raft_members members; /* as of `commit` (or base); this server need not be among them */
-    const struct raft_config_at { /* the configurations behind it in the log, in order */
+    const struct raft_config_at { /* the configurations after it in the log, in order */
         raft_index index;
         struct raft_members members;
     } *configs;
@@ -297,7 +300,7 @@ struct raft_config {
     uint32_t level;          /* what this server understands; 0: RAFT_LEVEL_LIVES */
     raft_msec election_min_ms, election_max_ms; /* drawn anew for each wait, both included */
     raft_msec heartbeat_ms;
-    uint32_t batch_entries;  /* at most so many entries in one append, <= RAFT_BATCH_MAX */
+    uint32_t batch_entries;  /* maximum entries in one append, <= RAFT_BATCH_MAX */
     uint32_t window;         /* appends in flight to one follower, <= RAFT_WINDOW_MAX */
     bool pre_vote, check_quorum; /* both on in the product; off only in tests */
     uint64_t seed;           /* of the election timeouts; any number */
@@ -320,7 +323,8 @@ enum raft_trace {
     RAFT_TRACE_TRANSFER,      /* to, 1 begun / 2 sent / 3 given up */
     RAFT_TRACE_TRAIL_FORGOT,  /* new base: more terms than RAFT_RUNS_MAX */
     RAFT_TRACE_MEMBERS,       /* index, members, voters, 1 joint: in use from now on */
-    RAFT_TRACE_SNAPSHOT,      /* peer, base: this follower is sent no entries, it needs a snapshot */
+    RAFT_TRACE_SNAPSHOT,      /* peer, base: this follower is sent no entries, it needs a
+                               * snapshot */
     RAFT_TRACE_COMPACTED,     /* old base, new base */
     RAFT_TRACE_INSTALLED,     /* last, term, 1 if the suffix was kept */
     RAFT_TRACES
@@ -329,7 +333,7 @@ enum raft_trace {
 enum raft_step_down_cause {
     RAFT_STEP_DOWN_TERM,   /* a higher term was seen */
     RAFT_STEP_DOWN_QUORUM, /* no majority answered for an election timeout */
-    RAFT_STEP_DOWN_DISK,   /* the own disk stalls */
+    RAFT_STEP_DOWN_DISK,   /* the local disk stalls */
     RAFT_STEP_DOWN_REMOVED,/* the configuration without this server is committed, §6 */
 };
 

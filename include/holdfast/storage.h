@@ -1,13 +1,13 @@
-/* storage.h - what survives: the log store and the state store.
+/* storage.h - durable storage: the log store and the state store.
  *
- * Each is a small table of functions with two implementations: LMDB, with a writer thread of
- * its own, and a memory twin that models crashes.  The loop thread calls everything here;
- * jobs go down with submit, come back up in order when the loop calls drain.  A job belongs
- * to the store from submit until its completion is delivered.
+ * Each is a small table of functions with two implementations: LMDB, with a writer thread of its
+ * own, and a memory twin that models crashes.  The loop thread calls everything here; submit queues
+ * jobs, and drain returns them in order.  A job belongs to the store from submit until its
+ * completion is delivered.
  *
- * A failed commit is the end of the process (panic, EXIT_STATUS_IO), except a full disk or
- * map, found before anything is written (ERR_NO_SPACE).  A record that does not match its
- * checksum gives ERR_CORRUPT to whoever reads it; the caller stops serving. */
+ * A failed commit ends the process (panic, EXIT_STATUS_IO), except a full disk or map, found before
+ * anything is written (ERR_NO_SPACE).  A record that does not match its checksum gives ERR_CORRUPT
+ * when read; the caller stops serving. */
 #ifndef HOLDFAST_STORAGE_H
 #define HOLDFAST_STORAGE_H
 
@@ -22,12 +22,12 @@ struct storage_link {
     STAILQ_ENTRY(storage_link) next;
 };
 
-/* What a store can still take, by its map and its disk. */
+/* A store's free space, limited by its map and its disk. */
 struct store_room {
-    uint64_t bytes;        /* a part of both is kept for what must go on: votes, deletes... */
-    uint64_t last_bytes;   /* ...and this is there if half of that part is given up */
-    uint64_t pinned_bytes; /* of pages that are free, but belong to a state that somebody still reads */
-    long pinned_by;        /* the process that has read longest; 0: nobody does, or this one, for a copy */
+    uint64_t bytes;        /* excludes a reserve for essential writes: votes, deletes... */
+    uint64_t last_bytes;   /* includes half of that reserve */
+    uint64_t pinned_bytes; /* freed pages that an open reader still pins */
+    long pinned_by;        /* pid of the oldest reader; 0: none, or this process making a copy */
 };
 
 /* ---- the log: entries, term and vote, and readable meta */
@@ -51,8 +51,9 @@ struct log_job {
     bool save_vote;
     raft_term term;
     raft_id vote;
-    raft_index base;            /* not 0: erases all entries up to base, whose term is remembered with
-                                   it; done before `first`.  Never goes back: a lower one is ignored */
+    raft_index base;            /* not 0: erases all entries up to base, whose term is remembered
+                                 * with it; done before `first`.  Never goes back: a lower one is
+                                 * ignored */
     raft_term base_term;
     raft_index first;           /* 0: leaves entries alone; else erases the log from `first` on, */
     uint32_t n;                 /* then stores n entries at first, first + 1, ... */
@@ -107,14 +108,15 @@ struct log_store { /* embedded first in each implementation */
     const struct log_store_ops *ops;
 };
 
-/* ---- the state: tables of bytes, written in whole batches, read at leisure */
+/* ---- the state: tables of bytes, written in atomic batches */
 
 enum state_table {
     TABLE_META,    /* readable text: applied index and term, revision, ... */
     TABLE_KV,
     TABLE_MEMBERS, /* id (8 bytes, big-endian) -> what the member announced */
-    TABLE_AUTH,    /* roles, tokens, and the clock that tokens expire by; older stores and snapshots have none */
-    TABLE_HISTORY, /* revision (8 bytes, big-endian) and part (4) -> changes (changes.h); older ones have none */
+    TABLE_AUTH,    /* roles, tokens and their expiry clock; absent in older stores and snapshots */
+    TABLE_HISTORY, /* revision (8 bytes, big-endian) and part (4) -> changes (changes.h); absent in
+                    * older stores */
     STATE_TABLES
 };
 
@@ -127,8 +129,8 @@ struct state_change {
 /* Deletes the first rows of a table. */
 struct state_trim {
     enum state_table table;
-    struct slice below; /* those with lesser keys, */
-    size_t most;        /* at most so many; 0: none */
+    struct slice below; /* only rows with smaller keys */
+    size_t most;        /* maximum number of rows; 0: none */
     size_t done;        /* how many were deleted */
 };
 
@@ -166,17 +168,17 @@ struct state_store_ops {
     struct state_cursor *(*cursor_open)(struct state_store *, enum state_table);
     void (*cursor_close)(struct state_cursor *);
     /* Places the cursor on the first key >= `key` (forward) or the last key <= `key` (backward);
-     * `key` of size 0: the first, or the last, of all.  ERR_NOT_FOUND: there is none.
-     * `value` NULL: only the key is read, and no checksum is verified; the same for `step`. */
+     * `key` of size 0: the first, or the last, of all.  ERR_NOT_FOUND: no such key. `value` NULL:
+     * only the key is read, and no checksum is verified; the same for `step`. */
     enum err (*seek)(struct state_cursor *, struct slice key, bool backward, struct slice *found_key,
                      struct slice *value);
     enum err (*step)(struct state_cursor *, bool backward, struct slice *found_key,
                      struct slice *value);
 
-    /* Replaces the whole state by the received snapshot that SNAPSHOT_VERIFY has found good, in the
-     * writer's turn, crash-safe (docs/STORAGE.md).  No job may be out or submitted until
-     * the completion comes through drain; reads see the old state before, the new one after.
-     * The log's meta row `install` has been made durable before: "<index> <term>". */
+    /* Replaces the whole state by the received snapshot that SNAPSHOT_VERIFY has accepted, on the
+     * writer thread, crash-safe (docs/STORAGE.md).  No job may be in flight or submitted until the
+     * completion comes through drain; reads see the old state before, the new one after. The log's
+     * meta row `install` must already be durable: "<index> <term>". */
     void (*install)(struct state_store *, state_installed_fn *done, void *arg);
 
     void (*stats)(struct state_store *, struct state_stats *out);
@@ -189,21 +191,21 @@ struct state_store {
 
 /* ---- snapshots: copies of the state as files, made and checked by a thread of their own
  *
- * Outgoing: SNAPSHOT_COPY makes a consistent copy of the state, an LMDB file by itself
- * (`mdb_stat -n`).  It stays until dropped; at most SNAPSHOT_FILES_MAX at a time, and none
- * outlives the process.  Incoming: one at a time, written part by part at `snapshot.incoming`,
- * verified, then installed (state_store_ops.install).  One that was begun with the same info goes
- * on where it stopped, also after a restart.  From the log job with the row `install` on, until
- * the installation is complete, no BEGIN and no ABORT. */
+ * Outgoing: SNAPSHOT_COPY makes a consistent copy of the state, a standalone LMDB file (`mdb_stat
+ * -n`).  It stays until dropped; at most SNAPSHOT_FILES_MAX at a time, and none outlives the
+ * process.  Incoming: one at a time, written part by part at `snapshot.incoming`, verified, then
+ * installed (state_store_ops.install).  One that was begun with the same info resumes where it
+ * stopped, also after a restart.  From the log job with the row `install` on, until the
+ * installation is complete, no BEGIN and no ABORT. */
 
 enum {
     SNAPSHOT_FILES_MAX = 4,
     CONFIGURATION_TEXT_MAX = 8 * 1024,
 };
 
-/* The row `format` of a state: the first word tells our files from others', the number tells layouts
- * apart.  A state is born with the first, which every release reads, and has a later one from the moment on
- * in which all members understand it: 2 with LEVEL 2, 3 with LEVEL_AUTH. */
+/* A state's `format` row: the word identifies our files, the number the layout.  A new state has
+ * format 1, which every release reads.  It is upgraded once all members support a later one: 2 with
+ * LEVEL 2, 3 with LEVEL_AUTH. */
 #define STATE_FORMAT_FIRST "holdfast-state 1"
 #define STATE_FORMAT_LIVES "holdfast-state 2"
 #define STATE_FORMAT "holdfast-state 3"
@@ -212,11 +214,11 @@ enum snapshot_job_type {
     SNAPSHOT_COPY,   /* -> info, file (a number that names it until SNAPSHOT_DROP) */
     SNAPSHOT_READ,   /* file, offset, size -> bytes */
     SNAPSHOT_DROP,   /* file */
-    SNAPSHOT_BEGIN,  /* info: what will come -> offset: how much of just that is here already (all
-                        of it if it was verified before).  What else is here is dropped */
-    SNAPSHOT_WRITE,  /* offset (where the last one ended), bytes.  ERR_CORRUPT: it does not follow, or
-                        passes info.size; nothing is written, BEGIN tells where to go on.
-                        ERR_NO_SPACE, ERR_IO: dropped */
+    SNAPSHOT_BEGIN,  /* info -> offset: bytes of this snapshot already received (all, if it was
+                      * verified).  Any other incoming snapshot is dropped */
+    SNAPSHOT_WRITE,  /* offset (the end of the last write), bytes.  ERR_CORRUPT: wrong offset, or
+                      * beyond info.size; nothing is written, and BEGIN returns where to resume.
+                      * ERR_NO_SPACE, ERR_IO: dropped */
     SNAPSHOT_VERIFY, /* size, checksum, every record's checksum, digest; made ours; fsynced.
                         ERR_CORRUPT: dropped */
     SNAPSHOT_ABORT,  /* drops the incoming one */
@@ -229,11 +231,12 @@ struct snapshot_job {
     size_t size;
     struct blob *bytes;        /* WRITE: the job's reference; READ: the answer, the submitter's */
     struct snapshot_info info;
-    enum err err;              /* OK, ERR_IO, ERR_NO_SPACE, ERR_CORRUPT, ERR_NOT_FOUND (no such file),
-                                  ERR_FOREIGN (VERIFY: of another cluster; dropped), ERR_OVERLOADED
-                                  (SNAPSHOT_FILES_MAX): none of them ends the process */
-    /* VERIFY: tries the state that was received, on the store's thread.  Not OK: it is dropped.  NULL:
-     * no more is asked than that the file is sound.  The memory twin does not call it. */
+    enum err err;              /* OK, ERR_IO, ERR_NO_SPACE, ERR_CORRUPT, ERR_NOT_FOUND (no such
+                                * file), ERR_FOREIGN (VERIFY: of another cluster; dropped),
+                                * ERR_OVERLOADED (SNAPSHOT_FILES_MAX): none of them ends the
+                                * process */
+    /* VERIFY: validates the received state on the store's thread; an error drops it.  NULL: only
+     * the file's integrity is checked.  The memory twin does not call it. */
     enum err (*judge)(struct state_store *received);
     void *user;                /* the submitter's */
 };
@@ -256,18 +259,19 @@ struct snapshot_store {
 /* Called from a writer thread when a completion waits: wakes the loop, which then drains. */
 typedef void storage_wake_fn(void *arg);
 
-/* What is written into a new directory, and must be found in an old one. */
+/* Written to a new directory; an existing directory must match it. */
 struct identity {
     uint64_t cluster;
     raft_id id;
-    unsigned char incarnation[INCARNATION_SIZE]; /* drawn when created, else read */
+    unsigned char incarnation[INCARNATION_SIZE]; /* random; generated at creation */
     char name[NODE_NAME_MAX + 1];
     char raft_addr[ADDRESS_MAX + 1];
-    char members[META_TEXT_MAX]; /* the first configuration's raft addresses, sorted, by commas */
-    uint64_t recovered_from; /* the cluster that `holdfast recover` took this node out of; 0: none */
+    char members[META_TEXT_MAX]; /* initial raft addresses, sorted and comma-separated */
+    uint64_t recovered_from; /* the cluster that `holdfast recover` took this node out of; 0:
+                              * none */
 };
 
-/* A data directory, created whole or not at all, locked for life.  Holds `log/` and `state/`. */
+/* A data directory, created atomically and locked while open.  Holds `log/` and `state/`. */
 struct data_directory {
     char *path;
     int lock_fd;
@@ -277,21 +281,21 @@ struct data_directory {
 
 enum { STORAGE_MESSAGE_MAX = 512 };
 
-/* Opens or creates.  `identity` says who we are; its incarnation is filled in.  On failure
+/* Opens or creates.  `identity` describes this node; its incarnation is filled in.  On failure
  * (ERR_LOCKED, ERR_FOREIGN, ERR_IO, ERR_NO_SPACE, ERR_CORRUPT) `message` (STORAGE_MESSAGE_MAX)
- * holds a sentence for people that names the directory and what to do. */
+ * holds a sentence for the operator that names the directory and what to do. */
 MUST_CHECK enum err data_directory_open(const char *path, struct identity *identity,
                                         struct data_directory **out, char *message);
 void data_directory_close(struct data_directory *dir);
-/* Whose directory it is, without opening it for use.  ERR_NOT_FOUND: nobody's yet; ERR_IO, ERR_CORRUPT
- * or ERR_FOREIGN with a sentence. */
+/* Reads a directory's identity without opening it for use.  ERR_NOT_FOUND: not initialised yet;
+ * ERR_IO, ERR_CORRUPT or ERR_FOREIGN with a sentence. */
 MUST_CHECK enum err data_directory_identity(const char *path, struct identity *out, char *message);
 
-/* Clears a directory whose node has never voted or stored anything: nobody relies on it, so it may become
- * another's.  ERR_NOT_FOUND: it has, and is left alone. */
+/* Clears a directory whose node has never voted or stored anything, so that another node can safely
+ * reuse it.  ERR_NOT_FOUND: it has been used, and is left unchanged. */
 MUST_CHECK enum err data_directory_clear_unused(const char *path, char *message);
 
-/* Of LMDB, as it runs: "0.9.24".  Main thread, at start. */
+/* LMDB's runtime version: "0.9.24".  Main thread, at start. */
 const char *storage_version(void);
 
 struct storage_options {
@@ -312,38 +316,40 @@ MUST_CHECK enum err snapshot_lmdb_open(struct data_directory *dir, struct state_
 
 /* ---- a data directory from outside: for commands (look.h reads one) */
 
-/* Makes the data directory `path` (absent or empty), whole or not at all, whose state is that of
- * the snapshot file `file`, verified first (its size and checksum are the caller's to know), and
- * whose log begins behind it: base, and term, are the snapshot's.  `identity` as for a new node;
- * its incarnation is drawn.  ERR_FOREIGN: there is something at `path`, or the file says another
- * cluster (unless `adopt`: the state becomes identity's cluster's, whose members are not those of
- * the file, and whose id later openings take from the directory).  *info says what it holds. */
+/* Atomically creates the data directory `path` (absent or empty) from the snapshot `file`.  The
+ * contents are verified first; checking the file's size and checksum is up to the caller.  The log
+ * starts after the snapshot's index, with its term.  `identity` is as for a new node; its
+ * incarnation is generated.  *info describes the snapshot.
+ *
+ * ERR_FOREIGN: `path` is not empty, or the file is from another cluster and `adopt` is false.  With
+ * `adopt` the state moves to identity's cluster: the file's members no longer apply, and later
+ * opens take the cluster id from the directory. */
 MUST_CHECK enum err data_directory_restore(const char *path, struct identity *identity,
                                            const char *file, bool adopt,
                                            struct snapshot_info *info, char *message);
 
-/* What data_directory_recover finds, and makes of it. */
+/* The result of data_directory_recover. */
 struct recovery {
-    struct identity identity;    /* as it is before */
+    struct identity identity;    /* before the recovery */
     raft_index first, last;      /* of the log */
     raft_term last_term, term;
     raft_index applied;          /* of the state, like the next two */
     uint64_t revision, keys;
     uint64_t cluster;            /* the new one */
-    bool done;                   /* it was made before, and nothing came after it */
+    bool done;                   /* already recovered, and unchanged since */
 };
 /* Makes the node in `path` the only member of a new cluster, with all entries that it has; without
- * `write` only looks.  All or nothing. */
+ * `write` it is a dry run.  Atomic. */
 MUST_CHECK enum err data_directory_recover(const char *path, bool write, struct recovery *out,
                                            char *message);
 
-/* What a file says, after all of it was looked at.  *info: size and checksum too. */
+/* Verifies a whole snapshot file and describes it in *info, including size and checksum. */
 MUST_CHECK enum err snapshot_file_check(const char *file, struct snapshot_info *info,
                                         char *message);
 
 /* ---- the memory twins: --storage=memory, tests, the simulator */
 
-/* What stands for a disk: it outlives the stores opened on it. */
+/* A simulated disk; it outlives the stores opened on it. */
 struct memory_disk;
 
 struct memory_disk *memory_disk_new(const struct identity *identity);
@@ -358,10 +364,9 @@ bool memory_disk_write(struct memory_disk *disk, bool state);
 /* The same for the snapshot jobs. */
 bool memory_disk_write_snapshot(struct memory_disk *disk);
 size_t memory_disk_unwritten_snapshot(const struct memory_disk *disk);
-/* The machine dies: the stores on the disk are gone without close; of the unwritten jobs
- * the first `kept_log` and `kept_state` had reached the disk, though nobody was told (an
- * installation counts as a job of the state).  Unwritten snapshot jobs have not, and what came in
- * since the last flush (each 4 KiB) is lost. */
+/* Simulates a crash: the disk's stores vanish without close.  The first `kept_log` and `kept_state`
+ * unwritten jobs reach the disk without a completion (an install counts as a state job).  Unwritten
+ * snapshot jobs are lost, as are snapshot bytes received since the last flush (every 4 KiB). */
 void memory_disk_crash(struct memory_disk *disk, size_t kept_log, size_t kept_state);
 size_t memory_disk_unwritten(const struct memory_disk *disk, bool state);
 /* Flips one bit of the stored record of entry `index`, or of the value of a kv key. */
@@ -369,13 +374,11 @@ bool memory_disk_corrupt_log(struct memory_disk *disk, raft_index index, size_t 
 bool memory_disk_corrupt_state(struct memory_disk *disk, enum state_table table, struct slice key,
                                size_t bit);
 
-/* Flips one bit of the incoming snapshot (as far as it has come, and is not verified), or of the
- * newest copy. */
+/* Flips one bit of the unverified incoming snapshot, or of the newest copy. */
 bool memory_disk_corrupt_snapshot(struct memory_disk *disk, bool incoming, size_t bit);
-/* Of the incoming snapshot only the first `size` bytes are left. False: it is not longer, or is
- * verified. */
+/* Truncates the incoming snapshot to `size` bytes.  False: it is not longer, or is verified. */
 bool memory_disk_truncate_snapshot(struct memory_disk *disk, size_t size);
-/* While full, what a snapshot job would write is ERR_NO_SPACE.  (The other stores go on.) */
+/* While full, snapshot writes fail with ERR_NO_SPACE.  The other stores are unaffected. */
 void memory_disk_fill(struct memory_disk *disk, bool full);
 
 struct log_store *log_memory_open(struct memory_disk *disk, const struct storage_options *options);

@@ -1,4 +1,4 @@
-/* sums.h - the checksums of backups: XXH3 as the nodes make it, SHA-256 for people's tools. */
+/* sums.h - the checksums of backups: XXH3 as the nodes make it, SHA-256 for standard tools. */
 #ifndef HOLDFAST_SUMS_H
 #define HOLDFAST_SUMS_H
 
@@ -20,7 +20,7 @@ void sums_sha256_bytes(const struct sums *sums, unsigned char out[SHA256_SIZE]);
 
 /* `<file>.sha256`, as `sha256sum -c` reads it in that directory; durable.  0 or errno. */
 int sums_write(const char *file, const char *sha256);
-/* The line in `<file>.sha256`.  0; ENOENT: there is none; EINVAL: it is not one; or errno. */
+/* Reads `<file>.sha256`.  0; ENOENT: missing; EINVAL: malformed; or errno. */
 int sums_read(const char *file, char sha256[SHA256_TEXT_MAX]);
 /* SHA-256 of what is in the file now. 0 or errno. */
 int sums_of_file(const char *file, char sha256[SHA256_TEXT_MAX]);

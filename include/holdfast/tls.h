@@ -18,12 +18,12 @@ struct event_base;
 
 /* Paths of files; NULL or "": none.  Everything is PEM. */
 struct tls_files {
-    const char *certificate; /* with its intermediate certificates behind it */
+    const char *certificate; /* followed by its intermediate certificates */
     const char *key;
     const char *ca;          /* certificates of the other side must be issued by one of these */
     const char *crl;         /* revoked ones */
-    const char *cluster_key; /* instead of all of them: both sides know a key.  One or two lines, whose
-                                keys are both accepted */
+    const char *cluster_key; /* instead of all of them: both sides know a key.  One or two lines,
+                              * whose keys are both accepted */
     bool required; /* clients must show a certificate; without it they may */
     bool both;     /* also makes connections, and shows its own certificate there */
 };
@@ -42,7 +42,7 @@ enum tls_reload {
 /* With `now` it reads the files again whether they have changed or not.  Without, files that change
  * between two calls are read at the call after that, since several may be replaced one by one. */
 enum tls_reload tls_reload(struct tls *tls, bool now, char *why);
-/* When the certificate, or one of those behind it, expires: seconds since 1970; 0: there is none. */
+/* The earliest expiry in the certificate chain, in seconds since 1970; 0: no certificate. */
 int64_t tls_expires(const struct tls *tls);
 /* Changes when other files are in use. */
 unsigned tls_version(const struct tls *tls);
@@ -52,11 +52,12 @@ unsigned tls_version(const struct tls *tls);
 /* For a socket that evhttp accepts: the server's side. */
 struct bufferevent *tls_accept(struct tls *tls, struct event_base *base);
 /* The client's side, for settings with `both` or a cluster key.  The other side's certificate must
- * name `host`, a name or an IP address; NULL: tls_names_host will be asked.  `key` is the place of the
- * cluster key to use, taken modulo their number.  `options` as for bufferevent_socket_new. */
+ * name `host`, a name or an IP address; NULL: tls_names_host will be asked.  `key` is the place of
+ * the cluster key to use, taken modulo their number.  `options` as for bufferevent_socket_new. */
 struct bufferevent *tls_connect(struct tls *tls, struct event_base *base, const char *host,
                                 unsigned key, int options);
-/* The number of cluster keys; with certificates 1.  The other side may not have the first key yet. */
+/* The number of cluster keys; with certificates 1.  The other side may not have the first key
+ * yet. */
 unsigned tls_keys(struct tls *tls);
 /* Whether this side's certificate names the host; with a cluster key, always. */
 bool tls_own_names_host(struct tls *tls, const char *host);
@@ -66,21 +67,21 @@ bool tls_is_secure(struct bufferevent *bev);
 bool tls_is_open(struct bufferevent *bev); /* the handshake is done */
 /* Whether the other side would be accepted again with the files now in use. */
 bool tls_is_accepted(struct tls *tls, struct bufferevent *bev);
-/* The other side's certificate was valid, and is over. */
+/* The other side's certificate was valid, but has since expired. */
 bool tls_has_expired(struct bufferevent *bev);
 /* The common name in the other side's verified certificate.  False: there is none, or it is longer
  * than IDENTITY_NAME_MAX. */
 bool tls_common_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1]);
 /* Whether the other side's verified certificate names this host; with a cluster key, always. */
 bool tls_names_host(struct bufferevent *bev, const char *host);
-/* Why the connection failed, a few words; "" if TLS was not the reason.  True: the other side speaks
- * plain HTTP.  To be asked once. */
+/* Why the connection failed, a few words; "" if TLS was not the reason.  True: the other side
+ * speaks plain HTTP.  To be asked once. */
 bool tls_why_failed(struct bufferevent *bev, char *out, size_t size);
 
 /* Writes the output of a TLS connection, in one piece; what does not fit stays there. */
 void tls_write_now(struct bufferevent *bev);
-/* The same for bytes that are not in its output yet; what does not fit moves there.  Cheaper: with bytes
- * in the output libevent begins to wait for the socket. */
+/* The same for bytes that are not in its output yet; what does not fit moves there.  Cheaper: with
+ * bytes in the output libevent begins to wait for the socket. */
 void tls_write(struct bufferevent *bev, struct evbuffer *bytes);
 /* Input that OpenSSL holds back is read in the next loop turn.  To be called when input was removed
  * or reading enabled: libevent alone would wait for the socket. */

@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Where a request stands in its trace.  All zeros: it has none. */
+/* A request's position in its trace.  All zeros: not traced. */
 struct trace_context {
     unsigned char trace[16];
     unsigned char span[8]; /* the current span, the parent of what follows */
@@ -52,7 +52,7 @@ void tracer_free(
 void tracer_begin(struct tracer *tracer, const char *header, struct trace_context *out,
                   unsigned char parent[8]);
 void tracer_add(struct tracer *tracer, struct trace_span span);
-/* A part of the context's span, which began and ended so long ago. */
+/* Adds a child of the context's span; both times are in microseconds before now. */
 void tracer_add_part(struct tracer *tracer, const struct trace_context *of, const char *name,
                      uint64_t began_us, uint64_t ended_us);
 

@@ -1,7 +1,7 @@
-/* values.h - what people write in flags and configuration files, read and checked.
+/* values.h - parses and validates the values of flags and configuration files.
  *
  * Each function returns false with a sentence in `why` (WHY_MAX bytes) that says what would be
- * right; what it accepts is within bounds, and nothing behind it needs to check again. */
+ * right; what it accepts is within bounds, and callers need not check again. */
 #ifndef HOLDFAST_VALUES_H
 #define HOLDFAST_VALUES_H
 
@@ -31,13 +31,13 @@ bool value_size(const char *text, uint64_t min, uint64_t max, uint64_t *bytes, c
 /* "true", "false", "yes", "no", "on", "off", "1", "0". */
 bool value_flag(const char *text, bool *flag, char *why);
 
-/* The place of `text` among `n` words. */
+/* The index of `text` among `n` words. */
 bool value_choice(const char *text, const char *const *words, size_t n, size_t *place, char *why);
 
 /* A node's name: 1 to NODE_NAME_MAX of A-Z a-z 0-9 . _ - and not "." or "..". */
 bool value_name(const char *text, char out[NODE_NAME_MAX + 1], char *why);
 
-/* host:port; letters are made small, so that two spellings of a name are one address. */
+/* host:port; converted to lower case, so that two spellings of a name are one address. */
 bool value_address(const char *text, char out[ADDRESS_MAX + 1], char *why);
 
 struct address_list {
@@ -45,7 +45,7 @@ struct address_list {
     char at[MEMBERS_MAX][ADDRESS_MAX + 1];
 };
 
-/* Addresses by commas, each once; "" is the empty list. */
+/* Comma-separated addresses without duplicates; "" is the empty list. */
 bool value_addresses(const char *text, struct address_list *out, char *why);
 
 /* Where the other nodes are to be found: "dns:NAME:PORT" (A or AAAA records), "dns-srv:NAME". */

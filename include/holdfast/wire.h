@@ -1,9 +1,9 @@
 /* wire.h - bytes to structs and back: peer frames, log records, commands, results.
  *
- * Pure: no I/O, no clock.  All numbers are little-endian and fixed in size.  Every decoder
- * takes hostile bytes: it answers false (or ERR_*) and never reads past `size`; what it
- * accepts is within limits.h, so nothing behind it needs to check again.  Decoded slices are
- * borrowed from the input. The byte layouts are in docs/PROTOCOL.md and docs/STORAGE.md. */
+ * Pure: no I/O, no clock.  All numbers are little-endian and fixed in size.  Every decoder takes
+ * hostile bytes: it returns false (or ERR_*) and never reads past `size`; what it accepts is within
+ * limits.h, so callers need not check again.  Decoded slices are borrowed from the input. The byte
+ * layouts are in docs/PROTOCOL.md and docs/STORAGE.md. */
 #ifndef HOLDFAST_WIRE_H
 #define HOLDFAST_WIRE_H
 
@@ -13,7 +13,7 @@
 #include <holdfast/limits.h>
 #include <holdfast/raft.h>
 
-/* ---- log records: what stands in the log environment and in append frames, byte for byte */
+/* ---- log records: the same bytes in the log store and in append frames */
 
 enum {
     RECORD_HEADER_SIZE = 32,
@@ -21,7 +21,7 @@ enum {
 };
 
 struct record {
-    raft_index index;     /* not in the bytes, but under the checksum */
+    raft_index index;     /* not encoded, but covered by the checksum */
     raft_term term;
     enum raft_kind kind;
     uint64_t time_ms;     /* the leader's wall clock when it proposed */
@@ -43,10 +43,9 @@ MUST_CHECK enum err record_decode(raft_index index, struct slice bytes, struct r
 struct configuration {
     struct raft_members members;
     char raft_addr[MEMBERS_MAX][ADDRESS_MAX + 1]; /* in the order of members, as are the next two */
-    /* What the leader is to do with a learner; in the log, so that any leader can finish it. */
-    bool stays[MEMBERS_MAX];       /* it is never made a voter unasked */
-    raft_id replaces[MEMBERS_MAX]; /* this member leaves in the very step in which it gets its vote;
-                                      0: nobody */
+    /* The plan for each learner; it is in the log so that any leader can finish it. */
+    bool stays[MEMBERS_MAX];       /* never promoted automatically */
+    raft_id replaces[MEMBERS_MAX]; /* the member removed in the step that promotes it; 0: none */
 };
 
 /* What encoding asserts and decoding checks. */
@@ -54,24 +53,24 @@ bool configuration_valid(const struct configuration *configuration);
 
 struct blob *configuration_encode(const struct configuration *configuration);
 enum { CONFIGURATION_SIZE_MAX = 16 * 1024 };
-/* ERR_CORRUPT if it is none: also without a voter, with an id twice, with flags that contradict
- * each other, too many voters, an address that is none. */
+/* ERR_CORRUPT if malformed or invalid: no voter, too many voters, a duplicate id, contradictory
+ * flags or an invalid address. */
 MUST_CHECK enum err configuration_decode(struct slice bytes, struct configuration *out);
-/* The member's place, or -1. */
+/* The member's index, or -1. */
 int configuration_place(const struct configuration *configuration, raft_id id);
 
 /* ---- commands: the payload of a RAFT_DATA entry */
 
 enum command_type {
     COMMAND_BATCH = 1,    /* operations on keys, in order, all or nothing */
-    COMMAND_ANNOUNCE = 2, /* a member tells its name and addresses */
+    COMMAND_ANNOUNCE = 2, /* a member publishes its name and addresses */
     /* From LEVEL_AUTH on: */
     COMMAND_SET_ROLE = 3,
     COMMAND_DELETE_ROLE = 4,
     COMMAND_SET_TOKEN = 5,
     COMMAND_DELETE_TOKEN = 6,
-    COMMAND_TIME = 7,     /* changes nothing but the state's clock, by the time of its entry */
-    COMMAND_AS = 8,       /* an identity, and then what it asks for: any command but 2, 7 and 8 */
+    COMMAND_TIME = 7,     /* only advances the state's clock to the entry's time stamp */
+    COMMAND_AS = 8,       /* an identity, then any command but 2, 7 and 8 */
     /* From LEVEL_TXN on: */
     COMMAND_TXN = 9,      /* comparisons, and two lists of operations of which one is applied */
     /* From LEVEL_LEASE on: */
@@ -93,8 +92,8 @@ enum kv_op_type {
     /* Only in a COMMAND_TXN: */
     KV_ADD = 5,            /* to a decimal 64-bit integer; an absent key counts as 0 */
     KV_LIST = 6,
-    KV_COMPARE = 7,        /* a comparison with what one key holds, */
-    KV_COMPARE_PREFIX = 8, /* or with what each key that begins so holds */
+    KV_COMPARE = 7,        /* a comparison on one key */
+    KV_COMPARE_PREFIX = 8, /* a comparison on every key with a prefix */
     /* Only in a COMMAND_PROGRAM, which also has KV_SET and KV_DELETE: */
     KV_RANGE = 9,          /* counts the keys, and returns the first `number` of them */
     KV_DELETE_RANGE = 10,  /* deletes the first `number` keys */
@@ -108,10 +107,10 @@ enum kv_condition {
     CONDITION_REVISION = 1, /* the key's revision equals `revision`; 0: it does not exist */
     CONDITION_EXISTS = 2,
 };
-/* A condition goes with every operation that names one key, but not with a prefix or a comparison. */
+/* Any single-key operation may have a condition; prefix operations and comparisons may not. */
 
-/* What a comparison looks at.  An absent key has the revisions and the version 0, and no value: every comparison with
- * its value fails. */
+/* The field that a comparison tests.  An absent key has revisions and version 0, and fails every
+ * value comparison. */
 enum kv_aspect {
     ASPECT_EXISTS = 1, /* `number` is 0 or 1, and the relation RELATION_EQ */
     ASPECT_VALUE,      /* compared as bytes */
@@ -128,8 +127,8 @@ struct kv_op {
     enum kv_aspect aspect;     /* of a comparison, as is the next */
     enum kv_relation relation;
     uint64_t revision;  /* for CONDITION_REVISION */
-    uint64_t number;    /* KV_ADD: what is added, as an int64_t; KV_LIST: 1..PAGE_KEYS_MAX keys at most; comparisons with
-                           another aspect than the value */
+    uint64_t number;    /* KV_ADD: the increment, an int64_t; KV_LIST: the limit, 1..PAGE_KEYS_MAX;
+                         * comparisons: the operand, except for ASPECT_VALUE */
     struct slice key;   /* 1..KEY_SIZE_MAX bytes; a prefix may be empty */
     struct slice value; /* KV_SET, and comparisons with a value; 0..VALUE_SIZE_MAX bytes */
     uint64_t lease;     /* KV_SET in a COMMAND_TXN: the key ends with this lease; 0: with none */
@@ -137,12 +136,12 @@ struct kv_op {
     /* Only in a COMMAND_PROGRAM: */
     struct slice end;   /* of the range, excluded; size 0: no bound */
     uint16_t skip;      /* KV_GUARD, KV_SKIP: how many of the following operations */
-    bool ranged;        /* it is about the keys from `key`, which may be empty, up to `end` */
+    bool ranged;        /* covers the keys from `key`, which may be empty, up to `end` */
     bool keys_only;     /* KV_RANGE: without values */
     bool keep_value, keep_lease; /* KV_SET: these stay as they are; the key must exist */
 };
 
-/* Else it only reads. */
+/* False for read-only operations. */
 static inline bool kv_op_writes(const struct kv_op *op)
 {
     return op->type == KV_SET || op->type == KV_ADD || op->type == KV_DELETE ||
@@ -156,20 +155,20 @@ static inline bool kv_op_has_prefix(const struct kv_op *op)
 
 struct member_info {
     raft_id id;
-    struct slice name;      /* as node_name_valid wants it */
-    struct slice raft_addr; /* as address_valid wants it */
+    struct slice name;      /* must pass node_name_valid */
+    struct slice raft_addr; /* must pass address_valid */
     struct slice http_addr;
 };
 
-/* Exact size of the encoded batch; what is above COMMAND_SIZE_MAX must not be encoded. */
+/* Exact size of the encoded batch.  Do not encode a batch above COMMAND_SIZE_MAX. */
 size_t command_batch_size(const struct kv_op *ops, uint32_t n);
 /* Appends to `out`, which has room for the exact size. Returns bytes written. */
 size_t command_encode_batch(const struct kv_op *ops, uint32_t n, unsigned char *out);
-/* The same for a transaction: n_if comparisons, then the operations that are applied if all of them hold, and behind
- * these the n_else that are applied if not.  All of them together are at most BATCH_OPS_MAX, and may be none. */
+/* The same for a transaction: n_if comparisons, n_then operations applied if all of them hold, and
+ * n_else applied otherwise.  The total is 0..BATCH_OPS_MAX. */
 size_t command_txn_size(const struct kv_op *ops, uint32_t n);
 size_t command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then, uint32_t n_else, unsigned char *out);
-/* These operations are not for a COMMAND_BATCH. */
+/* Whether these operations need a COMMAND_TXN instead of a COMMAND_BATCH. */
 bool command_needs_txn(const struct kv_op *ops, uint32_t n);
 /* 0..BATCH_OPS_MAX operations.  The node refuses a result that is above COMMAND_SIZE_MAX. */
 struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
@@ -185,13 +184,13 @@ struct blob *command_encode_token(const struct auth_token *token);
 struct blob *command_encode_delete_token(struct slice name_or_id);
 struct blob *command_encode_time(void);
 struct blob *command_encode_edit(const struct auth_edit *edit);
-/* To be judged by what this token may do when it is applied. */
+/* Wraps a command so that it is checked against this token's permissions at apply time. */
 struct blob *command_encode_as(uint64_t token, struct slice command);
 /* The same, but refused once the user's password is of another generation.  Token 0: a node vouches
  * for the command, which is then applied even if auth is enabled. */
 struct blob *command_encode_as_user(uint64_t token, uint32_t generation, struct slice command);
-enum { COMMAND_AS_SIZE = 16 }; /* it is longer by this */
-/* What the token asks for; any other command as it is. */
+enum { COMMAND_AS_SIZE = 16 }; /* bytes that the wrapper adds */
+/* Strips the COMMAND_AS wrapper, if there is one. */
 struct slice command_without_as(struct slice command);
 
 /* ---- leases; COMMAND_SET_LEASE is also the row of the state */
@@ -199,8 +198,8 @@ struct slice command_without_as(struct slice command);
 struct lease_info {
     uint64_t id;     /* random, not 0 */
     uint64_t ttl_ms; /* LEASE_TTL_MIN_MS..LEASE_TTL_MAX_MS */
-    uint64_t owner;  /* the token that made it, and alone may use it; 0: none.  Set when the command is applied */
-    bool single;     /* made for one key by its time to live; goes with it */
+    uint64_t owner;  /* the only token that may use it; 0: none.  Set at apply time */
+    bool single;     /* created for one key with a time to live; deleted with that key */
     raft_index granted; /* the entry that granted it, since an id may be used again; or 0 */
 };
 struct blob *command_encode_lease(const struct lease_info *lease);
@@ -209,10 +208,10 @@ struct blob *command_encode_end_lease(uint64_t id);
 struct blob *command_encode_expiry(const struct lease_info *lease);
 /* The same, but fails with ERR_CONDITION_FAILED while a key is bound to the lease. */
 struct blob *command_encode_end_unused_lease(uint64_t id);
-/* `look`: only tells how much time is left. */
+/* `look`: reports the remaining time without renewing. */
 struct blob *command_encode_keep_lease(uint64_t id, bool look);
 
-/* What a COMMAND_SET_ROLE or COMMAND_SET_TOKEN holds; its slices are borrowed from the bytes.  False: they are none. */
+/* Decode a COMMAND_SET_ROLE or COMMAND_SET_TOKEN; slices borrow from `bytes`.  False if invalid. */
 bool role_decode(struct slice bytes, struct auth_role *out);
 bool token_decode(struct slice bytes, struct auth_token *out);
 bool edit_decode(struct slice bytes, struct auth_edit *out); /* a COMMAND_EDIT_AUTH's `subject` */
@@ -259,12 +258,14 @@ void answer_clock_encode(const struct answer_clock *clock, unsigned char out[ANS
 bool answer_clock_decode(struct slice value, struct answer_clock *out);
 
 struct command {
-    enum command_type type;    /* never COMMAND_AS or COMMAND_ONCE: what it is about */
-    uint64_t as;               /* the id of the token that asks for it; 0: it is not judged */
+    enum command_type type;    /* the inner command: never COMMAND_AS or COMMAND_ONCE */
+    uint64_t as;               /* id of the requesting token; 0: no permission check */
     uint32_t generation;       /* of that token's password, when the command was accepted */
     bool vouched;              /* it is from a node, or from the holder of its root token */
-    uint32_t n;                /* batch: 1..BATCH_OPS_MAX; transaction: all of its comparisons and operations */
-    uint32_t n_if, n_then;     /* comparisons come first, then the operations for when they hold; a batch has only these */
+    uint32_t n;                /* batch: 1..BATCH_OPS_MAX; transaction: all of its comparisons and
+                                * operations */
+    uint32_t n_if, n_then;     /* comparisons, followed by the `then` operations; a batch has only
+                                * the latter */
     struct kv_op *ops;         /* batch, transaction: points into the caller's array */
     struct member_info member; /* announce */
     uint64_t revision;         /* compact */
@@ -272,8 +273,8 @@ struct command {
     bool look;                 /* keep lease: does not renew it */
     bool if_unused;            /* end lease: only if no key is bound to it */
     struct once once;          /* zeros: it has no idempotency key */
-    struct slice subject;      /* set role or token: the command's bytes, for role_decode and token_decode, which then
-                                  succeed; delete: the name or id */
+    struct slice subject;      /* set role or token: the command's bytes, for role_decode and
+                                * token_decode, which then succeed; delete: the name or id */
 };
 
 static inline bool command_has_ops(const struct command *command)
@@ -282,10 +283,10 @@ static inline bool command_has_ops(const struct command *command)
            command->type == COMMAND_PROGRAM;
 }
 
-/* Decodes into `ops`, an array of BATCH_OPS_MAX places. ERR_CORRUPT if it is no command. */
+/* Decodes into `ops`, an array of BATCH_OPS_MAX elements.  ERR_CORRUPT if invalid. */
 MUST_CHECK enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *out);
 
-/* ---- results: what applying a command answers */
+/* ---- results of applying a command */
 
 struct kv_result {
     enum kv_op_type type;
@@ -308,34 +309,37 @@ struct kv_item {
 };
 
 /* Items one after the other, as a list returns them. */
-size_t kv_items_size(const struct kv_item *item); /* what one takes */
+size_t kv_items_size(const struct kv_item *item); /* encoded size of one item */
 void kv_items_write(const struct kv_item *item, unsigned char *out);
-/* Takes the first item off *items, and borrows from it.  False: there is none, or *items, which is then not empty, is
- * damaged. */
+/* Takes the first item off *items and borrows from it.  False at the end, or if *items is corrupt;
+ * in that case it is left non-empty. */
 bool kv_items_next(struct slice *items, struct kv_item *out);
 
 struct command_result {
-    enum err err;             /* OK, ERR_CONDITION_FAILED, ERR_TOO_LARGE, ERR_BAD_REQUEST, ERR_NO_INTEGER,
-                                 ERR_OUT_OF_RANGE; of commands that are judged,
-                                 and of those on roles and tokens: ERR_UNAUTHENTICATED, ERR_FORBIDDEN,
-                                 ERR_NO_ROLE, ERR_NO_TOKEN, ERR_TOKEN_EXISTS; where a lease is named: ERR_NO_LEASE */
+    enum err err;             /* OK, ERR_CONDITION_FAILED, ERR_TOO_LARGE, ERR_BAD_REQUEST,
+                               * ERR_NO_INTEGER, ERR_OUT_OF_RANGE.  With an identity, or on roles
+                               * and tokens: ERR_UNAUTHENTICATED, ERR_FORBIDDEN, ERR_NO_ROLE,
+                               * ERR_NO_TOKEN, ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE */
     uint64_t revision;        /* the store's, after it */
     raft_index index;         /* of the entry */
     raft_term term;
-    bool otherwise;           /* transaction, OK: a comparison did not hold, and the results are those of `else` */
-    bool replayed;            /* all of this is from an earlier entry with the same idempotency key */
-    uint32_t failed_op;       /* not OK: which operation, from 0; its place in command.ops */
+    bool otherwise;           /* transaction, OK: a comparison failed, so `else` was applied */
+    bool replayed;            /* all of this is from an earlier entry with the same idempotency
+                               * key */
+    uint32_t failed_op;       /* not OK: index of the failed operation in command.ops */
     uint64_t failed_revision; /* condition failed: the key's current revision; 0: absent */
-    uint32_t n;               /* OK: one per operation that was applied.  A command that sets (deletes) a role or a token has one
-                                 result, of type KV_SET (KV_DELETE): `created` (`found`) holds.  COMMAND_KEEP_LEASE:
-                                 one KV_SET, whose `version` is the time to live, and `revision` what is left of it, in ms.
-                                 COMMAND_SET_LEASE: one KV_SET, whose `revision` is the id.
-                                 COMMAND_END_LEASE: a KV_DELETE for each key */
+    uint32_t n;               /* OK: one per operation that was applied.  A command that sets
+                               * (deletes) a role or a token has one result, of type KV_SET
+                               * (KV_DELETE): `created` (`found`) is valid.  COMMAND_KEEP_LEASE: one
+                               * KV_SET, whose `version` is the time to live, and `revision` the
+                               * remaining time, in ms. COMMAND_SET_LEASE: one KV_SET, whose
+                               * `revision` is the id. COMMAND_END_LEASE: a KV_DELETE for each
+                               * key */
     struct kv_result *results;
 };
 
 struct blob *result_encode(const struct command_result *result);
-/* Decodes into `results`, an array of BATCH_OPS_MAX places. */
+/* Decodes into `results`, an array of BATCH_OPS_MAX elements. */
 MUST_CHECK enum err result_decode(struct slice bytes, struct kv_result *results,
                                   struct command_result *out);
 
@@ -343,9 +347,9 @@ MUST_CHECK enum err result_decode(struct slice bytes, struct kv_result *results,
 
 enum { INCARNATION_SIZE = 16, ENVELOPE_SIZE = 64, WIRE_VERSION = 1 };
 
-/* What a node understands beyond the first release.  Peers tell each other in every exchange, so that
- * nodes of two releases can work side by side: what a level adds is sent only to those who have it,
- * and written to the log only once the configuration says that every member has it. */
+/* Feature levels.  Peers send their level in every exchange, so that two releases can share a
+ * cluster.  A feature is sent only to peers that support it, and written to the log only once the
+ * configuration says that every member does. */
 enum {
     LEVEL_FIRST = 1,
     LEVEL_AUTH = 3, /* roles, tokens, and commands carried out as an identity */
@@ -356,15 +360,15 @@ enum {
     LEVEL_NOW = 3,
 };
 
-/* Who speaks to whom; first in every body, both ways. */
+/* Identifies sender and receiver; starts every body, in both directions. */
 struct envelope {
     uint64_t cluster;                           /* id of the cluster */
     raft_id from, to;
     unsigned char incarnation[INCARNATION_SIZE]; /* of the sender's data directory */
     uint32_t n_frames;
-    const char *raft_addr; /* where the sender says that it is reached; NULL: it does not.  Not in the
-                              bytes: the transport has a way of its own for it */
-    uint32_t level;        /* the sender's.  Not in the bytes either; envelope_decode says LEVEL_NOW */
+    const char *raft_addr; /* the sender's advertised address, or NULL.  Not encoded here: the
+                            * transport carries it separately */
+    uint32_t level;        /* the sender's.  Not encoded either; envelope_decode sets LEVEL_NOW */
 };
 
 void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE_SIZE]);
@@ -377,10 +381,10 @@ enum frame_type {
     FRAME_FORWARD_REPLY = 3,
     FRAME_READ_INDEX = 4,    /* a follower asks for an index to read at */
     FRAME_READ_INDEX_REPLY = 5,
-    FRAME_INFO = 6,          /* a follower asks what only the leader knows */
+    FRAME_INFO = 6,          /* a follower asks for the leader's view of the cluster */
     FRAME_INFO_REPLY = 7,
-    FRAME_DIGEST = 8,        /* the leader asks for the state's digest after an entry, and tells
-                                 what a majority agreed in */
+    FRAME_DIGEST = 8,        /* the leader requests the state digest at an index, and sends the last
+                              * digest that a majority agreed on */
     FRAME_SNAPSHOT_OPEN = 9,        /* a follower asks the leader for a snapshot to fetch */
     FRAME_SNAPSHOT_OPEN_REPLY = 10,
     FRAME_SNAPSHOT_READ = 11,       /* one part of it */
@@ -388,14 +392,14 @@ enum frame_type {
     FRAME_CHANGE = 13,              /* a change of the members, handed to the leader */
     FRAME_CHANGE_REPLY = 14,
     FRAME_DIGEST_REPLY = 15,
-    FRAME_ACKNOWLEDGED = 16, /* a member's receipt for what it has acknowledged; a leader returns it.
-                                `request` is the proof */
-    FRAME_ROOM = 17,         /* a member tells the leader what it can still store; to level 2 only */
+    FRAME_ACKNOWLEDGED = 16, /* a member's receipt for what it has acknowledged; a leader returns
+                              * it.  `request` is the proof */
+    FRAME_ROOM = 17,         /* a member reports its free space to the leader; to level 2 only */
     FRAME_PROBE = 18,        /* members measure each other; from LEVEL_PROBES on */
     FRAME_PROBE_REPLY = 19,
 };
 
-/* What became of a forwarded request, so that the follower can answer truthfully. */
+/* The outcome of a forwarded request, which the follower reports to its client. */
 enum outcome {
     OUTCOME_APPLIED = 1,
     OUTCOME_NOT_APPLIED = 2, /* certainly not, and never will be */
@@ -403,9 +407,9 @@ enum outcome {
 };
 
 enum member_change_type {
-    MEMBER_ADD = 1, /* as a learner; becomes a voter by itself when caught up, unless `stay_learner` */
+    MEMBER_ADD = 1, /* as a learner; promoted when caught up, unless `stay_learner` */
     MEMBER_REMOVE,
-    MEMBER_REPLACE, /* `id` leaves in the very step in which the new member becomes a voter */
+    MEMBER_REPLACE, /* `id` is removed in the same step that promotes the new member */
     MEMBER_PROMOTE, /* a learner becomes a voter now */
     MEMBER_MOVE,    /* its raft address has changed */
     MEMBER_LEAD,    /* leadership is handed to it; id 0: to the most advanced voter */
@@ -413,11 +417,11 @@ enum member_change_type {
 
 struct member_change {
     enum member_change_type type;
-    raft_id id;                       /* ADD: the newcomer's; else who it is about */
+    raft_id id;                       /* ADD: the new member; else the affected member */
     raft_id newcomer;                 /* REPLACE */
     char raft_addr[ADDRESS_MAX + 1];  /* ADD, REPLACE: the newcomer's; MOVE: the new one */
     bool stay_learner;
-    bool force;                       /* though a learner is silent, or has not caught up */
+    bool force;                       /* even if a learner is unresponsive or lagging */
 };
 
 enum { CHANGE_WHY_MAX = 400 };
@@ -425,14 +429,14 @@ enum { CHANGE_WHY_MAX = 400 };
 struct info_member { /* the leader's view of one member */
     raft_id id;
     raft_index match;
-    uint64_t silence_ms; /* since it was last heard of; UINT64_MAX: never in this term */
+    uint64_t silence_ms; /* since its last message; UINT64_MAX: none in this term */
     bool voter;
 };
 
 enum digest_answer {
     DIGEST_PASSED = 0, /* that entry was applied too long ago */
     DIGEST_KNOWN = 1,
-    DIGEST_ODD = 2,    /* the answerer knows already that a majority agrees in another state */
+    DIGEST_ODD = 2,    /* the sender already knows that its state differs from the majority's */
 };
 
 /* A copy of the state as a file. */
@@ -447,10 +451,10 @@ struct snapshot_info {
 enum illness { ILL_DISK, ILL_NETWORK, ILL_CLOCK, ILLNESSES };
 const char *illness_name(enum illness illness);
 
-/* What a member has measured lately. */
+/* A member's recent measurements. */
 struct vitals {
     uint32_t log_write_us; /* 0: not known */
-    uint8_t symptoms, ill; /* bits by enum illness: at its last look; for a long time */
+    uint8_t symptoms, ill; /* bits by enum illness: at the last check; persistent */
     uint8_t n;             /* peers that answer it */
     raft_id peer[MEMBERS_MAX];
     uint32_t round_trip_us[MEMBERS_MAX];
@@ -461,7 +465,7 @@ enum { FORWARD_TRACE_SIZE = 24 }; /* a trace id and a span id */
 
 struct frame {
     enum frame_type type;
-    uint64_t request; /* of all but FRAME_RAFT: echoes in the reply */
+    uint64_t request; /* except FRAME_RAFT: echoed in the reply */
     union {
         struct { /* append: records[i] is for entry prev + 1 + i, already checked */
             struct raft_msg msg;
@@ -470,19 +474,19 @@ struct frame {
         } raft;
         struct {
             uint32_t timeout_ms;
-            raft_term term;       /* in which the receiver leads, as the asker believes */
+            raft_term term;       /* in which the sender believes that the receiver leads */
             struct slice command; /* 1..COMMAND_SIZE_MAX bytes, not decoded yet */
             struct slice trace;   /* empty, or FORWARD_TRACE_SIZE bytes */
         } forward;
         struct {
-            enum err err; /* OK: `result` holds a command_result; what cannot be told a peer
-                             (trouble of the own disk) arrives as ERR_INTERNAL */
+            enum err err; /* OK: `result` holds a command_result.  Local errors, such as disk
+                           * failures, arrive as ERR_INTERNAL */
             enum outcome outcome;
             struct slice result;
         } forward_reply;
         struct {
             uint32_t timeout_ms;
-            raft_term term; /* as of a forwarded write */
+            raft_term term; /* as in `forward` */
             struct member_change change;
         } change;
         struct {
@@ -492,7 +496,7 @@ struct frame {
             struct slice configuration; /* OK: encoded, as of after the change; not decoded yet */
         } change_reply;
         struct {
-            bool lease; /* the asker accepts an answer under the leader's lease */
+            bool lease; /* the sender accepts an answer under the leader's lease */
         } read_index;
         struct {
             bool ok;
@@ -505,14 +509,16 @@ struct frame {
             struct info_member members[MEMBERS_MAX];
         } info_reply;
         struct {
-            raft_index applied; /* the asker's: an older snapshot is of no use to it */
+            raft_index applied; /* the sender's; it cannot use an older snapshot */
             uint64_t damaged;   /* checksum of one that arrived damaged; 0: none */
         } snapshot_open;
         struct {
             uint64_t file;     /* the sender's number for it; 0: later, see wait_ms */
-            uint32_t wait_ms;  /* file 0: ask again after this; SNAPSHOT_NO_ROOM_MS or more: another one */
+            uint32_t wait_ms;  /* file 0: retry after this delay; if SNAPSHOT_NO_ROOM_MS or more,
+                                * ask another node */
             struct snapshot_info info;
-            struct slice configuration; /* as of info.index, encoded, not decoded yet; may be empty */
+            struct slice configuration; /* as of info.index, encoded, not decoded yet; may be
+                                         * empty */
         } snapshot_open_reply;
         struct {
             uint64_t file, offset;
@@ -523,11 +529,11 @@ struct frame {
             struct slice bytes; /* at most SNAPSHOT_PART_MAX; none, and total 0: the file is gone */
         } snapshot_part;
         struct {
-            raft_term term;          /* in which the asker leads */
+            raft_term term;          /* in which the sender leads */
             raft_index index;        /* asked for, not 0 */
             raft_index agreed_index; /* 0: nothing yet, and `agreed` is 0 */
             uint64_t agreed;
-            bool undecided;          /* those who answered for `index` disagree without a majority */
+            bool undecided;          /* no digest for `index` has a majority */
         } digest;
         struct {
             enum digest_answer answer;
@@ -554,16 +560,16 @@ struct frame_scratch {
     struct slice record_bytes[RAFT_BATCH_MAX];
 };
 
-/* A blob with the one encoded frame; the caller owns it.  For an append, frame.raft.msg.append.n
- * of frame.raft.record_bytes are copied; `records` is not looked at. */
+/* A blob with the one encoded frame; the caller owns it.  For an append, frame.raft.msg.append.n of
+ * frame.raft.record_bytes are copied; `records` is ignored. */
 struct blob *frame_encode(const struct frame *frame);
 
 /* Bytes that an append frame needs besides the records themselves; each record adds
  * FRAME_RECORD_OVERHEAD and its own size. */
 enum { FRAME_OVERHEAD_MAX = 128, FRAME_RECORD_OVERHEAD = 4 };
 
-/* Takes the next frame off the front of *rest. ERR_NOT_FOUND at the end, ERR_CORRUPT if the
- * bytes are no frame (length, type, checksum, a record's checksum, terms that fall). */
+/* Takes the next frame off the front of *rest. ERR_NOT_FOUND at the end, ERR_CORRUPT if the bytes
+ * are not a valid frame (length, type, checksum, a record's checksum, decreasing terms). */
 MUST_CHECK enum err frame_decode(struct slice *rest, struct frame_scratch *scratch,
                                  struct frame *out);
 
@@ -578,11 +584,11 @@ raft_id id_of_address(const char *raft_addr);
 /* The cluster id of a first configuration: a hash of its ids, in any order; never 0. */
 uint64_t cluster_id_of(const raft_id *ids, uint32_t n);
 
-/* What a node's name may be: 1..NODE_NAME_MAX bytes of UTF-8 without control characters. */
+/* A valid node name is 1..NODE_NAME_MAX bytes of UTF-8 without control characters. */
 bool node_name_valid(struct slice name);
 
-/* What an address may be: host:port, the host a name, an IPv4 address or an IPv6 address in
- * brackets, the port 0..65535; at most ADDRESS_MAX bytes. */
+/* A valid address is host:port, the host a name, an IPv4 address or an IPv6 address in brackets,
+ * the port 0..65535; at most ADDRESS_MAX bytes. */
 bool address_valid(struct slice address);
 
 /* Checksum of bytes as used everywhere (XXH3, 64 bits), seeded. */
