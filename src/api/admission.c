@@ -1,9 +1,10 @@
-/* admission.c - the one way to every handler: who asks, how much they send, and whether the route is for them.
+/* admission.c - the checks before every handler: credentials, rate limits and route permissions.
  *
- * The route table says what each route needs.  The gate (src/gate) reads the credential; the node judges it by the
- * replicated roles and tokens: for keys by what the handler's own operation touches, else by an operation that goes
- * first.  On the raft port the transport has authenticated the sender as a member of the cluster, or as a node that holds
- * its key and may join; nothing in a client's request can claim that. */
+ * The route table says what each route needs.  The gate (src/gate) reads the credential; the node
+ * verifies it against the replicated roles and tokens: within the handler's own operation for key
+ * routes, otherwise in a preceding operation.  On the raft port the transport has authenticated the
+ * sender as a member of the cluster, or as a node that holds its key and may join; nothing in a
+ * client's request can claim that. */
 #include "call.h"
 
 #include <holdfast/gate.h>
@@ -29,7 +30,7 @@ static bool must_wait(struct call *call, uint64_t wait_ms, const char *what, str
                        call->retry_after_s);
 }
 
-/* A credential was given, and is wrong.  Who has tried many from one address is told to wait instead. */
+/* Refuses an invalid credential.  An address with many failures gets a 429 instead. */
 static bool refuse_credential(struct call *call, const char *why, struct problem *problem)
 {
     struct gate *gate = call->front->api->config.gate;
@@ -70,7 +71,7 @@ void admission_explain(const struct call *call, struct problem *problem)
         problem_set(problem, op->err, "", "%s", unknown_identity);
 }
 
-/* ---- before the request is looked at */
+/* ---- before the request is parsed */
 
 bool admission_read_token(const struct call *call, const char *token, struct who *who, char *why)
 {
@@ -104,7 +105,7 @@ static bool retry_with_credential(struct call *call)
     return true;
 }
 
-/* The node has judged the call's operation. */
+/* The node has denied the call's operation. */
 static void refused(struct call *call)
 {
     struct problem problem;
@@ -160,7 +161,8 @@ bool admission_begin(struct call *call, bool welcome, struct problem *problem)
     if (call->front->api->config.gate == NULL || call->is_probe ||
         (call->route != NULL && call->route->needs == NEEDS_PROBE))
         return welcome;
-    /* Limits first for those without a valid credential, too: their requests count by address. */
+    /* Rate limits take precedence, even without a valid credential: such requests count by
+     * address. */
     struct problem limit, other;
     bool identified = identify(call, welcome ? problem : &other);
     if (is_within_limits(call, &limit))
@@ -179,7 +181,7 @@ static void judged(struct call *call)
         call_fail_op(call);
 }
 
-/* Wrong tokens from an address that has sent many are found out here, without the cluster. */
+/* Whether this address has sent many wrong tokens.  Its tokens are then checked locally first. */
 static bool is_suspect(struct call *call)
 {
     struct gate *gate = call->front->api->config.gate;

@@ -1,4 +1,4 @@
-/* api.c - the server as a whole: its fronts, its stop, its end. */
+/* api.c - starts and stops the server and its fronts. */
 #include "call.h"
 #include "hasher.h"
 
@@ -97,7 +97,7 @@ void api_detach(struct api *api)
     for (unsigned i = 0; i < api->n_fronts; i++)
         front_join(&api->fronts[i]);
     if (api->inbox.event != NULL)
-        inbox_run(&api->inbox); /* what was on its way to the node */
+        inbox_run(&api->inbox); /* tasks still queued for the node */
     api->detached = true;
 }
 

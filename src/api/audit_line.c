@@ -1,7 +1,9 @@
-/* audit_line.c - one JSON object for each change and each refusal: when, who, from where, what, and the status.
+/* audit_line.c - one JSON object for each change and each refusal: time, identity, address, action
+ * and status.
  *
- * Never a value, a body or a header, nor the query as a whole: they may hold secrets.  Strangers must not fill the disk:
- * of what was refused there are only the beginnings of keys, and refusals that come too fast are counted. */
+ * Never a value, a body or a header, nor the query as a whole: they may hold secrets.  Unauthorized
+ * clients must not fill the disk, so the keys of refused requests are truncated, and refusals above
+ * a rate limit are only counted. */
 #include "audit_line.h"
 
 #include "batch_in.h"
@@ -10,7 +12,7 @@
 #include <holdfast/gate.h>
 #include <holdfast/text.h>
 
-enum { CUT_SIZE = 128, CUT_OPERATIONS = 8 }; /* of what was refused */
+enum { CUT_SIZE = 128, CUT_OPERATIONS = 8 }; /* for refused requests */
 
 static bool is_refusal(int status)
 {
@@ -63,7 +65,7 @@ static void write_operation(struct json *out, const struct kv_op *op, bool refus
         write_bytes(out, "end", op->end, refused);
 }
 
-/* Each key that a batch or transaction was to change; of a transaction that was applied, those that it did. */
+/* Lists the writes of a batch or transaction; for an applied transaction, only the branch taken. */
 static void write_operations(struct json *out, struct call *call, bool refused)
 {
     const struct op *op = &call->op;
@@ -151,7 +153,7 @@ void audit_answer(struct call *call, int status)
     struct json out;
 
     if (call->dialect != NULL && call->op.who.kind == WHO_NOBODY && status != 429)
-        status = 401; /* etcd has other statuses for strangers */
+        status = 401; /* etcd has other statuses for unauthenticated clients */
     if (gate == NULL || !gate_has_audit(gate) || !matters(call, status))
         return;
     uint64_t now_ms = config->now_ms(config->arg);

@@ -1,8 +1,9 @@
 /* backup.c - GET /snapshot: a copy of the whole state, for backups.
  *
- * First a read as any other: so what was acknowledged before the request is applied here, or as ?consistency= says.
- * Then the node copies its state to a file, and the file leaves in parts, as fast as the client takes it.  The call
- * lives as long as the stream; each part is an operation. */
+ * An ordinary read comes first, so that everything acknowledged before the request is applied here,
+ * or as ?consistency= says. Then the node copies its state to a file, and the file is sent in
+ * parts, as fast as the client takes it.  The call lives as long as the stream; each part is an
+ * operation. */
 #include "call.h"
 
 #include <holdfast/log.h>
@@ -12,7 +13,7 @@
 
 enum { NUMBER_TEXT = 24, SNAPSHOT_HEADERS = 7 };
 
-/* The call's room. */
+/* Stored in call->room. */
 struct backup {
     struct http_stream *stream; /* NULL: it is over */
     uint64_t began_ms;
@@ -27,7 +28,7 @@ static void drop_copy(struct call *call)
     call_submit(last, OP_COPY_DROP, call_end);
 }
 
-/* The stream is over; once no part is on its way any more, so are the copy and the call. */
+/* Ends the stream.  The copy and the call are released once no read is in flight. */
 static void end_stream(struct call *call)
 {
     struct backup *backup = call->room;

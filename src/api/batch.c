@@ -79,7 +79,7 @@ static void batch_done(struct call *call)
         call_fail_op(call);
         return;
     }
-    /* What was asked, once more from the command: the body's tree is gone. */
+    /* Decode the operations from the command, since the JSON tree has been freed. */
     if (command_decode(blob_slice(call->op.command), call->front->ops, &command) != OK ||
         command.n != result->n) {
         batch_fail_damaged(call);

@@ -1,4 +1,5 @@
-/* batch_in.c - the operations of POST /batch and POST /txn: which members each type takes, and what they may say. */
+/* batch_in.c - the operations of POST /batch and POST /txn: which members each type takes, and what
+ * they may say. */
 #include "batch_in.h"
 
 #include "json_in.h"
@@ -41,7 +42,7 @@ static const struct json_member_spec members[MEMBERS] = {
 };
 
 #define BIT(member) (1u << (member))
-#define EITHER(member) (3u << (member)) /* the member or its _b64 twin, which stands behind it */
+#define EITHER(member) (3u << (member)) /* the member or its _b64 twin, which follows it */
 #define CONDITIONS (BIT(MEMBER_IF_REVISION) | BIT(MEMBER_IF_MATCH) | BIT(MEMBER_IF_NONE_MATCH))
 
 static const struct {
@@ -149,7 +150,7 @@ static bool read_number(struct reading *r, struct kv_op *op)
                        PAGE_KEYS_MAX);
 }
 
-/* The place in `types`; TYPES: `problem` says what is wrong. */
+/* The index in `types`; TYPES: `problem` says what is wrong. */
 static unsigned read_type(struct reading *r)
 {
     unsigned i = 0;

@@ -8,21 +8,21 @@
 
 struct cJSON;
 
-/* Reads into `ops`, an array of BATCH_OPS_MAX places; their bytes are borrowed from the tree, which
- * is to be read once.  What is accepted is within limits.h. */
+/* Reads into `ops`, an array of BATCH_OPS_MAX elements; their bytes are borrowed from the tree,
+ * which is to be read once.  What is accepted is within limits.h. */
 bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct problem *problem);
 
-/* The same of a whole body; what the bytes are borrowed from besides it comes in `*tree`, which the
- * caller frees (it may be NULL) when it is done with them. */
+/* The same for a whole body.  Bytes are borrowed from the body or from `*tree`, which may be NULL
+ * and which the caller frees afterwards. */
 bool batch_read_body(struct slice body, struct cJSON **tree, struct kv_op *ops, uint32_t *n,
                      struct problem *problem);
 
-/* One operation of a batch or a transaction.  `where` begins the message ("operation 3: ").  Those of a transaction
- * take no conditions. */
+/* One operation of a batch or a transaction.  `where` begins the message ("operation 3: ").  Those
+ * of a transaction take no conditions. */
 bool batch_read_operation(const struct cJSON *element, const char *where, bool of_txn, struct kv_op *op,
                           struct problem *problem);
 
-/* How an operation of this type is called, and which member names its key. */
+/* The name of an operation type, and the member that holds its key. */
 const char *batch_type_name(enum kv_op_type type);
 const char *batch_key_member(enum kv_op_type type);
 

@@ -1,6 +1,7 @@
-/* browsers.c - two ways lead from a web page to a node that its reader can reach, such as one on their own
- * machine.  The page sends a request itself: the browser then adds Origin or Sec-Fetch-Site.  Or a name under
- * the control of the page's author resolves to the node's address (DNS rebinding): then only Host shows it. */
+/* browsers.c - a web page has two ways to attack a node that the browser can reach, such as one on
+ * localhost.  The page sends a request itself: the browser then adds Origin or Sec-Fetch-Site.  Or
+ * a name under the control of the page's author resolves to the node's address (DNS rebinding):
+ * then only Host shows it. */
 #include "browsers.h"
 
 #include <string.h>
@@ -25,7 +26,7 @@ static size_t host_size(const char *host)
     return *host == '[' ? strcspn(host, "]") + 1 : strcspn(host, ":");
 }
 
-/* Public DNS has no names of one label, and an address is no name that could lead elsewhere. */
+/* Public DNS has no single-label names, and an IP address cannot be rebound. */
 static bool is_local_name(const char *host, size_t size)
 {
     return *host == '[' || memchr(host, '.', size) == NULL || strspn(host, "0123456789.") >= size;

@@ -7,7 +7,7 @@
 /* What the operator allows; lists separated by commas, "" for none. */
 struct browser_rules {
     const char *own_addr; /* host:port of this node, for clients */
-    const char *hosts;    /* names in Host; with a dot in front also every name that ends so */
+    const char *hosts;    /* names in Host; a leading dot matches every name with that suffix */
     const char *origins;  /* of pages: "https://app.example.com" */
 };
 
@@ -18,8 +18,9 @@ struct browser_headers {
     bool reads; /* the method is GET or HEAD */
 };
 
-/* False with ERR_FORBIDDEN in `problem`: the request comes from a page of another origin, or through a name
- * that this node does not know.  Programs such as curl send neither Origin nor Sec-Fetch-Site. */
+/* False with ERR_FORBIDDEN in `problem`: the request comes from a page of another origin, or
+ * through a name that this node does not know.  Programs such as curl send neither Origin nor
+ * Sec-Fetch-Site. */
 bool browser_may(const struct browser_rules *rules, const struct browser_headers *headers,
                  struct problem *problem);
 /* This origin is in the list, so its pages may read the answers (CORS). */

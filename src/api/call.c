@@ -1,7 +1,8 @@
 /* call.c - the life of a request, and its way to the node and back.
  *
- * A handler submits an operation here, and here its completion arrives; nothing else in this folder uses the node.
- * On the node's own loop both are plain calls.  A worker thread posts them to the loop and gets them back. */
+ * A handler submits an operation here, and here its completion arrives; nothing else in this folder
+ * uses the node.  On the node's own loop both are plain calls.  A worker thread posts them to the
+ * loop and gets them back. */
 #include "call.h"
 #include "spans.h"
 
@@ -12,7 +13,7 @@
 
 /* ---- begin and end */
 
-/* Its own thread alone changes the number. */
+/* Only the front's own thread writes the counter. */
 static void count_calls(struct front *front, int more)
 {
     uint64_t n = atomic_load_explicit(&front->n_calls, memory_order_relaxed);
@@ -103,7 +104,7 @@ void call_from_loop(struct call *call, struct front *front, void (*next)(struct 
 
 /* ---- one operation */
 
-/* The node has judged who asks. */
+/* Reports to the gate whether the node recognised the token. */
 static void learn(const struct call *call)
 {
     struct gate *gate = call->front->api->config.gate;
@@ -133,7 +134,7 @@ static void arrived(struct call *call)
         call->refused(call);
 }
 
-/* The result of a write lives only until the node's call returns: a copy goes along, in one piece. */
+/* A write's result is valid only during the node's callback, so copy it into one blob. */
 static void keep_result(struct op *op)
 {
     const struct command_result *from = op->result;
@@ -175,7 +176,7 @@ static void submit(struct call *call)
     node_submit(call->front->api->node, &call->op);
 }
 
-/* What `parameters` ask for is the op's business alone. */
+/* `parameters` apply to this op only. */
 static void submit_with(struct call *call, enum op_type type, const struct parameters *parameters,
                         void (*finish)(struct call *))
 {
@@ -257,7 +258,7 @@ void call_limit_timeout(struct call *call)
         call->parameters.timeout_ms = 1000;
 }
 
-/* ---- how the node is */
+/* ---- the node's status */
 
 static void refreshed(struct call *call)
 {

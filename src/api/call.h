@@ -1,8 +1,10 @@
 /* call.h - one request on its way through the server, and what all handlers share.
  *
- * A handler reads the request, then either answers at once (call_reply*, call_fail*) or submits `op` to the node; `finish` is called when the op is completed, and answers or submits the next one.  The answer ends the
- * call: after call_reply*, call_fail* or call_submit it must not be touched.  Handlers see the node only through
- * what comes back in `op`, `node` and the room that they lent. */
+ * A handler reads the request, then either answers at once (call_reply*, call_fail*) or submits
+ * `op` to the node; `finish` is called when the op is completed, and answers or submits the next
+ * one.  The answer ends the call: after call_reply*, call_fail* or call_submit it must not be
+ * touched.  Handlers see the node only through what comes back in `op`, `node` and the buffers that
+ * they provided. */
 #ifndef API_CALL_H
 #define API_CALL_H
 
@@ -14,11 +16,11 @@
 
 /* What a client must be allowed to do before a route's handler runs (admission.c). */
 enum route_needs {
-    NEEDS_PROBE = 1,   /* open to everybody, and never limited: it is to tell how the node is */
-    NEEDS_NOTHING,     /* open to everybody */
+    NEEDS_PROBE = 1,   /* health probes: no credential and no rate limit */
+    NEEDS_NOTHING,     /* no credential */
     NEEDS_DISCOVERY,   /* an identity; nothing with --open-discovery */
     NEEDS_IDENTITY,    /* any valid one */
-    NEEDS_KEYS,        /* the node judges the operation by the keys that it touches */
+    NEEDS_KEYS,        /* the node checks permissions on the operation's keys */
     NEEDS_MEMBERS,     /* these are areas of administrators (auth.h) */
     NEEDS_BACKUP,
     NEEDS_AUTH,
@@ -29,8 +31,8 @@ enum route_needs {
 struct route {
     uint32_t methods;  /* bits of enum http_method */
     const char *path;
-    bool prefix;       /* the path goes on behind this one */
-    const char *shown; /* as people write it: "PUT /kv/{key}" */
+    bool prefix;       /* `path` is a prefix */
+    const char *shown; /* for display: "PUT /kv/{key}" */
     enum route_class class;
     uint32_t parameters; /* bits of enum parameter_bit */
     void (*handle)(struct call *call);
@@ -68,14 +70,14 @@ struct call {
     atomic_bool abandoned;             /* the result is not needed any more */
     bool hung_up;                      /* the client is known to be gone */
     struct node_status node;           /* when the last op was completed */
-    bool knows_node;                   /* one was */
-    void *room;                        /* the handler's, for what the op writes to; freed with the call */
-    void *more_room;                   /* the same, for what can go earlier */
-    void (*refused)(struct call *);    /* instead of `finish`: the node says that the identity may not; or NULL */
-    bool is_probe;                     /* came to the port for probes: open to everybody who reaches that */
-    uint64_t sender;                   /* whose limits the request counts for, if it `is_metered` */
+    bool knows_node;                   /* `node` is valid */
+    void *room;                        /* the handler's state and op outputs; freed with the call */
+    void *more_room;                   /* the same, for data that can be freed earlier */
+    void (*refused)(struct call *);    /* replaces `finish` if the node denies access; or NULL */
+    bool is_probe;                     /* arrived on the probe port, which needs no credential */
+    uint64_t sender;                   /* the rate-limit key, if `is_metered` */
     bool is_metered;
-    bool is_over_limit;                /* refused for that */
+    bool is_over_limit;                /* refused by a rate limit */
     char about[IDENTITY_NAME_MAX + 1]; /* for the audit log, what the path does not say; or "" */
     struct trace_context trace;        /* its span here; zeros: it has none */
     unsigned char trace_parent[8];
@@ -85,12 +87,13 @@ struct call {
     /* headers of this answer, in addition to the common ones */
     uint64_t etag; /* a revision; 0: none */
     bool is_read;  /* Holdfast-Consistency */
-    bool is_txn;   /* errors name the branch that an operation stands in */
+    bool is_txn;   /* errors name the operation's branch */
     bool nosniff;
     uint64_t retry_after_s; /* 0: the default */
     const char *allow;
     const char *policy; /* Content-Security-Policy */
-    const char *origin; /* of an allowed web page, which may read the answer; borrowed from the request */
+    const char *origin; /* of an allowed web page, which may read the answer; borrowed from the
+                         * request */
     char *location; /* owned */
 };
 
@@ -101,16 +104,17 @@ struct call *call_new(struct front *front, struct http_request *request);
 struct http_request *call_take_request(struct call *call);
 /* Frees it, now or when its op is completed. */
 void call_end(struct call *call);
-/* Submits call->op, whose other members are set, with the deadline and the consistency that the request's parameters ask for; results stay valid
- * as long as the call.  On a worker's front the op and its completion cross threads, gathered for each turn. */
+/* Submits call->op, whose other members are set, with the deadline and the consistency that the
+ * request's parameters ask for; results stay valid as long as the call.  On a worker's front the op
+ * and its completion cross threads, gathered for each turn. */
 void call_submit(struct call *call, enum op_type type, void (*finish)(struct call *));
 /* Before the handler: linearizable and by this node, whatever the parameters ask for. */
 void call_submit_check(struct call *call, enum op_type type, void (*finish)(struct call *));
 /* The operation that has just been refused, with the same deadline and `finish`. */
 void call_submit_again(struct call *call);
-/* An OP_READ that fills call->op.auth with roles and tokens: all, or those of who asks. */
+/* An OP_READ that fills call->op.auth with roles and tokens: all, or the caller's own. */
 void call_read_auth(struct call *call, bool own, void (*finish)(struct call *));
-/* For probes, and questions to the leader that are answered without it, too: allows no more than a second. */
+/* Caps the timeout at one second, for probes and for queries that can do without the leader. */
 void call_limit_timeout(struct call *call);
 /* Submits a write, and takes the reference.  A call may write several times. */
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *));
@@ -118,7 +122,7 @@ uint64_t call_now_ms(const struct call *call);
 /* `next` on the thread of the node's loop, coming from `front`'s; and back. */
 void call_to_loop(struct call *call, struct front *front, void (*next)(struct call *));
 void call_from_loop(struct call *call, struct front *front, void (*next)(struct call *));
-/* How the node is, for answers: when the last op of the call was completed, or as the front knows it. */
+/* The node's status: as of the call's last op, or else the front's cached copy. */
 const struct node_status *call_node(struct call *call);
 const struct node_status *call_front_node(struct front *front);
 /* By --auth, or because the cluster has auth enabled. */
@@ -129,8 +133,8 @@ bool call_needs_identity(const struct call *call);
 void call_reply(struct call *call, int status, const char *content_type, struct slice body);
 /* Takes what `out` holds. */
 void call_reply_json(struct call *call, int status, struct json *out);
-/* 200 with `more` headers (their strings live until then) and a body in parts (http.h).  The call goes on.  NULL:
- * the client is gone. */
+/* 200 with `more` headers (their strings live until then) and a body in parts (http.h).  The call
+ * stays alive.  NULL: the client is gone. */
 struct http_stream *call_reply_stream(struct call *call, const char *content_type,
                                       const struct http_header *more, size_t n_more, uint64_t size,
                                       const struct http_stream_events *events);
@@ -139,7 +143,7 @@ struct http_stream *call_reply_stream(struct call *call, const char *content_typ
 struct http_feed *call_reply_feed(struct call *call, const char *content_type, const struct http_feed_events *events);
 /* For metrics, limits and the audit log; call_reply* do it themselves. */
 void call_note_answer(struct call *call, int status, uint64_t size);
-/* Counts bytes that are sent behind the head. */
+/* Counts bytes that are sent after the headers. */
 void call_charge(struct call *call, uint64_t bytes);
 
 /* Members that an error object may have in addition to the common five. */
@@ -154,19 +158,19 @@ struct failure {
     struct slice holder;
     const char *branch; /* of a transaction: "if", "then" or "else"; or NULL */
     struct slice key; /* of that operation */
-    uint64_t oldest_revision; /* that could be asked for; 0: not said */
+    uint64_t oldest_revision; /* the oldest available; 0: omitted */
 };
 
 void call_fail_with(struct call *call, const struct failure *failure);
 void call_fail(struct call *call, const struct problem *problem); /* nothing was applied */
 void call_fail_err(struct call *call, enum err err, const char *message);
-/* The op was not completed with OK; or another node leads, to which the client wants to be sent. */
+/* Responds to a failed op with an error, or with a redirect to the leader if requested. */
 void call_fail_op(struct call *call);
-/* With ERR_COMPACTED also says which revision could be asked for. */
+/* With ERR_COMPACTED, also reports the oldest available revision. */
 void call_fail_compacted(struct call *call, const struct problem *problem, uint64_t oldest_revision);
 /* The error object, for a response that has begun already. */
 void call_write_problem(struct json *out, const struct problem *problem, uint64_t oldest_revision);
-/* The server goes away: answers what is still open and forgets it. */
+/* At shutdown: fails an open call and releases it. */
 void call_abandon(struct call *call);
 
 /* Adds those that every answer has. */
@@ -179,9 +183,10 @@ const char *reply_row_name(const struct api *api, size_t row); /* of front->coun
 /* One slot for each status that this server sends; the last one counts the rest. */
 extern const int reply_statuses[STATUS_SLOTS];
 
-/* ---- admission.c: stands before each handler */
+/* ---- admission.c: runs before each handler */
 
-/* False with 401 or 429 in `problem`, or, if the call is not `welcome`, with what stands there already. */
+/* False with 401 or 429 in `problem`.  If the call is not `welcome`, `problem` keeps its error
+ * unless a rate limit applies. */
 bool admission_begin(struct call *call, bool welcome, struct problem *problem);
 /* gate_identify for a token without "Bearer". */
 bool admission_read_token(const struct call *call, const char *token, struct who *who, char *why);
@@ -248,7 +253,7 @@ void info_write_leader(struct json *out, const struct api *api, const struct nod
 void info_write_alarms(struct json *out, const struct api *api, const struct node_status *status);
 /* An item as an object. */
 void kv_write_item(struct json *out, const struct kv_item *item, bool with_value);
-/* Answers a GET with call->op.item, and how much time it has left if it ends. */
+/* Answers a GET with call->op.item, and its remaining time to live if it has one. */
 void kv_reply_item(struct call *call);
 /* The request's header Accept names this media type. */
 bool kv_accepts(const struct http_request *request, const char *type);

@@ -1,5 +1,5 @@
-/* cluster.c - what is known of the cluster: /cluster/info, /cluster/members, and for nodes that look for others
- * /raft/whois. */
+/* cluster.c - what is known of the cluster: /cluster/info, /cluster/members, and for nodes that
+ * look for others /raft/whois. */
 #include "call.h"
 
 /* Submits the op with room for the members. */
@@ -10,7 +10,7 @@ static void ask(struct call *call, enum op_type type, void (*finish)(struct call
     call_submit(call, type, finish);
 }
 
-/* What the leader said; NULL: it was not reached, and the answer holds what this node knows alone. */
+/* The leader's reply.  NULL if it was unreachable; the response then uses the local view. */
 static const struct frame *leaders_word(const struct call *call)
 {
     return call->op.err == OK ? call->op.info : NULL;
@@ -161,8 +161,8 @@ void cluster_members(struct call *call)
     ask(call, OP_INFO, members_done);
 }
 
-/* ---- /raft/whois: a node without a data directory (--discover) learns that this one belongs to a cluster, what that
- * began with, and which of its members never came */
+/* ---- /raft/whois: a node without a data directory (--discover) learns that this one belongs to a
+ * cluster, its initial members, and which members never started */
 
 static void whois_done(struct call *call)
 {

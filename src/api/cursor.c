@@ -1,5 +1,5 @@
-/* cursor.c - the bytes of a cursor.  Its checksum is no secret: a forged cursor can only name
- * a key to go on behind, which `start` can do as well. */
+/* cursor.c - the bytes of a cursor.  Its checksum is no secret: a forged cursor can only name a key
+ * to continue after, which `start` can do as well. */
 #include "cursor.h"
 
 #include <holdfast/base64.h>

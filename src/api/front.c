@@ -17,7 +17,7 @@ enum {
     PROBE_TIMEOUT_MS = 400,
     STILL_MS = 1000,
     REFRESH_MS = 50,
-    PRIORITIES = 2, /* the tasks come behind the sockets that a poll has found */
+    PRIORITIES = 2, /* tasks run after the socket events of a poll */
 };
 
 /* ---- requests */
@@ -83,7 +83,8 @@ static struct http_config listen_config(const struct front *front)
         .body_timeout_ms = BODY_TIMEOUT_MS,
         .idle_timeout_ms = IDLE_TIMEOUT_MS,
         .write_timeout_ms = WRITE_TIMEOUT_MS,
-        /* Behind the peers on the node's loop; on a worker no more than the tasks that bring its answers. */
+        /* On the main loop, below the peers; on a worker, equal to the tasks that deliver
+         * results. */
         .priority = event_base_get_npriorities(front->base) - 1,
     };
 }
@@ -137,7 +138,8 @@ enum err front_listen_probes(struct front *front, char *message)
     http.address = front->api->config.probes_listen;
     http.body_max = 1;
     http.connections_max = PROBES_MAX;
-    /* Strangers may hold the places, so none is held for long: a probe comes whole, and is answered at once. */
+    /* Any client can occupy these connections, so the timeouts are short: a real probe arrives in
+     * one piece and is answered immediately. */
     http.still_ms = PROBE_STILL_MS;
     http.headers_timeout_ms = http.idle_timeout_ms = PROBE_TIMEOUT_MS;
     return listen_with(front, &http, on_probe, &front->probes, message);
@@ -199,7 +201,7 @@ void front_join(struct front *front)
 {
     if (front->running) {
         outbox_put(&front->from_loop, &front->end);
-        outbox_flush(&front->from_loop); /* behind all that has gone there before */
+        outbox_flush(&front->from_loop); /* after all earlier tasks */
         pthread_join(front->thread, NULL);
         front->running = false;
         outbox_flush(&front->to_loop);
@@ -210,7 +212,7 @@ void front_join(struct front *front)
     etcd_close_streams(front);
 }
 
-/* ---- birth and death */
+/* ---- setup and teardown */
 
 static void on_refresh(int fd, short what, void *front)
 {

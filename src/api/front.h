@@ -1,7 +1,7 @@
 /* front.h - the server and its fronts.
  *
- * A front is one HTTP event loop: the node's own, or that of a worker thread (--http-threads).  It owns its
- * connections, its calls and its counters, and all handlers run on its thread. */
+ * A front is one HTTP event loop: the node's own, or that of a worker thread (--http-threads).  It
+ * owns its connections, its calls and its counters, and all handlers run on its thread. */
 #ifndef API_FRONT_H
 #define API_FRONT_H
 
@@ -22,7 +22,8 @@ enum route_class { CLASS_READ, CLASS_WRITE, CLASS_LIST, CLASS_BATCH, CLASS_OTHER
 
 enum { ROUTES_MAX = 64, STATUS_SLOTS = 24 };
 
-/* Answers by route and status.  Two rows more: for requests that match no route, and for etcd's API. */
+/* Answers by route and status.  Two rows more: for requests that match no route, and for etcd's
+ * API. */
 enum { ROW_NONE, ROW_ETCD, OTHER_ROWS };
 struct route_counts {
     uint64_t by_status[STATUS_SLOTS];
@@ -44,8 +45,8 @@ struct front {
     struct http_server *probes; /* the plain port for probes; or NULL */
     bool stopping;
     TAILQ_HEAD(call_list, call) calls; /* not answered yet */
-    struct call_list streams;          /* their answers are on their way */
-    struct call_list watches;          /* their answers go on until the client leaves */
+    struct call_list streams;          /* responses being streamed */
+    struct call_list watches;          /* responses that last until the client disconnects */
     struct call_list rpc_streams;      /* the same in etcd's API */
     uint64_t written;                  /* the latest revision that a write in that API returned */
     atomic_uint_fast64_t n_calls;      /* of `calls`; the node's loop looks at it, too */
@@ -62,7 +63,7 @@ struct front {
     struct node_status node; /* for answers that no operation precedes */
     bool refreshing;
     struct reply_headers guard_headers;
-    struct kv_op *ops;       /* BATCH_OPS_MAX places, scratch within one function */
+    struct kv_op *ops;       /* BATCH_OPS_MAX elements, scratch within one function */
     struct route_counts counts[ROUTES_MAX + 1];
     struct histogram latency[ROUTE_CLASSES];
     uint64_t errors[ERR_COUNT], rate_limited;
@@ -76,7 +77,7 @@ struct api {
     struct node *node;        /* call.c alone uses it */
     struct identity identity; /* the node's */
     struct parameter_defaults defaults;
-    atomic_uint slow_ms; /* log requests that take so long; 0: none */
+    atomic_uint slow_ms; /* log requests that take this long; 0: none */
     atomic_uint logins;     /* that wait for the cluster */
     struct hasher *hasher;  /* NULL until a password is hashed */
     bool hasher_stopped;
@@ -87,23 +88,24 @@ struct api {
     bool detached;            /* from the node: no operation may begin any more */
     const struct route *routes;
     size_t n_routes;
-    struct front *fronts;     /* [0] on the node's loop, where also the raft port's requests are answered */
+    struct front *fronts;     /* [0] on the node's loop, where also the raft port's requests are
+                               * answered */
     unsigned n_fronts;
     struct inbox inbox;       /* what workers send to the node's loop */
 };
 
-/* On `base`, or with a thread of its own if that is NULL; does not listen, nor run, yet.  False: the system
- * refuses. */
+/* On `base`, or with a thread of its own if that is NULL; does not listen, nor run, yet.  False:
+ * the system refuses. */
 bool front_init(struct front *front, struct api *api, struct event_base *base);
 /* Listens: at the server's address, or where `beside` does (NULL: none). */
 MUST_CHECK enum err front_listen(struct front *front, const struct front *beside, char *message);
 /* Also listens for probes, without TLS. */
 MUST_CHECK enum err front_listen_probes(struct front *front, char *message);
-bool front_start(struct front *front); /* a worker's thread.  False: the system gives none */
+bool front_start(struct front *front); /* a worker's thread.  False: it could not be created */
 /* No new requests; ends idle connections and streams.  From the node's loop. */
 void front_stop(struct front *front);
-/* Ends a worker's thread after it has answered what has come back from the node; from then on its calls
- * belong to the caller's thread. */
+/* Ends a worker's thread after it has answered what has come back from the node; from then on its
+ * calls belong to the caller's thread. */
 void front_join(struct front *front);
 /* Answers what is still open; the connections end. */
 void front_fini(struct front *front);

@@ -1,4 +1,4 @@
-/* health.c - what probes ask: does the loop turn, can this node serve, does the cluster answer. */
+/* health.c - health probes: loop liveness, node readiness and cluster availability. */
 #include "call.h"
 
 #include <stdio.h>
@@ -63,7 +63,7 @@ void health_get(struct call *call)
     call_submit(call, OP_READ, health_done);
 }
 
-/* ---- /livez and /readyz: no question to anybody else */
+/* ---- /livez and /readyz: local checks only */
 
 static void add_line(char *text, size_t size, bool good, const char *what)
 {

@@ -13,7 +13,7 @@ const char *info_state_name(enum raft_role role)
     switch (role) {
     case RAFT_LEADER:
         return "leader";
-    case RAFT_PRECANDIDATE: /* a candidate to people: it looks for a leader */
+    case RAFT_PRECANDIDATE: /* reported as a candidate */
     case RAFT_CANDIDATE:
         return "candidate";
     case RAFT_FOLLOWER:
@@ -67,7 +67,7 @@ void info_write_alarms(struct json *out, const struct api *api, const struct nod
     json_close(out, ']');
 }
 
-/* Without whom a new cluster does not begin. */
+/* The members that a new cluster is still waiting for. */
 static void write_waiting(struct json *out, const struct node_cluster *cluster)
 {
     json_open(out, "waiting_for", '[');
@@ -77,7 +77,7 @@ static void write_waiting(struct json *out, const struct node_cluster *cluster)
     json_close(out, ']');
 }
 
-/* How far it is with the state that it gets whole from the leader. */
+/* The progress of a snapshot fetch. */
 static void write_fetch(struct json *out, const struct node_status *status)
 {
     if (!status->fetching) {

@@ -57,7 +57,7 @@ static void reply_item(struct call *call, struct kv_item *item, const uint64_t *
     call_reply_json(call, 200, &out);
 }
 
-/* ---- a key that ends: the leader knows how much time is left */
+/* ---- an expiring key: the leader knows the remaining time */
 
 struct kept {
     struct kv_item item;
@@ -87,7 +87,7 @@ static void ask_for_time(struct call *call)
         memcpy(kept->value, op->item.value.data, op->item.value.size);
     blob_unref(op->bytes);
     op->bytes = NULL;
-    op->who = (struct who){ .kind = WHO_NODE }; /* who may read the key may know its time */
+    op->who = (struct who){ .kind = WHO_NODE }; /* read access to the key covers its TTL */
     op->command = command_encode_keep_lease(op->item.lease, true);
     call_limit_timeout(call);
     call_submit_check(call, OP_WRITE, time_known);
@@ -95,7 +95,7 @@ static void ask_for_time(struct call *call)
 
 void kv_reply_item(struct call *call)
 {
-    bool stale = call->parameters.consistency == CONSISTENCY_STALE; /* the leader may be out of reach */
+    bool stale = call->parameters.consistency == CONSISTENCY_STALE; /* needs no leader */
     if (call->op.item.lease != 0 && !call->parameters.raw && !stale)
         ask_for_time(call);
     else

@@ -1,9 +1,9 @@
-/* json_check.c - looks a body over before cJSON parses it.
+/* json_check.c - validates a body before cJSON parses it.
  *
- * cJSON alone takes control characters in strings, numbers like "01", any byte up to 32 as
- * white space, a byte order mark, invalid UTF-8, a thousand levels of nesting, and cuts a
- * string at an escaped NUL.  This pass lets none of that through, allocates nothing, and says
- * at which byte the trouble is. */
+ * cJSON alone takes control characters in strings, numbers like "01", any byte up to 32 as white
+ * space, a byte order mark, invalid UTF-8, a thousand levels of nesting, and cuts a string at an
+ * escaped NUL.  This pass lets none of that through, allocates nothing, and says at which byte the
+ * trouble is. */
 #include "json_check.h"
 
 #include <stdint.h>
@@ -93,7 +93,7 @@ static int32_t hex4(struct scan *s)
     return value;
 }
 
-/* Behind "\u". */
+/* After "\u". */
 static bool scan_unicode_escape(struct scan *s)
 {
     int32_t unit = hex4(s);

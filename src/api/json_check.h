@@ -9,8 +9,8 @@ enum {
     JSON_VALUES_MAX = 16 * 1024, /* a full batch needs half of it */
 };
 
-/* Exactly one value, valid UTF-8, no escaped NUL (the parser behind cannot hold it), within
- * the two bounds above; only white space around it. */
+/* Exactly one value, valid UTF-8, no escaped NUL (cJSON cannot hold it), within the two bounds
+ * above; only white space around it. */
 bool json_check(struct slice body, struct problem *problem);
 
 #endif

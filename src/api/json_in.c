@@ -1,5 +1,5 @@
-/* json_in.c - from a body to members.  json_check.c has looked the bytes over, cJSON builds the
- * tree, and here the members are held against what the caller knows. */
+/* json_in.c - from a body to members.  json_check.c validates the bytes, cJSON builds the tree, and
+ * here the members are checked against the caller's specs. */
 #include "json_in.h"
 
 #include <holdfast/base64.h>

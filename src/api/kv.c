@@ -149,7 +149,7 @@ static bool body_is_raw(const struct call *call)
            strncasecmp(type, "text/", 5) == 0;
 }
 
-/* A line that works, for this very key if a shell would take it. */
+/* Sets the hint to a working curl command, with this key if it is safe for a shell. */
 static void show_put(const struct call *call, struct problem *problem)
 {
     struct slice target = http_request_target(call->http);
@@ -211,7 +211,7 @@ static bool read_value(struct call *call, struct cJSON **tree, struct slice *val
     return true;
 }
 
-/* A key with a lease may be a little shorter than others. */
+/* Leased keys have a slightly lower size limit. */
 static bool lease_fits(const struct kv_op *op, struct problem *problem)
 {
     return op->lease == 0 || op->key.size <= LEASED_KEY_SIZE_MAX ||

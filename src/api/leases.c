@@ -1,4 +1,5 @@
-/* leases.c - /leases.  How much time one has left only the leader knows; it is asked by a keepalive that renews nothing. */
+/* leases.c - /leases.  Only the leader knows a lease's remaining time; a keepalive that does not
+ * renew queries it. */
 #include "call.h"
 #include "json_in.h"
 

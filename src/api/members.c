@@ -1,5 +1,6 @@
-/* members.c - changes of the members, and of the leader.  Any node takes any of these requests; the node below hands
- * it to the leader.  A node that joins sends POST /cluster/members too, to the raft port of any member.
+/* members.c - changes of the members, and of the leader.  Any node takes any of these requests; the
+ * node below hands it to the leader.  A node that joins sends POST /cluster/members too, to the
+ * raft port of any member.
  *
  * Each begins with the members as this node knows them, to find out which one is meant. */
 #include "call.h"
@@ -126,7 +127,7 @@ static void write_configuration(struct json *out, const char *name,
     json_close(out, ']');
 }
 
-/* Whom the change is about; an id that the leader has drawn is found by the address. */
+/* The id of the affected member.  An id that the leader generated is looked up by address. */
 static raft_id subject_of(const struct member_change *change, const struct configuration *now)
 {
     raft_id id = change->type == MEMBER_REPLACE ? change->newcomer : change->id;
@@ -136,8 +137,8 @@ static raft_id subject_of(const struct member_change *change, const struct confi
     return id;
 }
 
-/* What a node that joins needs to know: the cluster, who is in it, and what it began with, since it
- * may get the log from the first entry. */
+/* Responds with what a joining node needs: the cluster id, the members, and the initial members,
+ * since it may replay the log from the first entry. */
 static void changed(struct call *call)
 {
     if (call->op.err != OK) {
@@ -198,7 +199,7 @@ static bool read_address(const struct json_value *value, struct member_change *c
 
 enum { HEARD_LATELY_MS = 1000 };
 
-/* A name belongs to one member.  One that comes again from its own address is the leader's case. */
+/* Names are unique.  The leader handles a learner that rejoins from the same address. */
 static bool name_is_free(const struct node_cluster *cluster, struct slice name,
                          const struct member_change *change, struct problem *problem)
 {
@@ -208,7 +209,7 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
             members[i].id == change->newcomer ||
             (!members[i].voter && strcmp(members[i].raft_addr, change->raft_addr) == 0))
             continue;
-        /* Who comes from the member's own address is that member, without its disk. */
+        /* A request from the member's own address is from that member, after losing its disk. */
         if (members[i].silence_ms < HEARD_LATELY_MS && strcmp(members[i].raft_addr, change->raft_addr) != 0)
             return problem_set(problem, ERR_MEMBER_EXISTS, "choose another name: --id=NAME",
                                "the name %s is that of the member at %.100s, which is running",
@@ -238,7 +239,8 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
         change->newcomer = id;
     if (change->type == MEMBER_REPLACE &&
         !find_member(cluster, values[BODY_REPLACE].text, &change->id, problem)) {
-        /* One that has done so, lost its disk and comes by the same flags is told whom to replace now. */
+        /* A replacement that lost its disk restarts with a stale --replace: report the current
+         * id. */
         if (values[BODY_NAME].present)
             name_is_free(cluster, values[BODY_NAME].text, change, problem);
         return false;
@@ -246,7 +248,8 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
     return !values[BODY_NAME].present || name_is_free(cluster, values[BODY_NAME].text, change, problem);
 }
 
-/* A node of the first release asks to be let in: it could not read a log that newer ones have written. */
+/* A node of the first release asks to be let in: it could not read a log that newer ones have
+ * written. */
 static bool is_too_old(struct call *call, struct problem *problem)
 {
     const char *agent = http_request_header(call->http, "User-Agent");

@@ -31,7 +31,7 @@ enum metric_unit { UNIT_ONE, UNIT_MS, UNIT_US }; /* times are seconds in /metric
 
 struct metric {
     const char *section, *name; /* in /stats; NULL: only in /metrics */
-    const char *metric;         /* in /metrics, behind "holdfast_"; NULL: only in /stats */
+    const char *metric;         /* in /metrics, after "holdfast_"; NULL: only in /stats */
     const char *help;
     enum metric_kind kind;
     enum metric_unit unit;

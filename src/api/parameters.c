@@ -241,7 +241,7 @@ const char *parameters_name(uint32_t bit)
     return NULL;
 }
 
-/* Parameters that are right each by itself and yet not together. */
+/* Rejects invalid combinations of parameters. */
 static bool check_together(struct parameters *o, struct problem *problem)
 {
     if (o->given & PARAM_MAX_STALE) {

@@ -1,4 +1,4 @@
-/* post.c - the two ends of what joins two threads. */
+/* post.c - task queues between threads. */
 #include "post.h"
 
 #include <holdfast/panic.h>
@@ -37,7 +37,7 @@ static void on_inbox(int fd, short what, void *inbox)
     inbox_run(inbox);
 }
 
-/* Behind the events of sockets that the same poll has found. */
+/* An event that runs after the socket events of the same poll. */
 static struct event *last_event(struct event_base *base, int fd, short what,
                                 event_callback_fn callback, void *arg)
 {

@@ -1,5 +1,4 @@
-/* problem.c - the words for what is wrong with a request.  Which HTTP answer carries them is
- * reply.c's affair. */
+/* problem.c - error messages for requests.  respond.c turns them into HTTP responses. */
 #include "problem.h"
 
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-/* problem.h - what is wrong with a request, in words for whoever sent it. */
+/* problem.h - a request's error, described for the client. */
 #ifndef API_PROBLEM_H
 #define API_PROBLEM_H
 

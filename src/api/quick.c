@@ -23,7 +23,7 @@ static void skip_space(struct scan *s)
         s->at++;
 }
 
-/* The next byte that is no space is this one, and is passed. */
+/* Skips white space, then consumes `c` if it is next. */
 static bool take(struct scan *s, unsigned char c)
 {
     skip_space(s);

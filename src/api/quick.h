@@ -1,8 +1,8 @@
 /* quick.h - the bodies that are by far the most frequent, read without a tree.
  *
- * "false" only means "not that": the general reader then has the word, and says what is wrong if
- * anything is.  What is accepted here means the same there (tests/fuzz/fuzz_json.c).  Slices are
- * borrowed from the body. */
+ * False only means that the fast path does not apply: the general parser then runs and reports any
+ * error.  What is accepted here means the same there (tests/fuzz/fuzz_json.c).  Slices are borrowed
+ * from the body. */
 #ifndef API_QUICK_H
 #define API_QUICK_H
 
@@ -12,7 +12,7 @@
 bool quick_value(struct slice body, struct slice *value);
 
 /* {"operations":[...]} of plain sets, gets and deletes: strings without a backslash, no conditions,
- * nothing in base64.  `ops` has BATCH_OPS_MAX places. */
+ * nothing in base64.  `ops` has BATCH_OPS_MAX elements. */
 bool quick_batch(struct slice body, struct kv_op *ops, uint32_t *n);
 
 #endif

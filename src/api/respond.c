@@ -143,7 +143,7 @@ static void add_own(const struct call *call, int status, struct reply_headers *h
     }
     if (status == 204) {
         add(h, "Access-Control-Allow-Methods", "*");
-        add(h, "Access-Control-Allow-Headers", "*, Authorization"); /* which the star does not cover */
+        add(h, "Access-Control-Allow-Headers", "*, Authorization"); /* "*" excludes it */
     }
     if (status == 401)
         add(h, "WWW-Authenticate", "Bearer realm=\"holdfast\"");
@@ -151,7 +151,7 @@ static void add_own(const struct call *call, int status, struct reply_headers *h
         add(h, "Retry-After", digits_of(call->retry_after_s > 0 ? call->retry_after_s : 1, h->retry_after));
 }
 
-/* Says so instead of the answer. */
+/* Sends an error instead of a response that exceeds the memory limit. */
 static void fail_for_room(struct call *call)
 {
     struct problem problem;
@@ -218,7 +218,7 @@ struct http_feed *call_reply_feed(struct call *call, const char *content_type, c
 
     make_headers(call, 200, &headers);
     add(&headers, "Cache-Control", "no-store");
-    add(&headers, "X-Accel-Buffering", "no"); /* a proxy is not to gather it */
+    add(&headers, "X-Accel-Buffering", "no"); /* disables proxy buffering */
     call_note_answer(call, 200, 0);
     return http_reply_feed(call_take_request(call), content_type, headers.at, headers.n, events);
 }
@@ -294,7 +294,7 @@ static const char *default_hint(enum err err, enum outcome outcome)
     }
 }
 
-/* Those that never travel are this node's own trouble. */
+/* Internal errors are reported to clients as ERR_INTERNAL. */
 static enum err public_err(enum err err)
 {
     return err >= ERR_INTERNAL ? ERR_INTERNAL : err;
@@ -389,7 +389,7 @@ void call_fail_err(struct call *call, enum err err, const char *message)
     call_fail(call, &problem);
 }
 
-/* Where the operation at this place stands in the request: `"then", operation 2: `.  A comparison has no number: a
+/* Locates an operation in the request: `"then", operation 2: `.  A comparison has no number: a
  * request may have written several as one. */
 static void find_operation(const struct call *call, const struct command *command, uint32_t place,
                            struct failure *failure, char where[40])
@@ -443,8 +443,8 @@ static void fail_result(struct call *call)
     call_fail_with(call, &failure);
 }
 
-/* A reader that keeps free pages is named; so is the quota where it may be the reason.  Whoever forwarded
- * the write knows only its own. */
+/* Names the reader that pins free pages, or the quota if that may be the cause.  A follower that
+ * forwarded the write knows only its own quota. */
 static void say_no_space(const struct call *call, struct problem *problem)
 {
     const struct node_status *status = &call->node;

@@ -1,9 +1,10 @@
-/* roles.c - /auth/roles: named sets of permissions.  The state keeps each as the command that made it. */
+/* roles.c - /auth/roles: named sets of permissions.  The state keeps each as the command that made
+ * it. */
 #include "call.h"
 #include "json_in.h"
 #include "role_json.h"
 
-/* The name behind /auth/roles/.  False: the call has been answered. */
+/* The name after /auth/roles/.  False: the call has been answered. */
 static bool path_name(struct call *call, struct slice *name)
 {
     struct slice path = http_request_path(call->http);

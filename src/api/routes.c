@@ -1,5 +1,5 @@
-/* routes.c - one table: method and path, and who handles them.  To add a route, add a row here and
- * the handler to call.h, and describe it in holdfast-api(7). */
+/* routes.c - one table: method, path and handler.  To add a route, add a row here and the handler
+ * to call.h, and describe it in holdfast-api(7). */
 #include "call.h"
 #include "idempotency.h"
 
@@ -10,8 +10,8 @@
 
 enum { READ_METHODS = HTTP_GET | HTTP_HEAD };
 
-/* The last word is what a client needs; without it, or with a word that call.h does not know, this file does not
- * compile. */
+/* The last word is what a client needs; without it, or with a word that call.h does not know, this
+ * file does not compile. */
 #define ROUTE(methods, path, prefix, shown, class, parameters, handle, callers, needs)                                 \
     { methods, path, prefix, shown, class, parameters, handle, callers, NEEDS_##needs }
 
@@ -114,11 +114,11 @@ enum { NEAR_MAX = 16 }; /* longer words are not compared */
 static const struct route *nearest(struct slice path)
 {
     const struct route *near = NULL;
-    size_t least = 3; /* two slips of the finger, no more */
+    size_t least = 3; /* at most two typos */
 
     for (size_t i = 0; i < ROUTES; i++) {
         struct slice own = slice_text(table[i].path), asked = path;
-        if (table[i].prefix) { /* compare up to the slash behind the first word */
+        if (table[i].prefix) { /* compare up to the slash after the first word */
             const char *bytes = path.data;
             const char *slash = path.size > 1 ? memchr(bytes + 1, '/', path.size - 1) : NULL;
             if (slash == NULL)
@@ -216,7 +216,7 @@ static bool may_come(struct call *call, struct problem *problem)
     return browser_may(rules, &headers, problem);
 }
 
-/* A browser asks whether an allowed page may send a request that is more than a simple one. */
+/* Whether this is a CORS preflight request from an allowed origin. */
 static bool is_preflight(const struct call *call)
 {
     return call->origin != NULL && http_request_method(call->http) == HTTP_OTHER &&

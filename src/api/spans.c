@@ -14,7 +14,7 @@ void spans_begin(struct call *call)
         call->op.trace = slice_of(&call->trace, FORWARD_TRACE_SIZE);
 }
 
-/* The leader's own log runs beside replication, and a commit need not wait for it. */
+/* The leader's log write runs in parallel with replication, and a commit need not wait for it. */
 static void add_stages(struct tracer *tracer, const struct trace_context *of, const struct op *op,
                        uint64_t took_us)
 {

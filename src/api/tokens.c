@@ -1,6 +1,7 @@
 /* tokens.c - /auth/tokens and /auth/whoami.
  *
- * The node that is asked for a token makes its secret, and shows it once: only the id and a digest enter the log. */
+ * The node that is asked for a token makes its secret, and shows it once: only the id and a digest
+ * enter the log. */
 #include "call.h"
 #include "json_in.h"
 #include "role_json.h"
@@ -120,7 +121,7 @@ void tokens_delete(struct call *call)
 
 /* ---- GET /auth/whoami */
 
-/* `token`: NULL for root, and for anyone at an open gate, who may do everything as well. */
+/* `token`: NULL for root and for clients of an open gate; both have full access. */
 static void reply_whoami(struct call *call, const char *kind, const struct auth_token *token,
                          const struct auth_list *list)
 {

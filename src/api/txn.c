@@ -17,7 +17,7 @@ static void txn_done(struct call *call)
         call_fail_op(call);
         return;
     }
-    /* What was asked, once more from the command: the body's tree is gone. */
+    /* Decode the operations from the command, since the JSON tree has been freed. */
     enum err err = command_decode(blob_slice(call->op.command), call->front->ops, &command);
     uint32_t first = err != OK ? 0 : result->otherwise ? command.n_if + command.n_then : command.n_if;
     uint32_t n = err != OK ? 0 : result->otherwise ? command.n - first : command.n_then;

@@ -1,7 +1,7 @@
-/* watch.c - GET /watch: changes as they happen, in a response without an end; with ?wait= those that come first.
+/* watch.c - GET /watch: streams changes as they happen; with ?wait=, returns the first ones.
  *
- * The call lives as long as the response.  Each operation brings what has changed behind the last, and the next one is
- * submitted once the client has taken that: a slow client costs nobody else anything. */
+ * The call lives as long as the response.  Each operation returns the changes after the previous
+ * one.  The next is submitted once the client has read them, so a slow client affects no others. */
 #include "call.h"
 
 #include "watch_text.h"
@@ -13,16 +13,16 @@ enum {
     POLLED_BYTES_MAX = 8 * 1024 * 1024, /* of one revision in a single answer */
 };
 
-/* What comes next.  With ?initial the keys that there are, page by page, and a line that says so; then their changes. */
+/* What to send next.  With ?initial: the existing keys by page, a "synced" line, then changes. */
 enum stage { STAGE_CHANGES, STAGE_KEYS, STAGE_SYNCED };
 
-/* The call's other room, as long as keys are sent: thousands of watches wait without it. */
+/* In call->more_room, only while keys are sent, to keep idle watches small. */
 struct keys {
     struct kv_page page;
     unsigned char after[KEY_SIZE_MAX];
 };
 
-/* The call's room. */
+/* Stored in call->room. */
 struct watching {
     enum stage stage;
     struct kv_watch watch; /* of the operation */
@@ -67,7 +67,7 @@ static void end_with(struct call *call, const struct problem *problem)
     end(call);
 }
 
-/* Why there is nothing more to come. */
+/* Describes why the watch ends. */
 static void explain(struct call *call, struct problem *problem)
 {
     const struct watching *watching = call->room;
@@ -132,7 +132,7 @@ static void listed(struct call *call)
         return;
     }
     uint64_t revision = call->op.revision = call->op.seen_revision;
-    call->parameters.consistency = CONSISTENCY_STALE; /* that revision is not */
+    call->parameters.consistency = CONSISTENCY_STALE; /* safe: later pages read this revision */
     struct blob *text = watch_text_initial(&watching->text, &watching->watch, page, revision);
     kv_page_free(page);
     memcpy(keys->after, page->result.last, page->result.last_size);
@@ -219,8 +219,8 @@ static void reply_polled(struct call *call)
     call_reply_json(call, 200, &out);
 }
 
-/* Moves what has come to what there is.  A revision that is not complete is for the next request, unless it is the
- * first.  False: more of it is needed. */
+/* Moves the received parts to `polled`.  An incomplete revision is left for the next request,
+ * unless it is the first.  False: more of it is needed. */
 static bool gather(struct watching *watching)
 {
     struct kv_watch *from = &watching->watch, *to = &watching->polled;
@@ -297,7 +297,8 @@ static void look_from_now(struct call *call)
     look(call);
 }
 
-/* The keys that the parameters name, as a range; copied, since the request ends before the response. */
+/* The keys that the parameters name, as a range; copied, since the request ends before the
+ * response. */
 static void set_range(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
@@ -310,7 +311,7 @@ static void set_range(struct call *call)
     struct watching *watching = call->room = memory_new(sizeof *watching + lower.size + upper.size + is_key);
     if (lower.size > 0)
         memcpy(watching->bounds, lower.data, lower.size);
-    if (upper.size > 0) /* a key ends before the same with a zero behind it */
+    if (upper.size > 0) /* a single key's upper bound is the key plus a zero byte */
         memcpy(watching->bounds + lower.size, upper.data, upper.size);
     watching->watch.lower = slice_of(watching->bounds, lower.size);
     watching->watch.upper = slice_of(watching->bounds + lower.size, upper.size + is_key);
@@ -331,7 +332,7 @@ static bool check(const struct parameters *parameters, struct problem *problem)
     return true;
 }
 
-/* A browser that has lost its connection repeats the request as it was, and adds what came last. */
+/* A reconnecting browser repeats its request and adds the id of the last event. */
 static void resume(struct call *call)
 {
     const char *last = http_request_header(call->http, "Last-Event-ID");
@@ -370,7 +371,7 @@ void watch_get(struct call *call)
 void watch_cut(struct front *front)
 {
     struct call *call;
-    /* Their operations end soon, and they with the last line. */
+    /* Each op then completes soon, and its stream ends with a final line. */
     TAILQ_FOREACH (call, &front->watches, link)
         atomic_store_explicit(&call->op.hurried, true, memory_order_relaxed);
 }

@@ -3,7 +3,7 @@
 
 /* ---- the frame of a line */
 
-/* Text that is no value. */
+/* Appends raw text, not a JSON value. */
 static void add_text(struct json *out, const char *text)
 {
     out->comma = false;
@@ -11,7 +11,7 @@ static void add_text(struct json *out, const char *text)
     out->comma = false;
 }
 
-/* `revision`: a client that has lost its connection may go on behind it; 0: it may not. */
+/* `revision`: a reconnecting client may resume after it; 0: not a resume point. */
 static void begin_line(struct json *out, const struct watch_text *text, uint64_t revision)
 {
     if (text->server_sent && revision > 0) {
@@ -64,7 +64,7 @@ static void write_change(struct json *out, const struct watch_text *text, const 
     json_close(out, '}');
 }
 
-/* The members of the revision to which part `first` belongs.  Returns the first part behind it. */
+/* The members of the revision to which part `first` belongs.  Returns the first part after it. */
 static uint32_t write_revision(struct json *out, const struct watch_text *text, const struct kv_watch *watch,
                                uint32_t first)
 {

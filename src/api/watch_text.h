@@ -13,16 +13,16 @@ struct watch_text {
     bool previous;    /* with the values that were replaced */
 };
 
-/* One line for each revision that the watch has got; *open is whether the last one goes on in another line, and was so
- * with the line before.  The caller frees it. */
+/* One line for each revision in the watch.  *open (in and out) is the revision that continues in a
+ * later line, or 0.  The caller frees the result. */
 struct blob *watch_text_lines(const struct watch_text *text, const struct kv_watch *watch, uint64_t *open);
-/* Keys of the range that there are at a revision; NULL: none in this page.  And that these were all. */
+/* The range's keys at a revision (NULL: none in this page), and the line that ends the listing. */
 struct blob *watch_text_initial(const struct watch_text *text, const struct kv_watch *watch, const struct kv_page *page,
                                 uint64_t revision);
 struct blob *watch_text_synced(const struct watch_text *text, uint64_t revision);
 /* All up to this revision has been sent. */
 struct blob *watch_text_heartbeat(const struct watch_text *text, uint64_t revision);
-/* The last line: an object that says why there is no other. */
+/* The last line: an object that says why the stream ends. */
 struct blob *watch_text_end(const struct watch_text *text, struct slice error);
 /* Adds these revisions to an array, each whole if the watch has got all of it. */
 void watch_text_add(struct json *out, const struct watch_text *text, const struct kv_watch *watch);
