@@ -1,7 +1,7 @@
-/* rights.c - may an identity do that?
+/* rights.c - permission checks.
  *
- * An identity may do what any permission of any of its roles allows.  Nothing takes a permission away
- * again, so the order of roles and permissions does not matter. */
+ * An identity may do what any permission of any of its roles allows.  There are no deny rules, so
+ * the order of roles and permissions does not matter. */
 #include <holdfast/auth.h>
 
 bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE], const unsigned char b[AUTH_DIGEST_SIZE])
@@ -46,7 +46,7 @@ struct reach {
     unsigned char key[KEY_SIZE_MAX + 1];
 };
 
-/* The first key behind those that the permission covers. */
+/* The first key after those that the permission covers. */
 static void end_of(const struct auth_permission *permission, struct reach *out)
 {
     if (permission->scope == SCOPE_PREFIX) {
@@ -92,7 +92,7 @@ bool auth_may_range(const struct auth_rights *rights, enum auth_access access, s
     struct reach reach, next;
     struct slice from = lower;
     if (upper.size > 0 && slice_compare(lower, upper) >= 0)
-        return auth_may_key(rights, access, lower); /* no key is in it, but who asks must be from there */
+        return auth_may_key(rights, access, lower); /* an empty range needs access to its start */
     while (advance(rights, access, from, &next)) {
         reach = next;
         from = slice_of(reach.key, reach.size);
