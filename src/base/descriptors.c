@@ -9,7 +9,7 @@
 enum {
     LANES_OUT = 2, /* to each peer */
     LANES_IN = 4,  /* from each: as many, and as many again while old ones are not yet gone */
-    PLENTY = 16,   /* a share of the limit: strangers never need more of it */
+    PLENTY = 16,   /* a share of the limit: non-members never need more of it */
 };
 
 bool descriptors_share(uint64_t limit, uint32_t n_peers, uint32_t http_threads,

@@ -60,7 +60,7 @@ bool flag_choice(const struct flag *flag, const char *text, void *at, char *why)
 
 /* ---- names */
 
-/* The next flag of `groups` at or behind `flag`, or NULL. */
+/* The next flag of `groups` at or after `flag`, or NULL. */
 static const struct flag *next_of(const struct flag *flag, unsigned groups)
 {
     while (flag->name != NULL && groups != 0 && (flag->groups & groups) == 0)
@@ -165,7 +165,7 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
             return FLAGS_WRONG;
         }
     }
-    for (i++; i < *argc; i++) /* behind -- */
+    for (i++; i < *argc; i++) /* after -- */
         argv[n++] = argv[i];
     if (n < *argc)
         argv[n] = NULL;

@@ -66,7 +66,7 @@ static void append_char(struct json *json, char c)
     json->size++;
 }
 
-/* What stands before a value: a comma, and the member's name with `suffix`. */
+/* Writes what precedes a value: a comma, and the member's name with `suffix`. */
 static void begin_value(struct json *json, const char *name, const char *suffix)
 {
     if (json->comma)

@@ -38,7 +38,7 @@ void text_time(uint64_t ms, char out[TEXT_TIME_MAX])
     time_t seconds = (time_t)(ms / 1000);
     if (ms / 1000 > 253402300799 || gmtime_r(&seconds, &parts) == NULL ||
         strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts) == 0)
-        snprintf(out, TEXT_TIME_MAX, "%" PRIu64 "ms", ms); /* behind the year 9999 */
+        snprintf(out, TEXT_TIME_MAX, "%" PRIu64 "ms", ms); /* after the year 9999 */
     else
         snprintf(out, TEXT_TIME_MAX, "%s.%03uZ", text, (unsigned)(ms % 1000));
 }

@@ -288,7 +288,7 @@ bool value_discover(const char *text, struct discover_source *out, char *why)
 const char *nearest_word(const char *word, const char *const *words, size_t n)
 {
     const char *nearest = NULL;
-    size_t least = (strlen(word) + 2) / 4; /* further off is no typing error */
+    size_t least = (strlen(word) + 2) / 4; /* a greater distance is not a typo */
     for (size_t i = 0; i < n; i++) {
         size_t distance = text_distance(slice_text(word), slice_text(words[i]));
         if (distance <= least && (nearest == NULL || distance < least)) {
