@@ -253,7 +253,7 @@ static bool read_op_type(const cJSON *json, enum holdfast_op_type *type)
     return false;
 }
 
-/* Behind those of the lists before it; fill_batch has made room. */
+/* Appends after the items of earlier lists; fill_batch has allocated the space. */
 static bool read_listed(struct result *result, const cJSON *json, struct holdfast_op_result *op)
 {
     struct holdfast_kv *kvs = (struct holdfast_kv *)result->public.kvs;

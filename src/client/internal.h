@@ -13,11 +13,12 @@ enum {
     DEFAULT_PORT = 8001,
     CONNECTIONS_IDLE_MAX = 16, /* connections that wait for the next call */
     CONNECTION_AGE_MAX_S = 20, /* an older idle one is not used: nodes close theirs later */
-    AVOID_MS = 10 * 1000,      /* a node that failed or was not ready is asked last for so long */
-    READY_MS = 2000,           /* a node that served is not checked again for so long */
+    AVOID_MS = 10 * 1000,      /* a failed or unready node is tried last for this long */
+    READY_MS = 2000,           /* a node that served is not checked again for this long */
     CHECK_MIN_MS = 250,        /* limits of the time that a node has to say that it is ready */
     CHECK_MAX_MS = 1000,
-    HANDSHAKE_MS = 1500, /* the least time for TLS: one that is given up was work for nothing on both sides */
+    HANDSHAKE_MS = 1500, /* the least time for TLS: one that is given up was work for nothing on
+                          * both sides */
     BACKOFF_MIN_MS = 20,
     BACKOFF_MAX_MS = 400,
     REDIRECTS_MAX = 4,
@@ -70,16 +71,17 @@ const char *result_copy(struct result *result, const void *data, size_t size);
 const char *result_text(struct result *result, const char *text); /* NULL: "" */
 void result_error(struct result *result, enum holdfast_error error, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* For another attempt: what the result holds goes to `before`; it is as new, but for their number. */
+/* For another attempt: what the result holds goes to `before`; it is as new, but for their
+ * number. */
 void result_put_aside(struct result *result, struct result *before);
-/* Behind it: what a node answered says more than that the next one could not be reached. */
+/* Afterwards: prefers an earlier node's response to a failure to reach the next node. */
 void result_prefer_answer(struct result *result, struct result *before);
 /* What the caller gets: the result, or a constant NO_MEMORY one in place of a failed one. */
 struct holdfast_result *result_give(struct result *result);
 /* The same, when a write may have been sent. */
 struct holdfast_result *result_no_memory(enum holdfast_outcome outcome);
 
-/* ---- nodes.c: which nodes there are, and who leads.  Callers hold the handle's lock. */
+/* ---- nodes.c: the known nodes and the leader.  Callers hold the handle's lock. */
 
 struct known_node {
     uint64_t id; /* 0: free slot */
@@ -216,8 +218,8 @@ bool trust_check_files(const struct holdfast *db, char why[HOLDFAST_MESSAGE_MAX]
 void trust_set_options(CURL *curl, const struct holdfast *db);
 /* `error` and `hint` for a node that expects TLS. */
 void trust_explain_plain(const char *node, struct exchange *out);
-/* After a failed exchange: whether TLS was the reason.  Then nothing was applied, and `error` and `hint`
- * are written. */
+/* After a failed exchange: whether TLS was the reason.  Then nothing was applied, and `error` and
+ * `hint` are written. */
 bool trust_explain(const struct holdfast *db, const char *node, CURLcode code, struct exchange *out);
 
 /* ---- idempotency.c: the key of one call */

@@ -1,7 +1,7 @@
-/* nodes.c - the nodes that a handle knows, and who of them is said to lead.
+/* nodes.c - the nodes that a handle knows, and the reported leader.
  *
- * Endpoints are the caller's and stay.  Other URLs come from answers: a name in an answer is
- * a claim, so nodes_accept decides which of them may be sent anything. */
+ * Endpoints are the caller's and stay.  Other URLs come from answers: a name in an answer is a
+ * claim, so nodes_accept decides which of them may be sent anything. */
 #include "internal.h"
 
 #include <stdio.h>
@@ -33,7 +33,7 @@ static bool url_fail(char *why, const char *text, size_t size, const char *what)
     return false;
 }
 
-/* "host", "[v6]" into url->host, lower case; returns where it ends, NULL if it is none. */
+/* "host", "[v6]" into url->host, lower case; returns where it ends, NULL if it is invalid. */
 static const char *parse_host(const char *p, const char *end, struct url *url)
 {
     size_t n = 0;
@@ -123,7 +123,7 @@ static bool host_is(const char *url, const char *prefix)
     return strncmp(host, prefix, strlen(prefix)) == 0;
 }
 
-/* Addresses that mean "this machine" to whoever reads them.  127.evil.example is a name. */
+/* Loopback and wildcard addresses.  127.evil.example is a name, not an address. */
 static bool url_is_loopback(const char *url)
 {
     const char *host = strstr(url, "://") + 3;

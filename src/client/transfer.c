@@ -117,7 +117,7 @@ static size_t on_header(char *line, size_t size, size_t n, void *arg)
         unsigned long seconds = strtoul(text, NULL, 10);
         exchange->retry_after_ms = seconds > 3600 ? 3600 * 1000u : (uint32_t)seconds * 1000u;
     } else if (header_value(line, bytes, "Location", text, sizeof(text))) {
-        /* Who to ask is all that a redirect may change, never what is asked. */
+        /* A redirect may change only the node, never the request. */
         char *authority = strstr(text, "://");
         size_t length = authority == NULL ? 0 : strcspn(authority + 3, "/?#") + 3;
         if (authority != NULL)

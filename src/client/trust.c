@@ -1,4 +1,4 @@
-/* trust.c - certificates: what curl is told of them, and what is said when they do not fit.
+/* trust.c - certificates: curl's settings, and the messages for verification errors.
  *
  * curl's messages are OpenSSL's.  Here they become a sentence that says what would be right. */
 #include "internal.h"

@@ -1,7 +1,7 @@
 /* watch.c - a watch that outlives its connections.
  *
- * Each request asks for what comes behind the last revision that is complete.  Its answer is read line by line; when that
- * ends for a reason that may pass, the next request goes to another node. */
+ * Each request asks for the changes after the last complete revision.  Its answer is read line by
+ * line; when that ends with a transient error, the next request goes to another node. */
 #include "internal.h"
 
 #include <cjson/cJSON.h>
