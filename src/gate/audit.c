@@ -1,7 +1,8 @@
 /* audit.c - the audit log's writer.
  *
- * A disk that is full or hangs stops no request: lines wait in a queue of limited size, and what finds no room there
- * or on the disk is counted, and the count logged at most every ten seconds. */
+ * A disk that is full or hangs stops no request: lines wait in a queue of limited size, and lines
+ * that do not fit there or on the disk are dropped.  Their number is logged at most every ten
+ * seconds. */
 #include "audit.h"
 
 #include <holdfast/clock.h>
@@ -73,7 +74,7 @@ static bool write_all(int fd, const unsigned char *bytes, size_t size, size_t *w
     return true;
 }
 
-/* How many lines did not arrive as a whole. */
+/* Returns the number of lines not written completely. */
 static uint64_t write_queue(struct audit *audit, const struct queue *queue)
 {
     size_t written;

@@ -1,4 +1,4 @@
-/* gate.c - puts the parts together, and tells senders apart. */
+/* gate.c - combines the gate's parts and maps requests to senders. */
 #include <holdfast/gate.h>
 
 #include "audit.h"
@@ -21,14 +21,14 @@ enum { SECOND_MS = 1000, FAILURES = 20, FAILURES_MS = 60 * 1000, REFUSALS = 600,
 
 struct gate {
     bool auth;
-    uint64_t seed; /* nobody can find two addresses with the same place in a table */
+    uint64_t seed; /* random, so that clients cannot construct hash collisions */
     struct root_tokens *root_tokens; /* these may be NULL */
     struct audit *audit;
     struct rates *requests, *bytes, *identity_requests, *identity_bytes;
     struct rates *failures, *refusals; /* refusals: lines about them in the audit log */
     struct known *known;
-    atomic_uint_fast64_t failures_until_ms; /* then all are forgotten */
-    atomic_uint_fast64_t left_out, left_out_ms; /* since that was last said, then */
+    atomic_uint_fast64_t failures_until_ms; /* all failures have expired by then */
+    atomic_uint_fast64_t left_out, left_out_ms; /* count since the last report; its time */
 };
 
 static bool given(const char *path)
@@ -88,7 +88,7 @@ void gate_tune(struct gate *gate, const struct gate_config *config)
     rates_set_limit(gate->identity_bytes, config->identity_bytes);
 }
 
-/* ---- who asks */
+/* ---- credentials */
 
 bool gate_is_closed(const struct gate *gate)
 {
@@ -137,7 +137,7 @@ bool gate_identify(struct gate *gate, const char *authorization, const char *cer
     return true;
 }
 
-/* ---- how much they may send */
+/* ---- rate limits */
 
 static uint64_t number_of(const struct gate *gate, enum who_kind kind, const void *bytes, size_t size)
 {
@@ -164,7 +164,7 @@ static uint64_t number_of_address(const struct gate *gate, const char *address)
     return number_of(gate, WHO_NOBODY, ip, 8);
 }
 
-/* By the secret: who only knows the id cannot use up another's share. */
+/* Keyed by the secret, so that knowing a token's id is not enough to use up its limit. */
 static uint64_t number_of_token(const struct gate *gate, const struct who *who)
 {
     return number_of(gate, WHO_TOKEN, who->digest, sizeof who->digest);

@@ -1,6 +1,6 @@
-/* known.h - senders whose token the cluster has recognised: theirs is a share of their own.
+/* known.h - senders whose token the cluster has recognised; each has its own rate limit.
  *
- * Only such a sender can take another's place, so strangers push nobody out. */
+ * Only a recognised sender can evict another, so invalid tokens cannot flush the table. */
 #ifndef GATE_KNOWN_H
 #define GATE_KNOWN_H
 

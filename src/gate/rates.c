@@ -1,8 +1,8 @@
-/* rates.c - a leaking bucket for each sender.
+/* rates.c - a leaky bucket for each sender.
  *
- * A sender may go on while its bucket is not full, and may then overfill it: a large request is never impossible, it
- * makes the next one wait.  An empty bucket says nothing, so its place can be given away.  A sender has eight places to
- * stand in, found by its number, which no stranger can choose (gate.c). */
+ * A request is admitted while the bucket is not full, and may overfill it: a large request is
+ * always possible, but delays the next.  An empty bucket's slot can be reused.  The table is
+ * eight-way set-associative, indexed by a hash that clients cannot choose (gate.c). */
 #include "rates.h"
 
 #include <holdfast/blob.h>
@@ -71,7 +71,7 @@ static void leak(const struct rates *rates, struct bucket *bucket, uint64_t now_
     bucket->at_ms = now_ms;
 }
 
-/* The sender's bucket, or an empty one; if there is none, the one that holds least (`make`), or NULL. */
+/* The sender's bucket.  If it has none: with `make`, reuses the emptiest one; otherwise NULL. */
 static struct bucket *find(struct rates *rates, uint64_t sender, uint64_t now_ms, bool make)
 {
     struct bucket *set = &rates->buckets[(sender & (rates->sets - 1)) * WAYS], *least = set;

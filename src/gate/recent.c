@@ -1,10 +1,10 @@
-/* recent.c - see recent.h.  It knows nothing of whether a token is valid: that is judged for each request. */
+/* recent.c - see recent.h.  Validity is not cached: it is checked for each request. */
 #include "recent.h"
 
 enum { PLACES = 64, WORDS = (RECENT_HEADER_SIZE + 7) / 8 };
 
 static _Thread_local struct {
-    uint64_t header[WORDS]; /* the bytes, and zeros; all zeros: the place is free */
+    uint64_t header[WORDS]; /* zero-padded; all zeros: a free slot */
     uint64_t id;
     unsigned char digest[AUTH_DIGEST_SIZE];
 } places[PLACES];
@@ -29,7 +29,7 @@ bool recent_find(struct slice authorization, struct who *out)
         return false;
     size_t place = place_of(authorization);
     read_words(authorization, words);
-    for (int i = 0; i < WORDS; i++) /* takes as long for any secret */
+    for (int i = 0; i < WORDS; i++) /* constant time */
         difference |= words[i] ^ places[place].header[i];
     if (difference != 0)
         return false;

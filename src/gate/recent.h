@@ -1,5 +1,5 @@
-/* recent.h - the tokens that this thread has seen last, with their digests: saves most of what a request with a
- * token costs more than one without. */
+/* recent.h - a per-thread cache of recent tokens and their digests.  It removes most of the
+ * per-request cost of authentication. */
 #ifndef GATE_RECENT_H
 #define GATE_RECENT_H
 

@@ -1,6 +1,7 @@
-/* root_tokens.c - `--root-token-file`: a token a line, so that a new one can be used before the old one goes.
+/* root_tokens.c - `--root-token-file`: one token per line, so that a new one can be used before the
+ * old one is removed.
  *
- * Only digests stay in memory.  The file is looked at when a root token is presented, and while a
+ * Only digests stay in memory.  The file is checked when a root token is presented, and while a
  * watch by one is open, so a removed token ends within a second, and an idle node does nothing. */
 #include "root_tokens.h"
 
@@ -51,7 +52,7 @@ static bool add_line(struct slice line, const char *path, struct digests *out, c
 static bool load(const char *path, struct digests *out, struct stat *seen, char *why)
 {
     char text[FILE_SIZE_MAX + 1];
-    if (stat(path, seen) != 0) /* first: what changes from now on is found at the next look */
+    if (stat(path, seen) != 0) /* first, so that the next check detects any later change */
         memset(seen, 0, sizeof *seen);
     size_t size;
     bool good = secret_file_read(path, FILE_SIZE_MAX, text, &size, why);

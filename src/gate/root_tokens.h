@@ -9,10 +9,11 @@ struct root_tokens;
 /* False with a sentence in `why`. */
 bool root_tokens_open(const char *path, struct root_tokens **out, char *why);
 void root_tokens_close(struct root_tokens *tokens); /* NULL is fine */
-/* A file without any takes back those that were there.  One that cannot be used changes nothing: false with a sentence in
- * `why`, and in the log. */
+/* An empty file revokes all root tokens.  One that cannot be used changes nothing: false with a
+ * sentence in `why`, and in the log. */
 bool root_tokens_reload(struct root_tokens *tokens, char *why);
-/* By the secret's digest; takes as long for any.  Looks first whether the file has changed, at most once a second. */
+/* Looks up the secret's digest in constant time.  First checks whether the file has changed, at
+ * most once a second. */
 bool root_tokens_have(struct root_tokens *tokens, const unsigned char digest[AUTH_DIGEST_SIZE], uint64_t now_ms);
 
 #endif
