@@ -1,7 +1,7 @@
-/* access.c - judges operations by the roles and tokens that this node has applied.
+/* access.c - authorizes operations against the roles and tokens that this node has applied.
  *
- * That may be behind: a token that was made a moment ago at another node is not known here yet.  So who is refused
- * by it is judged again by the latest state; and a write once more, by all nodes alike, when it is applied. */
+ * The local state may lag, and lack a token just created through another node.  So a denied op is
+ * rechecked against the latest state.  Every node checks a write once more when applying it. */
 #include "access.h"
 
 #include "configs.h"
@@ -39,7 +39,7 @@ static bool needs_identity(const struct op *op)
            op->type == OP_WRITE || op->type == OP_WATCH || (op->type == OP_READ && (op->count != NULL || op->auth != NULL || op->leases != NULL));
 }
 
-/* ---- judging */
+/* ---- permission checks */
 
 static enum err judge_range(const struct auth_rights *rights, struct slice lower, struct slice upper,
                             char *why)
@@ -127,8 +127,8 @@ enum err access_read(struct node *node, struct op *op)
 
 /* ---- writes */
 
-/* Names the member that keeps the others from using what is new: rather one that is known to be old than one that
- * has not been heard of. */
+/* Names the member that blocks a new feature.  Prefers one known to run an older release over one
+ * that has not made contact yet. */
 static enum err too_early(struct node *node, struct op *op)
 {
     const struct configuration *current = configs_current(node);
@@ -151,7 +151,7 @@ static enum err too_early(struct node *node, struct op *op)
     return ERR_OLDER_MEMBER;
 }
 
-/* Members of the first release do not know it: it is about roles or tokens, or a transaction. */
+/* Whether the command was added after the first release. */
 static bool is_new(const struct blob *command)
 {
     return command->size > 0 && command->data[0] >= COMMAND_SET_ROLE;
@@ -202,7 +202,7 @@ void access_explain(struct op *op, uint32_t failed_op)
     op->why = op->why_room;
 }
 
-/* ---- when it comes */
+/* ---- on submission */
 
 static enum access refuse(struct op *op, enum err err)
 {
@@ -210,7 +210,7 @@ static enum access refuse(struct op *op, enum err err)
     return ACCESS_REFUSED;
 }
 
-/* Nothing that this node is yet to apply could change the answer, or none is to be waited for. */
+/* Whether a denial is final: later entries cannot change it, or the op does not wait for them. */
 static bool is_final(struct node *node, const struct op *op)
 {
     bool reads = op->type == OP_READ || op->type == OP_GET || op->type == OP_LIST;
@@ -224,7 +224,7 @@ enum access access_submit(struct node *node, struct op *op)
     enum who_kind kind = op->who.kind;
     op->why = NULL;
     op->who_name = kind == WHO_ROOT ? AUTH_ROOT : "";
-    if (op->type == OP_COPY_DROP) /* nobody may keep a copy for want of a permission */
+    if (op->type == OP_COPY_DROP) /* a missing permission must not leak a copy */
         return ACCESS_GRANTED;
     if (kind == WHO_NOBODY && needs_identity(op))
         return refuse(op, ERR_UNAUTHENTICATED);

@@ -1,6 +1,6 @@
-/* access.h - may the one who asks for an operation have it?  node.h says what each needs.
+/* access.h - authorization of operations.  node.h lists the permissions that each needs.
  *
- * Looks at the state, changes nothing but the op, and completes none. */
+ * Reads the state and modifies only the op; never completes it. */
 #ifndef NODE_ACCESS_H
 #define NODE_ACCESS_H
 
@@ -9,16 +9,16 @@
 enum access {
     ACCESS_GRANTED,
     ACCESS_REFUSED, /* op->err says why */
-    ACCESS_LATER,   /* to be judged by access_admit, once all that is committed now is applied */
-    ACCESS_DOUBTED, /* the same, of somebody who has no permission as far as this node knows */
+    ACCESS_LATER,   /* call access_admit once everything committed so far is applied */
+    ACCESS_DOUBTED, /* the same, for an op that the local state denies */
 };
 
-/* When an op comes, before it waits for anything: how long that takes would tell strangers what happens to a key.
- * A write is tied to its identity here: its command carries it from now on. */
+/* Checks an op before it waits, since the wait time would reveal a key's activity to unauthorized
+ * clients.  Also wraps a write's command with its identity. */
 enum access access_submit(struct node *node, struct op *op);
 /* False: op->err says why. */
 bool access_admit(struct node *node, struct op *op);
-/* By the state that it is about to read. OK, ERR_UNAUTHENTICATED, ERR_FORBIDDEN. */
+/* Checks against the state about to be read.  OK, ERR_UNAUTHENTICATED, ERR_FORBIDDEN. */
 enum err access_read(struct node *node, struct op *op);
 /* A write was refused when it was applied: sets op->why. */
 void access_explain(struct op *op, uint32_t failed_op);

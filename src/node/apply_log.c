@@ -84,7 +84,7 @@ bool apply_run(struct node *node, apply_fn *fn)
     raft_index applied = statemachine_applied(node->sm);
     if (applied >= node->commit || node->installing)
         return false;
-    if (applying->work > 0) /* else a turn before this one has left something */
+    if (applying->work > 0) /* else this continues an earlier turn's work */
         node->committed_us = node_now_us(node);
     bool saved = !statemachine_unsaved(node->sm);
     applying->work = TURN_WORK;
@@ -120,7 +120,7 @@ uint64_t apply_deadline(const struct node *node)
                  applying->unsaved_ms + node->config.flush_ms);
 }
 
-/* The state never gets ahead of the own log: a leader may apply what is durable on a majority
+/* The state never gets ahead of the local log: a leader may apply what is durable on a majority
  * without it, and must not find its state newer than its log after a crash. */
 void apply_flush(struct node *node)
 {

@@ -1,12 +1,12 @@
-/* apply_log.h - applies what is committed and flushes the state that comes of it
- * (docs/ARCHITECTURE.md, "The pending table"). */
+/* apply_log.h - applies committed entries and flushes the resulting state (docs/ARCHITECTURE.md,
+ * "The pending table"). */
 #ifndef NODE_APPLY_LOG_H
 #define NODE_APPLY_LOG_H
 
 #include "node_private.h"
 
 void apply_start(struct node *node); /* also when the state was replaced */
-/* A part of what is committed, with `fn` for each entry.  True: something was applied. */
+/* Applies some committed entries and calls `fn` for each.  True if any were applied. */
 typedef void apply_fn(struct node *node, const struct record *record,
                       const struct command_result *result);
 bool apply_run(struct node *node, apply_fn *fn);

@@ -1,4 +1,4 @@
-/* clients.h - requests of clients that write, read, or ask about the cluster. */
+/* clients.h - client requests: writes, reads and cluster information. */
 #ifndef NODE_CLIENTS_H
 #define NODE_CLIENTS_H
 
@@ -30,15 +30,17 @@ void leases_start(struct node *node);
 void leases_lead(struct node *node, uint64_t now_ms);
 /* When the lease ends, as far as is known now. */
 uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint64_t now_ms);
-/* A write with a COMMAND_KEEP_LEASE: the leader gives it to leases_keep, and the log must not get it. */
+/* A write with a COMMAND_KEEP_LEASE: the leader gives it to leases_keep, and the log must not get
+ * it. */
 bool leases_is_kept(const struct op *op);
 void leases_keep(struct node *node, struct op *op);
-/* A majority has confirmed that this node led when the op came.  False: the op is none of leases_keep. */
+/* A majority has confirmed that this node led when the op arrived.  False: the op did not come from
+ * leases_keep. */
 bool leases_confirmed(struct node *node, struct op *op);
 
 /* ---- lease_ends.c */
 
-void leases_run(struct node *node, uint64_t now_ms); /* proposes the end of those that have expired */
+void leases_run(struct node *node, uint64_t now_ms); /* proposes the end of expired leases */
 uint64_t leases_deadline(const struct node *node);
 
 /* ---- reads.c */
@@ -47,9 +49,9 @@ void reads_start(struct node *node);
 void reads_submit(struct node *node, struct op *op);
 /* Done once op->node_a, the index, is known. */
 void reads_submit_index_only(struct node *node, struct op *op);
-/* An op that is none of a reader: node->on_admission gets it once the latest state is here. */
+/* Waits like a linearizable read, then passes the op to node->on_admission. */
 void reads_submit_admission(struct node *node, struct op *op);
-/* The same for somebody who may be a stranger: does not wait long, and takes no place of those who are known. */
+/* The same for a locally denied op, with a short deadline and a separate limit (DOUBTS_MAX). */
 void reads_submit_doubted(struct node *node, struct op *op);
 void reads_run(struct node *node);
 void reads_count(struct node *node); /* this turn's part of the counts */
@@ -58,7 +60,7 @@ void reads_refuse_all(struct node *node, enum err err);
 
 /* The index for a round has come (or ok is false: ask again). */
 void reads_answered(struct node *node, uint64_t tag, bool ok, raft_index index);
-/* The same, of the leader. */
+/* The same, from the leader's reply. */
 void reads_on_reply(struct node *node, raft_id from, const struct frame *frame);
 void reads_applied(struct node *node); /* the applied index or the revision has grown */
 void reads_new_leader(struct node *node);
@@ -67,12 +69,11 @@ void reads_peer_lost(struct node *node, raft_id peer);
 /* The applied state holds all that was committed anywhere before `fresh_ms`, once `commit` is
  * applied. */
 void reads_note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit);
-void reads_ask_fresh(struct node *node); /* by a round, though no client waits for it */
+void reads_ask_fresh(struct node *node); /* starts a read round without a client */
 
 /* ---- queries.c: reads the state */
 
-/* Reads what an op asks for that may read the state.  False: nothing yet, since it is much and
- * !large. */
+/* Performs an authorized op's read.  False: not done yet; call again later with `large`. */
 bool query_state(struct node *node, struct op *op, bool large, enum err *err);
 
 /* ---- leader_info.c: the cluster as the leader sees it (OP_INFO) */
@@ -83,7 +84,7 @@ void info_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
 void info_on_request(struct node *node, raft_id from, const struct frame *frame);
 void info_on_reply(struct node *node, raft_id from, const struct frame *frame);
 
-/* ---- remote_ops.c: what followers ask the leader for, on their clients' behalf */
+/* ---- remote_ops.c: client requests that followers forward to the leader */
 
 void remote_on_write(struct node *node, raft_id from, const struct frame *frame);
 void remote_on_change(struct node *node, raft_id from, const struct frame *frame);

@@ -1,9 +1,9 @@
 /* compact.c - how much of the log is kept, and when which part is dropped.
  *
- * Only what the state store holds durably may go.  Some entries before that stay for followers that
- * lag a little, so that they need no snapshot.  The log is shortened in steps of STEP_ENTRIES,
- * which ride on the writes that there are anyway (log_writer.c), so no client's write waits for
- * it. */
+ * Only what the state store holds durably may be dropped.  Some entries before that stay for
+ * followers that lag a little, so that they need no snapshot.  The log is shortened in steps of
+ * STEP_ENTRIES, which piggyback on regular log writes (log_writer.c), so no client's write waits
+ * for it. */
 #include "compact.h"
 
 #include "core.h"
@@ -17,17 +17,17 @@ enum {
     STEP_ENTRIES = 512, /* dropped in one write of the log */
     KEEP_MAP_PART = 4,  /* what is kept takes at most this part of the log's map */
     TIGHT_MAP_PART = 8, /* with less of the map left, nothing is kept */
-    FETCH_KEEPS = 4,    /* times the bytes that are kept, behind a snapshot that is being fetched */
+    FETCH_KEEPS = 4,    /* multiplies the bytes kept while a snapshot is being fetched */
     GOAL_STEP_PART = 10, /* the goal moves by a tenth of what is kept, */
-    GOAL_STEP_MAX = 10000, /* at most by so many entries */
+    GOAL_STEP_MAX = 10000, /* at most by this many entries */
     ENTRIES_FOR_A_MEAN = 16,
 };
 
 struct compaction {
-    raft_index goal; /* the log may begin behind this */
-    raft_index base; /* the Raft core knows that it begins behind this */
+    raft_index goal; /* entries up to here may be dropped */
+    raft_index base; /* the log's base, as reported to the Raft core */
     raft_index seen; /* durable state for which the goal was last considered, */
-    uint64_t seen_ms; /* with the look at the disk of that time */
+    uint64_t seen_ms; /* and the time of the space check that was used */
 };
 
 void compact_start(struct node *node, raft_index base)
@@ -48,7 +48,7 @@ static raft_index behind(raft_index index, uint64_t entries)
     return index > entries ? index - entries : 0;
 }
 
-/* A follower that is alive and lags no more than twice what is kept anyway finds its entries. */
+/* Keeps the entries for a live follower that lags by at most twice the normal retention. */
 static raft_index spare_followers(struct node *node, raft_index goal, raft_index floor)
 {
     struct raft_progress members[RAFT_MEMBERS_MAX];
@@ -85,8 +85,8 @@ static void move_goal(struct node *node)
         step = least(keep / GOAL_STEP_PART + 1, GOAL_STEP_MAX);
         goal = spare_followers(node, behind(durable, keep),
                                keep < UINT64_MAX / 2 ? behind(durable, 2 * keep) : 0);
-        /* What follows a snapshot that is on its way stays, or it would be too old on arrival.  The
-         * bound grows with the snapshot, so that a large one can always come to its end (B54). */
+        /* Keep the entries after a snapshot in transfer, or it would be stale on arrival.  The
+         * bound grows with the snapshot, so that a large transfer can finish (B54). */
         uint64_t size;
         raft_index oldest = serve_oldest(node, &size);
         uint64_t bytes =

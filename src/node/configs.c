@@ -1,8 +1,8 @@
 /* configs.c - the configurations of the log, as the Raft core has them, with the addresses that go
  * with the ids.  All members that one of them names are peers.
  *
- * Kept are the one as of the applied index, and those behind it in the log; of too many the newest,
- * as in the Raft core.  An entry that is erased takes its configuration with it. */
+ * The list holds the configuration at the applied index and all later ones; on overflow it keeps
+ * the newest, as in the Raft core.  An entry that is erased takes its configuration with it. */
 #include "configs.h"
 
 #include "peers.h"
@@ -89,7 +89,7 @@ static void meet_members(struct node *node, const struct configuration *configur
     }
 }
 
-/* The latest configuration has the first word, also about the place at a full table. */
+/* The latest configuration takes precedence, including for slots in a full peer table. */
 static void update_peers(struct node *node)
 {
     bool was[PEERS_MAX];
@@ -212,7 +212,7 @@ void configs_log(const struct node *node)
              current->members.joint ? "yes" : "no");
 }
 
-/* ---- birth */
+/* ---- startup */
 
 struct collection {
     struct node *node;

@@ -6,9 +6,9 @@
 
 struct configs {
     struct config_at {
-        raft_index index; /* the entry that it stands in */
+        raft_index index; /* of its log entry */
         struct configuration configuration;
-    } *at;                /* [0]: as of the applied index; then those behind it in the log */
+    } *at;                /* [0]: as of the applied index; then those after it in the log */
     uint32_t n;
 };
 
@@ -17,11 +17,11 @@ struct configs {
 MUST_CHECK enum err configs_boot(struct node *node, raft_index first, raft_index last,
                                  char *message);
 void configs_fini(struct node *node);
-/* For raft_init: an array (malloc'ed) of those behind the first. */
+/* For raft_init: an array (malloc'ed) of those after the first. */
 struct raft_config_at *configs_for_boot(const struct node *node, uint32_t *n);
 
 const struct configuration *configs_current(const struct node *node);
-/* The entry that the current one stands in. */
+/* The log index of the current configuration. */
 raft_index configs_last_index(const struct node *node);
 uint32_t configs_voters(const struct configuration *configuration);
 /* The first members are still waiting for each other. */
@@ -36,15 +36,15 @@ raft_life configs_life(const struct node *node, raft_id id);
 /* Entries from `first` on are erased; then these are appended. */
 void configs_truncate(struct node *node, raft_index first);
 void configs_push(struct node *node, raft_index index, const struct configuration *configuration);
-/* Adds to the members that the Raft core has decided what it does not know of them, from `wanted`
- * (or NULL) and the current configuration. */
+/* Builds a configuration from the Raft core's members.  Addresses and learner plans come from
+ * `wanted` (or NULL) and the current configuration. */
 void configs_complete(struct node *node, const struct raft_members *members,
                       const struct configuration *wanted, struct configuration *out);
 void configs_applied(struct node *node, raft_index index);
-/* A snapshot takes the place of the log up to `index`, and if !keep of all of it. */
+/* A snapshot replaces the log up to `index`, or the whole log if !keep. */
 void configs_install(struct node *node, raft_index index, const struct configuration *configuration,
                      bool keep);
-/* The state machine was opened anew on an installed snapshot. */
+/* The state machine was reopened on an installed snapshot. */
 void configs_installed(struct node *node);
 void configs_log(const struct node *node);
 

@@ -29,7 +29,7 @@ void core_start(struct node *node, const struct raft_config *config, const struc
 
 /* ---- what must be stored */
 
-/* All records of a proposal stand in one blob; each entry points into it. */
+/* All records of a proposal share one blob; each entry points into it. */
 static void encode_proposal(struct log_job *job, const struct op_list *ops, struct record record)
 {
     size_t size = 0;
@@ -78,7 +78,7 @@ static void take_received(struct node *node, struct log_job *job, const struct s
         if (source->records[skip + i].kind != RAFT_MEMBERS)
             continue;
         enum err err = configuration_decode(source->records[skip + i].payload, &configuration);
-        ASSERT(err == OK); /* as it was for the Raft core */
+        ASSERT(err == OK); /* already decoded once for the Raft core */
         configs_push(node, job->first + i, &configuration);
     }
 }
@@ -104,8 +104,7 @@ static void add_entries(struct node *node, struct log_job *job, const struct sou
     }
 }
 
-/* A snapshot takes the place of the log up to `base`.  The row makes a restart finish the
- * installation. */
+/* A snapshot replaces the log up to `base`.  The row makes a restart finish the installation. */
 static void add_base(struct node *node, struct log_job *job, const struct source *source)
 {
     const struct raft_update *u = &node->core->update;
@@ -202,7 +201,7 @@ enum raft_status core_step(struct node *node, struct raft_event *event, const st
 
     struct log_job *job = prepare_write(node, source != NULL ? source : &nothing);
     /* "The leader can write to its disk in parallel with replicating to the followers" (thesis
-     * 10.2.1).  Followers that the commit needs come first, since theirs is the longer way. */
+     * 10.2.1).  Followers that the commit needs come first, since their path takes longer. */
     send_messages(node, true);
     if (job != NULL)
         log_writer_submit(node, job);
@@ -260,7 +259,7 @@ static void step(struct node *node, struct raft_event event)
     ASSERT(status != RAFT_INVALID || event.type == RAFT_RECV);
 }
 
-/* A leader whose disk hangs must not stay in office (etcd #13527), nor one whose data is wrong. */
+/* A leader must step down if its disk hangs (etcd #13527) or its data is wrong. */
 static void check_fitness(struct node *node)
 {
     bool stalled = node_now(node) >= log_writer_stalls_at(node);

@@ -4,11 +4,11 @@
 
 #include "node_private.h"
 
-/* What belongs to an event, to be stored if the core says so. */
+/* An event's payload, stored if the core requests it. */
 struct source {
     const struct record *records; /* of an append: decoded, */
     const struct slice *bytes;    /* as received, */
-    struct blob *owner;           /* and where they stand */
+    struct blob *owner;           /* and the buffer that holds them */
     const struct op_list *ops;    /* of a proposal */
     const struct configuration *configuration; /* of a change of the members, or of a snapshot */
 };
@@ -24,7 +24,7 @@ void core_turn(struct node *node);
 uint64_t core_deadline(const struct node *node);
 /* Of the write that the last step asked for; 0: none. */
 raft_ticket core_last_ticket(const struct node *node);
-/* True: the leadership is on its way to `to` (0: the most advanced voter). */
+/* True: a leadership transfer to `to` (0: the most advanced voter) has started. */
 bool core_hand_over(struct node *node, raft_id to);
 /* What the core knows of a member; false: there is no such member. */
 bool core_progress(const struct node *node, raft_id id, struct raft_progress *out);

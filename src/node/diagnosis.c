@@ -2,7 +2,7 @@
 #include "diagnosis.h"
 
 enum {
-    SLOW_US = 50 * 1000, /* a log write or a round trip that takes less is no symptom */
+    SLOW_US = 50 * 1000, /* a faster log write or round trip is never a symptom */
     SLOWER_TIMES = 5,
     ELECTION_PART = 3, /* a long election timeout says that long distances are expected */
     CLOCK_OFF_MS = 1000,
@@ -10,7 +10,7 @@ enum {
 
 #define UNKNOWN INT64_MAX
 
-/* The least value that those of a majority of the voters do not exceed. */
+/* The smallest bound that covers the values of a majority of the voters. */
 static int64_t majority_bound(const struct examination *all, const int64_t *values)
 {
     int64_t bound = UNKNOWN;

@@ -15,7 +15,7 @@ struct examined {
 };
 
 struct examination {
-    uint32_t n, self; /* members; the place of this node among them */
+    uint32_t n, self; /* number of members; this node's index */
     uint32_t election_min_ms;
     struct examined at[MEMBERS_MAX];
 };
@@ -31,11 +31,11 @@ enum { RECOVERY_LOOKS = 5 };
 
 struct course {
     uint8_t ill;               /* bits by enum illness */
-    uint32_t looks[ILLNESSES]; /* in a row that contradict `ill` */
+    uint32_t looks[ILLNESSES]; /* consecutive checks that contradict `ill` */
 };
 
-/* An illness begins after `onset_looks` looks in a row with its symptom, and ends after
- * RECOVERY_LOOKS without.  Looks are counted instead of time, so that a pause proves nothing. */
+/* An illness begins after `onset_looks` consecutive checks with its symptom, and ends after
+ * RECOVERY_LOOKS without.  Counting checks instead of time makes process pauses harmless. */
 void diagnosis_advance(struct course *course, uint8_t symptoms, uint32_t onset_looks);
 
 #endif

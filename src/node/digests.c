@@ -1,19 +1,18 @@
-/* digests.c - do all nodes hold the same data?
+/* digests.c - verifies that all nodes hold the same data.
  *
- * The leader asks all, itself included, for the digest of the state after one entry: the last of
- * its log, which no node can have passed by far.  Each answers once it has applied that entry. What
- * a majority of the voters answers is agreed, and sent to those that answered otherwise or not at
- * all; each compares for itself.  A node that differs from what is agreed serves no client and does
- * not lead, until the member is replaced, also after a restart.  Its answers do not count here any
- * more; in Raft its vote does.
+ * The leader asks every node, itself included, for the state digest at its last log index, which no
+ * node can be far past.  Each replies once it has applied that entry.  The digest reported by a
+ * majority of the voters is agreed.  The leader sends it to nodes that reported another or none,
+ * and each compares it with its own.  A node that differs neither serves clients nor leads until it
+ * is replaced, even after a restart.  Its digests no longer count; its Raft vote does.
  *
- * A leader's word alone does not condemn a node, since that leader may be the broken one.  The node
- * stops serving, and asks the other members whether they hold what the leader says.  Only when these
- * are a majority with it does the node differ; otherwise it serves again once a leader tells it so.
+ * The leader itself may be faulty, so its claim is not final.  The node stops serving and asks the
+ * other members for their digests.  It marks itself as different only if a majority, counting the
+ * leader, confirms the claim.  Otherwise it resumes once a leader sends a matching agreed digest.
  *
- * Where no digest has a majority though a majority has answered, none of those that answered
- * serves: the leader goes on asking, so that a member that comes back can decide it.  The Raft core
- * knows nothing of this. */
+ * If a majority replies but no digest has a majority, all nodes that replied stop serving.  The
+ * leader keeps asking, so that a returning member can break the tie.  The Raft core is not
+ * involved. */
 #include "digests.h"
 
 #include "configs.h"
@@ -23,7 +22,7 @@
 
 enum {
     NEWEST_MAX = 1024, /* entries for which the state's digest is remembered */
-    ASKED_MAX = 8,     /* and so many for which this node has answered */
+    ASKED_MAX = 8,     /* additional digests remembered because they were requested */
     REPEAT = 10,       /* election timeouts after which the same question is asked again */
 };
 
@@ -38,21 +37,21 @@ struct digests {
     uint32_t n_asked;
     struct mark agreed;        /* by a majority of the voters, the last that this node knows of */
     bool counted;              /* this node has counted their answers itself */
-    uint64_t inquiry;          /* who else holds what a leader calls agreed?  0: none is under way */
+    uint64_t inquiry;          /* request that verifies a leader's claim with the peers; 0: none */
     struct mark claimed;
 
-    /* the question, as leader or as asked */
+    /* the current round, on leader and follower */
     uint64_t round;            /* its number */
     raft_term round_term;
     raft_index index;
     raft_id wanted_by;         /* the leader waits until this node has applied it; 0: no */
     uint64_t round_ms, due_ms; /* as leader: begun; next turn */
     bool decided, undecided;   /* as leader: there is a majority; all differ */
-    bool missed;               /* as leader: a node had no answer */
-    bool news;                 /* for the next turn: a doubt, or the own answer */
+    bool missed;               /* as leader: a node could not supply a digest */
+    bool news;                 /* for the next turn: the doubt changed, or our digest is ready */
 };
 
-/* ---- what this node's state was */
+/* ---- this node's past digests */
 
 static bool digest_at(const struct node *node, raft_index index, uint64_t *out)
 {
@@ -65,7 +64,7 @@ static bool digest_at(const struct node *node, raft_index index, uint64_t *out)
     return index > 0 && mark->index == index;
 }
 
-/* So that it is still known when the answer to all answers comes. */
+/* Remembers a digest until the round's result arrives. */
 static void keep(struct node *node, raft_index index, uint64_t digest)
 {
     struct digests *d = node->digests;
@@ -267,7 +266,7 @@ static void count_votes(struct node *node, struct count *count)
     }
 }
 
-/* Waits for all before it gives up on a majority: the odd one may have answered first. */
+/* Waits for all replies before giving up on a majority: the faulty node may have replied first. */
 static void decide(struct node *node)
 {
     struct digests *d = node->digests;
@@ -311,7 +310,7 @@ void digest_on_reply(struct node *node, raft_id from, const struct frame *frame)
     ask_all(node, false);
 }
 
-/* ---- the others */
+/* ---- followers */
 
 static void answer(struct node *node, raft_id to, uint64_t request, raft_index index)
 {
@@ -340,7 +339,7 @@ void digest_on_question(struct node *node, raft_id from, const struct frame *fra
         return; /* the network has delayed it */
     d->round_term = node->term;
     d->round = frame->request;
-    /* What is agreed of an entry that lies ahead waits here until that is applied. */
+    /* An agreed digest for a future entry is kept until that entry is applied. */
     if (frame->digest.agreed_index > 0 && d->agreed.index <= statemachine_applied(node->sm)) {
         d->agreed = (struct mark){ frame->digest.agreed_index, frame->digest.agreed };
         d->counted = false;

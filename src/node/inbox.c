@@ -16,14 +16,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* Writes of the log that are kept free: any message may have to save a term, and so may the own
- * timer. */
+/* Reserved log write slots: any message, or the election timer, may need to save a term. */
 enum { ROOM_FOR_APPENDS = 64, ROOM_FOR_ALL = 8 };
 
 static struct frame_scratch scratch;
 
-/* The Raft core sees entries without their payload, but for the configurations.  Returns how many
- * it is to see: not more configurations than there is room for.  -1: one is invalid. */
+/* Converts records to Raft core entries, which have no payload except for configurations.  Returns
+ * their number, stopping when the configuration buffer is full; -1 if a configuration is
+ * invalid. */
 static int take_entries(const struct frame *frame, struct raft_entry *entries)
 {
     static struct raft_members members[RAFT_CONFIGS_MAX];
@@ -44,8 +44,7 @@ static int take_entries(const struct frame *frame, struct raft_entry *entries)
     return (int)i;
 }
 
-/* A leader of the first release answers no questions in its heartbeats: it is asked by one of
- * ours. */
+/* A first-release leader's heartbeats carry no freshness information, so use a read round. */
 static void note_fresh(struct node *node, raft_id leader)
 {
     raft_index commit;
@@ -66,7 +65,7 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     static struct raft_entry entries[RAFT_BATCH_MAX];
     struct raft_event event = { .type = RAFT_RECV, .recv.msg = msg };
     struct source source = { 0 };
-    /* Of a node that could not read a log with lives in it, none is recorded. */
+    /* Record no life for a node whose release cannot read lives in the log. */
     if (envelope->level >= RAFT_LEVEL_LIVES)
         message.life = life_of_incarnation(envelope->incarnation);
     message.level = envelope->level;
@@ -103,7 +102,7 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     note_fresh(node, from);
 }
 
-/* A greeting is a question that wants no answer. */
+/* A greeting is a FRAME_INFO that needs no reply. */
 static void on_info(struct node *node, raft_id from, const struct frame *frame)
 {
     if (frame->request == 0)
@@ -174,7 +173,7 @@ void inbox_unreachable(void *arg, raft_id id, enum lane lane)
         core_step(node, &event, NULL);
 }
 
-/* What never left is certainly not applied. */
+/* A request that was never sent was certainly not applied. */
 void inbox_unsent(void *arg, raft_id to, struct slice bytes)
 {
     struct node *node = arg;

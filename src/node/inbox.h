@@ -1,4 +1,4 @@
-/* inbox.h - what the network brings (struct network_events; arg is the node). */
+/* inbox.h - the network's callbacks (struct network_events; arg is the node). */
 #ifndef NODE_INBOX_H
 #define NODE_INBOX_H
 

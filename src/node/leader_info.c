@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-enum { TIMEOUT_MS = 500 }; /* then the client has to do with what this node knows */
+enum { TIMEOUT_MS = 500 }; /* after this the client gets this node's own view */
 
 /* op->node_b: the request; op->node_p: the leader's answer, while it is ahead of this node. */
 

@@ -1,21 +1,23 @@
 /* leases.c - keepalives.  When a lease ends is the leader's decision, by its own monotonic clock.
  *
- * A client may count on its lease from the moment when it *sent* the last keepalive that was answered.  So a lease must
- * never end earlier, whoever leads:
+ * A client may count on its lease from the moment when it *sent* the last keepalive that was
+ * answered.  So a lease must never end earlier, under any leader:
  *
- * - A keepalive is answered once a majority has confirmed that this node still leads, as for a linearizable read.  Any later
- *   leader was elected after that moment, and gives each lease its full time again.
- * - Once the end was proposed there is no way back in this term: the entry may be applied whatever this node answers.  A
- *   later leader has applied it, or its log does not have it, before it answers a keepalive.
+ * - A keepalive is answered once a majority has confirmed that this node still leads, as for a
+ *   linearizable read.  Any later leader was elected after that moment, and gives each lease its
+ *   full time again.
+ * - Once the end was proposed it is irreversible in this term: the entry may be applied whatever
+ *   this node answers.  A later leader has applied it, or its log does not have it, before it
+ *   answers a keepalive.
  * - An end that still waits to be proposed is dropped with its term, even if this node leads again.
  *
- * The state machine keeps the leases sorted by `due_ms`.  After an election they are looked at when their old time has come,
- * so that a change of the leader costs nothing. */
+ * The state machine keeps the leases sorted by `due_ms`.  After an election each is revisited at
+ * its old deadline, so that a change of the leader costs nothing. */
 #include "clients.h"
 
 #include <stdlib.h>
 
-enum { DRIFT = 1000 }; /* clocks may differ by one part in so many */
+enum { DRIFT = 1000 }; /* clocks may differ by one part in this many */
 
 struct lease_times {
     raft_term term;     /* led by this node, */
@@ -73,7 +75,7 @@ static enum err renew(struct node *node, const struct command *command, struct k
     bool ends = lease != NULL && lease->ending == node->term;
     if (lease == NULL || !statemachine_owns_lease(lease, command->as))
         return ERR_NO_LEASE;
-    if (!command->look && (ends || lease->info.single)) /* only another PUT renews the time of a key */
+    if (!command->look && (ends || lease->info.single)) /* only a PUT renews a key's TTL */
         return ERR_NO_LEASE;
     if (!command->look) {
         lease->term = node->term;
@@ -96,7 +98,7 @@ bool leases_confirmed(struct node *node, struct op *op)
     if (op->node_keeps == 0)
         return false;
     if (op->node_keeps != node->term && node->role == RAFT_LEADER) {
-        leases_keep(node, op); /* an end may be in the log behind an earlier term's read index */
+        leases_keep(node, op); /* an end may be in the log after an earlier term's read index */
         return true;
     }
     op->node_keeps = 0;

@@ -11,7 +11,7 @@
 enum {
     TAIL_BYTES_MAX = 32 * 1024 * 1024,
     TAIL_ENTRIES_MAX = 64 * 1024,
-    SMOOTHING = 8, /* a write's time has the weight of one in so many */
+    SMOOTHING = 8, /* each new sample has weight 1/SMOOTHING */
     RECENT_MS = 60 * 1000,
 };
 
@@ -32,10 +32,11 @@ struct log_writer {
         uint64_t since_ms;
     } writes[LOG_WRITES_MAX];
     uint32_t head; /* the oldest; there are node->n_log_writes */
-    raft_index drop; /* not 0: the next write makes the log begin behind this */
+    raft_index drop; /* not 0: the next write drops the entries up to here */
     raft_term drop_term;
     bool dropping;   /* such a write is under way */
-    uint64_t write_us, written_ms; /* how long writes of entries take, smoothed; when the last ended */
+    uint64_t write_us, written_ms; /* how long writes of entries take, smoothed; when the last
+                                    * ended */
 };
 
 /* ---- the tail */
@@ -107,7 +108,7 @@ static void tail_trim(struct tail *tail, raft_index durable)
         drop_oldest(tail);
 }
 
-/* ---- birth and end */
+/* ---- start and stop */
 
 void log_writer_start(struct node *node, const struct log_boot *log)
 {
@@ -147,7 +148,7 @@ void log_writer_accept(struct node *node, struct log_job *job)
                                    .since_ms = node_now(node) };
     if (job->first > 0) {
         write->last = job->first + job->n - 1;
-        if (job->n == 0) /* a snapshot takes the place of the whole log */
+        if (job->n == 0) /* a snapshot replaces the whole log */
             tail_truncate(&w->tail, 0);
         tail_truncate(&w->tail, job->first);
         for (uint32_t i = 0; i < job->n; i++)
@@ -250,7 +251,7 @@ void log_writer_flush(struct node *node)
 
 /* ---- reading */
 
-/* Wraps the reader so that the log is left as soon as memory holds the rest. */
+/* Wraps the callback to stop reading the store once the tail holds the rest. */
 struct from_log {
     const struct tail *tail;
     raft_index next;

@@ -19,16 +19,16 @@ void log_writer_submit(struct node *node, struct log_job *job);
 void log_writer_done(struct node *node, const struct log_job *job);
 /* Stores a row of text in the log's environment. */
 void log_writer_save_row(struct node *node, const char *key, const char *text);
-/* What this job has stored in that row; NULL: it was another one. */
+/* The text that this job stored under `key`; NULL if it did not write that row. */
 const char *log_writer_saved_row(const struct log_job *job, const char *key);
 
 /* When its oldest write will have waited for an election timeout; UINT64_MAX: none waits. */
 uint64_t log_writer_stalls_at(const struct node *node);
 
-/* The log may begin behind `base`.  The next write says so to the store... */
+/* Schedules dropping the entries up to `base` with the next write. */
 void log_writer_drop(struct node *node, raft_index base, raft_term base_term);
-bool log_writer_is_dropping(const struct node *node); /* no write has taken it along yet */
-/* ...or one for that alone, when the log is idle at the end of a turn. */
+bool log_writer_is_dropping(const struct node *node); /* scheduled, but not submitted yet */
+/* Submits a scheduled drop on its own if the log is idle at the end of a turn. */
 void log_writer_flush(struct node *node);
 
 /* Calls `fn` with consecutive records from `first` until it returns false or nothing is left.  A
@@ -36,7 +36,7 @@ void log_writer_flush(struct node *node);
 void log_writer_read(struct node *node, raft_index first, log_read_fn *fn, void *arg);
 /* Records from here on are in memory; older ones live only during the call of `fn`. */
 raft_index log_writer_memory_first(const struct node *node);
-/* As far as memory goes back. */
+/* Bytes of the entries after `index` that are in memory. */
 uint64_t log_writer_bytes_behind(const struct node *node, raft_index index);
 /* How long it takes to make entries durable; 0: none were written lately. */
 uint64_t log_writer_us(const struct node *node);

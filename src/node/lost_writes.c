@@ -1,11 +1,11 @@
 /* lost_writes.c - a node that has forgotten what it acknowledged is not the same voter any more
  * (RULE: identity): its directory is an old copy, or its disk lied.
  *
- * A node that has just started gets from the leader its receipt for what it has acknowledged in
- * this term; so does one that refuses an append below that (most such refusals are only late, and
- * the Raft core ignores them).  That stays true for ever: within a term a log never ends before
- * what it has acknowledged in it, whatever is late, lost or repeated.  A node whose log does has
- * lost it.  It notes that durably and stops; and it does not start again. */
+ * The leader returns a node's latest receipt of this term when that node starts, or refuses an
+ * append below the receipt's index (most such refusals are only late, and the Raft core ignores
+ * them).  Within a term, a log never shrinks below an index acknowledged in that term, even if
+ * messages are delayed, lost or duplicated.  So a node with a shorter log has lost writes.  It
+ * records that durably, stops, and refuses to restart. */
 #include "membership.h"
 
 #include "digests.h"
@@ -53,7 +53,7 @@ void lost_on_contradiction(struct node *node, const struct raft_update *update)
         digest_contradicted(node, index);
 }
 
-/* Gives a member its newest receipt back.  `below`: of interest only if it is for more. */
+/* Returns a member's newest receipt to it, if its index is above `below`. */
 static void return_receipt(struct node *node, raft_id to, raft_index below)
 {
     const struct peer *peer = peers_find(node, to);
@@ -95,7 +95,7 @@ void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *f
         keep_receipt(peers_find(node, from), frame);
         return;
     }
-    /* It was in a term that this node does not even know: that is lost, too. */
+    /* A receipt from a term later than this node's also proves a loss. */
     if (node->lost || term < node->term || (term == node->term && last >= index) ||
         !receipt_is_own(node, frame))
         return;

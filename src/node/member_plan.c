@@ -1,9 +1,8 @@
-/* member_plan.c - works out the next configuration: for a change that was asked for, or because it
- * is time.
+/* member_plan.c - computes the next configuration, for requested and automatic changes.
  *
- * By itself the leader makes a learner a voter once it has caught up and stays so, lets the member
- * that it replaces go in the same step, and drops a learner that never came.  All that it goes by
- * stands in the configuration, so the next leader goes on where this one stopped. */
+ * The leader promotes a learner that stays caught up, removes the member it replaces in the same
+ * step, and drops a learner that never connected.  The plan is stored in the configuration, so the
+ * next leader can continue it. */
 #include "membership.h"
 
 #include "configs.h"
@@ -15,8 +14,8 @@
 #include <stdio.h>
 
 enum {
-    CAUGHT_UP_ROUNDS = 4, /* a learner becomes a voter after so many good looks in a row */
-    LEARNER_PATIENCE_MS = 10 * 60 * 1000, /* one that never came is dropped after this */
+    CAUGHT_UP_ROUNDS = 4, /* consecutive successful checks before a learner is promoted */
+    LEARNER_PATIENCE_MS = 10 * 60 * 1000, /* one that never connected is dropped after this */
 };
 
 static enum err because(struct plan *plan, enum err err, const char *format, ...)
@@ -156,8 +155,8 @@ bool plan_learner_at(const struct node *node, const char *raft_addr)
     return false;
 }
 
-/* A node may ask again after it has lost its directory, or come where a learner was expected.  A
- * silent learner at that address makes room, and leaves its task behind. */
+/* A node may rejoin after losing its directory, or join at the address of an expected learner.  It
+ * then replaces the unresponsive learner at that address and inherits its plan. */
 static enum err settle_address(struct node *node, struct plan *plan,
                                const struct member_change *change, uint32_t newcomer)
 {
@@ -210,7 +209,7 @@ static enum err add(struct node *node, struct plan *plan, const struct member_ch
     return settle_address(node, plan, change, i);
 }
 
-/* True: there is nothing to do.  Else there is no such member. */
+/* OK if `satisfied` (nothing to do); otherwise ERR_NO_MEMBER. */
 static enum err satisfied_if(struct plan *plan, bool satisfied, raft_id id)
 {
     plan->satisfied = satisfied;
@@ -239,7 +238,7 @@ static bool caught_up(struct node *node, raft_id id)
     return peer != NULL && peer->learner.caught_up > 0 && core_progress(node, id, &progress);
 }
 
-/* Not even by force: a vote that is never cast may stop the cluster for good. */
+/* Not overridden by force: a voter that never votes could stall the cluster permanently. */
 static enum err check_answered(struct node *node, struct plan *plan, int i)
 {
     struct raft_progress progress;
@@ -263,7 +262,7 @@ static enum err replace(struct node *node, struct plan *plan, const struct membe
     if (new == old)
         return because(plan, ERR_BAD_REQUEST, "a member cannot replace itself");
     if (c->replaces[new] == change->id) {
-        plan->satisfied = true; /* it is on its way */
+        plan->satisfied = true; /* already in progress */
         return OK;
     }
     if (c->members.at[new].voter)
@@ -342,7 +341,7 @@ enum raft_status plan_propose(struct node *node, const struct plan *plan)
     return core_step(node, &event, &(struct source){ .configuration = &plan->to });
 }
 
-/* ---- what the leader does by itself */
+/* ---- automatic changes */
 
 static bool has_caught_up(struct node *node, struct peer *peer,
                           const struct raft_progress *progress)
@@ -354,7 +353,7 @@ static bool has_caught_up(struct node *node, struct peer *peer,
     return peer->learner.caught_up >= CAUGHT_UP_ROUNDS;
 }
 
-/* Else one that dies at once could not be named in the command that replaces it. */
+/* Promotion waits for the name, so that an operator can replace a voter that fails right away. */
 static bool has_a_name(const struct node *node, raft_id id)
 {
     struct member_info announced[MEMBERS_MAX];
@@ -383,7 +382,7 @@ static bool look_at_learner(struct node *node, uint32_t i, uint64_t now_ms,
         promote(wanted, id);
         if (configs_voters(wanted) <= VOTERS_MAX)
             return true;
-        *wanted = before; /* it waits for a place */
+        *wanted = before; /* stays a learner until a voter slot is free */
         return false;
     }
     bool never_came = progress.last_contact == 0 && progress.match == 0;
@@ -396,7 +395,7 @@ static bool look_at_learner(struct node *node, uint32_t i, uint64_t now_ms,
     return false;
 }
 
-/* What every member understands may stand in the log from now on. */
+/* Raises the log's level to the highest that all members support. */
 static bool raise_level(struct node *node, struct configuration *wanted)
 {
     const struct configuration *current = configs_current(node);
@@ -419,7 +418,7 @@ bool plan_removes_self(const struct node *node, const struct plan *plan)
     return i < 0 || !plan->to.members.at[i].voter;
 }
 
-/* A leader that is replaced lets another one do it. */
+/* A leader that is being replaced transfers leadership first. */
 static bool gives_way(struct node *node, const struct plan *plan, uint64_t now_ms)
 {
     if (!plan_removes_self(node, plan))
@@ -444,7 +443,8 @@ void plan_run(struct node *node, uint64_t now_ms)
     for (uint32_t i = 0; i < members->n; i++)
         if (!members->at[i].voter)
             any = look_at_learner(node, i, now_ms, &plan.to) || any;
-    /* Alone: a voter that leaves in the same step may be dead, and its life was never recorded. */
+    /* Raise the level in a separate step: a voter that leaves in the same step may be dead, and its
+     * life was never recorded. */
     any = any || raise_level(node, &plan.to);
     if (!any ||
         plan_check_quorum(node, &plan, ago(node, 3 * (uint64_t)node->config.heartbeat_ms)) != OK ||
@@ -455,7 +455,7 @@ void plan_run(struct node *node, uint64_t now_ms)
                  configs_voters(&plan.to), plan.to.members.n, plan.to.members.level);
 }
 
-/* There is something to look at only while there are learners, or nodes of an earlier release. */
+/* Checks are needed only while there are learners, or nodes of an earlier release. */
 uint64_t plan_deadline(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;

@@ -1,8 +1,8 @@
-/* member_requests.c - a change of the members or of the leader is handed to the leader, begun
- * there, and done when what it led to is applied.
+/* member_requests.c - membership changes and leadership transfers.  A request is forwarded to the
+ * leader, starts there, and completes when its result is applied.
  *
- * A request asks for a state of affairs, so asking again does no harm: if its leader is lost on the
- * way, the next one is asked. */
+ * A request describes a target state, so it is idempotent: if the leader fails, it is resent to the
+ * next one. */
 #include "membership.h"
 
 #include "configs.h"
@@ -11,14 +11,14 @@
 
 #include <stdlib.h>
 
-enum { CHANGES_MAX = 64 }; /* that wait; more are refused */
+enum { CHANGES_MAX = 64 }; /* pending requests; more are refused */
 
 enum { /* op->node_state */
     CHANGE_WAITING,   /* for a leader, or for its turn */
-    CHANGE_ASKING,    /* which members answer since op->node_b, when it began */
+    CHANGE_ASKING,    /* waits for members to respond; op->node_b: start time */
     CHANGE_PROPOSED,  /* op->node_a: the entry that began it */
     CHANGE_FORWARDED, /* op->node_a: the leader; op->node_b: request */
-    CHANGE_HANDING,   /* op->node_a is to lose the leadership; op->node_b: given up then */
+    CHANGE_HANDING,   /* op->node_a: the outgoing leader; op->node_b: deadline */
 };
 
 /* op->node_p: a copy of what is asked for. */
@@ -74,8 +74,7 @@ void change_submit(struct node *node, struct op *op)
 
 /* ---- on the leader */
 
-/* True: the leadership is on its way to `to` (0: any voter); the request goes on when it has
- * arrived. */
+/* True: a transfer to `to` (0: any voter) has started; the request continues after it. */
 static bool hand_over(struct node *node, struct op *op, raft_id to, uint64_t now_ms)
 {
     if (!core_hand_over(node, to))
@@ -132,16 +131,16 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
         refuse(node, op, err, plan.why);
         return;
     }
-    /* A member that died a moment ago must not be counted on, so each has to answer a heartbeat.
-     * Not even by force: without a majority of the new voters nothing could be committed any more,
-     * nor this taken back. */
+    /* Each member must answer a new heartbeat, so that one that just died is not counted.  Force
+     * does not override this: without a majority of the new voters nothing could commit, not even a
+     * rollback. */
     err = plan_check_quorum(node, &plan, op->node_b);
     if (err != OK) {
         if (over)
             refuse(node, op, err, plan.why);
         return;
     }
-    /* A leader that is to go lets another one do it, or the cluster would wait for an election. */
+    /* A leader that is being removed transfers leadership first, to avoid an election timeout. */
     if (plan_removes_self(node, &plan) && hand_over(node, op, 0, now_ms))
         return;
     enum raft_status status = plan_propose(node, &plan);
@@ -149,7 +148,7 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
         await_applied(node, op);
     else if (status == RAFT_INVALID)
         refuse(node, op, ERR_TOO_LARGE, "old and new members together are too many for one step");
-    /* else it stays: nothing of this term is committed yet, or the leadership goes */
+    /* else retry later: nothing of this term is committed yet, or a transfer is in progress */
 }
 
 static void look_at_proposed(struct node *node, struct op *op)
@@ -166,7 +165,7 @@ static void look_at_handing(struct node *node, struct op *op, uint64_t now_ms)
     const struct member_change *change = change_of(op);
     if (node->leader != 0 && node->leader != op->node_a) {
         if (change->type != MEMBER_LEAD) {
-            op->node_state = CHANGE_WAITING; /* of the new leader, then */
+            op->node_state = CHANGE_WAITING; /* resend to the new leader */
         } else if (change->id == 0 || change->id == node->leader) {
             succeed(node, op);
         } else {
@@ -178,7 +177,7 @@ static void look_at_handing(struct node *node, struct op *op, uint64_t now_ms)
     }
 }
 
-/* ---- on others */
+/* ---- on followers */
 
 static void hand_on(struct node *node, struct op *op, uint64_t now_ms)
 {
@@ -224,7 +223,7 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
     enum err err = frame->change_reply.err;
     enum outcome outcome = frame->change_reply.outcome;
     if (err == ERR_NO_LEADER && outcome == OUTCOME_NOT_APPLIED) {
-        op->node_state = CHANGE_WAITING; /* the sweep's rhythm keeps this from playing ball */
+        op->node_state = CHANGE_WAITING; /* retried in a later turn, to avoid ping-pong */
         return;
     }
     if (err == OK && configuration_decode(frame->change_reply.configuration, &configuration) != OK)
@@ -238,7 +237,7 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
 
 /* ---- turns */
 
-/* What was asked of the old leader is asked again. */
+/* Requests sent to the old leader are resent. */
 void change_new_leader(struct node *node)
 {
     struct op *op;

@@ -1,4 +1,4 @@
-/* membership.h - changes of the members, and whether a peer is the one that it says it is. */
+/* membership.h - membership changes and peer identity checks. */
 #ifndef NODE_MEMBERSHIP_H
 #define NODE_MEMBERSHIP_H
 
@@ -18,12 +18,11 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
 struct plan {
     struct configuration to;
     bool satisfied; /* there is nothing to do */
-    char why[CHANGE_WHY_MAX + 1]; /* a sentence, if there can be no such change */
+    char why[CHANGE_WHY_MAX + 1]; /* the reason if the change is refused */
 };
 
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change);
-/* ERR_QUORUM_AT_RISK: no majority of the voters to be, or of the present ones, has been heard of
- * since. */
+/* ERR_QUORUM_AT_RISK unless majorities of the new and the current voters responded since then. */
 enum err plan_check_quorum(const struct node *node, struct plan *plan, uint64_t since_ms);
 bool plan_learner_at(const struct node *node, const char *raft_addr);
 /* This node would have no vote any more: another one has to lead. */
@@ -31,23 +30,22 @@ bool plan_removes_self(const struct node *node, const struct plan *plan);
 bool plan_may_begin(const struct node *node); /* no change is under way */
 enum raft_status plan_propose(struct node *node, const struct plan *plan);
 
-void plan_run(struct node *node, uint64_t now_ms); /* what the leader does by itself */
+void plan_run(struct node *node, uint64_t now_ms); /* the leader's automatic changes */
 uint64_t plan_deadline(const struct node *node);
-void plan_new_leader(struct node *node); /* learners are watched anew */
+void plan_new_leader(struct node *node); /* resets the learners' progress checks */
 
-/* ---- peer_identity.c: which node speaks, and with which data directory? */
+/* ---- peer_identity.c: verifies a sender's id and data directory */
 
 /* Unless it is accepted, `why` (REFUSAL_MAX bytes) gets a sentence. */
 enum verdict identity_check(struct node *node, const struct envelope *envelope, char *why);
 
-/* What a peer that refuses this node with the sentence `*why` says of it.  REMOVED: `*why` moves on
- * to the reason. */
+/* Interprets a peer's refusal `*why`.  For REMOVED, advances `*why` to the reason. */
 enum identity_of_self { IDENTITY_FINE, IDENTITY_REPLACED, IDENTITY_REMOVED };
 enum identity_of_self identity_refused(const struct node *node, raft_id by, const char **why);
 
 /* ---- lost_writes.c: this node has lost writes that it had acknowledged */
 
-void lost_load(struct node *node); /* an earlier life has noticed it */
+void lost_load(struct node *node); /* stops if an earlier run recorded a loss */
 void lost_saved(struct node *node, const struct log_job *job);
 void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *frame);
 /* A leader's log differs from what is committed here. */

@@ -1,5 +1,5 @@
-/* node.c - the node's life: birth from what the stores hold, its turns, its end; and what each
- * module has to know of the others' news. */
+/* node.c - the node's lifecycle: startup from the stores, loop turns and shutdown.  Also passes
+ * events between the modules. */
 #include "access.h"
 #include "apply_log.h"
 #include "clients.h"
@@ -28,12 +28,12 @@
 
 enum {
     APPEND_WINDOW = 64,       /* append messages in flight to one follower */
-    SWEEP_MS = 20,            /* how exactly deadlines of requests are kept */
+    SWEEP_MS = 20,            /* resolution of request deadlines */
     ANNOUNCE_RETRY_MS = 1000,
     GREET_MS = 1000,          /* how often a node without a vote looks for the leader */
 };
 
-/* ---- news */
+/* ---- events */
 
 static const char REMOVED_ROW[] = "removed";
 
@@ -168,7 +168,7 @@ static void on_admission(struct node *node, struct op *op)
         status_complete(node, op);
 }
 
-/* ---- birth */
+/* ---- startup */
 
 static void trace(void *arg, uint32_t what, const uint64_t v[4])
 {
@@ -280,8 +280,8 @@ enum err node_new(const struct node_config *config, const struct node_host *host
     node->on_step = on_step;
     node->complete = status_complete;
     node->on_admission = on_admission;
-    /* Requests of an earlier life must not match answers to this one (B40): each life has a
-     * random number, not 0, above the count. */
+    /* Replies meant for an earlier run must not match this run's requests (B40), so the high 32
+     * bits are random and nonzero. */
     node->next_request = (node->config.seed | 1) << 32;
 
     enum err err = boot_stores(node, message);
@@ -380,8 +380,8 @@ static void announce(struct node *node, uint64_t now_ms)
     writes_submit(node, op);
 }
 
-/* ---- the state's clock moves with each entry.  While none is written a token would live on after its time, so
- * the leader writes one when it is over. */
+/* ---- the state's clock advances only with entries.  In an idle cluster the leader writes one when
+ * a token is due to expire. */
 
 enum { CLOCK_LOOK_MS = 60 * 1000, CLOCK_RETRY_MS = 1000 };
 
@@ -420,8 +420,7 @@ static void look_for_leader(struct node *node, uint64_t now_ms)
 
 /* ---- turns */
 
-/* Ends what has waited until its deadline; UINT64_MAX: all, each with its true outcome, which may
- * be "unknown". */
+/* Completes expired requests (UINT64_MAX: all) with their outcome, which may be "unknown". */
 static void end_requests(struct node *node, uint64_t now_ms)
 {
     writes_sweep(node, now_ms);
@@ -572,7 +571,7 @@ void node_on_storage(struct node *node)
     node_wake(node);
 }
 
-/* ---- the end */
+/* ---- shutdown */
 
 void node_stop(struct node *node, uint32_t timeout_ms)
 {

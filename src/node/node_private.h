@@ -1,15 +1,15 @@
 /* node_private.h - what the modules of src/node share.
  *
  * Each module has a header with its contract, and state of its own, of which struct node holds only
- * the place.  Dependencies go downwards:
+ * a pointer.  Dependencies go downwards:
  *
  *   node.c        the node's life and its turns; knows all modules and passes on what they report
  *   inbox.c       frames from peers, each handed to its module
  *   clients.h     requests of clients: writes, reads, questions about the cluster
  *   watches.h     clients that wait for changes
- *   membership.h  what the members are to be; which peer is which
+ *   membership.h  membership changes and peer identity
  *   apply_log.h, compact.h, snapshots.h, digests.h, space.h, probes.h
- *   access.h      judges what clients ask for
+ *   access.h      authorizes client requests
  *   core.h        steps the Raft core and carries out its updates
  *   outbox.h, pace.h, log_writer.h, configs.h, peers.h
  *
@@ -42,27 +42,27 @@ struct node {
         uint64_t offset_ms, adjusted_ms;
     } stamp;
 
-    /* where the Raft core stands after the last step */
+    /* the Raft core's state after the last step */
     raft_term term;
     raft_id leader, vote;
     enum raft_role role;
     raft_index commit;
-    raft_term born_term;       /* the term in which this life began */
+    raft_term born_term;       /* the term at startup */
 
-    /* where the log stands (log_writer.c) */
-    raft_index durable;        /* it is durable, and as it should be, up to here */
+    /* the log's state (log_writer.c) */
+    raft_index durable;        /* entries up to here are durable, with no truncation pending */
     raft_ticket durable_ticket; /* the newest write that is durable */
     uint32_t n_log_writes;     /* unfinished, <= LOG_WRITES_MAX */
     bool disk_stalled;
 
-    /* Called while the step is still under way, so no other may begin.  `new_leader`: another one,
-     * none any more, or another term. */
+    /* Called during a step, so it must not start another.  `new_leader`: the leader or the term
+     * changed, or the leader was lost. */
     void (*on_step)(struct node *node, const struct raft_update *update, bool new_leader);
     void (*complete)(struct node *node, struct op *op); /* an op whose results are set */
     /* reads_submit_admission: this node has applied all that was committed when the op came. */
     void (*on_admission)(struct node *node, struct op *op);
 
-    bool stopping;           /* no new requests; what waits may end */
+    bool stopping;           /* no new requests; pending ones may finish */
     bool removed;            /* from the cluster: the same */
     bool installing;         /* a snapshot: nothing is applied or flushed meanwhile */
     bool lost;               /* it has forgotten what it acknowledged; it will stop */
@@ -70,7 +70,7 @@ struct node {
 
     struct peer *peers;      /* the others */
     uint32_t n_peers;
-    raft_id speaker;         /* whose frames are being taken; it is not forgotten meanwhile */
+    raft_id speaker;         /* sender of the frames being processed; must not be evicted */
     uint64_t stranger_logged_ms;
     raft_index leader_commit; /* as the leader last said, */
     uint64_t leader_heard_ms; /* then; 0: never */
@@ -114,8 +114,8 @@ struct node {
     struct {                 /* node.c */
         uint64_t sweep_ms, announce_ms, greet_ms;
         uint64_t clock_ms;   /* no attempt to move the state's clock before this */
-        uint64_t stop_ms;    /* stopping: nothing is waited for any longer then */
-        bool out_of_time;    /* then everything that waited was answered */
+        uint64_t stop_ms;    /* the shutdown deadline */
+        bool out_of_time;    /* it has passed, and all pending ops were completed */
         bool handed_over;
     } turns;
 

@@ -15,8 +15,7 @@ static inline struct op *op_list_pop(struct op_list *list)
     return op;
 }
 
-/* Moves to `over`, which is initialised, the ops whose deadline has passed; `hurried`: and those
- * that are to end soon. */
+/* Initialises `over` and moves the expired ops to it; with `hurried`, hurried ops too. */
 static inline void op_list_expire(struct op_list *list, uint64_t now_ms, bool hurried,
                                   struct op_list *over)
 {
@@ -32,7 +31,7 @@ static inline void op_list_expire(struct op_list *list, uint64_t now_ms, bool hu
     }
 }
 
-/* What a request to the leader says of its own deadline. */
+/* The timeout to send with a forwarded request. */
 static inline uint32_t op_time_left(const struct op *op, uint64_t now_ms)
 {
     uint64_t left = op->deadline_ms > now_ms ? op->deadline_ms - now_ms : 0;

@@ -48,8 +48,8 @@ static void append_flush(struct append *append)
     append->frame_bytes = 0;
 }
 
-/* A record that comes from the log lives only while the log is being read, so a frame never
- * mixes entries of the log with those of the tail, and none stays unfinished behind the last. */
+/* A record that comes from the log lives only while the log is being read, so a frame never mixes
+ * entries of the log with those of the tail, and is sent before the read ends. */
 static bool append_add(void *arg, raft_index index, struct slice record)
 {
     struct append *append = arg;
@@ -89,10 +89,10 @@ static void send_append(struct node *node, const struct raft_msg *msg)
     if (peer == NULL)
         return; /* forgotten since this message was held */
     if (peer->cut_short != 0 && msg->append.prev >= peer->cut_short)
-        return; /* follows on one that did not go out whole */
+        return; /* the previous append was cut short */
     log_writer_read(node, msg->append.prev + 1, append_add, &append);
     pace_sent(node, peer, msg->append.prev + msg->append.n - append.left);
-    if (append.left > 0) { /* what did not fit: after this step the core learns to send it again */
+    if (append.left > 0) { /* after this step, RAFT_SENT makes the core resend the rest */
         peer->cut_short = msg->append.prev + msg->append.n - append.left;
         node_wake(node);
     }
@@ -100,8 +100,8 @@ static void send_append(struct node *node, const struct raft_msg *msg)
 
 /* ---- any message */
 
-/* What concerns leases goes only to peers that understand it, and no promise leaves before the next
- * life would keep it. */
+/* Sends lease fields only to peers that support them.  Caps a promise at the stored duration, which
+ * a restart would honor. */
 static void limit_lease(struct node *node, struct raft_msg *msg)
 {
     const struct peer *peer = peers_find(node, msg->to);
@@ -131,7 +131,7 @@ static void send_now(struct node *node, const struct raft_msg *msg)
     }
     struct frame frame = { .type = FRAME_RAFT, .raft.msg = *msg };
     limit_lease(node, &frame.raft.msg);
-    /* An answer names the lane of what it answers, and releases the request that waits there. */
+    /* A reply uses its request's lane, and releases the request that waits there. */
     enum lane lane = msg->type == RAFT_APPEND_REPLY ? LANE_BULK : LANE_CONTROL;
     peers_send(node, msg->to, lane, is_answer(msg->type), &frame);
     if (msg->type == RAFT_APPEND_REPLY)
@@ -147,8 +147,8 @@ static bool outdated(const struct node *node, const struct raft_msg *msg)
     return !pre && msg->term != node->term;
 }
 
-/* The oldest that is not to oneself: Raft repeats what is lost between servers, but a candidate's
- * own vote comes only once. */
+/* Drops the oldest message to another node: Raft repeats what is lost between servers, but a
+ * candidate's own vote comes only once. */
 static void drop_one_held(struct node *node)
 {
     struct outbox *box = node->outbox;

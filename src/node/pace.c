@@ -1,16 +1,16 @@
 /* pace.c - which followers get new entries at once.
  *
  * An entry is committed once a majority has it.  As many followers as that takes, the quickest
- * ones, are sent it first and without delay; what is for the others may gather for a moment
- * (config.linger_ms), so that several writes travel, and are flushed to their disks, together.
- * This affects latency only: a follower that turns slow delays a commit by at most one such moment,
+ * ones, are sent it first and without delay; entries for the others are batched briefly
+ * (config.linger_ms), so that several writes travel, and are flushed to their disks, together. This
+ * affects latency only: a follower that turns slow delays a commit by at most one linger interval,
  * and then another one takes its place among the quickest. */
 #include "pace.h"
 
 #include "configs.h"
 
 enum {
-    SMOOTHING = 8,       /* a sample's weight is one in so many */
+    SMOOTHING = 8,       /* each new sample has weight 1/SMOOTHING */
     LAG_MAX = 16 * 1024, /* a follower that is further behind has to catch up first */
 };
 
@@ -44,8 +44,8 @@ static uint32_t needed(const struct node *node)
     return current->members.joint || !counts ? UINT32_MAX : configs_voters(current) / 2;
 }
 
-/* How long it takes to acknowledge; with what it has not acknowledged yet, if that is longer.
- * A follower that is behind acknowledges nothing new, however quick it is with the rest. */
+/* A follower's acknowledgement latency, or the age of its outstanding append if that is greater.
+ * UINT64_MAX for one that is lagging or unreachable. */
 static uint64_t delay_us(struct node *node, const struct raft_progress *member)
 {
     const struct peer *peer = peers_find(node, member->id);
@@ -55,7 +55,7 @@ static uint64_t delay_us(struct node *node, const struct raft_progress *member)
     return waiting > peer->pace.ack_us ? waiting : peer->pace.ack_us;
 }
 
-/* Voters that are quicker; of equals the one that comes first. */
+/* The number of faster voters; ties go to the lower index. */
 static uint32_t rank(const struct raft_progress *members, const uint64_t *delays, uint32_t n,
                      uint32_t i)
 {
@@ -94,7 +94,7 @@ void pace_acknowledged(struct node *node, const struct raft_msg *msg)
     think(node);
 }
 
-/* Leadership changed or an append was lost: the measurement starts anew. */
+/* Leadership changed or an append was lost: restart the measurement. */
 void pace_forget(struct node *node, struct peer *peer)
 {
     peer->pace.timed = 0;

@@ -1,5 +1,5 @@
-/* page.c - what operations return: items of a list, copied one after the other into one piece of memory; and changes that
- * are shared. */
+/* page.c - what operations return: items of a list, copied one after the other into one piece of
+ * memory; and changes that are shared. */
 #include <holdfast/node.h>
 
 #include <stdlib.h>
@@ -54,7 +54,7 @@ bool watch_holds(const struct kv_watch *watch, struct slice key)
 
 void watch_add(struct kv_watch *watch, struct blob *part)
 {
-    if ((watch->n & (watch->n - 1)) == 0) /* as many places as the next power of two */
+    if ((watch->n & (watch->n - 1)) == 0) /* capacity is the next power of two */
         watch->parts = memory_grow(watch->parts, watch->n > 0 ? 2 * (size_t)watch->n : 1, sizeof *watch->parts);
     watch->parts[watch->n++] = blob_ref(part);
 }

@@ -1,6 +1,6 @@
-/* peer_identity.c - each data directory has an incarnation, drawn at its birth; which one belongs
- * to a member stands in the log (RULE: identity).  So a node whose disk was wiped cannot come back
- * under its old id and vote twice, whichever nodes met it before (B37).
+/* peer_identity.c - each data directory has a random incarnation, and the log records each member's
+ * (RULE: identity).  So a node whose disk was wiped cannot come back under its old id and vote
+ * twice, whichever nodes met it before (B37).
  *
  * The Raft core counts no vote and no acknowledgement from another data directory.  Here such a
  * node is refused with the reason, and stops. */
@@ -47,7 +47,7 @@ static void list_members(const struct node *node, char *out, size_t size)
                                  current->raft_addr[i]);
 }
 
-/* That is the cluster which this node's first members begin without a backup. */
+/* Whether `cluster` is the id that the initial members would get without a restored backup. */
 static bool is_from_nothing(const struct node *node, uint64_t cluster)
 {
     raft_id ids[MEMBERS_MAX];
@@ -66,8 +66,8 @@ static bool has_another_disk(const struct node *node, raft_id id, raft_life firs
     return recorded != 0 && recorded != life;
 }
 
-/* Of another voter: a node that calls from this node's own address has a wrong one, as localhost on
- * two machines. */
+/* Whether another voter has this address.  A sender that claims this node's own address is
+ * misconfigured, for example with localhost on two machines. */
 static bool is_voters_address(const struct node *node, const char *raft_addr)
 {
     const struct configuration *current = configs_current(node);
@@ -78,7 +78,7 @@ static bool is_voters_address(const struct node *node, const char *raft_addr)
     return false;
 }
 
-/* It began this cluster alone, from nothing, and still is. */
+/* Whether this node bootstrapped an empty cluster alone and is still its only member. */
 static bool is_lone_founder(const struct node *node)
 {
     const struct identity *own = &node->config.identity;
@@ -104,12 +104,12 @@ static enum verdict refuse_cluster(struct node *node, const struct envelope *env
 {
     const struct identity *own = &node->config.identity;
     /* A member of another cluster takes this node for one of its own.  This node may have lost its
-     * disk, and begun anew by its old flags. */
+     * disk, and bootstrapped again with its old flags. */
     if (is_lone_founder(node) && peers_find(node, envelope->from) != NULL)
         peers_greet(node, envelope->from);
     else if (is_lone_founder(node))
         meet(node, envelope);
-    /* By its address, if it was replaced there before and has another id since. */
+    /* Also match by address: a member that was replaced there has a different id. */
     if (has_another_disk(node, envelope->from, 0, life_of_incarnation(envelope->incarnation)) ||
         (!configs_unborn(node) && is_voters_address(node, envelope->raft_addr))) {
         snprintf(why, REFUSAL_MAX,
@@ -148,15 +148,16 @@ static enum verdict refuse_cluster(struct node *node, const struct envelope *env
     return VERDICT_REFUSED;
 }
 
-/* Whichever node it takes this one for: the others that it began the cluster with may all have been
+/* Applies regardless of the addressee: all the peers that the sender knew may have been
  * replaced. */
 static bool refuse_removed(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct peer *peer = peers_find(node, envelope->from);
     if ((peer != NULL && peer->member) || !statemachine_was_removed(node->sm, envelope->from))
         return false;
-    /* A node without a data directory makes its id of its address alone.  If that id was removed,
-     * but a voter has the address, then that voter has lost its disk for the second time. */
+    /* A node without a data directory derives its id from its address alone.  If that id was
+     * removed, but a voter has the address, then that voter has lost its disk for the second
+     * time. */
     if (is_voters_address(node, envelope->raft_addr))
         snprintf(why, REFUSAL_MAX,
                  "%s: the cluster knows the node at %s with another data directory", REPLACED,
@@ -168,8 +169,8 @@ static bool refuse_removed(struct node *node, const struct envelope *envelope, c
 }
 
 
-/* The member that this node replaces, or has replaced, at the same address: others call it for a
- * while.  A node that does not know yet of its own membership does not know. */
+/* Whether `id` is this node's predecessor at the same address, which peers keep contacting for a
+ * while.  Assumed true until this node sees its own membership. */
 static bool was_here(const struct node *node, raft_id id)
 {
     if (configuration_place(configs_current(node), node->config.identity.id) < 0)
@@ -200,9 +201,9 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
         snprintf(why, REFUSAL_MAX, "the sender has the id of this node");
         return VERDICT_REFUSED;
     }
-    /* One that no configuration here names may know a later one, and be the leader of it: "servers
-     * process incoming RPC requests without consulting their current configurations" (thesis 4.1).
-     * Or it was removed and does not know it yet (B10). */
+    /* An unknown sender may be the leader of a later configuration: "servers process incoming RPC
+     * requests without consulting their current configurations" (thesis 4.1). Or it was removed and
+     * does not know it yet (B10). */
     struct peer *peer = peers_find(node, envelope->from);
     if (peer == NULL && (peer = meet(node, envelope)) == NULL) {
         snprintf(why, REFUSAL_MAX, "node %016" PRIx64 " is no member here", envelope->from);
@@ -240,9 +241,9 @@ static bool refuses(const struct node *node, const struct peer *peer)
            node_now(node) < peer->refused_ms + REFUSED_FOR_MS;
 }
 
-/* Only members can know that this node was removed or replaced.  The word of one of them is not
- * enough, if there are more: it may be the broken one.  Refusals come again and again, so there is
- * no need to wait for all.  Whoever leads this node and does not refuse it knows better. */
+/* Only members can report that this node was removed or replaced.  One may be faulty, so two must
+ * agree if there are that many.  Refusals repeat, so there is no need to wait for all.  A leader
+ * that still accepts this node overrides them. */
 static bool is_refused_by_members(const struct node *node)
 {
     const struct peer *leader = peers_find(node, node->leader);
@@ -260,7 +261,7 @@ static bool begins_with(const char *why, const char *word)
     return strncmp(why, word, strlen(word)) == 0;
 }
 
-/* A node without data of its own may be told by any member of the cluster that it has lost. */
+/* A node with no data of its own believes a refusal from any member of its former cluster. */
 enum identity_of_self identity_refused(const struct node *node, raft_id by, const char **why)
 {
     struct peer *peer = peers_find(node, by);

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 
 enum {
-    FORGET_MS = 60 * 1000, /* after so long without a call, if it is no member */
-    TWINS_MS = 3 * 1000,   /* a node that was found to run twice is refused for so long */
-    LATE_WORD_MS = 200,    /* a body that a node sent before it moved may arrive so late */
+    FORGET_MS = 60 * 1000, /* a non-member is dropped after this long without contact */
+    TWINS_MS = 3 * 1000,   /* a node that was found to run twice is refused for this long */
+    LATE_WORD_MS = 200,    /* a body that a node sent before it moved may arrive this late */
     REFUSAL_LOG_MS = 10 * 1000,
 };
 
@@ -52,8 +52,8 @@ static bool make_room(struct node *node)
     return true;
 }
 
-/* Until the log records the data directory of each member, as in a cluster with nodes of the first
- * release, what that release noted on its own counts. */
+/* Loads the incarnation that the first release recorded locally.  It applies until the log records
+ * each member's data directory, which it cannot while first-release nodes remain. */
 static raft_life load_first_seen(struct node *node, raft_id id)
 {
     char key[META_KEY_MAX], text[META_TEXT_MAX];
@@ -82,9 +82,8 @@ struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr)
     return peer;
 }
 
-/* What a node says about its own address counts.  But if it calls from the old one again, two
- * processes run with copies of one data directory.  They would share a vote, so neither may have
- * it. */
+/* A node's advertised address is trusted.  But if it calls from the old one again, two processes
+ * run with copies of one data directory.  They would share a vote, so neither may have it. */
 void peers_heard_address(struct node *node, struct peer *peer, const char *raft_addr)
 {
     uint64_t now_ms = node_now(node), since_ms = now_ms - peer->moved_ms;
@@ -153,8 +152,8 @@ void peers_greet_all(struct node *node)
         peers_greet(node, node->peers[i].id);
 }
 
-/* A request holds a random number for the sender's life, above a count.  On their lane requests
- * come in order, so one that is not newer than the last, or of an earlier life, has come before. */
+/* A request id is a random number per process run (high bits) and a counter.  Requests arrive in
+ * order on a lane, so one from an earlier run, or not newer than the last, is a duplicate. */
 bool peers_repeats(struct peer *peer, uint64_t request)
 {
     uint32_t life = (uint32_t)(request >> 32), count = (uint32_t)request;

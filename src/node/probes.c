@@ -12,9 +12,9 @@
 enum {
     LOOK_MS = 1000,
     LOOK_LEAST_MS = 50,
-    ONSET_LOOKS = 20,      /* a short config.illness_ms shortens the interval, to fit so many */
+    ONSET_LOOKS = 20,      /* minimum checks per config.illness_ms; shortens the interval */
     SILENT_MS = 3000,      /* an older reply is ignored */
-    DISK_IDLE_LOOKS = 10,  /* after so many without a write, the disk's speed is not known */
+    DISK_IDLE_LOOKS = 10,  /* checks without a write before disk samples are discarded */
     SUCCESSOR_LAG = 1024,  /* entries; writes wait while the successor catches up */
 };
 #define CLOCK_APART_MAX_MS (1ULL << 50) /* whatever a peer claims, sums do not overflow */
@@ -23,7 +23,7 @@ struct probes {
     uint64_t look_ms, hand_over_ms; /* not before these */
     uint64_t started_us;
     struct timings disk;
-    uint64_t log_writes, log_total_us; /* the statistics at the last look */
+    uint64_t log_writes, log_total_us; /* the statistics at the last check */
     uint32_t disk_idle_looks;
     struct vitals own;
     struct examination all;
@@ -101,7 +101,7 @@ static void send_probes(struct node *node)
     }
 }
 
-/* ---- a look */
+/* ---- the periodic check */
 
 static uint32_t measure_disk(struct probes *probes, const struct histogram *log_us)
 {

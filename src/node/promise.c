@@ -1,6 +1,6 @@
-/* promise.c - a restart must not shorten a promise, and --election-timeout may be another one
- * then.  So the longest that may have been made stands in a row of the log before it is made, and
- * until it has ended. */
+/* promise.c - a restart must not shorten a promise, even if --election-timeout changes.  So the
+ * longest possible promise is stored in a log meta row before it is made, and kept until it
+ * expires. */
 #include "promise.h"
 
 #include "log_writer.h"

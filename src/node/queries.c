@@ -2,7 +2,7 @@
  *
  * To copy and answer a value of 1 MiB, or a page of a list, takes about as long as a hundred small
  * requests.  So there is one such read in each turn of the loop; many of them delay each other, not
- * everybody. */
+ * small requests. */
 #include "clients.h"
 
 enum {
@@ -17,7 +17,7 @@ static struct past *take_past(struct node *node, const struct op *op)
 {
     unsigned char room[KEY_SIZE_MAX + 1];
     struct slice lower, upper;
-    if (op->type == OP_GET) { /* a key ends before the same with a zero behind it */
+    if (op->type == OP_GET) { /* the next possible key is this one plus a zero byte */
         memcpy(room, op->key.data, op->key.size);
         room[op->key.size] = 0;
         return statemachine_past_take(node->sm, op->revision, op->key, slice_of(room, op->key.size + 1), false);
@@ -29,7 +29,7 @@ static struct past *take_past(struct node *node, const struct op *op)
     return statemachine_past_take(node->sm, op->revision, lower, upper, query->descending);
 }
 
-/* Makes ready what was at op->revision.  False: not yet. */
+/* Reconstructs the state at op->revision.  False: not finished yet. */
 static bool gather_past(struct node *node, struct op *op, enum err *err)
 {
     uint64_t oldest;

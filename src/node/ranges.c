@@ -37,7 +37,7 @@ struct range_node *ranges_find(const struct ranges *ranges, struct slice lower, 
 
 /* ---- changes.  They recurse as deep as the tree is: about twice its logarithm. */
 
-/* What lies below `at`, and what above. */
+/* Splits the tree into the nodes below `at` and those above. */
 static void split(struct range_node *root, const struct range_node *at, struct range_node **below,
                   struct range_node **above)
 {
@@ -115,8 +115,8 @@ void ranges_remove(struct ranges *ranges, struct range_node *node)
 struct range_node *ranges_holding(const struct ranges *ranges, struct slice key)
 {
     struct range_node *node = ranges->root;
-    /* If some range on the left ends behind the key, but none there holds it, then that range begins behind the key, and
-     * so do this node's and all on the right: one way down is enough. */
+    /* If some range on the left ends after the key, but none there holds it, then that range begins
+     * after the key, and so do this node's and all on the right: one way down is enough. */
     while (node != NULL) {
         if (node->left != NULL && (node->left->top.size == 0 || slice_compare(key, node->left->top) < 0)) {
             node = node->left;

@@ -1,18 +1,19 @@
 /* ranges.h - an index of ranges of keys, which finds those that hold a given key.
  *
- * A treap ordered by the lower bound, in which each node knows the greatest upper bound below it.  With n ranges a
- * search takes O(log n) steps, and one for each range found. */
+ * A treap ordered by the lower bound, in which each node knows the greatest upper bound below it.
+ * With n ranges a search takes O(log n) steps, and one for each range found. */
 #ifndef NODE_RANGES_H
 #define NODE_RANGES_H
 
 #include <holdfast/blob.h>
 
 struct range_node {
-    struct slice lower, upper; /* from `lower` up to `upper`, excluded; size 0: no bound.  Borrowed */
+    struct slice lower, upper; /* from `lower` up to `upper`, excluded; size 0: no bound.
+                                * Borrowed */
     /* the index's own: */
     struct range_node *left, *right;
     uint64_t weight;
-    struct slice top; /* of all upper bounds from here on down */
+    struct slice top; /* the greatest upper bound in this subtree */
 };
 
 struct ranges {

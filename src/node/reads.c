@@ -1,6 +1,6 @@
 /* reads.c - clients that read.  A linearizable read needs an index that was committed when it
- * came (ReadIndex, thesis 6.4) and is served once that is applied; the reads of one loop turn
- * share one question to the Raft core, or to the leader. */
+ * arrived (ReadIndex, thesis 6.4) and is served once that is applied; the reads of one loop turn
+ * share one request to the Raft core, or to the leader. */
 #include "clients.h"
 
 #include "access.h"
@@ -10,7 +10,7 @@
 
 enum {
     ROUNDS_MAX = 2,        /* in flight; reads that come meanwhile share the next */
-    DOUBT_ELECTIONS = 2,   /* who may be a stranger waits for at most so many */
+    DOUBT_ELECTIONS = 2,   /* election timeouts that a locally denied op may wait */
     ASK_AGAIN_MS = 20,     /* after a leader that cannot be reached, or does not lead */
     COUNT_WORK = 4 * 1024, /* keys counted in one turn */
     WAITS_ENDED = 16,      /* in each sweep, while more than WAITS_MAX wait */
@@ -19,11 +19,11 @@ enum {
 /* op->node_a: the index to wait for, once known; op->node_state: one of */
 enum { READ_STATE, READ_INDEX_ONLY, READ_LARGE, READ_ADMISSION, READ_DOUBTED };
 
-/* One question to the core (or to the leader) that many reads share. */
+/* One read index request to the core (or to the leader) that many reads share. */
 struct round {
     uint64_t tag;
     uint64_t begun_ms;
-    raft_id asked; /* the leader that was asked; 0: the own core */
+    raft_id asked; /* the leader that was asked; 0: the local core */
     bool active;
     struct op_list ops;
 };
@@ -36,7 +36,7 @@ struct reads {
     uint32_t n_behind;
     uint32_t n_doubted;       /* anywhere here; their own deadline is in op->node_b */
     struct op_list counting;  /* wait for their count; the first one's is under way */
-    struct op_list large;     /* wait for their turn to read much */
+    struct op_list large;     /* large reads waiting for their turn */
     uint64_t ask_ms;          /* the leader is not asked before this */
 
     /* how fresh the applied state is */
@@ -334,8 +334,8 @@ static void ask_again(struct node *node, struct round *round)
     node_wake(node);
 }
 
-/* The node that was asked cannot be reached, or does not lead.  Not at once again: a connection
- * that is refused immediately would be tried as fast as it is refused. */
+/* The node that was asked cannot be reached, or does not lead.  Delay the retry, or a refused
+ * connection would cause a busy loop. */
 static void ask_later(struct node *node, struct round *round)
 {
     put_back(node, round);
@@ -387,7 +387,7 @@ void reads_answered(struct node *node, uint64_t tag, bool ok, raft_index index)
         if (node->reads->rounds[i].active && node->reads->rounds[i].tag == tag)
             round = &node->reads->rounds[i];
     if (round == NULL)
-        return; /* given up meanwhile; its reads have asked again under another tag (B40) */
+        return; /* abandoned; its reads were retried under another tag (B40) */
     if (!ok) {
         ask_later(node, round);
         return;
@@ -431,7 +431,7 @@ void reads_applied(struct node *node)
     }
 }
 
-/* Questions to the old leader are sent to the new one. */
+/* Requests to the old leader are sent to the new one. */
 void reads_new_leader(struct node *node)
 {
     node->reads->ask_ms = 0;
@@ -463,8 +463,8 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
     }
 }
 
-/* Those that have waited for longest make room: to most readers the revision is on its way
- * already.  A few at a time, since a client that is refused may ask again at once. */
+/* Evicts the longest waiters, since the newer ones will usually get their revision soon.  Only a
+ * few at a time, because a refused client may retry immediately. */
 static void end_longest_waits(struct node *node)
 {
     for (int n = 0; n < WAITS_ENDED && node->reads->n_behind > WAITS_MAX; n++) {
@@ -483,12 +483,12 @@ void reads_sweep(struct node *node, uint64_t now_ms)
     for (int i = 0; i < ROUNDS_MAX; i++) {
         struct round *round = &r->rounds[i];
         expire(node, &round->ops, now_ms, asking);
-        /* A question to the leader that got lost is asked again. */
+        /* Retry a request that the leader has not answered. */
         if (round->active && round->asked != 0 && now_ms != UINT64_MAX &&
             now_ms >= round->begun_ms + node->config.election_max_ms)
             ask_again(node, round);
     }
-    /* What they wait for does not enter a log that has no room. */
+    /* The entries they wait for cannot be appended to a full log. */
     bool stuck = space_last_look(node)->exhausted &&
                  statemachine_applied(node->sm) == raft_last_index(node->raft);
     expire(node, &r->applying, stuck ? UINT64_MAX : now_ms, stuck ? ERR_NO_SPACE : waiting);
@@ -503,7 +503,7 @@ void reads_refuse_all(struct node *node, enum err err)
     struct reads *r = node->reads;
     expire(node, &r->asking, UINT64_MAX, err);
     for (int i = 0; i < ROUNDS_MAX; i++)
-        expire(node, &r->rounds[i].ops, UINT64_MAX, err); /* the answer finds none */
+        expire(node, &r->rounds[i].ops, UINT64_MAX, err); /* leaves the round empty */
     expire(node, &r->applying, UINT64_MAX, err);
     expire(node, &r->behind, UINT64_MAX, err);
     expire(node, &r->counting, UINT64_MAX, err);

@@ -17,8 +17,7 @@ static bool key_of_text(const char *text, unsigned char key[RECEIPT_KEY_SIZE])
     return valid;
 }
 
-/* The key stands in the log before the first receipt leaves: whoever copies the directory copies
- * it, too. */
+/* The key is stored before the first receipt is sent, so a copy of the directory includes it. */
 void receipt_load(struct node *node)
 {
     char text[META_TEXT_MAX];

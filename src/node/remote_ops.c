@@ -1,8 +1,8 @@
 /* remote_ops.c - each request becomes an op of this node, whose result is sent back.
  *
- * A request names the term of the leader that it is meant for.  An earlier life of this node may
- * have taken what is meant for a term before its birth: then it is not known that it was not
- * applied, and it must not be applied again.  So such a request is not answered at all. */
+ * A request names the term of the leader that it is meant for.  If that term began before this
+ * process started, an earlier run may have applied the request, and it must not be applied twice.
+ * So such a request is not answered at all. */
 #include "clients.h"
 
 #include "membership.h"
@@ -108,7 +108,7 @@ void remote_on_change(struct node *node, raft_id from, const struct frame *frame
         return;
     struct remote *remote = remote_new(node, from, frame->request, OP_CHANGE, changed);
     remote->op.deadline_ms = node_now(node) + frame->change.timeout_ms;
-    remote->op.local_only = false; /* it may follow the leadership */
+    remote->op.local_only = false; /* may be forwarded to a new leader */
     remote->op.change = &remote->change;
     remote->change = frame->change.change;
     if (frame->change.term == node->term && node->role == RAFT_LEADER)

@@ -2,12 +2,12 @@
  * state.
  *
  * It opens a snapshot, pulls it part by part into the snapshot store, has it verified, and tells
- * the Raft core.  One fetch at a time; after any failure it starts anew a little later, and the
- * store keeps what is here of the very same file (B54, B55).
+ * the Raft core.  One fetch at a time; after any failure it restarts a little later, and the store
+ * keeps the parts already received of the same file (B54, B55).
  *
  * The order of the installation makes a crash harmless: the core agrees; one write of the log
  * erases what the snapshot covers and says that it is to be installed; when that is durable the
- * state store swaps; then the state machine is opened anew.  From the first of these on nothing is
+ * state store swaps; then the state machine is reopened.  From the first of these on nothing is
  * applied or flushed (node->installing): what would be applied next is inside the snapshot.  The
  * old state is read until the swap. */
 #include "snapshots.h"
@@ -24,38 +24,38 @@ enum {
     PART_BYTES = 256 * 1024,  /* asked for at a time, unless configured */
     WINDOW = 8,               /* parts asked for and not yet stored */
     /* in election timeouts: */
-    ASK_TIMEOUTS = 4,         /* before a question is repeated */
-    LOST_TIMEOUTS = 10,       /* without progress: the sender is given up, */
-    LEFT_TIMEOUTS = 4,        /* sooner if another one leads by now */
+    ASK_TIMEOUTS = 4,         /* before a request is retried */
+    LOST_TIMEOUTS = 10,       /* without progress before the fetch restarts */
+    LEFT_TIMEOUTS = 4,        /* the same, if the sender is not the current leader */
     UNWANTED_TIMEOUTS = 10,   /* the leader no longer says that a snapshot is needed */
-    REST_MAX_TIMEOUTS = 8,    /* after a failure: doubled with each, up to this, from */
+    REST_MAX_TIMEOUTS = 8,    /* maximum of the exponential backoff after a failure */
     REST_MIN_MS = 50,
 };
 
 struct fetch {
     enum {
         IDLE,
-        OPENING,    /* the leader was asked which one */
-        BEGINNING,  /* the store looks what of it is here already */
+        OPENING,    /* waiting for the sender to offer a snapshot */
+        BEGINNING,  /* the store checks how much it already has */
         READING,
         VERIFYING,
         SAVING,     /* the log's write, so that a crash ends in the new state or the old one */
         INSTALLING, /* the state store swaps */
     } phase;
     raft_id from;
-    uint32_t turn; /* 0: the leader is asked; it had no room for a copy: each member in turn */
+    uint32_t turn; /* 0: ask the leader; if it lacks space for a copy, each member in turn */
     uint64_t request, file;
     struct snapshot_info info;
-    uint64_t asked_ms;         /* when the last question left */
+    uint64_t asked_ms;         /* when the last request was sent */
     uint64_t moved_ms;         /* when there was progress last */
     uint64_t wanted_ms;        /* when the core last asked for a snapshot */
     uint64_t rest_ms, next_ms; /* after a failure: how long, until when */
     uint64_t begun_ms;
     bool has_configuration;
     struct configuration configuration;
-    uint64_t stored;           /* so many bytes of the file */
+    uint64_t stored;           /* bytes of the file written so far */
     uint64_t damaged;          /* checksum of the last that was found damaged; 0: none */
-    struct slot {              /* the parts behind them */
+    struct slot {              /* the parts that follow */
         uint64_t asked_ms;     /* 0: not yet */
         struct blob *bytes;    /* NULL: not here yet */
     } window[WINDOW];
@@ -79,7 +79,7 @@ static uint32_t part_size(const struct node *node)
     return node->config.snapshot_part > 0 ? node->config.snapshot_part : PART_BYTES;
 }
 
-/* ---- giving up and starting anew */
+/* ---- aborting and restarting */
 
 static void forget_window(struct fetch *fetch)
 {
@@ -103,7 +103,7 @@ static void rest(struct node *node)
     fetch->next_ms = node_now(node) + fetch->rest_ms;
 }
 
-/* Any member's state will do that has what the leader's log goes on from. */
+/* Any member's snapshot will do if the leader's log continues from it. */
 static raft_id choose_sender(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;
@@ -163,7 +163,7 @@ static void submit(struct node *node, struct snapshot_job job)
     node->snapshots->ops->submit(node->snapshots, &fetch->job);
 }
 
-/* A state that the state machine does not take would end this node at every start. */
+/* A state that the state machine rejects would make every later start fail. */
 static enum err try_state(struct state_store *received)
 {
     struct statemachine *sm;
@@ -193,7 +193,7 @@ static void store_next(struct node *node)
                                              .bytes = blob_ref(next) });
 }
 
-/* ---- questions and answers */
+/* ---- requests and replies */
 
 static void ask_part(struct node *node, uint64_t offset, uint64_t size)
 {
@@ -229,11 +229,11 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
         return;
     uint64_t now = node_now(node);
     if (frame->snapshot_open_reply.file == 0) {
-        /* Ask again after `wait`: as if the question had left that much later. */
+        /* Adjust asked_ms so that the retry is due after `wait`. */
         uint64_t late = timeouts(node, ASK_TIMEOUTS);
         uint64_t wait = least(frame->snapshot_open_reply.wait_ms, late);
         fetch->turn += frame->snapshot_open_reply.wait_ms >= SNAPSHOT_NO_ROOM_MS;
-        fetch->moved_ms = now + wait; /* the next one that is asked has its time, too */
+        fetch->moved_ms = now + wait; /* the next sender gets a full timeout */
         fetch->asked_ms = now - (late - wait);
         return;
     }
@@ -261,7 +261,7 @@ void fetch_on_part(struct node *node, raft_id from, const struct frame *frame)
         frame->snapshot_part.file != fetch->file)
         return;
     struct slice bytes = frame->snapshot_part.bytes;
-    if (bytes.size == 0) { /* its sender has dropped it, or has started anew */
+    if (bytes.size == 0) { /* the sender dropped the file or restarted */
         open_anew(node);
         return;
     }
@@ -315,7 +315,7 @@ static void on_written(struct node *node, const struct snapshot_job *job)
     store_next(node);
 }
 
-/* The core agrees, or holds as much already. */
+/* The core accepts the snapshot unless it already has those entries. */
 static void offer_to_core(struct node *node)
 {
     struct fetch *fetch = node->fetch;
@@ -375,7 +375,7 @@ void fetch_done(struct node *node, struct snapshot_job *job)
 
 /* ---- turns */
 
-/* A byte now and then, so that the sender keeps the entries behind the snapshot. */
+/* Requests one byte periodically, so that the sender keeps the entries after the snapshot. */
 static void stay_in_touch(struct node *node, uint64_t now)
 {
     if (now >= node->fetch->asked_ms + timeouts(node, ASK_TIMEOUTS))

@@ -1,9 +1,10 @@
 /* snapshot_serve.c - makes copies of the state and hands them out part by part.
  *
- * A copy has takers: followers and backups.  A follower needs a state that the leader's log goes on
- * from; a backup needs all that was applied when it was asked for.  One copy can serve several.
- * The snapshot store's thread does the work on files.  What followers get is limited by a rate, so
- * that clients hardly notice, and a follower that is silent for too long loses its place. */
+ * A copy has takers: followers and backups.  A follower needs a state that the leader's log
+ * continues from; a backup needs all that was applied when it was asked for.  One copy can serve
+ * several. The snapshot store's thread does the work on files.  Transfers to followers are
+ * rate-limited, so that clients hardly notice, and a follower that is silent for too long loses its
+ * slot. */
 #include "snapshots.h"
 
 #include "configs.h"
@@ -14,15 +15,15 @@
 #include <stdlib.h>
 
 enum {
-    FOLLOWERS_MAX = SNAPSHOT_FILES_MAX - BACKUPS_MAX, /* at a time; others are told: later */
-    TAKERS_MAX = FOLLOWERS_MAX + BACKUPS_MAX, /* followers' places come first */
-    FOLLOWER_PARTS_MAX = 16, /* that one has asked for; more are ignored, and asked for again */
+    FOLLOWERS_MAX = SNAPSHOT_FILES_MAX - BACKUPS_MAX, /* at a time; others must retry later */
+    TAKERS_MAX = FOLLOWERS_MAX + BACKUPS_MAX, /* followers' slots come first */
+    FOLLOWER_PARTS_MAX = 16, /* outstanding per follower; more are ignored and must be retried */
     PARTS_MAX = FOLLOWERS_MAX * FOLLOWER_PARTS_MAX + 2 * BACKUPS_MAX,
-    BURST_US = 125 * 1000,   /* the rate is kept over so long */
-    IDLE_TIMEOUTS = 20,      /* election timeouts without a question: the follower is gone */
+    BURST_US = 125 * 1000,   /* burst window of the rate limit */
+    IDLE_TIMEOUTS = 20,      /* election timeouts without a request: the follower is gone */
     SLOW_BYTES_PER_MS = 1024 * 1024 / 1000, /* a backup that is read at a lower rate, on average, */
     SLOW_AFTER_MS = 10 * 1000,              /* for this long gives way to another */
-    COPY_PAUSE = 3, /* the next copy for followers waits so many times as long as the last one took */
+    COPY_PAUSE = 3, /* pause between copies for followers, as a multiple of the last one's time */
 };
 
 struct copy {
@@ -35,14 +36,14 @@ struct copy {
 };
 
 struct taker {
-    uint64_t number; /* 0: the place is free.  Never used again: late parts are not for the next */
+    uint64_t number; /* 0: free slot.  Never reused, so late parts cannot reach the next taker */
     raft_id follower;         /* 0: it is a backup */
     struct op *op;            /* a backup's, until it is completed */
-    struct copy *copy; /* NULL: a backup that waits until its data is written, or for a place */
+    struct copy *copy; /* NULL: a backup waiting for a flush or a copy slot */
     bool opening;             /* waits for its copy */
     raft_index applied;       /* by the follower; or that must be in the backup */
     uint64_t request, heard_ms, begun_ms;
-    bool whole;               /* the last part has left */
+    bool whole;               /* the last part was sent */
     uint64_t read;            /* by the backup's client, in bytes */
 };
 
@@ -60,11 +61,10 @@ struct server {
     struct taker takers[TAKERS_MAX];
     struct part parts[PARTS_MAX];
     uint32_t turn;            /* the part that is looked at first */
-    uint64_t next_us; /* a follower's next part may be read then; may lie up to BURST_US back */
+    uint64_t next_us; /* earliest time to read a follower's next part; up to BURST_US in the past */
     uint64_t sweep_ms;
-    uint64_t next_copy_ms; /* whoever calls each copy damaged must not keep the disk busy */
-    uint64_t no_room_ms; /* when the last copy failed because the disk had no room for it; 0: it did
-                            not */
+    uint64_t next_copy_ms; /* a follower that rejects every copy must not keep the disk busy */
+    uint64_t no_room_ms; /* when the last copy failed for lack of disk space; 0: it did not */
 };
 
 void serve_start(struct node *node)
@@ -108,7 +108,7 @@ static void say_gone(struct node *node, raft_id to, uint64_t request, uint64_t f
 
 /* ---- takers */
 
-/* follower 0: a free place. */
+/* follower 0: a free slot. */
 static struct taker *find_follower(struct server *s, raft_id follower)
 {
     for (int i = 0; i < FOLLOWERS_MAX; i++)
@@ -117,7 +117,7 @@ static struct taker *find_follower(struct server *s, raft_id follower)
     return NULL;
 }
 
-/* number 0: a free place. */
+/* number 0: a free slot. */
 static struct taker *find_backup(struct server *s, uint64_t number)
 {
     for (int i = FOLLOWERS_MAX; i < TAKERS_MAX; i++)
@@ -154,7 +154,7 @@ static void drop_backup(struct node *node, struct taker *taker)
     *taker = (struct taker){ 0 };
     if (copy == NULL)
         return;
-    copy->used_ms = 0; /* if a part is still being read, it goes with the next sweep */
+    copy->used_ms = 0; /* if a part is still being read, the next sweep drops the copy */
     drop_if_unused(node, copy);
 }
 
@@ -164,7 +164,7 @@ static void complete(struct node *node, struct op *op, enum err err)
     node->complete(node, op);
 }
 
-/* The end of its op; if that is an error, of the backup, too. */
+/* Completes the backup's op.  An error also ends the backup. */
 static void end_backup(struct node *node, struct taker *taker, enum err err)
 {
     struct op *op = taker->op;
@@ -198,7 +198,7 @@ static void make(struct node *node, struct copy *copy)
     node->snapshots->ops->submit(node->snapshots, &copy->job);
 }
 
-/* For a follower a copy is of use as long as the log goes on where it ends. */
+/* A follower can use a copy as long as the log continues from its index. */
 static bool suits(const struct node *node, const struct copy *copy, const struct taker *taker)
 {
     bool ready = copy->state == COPY_READY;
@@ -219,7 +219,7 @@ static bool is_written(const struct node *node, const struct taker *taker)
     return durable >= taker->applied && (durable > 0 || !statemachine_unsaved(node->sm));
 }
 
-/* One that is there, or under way, or a new one.  False: there can be none now. */
+/* Picks a ready copy or one in progress, or starts a new one.  False: not possible now. */
 static bool choose_copy(struct node *node, struct taker *taker)
 {
     struct copy *copies = node->server->copies, *chosen = NULL, *place = NULL;
@@ -231,7 +231,7 @@ static bool choose_copy(struct node *node, struct taker *taker)
     }
     if (chosen == NULL) {
         for (int i = 0; i < SNAPSHOT_FILES_MAX; i++)
-            drop_if_unused(node, &copies[i]); /* the next question finds its place free */
+            drop_if_unused(node, &copies[i]); /* frees a slot for the next request */
         bool paused = taker->follower != 0 && node_now(node) < node->server->next_copy_ms;
         if (place == NULL || paused || !is_written(node, taker) || node->installing)
             return false;
@@ -325,7 +325,7 @@ void serve_on_read(struct node *node, raft_id from, const struct frame *frame)
     node_wake(node);
 }
 
-/* Another client waits for its place. */
+/* Evicts a slow backup, because another client needs its slot. */
 static void end_slow_backup(struct node *node)
 {
     for (int i = FOLLOWERS_MAX; i < TAKERS_MAX; i++) {
@@ -361,7 +361,7 @@ static void begin_backup(struct node *node, struct op *op)
 
 /* ---- parts */
 
-/* In turns; a backup does not count against the rate. */
+/* Round-robin; a backup does not count against the rate. */
 static void read_parts(struct node *node)
 {
     struct server *s = node->server;
@@ -528,7 +528,7 @@ void serve_done(struct node *node, struct snapshot_job *job)
 
 /* ---- turns */
 
-/* It has caught up, was removed (then it must not keep a place for the whole timeout), or is
+/* It has caught up, was removed (then it must not keep a slot for the whole timeout), or is
  * silent. */
 static bool is_gone(const struct node *node, const struct taker *taker, uint64_t now)
 {
@@ -609,7 +609,7 @@ raft_index serve_oldest(const struct node *node, uint64_t *size)
     return oldest;
 }
 
-/* ---- the end */
+/* ---- shutdown */
 
 void serve_refuse_waiting(struct node *node)
 {
@@ -623,7 +623,7 @@ void serve_end(struct node *node)
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++) {
         blob_unref(node->server->copies[i].configuration);
         node->server->copies[i] =
-            (struct copy){ 0 }; /* the store has gone: nothing is dropped there */
+            (struct copy){ 0 }; /* the store is already closed */
     }
     serve_refuse_waiting(node);
     free(node->server);

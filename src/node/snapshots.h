@@ -19,7 +19,7 @@ void serve_backup(struct node *node, struct op *op); /* OP_COPY, OP_COPY_READ, O
 void serve_refuse_waiting(struct node *node); /* ends backups that wait for something */
 
 bool serve_waits_for_flush(const struct node *node);
-/* For a copy that a follower has asked for of late. */
+/* Whether a recent copy for a follower failed for lack of space. */
 bool serve_lacks_room(const struct node *node);
 /* The index of the oldest snapshot that a follower fetches, and its size; UINT64_MAX: none does. */
 raft_index serve_oldest(const struct node *node, uint64_t *size);
@@ -37,7 +37,7 @@ void fetch_on_part(struct node *node, raft_id from, const struct frame *frame);
 
 /* True, once: the state store is to install what was fetched. */
 bool fetch_begins_install(struct node *node);
-void fetch_installed(struct node *node); /* it has: opens the state machine anew */
+void fetch_installed(struct node *node); /* after the install: reopens the state machine */
 
 void fetch_status(const struct node *node, struct node_status *out);
 raft_id fetch_sender(const struct node *node); /* 0: nothing is being fetched */

@@ -1,8 +1,8 @@
-/* space.c - judges whether there is room for what clients write, before it is too late.
+/* space.c - refuses client writes before the storage fills up.
  *
- * Two marks.  At the first, client writes are refused; deletes, votes and what is under way go on.
- * At the second nothing more enters the log, or its writer would wait for room and no vote could be
- * stored. */
+ * There are two thresholds.  At the first, client writes are refused; deletes, votes and writes in
+ * flight continue.  At the second, no more data enters the log, or its writer would block and no
+ * vote could be stored. */
 #include "space.h"
 
 #include "configs.h"
@@ -15,11 +15,11 @@
 enum {
     CHECK_MS = 1000,
     CHECK_BYTES = 256 * 1024,
-    CALM_MS = 5000, /* the alarm ends after so long without a lack of room */
+    CALM_MS = 5000, /* the alarm clears after this long with enough space */
     PAGE_BYTES = 4096,
     FLUSH_BYTES_MIN = 4 * 1024 * 1024,
-    HISTORY_PART = 8,                     /* of all room, at most, is for the history, */
-    HISTORY_ROOM_MIN = 512 * 1024 * 1024, /* and with less room there is none: it could take the last */
+    HISTORY_PART = 8,                     /* the history uses at most 1/HISTORY_PART of capacity */
+    HISTORY_ROOM_MIN = 512 * 1024 * 1024, /* below this capacity no history is stored */
     /* LMDB writes a transaction of more pages in several pieces. */
     FLUSH_BYTES_MAX = 400 * 1024 * 1024,
     /* Pages that a small write takes while those that it replaces are kept. */
@@ -30,20 +30,20 @@ struct space {
     bool full;                /* client writes are refused, all but deletes */
     bool members_full;        /* on the leader: too few members could store a client's write */
     bool at_quota;
-    raft_id give_way_to;      /* a member that has room shall lead; 0: none */
+    raft_id give_way_to;      /* a member with free space to transfer leadership to; 0: none */
     uint64_t handover_ms;     /* a full leader does not give way before this */
-    bool alarm;               /* what operators see: it does not come and go with every flush */
+    bool alarm;               /* shown to operators; does not flap with each flush */
     uint64_t calm_ms;
     bool pinned;              /* a process reads a state whose pages would be free otherwise */
     long pinned_by;           /* ...and was the reason when it was full last */
-    long logged;              /* the same, as it stands in the log */
-    uint64_t unchecked_bytes; /* taken since the last look */
+    long logged;              /* the pinned_by that was last logged */
+    uint64_t unchecked_bytes; /* accepted since the last check */
     uint64_t state_bytes;     /* pages in use in the state store */
     uint64_t flush_bytes;     /* the state is flushed before that needs more */
     struct space_look look;
 };
 
-/* Of pages in use, not of the file, which never shrinks: so deletes end it. */
+/* Counts pages in use, not the file size, which never shrinks; so deletes free up quota. */
 static void check_quota(struct node *node, uint64_t used)
 {
     uint64_t quota = node->config.quota;
@@ -126,8 +126,8 @@ static bool has_room(struct node *node, raft_id id)
                2 * (node->space->unchecked_bytes + log_writer_bytes_behind(node, peer->room.index));
 }
 
-/* Members that can take a write, without this one; `best`: the one that has most of the log.  Where
- * too few answer, it is no lack of room. */
+/* Counts the other voters with space for a write; `best` has the longest log.  Too few responding
+ * members does not count as a lack of space. */
 static void look_at_members(struct node *node)
 {
     struct space *space = node->space;
@@ -156,7 +156,7 @@ static void look_at_members(struct node *node)
     space->give_way_to = best->id;
 }
 
-/* ---- looking */
+/* ---- space checks */
 
 /* What a flush of the applied state needs, in memory as well as in the map: a page for each row, or
  * all pages that there are, and twice the rows themselves; the history takes new pages only. */
@@ -181,9 +181,8 @@ static void limit_history(struct node *node, const struct state_stats *state)
     statemachine_keep_history(node->sm, bytes, node->config.history_age_ms);
 }
 
-/* What is on its way to the stores must fit too.  What is pending can take its size twice: the
- * pages that a flush replaces are free only after the next one.  The same holds of what is being
- * judged now. */
+/* Data in flight to the stores must fit too.  Pending data counts twice, because the pages that a
+ * flush replaces are freed only after the next one.  So does the write being checked. */
 static void check(struct node *node)
 {
     struct space *space = node->space;
@@ -225,7 +224,7 @@ static void check(struct node *node)
     };
 }
 
-/* Looked at by bytes too: a fast disk takes hundreds of MiB between two looks by time. */
+/* Also checks by volume: a fast disk can write hundreds of MiB between two timed checks. */
 static void take(struct node *node, uint64_t bytes)
 {
     node->space->unchecked_bytes += bytes + (node->space->pinned ? PINNED_WRITE_BYTES : 0);

@@ -1,8 +1,8 @@
 /* stamp.c - the time that a leader writes into its entries, by which tokens and leases are counted.
  *
- * It begins with the wall clock.  While the node leads, the time goes on steadily, and follows a wall
- * clock that is set by at most a tenth of the time that passes: a clock that is wrong for a moment
- * neither ends a token early nor lets one live on. */
+ * It begins with the wall clock.  While the node leads, it advances steadily, and slews toward the
+ * wall clock by at most a tenth of the elapsed time: a clock that is wrong for a moment neither
+ * ends a token early nor extends one. */
 #include "stamp.h"
 
 enum { SLOWNESS = 10, ADJUST_MS = 1000 };

@@ -1,5 +1,5 @@
-/* status.h - completes operations with what their submitters also want to know: node_status,
- * node_stats and the like in holdfast/node.h. */
+/* status.h - completes operations and fills in their optional outputs: node_status, node_stats and
+ * the like in holdfast/node.h. */
 #ifndef NODE_STATUS_H
 #define NODE_STATUS_H
 

@@ -1,8 +1,9 @@
 /* watches.c - see watches.h.
  *
- * Watches on the same range share a *topic*.  When a key in the range changes, the topic leaves the index as a whole and
- * notes where the news begins, so a change costs as much for one watch as for ten thousand.  Its watches are answered one
- * after the other, WORK_PER_TURN at a time; each is submitted again for what follows. */
+ * Watches on the same range share a *topic*.  When a key in the range changes, the topic leaves the
+ * index as a whole and records the position of that change, so a change costs as much for one watch
+ * as for ten thousand.  Its watches are answered one after the other, WORK_PER_TURN at a time; each
+ * is submitted again for what follows. */
 #include "watches.h"
 
 #include "access.h"
@@ -11,33 +12,33 @@
 #include <stdlib.h>
 
 enum {
-    SWEEP_MS = 200,             /* how exactly deadlines are kept: a scan of all watches */
+    SWEEP_MS = 200,             /* deadline resolution; a sweep scans all watches */
     SWEPT_PER_MS = 1000,        /* a sweep that is asked for waits 1 ms for this many watches */
     CUT_OFF_MS = 3000,          /* without a leader: longer than an election takes */
     WORK_PER_TURN = 32 * 1024,  /* changes looked at */
     SENT_PER_WORK = 32,         /* bytes that take as long to send as a change takes to look at */
     FIRST_CHANGE = 2,           /* revision 1 is the empty store */
-    WORK_ANSWER = 64,           /* answering a watch is as much work as looking at so many */
+    WORK_ANSWER = 64,           /* cost of completing a watch, in changes examined */
 };
 
 struct topic {
     struct range_node range; /* first: the index knows only this */
     struct watch_list watches;
     bool has_news;
-    struct change_position news; /* the first since it was in the index */
-    TAILQ_ENTRY(topic) link;     /* of `topics`, if it has */
+    struct change_position news; /* the first change since it entered the index */
+    TAILQ_ENTRY(topic) link;     /* in `topics`, if has_news */
     unsigned char bytes[];       /* of the bounds */
 };
 
 struct watches {
-    struct ranges quiet;                  /* topics without news */
-    TAILQ_HEAD(topic_list, topic) topics; /* with news */
-    struct watch_list behind;             /* watches that read on, in no topic */
+    struct ranges quiet;                  /* topics without new changes */
+    TAILQ_HEAD(topic_list, topic) topics; /* with new changes */
+    struct watch_list behind;             /* watches catching up, in no topic */
     struct op_list ops;                   /* of all watches */
     uint32_t n;
     uint64_t sweep_ms;
     uint64_t cut_off_ms; /* when watches end, unless there is a leader by then */
-    uint64_t auth_version; /* of roles and tokens when all were judged last */
+    uint64_t auth_version; /* at the last permission check of all watches */
 };
 
 void watches_start(struct node *node)
@@ -73,7 +74,7 @@ static struct topic *topic_of(struct watches *all, const struct kv_watch *watch)
     return topic;
 }
 
-/* It has seen everything. */
+/* Parks a watch that has caught up. */
 static void park(struct watches *all, struct kv_watch *watch)
 {
     struct topic *topic = watch->topic = topic_of(all, watch);
@@ -123,7 +124,7 @@ static void done(struct node *node, struct kv_watch *watch, enum err err)
     node->complete(node, op);
 }
 
-/* ---- reading on */
+/* ---- catching up */
 
 static bool concerns(const struct kv_watch *watch, struct slice part, uint64_t *work)
 {
@@ -220,7 +221,7 @@ void watches_run(struct node *node)
         node_wake(node);
 }
 
-/* ---- news */
+/* ---- events */
 
 void watches_submit(struct node *node, struct op *op)
 {
@@ -278,7 +279,7 @@ static bool has_news(const struct kv_watch *watch)
     return topic != NULL && topic->has_news;
 }
 
-/* Its time is over: it gets nothing, but learns how far that is true. */
+/* Completes a watch without changes.  A parked watch advances past the current revision. */
 static void expire(struct node *node, struct kv_watch *watch, enum err err)
 {
     uint64_t revision = statemachine_revision(node->sm);
@@ -293,7 +294,7 @@ static void expire(struct node *node, struct kv_watch *watch, enum err err)
 static void look_at(struct node *node, struct op *op, uint64_t now_ms, bool judge)
 {
     bool hurried = atomic_load_explicit(&op->hurried, memory_order_relaxed);
-    /* No version tells of root tokens. */
+    /* auth_version does not cover root tokens. */
     enum err err = judge || op->who.kind == WHO_ROOT ? access_read(node, op) : OK;
     if (err != OK)
         expire(node, op->watch, err);

@@ -1,6 +1,7 @@
-/* writes.c - a write is done when the entry at its index is applied: with its own term it was
- * applied, with another it certainly never will be.  Until then its fate is unknown, and a deadline
- * that passes says so (B48).  What is certainly not applied is tried again until its deadline. */
+/* writes.c - a write completes when the entry at its index is applied.  If that entry has the
+ * write's term, the write was applied; otherwise it never will be.  Until then its outcome is
+ * unknown, and a timeout reports that (B48).  A write that was certainly not applied is retried
+ * until its deadline. */
 #include "clients.h"
 
 #include "access.h"
@@ -14,7 +15,7 @@
 enum {
     WIDE_KEYS = 1000,       /* a write that deletes more by prefix, or compares them, is wide, */
     WIDE_BYTES = 64 * 1024, /* or one whose gets and lists return more */
-    WIDE_PAUSE = 3, /* the next wide write waits so many times as long as the last one took */
+    WIDE_PAUSE = 3, /* pause between wide writes, as a multiple of the last one's time */
 };
 
 /* op->node_a, op->node_b: index and term, once proposed; leader and request, once forwarded. */
@@ -101,7 +102,7 @@ static void add_size(void *bytes, const struct kv_item *item)
     *(size_t *)bytes += kv_items_size(item);
 }
 
-/* Bytes that a get or a list returns, by what the keys hold now. */
+/* Bytes that a get or a list would return in the current state. */
 static size_t returned_by(struct node *node, const struct kv_op *op)
 {
     struct list_query query = query_of(op);
@@ -114,8 +115,8 @@ static size_t returned_by(struct node *node, const struct kv_op *op)
     return read && (!list.more || list.count == query.limit) ? bytes : WIDE_BYTES + 1; /* or it was much work */
 }
 
-/* True: its gets and lists return more than WIDE_BYTES, by what the keys hold now, or what the batch itself may set
- * before. */
+/* True: its gets and lists return more than WIDE_BYTES, by what the keys hold now, or what the
+ * batch itself may set before. */
 static bool returns_much(struct node *node, const struct command *batch)
 {
     size_t bytes = 0, largest = 0, all = 0;
@@ -157,7 +158,7 @@ static bool wide_is_due(const struct node *node)
 
 /* ---- submitting */
 
-/* Also what takes a permission away, which must not wait for room. */
+/* Also true for revoking permissions, which must work when the storage is full. */
 static bool only_deletes(const struct command *command)
 {
     struct auth_edit edit;
@@ -244,8 +245,8 @@ static uint32_t take_batch(struct op_list *from, uint32_t max, struct op_list *b
     return n;
 }
 
-/* Behind those with a lower index.  Ops of an earlier leadership may have higher ones: their
- * entries were erased. */
+/* Inserts in index order.  Ops of an earlier leadership may have higher ones: their entries were
+ * erased. */
 static void insert_proposed(struct op_list *list, struct op *op)
 {
     struct op *before = TAILQ_LAST(list, op_list);
@@ -293,8 +294,8 @@ static void propose(struct node *node)
     }
 }
 
-/* Once the command has left it is never sent again, unless it has an idempotency key (RULE: reads
- * and retries): if there is no answer, its fate is unknown. */
+/* A forwarded command is never sent again, unless it has an idempotency key (RULE: reads and
+ * retries): if there is no answer, its outcome is unknown. */
 static void forward(struct node *node, struct op *op)
 {
     op->node_a = node->leader;
@@ -366,8 +367,8 @@ bool writes_are_proposed(const struct node *node)
 
 /* ---- the end of a write */
 
-/* Not at once: the next turn's rhythm keeps two nodes that disagree about the leader from sending a
- * write to and fro. */
+/* Retries in a later turn, so that two nodes that disagree about the leader do not bounce a write
+ * back and forth. */
 static void retry(struct node *node, struct op *op)
 {
     if (node->stopping || node->removed || op->local_only)
@@ -378,7 +379,7 @@ static void retry(struct node *node, struct op *op)
 
 static void answer(struct node *node, struct op *op, const struct command_result *result)
 {
-    if (node_is_doubted(node)) { /* the result may be another one elsewhere */
+    if (node_is_doubted(node)) { /* other nodes may have a different result */
         done(node, op, ERR_STATE_DIFFERS, OUTCOME_UNKNOWN);
         return;
     }
@@ -474,7 +475,7 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
 
 /* A write with an idempotency key is sent again to the next leader.  Its client sent it once, and
  * may acknowledge the key as soon as it has the answer.  So the first copy must not enter the log
- * behind the second: a leader proposes a forwarded copy in the term that it names, or never. */
+ * after the second: a leader proposes a forwarded copy in the term that it names, or never. */
 static void resend_repeatable(struct node *node)
 {
     struct writes *w = node->writes;
@@ -524,7 +525,7 @@ void writes_new_leader(struct node *node)
 
 /* ---- giving up */
 
-/* What has not been proposed or sent is certainly not applied; the fate of the others is
+/* What has not been proposed or sent is certainly not applied; the outcome of the others is
  * unknown. */
 static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enum outcome outcome)
 {
