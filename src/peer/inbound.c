@@ -107,7 +107,7 @@ static bool on_input(void *arg, struct evbuffer *input)
     bool wrong = false;
     while ((body = next_body(stream, input, &wrong)) != NULL)
         if (body_take(stream->side, body, &stream->sender, &from, why) != VERDICT_ACCEPTED)
-            return false; /* the peer's next greeting is told why */
+            return false; /* the peer's next greeting gets the reason */
     /* One answer for all pings of this turn: any byte tells the peer that this node is alive. */
     if (stream->pinged && !wrong)
         http_tunnel_write(stream->tunnel, slice_of("", 1));
@@ -123,8 +123,8 @@ static void on_lost(void *arg)
     free(stream);
 }
 
-/* A node has one stream for each lane, and perhaps old ones that nobody has closed yet.  Of too many,
- * the one that holds most has to go: of equals the oldest. */
+/* A node has one stream per lane, and perhaps stale ones.  At the limit, close the one that buffers
+ * the most; on a tie, the oldest. */
 static void make_room(struct side *side, raft_id from)
 {
     struct stream *stream, *largest = NULL;
@@ -140,8 +140,8 @@ static void make_room(struct side *side, raft_id from)
         http_tunnel_close(largest->tunnel);
 }
 
-/* A certificate must name the host of the address that the sender says it has, and also the one that
- * this node knows it by: no member can pass for another one. */
+/* A certificate must name the host of the address that the sender says it has, and also the one
+ * that this node knows it by: no member can pass for another one. */
 static bool is_named(const struct peer_table *peers, struct http_request *request,
                      const struct sender *sender, const struct blob *body)
 {

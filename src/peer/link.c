@@ -1,9 +1,9 @@
 /* link.c - see link.h.
  *
  * The first request greets the peer with an envelope.  If the peer accepts, HTTP ends there (101)
- * and the connection carries bodies, each behind its size.  No frame leaves before that, so frames
- * queued when a connection fails or is refused have certainly not left.  A size of 0 is a ping; a
- * peer that leaves several unanswered is given up.
+ * and the connection carries bodies, each prefixed with its size.  No frame leaves before that, so
+ * frames queued when a connection fails or is refused have certainly not left.  A size of 0 is a
+ * ping; a peer that leaves several unanswered is given up.
  *
  * When certificates or keys have changed, the connection is replaced: it ends once all that was
  * written has reached the peer, and frames wait meanwhile.  So none is lost.
@@ -260,7 +260,7 @@ static const char *header_of(const char *head, const char *name, char out[32])
     return out;
 }
 
-/* False: it is not whole yet.  Status 0: it is none. */
+/* False: the response is incomplete.  Status 0: it is invalid. */
 static bool read_response(struct evbuffer *in, struct response *response)
 {
     char head[RESPONSE_HEADERS_MAX + 1], value[32];
