@@ -107,8 +107,8 @@ static void append_members(struct raft *r, const struct raft_members *members)
 }
 
 /* All first members have voted for this server, with empty logs, and their votes named their data
- * directories.  From this entry on only these directories count as the members, and the log may hold what all of
- * them understand. */
+ * directories.  From this entry on only these directories count as the members, and the log may
+ * hold what all of them understand. */
 void change_begin_cluster(struct raft *r)
 {
     struct raft_members born = r->members;
@@ -147,7 +147,8 @@ enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
         return RAFT_BUSY;
     if (!members_differ(&r->members, &new) || !enter_joint(&r->members, &new, &next))
         return RAFT_INVALID;
-    if (!members_are_valid(&next)) /* a leaving voter has no life yet: it must leave before the level rises */
+    if (!members_are_valid(&next)) /* a leaving voter has no life yet: it must leave before the
+                                    * level rises */
         return RAFT_BUSY;
     /* The same voters have the same majorities, so one entry is enough to change learners or
      * lives. */
@@ -160,8 +161,8 @@ enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
 }
 
 /* "the leader steps down (returns to follower state) once it has committed the C_new log entry",
- * §6.  It tells the members that the entry is committed, and asks one of them to stand at once, so
- * that they need not wait for an election timeout (thesis 3.10). */
+ * §6.  It tells the members that the entry is committed, and asks one of them to campaign at once,
+ * so that they need not wait for an election timeout (thesis 3.10). */
 static void step_down_removed(struct raft *r)
 {
     heartbeat_all(r);

@@ -2,10 +2,11 @@
  * to a leader that is alive (thesis 4.2.3). */
 #include "raft_state.h"
 
-/* Learners and servers that are not members never stand.  In a joint configuration "any server
+/* Learners and servers that are not members never campaign.  In a joint configuration "any server
  * from either configuration may serve as leader", §6.  A server that is being removed may be the
  * only one that holds the entry which removes it.  Then no other server can be elected, so it
- * stands, without a vote of its own, until that entry is committed (thesis 4.2.2, figure 4.6). */
+ * campaigns, without a vote of its own, until that entry is committed (thesis 4.2.2, figure
+ * 4.6). */
 bool may_campaign(const struct raft *r)
 {
     bool may = place_votes(r, r->self) || members_leaving(r);

@@ -124,8 +124,8 @@ void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_ent
     }
     store(r, msg, entries);
     raft_index last_new = msg->append.prev + msg->append.n;
-    /* 5: "set commitIndex = min(leaderCommit, index of last new entry)": entries behind it may
-     * still be another leader's. */
+    /* 5: "set commitIndex = min(leaderCommit, index of last new entry)": entries after it may still
+     * be another leader's. */
     raft_commit_to(r, msg->append.commit < last_new ? msg->append.commit : last_new);
     commit_as_told(r);
     struct raft_msg *reply = raft_message(r, RAFT_APPEND_REPLY, msg->from);

@@ -57,10 +57,10 @@ void lease_answered(struct raft *r, uint32_t place, const struct raft_msg *reply
         p->loyal_until = p->asked + without_margin(promised);
 }
 
-/* There is no lease before the first commit of the term: until then the commit index may lag
- * behind what an earlier leader has answered (thesis 6.4).  Nor after this leader asked another
- * server to stand, because voters may elect that one in spite of their promises: "a leader should
- * expire its lease before transferring leadership". */
+/* There is no lease before the first commit of the term: until then the commit index may lag behind
+ * what an earlier leader has answered (thesis 6.4).  Nor after this leader asked another server to
+ * campaign, because voters may elect that one in spite of their promises: "a leader should expire
+ * its lease before transferring leadership". */
 raft_msec raft_lease(const struct raft *r)
 {
     if (r->role != RAFT_LEADER || !read_knows_commit(r) || r->handed_over)

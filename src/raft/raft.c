@@ -170,15 +170,15 @@ static enum raft_status dispatch(struct raft *r, const struct raft_event *event)
 
 /* What a message waits for, in the only place that decides it.
  *
- * A reply promises what this step, or any before it, has changed: it waits for the newest write.
- * That a later write may have erased what an acknowledgement speaks of is no matter: it speaks of
- * a past that was durable and in order, as a late message on the network does.
+ * A reply promises what this step, or any before it, has changed: it waits for the newest write. A
+ * later write may have erased the acknowledged entries.  That is safe: the reply describes a past
+ * durable state, like a message that the network delayed.
  *
- * A request promises a term (and a candidate its own vote) but nothing about entries: appends
- * leave while this disk is still writing the same entries (thesis 10.2.1).  A heartbeat's reply
- * is the like.  A candidate's request does speak of its last entry; but it was made in the step
+ * A request promises a term (and a candidate its own vote) but nothing about entries: appends leave
+ * while this disk is still writing the same entries (thesis 10.2.1).  The same holds for a
+ * heartbeat reply.  A candidate's request does name its last entry; but it was made in the step
  * that saved the vote, and writes are done in order of their tickets, so when the vote is durable
- * every entry it can speak of is. */
+ * every entry it can name is too. */
 static raft_ticket ticket_before(const struct raft *r, const struct raft_msg *msg)
 {
     switch (msg->type) {

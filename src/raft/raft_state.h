@@ -15,11 +15,12 @@
 
 /* Terms and indices above this are refused, so that none ever wraps. */
 #define RAFT_NUMBER_MAX (UINT64_MAX >> 2)
-/* What peers say raises the term by at most so much in one election timeout (role.c: follow_term). */
+/* The most that peers can raise the term in one election timeout (role.c: follow_term). */
 #define RAFT_TERM_LEAP_MAX (UINT64_C(1) << 20)
 
 enum {
-    APPENDS_PER_STEP = 1, /* to one follower, or one snapshot offer; more follow with its next answer */
+    APPENDS_PER_STEP = 1, /* to one follower, or one snapshot offer; more follow with its next
+                           * answer */
     PLACES_MAX = 2 * RAFT_MEMBERS_MAX, /* members, and servers that left recently */
     DEPARTED_TIMEOUTS = 3, /* election timeouts for which a removed server still gets the log */
 };
@@ -71,13 +72,15 @@ struct raft {
     raft_id leader;          /* self if and only if role is leader */
     raft_index commit;       /* never falls; <= trail.last */
     raft_index told;         /* the last entry that a leader's heartbeat called committed, */
-    raft_term told_term;     /* and its term.  It stays true even if this log does not reach it yet */
+    raft_term told_term;     /* and its term.  It stays true even if this log does not reach it
+                              * yet */
     bool stalled;            /* this server's disk */
 
     raft_msec now;
     uint64_t random;
     raft_msec election_deadline; /* not of a leader */
-    raft_msec loyal_until;       /* promised to leaders: no vote for another server before; never falls */
+    raft_msec loyal_until;       /* promised to leaders: no vote for another server before; never
+                                  * falls */
 
     /* follower: how fresh the commit index is */
     uint64_t question;           /* asked in every reply until a leader answers it */
@@ -92,13 +95,13 @@ struct raft {
 
     /* leader */
     struct progress progress[PLACES_MAX]; /* own place: match is what is durable here */
-    raft_msec quorum_since; /* start of the leadership or of the configuration in use: the quorum check
-                               assumes that every member answered then */
+    raft_msec quorum_since; /* start of the leadership or of the configuration in use: the quorum
+                             * check assumes that every member answered then */
     raft_msec heartbeat_deadline;
     raft_id transfer_to;         /* 0: no transfer under way */
     bool transfer_sent;
     raft_msec transfer_deadline;
-    bool handed_over;            /* another server was asked to stand in this term: the lease is void */
+    bool handed_over;            /* TimeoutNow was sent in this term: the lease is void */
     uint64_t round;              /* newest read round; never reused, also not in later terms */
     uint32_t reads_head, n_reads;
     struct pending_read reads[RAFT_READS_MAX]; /* ring; rounds rise, those with round 0 last */
@@ -137,11 +140,12 @@ uint64_t members_reached(const struct raft *r, const uint64_t *values);
 raft_index members_latest_index(const struct raft *r); /* of the latest configuration entry */
 void members_init(struct raft *r, const struct raft_boot *boot); /* after the trail and commit */
 void members_append(struct raft *r, raft_index index, const struct raft_members *members);
-void members_truncate(struct raft *r, raft_index first); /* the entries from `first` on are erased */
+void members_truncate(struct raft *r, raft_index first); /* entries from `first` on are erased */
 void members_committed(struct raft *r);                  /* the commit index has grown */
-/* A snapshot up to `last` holds `members`.  keep: the configurations behind it stay. */
+/* A snapshot up to `last` holds `members`.  keep: the configurations after it stay. */
 void members_install(struct raft *r, raft_index last, const struct raft_members *members, bool keep);
-raft_index members_settled(const struct raft *r); /* committed, by what is known of configurations */
+raft_index members_settled(const struct raft *r); /* committed, by what is known of
+                                                   * configurations */
 void members_lead(struct raft *r);            /* a new leader starts with empty progress */
 void members_forget_departed(struct raft *r); /* at each heartbeat */
 

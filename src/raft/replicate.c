@@ -34,7 +34,7 @@ void replicate_probe_again(struct raft *r, uint32_t place)
     send_probe(r, place, false);
 }
 
-/* An empty append behind everything that was sent: its answer tells whether all of it arrived. */
+/* An empty append after everything that was sent: its answer tells whether all of it arrived. */
 void replicate_ask(struct raft *r, uint32_t place)
 {
     append_message(r, place, r->progress[place].next - 1, 0);
@@ -175,7 +175,7 @@ static void on_accepted(struct raft *r, uint32_t place, raft_index match)
         advance_commit(r);
 }
 
-/* Below base the terms of the own log are forgotten, and base itself is where trail_find ends
+/* Below base the terms of the local log are forgotten, and base itself is where trail_find ends
  * whether or not the logs agree there: they cannot if the follower's hint lies before it, or its
  * term there is lower. */
 static bool agree_is_compacted(const struct raft *r, const struct raft_msg *msg, raft_index agree)

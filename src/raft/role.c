@@ -11,7 +11,7 @@ static uint64_t random_next(struct raft *r)
     return z ^ (z >> 31);
 }
 
-/* "Election timeouts are chosen randomly from a fixed interval", §5.2: anew for each wait.  A
+/* "Election timeouts are chosen randomly from a fixed interval", §5.2: again for each wait.  A
  * server that promised its vote to a leader does not vote for itself either.  The promise may
  * outlast the interval if the server ran with a longer timeout before its restart. */
 void election_timer_reset(struct raft *r)
@@ -79,10 +79,10 @@ void become_follower(struct raft *r, raft_term term, raft_id leader)
 /* "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to
  * follower", Figure 2, Rules for Servers, All Servers.
  *
- * A broken member must not use up the terms, after which no server could ever stand again.  So a
- * term that is very far ahead counts only as far as a second member has got, too.  Without one it is
- * approached in leaps, one for each election timeout, and the message is ignored as if it were lost
- * (false). */
+ * A broken member must not use up the terms, after which no server could ever campaign again.  So a
+ * term that is very far ahead counts only as far as a second member has got, too.  Without one it
+ * is approached in leaps, one for each election timeout, and the message is ignored as if it were
+ * lost (false). */
 bool follow_term(struct raft *r, const struct raft_msg *msg, raft_id leader)
 {
     if (r->now >= r->leap_next) {

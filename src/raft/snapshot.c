@@ -52,7 +52,7 @@ void snapshot_if_needed_all(struct raft *r)
         snapshot_if_needed(r, i);
 }
 
-/* A trail that has forgotten terms may begin behind the commit index: then no snapshot reaches its
+/* A trail that has forgotten terms may begin after the commit index: then no snapshot reaches its
  * base yet. */
 void snapshot_offer(struct raft *r, uint32_t place)
 {
@@ -68,7 +68,7 @@ void snapshot_offer(struct raft *r, uint32_t place)
 
 /* The leader has no append for this server.  It may be mistaken: what it takes for lost may have
  * come since.  What is committed here is in the leader's log (§5.4.3); if the entry at base is the
- * leader's, everything up to it is (Log Matching, §5.3).  Nothing is known of what lies behind. */
+ * leader's, everything up to it is (Log Matching, §5.3).  Nothing is known of later entries. */
 void on_snapshot(struct raft *r, const struct raft_msg *msg)
 {
     raft_index base = msg->snapshot.base;
@@ -85,10 +85,10 @@ void on_snapshot(struct raft *r, const struct raft_msg *msg)
 
 /* ---- installing one */
 
-/* A leader has every committed entry.  A snapshot up to the commit index or less brings nothing new,
- * and installing it would undo committed entries (B51).  A snapshot of a later term was not offered
- * by any leader known here.  A log whose terms at `last` are forgotten cannot be compared: it may
- * hold entries behind `last` that this server has acknowledged. */
+/* A leader has every committed entry.  A snapshot up to the commit index or less brings nothing
+ * new, and installing it would undo committed entries (B51).  A snapshot of a later term was not
+ * offered by any leader known here.  A log whose terms at `last` are forgotten cannot be compared:
+ * it may hold entries after `last` that this server has acknowledged. */
 static bool is_installable(const struct raft *r, raft_index last, raft_term last_term)
 {
     return r->role != RAFT_LEADER && last > r->commit && last <= RAFT_NUMBER_MAX && last_term > 0 &&

@@ -18,7 +18,7 @@ uint32_t transfer_most_advanced(const struct raft *r)
 }
 
 /* "The prior leader stops accepting new client requests ... fully updates the target server's log
- * to match its own", thesis 3.10; then it asks the target to stand at once. */
+ * to match its own", thesis 3.10; then it asks the target to campaign at once. */
 void transfer_advance(struct raft *r)
 {
     if (r->transfer_to == 0 || r->transfer_sent)
@@ -61,7 +61,7 @@ void transfer_end(struct raft *r)
     r->transfer_sent = false;
 }
 
-/* The leader asks this server to stand at once.  A candidate of this very term cannot have been
+/* The leader asks this server to campaign at once.  A candidate of this very term cannot have been
  * asked: it would have become a follower. */
 void on_timeout_now(struct raft *r, const struct raft_msg *msg)
 {
