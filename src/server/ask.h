@@ -10,8 +10,9 @@ struct event_base;
 struct evhttp_connection;
 struct tls;
 
-/* A connection for one request.  `tls` may be NULL: a plain one.  `checked`: a certificate must name
- * this host; else ask_is_to says later whether it was the right one.  `key` as for tls_connect. */
+/* A connection for one request.  `tls` may be NULL: a plain one.  `checked`: a certificate must
+ * name this host; else ask_is_to says later whether it was the right one.  `key` as for
+ * tls_connect. */
 struct evhttp_connection *ask_connect(struct event_base *base, struct tls *tls, const char *host,
                                       uint16_t port, bool checked, unsigned key);
 /* Whether the certificate at the other end names the host of `raft_addr`.  True without
@@ -23,7 +24,7 @@ enum { ASK_WHY_MAX = 256 };
 struct ask_answer {
     int status;            /* 0: there was none, for the reason in `why` */
     char why[ASK_WHY_MAX];
-    char *text;            /* the body, with a NUL behind it; the caller frees it */
+    char *text;            /* the NUL-terminated body; the caller frees it */
     size_t size;
 };
 

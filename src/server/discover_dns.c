@@ -1,8 +1,7 @@
-/* discover_dns.c - the addresses behind a name, of DNS alone: what /etc/hosts says is not looked
- * at.
+/* discover_dns.c - resolves a name by DNS only; /etc/hosts is ignored.
  *
- * Where there are A records those count, else AAAA records: a node that is reachable by both has
- * one address here.  Of a target of SRV the first address counts. */
+ * A records take precedence over AAAA records, so a dual-stack node has one address here.  For an
+ * SRV target, the first address is used. */
 #include "discover.h"
 
 #include <holdfast/address.h>

@@ -1,31 +1,29 @@
-/* discover_judge.c - what a node without a data directory does with what it has found.
+/* discover_judge.c - decides whether a node without a data directory bootstraps, joins or waits.
  *
- * A node is *waiting*, or *ready* for a set of raft addresses, or a member for ever (it has a data
- * directory then).  It says which to everybody who asks.
+ * A node is *waiting*, *ready* for a set of raft addresses, or permanently a member (it then has a
+ * data directory).  It reports this state on request.
  *
- *   1. It becomes ready for a set S of N = --expect nodes, itself among them, when two lookups in a
- *      row have shown the same N addresses, and all answer that they wait.  Or when a member says
- * that its cluster began with S and that this node has never come: then DNS does not matter.
- *   2. It begins a cluster with S when it is ready for S, and in a round that began after it became
- * so each other node of S answers that it is ready for S, or a member of a cluster that began with
- * S.
- *   3. If it wants something else than S (another set, or to join), it first stops being ready for
- * S. Then it waits until so many of S, itself counted, say that they are neither ready for S nor
- *      members of it, that the rest is no majority of S.  Only then may it be ready for another
- *      set, or join.
+ *   1. It becomes ready for a set S of N = --expect nodes, itself included, when two consecutive
+ *      lookups return the same N addresses and all of them report that they are waiting.  It also
+ *      does, regardless of DNS, when a member reports that its cluster began with S and that this
+ *      node never started.
+ *   2. It bootstraps with S when it is ready for S and, in a round that began after that, every
+ *      other node of S reports being ready for S or a member of a cluster that began with S.
+ *   3. To switch to another set or to join, it first stops being ready for S.  It then waits until
+ *      enough nodes of S, itself included, report being neither ready for S nor members of it, so
+ *      that the rest is not a majority of S.
  *
- * So no two clusters with a node in common come alive.  The id of a cluster is the hash of its
- * first set, nodes of different ones refuse each other, and each node makes one directory: alive is
- * only a set of which a majority has begun.  Say S and T share the node X.  By 2, X was ready for
- * both, say for S first.  By 3 it heard in between from nodes M, of which each majority of S holds
- * one, that they were not ready for S, after X had stopped.  For S to come alive one of M must
- * begin with it later; for that it must become ready again, and then ask X (2), who is not.  It is
- * X's turn only when X goes back to S, and then the same holds for T.
+ * So two clusters with a node in common never both become live.  A cluster's id is the hash of its
+ * initial set, nodes of different clusters refuse each other, and each node creates one directory.
+ * A set is live only once a majority of it has bootstrapped.  Suppose S and T share node X.  By 2,
+ * X was ready for both, say for S first.  By 3, after X stopped, it heard from a set M that
+ * intersects every majority of S that they were not ready for S.  For S to become live, a node of M
+ * must bootstrap with it later.  That node must become ready again and then ask X (2), which is not
+ * ready.  If X returns to S, the same argument applies to T.
  *
- * A set that nobody can agree on any more (a node of it is gone for good) is left by 3 when DNS
- * shows the next one.  What this cannot tell: a process that is started anew has forgotten what it
- * was ready for.  And two names in DNS, or two views of one, without a common node are two
- * clusters. */
+ * If a set can no longer be agreed on, because one of its nodes is permanently gone, nodes leave it
+ * by 3 when DNS returns the next one.  Limitations: a restarted process forgets what it was ready
+ * for, and two DNS names, or two views of one, without a common node form two clusters. */
 #include "discover.h"
 
 #include <holdfast/wire.h>
@@ -235,7 +233,7 @@ static void remember_contacts(struct discovery *discovery, const struct round *r
     known->n = 0;
     for (uint32_t i = 0; i < round->n && known->n < CONTACTS_MAX; i++) {
         const struct answer *answer = &round->answers[i];
-        /* Who is silent for a round is asked again where it was met. */
+        /* A node that misses a round is retried at its known address. */
         bool silent = answer->kind == ANSWER_NONE && discovery->ready.n + discovery->left.n > 0;
         if (silent || has(&discovery->ready, answer->raft_addr) ||
             has(&discovery->left, answer->raft_addr))

@@ -1,21 +1,20 @@
 /* loop.c - the node on libevent.
  *
  * A turn of the loop is: wait, then serve what became active, the highest priority first.  Peer
- * sockets, the stores' eventfd and the timers have priority 0, client sockets 1, so that a burst
- * of clients cannot hold up heartbeats: after CLIENTS_WITHIN_MS the rest of them waits for another
+ * sockets, the stores' eventfd and the timers have priority 0, client sockets 1, so that a burst of
+ * clients cannot hold up heartbeats: after CLIENTS_WITHIN_MS the rest of them waits for another
  * poll.
  *
- * What one turn brings the node is handled together at its end, by node_run: this is what
- * gathers many writes into one entry batch and many reads into one round.  The end of a turn is
- * an event of the clients' priority: activated by the first handler that calls wake, it stands
- * in the queue behind all client sockets that this turn found ready, and what becomes ready
- * later is found only by the next turn's poll; so it runs after them, and it does run: the queue
- * in front of it is finite.
+ * What one turn brings the node is handled together at its end, by node_run: this is what gathers
+ * many writes into one entry batch and many reads into one round.  The end of a turn is an event of
+ * the clients' priority: activated by the first handler that calls wake, it is queued after all
+ * client sockets that this turn found ready, and what becomes ready later is found only by the next
+ * turn's poll; so it runs after them, and it does run: the queue in front of it is finite.
  *
  * Priority 0 could hold it up: as long as every poll finds a peer socket ready, libevent never
  * comes to priority 1.  Therefore a wake also arms the priority-0 timer for a millisecond ahead;
- * peers can delay the end of a turn by no more than that.  Nor can they hold up clients for
- * long: a peer sends only what its window allows until it is answered, and the answers leave in
+ * peers can delay the end of a turn by no more than that.  Nor can they hold up clients for long: a
+ * peer sends only what its window allows until it is answered, and the answers leave in
  * node_run. */
 #include "loop.h"
 
@@ -31,7 +30,7 @@
 enum {
     TURN_END_WITHIN_MS = 1,
     CLIENTS_WITHIN_MS =
-        10, /* so long clients are served before timers and peers are looked at again */
+        10, /* time spent on clients before timers and peers are polled again */
 };
 
 void loop_event_add_ms(struct event *event, uint64_t after_ms)
@@ -58,9 +57,9 @@ static uint64_t by_timers_clock(uint64_t ms)
     return (clock_monotonic_us() + 1000 * ms - clock_boot_us() + 500) / 1000;
 }
 
-/* The timer is lazy: when the deadline moves away it stays, fires early, and is armed anew;
- * most deadlines move away long before they come.  But not the one that bounds a turn: it moves
- * away with each, and would wake the process once more for every request. */
+/* The timer is lazy: when the deadline moves away it stays, fires early, and is rearmed; most
+ * deadlines move away long before they come.  But not the one that bounds a turn: it moves away
+ * with each, and would wake the process once more for every request. */
 static void arm(struct loop *loop)
 {
     uint64_t now = clock_boot_ms(), deadline = node_deadline(loop->node);

@@ -109,8 +109,8 @@ static bool check_tls(const struct options *out, char *why)
     return true;
 }
 
-/* Checks that involve several options.  Removes the own address from the peers: all nodes can be
- * given the same list. */
+/* Checks that involve several options.  Removes this node's address from the peers: all nodes can
+ * be given the same list. */
 static bool check_together(struct options *out, char *why)
 {
     if (out->heartbeat_ms * 2 > out->election.min_ms)

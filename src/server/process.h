@@ -40,7 +40,7 @@ struct process {
     bool must_discover;                     /* no directory yet: the others are to be found */
     bool stopped_early;                     /* by a signal, before there was a cluster */
     bool must_join;                         /* no directory yet: a member is to be asked */
-    char stored_raft_addr[ADDRESS_MAX + 1]; /* what stands in the directory */
+    char stored_raft_addr[ADDRESS_MAX + 1]; /* as stored in the directory */
     bool may_move;       /* from there: with join or discover, not by a mistyped address */
     unsigned idle_looks; /* how often in a row there was nothing left to do */
 
@@ -87,8 +87,8 @@ char *server_command_again(const struct process *process, const char *join, cons
 /* Warns if this node has a cluster of its own, although its flags name other nodes. */
 void server_tell_alone(const struct process *process);
 
-/* Reads certificates and keys.  False with a sentence in `why`, also if the raft port would be open to
- * everybody without --insecure. */
+/* Reads certificates and keys.  False with a sentence in `why`, also if the raft port would be
+ * unprotected without --insecure. */
 bool server_open_tls(struct process *process, char *why);
 void server_close_tls(struct process *process);
 /* Reads them again: those that have changed, or all of them `now`. */

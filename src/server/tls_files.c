@@ -1,5 +1,5 @@
-/* tls_files.c - the certificates and keys of this node: read at the start, and again when their files
- * change or on SIGHUP. */
+/* tls_files.c - the certificates and keys of this node: read at the start, and again when their
+ * files change or on SIGHUP. */
 #include "process.h"
 
 #include <holdfast/address.h>
@@ -34,7 +34,7 @@ static struct tls *open_peer_tls(const struct options *options, char *why)
     return tls_new(&files, why);
 }
 
-/* Without TLS, whoever reaches the raft port can read, change and destroy everything. */
+/* Without TLS, any host that reaches the raft port can read, change and destroy everything. */
 static bool is_exposed(const struct options *options)
 {
     return !address_is_loopback(options->raft_addr, true) ||
@@ -130,7 +130,7 @@ static void add_text(char *list, size_t size, const char *separator, const char 
     snprintf(list + used, size - used, "%s%s", used > 0 ? separator : "", text);
 }
 
-/* `option` names the files; `out`: what is told about them, or NULL. */
+/* `option` names the files; `out`: receives the outcome, or NULL. */
 static bool reload(struct tls *tls, const char *option, bool now, struct reloaded *out)
 {
     char why[WHY_MAX], text[WHY_MAX + 64];
