@@ -2,10 +2,11 @@
  *
  * A batch changes the stage alone; when all of it has succeeded the stage moves into the open
  * table, else it is dropped.  What cannot fail after it has changed something changes the open
- * table at once.  A batch that is much work takes several calls: the stage keeps what is done so far.
+ * table at once.  A batch that needs a lot of work takes several calls: the stage keeps what is
+ * done so far.
  *
- * Which table a row is in must never show in an answer: when this node flushes is its own
- * affair, and every node must give the same answer to the same entry. */
+ * Which table a row is in must never show in an answer: nodes flush at different times, but every
+ * node must give the same answer to the same entry. */
 #include "statemachine_private.h"
 
 /* ---- operations: OK, why the batch fails (ERR_CONDITION_FAILED, ERR_TOO_LARGE), or what is
@@ -29,8 +30,8 @@ static enum err check_condition(struct batch *batch, const struct kv_op *op, boo
     return holds ? OK : ERR_CONDITION_FAILED;
 }
 
-/* Puts a change on the list while the row that it replaces is still there; NULL: the key does not exist before, or
- * after it. */
+/* Puts a change on the list while the row that it replaces is still there; NULL: the key does not
+ * exist before, or after it. */
 static void list_change(struct statemachine *sm, struct slice key, const struct row *before, const struct row *after)
 {
     struct kv_change change = { .key = key, .existed = before != NULL, .exists = after != NULL };
@@ -72,7 +73,8 @@ static void apply_set(struct statemachine *sm, const struct kv_op *op, const str
     result->version = row.version;
 }
 
-/* A key is deleted in two steps, because its row may be gone when its turn comes: first what follows from the row... */
+/* A key is deleted in two steps, because its row may be gone when its turn comes: first what
+ * follows from the row... */
 static void before_delete(struct statemachine *sm, struct slice key, const struct row *row)
 {
     sm->batch.sum -= digest_item(TABLE_KV, key, row_bytes(row));
@@ -92,7 +94,7 @@ static void delete_key(struct statemachine *sm, struct slice key, struct kv_resu
     result->deleted++;
 }
 
-/* The value is copied: what it stands in may be gone before the result is. */
+/* The value is copied, because the result may outlive its row. */
 static enum err apply_get(struct statemachine *sm, const struct row *row, struct kv_result *result)
 {
     struct batch *batch = &sm->batch;
@@ -118,7 +120,7 @@ static enum err delete_walked(struct statemachine *sm, struct walk *walk, uint64
             break;
         if (++sm->batch.prefix_keys > BATCH_PREFIX_KEYS_MAX)
             return ERR_TOO_LARGE;
-        /* Step on first, by a copy of the key: deleting may free the node that holds it. */
+        /* Advance first, keeping a copy of the key: deleting may free the node that holds it. */
         size_t size = walk->key.size;
         memcpy(key, walk->key.data, size);
         before_delete(sm, walk->key, &walk->row);
@@ -162,7 +164,8 @@ static enum err delete_own(struct statemachine *sm, struct slice prefix, struct 
     return OK;
 }
 
-/* The first range at or behind `from` that an earlier operation of the batch has deleted, or NULL. */
+/* The first range at or after `from` that an earlier operation of the batch has deleted, or
+ * NULL. */
 static const struct kv_op *next_deleted(const struct statemachine *sm, struct slice from)
 {
     const struct kv_op *first = NULL;
@@ -176,8 +179,8 @@ static const struct kv_op *next_deleted(const struct statemachine *sm, struct sl
     return first;
 }
 
-/* Ranges that the batch has deleted before are left out: to walk over 100,000 deleted keys takes nearly as
- * long as to delete them.  Only what the batch itself has set since can live there. */
+/* Ranges that the batch has deleted before are left out: to walk over 100,000 deleted keys takes
+ * nearly as long as to delete them.  Only what the batch itself has set since can live there. */
 static enum err apply_delete_prefix(struct statemachine *sm, const struct kv_op *op,
                                     struct kv_result *result)
 {
@@ -210,7 +213,7 @@ static enum err apply_delete_prefix(struct statemachine *sm, const struct kv_op 
     return err;
 }
 
-/* Stores the sum as text, and answers it. */
+/* Stores the sum as text, and returns it. */
 static enum err apply_add(struct statemachine *sm, const struct kv_op *op, const struct pending_node *probe,
                           struct pending_node *here, const struct row *before, struct kv_result *result)
 {
@@ -237,7 +240,8 @@ static enum err apply_delete_range(struct statemachine *sm, const struct kv_op *
     return err == OK ? delete_range(sm, &range, op->number, result) : err;
 }
 
-/* The set that keeps what `op` wants to keep.  A value is copied, because its row is replaced. */
+/* Fills `op` with the value or lease that it keeps.  A value is copied, since its row is
+ * replaced. */
 static enum err keep_from(struct statemachine *sm, const struct row *row, struct kv_op *op)
 {
     struct kv_result copy = { .value = op->value };
@@ -319,8 +323,8 @@ static void commit_batch(struct statemachine *sm)
     leases_settle(sm);
 }
 
-/* Nothing has to be undone: one operation on one key fails before it changes anything, and many that
- * only set and delete, without a condition, do not fail, unless the store does. */
+/* Nothing has to be undone: one operation on one key fails before it changes anything, and many
+ * that only set and delete, without a condition, do not fail, unless the store does. */
 static bool is_direct(const struct kv_op *ops, uint32_t n)
 {
     if (n == 1)
@@ -332,7 +336,7 @@ static bool is_direct(const struct kv_op *ops, uint32_t n)
     return true;
 }
 
-/* Now it is clear which operations are applied. */
+/* Selects the branch to apply. */
 static void begin_ops(struct batch *batch, const struct command *command, bool otherwise)
 {
     uint32_t behind_then = command->n_if + command->n_then;

@@ -1,15 +1,17 @@
-/* configuration.c - who the members are, as of the applied index; and who were.
+/* configuration.c - the current and former members, as of the applied index.
  *
- * Kept as text in three rows of TABLE_META, so that a snapshot carries it and people can read it:
+ * Kept as text in three rows of TABLE_META, so that a snapshot carries it and operators can read
+ * it:
  *
  *     configuration   42 simple 2
  *                     0123456789abcdef voter,life=5a0c6f1e2b3d4f59 localhost:9001
  *                     89abcdef01234567 learner,replaces=0123456789abcdef localhost:9004
- *     first           the same, as it was at the birth of the cluster
+ *     first           the same, for the initial configuration
  *     removed         76543210fedcba98 ...
  *
- * The first line tells the entry that it came from, whether it is joint (or unborn: before the first
- * entry), and what all members understand (wire.h); that is absent where some are of the first release. */
+ * The first line gives the entry that it came from, whether it is joint (or unborn: before the
+ * first entry), and what all members understand (wire.h); that is absent where some are of the
+ * first release. */
 #include "statemachine_private.h"
 
 #include <holdfast/text.h>
@@ -55,8 +57,8 @@ static void put_row(struct statemachine *sm, const char *row, raft_index index,
     memcpy(pending_put(&sm->open, TABLE_META, slice_text(row), (size_t)size), text, (size_t)size);
 }
 
-/* From here on earlier releases must not read this state: they would take entries of the log for damaged, or
- * for no commands. */
+/* Also raises the format, to lock out earlier releases: they would treat new log entries as corrupt
+ * or invalid. */
 static void put_configuration(struct statemachine *sm)
 {
     if (sm->configuration.members.level > 0 && !sm->configuration.members.unborn) {
@@ -190,7 +192,7 @@ static void remember_removed(struct statemachine *sm, raft_id id)
     sm->removed[sm->n_removed++] = id;
 }
 
-/* Those of `before` who are no members any more. */
+/* Records the members of `before` that have been removed. */
 static void drop_departed(struct statemachine *sm, const struct configuration *before)
 {
     bool any = false;
@@ -250,7 +252,7 @@ void statemachine_bootstrap(struct statemachine *sm, const struct configuration 
     sm->configuration = sm->first = *configuration;
     sm->first.members.unborn = false; /* the first release reads this row too */
     sm->configured = sm->bootstrapped = sm->first_known = true;
-    /* A restored state still tells of the members that it was taken from. */
+    /* A restored state still holds the announcements of its original cluster. */
     for (uint32_t i = sm->n_members; i-- > 0;)
         if (configuration_place(configuration, sm->members[i].id) < 0)
             members_forget(sm, sm->members[i].id);
@@ -258,7 +260,7 @@ void statemachine_bootstrap(struct statemachine *sm, const struct configuration 
     put_row(sm, ROW_FIRST, 0, &sm->first);
 }
 
-/* ---- looking */
+/* ---- queries */
 
 bool statemachine_configuration(const struct statemachine *sm, struct configuration *out,
                                 raft_index *index)

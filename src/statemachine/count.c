@@ -1,15 +1,16 @@
 /* count.c - the number of keys in a range, counted in parts between which entries may be applied.
  *
- * The count goes through the keys in order and remembers how far it has come.  A key behind that place that is
- * created or deleted corrects the number at once; what lies ahead is counted when its turn comes.  So at its end
- * the count is the number of keys at that moment, though it never held a read transaction for long. */
+ * The count goes through the keys in order and remembers its position.  Creating or deleting a key
+ * that it has passed corrects the number at once; what lies ahead is counted when its turn comes.
+ * So at its end the count is the number of keys at that moment, though it never held a read
+ * transaction for long. */
 #include "statemachine_private.h"
 
 static void copy(struct bound *bound, struct slice key)
 {
     bound->size = key.size;
     if (key.size > 0)
-        memmove(bound->key, key.data, key.size); /* it may be its own */
+        memmove(bound->key, key.data, key.size); /* they may overlap */
 }
 
 static struct slice slice_of_bound(const struct bound *bound)

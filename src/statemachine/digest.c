@@ -1,10 +1,9 @@
-/* digest.c - one number for the whole state: what two nodes that have applied the same entries
- * must agree in.
+/* digest.c - one number for the whole state: equal on nodes that have applied the same entries.
  *
  * A sum, modulo 2^64, of a hash of every item, so neither the order of changes nor of a walk
- * matters, and a change costs two hashes.  Revision and number of keys go into what is told.  It
- * finds what was applied differently; what a disk loses or changes afterwards it does not see,
- * unless the whole state is walked. */
+ * matters, and a change costs two hashes.  Revision and number of keys are mixed into the reported
+ * digest.  It detects entries that were applied differently.  Later disk corruption shows only when
+ * the whole state is walked. */
 #include "statemachine_private.h"
 
 uint64_t digest_counts(uint64_t revision, uint64_t keys)

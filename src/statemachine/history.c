@@ -1,9 +1,10 @@
 /* history.c - see history.h.
  *
- * Parts enter at the end, go to the store with the batch that has their entries, and stay in memory behind that while there
- * is room.  So the store has every part that memory has dropped, and a reader goes through the store first, then through
- * memory.  The row `history` of TABLE_META says which revisions the store has; if it does not end at the state's, a
- * program that does not know it has written the state since, and the history is of no use any more. */
+ * Parts enter at the end, go to the store with the batch that has their entries, and stay in memory
+ * afterwards while there is room.  So the store has every part that memory has dropped, and a
+ * reader goes through the store first, then through memory.  The row `history` of TABLE_META says
+ * which revisions the store has; if it does not end at the state's, a release without history has
+ * written the state since, and the history is discarded. */
 #include "statemachine_private.h"
 
 #include <holdfast/limits.h>
@@ -40,7 +41,7 @@ static void drop_first(struct history *history)
     history->n--;
 }
 
-/* What the store has, or is not to get, stays only while there is room. */
+/* Evicts parts that are not waiting for a flush, until the memory limits are met. */
 static void make_room(struct history *history)
 {
     while (history->n > history->n_open + history->n_sealed &&
@@ -133,14 +134,14 @@ static enum err read_head(struct statemachine *sm, uint64_t revision, struct cha
     return changes_read_head(bytes, out) ? OK : ERR_CORRUPT;
 }
 
-/* Moves the beginning behind what is too old or too much. */
+/* Advances the start of the history past revisions beyond the age or size limit. */
 static enum err forget(struct statemachine *sm)
 {
     struct history *history = &sm->history;
     uint64_t low = history->first, high = sm->revision + 1, segment = high;
     struct changes_head head, newest = { 0 };
     enum err err = low < high ? read_head(sm, sm->revision, &newest) : OK;
-    /* Most often the first is still good, so it is looked at first. */
+    /* The first revision is usually still within the limits, so test it first. */
     for (uint64_t look = low; err == OK && low < high; look = low + (high - low) / 2) {
         err = read_head(sm, look, &head);
         bool too_old = newest.time_ms > head.time_ms && newest.time_ms - head.time_ms > history->age_max_ms;
@@ -203,7 +204,8 @@ void history_flushed(struct history *history, const struct state_job *job)
     make_room(history);
 }
 
-/* ---- compaction, as etcd's clients see it.  It only sets a mark: the history has its own bounds. */
+/* ---- compaction, as etcd's clients see it.  It only sets a mark: the history has its own
+ * bounds. */
 
 static const char COMPACTED_ROW[] = "compacted";
 
@@ -234,7 +236,7 @@ uint64_t statemachine_compacted(const struct statemachine *sm)
     return sm->compacted;
 }
 
-/* ---- life */
+/* ---- load and free */
 
 /* "FIRST LAST": the revisions that the store has. */
 static bool read_row(struct slice text, uint64_t *first, uint64_t *last)
@@ -281,7 +283,7 @@ void history_fini(struct history *history)
 void statemachine_keep_history(struct statemachine *sm, uint64_t bytes, uint64_t age_ms)
 {
     struct history *history = &sm->history;
-    if (bytes > 0 && history->bytes_max == 0) /* what memory has was not stored, or is deleted there */
+    if (bytes > 0 && history->bytes_max == 0) /* the parts in memory are not in the store */
         history->first = sm->changes.segment = sm->revision + 1;
     if (bytes == 0) {
         history->n_open = 0;
@@ -305,7 +307,7 @@ uint64_t statemachine_first_change(const struct statemachine *sm)
     return history->bytes_max > 0 && history->first < first ? history->first : first;
 }
 
-/* From the store up to `end`.  *at moves on; *more: `fn` wants what follows. */
+/* From the store up to `end`.  *at advances; *more: `fn` wants what follows. */
 static enum err read_stored(struct statemachine *sm, struct change_position *at, struct change_position end,
                             change_fn *fn, void *arg, bool *more)
 {
@@ -373,6 +375,6 @@ static enum err read_changes(struct statemachine *sm, struct change_position fro
 enum err statemachine_read_changes(struct statemachine *sm, struct change_position from, change_fn *fn, void *arg)
 {
     enum err err = read_changes(sm, from, fn, arg);
-    view_close_store(sm); /* what `fn` was given, or has looked for, may stand there */
+    view_close_store(sm); /* only now: `fn` may have used slices of the store */
     return err;
 }

@@ -1,10 +1,10 @@
-/* history.h - the changes of the latest revisions: those that the store does not have yet, and the last few besides, in
- * memory; older ones in TABLE_HISTORY, as far as age and size allow.
+/* history.h - the changes of the latest revisions: those that the store does not have yet, and the
+ * last few besides, in memory; older ones in TABLE_HISTORY, as far as age and size allow.
  *
- * A replaced value is not written twice: it stands in the revision that has set it, if that is of the same *segment*, a
- * sixteenth of the history.  So only whole segments are forgotten.
+ * A replaced value is not written twice: it is found in the revision that set it, if that is in the
+ * same *segment*, a sixteenth of the history.  So only whole segments are forgotten.
  *
- * How far it reaches is each node's own affair: it is not part of the digest. */
+ * Retention is local to each node: the history is not part of the digest. */
 #ifndef STATEMACHINE_HISTORY_H
 #define STATEMACHINE_HISTORY_H
 
@@ -19,22 +19,25 @@ struct history_part {
 
 struct history {
     uint64_t bytes_max, age_max_ms; /* bytes_max 0: nothing goes to the store */
-    uint64_t first;                 /* the store, with what is on its way there, has all changes from this revision on */
+    uint64_t first;                 /* changes from this revision on are stored or awaiting a
+                                     * flush */
     uint64_t segment_position, segment_ms; /* where and when the current segment begins */
-    bool excess;                    /* a batch is due, to delete what is too much */
-    uint64_t trimmed, trimming;     /* it has none before this one any more; the same once the batch is written */
-    struct history_part *parts;     /* a ring with `capacity` places, a power of two */
+    bool excess;                    /* a batch is due, to trim the excess */
+    uint64_t trimmed, trimming;     /* the store is trimmed up to here; the same after the batch */
+    struct history_part *parts;     /* a ring with `capacity` slots, a power of two */
     uint32_t begin, n, capacity;
-    uint32_t n_open, n_sealed;      /* the last n_open wait for a batch, the n_sealed before them are in one */
+    uint32_t n_open, n_sealed;      /* the last n_open wait for a batch, the n_sealed before them
+                                     * are in one */
     size_t bytes, open_bytes, sealed_bytes;
     unsigned char trim_key[CHANGES_KEY_SIZE];
 };
 
 void history_fini(struct history *history);
 void history_add(struct history *history, struct change_list *list);
-/* The number, from 0, of the first part in memory at or behind the position; n: there is none. */
+/* The index of the first in-memory part at or after the position; n if there is none. */
 uint32_t history_seek(const struct history *history, struct change_position at);
-/* Appends the open parts to a batch's changes, where there is room, and says what may be deleted. */
+/* Appends the open parts to a batch's changes, where there is room, and says what may be
+ * deleted. */
 void history_seal(struct history *history, struct state_job *job);
 void history_flushed(struct history *history, const struct state_job *job);
 

@@ -1,6 +1,7 @@
-/* identities.c - roles and tokens: who is it, and what may they do?
+/* identities.c - roles and tokens: authentication and permissions.
  *
- * All are kept in memory besides their rows in TABLE_AUTH, whose values are the commands that made them:
+ * All are kept in memory besides their rows in TABLE_AUTH, whose values are the commands that made
+ * them:
  *
  *     r<name of the role>             COMMAND_SET_ROLE
  *     t<id, 8 bytes, big-endian>      COMMAND_SET_TOKEN
@@ -9,8 +10,8 @@
  *     i...                            idempotency keys (answers.c)
  *     l...                            leases (leases.c)
  *
- * The clock changes with every entry, so its row is written with each batch only; in the digest it counts at
- * once. */
+ * The clock changes with every entry, so its row is written with each batch only; in the digest it
+ * counts at once. */
 #include "statemachine_private.h"
 
 #include <holdfast/text.h>
@@ -34,7 +35,7 @@ struct identities {
     struct token *by_name[TOKENS_MAX];
     struct blob *enabled;                /* its row, or NULL */
     uint64_t clock_ms, next_expiry_ms;   /* 0: none */
-    uint64_t changes;                    /* of what somebody may do, since the start */
+    uint64_t changes;                    /* permission changes since startup */
 };
 
 enum { KEY_ROLE = 'r', KEY_TOKEN = 't', KEY_CLOCK = 'c', KEY_ENABLED = 'e' };
@@ -107,7 +108,7 @@ uint64_t identities_sum(const struct statemachine *sm)
     return sum;
 }
 
-/* ---- finding: the place, or where it belongs */
+/* ---- lookups: the index of the match, or the insertion point */
 
 static uint32_t role_place(const struct identities *all, struct slice name, bool *found)
 {
@@ -224,7 +225,7 @@ void identities_applied(struct statemachine *sm, const struct record *entry)
         find_next_expiry(all);
 }
 
-/* ---- keeping */
+/* ---- the in-memory tables */
 
 static void free_role(struct role *role)
 {
@@ -238,7 +239,7 @@ static void free_token(struct token *token)
     free(token);
 }
 
-/* False: it is none, or there is no room.  Takes the place of the role of that name. */
+/* Adds or replaces a role.  False: the row is invalid, or the table is full. */
 static bool keep_role(struct identities *all, struct slice row)
 {
     struct role *role = memory_new(sizeof *role);
@@ -261,7 +262,7 @@ static bool keep_role(struct identities *all, struct slice row)
     return true;
 }
 
-/* The same; neither its id nor its name may be there. */
+/* The same for a token, whose id and name must be new. */
 static bool keep_token(struct identities *all, struct slice row)
 {
     struct token *token = memory_new(sizeof *token);
@@ -307,7 +308,7 @@ static enum err set_role(struct statemachine *sm, struct slice row, struct kv_re
     struct auth_role role;
     unsigned char key[AUTH_KEY_MAX];
     bool found, valid = role_decode(row, &role);
-    ASSERT(valid); /* command_decode has seen to it */
+    ASSERT(valid); /* checked by command_decode */
     uint32_t i = role_place(all, role.name, &found);
     if (!found && all->n_roles == ROLES_MAX)
         return ERR_TOO_LARGE;
@@ -344,7 +345,7 @@ static bool is_protected(const struct identities *all, struct slice name)
     return all->enabled != NULL && auth_name_is_root(name);
 }
 
-/* Tokens lose it too: a role that is made later under the same name must not be theirs at once. */
+/* Also revokes it from all tokens, so that they do not gain a later role of the same name. */
 static enum err delete_role(struct statemachine *sm, struct slice name, struct kv_result *result)
 {
     struct identities *all = sm->identities;
@@ -527,7 +528,7 @@ void identities_apply(struct statemachine *sm, const struct record *entry, const
     result->n = result->err == OK;
 }
 
-/* ---- judging */
+/* ---- permission checks */
 
 static void fill_identity(const struct identities *all, const struct auth_token *token,
                           struct auth_identity *out)
@@ -552,7 +553,7 @@ bool statemachine_identify(const struct statemachine *sm, const struct who *who,
     } else {
         uint32_t i = token_place(all, who->id, &found);
         token = found ? all->tokens[i] : token;
-        /* Also without a token, so that the time tells nothing. */
+        /* Compare even for an unknown token, so that timing reveals nothing. */
         bool same = auth_same_digest(token->token.digest, who->digest);
         valid = same && found && who->kind == WHO_TOKEN && !token->token.certificate &&
                 (name.size == 0 || slice_equal(name, token->token.name));
@@ -604,7 +605,7 @@ enum err identities_judge(const struct statemachine *sm, const struct record *en
         return auth_may_areas(&identity.rights, AREA_OPERATE) ? OK : ERR_FORBIDDEN;
     if (!command_has_ops(command))
         return auth_may_areas(&identity.rights, AREA_AUTH) ? OK : ERR_FORBIDDEN;
-    /* Also the comparisons, and the operations that will not be applied: which they are tells what the keys hold. */
+    /* Check the comparisons and both branches: the branch taken reveals what the keys hold. */
     for (uint32_t i = 0; i < command->n; i++) {
         if (may_op(&identity.rights, &command->ops[i]))
             continue;
@@ -647,7 +648,7 @@ void auth_list_clear(struct auth_list *list)
     list->n_roles = list->n_tokens = 0;
 }
 
-/* ---- life */
+/* ---- load and free */
 
 static bool load_clock(struct identities *all, struct slice key, struct slice value)
 {

@@ -1,7 +1,7 @@
-/* members.c - what the members have announced of themselves: names and addresses.
+/* members.c - the members' announced names and addresses.
  *
- * Few and small, so all are kept in memory besides their rows in TABLE_MEMBERS, whose value is
- * the announcing command as it stood in the log. */
+ * Few and small, so all are kept in memory besides their rows in TABLE_MEMBERS, whose value is the
+ * announcing command from the log. */
 #include "statemachine_private.h"
 
 enum { MEMBER_KEY_SIZE = 8 };
@@ -12,7 +12,7 @@ static void member_key(raft_id id, unsigned char out[MEMBER_KEY_SIZE])
         out[i] = (unsigned char)(id >> (8 * (MEMBER_KEY_SIZE - 1 - i)));
 }
 
-/* The place of the member, or where it belongs. */
+/* The member's index, or its insertion point. */
 static uint32_t member_place(const struct statemachine *sm, raft_id id)
 {
     uint32_t i = 0;
@@ -44,7 +44,7 @@ static bool remember(struct statemachine *sm, raft_id id, struct slice command)
     return true;
 }
 
-/* The digest of the member's row; 0 if the one at this place is another. */
+/* The digest of the member's row; 0 if it is not at index i. */
 static uint64_t item_at(const struct statemachine *sm, uint32_t i, raft_id id)
 {
     unsigned char key[MEMBER_KEY_SIZE];

@@ -1,12 +1,13 @@
 /* past.c - the state as of an earlier revision.
  *
- * The first change of a key after that revision says what the key was then.  Those of a range of keys are gathered from the
- * history into a table that goes before all layers: what was replaced stands there as a row, what was created since as a
- * tombstone.  So a read of the past is a read like any other.
+ * The first change of a key after that revision says what the key was then.  Those of a range of
+ * keys are gathered from the history into a table that overlays all layers: a replaced value
+ * becomes a row, and a key created since becomes a tombstone.  So a read of the past is a read like
+ * any other.
  *
- * Gathering may take several turns.  The table is kept for the next page of the same list, which then needs only what has
- * changed meanwhile.  One that becomes too large gives up the far end of its range: the page ends there, and the next one
- * gathers anew. */
+ * Gathering may take several turns.  The table is kept for the next page of the same list, which
+ * then needs only what has changed meanwhile.  One that becomes too large gives up the far end of
+ * its range: the page ends there, and the next one gathers again. */
 #include "statemachine_private.h"
 
 #include <holdfast/limits.h>
@@ -14,7 +15,7 @@
 #include <stdlib.h>
 
 enum {
-    PASTS_MAX = 16, /* reads of the past that go on at a time */
+    PASTS_MAX = 16, /* concurrent historical reads */
     PAST_BYTES_MAX = 4 * 1024 * 1024,
 };
 
@@ -24,11 +25,11 @@ struct edge {
 };
 
 struct past {
-    uint64_t revision;           /* 0: the place is free */
-    uint64_t used;               /* when it was taken last, in the order of all */
+    uint64_t revision;           /* 0: the slot is free */
+    uint64_t used;               /* sequence number of its last use, for LRU */
     bool held;
     bool backward;               /* the far end is the lower one */
-    bool cut;                    /* it has been given up: the last row in that direction is the end, included */
+    bool cut;                    /* truncated: the range ends at the farthest row, inclusive */
     struct edge lower, upper, end; /* the end of a page */
     struct change_position next; /* of the history */
     struct pending rows;
@@ -87,7 +88,7 @@ bool past_limit(struct past *past, struct range *range, struct slice *last)
     return true;
 }
 
-/* ---- places */
+/* ---- slots */
 
 /* Whether the table is, or will be, good for this range, and more than its last key. */
 static bool suits(struct past *past, uint64_t revision, struct slice lower, struct slice upper, bool backward)
@@ -146,7 +147,7 @@ void statemachine_past_release(struct past *past)
         past->held = false;
 }
 
-/* Those that nobody has taken since the last batch. */
+/* Frees the tables that were not used since the last batch. */
 void past_forget(struct statemachine *sm)
 {
     for (int i = 0; i < PASTS_MAX && sm->pasts != NULL; i++)

@@ -8,8 +8,8 @@
 
 #include <stdlib.h>
 
-/* With zeros behind the end a shorter key could look the same as a longer one: then the sizes
- * decide, as they do behind any common prefix. */
+/* Zero padding can make the heads of a shorter and a longer key equal.  The sizes then decide, as
+ * for any common prefix. */
 static int node_compare(const struct pending_node *a, const struct pending_node *b)
 {
     if (a->table != b->table)
@@ -122,7 +122,7 @@ static void detach(struct pending *pending, struct pending_node *node)
     pending->bytes -= node_bytes(node);
 }
 
-/* A place may be reused unless it is so large that keeping it would waste memory. */
+/* A node may be reused unless it is so large that keeping it would waste memory. */
 static bool fits(const struct pending_node *node, size_t row_size)
 {
     return row_size <= node->row_capacity && node->row_capacity / 2 <= row_size + 64;

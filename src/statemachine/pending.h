@@ -10,19 +10,19 @@
 
 #include <bsd/sys/tree.h>
 
-enum { PENDING_HEAD = 2 }; /* words of the key that stand in the node */
+enum { PENDING_HEAD = 2 }; /* words of the key cached in the node */
 
 struct pending_node {
     RB_ENTRY(pending_node) link;
-    uint64_t head[PENDING_HEAD]; /* the key's first bytes as numbers, zeros behind its end: most
-                                    comparisons need no more */
-    const unsigned char *key; /* in `bytes`; apart only in a probe */
+    uint64_t head[PENDING_HEAD]; /* the key's first bytes as zero-padded numbers; enough for most
+                                  * comparisons */
+    const unsigned char *key; /* points into `bytes`, except in a probe */
     uint16_t key_size;
     uint8_t table;
     bool tombstone : 1;
     bool existed : 1;      /* in the stage: the key was there before the batch */
     uint32_t row_size;     /* 0 in a tombstone */
-    uint32_t row_capacity; /* bytes behind the key, in use or not */
+    uint32_t row_capacity; /* bytes after the key, in use or not */
     unsigned char bytes[]; /* the key, then the row */
 };
 
@@ -30,7 +30,7 @@ RB_HEAD(pending_tree, pending_node);
 
 struct pending {
     struct pending_tree tree;
-    struct pending_node *last; /* the greatest: keys often come in order, and go behind it without a search */
+    struct pending_node *last; /* the greatest; keys that arrive in order need no search */
     size_t n;
     size_t bytes; /* all that its nodes occupy */
 };
@@ -38,22 +38,22 @@ struct pending {
 void pending_init(struct pending *pending);
 void pending_clear(struct pending *pending); /* frees every node */
 
-/* What is looked for, made once for several tables; borrows the key.  `row_size` is 0. */
+/* A search key, reusable across tables; borrows the key.  `row_size` is 0. */
 struct pending_node pending_probe(enum state_table table, struct slice key);
 struct pending_node *pending_find(struct pending *pending, const struct pending_node *probe);
 
-/* The place of the row, `row_size` bytes to be written by the caller.  One allocation, or none
- * if the key is there already and its place fits. `key` may be that of the node replaced. */
+/* Returns the row's buffer, `row_size` bytes to be written by the caller.  One allocation, or none
+ * if the key is there already and its buffer fits. `key` may be that of the node replaced. */
 unsigned char *pending_put(struct pending *pending, enum state_table table, struct slice key,
                            size_t row_size);
-/* The same for who has just looked: `old` is what pending_find found in this table, or NULL. */
+/* The same after a lookup: `old` is what pending_find found in this table, or NULL. */
 unsigned char *pending_put_found(struct pending *pending, const struct pending_node *probe,
                                  struct pending_node *old, size_t row_size);
 void pending_delete(struct pending *pending, enum state_table table, struct slice key);
-void pending_remove(struct pending *pending, struct pending_node *node); /* as if it had never been there */
+void pending_remove(struct pending *pending, struct pending_node *node); /* leaves no tombstone */
 
-/* Moves every node of `from` into `into`, where it replaces what was there.  The work is that of moving the
- * smaller of the two. */
+/* Moves every node of `from` into `into`, where it replaces what was there.  The work is that of
+ * moving the smaller of the two. */
 void pending_merge(struct pending *into, struct pending *from);
 
 /* The first node of the table with a key >= `key` (the last with a key <= `key`, backward);
@@ -63,7 +63,7 @@ struct pending_node *pending_seek(struct pending *pending, enum state_table tabl
 /* The neighbour in the same table, or NULL. */
 struct pending_node *pending_step(struct pending_node *node, bool backward);
 
-/* The nodes in order as changes for the state store, into an array of pending->n places. */
+/* The nodes in order as changes for the state store, into an array of pending->n elements. */
 void pending_changes(struct pending *pending, struct state_change *out);
 
 static inline struct slice pending_key(const struct pending_node *node)

@@ -1,4 +1,5 @@
-/* row.h - the value of a row in TABLE_KV: three revisions, the lease if it has one, then what the client stored. */
+/* row.h - the value of a row in TABLE_KV: three revisions, the lease if it has one, then what the
+ * client stored. */
 #ifndef STATEMACHINE_ROW_H
 #define STATEMACHINE_ROW_H
 
@@ -32,7 +33,7 @@ static inline struct slice row_bytes(const struct row *row)
 /* What an item of any table adds to the digest of the state (digest.c). */
 uint64_t digest_item(enum state_table table, struct slice key, struct slice value);
 
-/* ERR_CORRUPT if the bytes are no row. */
+/* ERR_CORRUPT if the bytes are not a valid row. */
 MUST_CHECK enum err row_decode(struct slice bytes, struct row *out);
 
 #endif

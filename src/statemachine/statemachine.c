@@ -1,7 +1,7 @@
-/* statemachine.c - from the store at start, to the store in batches.
+/* statemachine.c - loads the state at startup and flushes it in batches.
  *
- * The meta rows go with every batch, in the same transaction as the changes of the entries up
- * to the applied index that they tell: never one without the other. */
+ * The meta rows go with every batch, in the same transaction as the changes of the entries up to
+ * the applied index that they record: never one without the other. */
 #include "statemachine_private.h"
 
 #include <holdfast/log.h>
@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* ---- meta: text, for people to read too; numbers are decimal, the digest is hexadecimal */
+/* ---- meta: readable text; numbers are decimal, the digest is hexadecimal */
 
 enum { META_TEXT_SIZE = 48, META_ROWS = 4 };
 
@@ -25,7 +25,7 @@ static enum err get_text(struct statemachine *sm, const char *name, struct slice
     return sm->store->ops->get(sm->store, TABLE_META, slice_text(name), text);
 }
 
-/* Behind the numbers. */
+/* Call after load_meta. */
 static enum err load_digest(struct statemachine *sm, bool *walk)
 {
     struct slice text;
@@ -41,7 +41,7 @@ static enum err load_digest(struct statemachine *sm, bool *walk)
     return err;
 }
 
-/* Behind the members. */
+/* Call after the members are loaded. */
 static enum err make_digest(struct statemachine *sm)
 {
     uint64_t keys;
@@ -132,7 +132,7 @@ static void put_meta(struct statemachine *sm)
         put_doubt(sm);
 }
 
-/* ---- life */
+/* ---- load and free */
 
 enum err statemachine_new(struct state_store *store, struct statemachine **out)
 {
@@ -193,7 +193,7 @@ void statemachine_free(struct statemachine *sm)
     free(sm);
 }
 
-/* ---- standing facts */
+/* ---- accessors */
 
 raft_index statemachine_applied(const struct statemachine *sm)
 {

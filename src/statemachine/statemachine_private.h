@@ -1,7 +1,8 @@
 /* statemachine_private.h - what the files of src/statemachine share.
  *
- * A key is looked for in four layers, the newest first: the stage (what the batch that is being applied
- * has changed so far; only `apply` sees it), the open table, the sealed table, the state store. */
+ * A key is looked for in four layers, the newest first: the stage (what the batch that is being
+ * applied has changed so far; only `apply` sees it), the open table, the sealed table, the state
+ * store. */
 #ifndef STATEMACHINE_STATEMACHINE_PRIVATE_H
 #define STATEMACHINE_STATEMACHINE_PRIVATE_H
 
@@ -22,18 +23,19 @@ struct range;
 
 /* The command that is being applied, perhaps in several parts. */
 struct batch {
-    struct pending *target; /* the stage, or the open table; NULL until the comparisons have been judged */
+    struct pending *target; /* the stage or the open table; NULL until the comparisons are done */
     uint64_t revision;      /* of what this batch changes */
-    bool paused;            /* the next call goes on with it */
+    bool paused;            /* the next call resumes it */
     uint32_t next;          /* comparison or operation */
     uint32_t first, end;    /* the operations that are applied: those of `then`, or, */
     bool otherwise;         /* if a comparison does not hold, those of `else` */
-    size_t passed_size;     /* not 0: within a prefix, behind sm->passed */
+    size_t passed_size;     /* not 0: within a prefix, after sm->passed */
     bool changed;
     uint64_t as;            /* the token that asks for it; 0: none */
     uint64_t keys_created, keys_deleted;
     uint64_t sum; /* what is added to the state's, modulo 2^64 */
-    uint64_t prefixes, prefix_keys; /* operations and comparisons on prefixes, and keys that they deleted or compared */
+    uint64_t prefixes, prefix_keys; /* operations and comparisons on prefixes, and keys that they
+                                     * deleted or compared */
     size_t value_bytes;             /* returned by gets and lists */
     uint64_t listed;                /* keys, by the list that is being made */
     uint64_t failed_revision;
@@ -43,7 +45,7 @@ struct batch {
 struct statemachine {
     struct state_store *store;
 
-    /* replicated: the same on every node that has applied as much */
+    /* replicated: equal on all nodes at the same applied index */
     raft_index applied;
     raft_term applied_term;
     uint64_t revision; /* >= 1 */
@@ -65,15 +67,15 @@ struct statemachine {
 
     /* how it is kept: no answer may depend on it */
     struct pending stage, open, sealed;
-    bool sealed_out;           /* the sealed table's batch is out */
+    bool sealed_out;           /* the sealed table's batch is in flight */
     raft_index sealed_applied; /* that it carries */
     raft_index durable;
-    bool bootstrapped; /* there is a configuration that no entry brought, and no batch holds it */
+    bool bootstrapped; /* the initial configuration has not been sealed yet */
     struct state_job job;
     enum state_doubt doubt;
     raft_index doubt_index; /* at which it arose */
     bool doubt_unsaved;
-    bool failed;        /* the store did, perhaps within an entry: nothing is sealed any more */
+    bool failed;        /* the store failed, perhaps mid-entry: no more batches are sealed */
     bool reading;       /* between read_begin and read_end */
     bool urgent;        /* the open table is to be flushed at once */
     bool applying;      /* within a call of apply: the stage is seen */
@@ -99,12 +101,14 @@ struct statemachine {
 
 /* ---- past.c */
 
-/* Narrows the range to what the table covers.  True: it ends earlier than it should, with the key *last. */
+/* Narrows the range to what the table covers.  True: it ends earlier than it should, with the key
+ * *last. */
 bool past_limit(struct past *past, struct range *range, struct slice *last);
-void past_forget(struct statemachine *sm); /* before each batch: tables that nobody has used since the last */
+void past_forget(struct statemachine *sm); /* before each batch: frees unused tables */
 void past_fini(struct statemachine *sm);
 
-/* The layers in memory, the newest first.  The first is the stage, or what makes the state an earlier one. */
+/* The layers in memory, the newest first.  The first is the stage, or a historical read's
+ * overlay. */
 enum { LAYERS = 3 };
 static inline int first_layer(const struct statemachine *sm)
 {
@@ -132,7 +136,7 @@ MUST_CHECK enum err view_look(struct statemachine *sm, const struct pending_node
 
 /* ---- walk.c: many keys through all layers, in order, tombstones left out */
 
-enum { WORK_BYTES = 4096 }; /* a row of so many bytes is as much work as a key */
+enum { WORK_BYTES = 4096 }; /* a row of this many bytes is as much work as a key */
 
 /* Counts the work of looking at one key; `row` is NULL if it is absent. */
 static inline void spend_on(struct batch *batch, const struct row *row)
@@ -144,10 +148,10 @@ static inline void spend_on(struct batch *batch, const struct row *row)
 struct range {
     struct slice lower; /* included; size 0: none */
     struct slice upper; /* excluded; size 0: none */
-    struct slice after; /* begin behind this key in the direction of the walk; size 0: at its end */
+    struct slice after; /* start after this key, in walk direction; size 0: no cursor */
     bool backward;
     bool only_keys;     /* no rows are read */
-    uint64_t work;      /* pause after so many keys, deleted ones included; see WORK_BYTES */
+    uint64_t work;      /* pause after this many keys, deleted ones included; see WORK_BYTES */
 };
 
 struct walk {
@@ -158,22 +162,24 @@ struct walk {
     bool store_has;                      /* store_key and store_row are the store's next */
     struct slice store_key, store_row;
     bool ended;
-    bool paused;                         /* ended for want of work; another walk can begin behind `passed` */
+    bool paused;                         /* out of budget; another walk can resume after `passed` */
     struct slice key;                    /* the current one, unless ended */
     struct row row;
     size_t passed_size;
     unsigned char passed[KEY_SIZE_MAX];
 };
 
-/* The keys of TABLE_KV in the range.  Its slices are borrowed until walk_close, which is due even when this
- * fails.  Keys that the walk has not yet come to must not change meanwhile. */
+/* The keys of TABLE_KV in the range.  Its slices are borrowed until walk_close, which is due even
+ * when this fails.  Keys that the walk has not yet come to must not change meanwhile. */
 MUST_CHECK enum err walk_open(struct walk *walk, struct statemachine *sm, const struct range *range);
 MUST_CHECK enum err walk_next(struct walk *walk);
 void walk_close(struct walk *walk);
-/* Closes a walk of the command that is being applied, which goes on behind sm->passed if the walk has paused. */
+/* Closes a walk of the command that is being applied, which resumes after sm->passed if the walk
+ * has paused. */
 void walk_close_part(struct walk *walk);
 
-/* What the query asks for; all its work at once.  `room` (KEY_SIZE_MAX bytes) is borrowed like the query. */
+/* What the query asks for; all its work at once.  `room` (KEY_SIZE_MAX bytes) is borrowed like the
+ * query. */
 struct range range_of(const struct list_query *query, unsigned char *room);
 
 /* ---- count.c */
@@ -185,10 +191,10 @@ void count_correct_staged(struct statemachine *sm);
 
 /* ---- txn.c: what transactions have besides the operations of batches */
 
-/* Judges the comparisons from batch.next on, until one does not hold (*hold), or batch.work is used up
- * (batch.paused).  ERR_TOO_LARGE, or what is wrong with the store. */
+/* Evaluates the comparisons from batch.next on, until one does not hold (*hold), or batch.work is
+ * used up (batch.paused).  ERR_TOO_LARGE, or a store error. */
 MUST_CHECK enum err txn_compare(struct statemachine *sm, const struct command *command, bool *hold);
-/* Lists on, into sm->held; to be called again if batch.passed_size is not 0 afterwards. */
+/* Continues a list into sm->held; to be called again if batch.passed_size is not 0 afterwards. */
 MUST_CHECK enum err txn_list(struct statemachine *sm, const struct kv_op *op, struct kv_result *result);
 /* The same for KV_RANGE, and for KV_GUARD and KV_SKIP, which may move batch.next. */
 MUST_CHECK enum err txn_range(struct statemachine *sm, const struct kv_op *op,
@@ -197,7 +203,8 @@ MUST_CHECK enum err txn_guard(struct statemachine *sm, const struct kv_op *op,
                               struct kv_result *result);
 /* What is left of the range of a program's operation.  ERR_TOO_LARGE: it has too many of them. */
 MUST_CHECK enum err txn_range_of(struct statemachine *sm, const struct kv_op *op, struct range *out);
-/* The sum of a value (NULL: the key is absent) and `by` as text.  ERR_NO_INTEGER, ERR_OUT_OF_RANGE. */
+/* The sum of a value (NULL: the key is absent) and `by` as text.  ERR_NO_INTEGER,
+ * ERR_OUT_OF_RANGE. */
 enum { INTEGER_TEXT_MAX = 20 };
 enum err txn_add(const struct slice *value, int64_t by, char out[INTEGER_TEXT_MAX + 1]);
 
@@ -224,8 +231,8 @@ uint64_t identities_sum(const struct statemachine *sm); /* of digest_item over t
 /* A command about roles or tokens, or COMMAND_TIME. */
 void identities_apply(struct statemachine *sm, const struct record *entry, const struct command *command,
                       struct command_result *result);
-/* May the identity do what the command asks for?  ERR_UNAUTHENTICATED: it is gone.  ERR_FORBIDDEN: not this
- * operation. */
+/* May the identity do what the command asks for?  ERR_UNAUTHENTICATED: it is gone.  ERR_FORBIDDEN:
+ * not this operation. */
 enum err identities_judge(const struct statemachine *sm, const struct record *entry,
                           const struct command *command, uint32_t *failed_op);
 /* Moves the clock, once the entry has been applied. */
@@ -236,7 +243,7 @@ void identities_save_clock(struct statemachine *sm); /* with the next batch */
 
 void leases_init(struct statemachine *sm);
 void leases_fini(struct statemachine *sm);
-/* A row of TABLE_AUTH whose key begins with LEASE_ROW.  False: it is none. */
+/* A row of TABLE_AUTH whose key begins with LEASE_ROW.  False: it is invalid. */
 enum { LEASE_ROW = 'l' };
 bool leases_load(struct statemachine *sm, struct slice key, struct slice value);
 uint64_t leases_sum(const struct statemachine *sm); /* of digest_item over their rows */
@@ -249,7 +256,8 @@ void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint6
 void leases_settle(struct statemachine *sm);
 
 void leases_grant(struct statemachine *sm, const struct command *command, struct command_result *result);
-/* Makes of a COMMAND_END_LEASE a batch that deletes its keys; leases_drop follows.  ERR_NO_LEASE. */
+/* Makes of a COMMAND_END_LEASE a batch that deletes its keys; leases_drop follows.
+ * ERR_NO_LEASE. */
 enum err leases_end(struct statemachine *sm, struct command *command, uint64_t *id);
 void leases_drop(struct statemachine *sm, uint64_t id); /* fine if it is gone */
 
@@ -270,18 +278,19 @@ void answers_applied(struct statemachine *sm, const struct record *entry,
 /* ---- configuration.c */
 
 MUST_CHECK enum err configuration_load(struct statemachine *sm);
-/* ERR_BAD_REQUEST: the payload is none. */
+/* ERR_BAD_REQUEST: the payload is invalid. */
 enum err configuration_apply(struct statemachine *sm, raft_index index, struct slice payload);
-/* An entry was applied: the first leader, of the first release, began with another one than a configuration. */
+/* Clears `unborn` after any entry: a first-release leader does not start with a configuration. */
 void configuration_born(struct statemachine *sm);
-/* Its address may have become another.  ERR_BAD_REQUEST: it is no member. */
+/* Updates a member's address.  ERR_BAD_REQUEST: not a member. */
 enum err configuration_move(struct statemachine *sm, raft_id id, struct slice raft_addr);
 
 /* ---- history.c */
 
-/* ERR_IO and the like; a history that makes no sense begins anew. */
+/* ERR_IO and the like; an inconsistent history is discarded. */
 MUST_CHECK enum err history_load(struct statemachine *sm);
-/* Applies a COMMAND_COMPACT.  ERR_COMPACTED: not above the last one; ERR_OUT_OF_RANGE: a future one. */
+/* Applies a COMMAND_COMPACT.  ERR_COMPACTED: not above the last one; ERR_OUT_OF_RANGE: a future
+ * one. */
 enum err history_compact(struct statemachine *sm, uint64_t revision);
 MUST_CHECK enum err history_load_compacted(struct statemachine *sm);
 /* Before each batch: forgets what is too old, and puts the row that says what is left. */
@@ -289,7 +298,7 @@ void history_prepare(struct statemachine *sm);
 
 /* ---- digest.c */
 
-/* What revision and number of keys add to what is told. */
+/* The contribution of the revision and key count to the digest. */
 uint64_t digest_counts(uint64_t revision, uint64_t keys);
 /* By looking at every item; counts the keys. */
 MUST_CHECK enum err digest_walk(struct statemachine *sm, uint64_t *sum, uint64_t *keys);

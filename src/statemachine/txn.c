@@ -1,8 +1,9 @@
-/* txn.c - what transactions have besides the operations of batches: comparisons, which are judged on the state before
- * the entry, lists, and integers that count.
+/* txn.c - what transactions have besides the operations of batches: comparisons, which are
+ * evaluated on the state before the entry, lists, and counters.
  *
- * A list and a comparison with a prefix may be much work.  They pause like a delete by prefix, and go on behind
- * sm->passed.  What they answer must not depend on where they paused, nor on deleted keys that a table still holds. */
+ * A list and a comparison with a prefix may be expensive.  They pause like a delete by prefix, and
+ * resume after sm->passed.  Their results must not depend on where they paused, nor on deleted keys
+ * that a table still holds. */
 #include "statemachine_private.h"
 
 #include <holdfast/limits.h>
@@ -12,7 +13,7 @@
 
 /* ---- comparisons */
 
-/* `order`: of what there is to what it is compared with. */
+/* `order`: of the stored value relative to the operand. */
 static bool is_related(enum kv_relation relation, int order)
 {
     switch (relation) {
@@ -285,7 +286,7 @@ enum err txn_range(struct statemachine *sm, const struct kv_op *op, struct kv_re
 
 /* ---- integers */
 
-/* Digits, and a minus before them; as they are written here, so without zeros in front. */
+/* Accepts only the canonical form: an optional minus, then digits without leading zeros. */
 static bool read_integer(struct slice text, int64_t *out)
 {
     uint64_t number;

@@ -1,7 +1,7 @@
 /* walk.c - the merge of all layers into one ordered walk, in either direction.
  *
- * Each layer stands on its next key.  The least of them (the greatest, backward) is the
- * current one; among equals the newest layer's counts, and all of them step on together. */
+ * Each layer is positioned at its next key.  The least of them (the greatest, backward) is the
+ * current one; among equals the newest layer's counts, and all of them advance together. */
 #include "statemachine_private.h"
 
 #include <stddef.h>
@@ -40,7 +40,7 @@ static bool beyond(const struct walk *walk, struct slice key)
     return walk->range.upper.size > 0 && slice_compare(key, walk->range.upper) >= 0;
 }
 
-/* Steps every layer that stands on `key`. */
+/* Advances every layer that is positioned at `key`. */
 static enum err leave(struct walk *walk, struct slice key)
 {
     const struct state_store_ops *ops = walk->sm->store->ops;
@@ -54,7 +54,7 @@ static enum err leave(struct walk *walk, struct slice key)
                                       walk->range.only_keys ? NULL : &walk->store_row));
 }
 
-/* The same for a key that the walk came to: it costs work, and without any left the walk ends here. */
+/* The same for a visited key: charges the work budget, and pauses the walk if it is used up. */
 static enum err pass(struct walk *walk, struct slice key, size_t row_size)
 {
     uint64_t work = 1 + row_size / WORK_BYTES;
