@@ -1,5 +1,5 @@
-/* commit_stats.h - what a writer thread counts and the loop reads: relaxed atomics, since each
- * number stands for itself. */
+/* commit_stats.h - what a writer thread counts and the loop reads: relaxed atomics, since the
+ * counters are independent. */
 #ifndef STORAGE_COMMIT_STATS_H
 #define STORAGE_COMMIT_STATS_H
 

@@ -1,7 +1,7 @@
 /* files.h - small steps with files and directories, for what must survive a crash.
  *
- * The functions that take `code` go on only if it is 0, and set it to errno if they fail; the
- * caller looks once, at the end. */
+ * The functions that take `code` run only if it is 0, and set it to errno if they fail; the caller
+ * checks once, at the end. */
 #ifndef STORAGE_FILES_H
 #define STORAGE_FILES_H
 

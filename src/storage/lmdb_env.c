@@ -209,12 +209,13 @@ struct missing {
     MDB_env *env;
     MDB_txn *txn;
     MDB_cursor *cursor;
-    size_t first;  /* page that is not in the file, like all behind it */
+    size_t first;  /* the first page beyond the end of the file */
     uint64_t free; /* of them in the free list */
     int code;
 };
 
-/* LMDB's free list is database 0: a transaction, and the pages that it freed, their number first. */
+/* LMDB's free list is database 0: a transaction, and the pages that it freed, their number
+ * first. */
 static void count_free(void *arg)
 {
     struct missing *missing = arg;
@@ -230,8 +231,8 @@ static void count_free(void *arg)
     missing->code = code == MDB_NOTFOUND ? 0 : code;
 }
 
-/* LMDB does not write a page that a transaction took and gave back: such pages may be missing at the
- * end.  Any other one behind the end was cut off. */
+/* LMDB does not write a page that a transaction took and gave back: such pages may be missing at
+ * the end.  Any other one beyond the end was cut off. */
 int lmdb_check_length(MDB_env *env)
 {
     MDB_envinfo info;

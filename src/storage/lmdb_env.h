@@ -6,12 +6,12 @@
 
 #include <lmdb.h>
 
-/* Of the disk, for what must go on: votes, deletions, pages that are written anew. */
+/* Disk space reserved for essential writes: votes, deletions and rewritten pages. */
 enum { DISK_RESERVE_BYTES = 16 * 1024 * 1024 };
 
 enum { ENV_DBS_MAX = 8, ENV_READERS_MAX = 64, ENV_PATH_MAX = 4096 };
 
-/* Beside LMDB's own codes and errno. */
+/* In addition to LMDB's own codes and errno. */
 enum { LMDB_CUT_OFF = -30700 };
 
 /* The only place where LMDB's codes (and errno's, which LMDB returns too) become ours. */
@@ -23,17 +23,17 @@ enum err storage_fail(char *message, enum err err, const char *format, ...)
 /* The same for a code of LMDB or errno: "cannot <what> <path>: <why>; <what to do>". */
 enum err storage_fail_code(char *message, int code, const char *what, const char *path);
 
-/* Opens the environment in directory `path`, which must hold one already unless `create`.
- * Full synchronous commits, read transactions not tied to threads. `map_bytes` 0: the default;
- * less if the address space does not give so much. */
+/* Opens the environment in directory `path`, which must hold one already unless `create`. Full
+ * synchronous commits, read transactions not tied to threads. `map_bytes` 0: the default; less if
+ * the address space is too small. */
 MUST_CHECK enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_env **out,
                                   char *message);
 
-/* Opens what is there, with LMDB's answer: a directory, or with MDB_NOSUBDIR a file; `flags` beside
- * MDB_NOTLS.  map_bytes 0: as large as the file says.  Checks the length. */
+/* Opens an existing environment and returns LMDB's code: a directory, or with MDB_NOSUBDIR a file;
+ * `flags` are added to MDB_NOTLS.  map_bytes 0: as large as the file says.  Checks the length. */
 int lmdb_open_existing(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out);
 
-/* 0, or LMDB_CUT_OFF: pages that are in use lie behind the end of the file. */
+/* 0, or LMDB_CUT_OFF: pages that are in use lie beyond the end of the file. */
 int lmdb_check_length(MDB_env *env);
 
 /* Bytes of the pages in use by the databases, the free list and the root. */

@@ -24,7 +24,7 @@ _Static_assert(sizeof(size_t) == sizeof(raft_index), "MDB_INTEGERKEY wants a siz
 /* Where one transaction ends though more jobs wait: far below the 131,071 pages from which on
  * LMDB would write pages out before the commit. */
 enum { TRANSACTION_BYTES_MAX = 64 * 1024 * 1024 };
-/* What a commit writes beside the entries. */
+/* What a commit writes in addition to the entries. */
 enum { COMMIT_BYTES = 64 * 1024 };
 
 struct bounds {
@@ -303,7 +303,7 @@ static enum err get_base(struct log_lmdb *log, raft_index *base, raft_term *base
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
-/* As many entries as lie between the first and the last, and none missing behind the base. */
+/* Finds the first and last entry, and checks that there is no gap after the base. */
 static enum err find_bounds(struct log_lmdb *log, raft_index base, raft_index *first,
                             raft_index *last)
 {

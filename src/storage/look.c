@@ -18,7 +18,8 @@ struct look {
     char path[ENV_PATH_MAX];
     MDB_env *env;
     MDB_txn *txn; /* NULL outside of begin and end */
-    size_t n; /* databases that are there: a state of an earlier release has no TABLE_AUTH and TABLE_HISTORY */
+    size_t n; /* databases that are there: a state of an earlier release has no TABLE_AUTH and
+               * TABLE_HISTORY */
     MDB_dbi dbis[STATE_TABLES];
 };
 
@@ -150,7 +151,7 @@ static bool rises(const struct look *look, MDB_dbi dbi, MDB_val before, MDB_val 
     return slice_compare(slice_of_val(key), slice_of_val(before)) > 0;
 }
 
-/* Calls `visit` for what stands in a database from `first` on; size 0: from its beginning. */
+/* Calls `visit` for each row of a database from `first` on; size 0: from its beginning. */
 typedef bool visit_fn(void *arg, MDB_val key, MDB_val value);
 
 static enum err visit_all(struct look *look, MDB_dbi dbi, struct slice first, visit_fn *visit,

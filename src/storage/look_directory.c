@@ -1,4 +1,4 @@
-/* look_directory.c - what a data directory holds, and who holds it; see look.h. */
+/* look_directory.c - a data directory's contents and lock holder; see look.h. */
 #include "birth.h"
 #include "files.h"
 #include "lmdb_env.h"

@@ -1,4 +1,4 @@
-/* meta.h - what stands in the log's `meta`, as text that people can read. */
+/* meta.h - the rows of the log's `meta`, as readable text. */
 #ifndef STORAGE_META_H
 #define STORAGE_META_H
 
@@ -22,7 +22,7 @@ void meta_put_text(struct meta_put *row, const char *key, const char *text);
 void meta_of_identity(const struct identity *identity, struct meta_put rows[IDENTITY_ROWS]);
 /* cluster: 16 hexadecimal digits. */
 void meta_of_cluster(uint64_t cluster, struct meta_put *row);
-/* term (decimal), vote (16 hexadecimal digits; all 0: nobody). */
+/* term (decimal), vote (16 hexadecimal digits; all 0: no vote). */
 void meta_of_vote(raft_term term, raft_id vote, struct meta_put rows[VOTE_ROWS]);
 
 /* base_index, base_term: decimal. */

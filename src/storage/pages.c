@@ -2,7 +2,7 @@
  *
  * Page 0 and 1 are the meta pages, of which the one with the later transaction counts.  It names
  * the roots of two trees: the free pages, and the names of the databases, which have trees of their
- * own.  Each page belongs to one of these trees, to the free ones, or to nobody. */
+ * own.  Each page belongs to one of these trees, to the free ones, or is unreferenced. */
 #include "pages.h"
 #include "files.h"
 
@@ -31,10 +31,11 @@ struct page {
     uint64_t number;
     uint16_t pad, flags;
     union {
-        struct { uint16_t lower, upper; }; /* the free space between the places of nodes and the nodes */
-        uint32_t n; /* of an overflow: so many pages */
+        struct { uint16_t lower, upper; }; /* the free space between the places of nodes and the
+                                            * nodes */
+        uint32_t n; /* of an overflow: the number of pages */
     };
-    unsigned char rest[PAGE_SIZE_MAX - PAGE_HEADER_SIZE]; /* first uint16_t: where each node begins */
+    unsigned char rest[PAGE_SIZE_MAX - PAGE_HEADER_SIZE]; /* starts with uint16_t node offsets */
 };
 
 struct tree {
@@ -136,7 +137,7 @@ static size_t node_size(const struct page *page, const struct node *node)
     return size + size % 2;
 }
 
-/* The nodes fill the page behind `upper`, none lies over another. */
+/* The nodes must fill the page after `upper` without overlapping. */
 static bool nodes_fit(const struct check *check, const struct page *page, uint32_t n)
 {
     static _Thread_local unsigned char used[PAGE_SIZE_MAX / 2];
@@ -205,7 +206,7 @@ static bool check_big(struct walk *walk, const struct node *node, const unsigned
     return true;
 }
 
-/* Numbers of free pages, behind their count; the highest first. */
+/* Numbers of free pages, after their count; the highest first. */
 static bool check_free(struct walk *walk, const struct node *node, const unsigned char *value)
 {
     struct check *check = walk->check;

@@ -25,7 +25,7 @@ void room_fini(struct room *room)
 /* ---- readers */
 
 struct readers {
-    bool others;      /* processes beside this one have a place */
+    bool others;      /* other processes hold reader slots */
     bool dead;        /* some had, and were dead */
     size_t oldest;    /* as in struct room */
     long oldest_pid;

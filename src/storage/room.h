@@ -1,8 +1,8 @@
 /* room.h - how much more an environment can take, and whose reads keep pages from being used again.
  *
  * LMDB uses a page again only when no transaction reads the state that it belonged to.  One that is
- * stopped, or slow, keeps all pages that were freed since; one that has died as well, until its place
- * in the reader table is cleared. */
+ * stopped, or slow, keeps all pages that were freed since; one that has died as well, until its
+ * place in the reader table is cleared. */
 #ifndef STORAGE_ROOM_H
 #define STORAGE_ROOM_H
 
@@ -12,7 +12,7 @@
 
 struct room {
     struct lmdb_reader reader;
-    size_t oldest;         /* transaction whose state somebody reads; 0: nobody reads */
+    size_t oldest;         /* the oldest transaction with a reader; 0: no readers */
     size_t counted;        /* what this one freed, and all from `oldest` on, is in `pinned_pages` */
     uint64_t pinned_pages;
     atomic_uint_fast64_t pinned_bytes; /* the same, for the writer's thread */
@@ -27,8 +27,9 @@ void room_look(struct room *room, uint64_t used, struct store_room *out);
 /* Of a full map: a reader has kept pages from being used again.  It may be gone now. */
 bool room_is_pinned(MDB_env *env);
 
-/* On the writer's thread, before a commit that may need `bytes` of new pages: gives the file its blocks,
- * so that the commit does not meet a full disk in its middle.  0, or ENOSPC and nothing was written. */
+/* On the writer's thread, before a commit that may need `bytes` of new pages: gives the file its
+ * blocks, so that the commit does not meet a full disk in its middle.  0, or ENOSPC and nothing was
+ * written. */
 int room_take(const struct room *room, MDB_env *env, uint64_t used, uint64_t bytes);
 
 #endif

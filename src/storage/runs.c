@@ -18,7 +18,7 @@ static void push(struct log_boot *out, raft_index first, raft_term term)
 static enum err find_end(raft_index low, raft_index high, raft_term term, runs_term_fn *term_at,
                          void *arg, raft_index *end, raft_term *end_term)
 {
-    /* Steps that double first, since most runs are short beside the log; then halves. */
+    /* Exponential search first, since most runs are short relative to the log; then bisection. */
     raft_index step = 1;
     bool doubling = true;
     while (high - low > 1) {

@@ -149,7 +149,7 @@ enum err snapshot_walk(MDB_env *env, const struct snapshot_rows *rows)
 int snapshot_copy_pages(MDB_env *env, int fd)
 {
     int code = mdb_env_copyfd2(env, fd, MDB_CP_COMPACT);
-    if (code == MDB_INCOMPATIBLE) { /* pages that nobody knows: LMDB copies those only as they are */
+    if (code == MDB_INCOMPATIBLE) { /* leaked pages: LMDB can only copy without compacting */
         if (ftruncate(fd, 0) != 0 || lseek(fd, 0, SEEK_SET) != 0)
             return errno;
         code = mdb_env_copyfd2(env, fd, 0);

@@ -11,8 +11,8 @@ struct snapshot_rows {
     uint64_t cluster;
 };
 
-/* The number that two states must agree in: of the checksums behind their values, added up
- * (`sum`), revision and number of keys.  src/statemachine/digest.c tells why so. */
+/* The state digest, from the `sum` of the values' checksums, the revision and the key count.  See
+ * src/statemachine/digest.c. */
 uint64_t snapshot_digest(uint64_t sum, uint64_t revision, uint64_t keys);
 
 /* Opens the environment in directory `path`, or in the file itself with MDB_NOSUBDIR in `flags`;
@@ -21,12 +21,12 @@ MUST_CHECK enum err snapshot_open(const char *path, unsigned flags, uint64_t map
                                   MDB_env **out);
 /* ERR_CORRUPT: not a state, or rows that cannot be read. */
 MUST_CHECK enum err snapshot_read_rows(MDB_env *env, struct snapshot_rows *out);
-/* Walks all values with their checksums, counts the keys, makes the digest anew.  ERR_CORRUPT if
+/* Walks all values with their checksums, counts the keys, recomputes the digest.  ERR_CORRUPT if
  * something does not match. */
 MUST_CHECK enum err snapshot_walk(MDB_env *env, const struct snapshot_rows *rows);
 
-/* Writes the state to the empty file `fd`, an environment by itself, without free pages or the list of
- * them: a damaged list ends the process that writes by it. 0, errno or LMDB's code. */
+/* Writes the state to the empty file `fd`, an environment by itself, without free pages or the list
+ * of them: a damaged list ends the process that writes by it. 0, errno or LMDB's code. */
 int snapshot_copy_pages(MDB_env *env, int fd);
 
 /* As snapshot_file_check; `cluster` not NULL: ERR_FOREIGN if the file says another. */

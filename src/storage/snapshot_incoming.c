@@ -1,5 +1,5 @@
-/* snapshot_incoming.c - written part by part, flushed now and then so that a restart goes on
- * near where it stopped, and believed only when every byte was looked at. */
+/* snapshot_incoming.c - written part by part, flushed now and then so that a restart resumes near
+ * where it stopped, and trusted only after every byte is verified. */
 #include "snapshot_incoming.h"
 #include "files.h"
 #include "lmdb_txn.h"
@@ -19,10 +19,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* As much may have to be sent again after a crash; and a VERIFY has so much left to flush. */
+/* Bounds both the data resent after a crash and the data that a VERIFY must flush. */
 static const uint64_t sync_every_bytes = (uint64_t)32 << 20;
 
-/* The disk gets it in small steps: who flushes a log to the same one waits behind each. */
+/* Write back in small steps, because a log flush on the same disk waits for each. */
 static const uint64_t step_bytes = (uint64_t)1 << 20;
 
 static const uint64_t map_default_bytes = (uint64_t)64 << 30; /* as lmdb_env.c */

@@ -1,4 +1,4 @@
-/* snapshot_info.h - the text beside an incoming snapshot: what it will be, how far it has come. */
+/* snapshot_info.h - the text file that describes an incoming snapshot and its progress. */
 #ifndef STORAGE_SNAPSHOT_INFO_H
 #define STORAGE_SNAPSHOT_INFO_H
 

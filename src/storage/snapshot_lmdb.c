@@ -97,7 +97,7 @@ static enum err describe(const char *path, int fd, struct snapshot_info *out)
     return err == OK ? lmdb_err(files_checksum(fd, &out->size, &out->checksum)) : err;
 }
 
-/* Of a copy: free pages are left behind. */
+/* The size of a copy, which omits free pages. */
 static uint64_t copy_bytes(struct state_env *state)
 {
     MDB_txn *txn;

@@ -16,8 +16,8 @@ struct state_env {
 
 extern const char *const state_table_names[STATE_TABLES];
 
-/* The environment in directory `path`, with one reference.  `cluster` is written into its `meta`
- * if no cluster stands there: it was made before that was written. */
+/* The environment in directory `path`, with one reference.  `cluster` is written into its `meta` if
+ * that row is missing, as in older stores. */
 MUST_CHECK enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,
                                    struct state_env **out, char *message);
 struct state_env *state_env_ref(struct state_env *env); /* returns its argument */
@@ -26,8 +26,8 @@ void state_env_unref(struct state_env *env);            /* NULL is fine */
 /* Of the store's environment, as the loop sees it; the caller owns the reference. Loop thread. */
 struct state_env *state_lmdb_env(struct state_store *store);
 
-/* Opens the environment in directory `path` as a store to be read, for as long as `judge` takes, and
- * returns what that says.  Any thread. */
+/* Opens the environment in directory `path` as a store to be read, for as long as `judge` takes,
+ * and returns what that says.  Any thread. */
 MUST_CHECK enum err state_lmdb_try(const char *path, uint64_t map_bytes, uint64_t cluster,
                                    enum err (*judge)(struct state_store *));
 

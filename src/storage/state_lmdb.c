@@ -1,8 +1,8 @@
-/* state_lmdb.c - the applied state in an LMDB environment: databases `meta`, `kv`, `members`, `auth`,
- * `history`.
+/* state_lmdb.c - the applied state in an LMDB environment: databases `meta`, `kv`, `members`,
+ * `auth`, `history`.
  *
- * A batch is one transaction, with the applied index in it: what it says was applied is what
- * is there.  All values but those of `meta` carry a checksum (value.h). */
+ * A batch is one transaction, with the applied index in it: what it says was applied is what is
+ * there.  All values but those of `meta` carry a checksum (value.h). */
 #include "commit_stats.h"
 #include "lmdb_txn.h"
 #include "state_env.h"
@@ -75,7 +75,7 @@ static void write_change(struct state_lmdb *state, struct lmdb_txn *txn,
         value_store(change->table, change->key, change->value, room);
 }
 
-/* Pages that a flush writes anew: one for each row, or all that there are; and the values. */
+/* Pages that a flush rewrites: one for each row, or all that there are; and the values. */
 static uint64_t pages_of(const struct state_job *job, uint64_t bytes, uint64_t used)
 {
     uint64_t pages = job->n * (uint64_t)PAGE_BYTES;
@@ -113,7 +113,7 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
     return true;
 }
 
-/* The old environment stays open for those who read in it; its files lose their names. */
+/* The old environment stays open for its readers; its files are unlinked. */
 static void swap_state(struct state_lmdb *state)
 {
     char message[STORAGE_MESSAGE_MAX];
@@ -354,7 +354,7 @@ static void state_close(struct state_store *store)
         writer_close(state->writer, forget, NULL);
     lmdb_reader_fini(&state->reader);
     room_fini(&state->room);
-    if (state->writing != state->env) /* installed, and nobody was told */
+    if (state->writing != state->env) /* installed, but the completion was not delivered */
         state_env_unref(state->writing);
     state_env_unref(state->env);
     free(state);

@@ -10,7 +10,7 @@
 #define OUTGOING_DIRECTORY "snapshot" /* copies that are being sent */
 
 /* In the data directory `path`: `state` becomes `state.old`, then the incoming one `state`; both
- * flushed.  Goes on where it was cut. 0 or errno. */
+ * flushed.  Resumes an interrupted swap.0 or errno. */
 int swap_in(const char *path);
 /* Removes what the swap has left. */
 int swap_clear(const char *path);

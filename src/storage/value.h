@@ -1,4 +1,4 @@
-/* value.h - the checksum behind each stored value, and what every batch must keep to. */
+/* value.h - the checksum after each stored value, and the rules for a valid batch. */
 #ifndef STORAGE_VALUE_H
 #define STORAGE_VALUE_H
 

@@ -27,7 +27,7 @@ struct writer {
     bool stopping;
 };
 
-/* Takes all that is queued, behind what `work` has left. False: nothing is left and the writer is
+/* Appends all queued jobs to those that `work` has left. False: nothing is left and the writer is
  * to stop. */
 static bool take(struct writer *writer, struct storage_queue *jobs)
 {
@@ -74,7 +74,7 @@ static void *run(void *arg)
         writer->work(writer->arg, &jobs, &done);
         if (STAILQ_EMPTY(&done) && !pause_writing(writer)) {
             take(writer, &jobs);
-            STAILQ_CONCAT(&done, &jobs); /* all that is left: nobody was told that it is durable */
+            STAILQ_CONCAT(&done, &jobs); /* the remaining jobs; none was reported durable */
         }
         deliver(writer, &done);
     }

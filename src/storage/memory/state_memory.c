@@ -17,7 +17,7 @@ struct state_memory {
     unsigned cursors; /* open; none outlives its read */
     bool reading;
 
-    bool installing;            /* submitted, not yet told */
+    bool installing;            /* submitted; completion not yet delivered */
     bool installed;             /* on the disk; the loop still sees `old` */
     state_installed_fn *install_done;
     void *install_arg;
