@@ -72,7 +72,7 @@ static bool use_own(SSL_CTX *context, const struct tls_files *files, char *why)
 }
 
 /* A list that is out of date still names certificates that are revoked, and a CA without a list has
- * revoked none.  To refuse everybody until there is a new list would stop the cluster. */
+ * revoked none.  Refusing all connections until there is a new list would stop the cluster. */
 static int on_verified(int good, X509_STORE_CTX *verification)
 {
     int error = X509_STORE_CTX_get_error(verification);
@@ -103,7 +103,8 @@ static bool use_others(SSL_CTX *context, const struct tls_files *files, bool ser
         ERR_clear_error(); /* of the first format */
         X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK);
     }
-    /* Between nodes both sides are servers: a certificate that is for clients alone joins no cluster. */
+    /* Between nodes both sides are servers: a certificate that is for clients alone joins no
+     * cluster. */
     if (files->both && SSL_CTX_set_purpose(context, X509_PURPOSE_SSL_SERVER) != 1)
         return tls_reject(why, "cannot use the CA's certificate", files->ca);
     int mode = SSL_VERIFY_PEER;

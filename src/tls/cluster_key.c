@@ -135,8 +135,8 @@ static const struct cluster_key *find(const struct cluster_keys *keys, const voi
     return NULL;
 }
 
-/* On the server: the client names a key.  An unknown one is no error for OpenSSL; the handshake fails
- * later, since there is no certificate. */
+/* On the server: the client names a key.  An unknown one is not an error for OpenSSL; the handshake
+ * fails later, since there is no certificate. */
 static int on_named(SSL *connection, const unsigned char *name, size_t size, SSL_SESSION **out)
 {
     const struct cluster_keys *keys = keys_of(SSL_get_SSL_CTX(connection));

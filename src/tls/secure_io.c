@@ -1,8 +1,8 @@
 /* secure_io.c - TLS connections as bufferevents.
  *
  * libevent's bufferevents for OpenSSL have gaps that a server would notice: each piece of output
- * becomes a record and a system call of its own, input that OpenSSL has read already is forgotten when
- * reading pauses, and a connection ends without a word.  The functions here close them. */
+ * becomes a record and a system call of its own, input that OpenSSL has read already is forgotten
+ * when reading pauses, and a connection ends without a word.  The functions here close them. */
 #include "tls_private.h"
 
 #include "tls_state.h"
@@ -70,7 +70,7 @@ struct bufferevent *tls_connect(struct tls *tls, struct event_base *base, const 
     return new_bufferevent(base, ssl, options, BUFFEREVENT_SSL_CONNECTING);
 }
 
-/* ---- who is there */
+/* ---- the other side's identity */
 
 bool tls_is_secure(struct bufferevent *bev)
 {
