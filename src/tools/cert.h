@@ -15,7 +15,7 @@ struct cert_asked {
     bool renew;
 };
 
-/* Whom a certificate is for: a common name, and host names and addresses (subjectAltName). */
+/* A certificate's subject: a common name, and host names and addresses (subjectAltName). */
 struct cert_names {
     bool serves; /* it is a node's; else a client's alone, which joins no cluster */
     char name[NODE_NAME_MAX + 1];

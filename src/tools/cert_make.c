@@ -233,7 +233,7 @@ int cert_init(const struct cert_asked *asked, const char *dir)
 
 /* ---- holdfast cert issue */
 
-/* Behind the name come the hosts; a renewed certificate keeps its own, too. */
+/* The hosts follow the name; a renewed certificate keeps its own, too. */
 static bool read_names(const struct cert_asked *asked, int argc, char **argv, const char *crt,
                        struct cert_names *names, char *why)
 {

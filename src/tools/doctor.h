@@ -111,7 +111,7 @@ void bundle_add_nodes(struct json *bundle, struct holdfast *db, const struct see
                       uint32_t timeout_ms);
 
 int doctor_online(struct report *report, struct connect *connect, uint32_t timeout_ms);
-/* Reads what /status answers; false: that is no status. */
+/* Parses a /status response; false if it is invalid. */
 bool doctor_read_status(struct holdfast_bytes json, uint64_t before_ms, uint64_t after_ms,
                         struct seen_node *out);
 /* Reads what /cluster/info answers. */

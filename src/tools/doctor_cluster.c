@@ -130,8 +130,7 @@ static void ask_node(struct asking *asking, const char *url, struct seen_cluster
         out->nodes[out->n_nodes++] = node;
 }
 
-/* From whoever answers, if `node` is NULL; the leader's own view comes with it if there is a
- * leader. */
+/* Asks any node if `node` is NULL; the leader's own view comes with it if there is a leader. */
 static void ask_members(struct asking *asking, const char *node, struct seen_cluster *out)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
@@ -151,8 +150,8 @@ static void ask_members(struct asking *asking, const char *node, struct seen_clu
     holdfast_result_free(result);
 }
 
-/* A node that lost its disk, or an old one, may have answered first: each cluster is asked who is
- * in it. */
+/* A node that lost its disk, or an old one, may have answered first: each cluster is asked for its
+ * members. */
 static void choose_cluster(struct asking *asking, struct seen_cluster *out)
 {
     struct seen_cluster *other = memory_new(sizeof *other);
@@ -186,8 +185,8 @@ static void look(struct asking *asking, struct seen_cluster *out)
     free(urls);
 }
 
-/* One leader, whom all that answer follow, and who hears them: else it may be an election or a node
- * that has just come or gone, and is worth a second look. */
+/* Whether there is one leader that all responding nodes follow and that hears from them.  If not,
+ * an election or a restart may be in progress, so check again. */
 static bool settled(const struct seen_cluster *cluster)
 {
     unsigned leaders = 0;

@@ -14,7 +14,7 @@ enum {
     CLOCKS_APART_MS = 1000,
     LAG_MAX = 10 * 1000, /* entries */
     SLOW_DISK_US = 20 * 1000, /* a log write that takes longer, */
-    SLOWER_TIMES = 5,         /* and so many times as long as on any other node */
+    SLOWER_TIMES = 5,         /* and this many times as long as on any other node */
 };
 
 static const char *called(const struct seen_node *node)
@@ -134,9 +134,9 @@ static bool is_its_address(const struct seen_node *node, const struct seen_membe
     return host != NULL && strcmp(host + 3, member->http_addr) == 0;
 }
 
-/* A node of another cluster, in the place of this member, which is not heard: it was begun with an
- * empty directory.  A member that never came has not told its HTTP address, but its id comes of the
- * other one. */
+/* Whether a node of another cluster runs in place of this silent member, after starting with an
+ * empty directory.  A member that never started has no announced HTTP address, but its id derives
+ * from its raft address. */
 static bool is_in_place_of(const struct seen_cluster *cluster, const struct seen_node *node,
                            const struct seen_member *member)
 {
@@ -359,7 +359,7 @@ static struct votes count_votes(const struct seen_cluster *cluster, bool with_le
 
 static void judge_quorum(struct report *report, const struct seen_cluster *cluster)
 {
-    /* While members leave, a majority of those who stay is needed, too. */
+    /* While members leave, a majority of the remaining voters is needed, too. */
     struct votes count = count_votes(cluster, true), staying = count_votes(cluster, false);
     if (staying.heard < staying.all / 2 + 1)
         count = staying;
@@ -497,7 +497,8 @@ static void judge_digests(struct report *report, const struct seen_cluster *clus
         fine(report, "data", "nodes with the same applied index have the same digest");
 }
 
-/* A disk that is much slower than those of the others; what is slow everywhere is their alarm's matter. */
+/* A disk that is much slower than those of the others; what is slow everywhere is their alarm's
+ * matter. */
 static void judge_disks(struct report *report, const struct seen_cluster *cluster)
 {
     const struct seen_node *slowest = NULL, *next = NULL;

@@ -1,5 +1,4 @@
-/* inspect.h - `holdfast inspect`: what stands in a data directory, decoded for people and programs.
- */
+/* inspect.h - `holdfast inspect`: decodes a data directory for operators and scripts. */
 #ifndef TOOLS_INSPECT_H
 #define TOOLS_INSPECT_H
 
@@ -37,7 +36,8 @@ void inspect_print(struct inspect *inspect);
 int inspect_close(struct inspect *inspect, struct look *look, const char *what, enum err err,
                   int status);
 
-/* inspect_auth.c: roles and tokens, without the digests of secrets.  `bytes`: a command that sets one. */
+/* inspect_auth.c: roles and tokens, without the digests of secrets.  `bytes`: a command that sets
+ * one. */
 void inspect_write_role(FILE *out, struct slice bytes);
 void inspect_write_role_json(struct json *json, struct slice bytes);
 void inspect_write_edit(FILE *out, struct slice bytes);

@@ -114,7 +114,7 @@ enum err walk_state(struct walk *walk, enum state_table table, struct slice pref
                                 .prefix = prefix };
     enum err err = OK;
     if (prefix.size > KEY_SIZE_MAX)
-        return OK; /* no key is so long */
+        return OK; /* no key is this long */
     while (err == OK && state.view.paused && !state.view.ended) {
         unsigned char from[KEY_SIZE_MAX]; /* state.key moves on under way */
         bool behind = state.key_size > 0;

@@ -1,7 +1,7 @@
-/* walk.h - goes over a log or a state in views that end soon.
+/* walk.h - goes over a log or a state in short-lived views.
  *
  * A view pins the pages of the environment, and a running node needs them back.  So what is found
- * is printed between two views: whoever reads our output may be slow. */
+ * is printed between two views: the reader of our output may be slow. */
 #ifndef TOOLS_WALK_H
 #define TOOLS_WALK_H
 
@@ -12,7 +12,7 @@ struct walk {
     uint64_t view_us;                            /* how long a view may last */
     void *arg;                                   /* of all callbacks */
     void (*begin)(void *arg, struct look *look); /* a view begins; or NULL */
-    void (*rest)(void *arg);                     /* behind each view; or NULL */
+    void (*rest)(void *arg);                     /* after each view; or NULL */
 };
 
 /* Returns false to end the walk.  `expected`: the index that should come; `term`: that of the entry
