@@ -30,7 +30,7 @@ bool trace_parse(const char *header, struct trace_context *out)
         !read_hex(header + 3, out->trace, 16) || !read_hex(header + 36, out->span, 8) ||
         !read_hex(header + 53, &flags, 1))
         return false;
-    /* Later versions may go on behind another dash. */
+    /* Later versions may add fields after another dash. */
     if (size > TRACE_PARENT_SIZE && (version == 0 || header[TRACE_PARENT_SIZE] != '-'))
         return false;
     out->sampled = (flags & 1) != 0;
