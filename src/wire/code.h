@@ -6,7 +6,7 @@
 
 #include <stdint.h>
 
-/* What cannot be told a peer (trouble of the own disk) becomes ERR_INTERNAL. */
+/* Local errors, such as disk failures, are sent to peers as ERR_INTERNAL. */
 uint8_t code_of_err(enum err err);
 
 /* False if no error has this number. */

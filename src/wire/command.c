@@ -15,7 +15,7 @@ enum {
     TXN_HEADER_SIZE = 8,
     OP_HEADER_SIZE = 8, /* then 8 bytes of revision if the condition has one */
     ANNOUNCE_HEADER_SIZE = 16,
-    LEASE_FLAG = 1 << 7, /* beside the condition of a set: the lease and its time follow */
+    LEASE_FLAG = 1 << 7, /* in a set's condition byte: the lease and its TTL follow */
 };
 
 static bool comparison_valid(const struct kv_op *op)
@@ -34,7 +34,7 @@ static bool op_valid(const struct kv_op *op, enum kv_op_type last)
 
     if (op->type < KV_SET || op->type > last || op->condition > CONDITION_EXISTS)
         return false;
-    /* A prefix is no single key: there is nothing that a condition could look at. */
+    /* A condition needs a single key, not a prefix. */
     if ((prefix || compares) && op->condition != CONDITION_NONE)
         return false;
     if (compares && !comparison_valid(op))

@@ -1,4 +1,5 @@
-/* command_lease.c - commands about leases: all have the same header, and SET_LEASE its details behind it. */
+/* command_lease.c - commands about leases: all have the same header, and SET_LEASE appends its
+ * details. */
 #include "command_lease.h"
 #include "cursor.h"
 

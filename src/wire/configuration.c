@@ -1,6 +1,5 @@
-/* configuration.c - who the members are, as it stands in the log: the payload of a RAFT_MEMBERS
- * entry.  What is decoded here goes to the core as it is, so all that the core takes for granted
- * is checked here. */
+/* configuration.c - the encoded membership: the payload of a RAFT_MEMBERS entry.  What is decoded
+ * here goes to the core as it is, so all that the core takes for granted is checked here. */
 #include "cursor.h"
 
 #include <holdfast/wire.h>
@@ -31,7 +30,7 @@ static bool member_valid(const struct configuration *configuration, uint32_t i)
     if ((member->life != 0 && !has_life) ||
         (member->life == 0 && has_life && (member->voter || member->old_voter)))
         return false;
-    /* A wish of somebody who is not going to be a learner is none. */
+    /* Only a learner may have `stays` or `replaces`. */
     if (!learner && (configuration->stays[i] || configuration->replaces[i] != 0))
         return false;
     if (configuration->replaces[i] == member->id)

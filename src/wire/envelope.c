@@ -1,4 +1,4 @@
-/* envelope.c - the first bytes of every body between nodes: who speaks to whom. */
+/* envelope.c - the first bytes of every body between nodes: sender and receiver. */
 #include "cursor.h"
 #include "frame.h"
 
@@ -21,8 +21,8 @@ void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE
     write_u64(&writer, checksum(0, slice_of(out, CHECKED_SIZE)));
 }
 
-/* The sentence that says what is wrong, or NULL.  Magic and version come first and stay where
- * they are in every version, so that strangers are told apart from broken bytes. */
+/* The sentence that says what is wrong, or NULL.  Magic and version come first and stay where they
+ * are in every version, to distinguish other protocols and versions from corruption. */
 static const char *envelope_trouble(struct slice bytes, struct envelope *out)
 {
     if (bytes.size < ENVELOPE_SIZE)

@@ -46,7 +46,7 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_ROOM:
         return 16;
     }
-    ASSERT(frame->type == FRAME_RAFT); /* it is none of the types there are */
+    ASSERT(frame->type == FRAME_RAFT); /* unknown frame type */
     return 0;
 }
 

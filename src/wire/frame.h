@@ -19,7 +19,7 @@ size_t frame_raft_records_size(const struct frame *frame);
 void frame_raft_write(struct writer *writer, const struct frame *frame);
 void frame_raft_write_records(struct writer *writer, const struct frame *frame);
 
-/* How many bytes of `body` are checked; false if it cannot be told or they are not there. */
+/* How many bytes of `body` are checked; false if that is unknown or the body is too short. */
 bool frame_raft_measure(struct slice body, size_t *checked);
 /* Reads the whole body; the frame's checksum has been found right. */
 bool frame_raft_read(struct reader *reader, struct frame_scratch *scratch, struct frame *out);

@@ -16,7 +16,7 @@ enum {
 
 static const struct {
     uint8_t code;        /* on the wire; stays when enum raft_msg_type grows */
-    uint8_t tail;        /* bytes behind the message header, records not counted */
+    uint8_t tail;        /* bytes after the message header, records not counted */
     uint8_t known_flags;
 } kinds[RAFT_MSG_TYPES] = {
     [RAFT_VOTE] = { 1, 16, FLAG_PRE | FLAG_TRANSFER },
@@ -239,7 +239,7 @@ static bool msg_valid(const struct raft_msg *msg)
 {
     if (msg->from == 0 || msg->to == 0 || msg->from == msg->to)
         return false;
-    /* Only who has never seen an election may answer a pre-vote out of term 0. */
+    /* Term 0 is valid only in a pre-vote reply from a node that has never seen an election. */
     if (msg->term == 0 && msg->type != RAFT_VOTE_REPLY)
         return false;
 

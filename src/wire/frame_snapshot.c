@@ -75,8 +75,7 @@ static bool read_open_reply(struct reader *reader, struct frame *out)
     size_t size = out->snapshot_open_reply.configuration.size;
     if (out->snapshot_open_reply.file == 0)
         return any == 0 && size == 0;
-    /* An index that nothing can follow, an entry without a term, a state before the first revision
-     * or a file of nothing is no snapshot. */
+    /* Reject an index of 0 or the maximum, term 0, revision 0 and an empty file. */
     return out->snapshot_open_reply.wait_ms == 0 && n[0] > 0 && n[0] < UINT64_MAX &&
            n[1] > 0 && n[2] > 0 && n[5] > 0 && size <= CONFIGURATION_SIZE_MAX;
 }

@@ -1,7 +1,7 @@
-/* identity.c - who is who: ids from addresses, and what a name and an address may look like.
+/* identity.c - derives ids from addresses, and validates names and addresses.
  *
- * The rules for text are part of the replicated state's behaviour (a command that breaks them
- * is refused when applied), so they use no table that differs between library versions. */
+ * The rules for text are part of the replicated state's behaviour (a command that breaks them is
+ * refused when applied), so they use no table that differs between library versions. */
 #include "cursor.h"
 
 #include <holdfast/wire.h>
@@ -93,7 +93,7 @@ bool address_valid(struct slice address)
         return false;
     while (colon > 0 && bytes[colon - 1] != ':')
         colon--;
-    if (colon == 0) /* there is none; else it stands at colon - 1 */
+    if (colon == 0) /* no colon; otherwise it is at colon - 1 */
         return false;
 
     size_t digits = address.size - colon;
