@@ -49,7 +49,7 @@ const char *http_request_header(const struct http_request *request, const char *
     return strcmp(name, "If-Match") == 0 ? request->if_match : request->if_none_match;
 }
 
-static const struct parameter_defaults defaults = { 5000, 60000, false };
+static const struct parameter_defaults defaults = { 5000, 60000, false, 0 };
 enum { ALL = (1 << 17) - 1 };
 
 static bool parse_one(const char *name, struct slice value, struct parameters *out,
@@ -189,7 +189,7 @@ START_TEST(a_flag_without_value_is_on)
     ck_assert(parse_one("redirect", slice_of("", 0), &parameters, &problem) && parameters.redirect);
     ck_assert(parse_one("redirect", slice_text("true"), &parameters, &problem) && parameters.redirect);
     ck_assert(parse_one("keys_only", slice_text("1"), &parameters, &problem) && parameters.keys_only);
-    struct parameter_defaults redirecting = { 5000, 60000, true };
+    struct parameter_defaults redirecting = { 5000, 60000, true, 0 };
     struct http_request request = { .query = { { "redirect", slice_text("0") } } };
     ck_assert(parameters_parse(&request, ALL, &redirecting, &parameters, &problem) && !parameters.redirect);
 }
