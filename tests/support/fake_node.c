@@ -126,6 +126,12 @@ uint32_t node_members(const struct node *node, struct node_member *out)
     return node->n_members;
 }
 
+bool node_auth_enabled(const struct node *node)
+{
+    (void)node;
+    return false;
+}
+
 const struct identity *node_identity(const struct node *node)
 {
     return &node->identity;
