@@ -38,6 +38,7 @@ struct http_config {
     uint32_t connections_max; /* at this limit idle connections are closed, or accepting pauses */
     uint32_t still_ms;        /* a connection idle for this long may be closed at a limit */
     size_t held_max;          /* total bytes of large bodies and unsent large responses */
+    size_t held_max_all;      /* of all threads; a huge response needs only to fit into this */
     uint32_t headers_timeout_ms; /* from the first byte of a request to the end of its headers */
     uint32_t body_timeout_ms;    /* from there to the end of its body */
     uint32_t idle_timeout_ms;    /* between the requests of a connection */

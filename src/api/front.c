@@ -79,6 +79,7 @@ static struct http_config listen_config(const struct front *front)
         .connections_max = (config->connections_max + parts - 1) / parts,
         .still_ms = STILL_MS,
         .held_max = HTTP_HELD_MAX / parts,
+        .held_max_all = HTTP_HELD_MAX,
         .headers_timeout_ms = HEADERS_TIMEOUT_MS,
         .body_timeout_ms = BODY_TIMEOUT_MS,
         .idle_timeout_ms = IDLE_TIMEOUT_MS,

@@ -115,7 +115,7 @@ bool evict_for_bytes(struct connection *connection, size_t bytes)
     struct http_server *server = connection->server;
     struct wanted wanted = { .bytes = true, .except = connection };
     /* A thread's share may be too small for the largest responses: they borrow from the others. */
-    if (bytes > BATCH_RESULT_MAX && connection_held_by_all() + bytes <= HTTP_HELD_MAX)
+    if (bytes > BATCH_RESULT_MAX && connection_held_by_all() + bytes <= server->config.held_max_all)
         return true;
     while (server->held + bytes > server->config.held_max && !connection->trusted)
         if (!yield_some(server, &wanted, 1))

@@ -76,9 +76,11 @@ uint8_t diagnosis_symptoms(const struct examination *all)
 
 void diagnosis_advance(struct course *course, uint8_t symptoms, uint32_t onset_looks)
 {
+    /* GCC 12 at -O2 miscompiles a comparison of the two single bits. */
+    unsigned contradicted = course->ill ^ symptoms;
     for (int i = 0; i < ILLNESSES; i++) {
-        bool ill = course->ill >> i & 1, shows = symptoms >> i & 1;
-        course->looks[i] = ill == shows ? 0 : course->looks[i] + 1;
+        bool ill = course->ill >> i & 1;
+        course->looks[i] = (contradicted >> i & 1) ? course->looks[i] + 1 : 0;
         if (course->looks[i] < (ill ? RECOVERY_LOOKS : onset_looks))
             continue;
         course->ill ^= (uint8_t)(1 << i);

@@ -78,6 +78,16 @@ static bool is_exchange(struct http_request *request)
 
 /* ---- streams */
 
+/* A flood of pings is dropped in blocks, which is much cheaper than one by one. */
+static void skip_pings(struct evbuffer *input)
+{
+    static const unsigned char pings[64 * SIZE_SIZE];
+    unsigned char next[sizeof pings];
+    while (evbuffer_copyout(input, next, sizeof next) == sizeof next &&
+           memcmp(next, pings, sizeof next) == 0)
+        evbuffer_drain(input, sizeof next);
+}
+
 /* The next body from the stream, or NULL: it is not whole yet, or *wrong is set. */
 static struct blob *next_body(struct stream *stream, struct evbuffer *input, bool *wrong)
 {
@@ -94,6 +104,7 @@ static struct blob *next_body(struct stream *stream, struct evbuffer *input, boo
             return body;
         }
         stream->pinged = true;
+        skip_pings(input);
     }
     return NULL;
 }

@@ -111,8 +111,8 @@ class Restart(Fault):
         if node.running():
             node.resume()
             status = node.stop(10)
-            # One that is still loading has no handler yet.
-            if status not in (0, -signal.SIGTERM) and not node.expected_status:
+            # One that is still loading has no handler yet, and another fault may kill it meanwhile.
+            if status not in (0, -signal.SIGTERM, -signal.SIGKILL) and not node.expected_status:
                 self.run.problem(f"{node.name} ended with status {status} on SIGTERM")
 
 
