@@ -150,8 +150,8 @@ static void judge(struct probes *probes, uint32_t onset_looks)
     own->ill = probes->course.ill;
     probes->all.at[probes->all.self].vitals = *own;
     for (int i = 0; i < ILLNESSES; i++) {
-        bool ill = own->ill >> i & 1, was = before >> i & 1;
-        if (ill != was)
+        bool ill = own->ill >> i & 1;
+        if ((own->ill ^ before) >> i & 1)
             log_write(ill ? LOG_LEVEL_WARN : LOG_LEVEL_INFO,
                       ill ? "this node is ill" : "this node has recovered",
                       "cause=%s log_write_us=%u majority_round_trip_us=%u clock_ahead_ms=%" PRId64,
