@@ -239,7 +239,8 @@ void grpc_on_header(struct grpc_stream *stream, struct slice name, struct slice 
         grpc_refuse(stream, GRPC_INVALID_ARGUMENT, "the headers are invalid or too large");
         return;
     }
-    stream->headers = memory_grow(stream->headers, size | 511, 1);
+    if (stream->headers == NULL || size > (stream->headers_size | 511))
+        stream->headers = memory_grow(stream->headers, size | 511, 1);
     /* nghttp2 ends both with a NUL. */
     stpcpy(stpcpy(stream->headers + stream->headers_size, name.data) + 1, value.data);
     stream->headers_size = size;

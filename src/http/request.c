@@ -36,15 +36,15 @@ static void keep_peer(struct http_request *request)
     *stpncpy(request->peer, address != NULL ? address : "", sizeof request->peer - 1) = '\0';
 }
 
-static struct http_request *allocate(struct connection *connection, const char *target)
+static struct http_request *allocate(struct connection *connection, const char *target,
+                                     size_t size)
 {
-    size_t size = strlen(target);
     /* Not zeroed: `query` and `space` are large, and few of them used. */
-    struct http_request *request = memory_grow(NULL, 1, sizeof *request + size + 1);
+    struct http_request *request = memory_grow(NULL, 1, size);
     memset(request, 0, offsetof(struct http_request, query.parameters));
     request->server = connection->server;
     request->connection = connection;
-    request->target = slice_of(target, size);
+    request->target = slice_text(target);
     keep_peer(request);
     return request;
 }
@@ -52,7 +52,8 @@ static struct http_request *allocate(struct connection *connection, const char *
 struct http_request *request_of_stream(struct connection *connection, struct grpc_stream *stream,
                                        const char *path, struct slice headers, struct slice body)
 {
-    struct http_request *request = allocate(connection, path);
+    struct http_request *request = /* it has no query */
+        allocate(connection, path, offsetof(struct http_request, query.parameters));
     request->stream = stream;
     request->method = HTTP_POST;
     request->path = request->target;
@@ -64,7 +65,8 @@ struct http_request *request_of_stream(struct connection *connection, struct grp
 struct http_request *request_new(struct connection *connection, struct evhttp_request *ev,
                                  struct refusal *refusal)
 {
-    struct http_request *request = allocate(connection, evhttp_request_get_uri(ev));
+    const char *uri = evhttp_request_get_uri(ev);
+    struct http_request *request = allocate(connection, uri, sizeof *request + strlen(uri) + 1);
     request->ev = ev;
     request->method = connection->head.method;
     refusal->status = 0;

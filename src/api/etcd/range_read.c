@@ -11,8 +11,10 @@ struct range_read {
     Etcd__RangeResponse *response;
     range_done_fn *done;
     Etcd__Header header;
-    struct kv_page page;
-    unsigned char after[KEY_SIZE_MAX];
+    struct paging { /* NULL until a read is of more than one key */
+        struct kv_page page;
+        unsigned char after[KEY_SIZE_MAX];
+    } *paging;
 };
 
 /* ---- what the request wants */
@@ -170,7 +172,7 @@ static void got(struct call *call)
 static void listed(struct call *call)
 {
     struct range_read *read = call->rpc->read;
-    struct kv_page *page = &read->page;
+    struct kv_page *page = &read->paging->page;
     struct kv_item item;
     if (rpc_failed(call, 0))
         return;
@@ -182,8 +184,8 @@ static void listed(struct call *call)
         finish(call);
         return;
     }
-    memcpy(read->after, page->result.last, page->result.last_size);
-    page->query.after = slice_of(read->after, page->result.last_size);
+    memcpy(read->paging->after, page->result.last, page->result.last_size);
+    page->query.after = slice_of(read->paging->after, page->result.last_size);
     page->query.keys_only = page->query.keys_only || has_enough(read);
     page->query.limit = PAGE_KEYS_MAX;
     call->op.revision = call->op.seen_revision;
@@ -202,12 +204,14 @@ static void fetch(struct call *call)
         call_submit(call, OP_GET, got);
         return;
     }
-    read->page = (struct kv_page){ .query = {
+    if (read->paging == NULL)
+        read->paging = arena_take(&call->rpc->arena, sizeof *read->paging);
+    read->paging->page = (struct kv_page){ .query = {
         .start = op.key, .end = op.end, .keys_only = op.keys_only,
         .descending = is_by_key(read->request) && descends(read->request),
         .limit = op.number > 0 && op.number < PAGE_KEYS_MAX ? (uint32_t)op.number : PAGE_KEYS_MAX,
     } };
-    call->op.page = &read->page;
+    call->op.page = &read->paging->page;
     call_submit(call, OP_LIST, listed);
 }
 
@@ -235,8 +239,10 @@ static void check_revision(struct call *call)
 void range_read(struct call *call, const Etcd__RangeRequest *request, range_done_fn *done)
 {
     struct rpc *rpc = call->rpc;
-    if (rpc->read == NULL)
+    if (rpc->read == NULL) {
         rpc->read = arena_take(&rpc->arena, sizeof *rpc->read);
+        rpc->read->paging = NULL;
+    }
     rpc->read->request = request;
     rpc->read->response = MESSAGE_NEW(&rpc->results, range_response);
     rpc->read->done = done;
