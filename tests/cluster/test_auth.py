@@ -185,7 +185,7 @@ class Limits(unittest.TestCase):
             found = [connection.request("DELETE", "/kv/" + "%01" * 1000, headers={
                 "Authorization": f"Bearer hf_{random.getrandbits(64):016x}_{random.getrandbits(170):043x}"}).status
                 for _ in range(500)]
-            self.assertEqual(found[-1], 429)
+            self.assertGreater(found.count(429), 300) # 20 a second pass, perhaps the last one
             self.assertEqual(set(self.statuses(node, 10, valid, "/kv/a")), {404})
             self.assertIn(429, [connection.request("GET", "/kv/a", headers={"Host": "a.example"}).status for _ in range(200)])
             connection.close()
