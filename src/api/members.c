@@ -222,6 +222,25 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
     return true;
 }
 
+/* A node that lost its disk replaces itself by name.  If it never got to announce that name, only
+ * its address identifies it. */
+static bool find_unnamed_self(const struct node_cluster *cluster, const struct json_value *values,
+                              struct member_change *change)
+{
+    if (!values[BODY_NAME].present ||
+        !slice_equal(values[BODY_NAME].text, values[BODY_REPLACE].text))
+        return false;
+    for (uint32_t i = 0; i < cluster->n; i++) {
+        const struct node_member *member = &cluster->at[i];
+        if (member->name[0] == '\0' && member->id != change->newcomer &&
+            strcmp(member->raft_addr, change->raft_addr) == 0) {
+            change->id = member->id;
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool read_add(const struct node_cluster *cluster, const struct json_value *values,
                      struct member_change *change, struct problem *problem)
 {
@@ -238,7 +257,8 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
     else
         change->newcomer = id;
     if (change->type == MEMBER_REPLACE &&
-        !find_member(cluster, values[BODY_REPLACE].text, &change->id, problem)) {
+        !find_member(cluster, values[BODY_REPLACE].text, &change->id, problem) &&
+        !find_unnamed_self(cluster, values, change)) {
         /* A replacement that lost its disk restarts with a stale --replace: report the current
          * id. */
         if (values[BODY_NAME].present)

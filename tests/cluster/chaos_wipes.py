@@ -13,7 +13,7 @@ import time
 from chaos_cluster import shuffled, some_of
 from chaos_faults import ELECTION_S, minority
 from chaos_members import Change
-from cluster import PATIENCE
+from cluster import PATIENCE, wait_for
 
 COMMAND = re.compile(r'(mv [^"\n]* && )holdfast server ([^"\n]*)')
 REPLACE = re.compile("--replace=[0-9a-f]{16}")
@@ -118,7 +118,7 @@ def wipe_at_first_start(run):
     wiped = wipe(run, run.rng, [run.rng.choice(run.cluster.nodes)])
     run.say(f"{wiped[0].node.name} loses its disk at its first start")
     wiped[0].start()
-    bring_back(run, wiped)
+    wait_for("the node that lost its disk is a member again", wiped[0].is_back, 120, 0.05)
     run.membership.settle(run.rng)
 
 

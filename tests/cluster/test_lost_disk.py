@@ -44,6 +44,15 @@ def takes(node, key):
 
 
 class LostDisk(unittest.TestCase):
+    def test_a_member_that_never_announced_its_name_replaces_itself_by_it(self):
+        with Cluster(1) as cluster:
+            first = cluster.wait_ready()
+            node = Joined(cluster, "node2", cluster.ports.take(), cluster.ports.take())
+            wait_for("the member is added", lambda: first.request(
+                "POST", "/cluster/members", f'{{"raft_addr":"{node.raft_addr}"}}').status == 200)
+            cluster.nodes.append(node.start("--replace=node2"))
+            wait_voters(first, 2)
+
     def lose_a_write(self, cluster):
         """W is acknowledged by two of three; one of the two loses its disk while the other is down."""
         leader = cluster.wait_ready()
