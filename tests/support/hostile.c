@@ -342,7 +342,8 @@ static struct blob *a_forward_reply(struct hostile *h, struct frame *frame)
         results[i] = (struct kv_result){ .type = (enum kv_op_type)(1 + hostile_draw(h, 4)) };
     struct blob *bytes = one_in(h, 4) ? noise(h, 100) : result_encode(&result);
     frame->forward_reply.outcome = (enum outcome)(1 + hostile_draw(h, 3));
-    frame->forward_reply.err = one_in(h, 2) ? OK : ERR_NO_LEADER;
+    /* A follower has to believe its leader that a write was applied. */
+    frame->forward_reply.err = one_in(h, 2) && h->lies ? OK : ERR_NO_LEADER;
     if (frame->forward_reply.err == OK)
         frame->forward_reply.result = blob_slice(bytes);
     struct blob *blob = frame_encode(frame);
