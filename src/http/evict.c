@@ -13,6 +13,8 @@
 
 enum {
     YIELD_PART = 16,               /* at most 1 in so many connections is closed at a time */
+    QUIET_MS = 10 * 1000,
+    QUIET_REQUESTS = 10 * 1000,
     TRIM_BYTES = 8 * 1024 * 1024,  /* give memory back only after a burst above this */
 };
 
@@ -123,6 +125,18 @@ bool evict_for_bytes(struct connection *connection, size_t bytes)
     return true;
 }
 
+/* Small requests can free much memory too, such as a delete of many keys.  True at the end of each
+ * period that had some requests, but too few to need that memory again. */
+static bool was_quiet(struct http_server *server)
+{
+    uint64_t requests = server->stats.requests - server->period_requests;
+    if (server->now_ms - server->period_ms < QUIET_MS)
+        return false;
+    server->period_ms = server->now_ms;
+    server->period_requests = server->stats.requests;
+    return requests > 0 && requests < QUIET_REQUESTS;
+}
+
 /* The C library keeps freed memory: after a burst, up to held_max.  Connections count, too: the
  * buffers of thousands may be freed long after the last large response. */
 void evict_trim(struct http_server *server)
@@ -130,7 +144,8 @@ void evict_trim(struct http_server *server)
     size_t used = server->held + (size_t)server->stats.connections_open * HELD_SMALL;
     if (used > server->held_most)
         server->held_most = used;
-    if (server->held_most < TRIM_BYTES || used > server->held_most / 4)
+    bool after_burst = server->held_most >= TRIM_BYTES && used <= server->held_most / 4;
+    if (!after_burst && !was_quiet(server))
         return;
     server->held_most = used;
 #ifdef __GLIBC__

@@ -106,6 +106,7 @@ struct http_server {
     uint32_t pending;
     size_t held;      /* by connections: large bodies and unsent responses */
     size_t held_most; /* since memory was last given back */
+    uint64_t period_ms, period_requests; /* when the current period of evict.c began */
     struct http_stats stats;
 };
 

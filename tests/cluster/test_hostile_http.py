@@ -74,7 +74,7 @@ class Attacks(SharedCluster):
             for _ in range(BODY_MAX // len(block) - 1):
                 for connection in connections:
                     push(connection, block)
-            self.assertEqual(self.leader.put("well/0", b"s" * 1000).status, 200, "small writes go on")
+            self.assertEqual(self.leader.put("small", b"s" * 1000).status, 200, "small writes go on")
 
     # ---- without end, without measure
 
