@@ -115,6 +115,7 @@ struct raft_msg {
         } vote;
         struct {
             bool pre, granted; /* a granted pre-vote echoes the asked term, a refusal the own */
+            raft_life candidate; /* the life that asked; 0: an older release does not say */
         } vote_reply;
         struct { /* entries prev+1 .. prev+n; the driver fetches and may split them */
             raft_index prev;

@@ -357,7 +357,8 @@ enum {
     LEVEL_TRACE = 3, /* forwarded writes carry their trace */
     LEVEL_TXN = 3,  /* transactions */
     LEVEL_LEASE = 3,
-    LEVEL_NOW = 3,
+    LEVEL_CANDIDATE = 4, /* a vote names the life that asked for it */
+    LEVEL_NOW = 4,
 };
 
 /* Identifies sender and receiver; starts every body, in both directions. */

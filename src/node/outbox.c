@@ -100,12 +100,14 @@ static void send_append(struct node *node, const struct raft_msg *msg)
 
 /* ---- any message */
 
-/* Sends lease fields only to peers that support them.  Caps a promise at the stored duration, which
+/* Sends newer fields only to peers that support them.  Caps a promise at the stored duration, which
  * a restart would honor. */
-static void limit_lease(struct node *node, struct raft_msg *msg)
+static void adapt_to_peer(struct node *node, struct raft_msg *msg)
 {
     const struct peer *peer = peers_find(node, msg->to);
     bool understood = peer != NULL && peer->level > LEVEL_FIRST;
+    if (msg->type == RAFT_VOTE_REPLY && (peer == NULL || peer->level < LEVEL_CANDIDATE))
+        msg->vote_reply.candidate = 0;
     if (msg->type == RAFT_HEARTBEAT && !understood)
         msg->heartbeat.answers = msg->heartbeat.behind_ms = 0;
     if (msg->type == RAFT_HEARTBEAT_REPLY && !understood)
@@ -130,7 +132,7 @@ static void send_now(struct node *node, const struct raft_msg *msg)
         return;
     }
     struct frame frame = { .type = FRAME_RAFT, .raft.msg = *msg };
-    limit_lease(node, &frame.raft.msg);
+    adapt_to_peer(node, &frame.raft.msg);
     /* A reply uses its request's lane, and releases the request that waits there. */
     enum lane lane = msg->type == RAFT_APPEND_REPLY ? LANE_BULK : LANE_CONTROL;
     peers_send(node, msg->to, lane, is_answer(msg->type), &frame);

@@ -14,8 +14,8 @@
 
 #define RAFT_ADDR_HEADER "Holdfast-Raft-Addr"
 #define LEVEL_HEADER "Holdfast-Level" /* of requests and responses */
-#define LEVEL_TEXT "3"
-_Static_assert(LEVEL_NOW == 3, "LEVEL_TEXT says so");
+#define LEVEL_TEXT "4"
+_Static_assert(LEVEL_NOW == 4, "LEVEL_TEXT says so");
 #define STREAM_PROTOCOL "holdfast" /* in the Upgrade header of greetings */
 
 struct stream;

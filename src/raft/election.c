@@ -132,7 +132,16 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
         election_timer_reset(r);
     }
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 0);
-    raft_message(r, RAFT_VOTE_REPLY, msg->from)->vote_reply.granted = granted;
+    struct raft_msg *reply = raft_message(r, RAFT_VOTE_REPLY, msg->from);
+    reply->vote_reply.granted = granted;
+    reply->vote_reply.candidate = msg->life;
+}
+
+/* RULE (identity): a candidate that lost its disk can reach the same term again.  A late vote for
+ * the log that it had then is no vote for the log that it has now (§5.4.1). */
+static bool is_for_other_life(const struct raft *r, const struct raft_msg *msg)
+{
+    return msg->vote_reply.candidate != 0 && msg->vote_reply.candidate != r->config.life;
 }
 
 /* Counts a grant only in the role and the term that requested it: a late pre-vote is not a vote,
@@ -143,7 +152,7 @@ void on_vote_reply(struct raft *r, const struct raft_msg *msg)
     bool asked = pre ? r->role == RAFT_PRECANDIDATE && msg->term == r->term + 1
                      : r->role == RAFT_CANDIDATE && msg->term == r->term;
     bool nameless = members_unborn(r) && msg->life == 0; /* could not be recorded */
-    if (!asked || !msg->vote_reply.granted || nameless) {
+    if (!asked || !msg->vote_reply.granted || nameless || is_for_other_life(r, msg)) {
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
     }

@@ -9,6 +9,7 @@ enum {
     FLAG_PRE = 1 << 0,    /* vote, vote reply */
     FLAG_TRANSFER = 1 << 1, /* vote */
     FLAG_GRANTED = 1 << 1,  /* vote reply */
+    FLAG_CANDIDATE = 1 << 2, /* vote reply: the candidate's life follows (level 4) */
     FLAG_OK = 1 << 0,       /* append reply */
     FLAG_LEASE = 1 << 0,    /* heartbeat, heartbeat reply: LEASE_SIZE bytes follow (level 2) */
     LEASE_SIZE = 16,
@@ -20,7 +21,7 @@ static const struct {
     uint8_t known_flags;
 } kinds[RAFT_MSG_TYPES] = {
     [RAFT_VOTE] = { 1, 16, FLAG_PRE | FLAG_TRANSFER },
-    [RAFT_VOTE_REPLY] = { 2, 0, FLAG_PRE | FLAG_GRANTED },
+    [RAFT_VOTE_REPLY] = { 2, 0, FLAG_PRE | FLAG_GRANTED | FLAG_CANDIDATE },
     [RAFT_APPEND] = { 3, 32, 0 },
     [RAFT_APPEND_REPLY] = { 4, 24, FLAG_OK },
     [RAFT_HEARTBEAT] = { 5, 24, FLAG_LEASE },
@@ -43,7 +44,9 @@ static bool code_to_type(uint8_t code, enum raft_msg_type *out)
 static size_t checked_size(enum raft_msg_type type, uint8_t flags)
 {
     bool lease = (type == RAFT_HEARTBEAT || type == RAFT_HEARTBEAT_REPLY) && (flags & FLAG_LEASE);
-    return MSG_HEADER_SIZE + (size_t)kinds[type].tail + (lease ? LEASE_SIZE : 0);
+    bool candidate = type == RAFT_VOTE_REPLY && (flags & FLAG_CANDIDATE);
+    return MSG_HEADER_SIZE + (size_t)kinds[type].tail + (lease ? LEASE_SIZE : 0) +
+           (candidate ? sizeof(raft_life) : 0);
 }
 
 _Static_assert(FRAME_HEADER_SIZE + MSG_HEADER_SIZE + 32 <= FRAME_OVERHEAD_MAX,
@@ -71,7 +74,9 @@ static uint8_t flags_of(const struct raft_msg *msg)
     else if (msg->type == RAFT_VOTE)
         flags = (msg->vote.pre ? FLAG_PRE : 0) | (msg->vote.transfer ? FLAG_TRANSFER : 0);
     else if (msg->type == RAFT_VOTE_REPLY)
-        flags = (msg->vote_reply.pre ? FLAG_PRE : 0) | (msg->vote_reply.granted ? FLAG_GRANTED : 0);
+        flags = (msg->vote_reply.pre ? FLAG_PRE : 0) |
+                (msg->vote_reply.granted ? FLAG_GRANTED : 0) |
+                (msg->vote_reply.candidate != 0 ? FLAG_CANDIDATE : 0);
     else if (msg->type == RAFT_APPEND_REPLY)
         flags = msg->append_reply.ok ? FLAG_OK : 0;
     return (uint8_t)flags;
@@ -139,6 +144,9 @@ static void write_tail(struct writer *writer, const struct raft_msg *msg)
         write_u64(writer, msg->snapshot.base_term);
         return;
     case RAFT_VOTE_REPLY:
+        if (msg->vote_reply.candidate != 0)
+            write_u64(writer, msg->vote_reply.candidate);
+        return;
     case RAFT_TIMEOUT_NOW:
     case RAFT_MSG_TYPES:
         return;
@@ -194,6 +202,10 @@ static void read_tail(struct reader *reader, uint8_t flags, struct raft_msg *msg
     case RAFT_VOTE_REPLY:
         msg->vote_reply.pre = (flags & FLAG_PRE) != 0;
         msg->vote_reply.granted = (flags & FLAG_GRANTED) != 0;
+        if (flags & FLAG_CANDIDATE) {
+            msg->vote_reply.candidate = read_u64(reader);
+            reader->bad = reader->bad || msg->vote_reply.candidate == 0;
+        }
         return;
     case RAFT_APPEND:
         msg->append.prev = read_u64(reader);

@@ -154,7 +154,7 @@ class Upgrade(unittest.TestCase):
             self.assertNotEqual(leader, old)
             away = next(node for node in others if node is not leader)
             wait_for("the log says whose disks count",
-                     lambda: "level=3" in "".join(node.log() for node in cluster.nodes))
+                     lambda: "level=4" in "".join(node.log() for node in cluster.nodes))
             cluster.wait_applied()
             away.request("POST", "/cluster/leader", b'{"to":"%s"}' % leader.name.encode(),
                          {"Content-Type": "application/json"})

@@ -119,6 +119,27 @@ START_TEST(before_the_birth_a_vote_is_given_once)
 }
 END_TEST
 
+START_TEST(a_vote_counts_only_for_the_life_that_asked)
+{
+    begin(2);
+    struct raft_msg msg = { .type = RAFT_VOTE, .from = 2, .life = LIFE + 2, .term = 1 };
+    bench_recv(&b, msg, NO_TERMS);
+    ck_assert_uint_eq(bench_sent(&b, RAFT_VOTE_REPLY, 2)->vote_reply.candidate, LIFE + 2);
+
+    bench_tick(&b, 500);
+    grant(BENCH_SELF, LIFE + BENCH_SELF);
+    msg = (struct raft_msg){ .type = RAFT_VOTE_REPLY, .from = 2, .life = LIFE + 2, .term = 2 };
+    msg.vote_reply.granted = true;
+    msg.vote_reply.candidate = OTHER + BENCH_SELF;
+    bench_recv(&b, msg, NO_TERMS);
+    ck_assert_int_eq(b.u.role, RAFT_CANDIDATE);
+    msg.vote_reply.candidate = LIFE + BENCH_SELF;
+    bench_recv(&b, msg, NO_TERMS);
+    ck_assert_int_eq(b.u.role, RAFT_LEADER);
+    bench_fini(&b);
+}
+END_TEST
+
 START_TEST(a_voter_to_be_must_have_answered)
 {
     lead();
@@ -183,6 +204,7 @@ int main(void)
                                           another_disks_answers_count_for_nothing,
                                           who_has_lost_its_disk_never_stands,
                                           before_the_birth_a_vote_is_given_once,
+                                          a_vote_counts_only_for_the_life_that_asked,
                                           a_voter_to_be_must_have_answered,
                                           the_level_does_not_rise_while_a_voter_without_a_life_leaves,
                                           a_learner_with_a_new_disk_begins_anew };

@@ -157,6 +157,7 @@ struct core_world {
     struct core_transfer transfers[CORE_TRANSFERS_MAX];
     struct core_packet *packets;
     uint32_t free_packet;
+    struct raft_msg last_grant[CORE_NODES_MAX][CORE_NODES_MAX]; /* candidate, voter */
     uint64_t next_value;
     uint64_t *marks;
 

@@ -169,9 +169,26 @@ static void stored(struct core_world *w, struct core_node *n)
 
 /* ---- messages */
 
+/* The worst delay that a vote can have: it arrives again when its candidate has lost its disk and
+ * asks in the same term. */
+static void repeat_old_grant(struct core_world *w, const struct raft_msg *msg)
+{
+    uint32_t from = core_place(msg->from), to = core_place(msg->to);
+    if (msg->type == RAFT_VOTE_REPLY && msg->vote_reply.granted && !msg->vote_reply.pre &&
+        to != w->wiped)
+        w->last_grant[to][from] = *msg;
+    if (msg->type == RAFT_VOTE && !msg->vote.pre && from == w->wiped && !w->healed &&
+        w->last_grant[from][to].term == msg->term) {
+        uint32_t packet = packet_new(w);
+        w->packets[packet].msg = w->last_grant[from][to];
+        core_post(w, packet);
+    }
+}
+
 static void release(struct core_world *w, struct core_node *n, uint32_t packet)
 {
     core_check_release(w, n, &w->packets[packet]);
+    repeat_old_grant(w, &w->packets[packet].msg);
     if (w->packets[packet].msg.to == n->id)
         core_deliver(w, packet);
     else
@@ -522,6 +539,7 @@ void core_world_begin(struct core_world *w, uint64_t seed, uint64_t *marks)
         w->packets[i].next_free = i + 1;
     w->free_packet = 0;
     w->next_value = 0;
+    memset(w->last_grant, 0, sizeof w->last_grant);
     memset(w->transfers, 0, sizeof w->transfers);
     memset(w->leader_of, 0, (w->highest_term + 2) * sizeof w->leader_of[0]);
     memset(w->vote_of, 0, (w->highest_term + 2) * sizeof w->vote_of[0]);

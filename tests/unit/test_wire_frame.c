@@ -165,6 +165,10 @@ START_TEST(extremes_come_back)
     frame.raft.msg.vote_reply.pre = true;
     expect_same_again(&frame);
 
+    frame = sample_msg(RAFT_VOTE_REPLY);
+    frame.raft.msg.vote_reply.candidate = UINT64_MAX;
+    expect_same_again(&frame);
+
     frame = (struct frame){ .type = FRAME_FORWARD, .request = 1 };
     frame.forward.timeout_ms = UINT32_MAX;
     frame.forward.command = slice_of(large, sizeof large);
