@@ -79,7 +79,9 @@ static void arm(struct loop *loop)
 static void run(struct loop *loop)
 {
     loop->woken = false;
+    loop->running = true;
     node_run(loop->node);
+    loop->running = false;
     if (loop->bounds_turn)
         loop->armed_ms = UINT64_MAX;
     arm(loop);
@@ -143,7 +145,10 @@ static void wake(void *arg)
     loop->woken = true;
     if (loop->node == NULL)
         return; /* loop_start will run it */
-    event_active(loop->turn_end, EV_TIMEOUT, 0);
+    if (loop->running) /* the next slice of long work: poll the sockets before it */
+        loop_event_add_ms(loop->turn_end, 0);
+    else
+        event_active(loop->turn_end, EV_TIMEOUT, 0);
     arm(loop);
 }
 

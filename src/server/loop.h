@@ -18,6 +18,7 @@ struct loop {
     struct event *turn_end, *large_read;
     struct event *storage; /* readable: a store has completions */
     int storage_fd;        /* an eventfd, written by the writer threads */
+    bool running;          /* within node_run */
     bool woken;            /* the node asked for a run at the end of this turn */
     uint64_t
         armed_ms;     /* when the timer fires, by clock_monotonic_ms; UINT64_MAX: it is not armed */
