@@ -101,25 +101,40 @@ static void append(struct pending *pending, struct pending_node *node)
     pending->last = node;
 }
 
-static void insert(struct pending *pending, struct pending_node *node)
+/* Returns the node that has this key already, and then inserts nothing. */
+static struct pending_node *insert(struct pending *pending, struct pending_node *node)
 {
-    if (is_behind_all(pending, node)) {
+    struct pending_node *same = NULL;
+    if (is_behind_all(pending, node))
         append(pending, node);
-    } else {
-        struct pending_node *clash = RB_INSERT(pending_tree, &pending->tree, node);
-        ASSERT(clash == NULL);
+    else
+        same = RB_INSERT(pending_tree, &pending->tree, node);
+    if (same == NULL) {
+        pending->n++;
+        pending->bytes += node_bytes(node);
     }
-    pending->n++;
-    pending->bytes += node_bytes(node);
+    return same;
 }
 
-static void detach(struct pending *pending, struct pending_node *node)
+/* Frees `old`.  Both have the same key, so the tree keeps its shape. */
+static void replace(struct pending *pending, struct pending_node *old, struct pending_node *node)
 {
-    if (node == pending->last)
-        pending->last = RB_PREV(pending_tree, &pending->tree, node);
-    RB_REMOVE(pending_tree, &pending->tree, node);
-    pending->n--;
-    pending->bytes -= node_bytes(node);
+    struct pending_node *parent = RB_PARENT(old, link);
+    node->link = old->link;
+    if (parent == NULL)
+        RB_ROOT(&pending->tree) = node;
+    else if (RB_LEFT(parent, link) == old)
+        RB_LEFT(parent, link) = node;
+    else
+        RB_RIGHT(parent, link) = node;
+    if (RB_LEFT(node, link) != NULL)
+        RB_PARENT(RB_LEFT(node, link), link) = node;
+    if (RB_RIGHT(node, link) != NULL)
+        RB_PARENT(RB_RIGHT(node, link), link) = node;
+    if (pending->last == old)
+        pending->last = node;
+    pending->bytes = pending->bytes - node_bytes(old) + node_bytes(node);
+    free(old);
 }
 
 /* A node may be reused unless it is so large that keeping it would waste memory. */
@@ -144,11 +159,10 @@ static struct pending_node *place(struct pending *pending, const struct pending_
     node->key = node->bytes;
     memcpy(node->bytes, probe->key, key_size);
     node->row_size = node->row_capacity = (uint32_t)row_size;
-    if (old != NULL) {
-        detach(pending, old);
-        free(old);
-    }
-    insert(pending, node);
+    if (old != NULL)
+        replace(pending, old, node);
+    else
+        ASSERT(insert(pending, node) == NULL);
     return node;
 }
 
@@ -177,37 +191,47 @@ void pending_delete(struct pending *pending, enum state_table table, struct slic
 
 void pending_remove(struct pending *pending, struct pending_node *node)
 {
-    detach(pending, node);
+    if (node == pending->last)
+        pending->last = RB_PREV(pending_tree, &pending->tree, node);
+    RB_REMOVE(pending_tree, &pending->tree, node);
+    pending->n--;
+    pending->bytes -= node_bytes(node);
     free(node);
 }
 
-/* Of two nodes with the same key the one in `newer` stays. */
-static void move_all(struct pending *into, struct pending *from, const struct pending *newer)
+struct merge {
+    struct pending *into;
+    bool overwrite;            /* of two nodes with the same key, the one that moves in stays */
+    struct pending_node *next; /* after the last key that both had: often the next such key */
+};
+
+/* Takes the tree below `node` apart, in the order of its keys. */
+static void move_tree(struct merge *merge, struct pending_node *node)
 {
-    struct pending_node *node, *next;
-    RB_FOREACH_SAFE(node, pending_tree, &from->tree, next) {
-        struct pending_node *same = pending_find(into, node);
-        detach(from, node);
-        if (same != NULL && newer == into) {
+    if (node == NULL)
+        return;
+    struct pending_node *right = RB_RIGHT(node, link);
+    move_tree(merge, RB_LEFT(node, link));
+    bool guessed = merge->next != NULL && node_compare(merge->next, node) == 0;
+    struct pending_node *same = guessed ? merge->next : insert(merge->into, node);
+    if (same != NULL) {
+        merge->next = RB_NEXT(pending_tree, NULL, same);
+        if (merge->overwrite)
+            replace(merge->into, same, node);
+        else
             free(node);
-            continue;
-        }
-        if (same != NULL) {
-            detach(into, same);
-            free(same);
-        }
-        insert(into, node);
     }
+    move_tree(merge, right);
 }
 
 void pending_merge(struct pending *into, struct pending *from)
 {
     if (from->n <= into->n) {
-        move_all(into, from, from);
-        return;
+        move_tree(&(struct merge){ .into = into, .overwrite = true }, RB_ROOT(&from->tree));
+    } else {
+        move_tree(&(struct merge){ .into = from }, RB_ROOT(&into->tree));
+        *into = *from;
     }
-    move_all(from, into, from);
-    *into = *from;
     pending_init(from);
 }
 
