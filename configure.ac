@@ -130,6 +130,7 @@ int main(void) { return evhttp_check_transfer_encoding_(); }
 CFLAGS=$save_CFLAGS LIBS=$save_LIBS
 
 AC_SEARCH_LIBS([pthread_create], [pthread])
+AC_SEARCH_LIBS([dlsym], [dl])
 AC_SEARCH_LIBS([ns_parserr], [resolv])
 # One list for all: --as-needed drops what a program does not use.
 AC_SUBST([LIBRARY_CFLAGS], ["$EVENT_CFLAGS $CJSON_CFLAGS $CURL_CFLAGS $XXHASH_CFLAGS $EDIT_CFLAGS $MD_CFLAGS $OPENSSL_CFLAGS $GRPC_CFLAGS $CHECK_CFLAGS"])

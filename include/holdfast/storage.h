@@ -146,6 +146,7 @@ struct state_job {
 struct state_stats {
     uint64_t commits, changes_written, commit_us_total, commit_us_max;
     uint64_t map_bytes, used_bytes;
+    uint64_t history_bytes; /* of used_bytes; 0 until the first flush */
     struct store_room room;
 };
 

@@ -18,6 +18,7 @@ enum {
     CALM_MS = 5000, /* the alarm clears after this long with enough space */
     PAGE_BYTES = 4096,
     FLUSH_BYTES_MIN = 4 * 1024 * 1024,
+    HISTORY_FLUSH_BYTES = 8 * 1024 * 1024,
     HISTORY_PART = 8,                     /* the history uses at most 1/HISTORY_PART of capacity */
     HISTORY_ROOM_MIN = 512 * 1024 * 1024, /* below this capacity no history is stored */
     /* LMDB writes a transaction of more pages in several pieces. */
@@ -38,7 +39,7 @@ struct space {
     long pinned_by;           /* ...and was the reason when it was full last */
     long logged;              /* the pinned_by that was last logged */
     uint64_t unchecked_bytes; /* accepted since the last check */
-    uint64_t state_bytes;     /* pages in use in the state store */
+    uint64_t data_bytes;      /* pages in use in the state store, without the history */
     uint64_t flush_bytes;     /* the state is flushed before that needs more */
     struct space_look look;
 };
@@ -164,7 +165,7 @@ static uint64_t flush_bytes(const struct node *node)
 {
     uint64_t pages = statemachine_pending_rows(node->sm) * (uint64_t)PAGE_BYTES;
     return (uint64_t)statemachine_pending_bytes(node->sm) + statemachine_unsaved_bytes(node->sm) +
-           least(pages, node->space->state_bytes);
+           least(pages, node->space->data_bytes);
 }
 
 /* The history never takes room that the data needs. */
@@ -192,7 +193,7 @@ static void check(struct node *node)
     node->state->ops->stats(node->state, &state);
     uint64_t need = node->writes_bytes +
                     2 * (space->unchecked_bytes + statemachine_pending_bytes(node->sm));
-    space->state_bytes = state.used_bytes;
+    space->data_bytes = state.used_bytes - least(state.history_bytes, state.used_bytes);
     uint64_t flush = node->writes_bytes + 2 * space->unchecked_bytes + flush_bytes(node);
     flush += least(node->answers_bytes, IDEMPOTENCY_BYTES_MAX);
     check_quota(node, state.used_bytes + need);
@@ -297,9 +298,17 @@ const struct space_look *space_last_look(const struct node *node)
     return &node->space->look;
 }
 
+/* Waiting pays for keys, which may be written again, but not for the history: once that is most of
+ * a flush, waiting only makes the flush longer.  Half of the cache stays free for the writes that
+ * arrive during the flush. */
 bool space_wants_flush(const struct node *node)
 {
-    return flush_bytes(node) >= node->space->flush_bytes;
+    uint64_t flush = flush_bytes(node), unsaved = statemachine_unsaved_bytes(node->sm);
+    uint64_t history = unsaved - statemachine_pending_bytes(node->sm);
+    /* Differs between nodes, so that a majority is rarely flushing at once. */
+    uint64_t uneven = node->config.identity.id % HISTORY_FLUSH_BYTES;
+    return flush >= node->space->flush_bytes || unsaved >= node->config.cache_bytes / 2 ||
+           (history >= HISTORY_FLUSH_BYTES + uneven && history >= flush / 2 + uneven / 2);
 }
 
 void space_status(const struct node *node, struct node_status *out)

@@ -4,6 +4,7 @@
  * A batch is one transaction, with the applied index in it: what it says was applied is what is
  * there.  All values but those of `meta` carry a checksum (value.h). */
 #include "commit_stats.h"
+#include "gentle_flush.h"
 #include "lmdb_txn.h"
 #include "state_env.h"
 #include "step.h"
@@ -18,7 +19,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { PAGE_BYTES = 4096, COMMIT_BYTES = 256 * 1024 };
+enum { PAGE_BYTES = 4096, COMMIT_BYTES = 256 * 1024, LARGE_FLUSH_BYTES = 2 * 1024 * 1024 };
+
+_Static_assert(TABLE_HISTORY == STATE_TABLES - 1, "the tables before it are the data");
 
 struct install {
     struct storage_link link; /* in the writer's queue; at most one at a time */
@@ -33,6 +36,7 @@ struct state_lmdb {
     struct writer *writer;
     struct state_env *writing; /* the writer's; `env` but while an installation is under way */
     struct commit_stats stats;
+    atomic_uint_fast64_t history_bytes;
     bool waits;                /* the writer, for room */
 
     struct room room;          /* of `env` */
@@ -95,7 +99,10 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
         storage_step("state: change put");
     }
     uint64_t used = lmdb_txn_used_bytes(&txn, state->writing->dbis, STATE_TABLES);
-    lmdb_txn_take_room(&txn, &state->room, used, pages_of(job, bytes, used));
+    uint64_t data = lmdb_txn_used_bytes(&txn, state->writing->dbis, TABLE_HISTORY);
+    uint64_t rewritten = pages_of(job, bytes, used);
+    lmdb_txn_take_room(&txn, &state->room, used, rewritten);
+    gentle_flush_enable(rewritten >= LARGE_FLUSH_BYTES);
     storage_step("state: before commit");
     uint64_t began_us = clock_monotonic_us();
     int code = lmdb_txn_commit(&txn);
@@ -109,6 +116,7 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
         lmdb_txn_panic(state->writing->env, code, "state");
     storage_step("state: after commit");
     commit_stats_add(&state->stats, job->n, bytes, clock_monotonic_us() - began_us, used);
+    atomic_store(&state->history_bytes, used - data);
     state->waits = false;
     return true;
 }
@@ -126,6 +134,7 @@ static void swap_state(struct state_lmdb *state)
     if (err != OK)
         panic(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_IO, "%s", message);
     atomic_store(&state->stats.used_bytes, state->writing->used_bytes);
+    atomic_store(&state->history_bytes, 0);
     code = swap_clear(state->directory);
     if (code != 0)
         log_warn("the replaced state was not removed", "path=%s why=\"%s\"", state->directory,
@@ -335,6 +344,7 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
     out->commit_us_max = commit_stats_get(&state->stats.commit_us_max);
     out->map_bytes = lmdb_map_bytes(state->env->env);
     out->used_bytes = commit_stats_get(&state->stats.used_bytes);
+    out->history_bytes = atomic_load(&state->history_bytes);
     room_look(&state->room, out->used_bytes, &out->room);
 }
 

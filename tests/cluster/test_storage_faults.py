@@ -64,6 +64,17 @@ class FailingWrites(unittest.TestCase):
             load.verify(self)
         print("failed:", ", ".join(" ".join(kind) for kind in kinds))
 
+    def test_a_large_flush_takes_steps_and_fails_with_any_of_them(self):
+        with ChaosCluster(1) as cluster:
+            node = cluster.wait_ready()
+            node.faults.fail(disk.CALL_RANGE, disk.FILE_STATE, skip=1)
+            value = bytes(1 << 20)
+            self.assertEqual(node.put("large", value).status, 200)
+            self.assertEqual(ended(node), IO, node.log()[-500:])
+            node.faults.calm()
+            node.start()
+            self.assertEqual(cluster.wait_ready().get("large").body, value)
+
 
 class Damage(unittest.TestCase):
     """A bit flips in what a stopped node keeps."""

@@ -318,6 +318,16 @@ int fsync(int fd)
     return flush(fd, SYS_fsync);
 }
 
+int sync_file_range(int fd, off64_t offset, off64_t size, unsigned flags)
+{
+    int file = file_of(fd);
+    if (file != 0 && fails(FAULT_CALL_RANGE, file)) {
+        errno = (int)order(FAULT_ERRNO);
+        return -1;
+    }
+    return (int)syscall(SYS_sync_file_range, fd, offset, size, flags);
+}
+
 /* ---- the clocks */
 
 static void subtract(struct timespec *now, int64_t ms)

@@ -34,6 +34,7 @@ enum fault_call {
     FAULT_CALL_PAGES = 2, /* a write to a file that is not O_DSYNC: LMDB's pages */
     FAULT_CALL_META = 4,  /* a write to one that is: LMDB's meta pages */
     FAULT_CALL_READ = 8,  /* pread: LMDB's reading of the meta pages at the start */
+    FAULT_CALL_RANGE = 16, /* sync_file_range: a step of a gentle flush */
 };
 
 enum fault_file {

@@ -257,6 +257,7 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
     out->map_bytes = state->options.state_map_bytes > 0 ? state->options.state_map_bytes
                                                         : (uint64_t)1 << DEFAULT_BYTES_LOG2;
     out->used_bytes = state->disk->state_bytes;
+    out->history_bytes = 0;
     out->room = memory_room(out->map_bytes, out->used_bytes);
 }
 

@@ -1,0 +1,55 @@
+/* gentle_flush.c - LMDB has no hook between writing a transaction's pages and flushing them, so
+ * this file defines fdatasync.  It always ends in the system's: durability does not depend on the
+ * steps before. */
+#include "gentle_flush.h"
+
+#include <dlfcn.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum {
+    STEP_BYTES = 256 * 1024, /* of the file, changed or not */
+    STEPS_MAX = 4096,        /* each may wait for the disk, so a large file takes larger ones */
+};
+
+static _Thread_local bool gentle;
+static int (*system_fdatasync)(int);
+
+void gentle_flush_enable(bool enabled)
+{
+    gentle = enabled;
+}
+
+/* The kernel reports a failed write only once, so an error here must fail the flush. */
+static int write_in_steps(int fd)
+{
+    const unsigned write_and_wait = SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
+    struct stat file;
+    if (fstat(fd, &file) != 0)
+        return -1;
+    off_t step = (file.st_size / STEP_BYTES / STEPS_MAX + 1) * STEP_BYTES;
+    for (off_t at = 0; at < file.st_size; at += step)
+        if (sync_file_range(fd, at, step, write_and_wait) != 0)
+            return errno == ENOSYS ? 0 : -1;
+    return 0;
+}
+
+static void find_system_fdatasync(void)
+{
+    *(void **)&system_fdatasync = dlsym(RTLD_NEXT, "fdatasync");
+    if (system_fdatasync == NULL)
+        system_fdatasync = fsync; /* linked statically */
+}
+
+/* Weak, because the crash tests bring their own. */
+__attribute__((weak, visibility("default"))) int fdatasync(int fd)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, find_system_fdatasync);
+    if (gentle && write_in_steps(fd) != 0)
+        return -1;
+    return system_fdatasync(fd);
+}
