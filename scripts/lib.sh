@@ -26,7 +26,7 @@ as_root() {
     fi
 }
 
-# The packages of scripts/packages, less the variants' that nobody asked for ($@: those wanted).
+# The packages of scripts/packages, without those of unused variants ($@: the variants wanted).
 wanted_packages() {
     local name flag wanted
     while read -r name _ flag; do
@@ -52,7 +52,7 @@ install_packages() {
     done < <(wanted_packages "$@")
     [ ${#missing[@]} -gt 0 ] || return 0
     say "installing ${missing[*]}"
-    as_root apt-get -q -y update >/dev/null || say "apt-get update failed; trying with what is known"
+    as_root apt-get -q -y update >/dev/null || say "apt-get update failed; trying the cached lists"
     as_root env DEBIAN_FRONTEND=noninteractive apt-get -q -y install --no-install-recommends \
         "${missing[@]}" >/dev/null ||
         die "apt-get could not install: ${missing[*]}"
@@ -65,7 +65,7 @@ configure_in() {
     shift
     if [ ! -x "$top/configure" ] || [ "$top/configure.ac" -nt "$top/configure" ] ||
         [ "$top/Makefile.am" -nt "$top/Makefile.in" ]; then
-        say "making ./configure"
+        say "generating ./configure"
         local words
         words=$("$top/autogen.sh" 2>&1) || die "autogen.sh failed: $words"
     fi

@@ -1,4 +1,4 @@
-/* address.h - host:port, as people write it. */
+/* address.h - parses host:port addresses. */
 #ifndef HOLDFAST_ADDRESS_H
 #define HOLDFAST_ADDRESS_H
 
@@ -12,7 +12,7 @@ enum { ADDRESS_WHY_MAX = 512 };
 bool address_parse(const char *address, bool port_zero, char host[256], uint16_t *port, char *why);
 /* 0.0.0.0 or [::], however it is written: good to listen on, but no address to connect to. */
 bool address_is_any(const char *address);
-/* Only this machine itself can connect to it.  May block while the name is looked up; without
+/* Whether it is reachable only from this machine.  May block while the name is looked up; without
  * `look_up` only numbers and "localhost" are recognised. */
 bool address_is_loopback(const char *address, bool look_up);
 

@@ -27,7 +27,7 @@ struct api_config {
     const char *listen;              /* host:port */
     bool open_discovery;             /* /version and etcd's member list need no identity */
     bool redirect;                   /* answer 307 instead of forwarding */
-    uint32_t default_timeout_ms, max_timeout_ms; /* of a request; ?timeout= chooses */
+    uint32_t default_timeout_ms, max_timeout_ms; /* default per request; ?timeout= overrides it */
     uint32_t idempotency_window_ms;
     uint32_t slow_ms;                /* requests that take this long are logged; 0: none */
     uint32_t connections_max;
@@ -46,8 +46,8 @@ struct api_config {
     const char *lmdb_version;        /* as /version shows it; NULL: not known */
     const char *http_addr;           /* host:port of this node, for clients */
     struct tls *tls;                 /* of the port for clients; NULL: it is plain */
-    const struct tls *peer_tls;      /* of the links to other nodes, for /status alone */
-    const char *probes_listen;       /* a second, plain port that answers probes alone; or NULL */
+    const struct tls *peer_tls;      /* of the links to other nodes, for /status only */
+    const char *probes_listen;       /* a second, plain port that answers only probes; or NULL */
     const char *allow_hosts, *allow_origins; /* holdfast-server(8), --allow-host and --allow-origin;
                                               * or NULL */
 };
@@ -70,11 +70,11 @@ uint16_t api_port(const struct api *api); /* the one listened on */
 /* New requests are answered 503 shutting_down and their connections closed. */
 void api_stop(struct api *api);
 bool api_idle(const struct api *api); /* no request is waiting for its answer */
-/* Ends the HTTP threads and the streams, before the node and its stores are freed.  The loop must
- * have stopped; what the threads had sent to the node reaches it here. */
+/* Stops the HTTP threads and ends the streams.  Call it after the loop has stopped, before freeing
+ * the node and its stores.  Delivers the tasks that the threads had queued for the node. */
 void api_detach(struct api *api);
-/* Requests still open are answered shutting_down, writes among them with outcome unknown.  After
- * api_detach the node may be freed before (its waiting ops then answer these) or after. */
+/* Open requests fail with shutting_down; writes report an unknown outcome.  After api_detach the
+ * node may be freed before this call (its pending ops then answer those requests) or after it. */
 void api_free(struct api *api); /* NULL is fine */
 
 #endif

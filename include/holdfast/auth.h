@@ -63,7 +63,7 @@ struct auth_permission {
     struct slice end;        /* RANGE: from `key` up to this one, excluded; size 0: no bound */
 };
 
-/* Turns a range that is a prefix into one, so that edits recognise it. */
+/* Converts a range to the equivalent prefix, if any, so that edits recognise it. */
 void auth_simplify(struct auth_permission *permission);
 
 struct auth_role {

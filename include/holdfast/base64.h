@@ -7,12 +7,11 @@
 
 enum base64_kind { BASE64_STANDARD, BASE64_URL };
 
-/* Characters that encoding writes (for BASE64_URL fewer), and bytes that decoding writes at most.
- */
+/* Upper bounds of the encoded size (BASE64_URL needs less) and of the decoded size. */
 #define BASE64_ENCODED_SIZE(n) (((n) + 2) / 3 * 4)
 #define BASE64_DECODED_MAX(n) (((n) + 3) / 4 * 3)
 
-/* No NUL is written.  Returns how many characters were. */
+/* Returns the number of characters written.  Does not add a NUL. */
 size_t base64_encode(enum base64_kind kind, struct slice bytes, char *out);
 
 /* `out` may be the text's own memory.  False: not base64 of this kind. */

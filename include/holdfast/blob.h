@@ -23,14 +23,14 @@ struct blob {
     unsigned char data[];
 };
 
-/* A blob of `size` uninitialised bytes with one reference.  Ends the process when memory
- * is exhausted: every caller's size is bounded by a limit checked before. */
+/* A blob of `size` uninitialised bytes with one reference.  Exits when memory is exhausted: every
+ * caller's size is bounded by a limit checked before. */
 struct blob *blob_new(size_t size);
 struct blob *blob_copy(struct slice bytes);
 struct blob *blob_ref(struct blob *blob); /* returns its argument */
 void blob_unref(struct blob *blob);       /* NULL is fine */
 
-/* malloc and friends for small things; they end the process when memory is exhausted. */
+/* malloc and friends for small things; they exit when memory is exhausted. */
 void *memory_new(size_t size);            /* zeroed */
 void *memory_new_array(size_t count, size_t size); /* zeroed; checks the product */
 void *memory_grow(void *old, size_t count, size_t size); /* realloc of count * size; not zeroed */

@@ -84,7 +84,7 @@ struct blob *changes_complete(struct blob *part, changes_find_fn *find, void *ar
 /* Returns the change at *at (initially 0) and advances *at.  Slices borrow from the part.  False at
  * the end. */
 bool changes_next(struct slice part, size_t *at, struct kv_change *out);
-/* The value that this part gave the key last.  False: none. */
+/* The key's last value in this part.  False: none. */
 bool changes_find_value(struct slice part, struct slice key, struct slice *value);
 
 #endif

@@ -14,23 +14,23 @@
  * Compile and link with `pkg-config --cflags --libs libholdfast`.  See libholdfast(3).
  *
  * THREADS.  A handle may be used by any number of threads at once; calls run concurrently, each on
- * a connection of its own.  holdfast_close comes after every other call has returned.  A result
+ * a connection of its own.  Call holdfast_close after all other calls have returned.  A result
  * belongs to the caller that got it.  After fork(2) the child opens a handle of its own.
  *
- * OWNERSHIP.  What is passed in is borrowed for the call.  Every call returns a result, never NULL,
- * also when memory ran out; the caller frees it with holdfast_result_free, and with it all that it
+ * OWNERSHIP.  Arguments are borrowed for the call.  Every call returns a result, never NULL, even
+ * when out of memory; the caller frees it with holdfast_result_free, which also frees everything it
  * points to.
  *
  * UNITS.  Sizes are bytes, times milliseconds.  Keys (1 to 511 bytes) and values (0 bytes to 1 MiB)
  * are bytes of any kind.  Bytes in a result are followed by a NUL that is not counted.
  *
- * BLOCKING.  A call returns at its deadline at the latest (5 s unless said otherwise).  Until then
- * it tries other nodes and backs off with jitter between rounds.  It repeats only what is safe to
- * repeat: what never left this machine, what a node says was not applied, reads, and writes with an
- * idempotency key.  The library gives each write such a key, so it is applied at most once.
- * HOLDFAST_UNKNOWN remains if the deadline comes first, or if the cluster takes no keys; only the
- * caller can know whether another call then does harm (`if_revision`, or an `idempotency_key` of
- * its own, makes it harmless).
+ * BLOCKING.  A call returns at its deadline at the latest (5 s by default).  Until then it tries
+ * other nodes and backs off with jitter between rounds.  It retries only when that is safe:
+ * requests that were never sent or that a node reports as not applied, reads, and writes with an
+ * idempotency key.  The library gives each write such a key, so it is applied at most once. The
+ * outcome is HOLDFAST_UNKNOWN if the deadline comes first, or if the cluster does not accept such
+ * keys; only the caller can know whether another call is then safe (`if_revision`, or an
+ * `idempotency_key` of its own, makes it safe).
  *
  * NODES.  Any node serves any request.  The library learns the leader from the nodes' answers and
  * asks it first; it learns the other members too, so that a handle outlives the nodes that it was
@@ -97,7 +97,7 @@ enum holdfast_error {
     HOLDFAST_UNTRUSTED, /* the node's certificate is not accepted, or ours is not, or only one
                          * speaks TLS */
     /* history */
-    HOLDFAST_COMPACTED, /* 410: the changes of that revision are not kept any more */
+    HOLDFAST_COMPACTED, /* 410: the changes of that revision are no longer retained */
 };
 
 /* How a call ended.  For reads: applied when answered, else not applied. */
@@ -139,7 +139,7 @@ struct holdfast_options {
     size_t size;
     uint32_t timeout_ms;    /* of a call; 0: 5,000 */
     size_t answer_max;      /* bytes of one answer; 0: 32 MiB */
-    bool only_endpoints;    /* speak to no node but the endpoints (tunnels, port forwarding) */
+    bool only_endpoints;    /* connect only to the endpoints (tunnels, port forwarding) */
     const char *user_agent; /* put before the library's own; NULL: nothing */
     const char *token;      /* the credential; NULL: none, or the client certificate */
     const char *cacert;     /* PEM file: the nodes' CA certificates; NULL: the system's */
@@ -147,7 +147,7 @@ struct holdfast_options {
     bool insecure;          /* send the token over plain HTTP to other machines, too */
     uint64_t flags;         /* HOLDFAST_NO_IDEMPOTENCY_KEYS, or 0 */
 };
-/* The library makes no keys, and never repeats a write that may have been applied. */
+/* The library generates no keys, and never retries a write that may have been applied. */
 enum { HOLDFAST_NO_IDEMPOTENCY_KEYS = 1 };
 #define HOLDFAST_OPTIONS_INIT                                                                      \
     {                                                                                              \
@@ -155,9 +155,9 @@ enum { HOLDFAST_NO_IDEMPOTENCY_KEYS = 1 };
     }
 
 /* `endpoints` lists nodes, separated by commas or spaces: "http://db1:8001,http://db2:8001".
- * Scheme (http, https), host and port may be left out; they are then those of the entry before, at
- * first http (https with `cacert` or `cert`), localhost and 8001: "localhost:8001,8002,8003".  No
- * path, no user name.  Some of the nodes suffice.  Connects to nothing yet.  On failure
+ * Scheme (http, https), host and port may be omitted; they default to those of the previous entry,
+ * initially http (https with `cacert` or `cert`), localhost and 8001: "localhost:8001,8002,8003".
+ * No path, no user name.  A subset of the nodes is enough.  Does not connect yet.  On failure
  * (BAD_ARGUMENT, NO_MEMORY) a sentence is left in `message`, which may be NULL, and *out is
  * NULL. */
 enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_options *options,
@@ -172,11 +172,11 @@ enum holdfast_error holdfast_set_token(struct holdfast *db, const char *token);
 
 enum holdfast_consistency {
     HOLDFAST_LINEARIZABLE = 0, /* sees every write that was acknowledged before */
-    HOLDFAST_LEASE,            /* the same while clocks run evenly; without a round of messages */
-    HOLDFAST_STALE,            /* whatever the asked node has */
+    HOLDFAST_LEASE,            /* the same if clock drift is bounded; saves a round trip */
+    HOLDFAST_STALE,            /* the node's local state */
 };
 
-/* NULL in its place, or all zero but `size`, is the default. */
+/* For the defaults, pass NULL or zero everything but `size`. */
 struct holdfast_call {
     size_t size;
     uint32_t timeout_ms; /* 0: the handle's */
@@ -267,7 +267,7 @@ struct holdfast_result {
     const char *node;    /* base URL of the node that answered last, or was asked last */
     const char *leader;  /* base URL of the leader as that node sees it */
 
-    /* The store's revision: that a write made, that a read saw, that a failed condition found. */
+    /* The store's revision: created by a write, or seen by a read or a failed condition. */
     uint64_t revision;
     const struct holdfast_kv *kvs; /* get: one; list: n_kvs */
     size_t n_kvs;
@@ -285,7 +285,7 @@ struct holdfast_result {
     const struct holdfast_member *members; /* holdfast_info */
     size_t n_members;
 
-    struct holdfast_bytes json; /* the answer's body as it came */
+    struct holdfast_bytes json; /* the raw response body */
 
     bool succeeded;     /* transaction: all comparisons held, and the operations of `then` were
                          * applied */
@@ -315,8 +315,8 @@ struct holdfast_range {
     size_t size;
     struct holdfast_bytes prefix;
     struct holdfast_bytes start; /* first key */
-    struct holdfast_bytes end;   /* first key beyond */
-    const char *cursor;          /* of the page before; NULL: the first page */
+    struct holdfast_bytes end;   /* exclusive upper bound */
+    const char *cursor;          /* from the previous page; NULL: the first page */
     uint32_t limit;              /* keys in a page; 0: the node's, 1,000 */
     bool keys_only;
     bool count_only;
@@ -346,7 +346,7 @@ struct holdfast_op {
 struct holdfast_result *holdfast_batch(struct holdfast *db, const struct holdfast_op *ops,
                                        size_t n_ops, const struct holdfast_call *call);
 
-/* The same with the body of POST /batch as the caller wrote it. */
+/* The same with a raw JSON body for POST /batch. */
 struct holdfast_result *holdfast_batch_json(struct holdfast *db, struct holdfast_bytes json,
                                             const struct holdfast_call *call);
 
@@ -399,7 +399,7 @@ struct holdfast_txn {
 struct holdfast_result *holdfast_txn(struct holdfast *db, const struct holdfast_txn *txn,
                                      const struct holdfast_call *call);
 
-/* The same with the body of POST /txn as the caller wrote it. */
+/* The same with a raw JSON body for POST /txn. */
 struct holdfast_result *holdfast_txn_json(struct holdfast *db, struct holdfast_bytes json,
                                           const struct holdfast_call *call);
 
@@ -422,7 +422,7 @@ struct holdfast_result *holdfast_request(struct holdfast *db, const char *method
 
 struct holdfast_lease;
 
-/* NULL in its place, or all zero but `size`, is the default. */
+/* For the defaults, pass NULL or zero everything but `size`. */
 struct holdfast_lease_options {
     size_t size;
     uint64_t ttl_ms;             /* 1 s to 14 days; 0: 15,000 */
@@ -461,7 +461,7 @@ uint64_t holdfast_lease_left_ms(struct holdfast_lease *lease);
 
 struct holdfast_event {
     bool deleted;           /* else the key was created or replaced */
-    struct holdfast_kv kv;  /* of a deleted key only the key */
+    struct holdfast_kv kv;  /* only the key, if it was deleted */
     bool has_previous;      /* with `previous`: there was a value, and it was kept */
     struct holdfast_bytes previous;
 };
@@ -486,8 +486,8 @@ struct holdfast_watch {
     bool previous;          /* with the values that were replaced */
     uint32_t heartbeat_ms;  /* the longest time without a call of `changed`; 0: 15,000; at most
                              * 30,000 */
-    /* Called by holdfast_watch, in order.  What it gets is valid until it returns.  False: no
-     * more. */
+    /* Called by holdfast_watch, in order.  The data is valid until it returns.  False: stop
+     * watching. */
     bool (*changed)(void *arg, const struct holdfast_change *change);
     void *arg;
 };
@@ -537,7 +537,7 @@ size_t holdfast_nodes(struct holdfast *db, char (*urls)[HOLDFAST_URL_MAX], size_
 /* "0.1.0" */
 const char *holdfast_library_version(void);
 
-/* Of libcurl, as it runs: "7.88.1". */
+/* libcurl's runtime version: "7.88.1". */
 const char *holdfast_curl_version(void);
 
 #ifdef __cplusplus

@@ -1,4 +1,4 @@
-/* command.h - command lines: flags from a table, what --help prints, and how a command ends. */
+/* command.h - command lines: flags from a table, what --help prints, and exit statuses. */
 #ifndef HOLDFAST_COMMAND_H
 #define HOLDFAST_COMMAND_H
 
@@ -67,7 +67,7 @@ void flags_print(FILE *out, const struct flag *flags, unsigned groups);
 struct usage {
     const char *arguments; /* after the name: "KEY VALUE", or "" */
     const char *summary;
-    const char *exit_status; /* what the exit statuses mean; NULL: not said */
+    const char *exit_status; /* what the exit statuses mean; NULL: omitted */
     const struct flag *flags;
     unsigned groups;
     int arguments_min, arguments_max;

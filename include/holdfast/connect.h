@@ -25,18 +25,18 @@ struct connect {
                  "nodes to connect to (default: $HOLDFAST_ENDPOINTS, else "                        \
                  "localhost:8001,8002,8003)"),                                                     \
         CONNECT_TEXT(type, member.token_file, set, "token-file", "FILE",                           \
-                     "file with the token that says who asks (default: $HOLDFAST_TOKEN)"),         \
+                     "file with the authentication token (default: $HOLDFAST_TOKEN)"),             \
         CONNECT_TEXT(type, member.cacert, set, "cacert", "FILE",                                   \
                      "certificate of the authority that signed the nodes' certificates"),          \
         CONNECT_TEXT(type, member.cert, set, "cert", "FILE", "this client's own certificate"),     \
-        CONNECT_TEXT(type, member.key, set, "key", "FILE", "the key of --cert"),                   \
+        CONNECT_TEXT(type, member.key, set, "key", "FILE", "private key for --cert"),              \
     {                                                                                              \
-        "insecure", NULL, "send the token to other machines without TLS, too", flag_true,          \
+        "insecure", NULL, "allow sending the token to remote hosts without TLS", flag_true,        \
             .at = offsetof(type, member.insecure), .groups = set                                   \
     }
 
-/* Opens a handle.  Fills in what the flags left open; these texts last until the process ends.
- * COMMAND_OK, or the exit status after an error message. */
+/* Opens a handle.  Fills in settings not given by flags; these strings live until the process
+ * exits.  COMMAND_OK, or the exit status after an error message. */
 int connect_open(struct connect *connect, struct holdfast_options *options, struct holdfast **out);
 
 #endif

@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 enum {
-    DESCRIPTORS_OWN = 28,        /* files, the event loop, listeners, name lookups; and to spare */
+    DESCRIPTORS_OWN = 28,        /* files, the event loop, listeners, name lookups, spares */
     DESCRIPTORS_HTTP_THREAD = 5, /* its loop, its inbox, its listeners */
     DESCRIPTORS_CLIENTS_MIN = 8,
     DESCRIPTORS_STRANGERS = 8, /* on the raft port, in addition to the peers' */
@@ -15,11 +15,11 @@ enum {
 
 struct descriptors {
     uint64_t needed;     /* with fewer the node does not start */
-    uint32_t clients;    /* connections of clients at a time */
+    uint32_t clients;    /* concurrent client connections */
     uint32_t from_peers; /* connections to the raft port */
 };
 
-/* Shares out `limit`.  False if it is less than what is needed. */
+/* Divides up `limit`.  False if it is too low. */
 bool descriptors_share(uint64_t limit, uint32_t n_peers, uint32_t http_threads,
                        uint32_t clients_wanted, struct descriptors *out);
 

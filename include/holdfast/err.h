@@ -33,7 +33,7 @@ enum err {
     ERR_NO_TOKEN,
     ERR_TOKEN_EXISTS,
     ERR_OLDER_MEMBER,
-    /* a lease is not there, has expired, or is another identity's */
+    /* a lease does not exist, has expired, or belongs to another identity */
     ERR_NO_LEASE,
     ERR_HELD,        /* another client has the lock */
     ERR_KEY_REUSED,  /* the idempotency key belongs to another request */

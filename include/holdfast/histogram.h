@@ -1,5 +1,6 @@
-/* histogram.h - how values are spread, such as times in microseconds or sizes of batches: counts
- * in buckets that grow with the value, so that a quantile is never off by more than a sixteenth.
+/* histogram.h - the distribution of values, such as times in microseconds or sizes of batches:
+ * counts in buckets that grow with the value, so that a quantile is never off by more than a
+ * sixteenth.
  *
  * All numbers only grow.  Costs a few nanoseconds a value and no memory beyond the struct; one
  * thread at a time. */
@@ -10,7 +11,7 @@
 
 enum {
     HISTOGRAM_STEPS = 16,     /* buckets for each doubling; below 16 each value has its own */
-    HISTOGRAM_DOUBLINGS = 32, /* larger than 2^35 counts as that large */
+    HISTOGRAM_DOUBLINGS = 32, /* values above 2^35 are clamped */
     HISTOGRAM_BUCKETS = HISTOGRAM_STEPS * (HISTOGRAM_DOUBLINGS + 1),
 };
 
@@ -20,9 +21,9 @@ struct histogram {
 };
 
 void histogram_add(struct histogram *histogram, uint64_t value);
-/* The same value `times` times; 0 times is nothing. */
+/* Adds the value `times` times; 0 is a no-op. */
 void histogram_add_times(struct histogram *histogram, uint64_t value, uint64_t times);
-/* As if all that was added to `from` had been added here too. */
+/* Merges `from` into this histogram. */
 void histogram_merge(struct histogram *histogram, const struct histogram *from);
 
 /* The least bound that at least `per_mille` thousandths of the values do not exceed; 0 if

@@ -47,7 +47,7 @@ struct http_config {
     bool large_io;               /* peer connections: 1 MiB reads and writes */
     const char *grpc_too_large; /* if not NULL, gRPC is served too (grpc.h), and this is the error
                                    text for a message above body_max */
-    struct tls *tls; /* if not NULL, only TLS is spoken; the handshake has headers_timeout_ms */
+    struct tls *tls; /* if not NULL, only TLS is accepted; the handshake has headers_timeout_ms */
 };
 
 struct http_request;
@@ -106,8 +106,8 @@ struct blob *http_request_body_blob(const struct http_request *request);
 const char *http_request_header(const struct http_request *request, const char *name);
 /* The common name in the client's verified certificate, or NULL: it has none. */
 const char *http_request_certificate(const struct http_request *request);
-/* Whether the client's certificate names this host.  True for connections without certificates: plain
- * ones, and those made with a cluster key. */
+/* Whether the client's certificate names this host.  True for connections without certificates:
+ * plain ones, and those made with a cluster key. */
 bool http_request_names_host(const struct http_request *request, const char *host);
 /* The client's IP address as text, "" if the connection has ended. */
 enum { HTTP_PEER_MAX = 64 };
@@ -149,11 +149,12 @@ bool http_stream_send(struct http_stream *stream, struct blob *bytes);
 /* Closes the connection before the end, so the client notices that bytes are missing. */
 void http_stream_abort(struct http_stream *stream);
 
-/* A response without a known end, for what is sent as it happens.  It is chunked; an HTTP/1.0 client gets it until the
+/* A response of unknown length, for live events.  It is chunked; for HTTP/1.0 it ends when the
  * connection closes. */
 struct http_feed;
 struct http_feed_events {
-    void (*ready)(void *arg); /* the client has taken nearly everything, after http_feed_send returned false */
+    void (*ready)(void *arg); /* the client has taken nearly everything, after http_feed_send
+                               * returned false */
     void (*lost)(void *arg);  /* the connection has ended, and the feed is invalid */
     void *arg;
 };
@@ -163,7 +164,8 @@ struct http_feed *http_reply_feed(struct http_request *request, const char *cont
                                   const struct http_feed_events *events);
 /* Whether this much may be sent now; if not, try again a little later.  See http_reply_has_room. */
 bool http_feed_has_room(struct http_feed *feed, size_t size);
-/* Sends what is not empty, and takes its reference.  False: the client does not keep up; wait for `ready`. */
+/* Sends a non-empty blob and takes its reference.  False: the client is lagging; wait for
+ * `ready`. */
 bool http_feed_send(struct http_feed *feed, struct blob *bytes);
 /* Ends the response and frees the feed. */
 void http_feed_end(struct http_feed *feed);

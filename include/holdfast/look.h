@@ -37,8 +37,8 @@ MUST_CHECK enum err look_open(const char *path, enum look_env which, struct look
                               char *message);
 void look_close(struct look *look); /* NULL is fine */
 
-/* Between begin and end one state of the environment is seen, and its pages are pinned: on a
- * running node end soon, and begin again where it stopped. */
+/* A read sees one consistent state from begin to end, and pins its pages.  On a running node, keep
+ * reads short and resume in a new one. */
 MUST_CHECK enum err look_begin(struct look *look);
 void look_end(struct look *look);
 
@@ -46,7 +46,7 @@ void look_end(struct look *look);
 typedef bool look_row_fn(void *arg, struct slice key, struct slice text);
 /* The rows of `meta`, in the order of their keys. */
 MUST_CHECK enum err look_rows(struct look *look, look_row_fn *fn, void *arg);
-/* One of them; false: absent, or no text of less than `size` bytes. */
+/* One such row; false if absent, or not text shorter than `size` bytes. */
 bool look_row(struct look *look, const char *key, char *out, size_t size);
 bool look_number(struct look *look, const char *key, uint64_t *out); /* decimal */
 bool look_id(struct look *look, const char *key, uint64_t *out);     /* 16 hexadecimal digits */

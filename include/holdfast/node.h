@@ -170,7 +170,7 @@ struct kv_watch {
     struct blob **parts;       /* owned by the submitter; release with watch_clear */
     uint64_t oldest;           /* ERR_COMPACTED: the oldest available revision */
 
-    /* the node's while it owns the op */
+    /* private to the node while it owns the op */
     struct op *op;
     void *topic;
     TAILQ_ENTRY(kv_watch) link;
@@ -260,7 +260,7 @@ struct op {
                                     * op */
     const struct configuration *configuration; /* CHANGE, OK: the resulting configuration */
 
-    /* the node's while it owns the op */
+    /* private to the node while it owns the op */
     char why_room[AUTH_WHY_MAX + 1];
     TAILQ_ENTRY(op) link;
     uint64_t node_a, node_b, node_us;

@@ -77,7 +77,7 @@ struct options {
 
 /* Options with a special use.  The server accepts all options. */
 enum option_group {
-    OPTION_ENTERS = 1 << 0, /* how a node comes into a cluster */
+    OPTION_ENTERS = 1 << 0, /* how a node joins a cluster */
     OPTION_RESTORE = 1 << 1,
     OPTION_RECOVER = 1 << 2,
     OPTION_LIVE = 1 << 3, /* takes effect when the options are reloaded */

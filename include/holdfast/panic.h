@@ -6,7 +6,7 @@
 #ifndef HOLDFAST_PANIC_H
 #define HOLDFAST_PANIC_H
 
-/* How a server process ends; documented in holdfast-server(8).  Numbers as in sysexits.h. */
+/* The server's exit statuses; documented in holdfast-server(8).  Numbers as in sysexits.h. */
 enum exit_status {
     EXIT_STATUS_OK = 0,
     EXIT_STATUS_USAGE = 2,     /* flags, configuration, an address, a directory that is not ours */
@@ -16,12 +16,12 @@ enum exit_status {
     EXIT_STATUS_REFUSED = 77,  /* the cluster refuses this node's identity */
 };
 
-/* Prints where and what, then ends the process with EXIT_STATUS_BUG (by abort() in builds
- * that want a core).  The only symbol besides mem* that src/raft may leave undefined. */
+/* Prints the location and the condition, then exits with EXIT_STATUS_BUG (by abort() in builds that
+ * want a core).  The only symbol besides mem* that src/raft may leave undefined. */
 _Noreturn void assert_failed(const char *file, int line, const char *what);
 
-/* Logs the sentence at level error and ends the process with `status`, at once: no atexit
- * handler runs, nothing more is written or sent. */
+/* Logs the sentence at level error and exits with `status`, at once: no atexit handler runs,
+ * nothing more is written or sent. */
 _Noreturn void panic(enum exit_status status, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 

@@ -26,8 +26,8 @@ struct network_ops {
     void (*send)(struct network *, raft_id to, enum lane, bool answer, struct blob *frame);
     /* Sends what is queued now instead of at the end of the turn. */
     void (*flush)(struct network *);
-    /* From now on a few frames on this peer's bulk lane may wait this long for more.  0: frames
-     * leave at once, also those that wait now. */
+    /* From now on a few frames on this peer's bulk lane may be delayed this long for batching. 0:
+     * send immediately, including frames already waiting. */
     void (*linger)(struct network *, raft_id to, uint32_t ms);
     /* Adds a peer, or changes its address (host:port, copied). */
     void (*set_peer)(struct network *, raft_id id, const char *address);
@@ -94,7 +94,7 @@ struct transport;
 MUST_CHECK enum err transport_new(struct event_base *base, const struct transport_config *config,
                                   const char *raft_addr, struct transport **out, char *message);
 struct network *transport_network(struct transport *transport);
-/* From here on bodies are accepted and delivered, and what is queued leaves. */
+/* Starts accepting and delivering bodies, and sending queued frames. */
 void transport_start(struct transport *transport, const struct network_events *events);
 /* Requests that are not for the peer links go to this handler (http.h), which answers them; NULL:
  * they are refused with 404.  Set to NULL only when none is unanswered. */

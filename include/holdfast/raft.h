@@ -108,13 +108,14 @@ struct raft_msg {
     uint32_t level;    /* what `from` understands */
     raft_ticket after; /* hold until this write is durable; 0: send now.  Not on the wire */
     union {
-        struct { /* pre: asks without raising terms; term is then the term it would stand in */
+        struct { /* pre: asks without raising terms; term is then the term it would campaign in */
             raft_index last;
             raft_term last_term;
             bool pre, transfer; /* transfer: disregard the lease on the leader, thesis 4.2.3 */
         } vote;
         struct {
-            bool pre, granted; /* a granted pre-vote echoes the asked term, a refusal the own */
+            bool pre, granted; /* a granted pre-vote echoes the requested term; a refusal carries
+                                * the voter's */
             raft_life candidate; /* the life that asked; 0: an older release does not say */
         } vote_reply;
         struct { /* entries prev+1 .. prev+n; the driver fetches and may split them */
@@ -154,7 +155,7 @@ struct raft_msg {
 
 enum raft_event_type {
     RAFT_TICK,        /* time has passed, nothing else */
-    RAFT_RECV,        /* a message has come, perhaps with entries */
+    RAFT_RECV,        /* a message has arrived, perhaps with entries */
     RAFT_PROPOSE,     /* a client's entries; the leader puts its term on them */
     RAFT_READ,        /* a linearizable read (or many that share it), thesis 6.4 */
     RAFT_TRANSFER,    /* hand leadership over; `to` 0: to the most advanced voter */
@@ -222,8 +223,8 @@ enum { /* raft_update.what: what this step changed */
     RAFT_SAVE_VOTE = 1 << 0,    /* store term and vote */
     RAFT_SAVE_ENTRIES = 1 << 1, /* erase the log from save.first on, then store entries */
     RAFT_SAVE_NOOP = 1 << 2,    /* with SAVE_ENTRIES: the only entry is an empty one of `term` */
-    RAFT_COMMITTED = 1 << 3,    /* `commit` has grown: apply up to it.  Not with SAVE_BASE: what is
-                                 * up to it is in the snapshot */
+    RAFT_COMMITTED = 1 << 3,    /* `commit` has grown: apply up to it.  Not with SAVE_BASE: the
+                                 * snapshot covers those entries */
     RAFT_NEW_ROLE = 1 << 4,     /* role, leader or term differs from before */
     RAFT_SAVE_MEMBERS = 1 << 5, /* with SAVE_ENTRIES: the only entry is a configuration of `term`,
                                    raft_members(): of a RAFT_CHANGE, or the leader's own second step
@@ -260,7 +261,7 @@ struct raft_update {
     } save;               /* for PROPOSE: skip 0, all of them, with term `term` */
     struct {
         raft_id leader;
-        raft_index index; /* committed here in another term than there */
+        raft_index index; /* committed here with a different term than the leader's */
         bool committed;   /* there, too */
     } contradiction;
     uint32_t n_msgs, n_reads;
@@ -287,7 +288,7 @@ struct raft_boot {
         raft_index index;
         struct raft_members members;
     } *configs;
-    uint32_t n_configs;      /* of more than RAFT_CONFIGS_MAX the newest will do */
+    uint32_t n_configs;      /* the newest RAFT_CONFIGS_MAX are enough */
     const struct raft_run {  /* entries first .. (next run's first - 1) have this term */
         raft_index first;
         raft_term term;
@@ -299,7 +300,7 @@ struct raft_config {
     raft_id self;
     raft_life life;          /* 0 only where no configuration has lives */
     uint32_t level;          /* what this server understands; 0: RAFT_LEVEL_LIVES */
-    raft_msec election_min_ms, election_max_ms; /* drawn anew for each wait, both included */
+    raft_msec election_min_ms, election_max_ms; /* randomised for each wait; bounds inclusive */
     raft_msec heartbeat_ms;
     uint32_t batch_entries;  /* maximum entries in one append, <= RAFT_BATCH_MAX */
     uint32_t window;         /* appends in flight to one follower, <= RAFT_WINDOW_MAX */

@@ -4,12 +4,12 @@
 
 #include <stdbool.h>
 
-/* Takes one setting; the texts last for the call.  False with a sentence in `why`. */
+/* Receives one setting; the strings are valid during the call.  False with a sentence in `why`. */
 typedef bool settings_set_fn(void *arg, const char *where, const char *name, const char *value,
                              char *why);
 
-/* Reads the file at `path`; `where` is "path:line".  False, at the first mistake, with a sentence in
- * `why` (WHY_MAX bytes). */
+/* Reads the file at `path`; `where` is "path:line".  False, at the first mistake, with a sentence
+ * in `why` (WHY_MAX bytes). */
 bool settings_read(const char *path, settings_set_fn *set, void *arg, char *why);
 
 #endif

@@ -46,7 +46,7 @@ struct meta_put {
 
 /* One durable write: everything in it is one transaction. */
 struct log_job {
-    struct storage_link link;   /* the store's while it owns the job */
+    struct storage_link link;   /* private to the store while it owns the job */
     raft_ticket ticket;         /* 0: a meta-only job */
     bool save_vote;
     raft_term term;

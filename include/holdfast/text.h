@@ -1,4 +1,4 @@
-/* text.h - bytes, times, sizes and spans as people read them. */
+/* text.h - human-readable bytes, times, sizes and durations. */
 #ifndef HOLDFAST_TEXT_H
 #define HOLDFAST_TEXT_H
 
@@ -8,12 +8,12 @@
 #include <stdint.h>
 #include <stdio.h>
 
-/* Bytes of the UTF-8 character at p; 0 if there is none, or a control character, C1 ones among
- * them, which a terminal may obey. */
+/* Size of the UTF-8 character at p; 0 if it is invalid or a control character (including C1), which
+ * a terminal might interpret. */
 size_t text_printable(const unsigned char *p, size_t left);
 
-/* In quotes, on one line: \n, \t, \", \\ and \xNN.  Of more than `max` bytes the first ones, and
- * "..." behind the quotes. */
+/* In quotes, on one line: \n, \t, \", \\ and \xNN.  Truncated to `max` bytes, with "..." after the
+ * closing quote. */
 void text_quote(FILE *out, struct slice bytes, size_t max);
 
 /* "2026-11-24T02:39:03.123Z"; `out` holds TEXT_TIME_MAX bytes. */
@@ -24,15 +24,17 @@ void text_time(uint64_t ms, char out[TEXT_TIME_MAX]);
 enum { TEXT_SIZE_MAX = 32 };
 void text_size(uint64_t bytes, char out[TEXT_SIZE_MAX]);
 
-/* "850µs", "2.71ms", "12.3ms", "1.5s": three digits, without zeros at the end. */
+/* "850µs", "2.71ms", "12.3ms", "1.5s": three digits, without trailing zeros. */
 enum { TEXT_SPAN_MAX = 32 };
 void text_span(uint64_t us, char out[TEXT_SPAN_MAX]);
 
-/* A decimal number without leading zeros; 16 hexadecimal digits in lower case.  False: it is something else. */
+/* A decimal number without leading zeros; 16 hexadecimal digits in lower case.  False: it is
+ * something else. */
 bool text_read_number(struct slice text, uint64_t *out);
 bool text_read_id(struct slice text, uint64_t *out);
 
-/* Edits (insert, delete, replace, swap of neighbours) from a to b; SIZE_MAX for more than 40 bytes. */
+/* Edits (insert, delete, replace, swap of neighbours) from a to b; SIZE_MAX for more than 40
+ * bytes. */
 size_t text_distance(struct slice a, struct slice b);
 
 #endif

@@ -24,8 +24,8 @@ struct tls_files {
     const char *crl;         /* revoked ones */
     const char *cluster_key; /* instead of all of them: both sides know a key.  One or two lines,
                               * whose keys are both accepted */
-    bool required; /* clients must show a certificate; without it they may */
-    bool both;     /* also makes connections, and shows its own certificate there */
+    bool required; /* require a client certificate; otherwise it is optional */
+    bool both;     /* also makes connections, and presents its own certificate there */
 };
 
 struct tls;
@@ -39,12 +39,12 @@ enum tls_reload {
     TLS_RELOADED, /* new connections use the new files */
     TLS_KEPT,     /* the files are not usable, for the reason in `why`; the old ones stay in use */
 };
-/* With `now` it reads the files again whether they have changed or not.  Without, files that change
- * between two calls are read at the call after that, since several may be replaced one by one. */
+/* With `now`, rereads the files unconditionally.  Otherwise, changed files are read one call after
+ * the change is noticed, since several may be replaced one by one. */
 enum tls_reload tls_reload(struct tls *tls, bool now, char *why);
 /* The earliest expiry in the certificate chain, in seconds since 1970; 0: no certificate. */
 int64_t tls_expires(const struct tls *tls);
-/* Changes when other files are in use. */
+/* Changes whenever new files are loaded. */
 unsigned tls_version(const struct tls *tls);
 
 /* ---- connections; never NULL, and never plain */
@@ -52,8 +52,9 @@ unsigned tls_version(const struct tls *tls);
 /* For a socket that evhttp accepts: the server's side. */
 struct bufferevent *tls_accept(struct tls *tls, struct event_base *base);
 /* The client's side, for settings with `both` or a cluster key.  The other side's certificate must
- * name `host`, a name or an IP address; NULL: tls_names_host will be asked.  `key` is the place of
- * the cluster key to use, taken modulo their number.  `options` as for bufferevent_socket_new. */
+ * name `host`, a name or an IP address; NULL: the caller checks with tls_names_host.  `key` is the
+ * index of the cluster key to use, taken modulo their number.  `options` as for
+ * bufferevent_socket_new. */
 struct bufferevent *tls_connect(struct tls *tls, struct event_base *base, const char *host,
                                 unsigned key, int options);
 /* The number of cluster keys; with certificates 1.  The other side may not have the first key
@@ -75,7 +76,7 @@ bool tls_common_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1]);
 /* Whether the other side's verified certificate names this host; with a cluster key, always. */
 bool tls_names_host(struct bufferevent *bev, const char *host);
 /* Why the connection failed, a few words; "" if TLS was not the reason.  True: the other side
- * speaks plain HTTP.  To be asked once. */
+ * speaks plain HTTP.  Call it only once. */
 bool tls_why_failed(struct bufferevent *bev, char *out, size_t size);
 
 /* Writes the output of a TLS connection, in one piece; what does not fit stays there. */
@@ -88,7 +89,7 @@ void tls_write(struct bufferevent *bev, struct evbuffer *bytes);
 void tls_read_on(struct bufferevent *bev);
 /* Bytes written to the socket so far. */
 uint64_t tls_written(struct bufferevent *bev);
-/* Tells the other side that nothing more will come. */
+/* Notifies the peer that no more data will be sent. */
 void tls_say_end(struct bufferevent *bev);
 
 #endif

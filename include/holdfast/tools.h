@@ -1,5 +1,5 @@
-/* tools.h - the subcommands that work on files: data directories, keys, certificates.  Each takes argv[0] as its own name and
- * returns the exit status of the program. */
+/* tools.h - the subcommands that work on files: data directories, keys, certificates.  Each takes
+ * argv[0] as its own name and returns the exit status of the program. */
 #ifndef HOLDFAST_TOOLS_H
 #define HOLDFAST_TOOLS_H
 

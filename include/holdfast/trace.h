@@ -41,8 +41,8 @@ struct trace_span {
 struct tracer;
 
 /* `url` takes POSTed spans, as in http://localhost:4318/v1/traces; `node` is this node's name.
- * `per_million` of the requests without a context of their own begin a trace.  NULL: the system
- * gives no thread. */
+ * `per_million` of the requests without a context of their own begin a trace.  NULL: the thread
+ * could not be created. */
 struct tracer *tracer_new(const char *url, const char *node, uint32_t per_million);
 void tracer_free(
     struct tracer *tracer); /* sends what is left, for at most a second; NULL is fine */

@@ -131,7 +131,7 @@ struct kv_op {
                          * comparisons: the operand, except for ASPECT_VALUE */
     struct slice key;   /* 1..KEY_SIZE_MAX bytes; a prefix may be empty */
     struct slice value; /* KV_SET, and comparisons with a value; 0..VALUE_SIZE_MAX bytes */
-    uint64_t lease;     /* KV_SET in a COMMAND_TXN: the key ends with this lease; 0: with none */
+    uint64_t lease;     /* KV_SET in a COMMAND_TXN: the key's lease; 0: none */
     uint64_t ttl_ms;    /* the lease is a new one, for this key alone; 0: it exists */
     /* Only in a COMMAND_PROGRAM: */
     struct slice end;   /* of the range, excluded; size 0: no bound */
@@ -221,7 +221,7 @@ bool edit_decode(struct slice bytes, struct auth_edit *out); /* a COMMAND_EDIT_A
 struct once {
     struct slice key;     /* size 0: the command only acknowledges others */
     struct slice done;    /* keys whose answers are no longer needed, separated by spaces */
-    uint64_t fingerprint; /* of the request; a repetition has the same */
+    uint64_t fingerprint; /* of the request; a retry has the same one */
     uint32_t window_ms;   /* how long the answer is kept */
 };
 static inline bool once_is_given(const struct once *once)

@@ -26,7 +26,8 @@ static bool must_wait(struct call *call, uint64_t wait_ms, const char *what, str
 {
     call->is_over_limit = true;
     call->retry_after_s = (wait_ms + 999) / 1000;
-    return problem_set(problem, ERR_OVERLOADED, "wait as long as Retry-After says", "%s; try again in %" PRIu64 " s", what,
+    return problem_set(problem, ERR_OVERLOADED, "wait for the time given in Retry-After",
+                       "%s; try again in %" PRIu64 " s", what,
                        call->retry_after_s);
 }
 
@@ -39,10 +40,11 @@ static bool refuse_credential(struct call *call, const char *why, struct problem
     http_request_peer(call->http, address);
     uint64_t wait_ms = gate_failed_often(gate, address, now_ms);
     if (wait_ms > 0)
-        return must_wait(call, wait_ms, "too many wrong tokens came from this address", problem);
+        return must_wait(call, wait_ms, "too many wrong tokens from this address", problem);
     gate_count_failure(gate, address, now_ms);
     return problem_set(problem, ERR_UNAUTHENTICATED,
-                       "a token may have expired or been deleted; who may manage tokens makes a new one", "%s", why);
+                       "the token may have expired or been deleted; ask an administrator for a "
+                       "new one", "%s", why);
 }
 
 static bool is_stranger(const struct call *call)
@@ -53,17 +55,21 @@ static bool is_stranger(const struct call *call)
 static bool refuse_stranger(struct problem *problem)
 {
     return problem_set(problem, ERR_UNAUTHENTICATED,
-                       "curl -H 'Authorization: Bearer TOKEN' ..., or holdfast --token-file=FILE ...",
-                       "this node serves only those who show a token or a client certificate");
+                       "curl -H 'Authorization: Bearer TOKEN' ..., or holdfast --token-file=FILE "
+                       "...",
+                       "this node requires a token or a client certificate");
 }
 
-static const char unknown_identity[] = "this token or client certificate belongs to no identity of the cluster";
+static const char unknown_identity[] = "this token or client certificate does not match any "
+                                       "identity in the cluster";
 
 void admission_explain(const struct call *call, struct problem *problem)
 {
     const struct op *op = &call->op;
     if (op->err == ERR_FORBIDDEN)
-        problem_set(problem, op->err, "GET /auth/whoami shows what this identity may do; PUT /auth/roles/{role} changes it",
+        problem_set(problem, op->err,
+                    "GET /auth/whoami shows what this identity may do; PUT /auth/roles/{role} "
+                    "changes it",
                     "%s may not do this: it needs %s", problem_quote(slice_text(op->who_name)).text, op->why);
     else if (is_stranger(call))
         refuse_stranger(problem);
@@ -75,7 +81,7 @@ void admission_explain(const struct call *call, struct problem *problem)
 
 bool admission_read_token(const struct call *call, const char *token, struct who *who, char *why)
 {
-    char header[512] = "Bearer "; /* what is cut off is too long for a token anyway */
+    char header[512] = "Bearer "; /* anything truncated is too long for a token anyway */
     strncat(header, token, sizeof header - sizeof "Bearer ");
     return gate_identify(call->front->api->config.gate, header, NULL, call_now_ms(call), who, why);
 }
@@ -152,8 +158,9 @@ static bool is_within_limits(struct call *call, struct problem *problem)
     size_t bytes = http_request_target(call->http).size + http_request_body(call->http).size;
     uint64_t wait_ms = gate_admit(gate, call->sender, bytes, call_now_ms(call));
     call->front->rate_limited += wait_ms > 0;
-    return wait_ms == 0 || must_wait(call, wait_ms, "more requests or bytes came than --request-rate, --request-bytes, "
-                                                    "--identity-rate or --identity-bytes allow", problem);
+    return wait_ms == 0 || must_wait(call, wait_ms,
+                                     "rate limit exceeded (--request-rate, --request-bytes, "
+                                     "--identity-rate or --identity-bytes)", problem);
 }
 
 bool admission_begin(struct call *call, bool welcome, struct problem *problem)

@@ -25,7 +25,7 @@ static enum err open_fronts(struct api *api, char *message)
         good = front_start(&api->fronts[i]);
     if (good)
         return err;
-    snprintf(message, HTTP_MESSAGE_MAX, "the system does not allow %u HTTP threads", threads);
+    snprintf(message, HTTP_MESSAGE_MAX, "cannot start %u HTTP threads", threads);
     return ERR_IO;
 }
 

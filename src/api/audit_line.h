@@ -4,8 +4,7 @@
 
 struct call;
 
-/* Adds a line if the request was to change something, or was refused, and there is an audit log.  Call it before the
- * request is answered. */
+/* Logs a mutating or refused request, if there is an audit log.  Call it before responding. */
 void audit_answer(struct call *call, int status);
 
 #endif

@@ -59,13 +59,13 @@ static void send_part(struct call *call)
         end_stream(call);
     } else if (op->err != OK) {
         if (op->err != ERR_SHUTTING_DOWN)
-            log_warn("a snapshot cannot be read to its end", "err=%s", err_name(op->err));
+            log_warn("cannot read the whole snapshot", "err=%s", err_name(op->err));
         cut(call);
     } else {
         op->offset += bytes->size;
         if (!http_stream_send(backup->stream, bytes))
             return;
-        log_info("gave a snapshot to a client", "index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64,
+        log_info("sent a snapshot to a client", "index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64,
                  op->snapshot.index, op->snapshot.size, config->now_ms(config->arg) - backup->began_ms);
         end_stream(call);
     }
@@ -82,7 +82,7 @@ static void on_more(void *arg)
 static void on_lost(void *arg)
 {
     struct call *call = arg;
-    log_info("a snapshot was not taken to its end", "index=%" PRIu64 " bytes=%" PRIu64 " of=%" PRIu64,
+    log_info("a snapshot download was interrupted", "index=%" PRIu64 " bytes=%" PRIu64 " of=%" PRIu64,
              call->op.snapshot.index, call->op.offset, call->op.snapshot.size);
     cut(call);
 }
@@ -134,14 +134,15 @@ static void copied(struct call *call)
         begin_stream(call);
     } else if (err == OK) {
         drop_copy(call);
-        call_fail_err(call, ERR_OVERLOADED, "large bodies and answers take all the memory that they may");
+        call_fail_err(call, ERR_OVERLOADED,
+                      "the memory limit for large requests and responses has been reached");
     } else if (err == ERR_OVERLOADED) {
         struct problem problem;
         problem_set(&problem, err, "try again in a few seconds, or ask another node",
-                    "other snapshots are being taken from this node; it gives %d at a time", BACKUPS_MAX);
+                    "too many snapshot downloads; this node serves %d at a time", BACKUPS_MAX);
         call_fail(call, &problem);
     } else if (err == ERR_NO_SPACE) {
-        call_fail_err(call, err, "the disk of this node has no room for a copy of the state");
+        call_fail_err(call, err, "this node's disk has no room for a copy of the state");
     } else {
         call_fail_op(call);
     }

@@ -65,7 +65,8 @@ void batch_write_result(struct json *out, const struct kv_op *op, const struct k
 void batch_fail_damaged(struct call *call)
 {
     struct problem problem;
-    problem_set(&problem, ERR_INTERNAL, "", "the operations were applied, but their results are damaged");
+    problem_set(&problem, ERR_INTERNAL, "",
+                "the operations were applied, but their results are damaged");
     call_fail_with(call, &(struct failure) { .problem = &problem, .outcome = OUTCOME_APPLIED });
 }
 

@@ -1,5 +1,5 @@
-/* batch_in.c - the operations of POST /batch and POST /txn: which members each type takes, and what
- * they may say. */
+/* batch_in.c - the operations of POST /batch and POST /txn: which members each type takes, and
+ * their valid values. */
 #include "batch_in.h"
 
 #include "json_in.h"
@@ -57,7 +57,8 @@ static const struct {
     { "delete_prefix", KV_DELETE_PREFIX, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) },
     { "add", KV_ADD, MEMBER_KEY, EITHER(MEMBER_KEY) | BIT(MEMBER_BY) | CONDITIONS },
     { "list", KV_LIST, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) | BIT(MEMBER_LIMIT) },
-    { "put", KV_SET, MEMBER_KEY, EITHER(MEMBER_KEY) | EITHER(MEMBER_VALUE) | CONDITIONS }, /* another name for "set" */
+    /* another name for "set" */
+    { "put", KV_SET, MEMBER_KEY, EITHER(MEMBER_KEY) | EITHER(MEMBER_VALUE) | CONDITIONS },
 };
 
 enum { TYPES = sizeof types / sizeof types[0] };
@@ -78,7 +79,7 @@ static bool read_either(struct reading *r, unsigned member, struct slice *bytes)
         return problem_set(r->problem, ERR_BAD_REQUEST, "", "%s%s \"%s\" %s \"%s\" %s", r->where,
                            plain->present ? "both" : "member", members[member].name,
                            plain->present ? "and" : "or", members[member + 1].name,
-                           plain->present ? "are given; one of them is needed" : "is missing");
+                           plain->present ? "are given; use only one" : "is missing");
     *bytes = plain->present ? plain->text : coded->text;
     return true;
 }
@@ -117,14 +118,14 @@ static bool read_conditions(struct reading *r, struct kv_op *op)
         }
     }
     return n <= 1 || problem_set(r->problem, ERR_BAD_REQUEST, "",
-                                 "%sgive one of if_revision, if_match and if_none_match", r->where);
+                                 "%suse only one of if_revision, if_match and if_none_match", r->where);
 }
 
 static bool check_sizes(struct reading *r, const struct kv_op *op)
 {
     if (op->key.size == 0 && !kv_op_has_prefix(op))
         return problem_set(r->problem, ERR_BAD_REQUEST, "",
-                           "%sthe key is empty; a key has 1 to %d bytes", r->where, KEY_SIZE_MAX);
+                           "%sthe key is empty; a key must have 1 to %d bytes", r->where, KEY_SIZE_MAX);
     if (op->key.size > KEY_SIZE_MAX)
         return problem_set(
             r->problem, ERR_TOO_LARGE, "", "%sthe %s has %zu bytes; at most %d are allowed",
@@ -161,8 +162,9 @@ static unsigned read_type(struct reading *r)
     while (i < TYPES && !slice_equal(r->values[MEMBER_TYPE].text, slice_text(types[i].name)))
         i++;
     if (i == TYPES)
-        problem_set(r->problem, ERR_BAD_REQUEST, "known types: set, get, delete, delete_prefix, add, list",
-                    "%sthere is no type %s", r->where, problem_quote(r->values[MEMBER_TYPE].text).text);
+        problem_set(r->problem, ERR_BAD_REQUEST,
+                    "known types: set, get, delete, delete_prefix, add, list",
+                    "%sunknown type %s", r->where, problem_quote(r->values[MEMBER_TYPE].text).text);
     return i;
 }
 
@@ -181,10 +183,12 @@ bool batch_read_operation(const struct cJSON *element, const char *where, bool o
         if (!r->values[member].present)
             continue;
         if (of_txn && (BIT(member) & CONDITIONS) != 0)
-            return problem_set(problem, ERR_BAD_REQUEST, "compare the key in \"if\", as in {\"key\":\"a\",\"revision\":58}",
-                               "%sin a transaction it takes no member \"%s\"", where, members[member].name);
+            return problem_set(problem, ERR_BAD_REQUEST,
+                               "compare the key in \"if\", as in {\"key\":\"a\",\"revision\":58}",
+                               "%smember \"%s\" is not allowed in a transaction", where, members[member].name);
         if ((types[i].allowed & BIT(member)) == 0)
-            return problem_set(problem, ERR_BAD_REQUEST, "", "%sa%s %s takes no member \"%s\"", where,
+            return problem_set(problem, ERR_BAD_REQUEST, "",
+                               "%sa%s %s does not accept member \"%s\"", where,
                                types[i].type == KV_ADD ? "n" : "", types[i].name, members[member].name);
     }
     memset(op, 0, sizeof *op);

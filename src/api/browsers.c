@@ -69,13 +69,15 @@ bool browser_may(const struct browser_rules *rules, const struct browser_headers
         if (is_same_origin(headers->origin, headers->host) ||
             browser_origin_is_allowed(rules, headers->origin))
             return true;
-        return problem_set(problem, ERR_FORBIDDEN, "start the node with --allow-origin=ORIGIN to allow it",
-                           "pages of %s may not use this node",
+        return problem_set(problem, ERR_FORBIDDEN,
+                           "start the node with --allow-origin=ORIGIN to allow it",
+                           "pages from %s may not use this node",
                            problem_quote(slice_text(headers->origin)).text);
     }
     if (site == NULL || strcmp(site, "same-origin") == 0 || strcmp(site, "none") == 0 ||
         is_navigation(headers))
         return true;
-    return problem_set(problem, ERR_FORBIDDEN, "start the node with --allow-origin=ORIGIN to allow it",
-                       "pages of other origins may not use this node");
+    return problem_set(problem, ERR_FORBIDDEN,
+                       "start the node with --allow-origin=ORIGIN to allow it",
+                       "pages from other origins may not use this node");
 }

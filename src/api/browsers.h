@@ -1,4 +1,4 @@
-/* browsers.h - keeps web pages away from a node that their reader's browser can reach. */
+/* browsers.h - blocks web pages from reaching a node through their visitor's browser. */
 #ifndef API_BROWSERS_H
 #define API_BROWSERS_H
 

@@ -1,8 +1,8 @@
-/* call.c - the life of a request, and its way to the node and back.
+/* call.c - a request's lifecycle, and its round trip to the node.
  *
- * A handler submits an operation here, and here its completion arrives; nothing else in this folder
- * uses the node.  On the node's own loop both are plain calls.  A worker thread posts them to the
- * loop and gets them back. */
+ * A handler submits an operation here, and receives its completion here; nothing else in this
+ * folder uses the node.  On the node's own loop both are plain calls.  A worker thread posts them
+ * to the loop and gets them back. */
 #include "call.h"
 #include "spans.h"
 

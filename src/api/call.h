@@ -42,7 +42,7 @@ struct route {
 
 struct failure;
 
-/* For calls of another API than REST. */
+/* For non-REST calls. */
 struct dialect {
     void (*fail)(struct call *call, const struct failure *failure); /* replaces call_fail_with */
     void (*free)(struct call *call);                                /* on any thread */
@@ -61,10 +61,10 @@ struct call {
     struct slice key; /* borrowed from the request */
     struct once once; /* the same; goes with the first write of the call */
     bool once_sent;
-    bool replayed;    /* that write was a repetition */
+    bool replayed;    /* that write was a retry */
 
     struct op op;
-    bool from_node;                    /* it came on the raft port */
+    bool from_node;                    /* it arrived on the raft port */
     bool submitted;                    /* the op is not completed yet */
     void (*finish)(struct call *call);
     atomic_bool abandoned;             /* the result is not needed any more */
@@ -106,11 +106,11 @@ struct http_request *call_take_request(struct call *call);
 void call_end(struct call *call);
 /* Submits call->op, whose other members are set, with the deadline and the consistency that the
  * request's parameters ask for; results stay valid as long as the call.  On a worker's front the op
- * and its completion cross threads, gathered for each turn. */
+ * and its completion cross threads, batched per loop turn. */
 void call_submit(struct call *call, enum op_type type, void (*finish)(struct call *));
 /* Before the handler: linearizable and by this node, whatever the parameters ask for. */
 void call_submit_check(struct call *call, enum op_type type, void (*finish)(struct call *));
-/* The operation that has just been refused, with the same deadline and `finish`. */
+/* Resubmits the operation that was just refused, with the same deadline and `finish`. */
 void call_submit_again(struct call *call);
 /* An OP_READ that fills call->op.auth with roles and tokens: all, or the caller's own. */
 void call_read_auth(struct call *call, bool own, void (*finish)(struct call *));
@@ -119,7 +119,7 @@ void call_limit_timeout(struct call *call);
 /* Submits a write, and takes the reference.  A call may write several times. */
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *));
 uint64_t call_now_ms(const struct call *call);
-/* `next` on the thread of the node's loop, coming from `front`'s; and back. */
+/* Run `next` on the node's thread when called on `front`'s, and vice versa. */
 void call_to_loop(struct call *call, struct front *front, void (*next)(struct call *));
 void call_from_loop(struct call *call, struct front *front, void (*next)(struct call *));
 /* The node's status: as of the call's last op, or else the front's cached copy. */
@@ -139,7 +139,7 @@ struct http_stream *call_reply_stream(struct call *call, const char *content_typ
                                       const struct http_header *more, size_t n_more, uint64_t size,
                                       const struct http_stream_events *events);
 
-/* The same for one without a known end. */
+/* The same for a body of unknown length. */
 struct http_feed *call_reply_feed(struct call *call, const char *content_type, const struct http_feed_events *events);
 /* For metrics, limits and the audit log; call_reply* do it themselves. */
 void call_note_answer(struct call *call, int status, uint64_t size);
@@ -173,7 +173,7 @@ void call_write_problem(struct json *out, const struct problem *problem, uint64_
 /* At shutdown: fails an open call and releases it. */
 void call_abandon(struct call *call);
 
-/* Adds those that every answer has. */
+/* Adds the headers common to all responses. */
 void reply_common_headers(const struct front *front, const struct node_status *status,
                           struct reply_headers *headers);
 /* The body of an error for which there is no call. */
@@ -265,11 +265,11 @@ void kv_submit_write(struct call *call, const struct kv_op *ops, uint32_t n,
 bool kv_body_is_plain(const struct call *call, struct problem *problem); /* not compressed */
 /* The result of one operation of a batch or a transaction; `revision` is the store's. */
 void batch_write_result(struct json *out, const struct kv_op *op, const struct kv_result *result, uint64_t revision);
-/* It was applied, but what it answered cannot be read. */
+/* The command was applied, but its result cannot be decoded. */
 void batch_fail_damaged(struct call *call);
 /* Answers a DELETE of a role or token. */
 void auth_deleted(struct call *call);
-void backup_cut(struct front *front); /* ends the answers under way */
+void backup_cut(struct front *front); /* ends the responses in flight */
 void watch_cut(struct front *front);  /* the same, with a last line for each client */
 
 /* ---- etcd/ */

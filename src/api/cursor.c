@@ -58,13 +58,12 @@ bool cursor_decode(uint64_t digest, struct slice text, unsigned char *key, struc
         get_u64(bytes + size - 8) != checksum(CURSOR_VERSION, slice_of(bytes, size - 8)))
         return problem_set(
             problem, ERR_BAD_REQUEST,
-            "give back the \"cursor\" of the page before, unchanged, or leave it out "
-            "to begin anew",
-            "parameter \"cursor\" is not a cursor of this store");
+            "pass the previous page's \"cursor\" unchanged, or omit it to start over",
+            "parameter \"cursor\" is not a valid cursor for this store");
     if (get_u64(bytes + 1) != digest)
         return problem_set(
             problem, ERR_BAD_REQUEST,
-            "repeat the prefix, start, end and order of the list that gave the cursor",
+            "use the same prefix, start, end and order as the request that returned the cursor",
             "parameter \"cursor\" belongs to another list");
     *revision = get_u64(bytes + 1 + 8);
     memcpy(key, bytes + CURSOR_HEAD, size - CURSOR_OVERHEAD);

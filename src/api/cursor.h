@@ -1,4 +1,4 @@
-/* cursor.h - where the next page of a list begins, as text that clients hand back unread. */
+/* cursor.h - opaque cursors that mark where the next page of a list begins. */
 #ifndef API_CURSOR_H
 #define API_CURSOR_H
 
@@ -21,7 +21,8 @@ uint64_t cursor_digest(uint64_t cluster, const struct list_query *query);
 /* Returns the characters written to `out`; no NUL. */
 size_t cursor_encode(uint64_t digest, uint64_t revision, struct slice last_key, char out[CURSOR_TEXT_MAX]);
 
-/* `key` has room for KEY_SIZE_MAX bytes; *after is set to what of it is used.  All pages show the same revision. */
+/* `key` has room for KEY_SIZE_MAX bytes; *after is set to the part that is used.  All pages show
+ * the same revision. */
 bool cursor_decode(uint64_t digest, struct slice text, unsigned char *key, struct slice *after, uint64_t *revision,
                    struct problem *problem);
 

@@ -1,4 +1,4 @@
-/* encryption.h - what clients learn about TLS: https in URLs, and when certificates expire. */
+/* encryption.h - TLS details reported to clients: https in URLs, and when certificates expire. */
 #ifndef API_ENCRYPTION_H
 #define API_ENCRYPTION_H
 
@@ -6,7 +6,7 @@
 
 #include <holdfast/json.h>
 
-/* "https://" or "http://".  The nodes of a cluster are taken to be alike. */
+/* "https://" or "http://".  Assumes that all nodes use the same scheme. */
 const char *encryption_scheme(const struct api *api);
 /* Days until the first certificate of this node expires, negative from then on; INT64_MAX: it has
  * none. */

@@ -1,4 +1,4 @@
-/* front.c - the life of an HTTP event loop: its listener, its thread, its end. */
+/* front.c - an HTTP event loop: its listener, thread and shutdown. */
 #include "call.h"
 
 #include <holdfast/panic.h>
@@ -68,7 +68,7 @@ static size_t on_guard_headers(void *arg, struct http_header *out, size_t max)
     return n;
 }
 
-/* The bounds of the whole server are shared out among its threads. */
+/* The server's limits are divided among its threads. */
 static struct http_config listen_config(const struct front *front)
 {
     const struct api_config *config = &front->api->config;
@@ -111,7 +111,7 @@ enum err front_listen(struct front *front, const struct front *beside, char *mes
     return listen_with(front, &http, on_request, &front->http, message);
 }
 
-/* Their answers hold nothing that clients have stored. */
+/* Their responses contain no client data. */
 static bool is_probe(const struct http_request *request)
 {
     static const char *const paths[] = { "/livez", "/readyz", "/leader", "/health", "/metrics" };

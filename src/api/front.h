@@ -41,7 +41,7 @@ struct front {
     struct api *api;
     bool worker; /* it has a thread of its own */
     struct event_base *base;
-    struct http_server *http; /* NULL: no listener, only what api_handle brings */
+    struct http_server *http; /* NULL: no listener, only requests from api_handle */
     struct http_server *probes; /* the plain port for probes; or NULL */
     bool stopping;
     TAILQ_HEAD(call_list, call) calls; /* not answered yet */
@@ -88,14 +88,13 @@ struct api {
     bool detached;            /* from the node: no operation may begin any more */
     const struct route *routes;
     size_t n_routes;
-    struct front *fronts;     /* [0] on the node's loop, where also the raft port's requests are
-                               * answered */
+    struct front *fronts;     /* [0] on the node's loop, which also serves the raft port */
     unsigned n_fronts;
     struct inbox inbox;       /* what workers send to the node's loop */
 };
 
-/* On `base`, or with a thread of its own if that is NULL; does not listen, nor run, yet.  False:
- * the system refuses. */
+/* On `base`, or with a thread of its own if that is NULL; does not listen or run yet.  False: out
+ * of system resources. */
 bool front_init(struct front *front, struct api *api, struct event_base *base);
 /* Listens: at the server's address, or where `beside` does (NULL: none). */
 MUST_CHECK enum err front_listen(struct front *front, const struct front *beside, char *message);
@@ -104,10 +103,10 @@ MUST_CHECK enum err front_listen_probes(struct front *front, char *message);
 bool front_start(struct front *front); /* a worker's thread.  False: it could not be created */
 /* No new requests; ends idle connections and streams.  From the node's loop. */
 void front_stop(struct front *front);
-/* Ends a worker's thread after it has answered what has come back from the node; from then on its
- * calls belong to the caller's thread. */
+/* Stops a worker's thread once it has answered all completed ops; from then on its calls belong to
+ * the caller's thread. */
 void front_join(struct front *front);
-/* Answers what is still open; the connections end. */
+/* Answers open requests and closes the connections. */
 void front_fini(struct front *front);
 
 /* For a request on the raft port. */

@@ -71,7 +71,7 @@ static void visit_loop(struct call *call)
     }
 }
 
-/* On the leader, the op has brought how far each member is; elsewhere that is not known. */
+/* On the leader the op includes each member's progress; other nodes do not know it. */
 static void gather(struct call *call)
 {
     struct gathered *gathered = call->room;

@@ -1,4 +1,4 @@
-/* hasher.c - see hasher.h.  Calls come and go by way of the node's loop, like their operations. */
+/* hasher.c - see hasher.h.  Calls pass through the node's loop, like their operations. */
 #include "hasher.h"
 
 #include <holdfast/thread.h>
@@ -24,7 +24,7 @@ struct hasher {
 
 /* ---- the thread */
 
-/* NULL: the thread is to end. */
+/* NULL: the thread must exit. */
 static struct job *take(struct hasher *hasher, bool *stopping)
 {
     pthread_mutex_lock(&hasher->mutex);

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-/* ---- /health: a real linearizable read, and what this node knows to be wrong with itself */
+/* ---- /health: a real linearizable read, and this node's known faults */
 
 /* A sentence, or NULL. */
 static const char *own_trouble(const struct node_status *status)

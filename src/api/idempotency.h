@@ -4,8 +4,8 @@
 
 #include "call.h"
 
-/* Fills call->once if the route takes these headers; the parameters have been read.  False: a header
- * is malformed. */
+/* Fills call->once if the route takes these headers; the parameters have been read.  False: a
+ * header is malformed. */
 bool idempotency_read(struct call *call, struct problem *problem);
 
 #endif

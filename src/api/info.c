@@ -1,4 +1,4 @@
-/* info.c - what this node is: /status, /version, and the list of routes. */
+/* info.c - information about this node: /status, /version, and the list of routes. */
 #include "alarms.h"
 #include "encryption.h"
 #include "call.h"

@@ -32,7 +32,7 @@ void kv_write_item(struct json *out, const struct kv_item *item, bool with_value
     json_close(out, '}');
 }
 
-/* `ttl_ms`: what is left of its time, or NULL. */
+/* `ttl_ms`: the remaining time to live, or NULL. */
 static void reply_item(struct call *call, struct kv_item *item, const uint64_t *ttl_ms)
 {
     struct json out;

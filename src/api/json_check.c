@@ -36,7 +36,7 @@ static bool scan_word(struct scan *s, const char *word)
 {
     size_t length = strlen(word);
     if ((size_t)(s->end - s->at) < length || memcmp(s->at, word, length) != 0)
-        return not_json(s, "an unknown word");
+        return not_json(s, "an unknown literal");
     s->at += length;
     return true;
 }
@@ -102,19 +102,19 @@ static bool scan_unicode_escape(struct scan *s)
     if (unit == 0)
         return problem_set(
             s->problem, ERR_BAD_REQUEST,
-            "send what holds NUL bytes in base64, as the member with _b64 at the end "
-            "of its name (\"value_b64\" for \"value\")",
-            "a JSON string here cannot hold NUL (\\u0000 at byte %zu)",
+            "send data with NUL bytes in base64, and append _b64 to the member's name "
+            "(\"value_b64\" for \"value\")",
+            "JSON strings must not contain NUL (\\u0000 at byte %zu)",
             (size_t)(s->at - s->begin) - 6);
     if (unit >= 0xdc00 && unit <= 0xdfff)
-        return not_json(s, "half of a surrogate pair");
+        return not_json(s, "an unpaired surrogate");
     if (unit >= 0xd800 && unit <= 0xdbff) {
         if (s->end - s->at < 2 || s->at[0] != '\\' || s->at[1] != 'u')
-            return not_json(s, "half of a surrogate pair");
+            return not_json(s, "an unpaired surrogate");
         s->at += 2;
         unit = hex4(s);
         if (unit < 0xdc00 || unit > 0xdfff)
-            return not_json(s, "half of a surrogate pair");
+            return not_json(s, "an unpaired surrogate");
     }
     return true;
 }
@@ -146,7 +146,7 @@ static bool scan_string(struct scan *s)
             return not_json(s, "an unknown escape");
         }
     }
-    return not_json(s, "a string without end");
+    return not_json(s, "an unterminated string");
 }
 
 static bool scan_value(struct scan *s);
@@ -169,7 +169,7 @@ static bool scan_items(struct scan *s, bool object)
         skip_space(s);
         if (object) {
             if (!next_is(s, '"'))
-                return not_json(s, "a member's name in double quotes is missing");
+                return not_json(s, "expected a member name in double quotes");
             if (!scan_string(s))
                 return false;
             skip_space(s);
@@ -195,7 +195,8 @@ static bool scan_value(struct scan *s)
 {
     skip_space(s);
     if (++s->values > JSON_VALUES_MAX)
-        return problem_set(s->problem, ERR_TOO_LARGE, "", "the body holds more than %d JSON values",
+        return problem_set(s->problem, ERR_TOO_LARGE, "",
+                           "the body contains more than %d JSON values",
                            JSON_VALUES_MAX);
     if (s->at == s->end)
         return not_json(s, "a value is missing");
@@ -230,13 +231,13 @@ bool json_check(struct slice body, struct problem *problem)
     const unsigned char *invalid = u8_check(s->begin, body.size);
     if (invalid != NULL)
         return problem_set(problem, ERR_BAD_REQUEST,
-                           "send bytes that are not text in base64 as \"value_b64\", or raw with "
+                           "send binary data in base64 as \"value_b64\", or raw with "
                            "Content-Type: application/octet-stream",
                            "the body is not valid UTF-8 at byte %zu", (size_t)(invalid - s->begin));
     if (!scan_value(s))
         return false;
     skip_space(s);
     if (s->at < s->end)
-        return not_json(s, "something behind the end of the value");
+        return not_json(s, "trailing data after the value");
     return true;
 }

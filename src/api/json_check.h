@@ -1,4 +1,4 @@
-/* json_check.h - is this JSON, to the letter of RFC 8259, and is it something we can hold? */
+/* json_check.h - strict RFC 8259 validation, plus our own limits. */
 #ifndef API_JSON_CHECK_H
 #define API_JSON_CHECK_H
 

@@ -60,7 +60,7 @@ static bool read_text(const cJSON *node, enum json_type type, const char *where,
         !base64_decode(BASE64_STANDARD, value->text, (unsigned char *)node->valuestring,
                        &value->text.size))
         return problem_set(problem, ERR_BAD_REQUEST,
-                           "base64 here has the standard alphabet, padding, and no white space",
+                           "use the standard base64 alphabet, with padding and no white space",
                            "%smember \"%s\" is not base64", where, node->string);
     return true;
 }
@@ -77,8 +77,9 @@ static bool read_integer(const cJSON *node, const char *where, struct json_value
         return true;
     }
     if (!slice_number(slice_text(text + negative), &number) || number > (uint64_t)INT64_MAX + negative)
-        return problem_set(problem, ERR_BAD_REQUEST, "a number of more than 15 digits goes into a string: \"9223372036854775807\"",
-                           "%smember \"%s\" must be a whole number of 64 bits", where, node->string);
+        return problem_set(problem, ERR_BAD_REQUEST,
+                           "quote numbers of more than 15 digits: \"9223372036854775807\"",
+                           "%smember \"%s\" must be a 64-bit integer", where, node->string);
     value->integer = negative ? (int64_t)(0 - number) : (int64_t)number;
     return true;
 }
@@ -138,8 +139,8 @@ bool json_read_object(const struct cJSON *object, const struct json_member_spec 
     if (!cJSON_IsObject(object))
         return problem_set(problem, ERR_BAD_REQUEST, "",
                            "%sit is %s; it must be an object, as in {...}", where, type_of(object));
-    /* No object is walked further than one member past the known ones: the next is unknown
-     * or repeated, and ends it. */
+    /* The walk is bounded: one member more than the known ones must be unknown or repeated, which
+     * is an error. */
     for (const cJSON *node = object->child; node != NULL; node = node->next) {
         size_t i = 0;
         while (i < n && strcmp(specs[i].name, node->string) != 0)
@@ -147,7 +148,7 @@ bool json_read_object(const struct cJSON *object, const struct json_member_spec 
         if (i == n) {
             char known[PROBLEM_TEXT_MAX];
             name_all(specs, n, known, sizeof known);
-            return problem_set(problem, ERR_BAD_REQUEST, known, "%sthere is no member %s here",
+            return problem_set(problem, ERR_BAD_REQUEST, known, "%sunknown member %s",
                                where, problem_quote(slice_text(node->string)).text);
         }
         if (values[i].present)
@@ -218,7 +219,7 @@ bool json_read_value_slowly(struct slice body, struct cJSON **tree, struct slice
     if (values[0].present == values[1].present)
         return problem_set(problem, ERR_BAD_REQUEST, "",
                            values[0].present
-                               ? "both \"value\" and \"value_b64\" are given; one of them is needed"
+                               ? "both \"value\" and \"value_b64\" are given; use only one"
                                : "member \"value\" (or \"value_b64\") is missing");
     *value = values[0].present ? values[0].text : values[1].text;
     return true;

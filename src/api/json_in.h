@@ -22,7 +22,8 @@ struct json_value {
     bool present;
     struct slice text;         /* STRING, and BASE64 decoded; lives as long as the tree */
     uint64_t count;            /* COUNT: a whole number, not negative, below 2^53; BOOL: 0 or 1 */
-    int64_t integer;           /* INTEGER: a whole number between -2^53 and 2^53, or a larger one in a string */
+    int64_t integer;           /* INTEGER: a whole number between -2^53 and 2^53, or a larger one in
+                                * a string */
     const struct cJSON *first; /* ARRAY: its first element or NULL */
     const struct cJSON *any;   /* ANY: for json_read_any, or json_read_object if json_is_object */
 };
@@ -38,7 +39,7 @@ bool json_read_object(const struct cJSON *object, const struct json_member_spec 
                       const char *where, struct json_value *values, struct problem *problem);
 
 bool json_is_object(const struct cJSON *any);
-/* What was left open as JSON_ANY, read as if `type` had been asked for. */
+/* Reads a JSON_ANY value as `type`. */
 bool json_read_any(const struct cJSON *any, enum json_type type, const char *where, struct json_value *value,
                    struct problem *problem);
 

@@ -20,9 +20,9 @@ static bool read_key(struct call *call)
     }
     if (!call->route->prefix) {
         problem_set(&problem, ERR_BAD_REQUEST,
-                    "the key goes into the path, as in /kv/hello, or into the query, as in "
+                    "put the key in the path, as in /kv/hello, or in the query, as in "
                     "/kv?key=hello",
-                    "the request names no key");
+                    "the request does not specify a key");
         call_fail(call, &problem);
         return false;
     }
@@ -32,8 +32,8 @@ static bool read_key(struct call *call)
     if (call->key.size >= 1 && call->key.size <= KEY_SIZE_MAX)
         return true;
     if (call->key.size == 0)
-        problem_set(&problem, ERR_BAD_REQUEST, "to list keys, leave out the last slash: GET /kv",
-                    "the key is empty; a key has 1 to %d bytes", KEY_SIZE_MAX);
+        problem_set(&problem, ERR_BAD_REQUEST, "to list keys, omit the trailing slash: GET /kv",
+                    "the key is empty; a key must have 1 to %d bytes", KEY_SIZE_MAX);
     else
         problem_set(&problem, ERR_TOO_LARGE, "", "the key has %zu bytes; at most %d are allowed",
                     call->key.size, KEY_SIZE_MAX);
@@ -72,8 +72,9 @@ void kv_fail_read(struct call *call)
         call_fail_op(call);
         return;
     }
-    problem_set(&problem, ERR_COMPACTED, "read a later revision; a list can begin anew without cursor",
-                "what there was at that revision is not kept any more; the oldest that can be read is %llu",
+    problem_set(&problem, ERR_COMPACTED,
+                "read a later revision, or restart the list without a cursor",
+                "that revision is no longer retained; the oldest readable revision is %llu",
                 (unsigned long long)call->op.seen_revision);
     call_fail_compacted(call, &problem, call->op.seen_revision);
 }
@@ -176,8 +177,8 @@ bool kv_body_is_plain(const struct call *call, struct problem *problem)
 {
     const char *encoding = http_request_header(call->http, "Content-Encoding");
     return encoding == NULL || strcasecmp(encoding, "identity") == 0 ||
-           problem_set(problem, ERR_UNSUPPORTED_MEDIA_TYPE, "send the body as it is",
-                       "bodies with Content-Encoding are not understood here");
+           problem_set(problem, ERR_UNSUPPORTED_MEDIA_TYPE, "send the body uncompressed",
+                       "Content-Encoding is not supported");
 }
 
 /* The value that the body carries.  False: `problem` says why not. */
@@ -215,7 +216,9 @@ static bool read_value(struct call *call, struct cJSON **tree, struct slice *val
 static bool lease_fits(const struct kv_op *op, struct problem *problem)
 {
     return op->lease == 0 || op->key.size <= LEASED_KEY_SIZE_MAX ||
-           problem_set(problem, ERR_TOO_LARGE, "", "the key has %zu bytes; at most %d are allowed with a time to live or a lease",
+           problem_set(problem, ERR_TOO_LARGE, "",
+                       "the key has %zu bytes; at most %d are allowed with a time to live or a "
+                       "lease",
                        op->key.size, LEASED_KEY_SIZE_MAX);
 }
 
@@ -289,7 +292,7 @@ static void delete_prefix(struct call *call)
         call_fail(call, &problem);
     } else if (condition.condition != CONDITION_NONE) {
         problem_set(&problem, ERR_BAD_REQUEST, "",
-                    "a condition is for a single key; a delete by prefix takes none");
+                    "conditions apply to a single key, not to a delete by prefix");
         call_fail(call, &problem);
     } else {
         kv_submit_write(call, &op, 1, delete_done);
@@ -307,8 +310,8 @@ void kv_collection_delete(struct call *call)
         delete_prefix(call);
     } else {
         problem_set(&problem, ERR_BAD_REQUEST,
-                    "DELETE /kv/hello deletes one key, DELETE /kv?prefix=app/ all that begin so, "
-                    "DELETE /kv?prefix= all there are",
+                    "DELETE /kv/hello deletes one key, DELETE /kv?prefix=app/ all keys with that "
+                    "prefix, DELETE /kv?prefix= all keys",
                     given == 0 ? "DELETE needs a key or a prefix"
                                : "parameters \"key\" and \"prefix\" cannot be combined");
         call_fail(call, &problem);

@@ -11,7 +11,8 @@
 
 /* ---- one lease */
 
-/* The id of /leases/{lease}, which `behind` follows.  False: the call has been answered. */
+/* The id of /leases/{lease}, followed by the suffix `behind`.  False: the call has been
+ * answered. */
 static bool read_id(struct call *call, const char *behind, uint64_t *id)
 {
     struct slice path = http_request_path(call->http);
@@ -24,7 +25,8 @@ static bool read_id(struct call *call, const char *behind, uint64_t *id)
         return false;
     }
     struct problem problem;
-    problem_set(&problem, ERR_NO_ROUTE, "POST /leases/{lease}/keepalive renews a lease", "there is nothing at this path");
+    problem_set(&problem, ERR_NO_ROUTE, "POST /leases/{lease}/keepalive renews a lease",
+                "there is nothing at this path");
     call_fail(call, &problem);
     return false;
 }
@@ -36,7 +38,7 @@ static void write_lease(struct json *out, const struct lease_info *lease, uint32
     json_u64(out, "keys_count", n_keys);
 }
 
-/* The keys that are text, or the others in base64.  True: these were all. */
+/* Writes the text keys, or the others in base64.  True: none were skipped. */
 static bool write_keys(struct json *out, const struct kv_page *keys, bool text)
 {
     struct kv_item item;
@@ -74,7 +76,7 @@ static void shown(struct call *call)
     call_reply_json(call, 200, &out);
 }
 
-/* The leader has said how much time is left; now its keys. */
+/* The leader has returned the remaining time; now read the lease's keys. */
 static void looked(struct call *call)
 {
     struct command command;
@@ -168,7 +170,8 @@ void lease_grant(struct call *call)
     bool good = tree != NULL && json_read_object(tree, &spec, 1, "", &ttl, &problem);
     if (good && (!ttl.present || !parameters_parse_duration(ttl.text, &lease.ttl_ms) ||
                  lease.ttl_ms < LEASE_TTL_MIN_MS || lease.ttl_ms > LEASE_TTL_MAX_MS))
-        good = problem_set(&problem, ERR_BAD_REQUEST, example, "member \"ttl\" must be a time from 1s to 336h");
+        good = problem_set(&problem, ERR_BAD_REQUEST, example,
+                           "member \"ttl\" must be a duration from 1s to 336h");
     json_free(tree);
     if (good) {
         submit(call, command_encode_lease(&lease), promised);
@@ -210,7 +213,8 @@ void lease_list(struct call *call)
     struct lease_page *page = call->op.leases = memory_new(sizeof *page);
     page->limit = call->parameters.limit;
     if ((call->parameters.given & PARAM_CURSOR) && !text_read_id(call->parameters.cursor, &page->after))
-        call_fail_err(call, ERR_BAD_REQUEST, "parameter \"cursor\" must be what the page before this one returned");
+        call_fail_err(call, ERR_BAD_REQUEST,
+                      "parameter \"cursor\" must come from the previous page");
     else
         call_submit(call, OP_READ, listed);
 }

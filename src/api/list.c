@@ -95,7 +95,7 @@ void list_get(struct call *call)
     } else if (call->parameters.given & PARAMS_LIST & ~(uint32_t)PARAM_REVISION) {
         problem_set(
             &problem, ERR_BAD_REQUEST, "",
-            "parameter \"key\" asks for one key; those of a list cannot be combined with it");
+            "parameter \"key\" selects one key; it cannot be combined with list parameters");
         call_fail(call, &problem);
     } else {
         kv_get(call);

@@ -1,12 +1,13 @@
 /* locks.c - /locks: a lock is a key that is bound to a lease.
  *
- * Lock "jobs" is the key `locks/jobs`.  Whoever waits has a key of its own behind it, `locks/jobs<NUL><lease>`, with its own
- * lease; the order is that in which these were created.  A transaction takes the lock if it is free and nobody is ahead.  Each
- * waiter watches only the one ahead of it, so a release wakes one of them.  The node renews a lease while its client waits; if the
- * node dies, the lease ends and the next in line has its turn.
+ * Lock "jobs" is the key `locks/jobs`.  Each waiter has a key that sorts after it,
+ * `locks/jobs<NUL><lease>`, with its own lease; waiters are served in creation order.  A
+ * transaction takes the lock if it is free and no waiter is ahead.  Each waiter watches only the
+ * one ahead of it, so a release wakes one of them.  The node renews a lease while its client waits;
+ * if the node dies, the lease ends and the next in line has its turn.
  *
  * An idempotency key goes with the grant of the lease.  So all copies of a request share the lease
- * and the place in the queue.  They may run at the same time: each looks whether another has taken
+ * and the place in the queue.  They may run at the same time: each checks whether another has taken
  * the lock, and none ends the lease while the lock is bound to it. */
 #include "call.h"
 #include "json_in.h"
@@ -29,7 +30,7 @@ struct locking {
     uint64_t until_ms;      /* to wait */
     uint64_t place;         /* the revision at which this client queued up; 0: it did not */
     bool waited, leaves;
-    struct slice held, queue, own; /* keys: the lock, what all waiters begin with, this waiter */
+    struct slice held, queue, own; /* keys: the lock, the waiters' prefix, this waiter */
     struct slice value;
     struct kv_watch watch;
     unsigned char ahead[KEY_SIZE_MAX + 1]; /* the watched key */
@@ -49,7 +50,8 @@ static bool read_name(struct call *call, struct slice *name)
     *name = slice_of((const char *)path.data + skip, path.size - skip);
     if (name->size > 0 && name->size <= LOCK_NAME_MAX && memchr(name->data, '\0', name->size) == NULL)
         return true;
-    problem_set(&problem, ERR_BAD_REQUEST, "", "the name of a lock has 1 to %d bytes, and none of them is NUL", LOCK_NAME_MAX);
+    problem_set(&problem, ERR_BAD_REQUEST, "",
+                "a lock name must have 1 to %d bytes and must not contain NUL", LOCK_NAME_MAX);
     call_fail(call, &problem);
     return false;
 }
@@ -85,8 +87,8 @@ static struct slice name_of(const struct locking *locking)
 
 /* ---- taking it */
 
-/* Waiting is not slow. */
-static void begin_anew(struct call *call)
+/* Waiting does not count as a slow request. */
+static void restart_timing(struct call *call)
 {
     const struct api_config *config = &call->front->api->config;
     call->started_us = config->now_us(config->arg);
@@ -111,7 +113,7 @@ static void reply_taken(struct call *call)
         fail(call);
         return;
     }
-    begin_anew(call);
+    restart_timing(call);
     json_init(&out);
     json_open(&out, NULL, '{');
     json_bytes(&out, "lock", name_of(locking));
@@ -124,13 +126,13 @@ static void reply_taken(struct call *call)
 
 static void refuse(struct call *call)
 {
-    begin_anew(call);
+    restart_timing(call);
     struct problem problem;
     struct failure failure = { .problem = &problem, .outcome = OUTCOME_NOT_APPLIED, .has_holder = call->op.err == OK,
                                .holder = call->op.item.value };
     problem_set(&problem, ERR_HELD, "wait for it with ?wait=30s, or watch its key",
                 call->replayed && !failure.has_holder
-                    ? "the lease of this repeated request has ended; use a new Idempotency-Key"
+                    ? "the lease of this retried request has ended; use a new Idempotency-Key"
                     : "another client holds the lock, or is ahead in the queue");
     call_fail_with(call, &failure);
 }
@@ -205,7 +207,7 @@ static void tried(struct call *call)
     look_ahead(call);
 }
 
-/* Takes the lock if it is free and nobody is ahead; otherwise queues up once, or leaves. */
+/* Takes the lock if it is free and no waiter is ahead; otherwise queues up once, or leaves. */
 static void try(struct call *call)
 {
     struct locking *locking = call->room;
@@ -399,7 +401,7 @@ static void begin(struct call *call)
     call_write(call, command_encode_lease(&(struct lease_info){ .id = locking->lease, .ttl_ms = locking->ttl_ms }), granted);
 }
 
-/* Whoever does not wait costs no log entry while the lock is held. */
+/* A request that does not wait costs no log entry while the lock is held. */
 static void seen(struct call *call)
 {
     if (call->op.err == ERR_KEY_NOT_FOUND)
@@ -531,7 +533,8 @@ void lock_release(struct call *call)
     if (!read_name(call, &name))
         return;
     if (call->parameters.lease == 0) {
-        call_fail_err(call, ERR_BAD_REQUEST, "parameter \"lease\" is missing: the lease that POST /locks/{lock} returned");
+        call_fail_err(call, ERR_BAD_REQUEST,
+                      "parameter \"lease\" is missing: the lease that POST /locks/{lock} returned");
         return;
     }
     call->op.key = locking_new(call, name, slice_of("", 0))->held;

@@ -1,8 +1,8 @@
-/* members.c - changes of the members, and of the leader.  Any node takes any of these requests; the
- * node below hands it to the leader.  A node that joins sends POST /cluster/members too, to the
- * raft port of any member.
+/* members.c - membership changes and leadership transfers.  Any node accepts these requests and
+ * forwards them to the leader.  A node that joins sends POST /cluster/members too, to the raft port
+ * of any member.
  *
- * Each begins with the members as this node knows them, to find out which one is meant. */
+ * Each handler first resolves the target in the local member list. */
 #include "call.h"
 
 #include "json_in.h"
@@ -31,7 +31,7 @@ static struct member_change *change_of(struct call *call)
     return &((struct request *)call->room)->change;
 }
 
-/* ---- which member is meant */
+/* ---- resolving a member */
 
 static bool parse_id(struct slice text, raft_id *out)
 {
@@ -91,8 +91,9 @@ static void advise_change(const struct op *op, char *out, size_t size)
     if (op->err != ERR_QUORUM_AT_RISK || missing == NULL)
         return;
     missing += strlen(before);
-    snprintf(out, size, "start what is missing; if it is lost for good, remove that first: holdfast member remove "
-             "%.*s", (int)strcspn(missing, ","), missing);
+    snprintf(out, size,
+             "start the unreachable member; if it is lost for good, remove it first: holdfast "
+             "member remove %.*s", (int)strcspn(missing, ","), missing);
 }
 
 static void fail_change(struct call *call)
@@ -171,7 +172,7 @@ static const struct json_member_spec body_specs[BODY_MEMBERS] = {
     [BODY_TO] = { "to", JSON_STRING },
 };
 
-/* An empty body is as good as {}. */
+/* An empty body is equivalent to {}. */
 static bool read_body(struct call *call, struct cJSON **tree, struct json_value *values,
                       struct problem *problem)
 {
@@ -192,7 +193,7 @@ static bool read_address(const struct json_value *value, struct member_change *c
         return problem_set(problem, ERR_BAD_REQUEST, "", "member \"raft_addr\" is missing");
     if (!address_valid(value->text))
         return problem_set(problem, ERR_BAD_REQUEST, "host:port, as in db4.example.net:9001",
-                           "%s is no raft address", problem_quote(value->text).text);
+                           "%s is not a valid raft address", problem_quote(value->text).text);
     memcpy(change->raft_addr, value->text.data, value->text.size);
     return true;
 }
@@ -212,11 +213,11 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
         /* A request from the member's own address is from that member, after losing its disk. */
         if (members[i].silence_ms < HEARD_LATELY_MS && strcmp(members[i].raft_addr, change->raft_addr) != 0)
             return problem_set(problem, ERR_MEMBER_EXISTS, "choose another name: --id=NAME",
-                               "the name %s is that of the member at %.100s, which is running",
+                               "the name %s belongs to the member at %.100s, which is running",
                                problem_quote(name).text, members[i].raft_addr);
         return problem_set(problem, ERR_MEMBER_EXISTS, "choose another name: --id=NAME",
-                           "the name %s is that of the member at %.100s; if that is lost for good, take its "
-                           "place with --replace=%016" PRIx64,
+                           "the name %s belongs to the member at %.100s; if it is lost for good, "
+                           "take its place with --replace=%016" PRIx64,
                            problem_quote(name).text, members[i].raft_addr, members[i].id);
     }
     return true;
@@ -248,8 +249,8 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
     if (!read_address(&values[BODY_RAFT_ADDR], change, problem))
         return false;
     if (values[BODY_ID].present && !parse_id(values[BODY_ID].text, &id))
-        return problem_set(problem, ERR_BAD_REQUEST, "leave it out, and one is drawn",
-                           "an id is 16 hexadecimal digits");
+        return problem_set(problem, ERR_BAD_REQUEST, "omit it to get a random id",
+                           "an id must be 16 hexadecimal digits");
     change->type = values[BODY_REPLACE].present ? MEMBER_REPLACE : MEMBER_ADD;
     change->stay_learner = values[BODY_LEARNER].count != 0;
     if (change->type == MEMBER_ADD)
@@ -268,7 +269,7 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
     return !values[BODY_NAME].present || name_is_free(cluster, values[BODY_NAME].text, change, problem);
 }
 
-/* A node of the first release asks to be let in: it could not read a log that newer ones have
+/* A node of the first release is trying to join: it could not read a log that newer ones have
  * written. */
 static bool is_too_old(struct call *call, struct problem *problem)
 {
@@ -276,10 +277,10 @@ static bool is_too_old(struct call *call, struct problem *problem)
     if (call->node.level <= LEVEL_FIRST || agent == NULL || strncmp(agent, "holdfast-join libholdfast/0.1.", 30) != 0)
         return false;
     return !problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
-                        "the cluster cannot be read by holdfast 0.1");
+                        "holdfast 0.1 cannot read this cluster's data");
 }
 
-/* A node that joins shows a certificate for the address that it wants to have. */
+/* A joining node must present a certificate for the address that it requests. */
 static bool is_named(const struct call *call, const struct member_change *change,
                      struct problem *problem)
 {
@@ -288,8 +289,9 @@ static bool is_named(const struct call *call, const struct member_change *change
     if (!call->from_node || (address_parse(change->raft_addr, false, host, &port, why) &&
                              http_request_names_host(call->http, host)))
         return true;
-    return problem_set(problem, ERR_BAD_REQUEST, "make one that does: holdfast cert issue NAME HOST",
-                       "the certificate of this node does not name the host of its raft address %.200s",
+    return problem_set(problem, ERR_BAD_REQUEST,
+                       "issue one that does: holdfast cert issue NAME HOST",
+                       "this node's certificate does not name the host of its raft address %.200s",
                        change->raft_addr);
 }
 
@@ -342,7 +344,7 @@ static bool read_replace(const struct node_cluster *cluster, const struct json_v
     if (!values[BODY_TO].present)
         return problem_set(problem, ERR_BAD_REQUEST,
                            "{\"to\": a member} or {\"raft_addr\": where a new one will start}",
-                           "the body does not say by whom");
+                           "the body does not specify a replacement");
     return find_member(cluster, values[BODY_TO].text, &change->newcomer, problem);
 }
 

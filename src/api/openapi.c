@@ -147,7 +147,7 @@ void openapi_get(struct call *call)
     const char *text = kept;
     pthread_mutex_unlock(&mutex);
     if (text == NULL) {
-        call_fail_err(call, ERR_INTERNAL, "the description of the API could not be built");
+        call_fail_err(call, ERR_INTERNAL, "cannot build the API description");
         return;
     }
     struct json out;

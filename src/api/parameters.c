@@ -54,7 +54,7 @@ static bool read_flag(const struct reading *r)
     *flag = r->value.size == 0 || slice_equal(r->value, slice_text("1")) ||
             slice_equal(r->value, slice_text("true"));
     return *flag || slice_equal(r->value, slice_text("0")) ||
-           slice_equal(r->value, slice_text("false")) || wrong(r, "1 or 0 (nothing means 1)");
+           slice_equal(r->value, slice_text("false")) || wrong(r, "1 or 0 (no value means 1)");
 }
 
 /* Keys, prefixes and bounds; only a key must not be empty. */
@@ -72,7 +72,7 @@ static bool read_key(const struct reading *r)
 {
     if (r->value.size == 0)
         return problem_set(r->problem, ERR_BAD_REQUEST, "",
-                           "the key is empty; a key has 1 to %d bytes", KEY_SIZE_MAX);
+                           "the key is empty; a key must have 1 to %d bytes", KEY_SIZE_MAX);
     return read_bytes(r);
 }
 
@@ -120,7 +120,7 @@ static bool read_ttl(const struct reading *r)
 static bool read_lease(const struct reading *r)
 {
     return (text_read_id(r->value, r->to) && r->out->lease != 0) ||
-           wrong(r, "the id of a lease, as POST /leases returns it");
+           wrong(r, "a lease id, as returned by POST /leases");
 }
 
 static bool read_consistency(const struct reading *r)
@@ -217,7 +217,7 @@ static bool refuse_unknown(const struct http_request *request, uint32_t accepted
     char hint[PROBLEM_TEXT_MAX];
     size_t n = 0, used;
 
-    used = (size_t)snprintf(hint, sizeof hint, "known here:");
+    used = (size_t)snprintf(hint, sizeof hint, "known parameters:");
     for (size_t i = 0; i < PARAMETERS; i++) {
         if ((accepted & table[i].bit) == 0)
             continue;
@@ -230,7 +230,7 @@ static bool refuse_unknown(const struct http_request *request, uint32_t accepted
     if (unknown == NULL)
         return true;
     return problem_set(problem, ERR_BAD_REQUEST, n > 0 ? hint : "this path takes no parameters",
-                       "there is no parameter %s here", problem_quote(slice_text(unknown)).text);
+                       "unknown parameter %s", problem_quote(slice_text(unknown)).text);
 }
 
 const char *parameters_name(uint32_t bit)
@@ -249,17 +249,18 @@ static bool check_together(struct parameters *o, struct problem *problem)
             o->consistency = CONSISTENCY_STALE;
         else if (o->consistency != CONSISTENCY_STALE)
             return problem_set(problem, ERR_BAD_REQUEST, "",
-                               "parameter \"max_stale\" goes with consistency=stale only");
+                               "parameter \"max_stale\" requires consistency=stale");
     }
     if ((o->given & PARAM_TTL) && (o->given & PARAM_LEASE))
-        return problem_set(problem, ERR_BAD_REQUEST, "a lease has a time to live of its own",
+        return problem_set(problem, ERR_BAD_REQUEST, "a lease has its own time to live",
                            "parameters \"ttl\" and \"lease\" cannot be combined");
     if (o->count_only && (o->given & PARAM_CURSOR))
         return problem_set(problem, ERR_BAD_REQUEST, "",
                            "parameters \"count_only\" and \"cursor\" cannot be combined");
     if (o->count_only && (o->given & PARAM_REVISION))
         return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "parameter \"count_only\" counts the keys that there are now; it cannot be combined with \"revision\"");
+                           "parameter \"count_only\" counts the current keys; it cannot be "
+                           "combined with \"revision\"");
     return true;
 }
 
@@ -303,7 +304,7 @@ uint64_t parameters_checksum(const struct http_request *request, uint32_t bits)
 
 /* ---- conditions */
 
-/* In the words of If-Match: a revision in double quotes, or *. */
+/* If-Match syntax: a revision in double quotes, or *. */
 static bool read_if_match(struct slice text, struct kv_op *op, struct problem *problem)
 {
     const char *bytes = text.data;
@@ -318,7 +319,7 @@ static bool read_if_match(struct slice text, struct kv_op *op, struct problem *p
         return true;
     }
     return problem_set(problem, ERR_BAD_REQUEST,
-                       "a revision above 0 in double quotes, as GET gives it in ETag: If-Match: "
+                       "a revision above 0 in double quotes, as in the ETag of a GET: If-Match: "
                        "\"58\"; or * for any; for a key that must not exist: If-None-Match: *",
                        "If-Match is %s; it must be one revision in double quotes, or *",
                        problem_quote(text).text);
@@ -343,7 +344,8 @@ bool parameters_condition(const struct http_request *request, const struct param
         return false;
     if (if_none_match != NULL) {
         if (strcmp(if_none_match, "*") != 0)
-            return problem_set(problem, ERR_BAD_REQUEST, "If-None-Match: * means: must not exist",
+            return problem_set(problem, ERR_BAD_REQUEST,
+                               "If-None-Match: * means that the key must not exist",
                                "If-None-Match is %s; on a write it must be *",
                                problem_quote(slice_text(if_none_match)).text);
         found[n++].condition = CONDITION_REVISION; /* revision 0: absent */
@@ -355,8 +357,8 @@ bool parameters_condition(const struct http_request *request, const struct param
     for (size_t i = 1; i < n; i++) {
         if (!same_condition(&found[0], &found[i]))
             return problem_set(problem, ERR_BAD_REQUEST,
-                               "give one of If-Match, If-None-Match and ?if_revision",
-                               "the request's conditions differ from each other");
+                               "use only one of If-Match, If-None-Match and ?if_revision",
+                               "the request's conditions contradict each other");
     }
     if (n > 0) {
         op->condition = found[0].condition;

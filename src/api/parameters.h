@@ -73,14 +73,14 @@ struct parameters {
     uint64_t idempotency_window_ms;
 };
 
-/* What the request's query says.  False: an unknown parameter, a value that makes no sense, or
- * two that contradict each other. */
+/* Parses the request's query.  False: an unknown parameter, an invalid value, or two that
+ * contradict each other. */
 bool parameters_parse(const struct http_request *request, uint32_t accepted,
                    const struct parameter_defaults *defaults, struct parameters *out,
                    struct problem *problem);
 
 /* The condition of a write, from If-Match, If-None-Match and ?if_revision; at most one of a kind,
- * and all that are given must say the same. */
+ * and all that are given must agree. */
 bool parameters_condition(const struct http_request *request, const struct parameters *parameters,
                        struct kv_op *op, struct problem *problem);
 

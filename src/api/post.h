@@ -1,7 +1,8 @@
-/* post.h - tasks that one thread leaves for another.
+/* post.h - tasks passed between threads.
  *
- * The receiver's event loop is woken by its inbox.  A sender gathers in an outbox what one turn of its own loop
- * brings, and hands it over in one piece when the turn ends: one lock, and at most one wake-up, for all of it. */
+ * The receiver's event loop is woken by its inbox.  A sender collects the tasks of one loop turn in
+ * an outbox, and hands them over together when the turn ends: one lock, and at most one wake-up,
+ * per batch. */
 #ifndef API_POST_H
 #define API_POST_H
 
@@ -21,7 +22,7 @@ STAILQ_HEAD(task_queue, task);
 struct inbox {
     pthread_mutex_t mutex;
     struct task_queue tasks; /* under the mutex */
-    int fd;                  /* an eventfd: there are some */
+    int fd;                  /* an eventfd: tasks are waiting */
     struct event *event;     /* NULL: never initialised */
 };
 
@@ -31,11 +32,11 @@ struct outbox {
     struct event *flush; /* activated by hand: the end of the turn */
 };
 
-/* On the thread that runs `base`, or before it runs.  False: the system gives no eventfd. */
+/* On the thread that runs `base`, or before it runs.  False: eventfd failed. */
 bool inbox_init(struct inbox *inbox, struct event_base *base);
 void inbox_put(struct inbox *inbox, struct task *task); /* from a thread without an event loop */
-void inbox_run(struct inbox *inbox);  /* what is in it now, without waiting for the loop */
-void inbox_fini(struct inbox *inbox); /* what is left in it is forgotten */
+void inbox_run(struct inbox *inbox);  /* the queued tasks, without waiting for the loop */
+void inbox_fini(struct inbox *inbox); /* drops the remaining tasks */
 
 void outbox_init(struct outbox *outbox, struct event_base *base, struct inbox *to);
 void outbox_fini(struct outbox *outbox);

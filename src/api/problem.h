@@ -18,8 +18,8 @@ struct problem {
 bool problem_set(struct problem *problem, enum err err, const char *hint, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 
-/* A client's bytes made fit for a message: in double quotes, printable, cut when long.  Use
- * it in place: problem_quote(bytes).text lives until the end of the full expression. */
+/* A client's bytes sanitised for a message: in double quotes, printable, truncated if long.  Use it
+ * in place: problem_quote(bytes).text lives until the end of the full expression. */
 struct problem_quote {
     char text[PROBLEM_QUOTE_MAX];
 };

@@ -1,7 +1,7 @@
 /* prometheus.c - GET /metrics: the text format of Prometheus, version 0.0.4.
  *
- * Every series is there from the first answer on, at 0 if nothing has happened, so that rates and
- * alerts see the first event.  What the leader alone knows is 0 on the others. */
+ * Every series exists from the first scrape, at 0 if nothing has happened, so that rates and alerts
+ * see the first event.  Leader-only values are 0 on other nodes. */
 #include "alarms.h"
 #include "encryption.h"
 #include "metrics.h"
@@ -91,7 +91,7 @@ static void put_table(FILE *out, const struct gathered *gathered)
 
 static void put_requests(FILE *out, const struct api *api, const struct gathered *gathered)
 {
-    begin(out, "http_requests_total", "counter", "Requests by route and class of status.");
+    begin(out, "http_requests_total", "counter", "Requests by route and status class.");
     for (size_t i = 0; i < api->n_routes + OTHER_ROWS; i++) {
         uint64_t classes[6] = { 0 };
         for (size_t slot = 0; slot < STATUS_SLOTS; slot++)
@@ -119,7 +119,8 @@ static void put_requests(FILE *out, const struct api *api, const struct gathered
         [CLASS_LIST] = "kind=\"list\",",   [CLASS_BATCH] = "kind=\"batch\",",
         [CLASS_OTHER] = "kind=\"other\",",
     };
-    begin(out, "http_request_seconds", "histogram", "Time from a complete request to its answer.");
+    begin(out, "http_request_seconds", "histogram",
+          "Time from a complete request to its response.");
     for (size_t i = 0; i < ROUTE_CLASSES; i++)
         put_histogram(out, "http_request_seconds", labels[i], UNIT_US, &gathered->latency[i]);
 }
@@ -148,7 +149,7 @@ static void put_status(FILE *out, const struct api *api, const struct gathered *
     put_label(out, api->identity.name);
     fprintf(out, "\",id=\"%016" PRIx64 "\",cluster=\"%016" PRIx64 "\",version=\"%s\"} 1\n",
             api->identity.id, api->identity.cluster, PACKAGE_VERSION);
-    begin(out, "is_leader", "gauge", "1 if this node leads.");
+    begin(out, "is_leader", "gauge", "1 if this node is the leader.");
     fprintf(out, "holdfast_is_leader %d\n", status->role == RAFT_LEADER);
     begin(out, "has_leader", "gauge", "1 if this node knows a leader.");
     fprintf(out, "holdfast_has_leader %d\n", status->leader != 0);
@@ -196,7 +197,7 @@ static void put_members(FILE *out, const struct gathered *gathered)
     fprintf(out, "holdfast_members{kind=\"voter\"} %u\nholdfast_members{kind=\"learner\"} %u\n",
             voters, cluster->n - voters);
     begin(out, "member_silence_seconds", "gauge",
-          "Time since this node has heard of another one; +Inf: never.");
+          "Time since this node last heard from a member; +Inf: never.");
     for (uint32_t i = 0; i < cluster->n; i++)
         put_member(out, "member_silence_seconds", &cluster->at[i],
                    cluster->at[i].silence_ms == UINT64_MAX
@@ -222,7 +223,7 @@ static void put_vitals(FILE *out, const struct node_cluster *cluster)
     for (member = cluster->at; member < end; member++)
         put_member(out, "member_round_trip_seconds", member, member->round_trip_us / 1e6);
     begin(out, "member_clock_ahead_seconds", "gauge",
-          "How far a member's clock is ahead of this node's, at least.");
+          "Lower bound on how far a member's clock is ahead of this node's.");
     for (member = cluster->at; member < end; member++)
         put_member(out, "member_clock_ahead_seconds", member, (double)member->clock_ahead_ms / 1e3);
     begin(out, "member_ill", "gauge",

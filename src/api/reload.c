@@ -28,7 +28,7 @@ static void reply(struct call *call)
     struct problem problem;
     struct json out;
     if (!reload->good) {
-        problem_set(&problem, ERR_BAD_REQUEST, "mend it and try again; nothing has changed", "%s",
+        problem_set(&problem, ERR_BAD_REQUEST, "fix it and try again; nothing has changed", "%s",
                     reload->why);
         call_fail(call, &problem);
         return;

@@ -17,7 +17,7 @@ const int reply_statuses[STATUS_SLOTS] = {
     429, 500, 503, 504,
 };
 
-/* One line a second; it says how many slow requests it stands for. */
+/* At most one line per second, with the number of slow requests that it covers. */
 static void log_slow(struct call *call, int status, uint64_t took_us)
 {
     struct front *front = call->front;
@@ -161,7 +161,8 @@ static void fail_for_room(struct call *call)
     if (applied)
         failure.outcome = OUTCOME_APPLIED;
     problem_set(&problem, ERR_OVERLOADED, "",
-                "%slarge bodies and answers under way take all of their %d bytes",
+                "%slarge requests and responses in flight have reached the memory limit of %d "
+                "bytes",
                 applied ? "the operations were applied, but their results cannot be sent: " : "",
                 HTTP_HELD_MAX);
     call->etag = 0;
@@ -248,43 +249,44 @@ static const char *default_hint(enum err err, enum outcome outcome)
     case ERR_TOO_LARGE:
         return "holdfast-api(7) lists the limits";
     case ERR_KEY_NOT_FOUND:
-        return "GET /kv?prefix= lists the keys that are there";
+        return "GET /kv?prefix= lists all keys";
     case ERR_NO_INTEGER:
-        return "only to values such as 42 or -7 can be added; set the key anew to count from there";
+        return "add works only on integers such as 42 or -7; set the key to an integer first";
     case ERR_NO_ROLE:
         return "GET /auth/roles lists them";
     case ERR_NO_TOKEN:
     case ERR_TOKEN_EXISTS:
         return "GET /auth/tokens lists them";
     case ERR_NO_LEASE:
-        return "POST /leases makes a new one; GET /leases lists yours";
+        return "POST /leases creates a new one; GET /leases lists yours";
     case ERR_KEY_REUSED:
-        return "use a new key for each request, and the same key only to repeat it unchanged";
+        return "use a new key for each request; reuse a key only to retry the same request";
     case ERR_KEYS_FULL:
-        return "acknowledge answers with Idempotency-Done, or shorten --idempotency-window";
+        return "acknowledge responses with Idempotency-Done, or shorten --idempotency-window";
     case ERR_OLDER_MEMBER:
-        return "every member must run this release: upgrade or start that one, then try again";
+        return "every member must run this release: upgrade or start that member, then try again";
     case ERR_NO_MEMBER:
         return "GET /cluster/members lists them";
     case ERR_QUORUM_AT_RISK:
         return "holdfast member lists the voters and when each was last heard from";
     case ERR_NO_ROUTE:
-        return "GET / lists the paths that are there";
+        return "GET / lists the available paths";
     case ERR_CONDITION_FAILED:
-        return "read the key, decide anew, and write with the revision that it has then";
+        return "read the key again and, if the write still applies, retry with its current "
+               "revision";
     case ERR_OVERLOADED:
-        return "try again in a second, and send less at once";
+        return "try again in a second, and reduce the load";
     case ERR_NO_LEADER:
-        return "try again shortly; more than half of the members must run and reach each other, and "
-               "all of them when a cluster begins";
+        return "try again shortly; more than half of the members must be running and connected "
+               "(all of them when a cluster first starts)";
     case ERR_TOO_STALE:
-        return "allow more with max_stale, or ask another node, or use consistency=linearizable";
+        return "increase max_stale, ask another node, or use consistency=linearizable";
     case ERR_NO_SPACE:
         return "free disk space, or increase the map sizes; reads still work";
     case ERR_SHUTTING_DOWN:
         return "ask another node";
     case ERR_STATE_DIFFERS:
-        return "ask another node; this one has to be replaced: its log and /status say more";
+        return "ask another node; this one must be replaced: see its log and /status";
     case ERR_TIMEOUT:
         return "try again, or allow more time with ?timeout=";
     case ERR_INTERNAL:
@@ -352,10 +354,10 @@ void call_fail_with(struct call *call, const struct failure *failure)
         return;
     }
     json_init(&out);
-    /* Without a key, the same write again is not safe while the first one may still be applied. */
+    /* Without a key, retrying a write is not safe while the first one may still be applied. */
     bool has_key = call->once.key.size > 0;
     if (has_key && failure->outcome == OUTCOME_UNKNOWN && problem->hint[0] == '\0')
-        hint = "repeat the request with the same Idempotency-Key, at any node";
+        hint = "retry the request on any node with the same Idempotency-Key";
     write_error(&out, err_name(err), problem->message, hint,
                 err_retryable(err) && (has_key || failure->outcome == OUTCOME_NOT_APPLIED),
                 failure->outcome, failure);
@@ -454,16 +456,16 @@ static void say_no_space(const struct call *call, struct problem *problem)
         return;
     }
     if (status->role == RAFT_LEADER && status->pinned_by != 0 && !status->at_quota) {
-        problem_set(problem, ERR_NO_SPACE, "end that process, or let it go on; reads go on",
-                    "process %ld on this node's machine reads the data directory and keeps its free pages "
-                    "from being used: the storage is full", status->pinned_by);
+        problem_set(problem, ERR_NO_SPACE, "terminate or resume that process; reads still work",
+                    "process %ld on this node's machine is reading the data directory and "
+                    "pinning its free pages: the storage is full", status->pinned_by);
         return;
     }
     if (status->quota == 0 || (status->role == RAFT_LEADER && !status->at_quota))
         return;
     problem_set(problem, ERR_NO_SPACE,
-                "delete what is not needed, or start the nodes with a larger --quota; reads and "
-                "deletes go on",
+                "delete unneeded keys, or start the nodes with a larger --quota; reads and "
+                "deletes still work",
                 status->role == RAFT_LEADER
                     ? "the data has used up its quota of %llu bytes"
                     : "the leader's storage is full, or the quota of %llu bytes is used up",
@@ -519,7 +521,7 @@ void call_fail_op(struct call *call)
         failure.outcome = op->outcome;
     problem_set(&problem, op->err, "", "%s", err_text(public_err(op->err)));
     if (op->err == ERR_CORRUPT || op->err == ERR_IO)
-        problem_set(&problem, op->err, "", "what is stored could not be read");
+        problem_set(&problem, op->err, "", "the stored data could not be read");
     if (op->err == ERR_OLDER_MEMBER && op->why != NULL)
         problem_set(&problem, op->err, "", "%s", op->why);
     if (op->err == ERR_NO_SPACE)
@@ -529,11 +531,12 @@ void call_fail_op(struct call *call)
     if (op->err == ERR_TIMEOUT && op->type == OP_WRITE && op->outcome == OUTCOME_UNKNOWN)
         problem_set(&problem, op->err, "",
                     waited_ms + 2 < call->parameters.timeout_ms /* clocks are rounded */
-                        ? "the leader changed before the write was confirmed; it may still be applied"
+                        ? "the leader changed before the write was confirmed; it may still be "
+                          "applied"
                         : "the write was not confirmed in %ums; it may still be applied",
                     call->parameters.timeout_ms);
     else if (op->err == ERR_TIMEOUT)
-        problem_set(&problem, op->err, "", "the request was not done in %ums",
+        problem_set(&problem, op->err, "", "the request timed out after %ums",
                     call->parameters.timeout_ms);
     call_fail_with(call, &failure);
 }
@@ -546,7 +549,7 @@ void call_abandon(struct call *call)
 
     if (call->submitted && (type == OP_WRITE || type == OP_CHANGE || type == OP_TRANSFER))
         failure.outcome = OUTCOME_UNKNOWN;
-    problem_set(&problem, ERR_SHUTTING_DOWN, "", "this node stopped before the request was done");
+    problem_set(&problem, ERR_SHUTTING_DOWN, "", "this node stopped before the request completed");
     call_fail_with(call, &failure);
 }
 

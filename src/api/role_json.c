@@ -10,7 +10,8 @@
 #include <stdio.h>
 
 static const char permission_example[] =
-    "{\"prefix\":\"app/\",\"access\":\"read\"}, {\"key\":\"a\",\"access\":\"write\"} or {\"admin\":[\"members\"]}";
+    "{\"prefix\":\"app/\",\"access\":\"read\"}, {\"key\":\"a\",\"access\":\"write\"} or "
+    "{\"admin\":[\"members\"]}";
 
 /* ---- permissions */
 
@@ -25,11 +26,12 @@ static bool read_areas(const struct cJSON *first, const char *where, struct auth
         uint32_t area = auth_area_of(name);
         if (area == 0)
             return problem_set(problem, ERR_BAD_REQUEST, "members, backup, auth, operate or all",
-                               "%sthere is no area %s", where, problem_quote(name).text);
+                               "%sunknown area %s", where, problem_quote(name).text);
         out->areas |= area;
     }
     return out->areas != 0 ||
-           problem_set(problem, ERR_BAD_REQUEST, permission_example, "%s\"admin\" names no area", where);
+           problem_set(problem, ERR_BAD_REQUEST, permission_example,
+                       "%s\"admin\" must list at least one area", where);
 }
 
 static bool read_access(const struct json_value *value, const char *where, struct auth_permission *out,
@@ -85,7 +87,7 @@ static bool read_permission(const struct cJSON *object, const char *where, struc
     if (out->key.size > KEY_SIZE_MAX || out->end.size > KEY_SIZE_MAX ||
         (out->scope == SCOPE_KEY && out->key.size == 0))
         return problem_set(problem, ERR_BAD_REQUEST, "{\"prefix\":\"\"} means all keys",
-                           "%sa key has 1 to %d bytes, a prefix at most as many", where, KEY_SIZE_MAX);
+                           "%sa key must have 1 to %d bytes; a prefix has the same maximum", where, KEY_SIZE_MAX);
     auth_simplify(out);
     return read_access(&values[ACCESS], where, out, problem);
 }
@@ -100,13 +102,14 @@ bool role_read(struct slice body, struct cJSON **tree, struct auth_role *out, st
     if (*tree == NULL || !json_read_object(*tree, specs, 1, "", &permissions, problem))
         return false;
     if (!permissions.present)
-        return problem_set(problem, ERR_BAD_REQUEST, permission_example, "member \"permissions\" is missing");
+        return problem_set(problem, ERR_BAD_REQUEST, permission_example,
+                           "member \"permissions\" is missing");
     for (const struct cJSON *at = permissions.first; at != NULL; at = json_next(at)) {
         char where[32];
         snprintf(where, sizeof where, "permission %u: ", out->n + 1);
         if (out->n == ROLE_PERMISSIONS_MAX)
             return problem_set(problem, ERR_TOO_LARGE, "a token can have several roles",
-                               "a role has at most %d permissions", ROLE_PERMISSIONS_MAX);
+                               "a role can have at most %d permissions", ROLE_PERMISSIONS_MAX);
         if (!read_permission(at, where, &out->permissions[out->n], problem))
             return false;
         out->n++;
@@ -149,7 +152,7 @@ static bool read_roles(const struct cJSON *first, struct auth_token *out, struct
     for (const struct cJSON *at = first; at != NULL; at = json_next(at)) {
         if (out->n_roles == TOKEN_ROLES_MAX)
             return problem_set(problem, ERR_TOO_LARGE, "put the permissions into fewer roles",
-                               "a token has at most %d roles", TOKEN_ROLES_MAX);
+                               "a token can have at most %d roles", TOKEN_ROLES_MAX);
         if (!json_read_text(at, "member \"roles\": ", &out->roles[out->n_roles], problem))
             return false;
         out->n_roles++;
@@ -180,8 +183,8 @@ bool token_read(struct slice body, struct cJSON **tree, struct auth_token *out, 
     out->name = values[NAME].text;
     out->certificate = values[CERTIFICATE].count != 0;
     if (values[TTL].present && (!parameters_parse_duration(values[TTL].text, ttl_ms) || *ttl_ms == 0))
-        return problem_set(problem, ERR_BAD_REQUEST, "leave it out for a token that never expires",
-                           "member \"ttl\" must be a time such as \"30m\" or \"720h\"");
+        return problem_set(problem, ERR_BAD_REQUEST, "omit it for a token that never expires",
+                           "member \"ttl\" must be a duration such as \"30m\" or \"720h\"");
     return read_roles(values[ROLES].first, out, problem);
 }
 
@@ -189,8 +192,8 @@ bool token_check(const struct auth_token *token, struct problem *problem)
 {
     if (!auth_name_valid(token->name))
         return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "%s cannot name a token: 1 to %d letters, digits and characters of -_.@+:/, not \"root\" and "
-                           "no id", problem_quote(token->name).text, IDENTITY_NAME_MAX);
+                           "%s is not a valid token name: use 1 to %d letters, digits or "
+                           "characters from -_.@+:/, and not \"root\" or an id", problem_quote(token->name).text, IDENTITY_NAME_MAX);
     for (uint32_t i = 0; i < token->n_roles; i++) {
         struct slice role = token->roles[i];
         if (!auth_name_valid(role) && !slice_equal(role, slice_text(AUTH_ROOT)))

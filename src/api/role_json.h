@@ -9,17 +9,20 @@
 
 struct cJSON;
 
-/* {"permissions":[...]} of a PUT.  The slices are borrowed from `*tree`, which the caller frees (it may be NULL). */
+/* {"permissions":[...]} of a PUT.  The slices are borrowed from `*tree`, which the caller frees (it
+ * may be NULL). */
 bool role_read(struct slice body, struct cJSON **tree, struct auth_role *out, struct problem *problem);
 
-/* {"name":...,"roles":[...],"ttl":...,"certificate":...} of a POST, likewise.  `*ttl_ms` is 0 without a ttl. */
+/* {"name":...,"roles":[...],"ttl":...,"certificate":...} of a POST, likewise.  `*ttl_ms` is 0
+ * without a ttl. */
 bool token_read(struct slice body, struct cJSON **tree, struct auth_token *out, uint64_t *ttl_ms,
                 struct problem *problem);
 
-/* Its names are those that a token and roles may have. */
+/* Checks that the token's name and its role names are valid. */
 bool token_check(const struct auth_token *token, struct problem *problem);
 
-void role_write_permissions(struct json *out, const struct auth_role *role); /* the array's elements */
+/* the array's elements */
+void role_write_permissions(struct json *out, const struct auth_role *role);
 /* The members that each answer about a token has; the caller opens and closes the object. */
 void token_write_members(struct json *out, const struct auth_token *token);
 void token_write_expiry(struct json *out, uint64_t expires_ms);

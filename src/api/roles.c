@@ -15,8 +15,8 @@ static bool path_name(struct call *call, struct slice *name)
         return true;
     bool root = slice_equal(*name, slice_text(AUTH_ROOT));
     problem_set(&problem, ERR_BAD_REQUEST, "",
-                root ? "the role root always exists, holds everything and cannot be changed"
-                     : "a role's name has 1 to %d letters, digits and characters of -_.@+:/", IDENTITY_NAME_MAX);
+                root ? "the role root always exists, has all permissions and cannot be changed"
+                     : "a role name must have 1 to %d letters, digits or characters from -_.@+:/", IDENTITY_NAME_MAX);
     call_fail(call, &problem);
     return false;
 }
@@ -123,7 +123,8 @@ void auth_deleted(struct call *call)
 {
     struct json out;
     if (call->op.err == ERR_BAD_REQUEST) {
-        call_fail_err(call, ERR_BAD_REQUEST, "the user root is needed until etcdctl auth disable");
+        call_fail_err(call, ERR_BAD_REQUEST,
+                      "the user root is required until you run etcdctl auth disable");
         return;
     }
     if (call->op.err != OK) {

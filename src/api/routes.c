@@ -145,12 +145,12 @@ static void refuse_path(struct call *call, struct slice path)
     problem_set(&problem, ERR_NO_ROUTE, "", "there is nothing at %s", problem_quote(path).text);
     if (near != NULL)
         snprintf(problem.hint, sizeof problem.hint,
-                 "did you mean %s%s? GET / lists the paths that are there", near->path,
+                 "did you mean %s%s? GET / lists the available paths", near->path,
                  near->prefix ? "{key}" : "");
     call_fail(call, &problem);
 }
 
-/* Answers 404 or 405, as it may be. */
+/* Answers 404 or 405. */
 static void refuse(struct call *call, enum http_method method, struct slice path)
 {
     static const struct {
@@ -181,9 +181,9 @@ static void refuse(struct call *call, enum http_method method, struct slice path
             snprintf(allow + length, sizeof allow - length, "%s%s", length > 0 ? ", " : "",
                      names[i].name);
     }
-    problem_set(&problem, ERR_METHOD_NOT_ALLOWED, "", "%s does not take %s",
+    problem_set(&problem, ERR_METHOD_NOT_ALLOWED, "", "%s does not support %s",
                 problem_quote(path).text, used);
-    snprintf(problem.hint, sizeof problem.hint, "it takes %s", allow);
+    snprintf(problem.hint, sizeof problem.hint, "allowed methods: %s", allow);
     call->allow = allow;
     call_fail(call, &problem);
 }
@@ -200,7 +200,7 @@ static const struct route *find_route(struct http_request *request, bool from_no
     return NULL;
 }
 
-/* What a browser sends for a web page must come from a page that may use this node. */
+/* A browser request must come from a page that is allowed to use this node. */
 static bool may_come(struct call *call, struct problem *problem)
 {
     const struct browser_rules *rules = &call->front->api->browsers;
@@ -233,7 +233,8 @@ void route_request(struct call *call, bool from_node)
     call->route = is_grpc ? NULL : find_route(request, from_node);
     bool is_etcd = call->route == NULL && !from_node && etcd_claim(call);
     if (call->front->stopping)
-        call_fail_err(call, ERR_SHUTTING_DOWN, "this node is stopping and takes no new requests");
+        call_fail_err(call, ERR_SHUTTING_DOWN,
+                      "this node is stopping and does not accept new requests");
     else if (welcome && !from_node && is_preflight(call))
         call_reply(call, 204, NULL, (struct slice){ 0 });
     else if (!from_node && !admission_begin(call, welcome, &problem))
@@ -241,7 +242,7 @@ void route_request(struct call *call, bool from_node)
     else if (call->route == NULL && from_node)
         call_fail_err(call, ERR_NO_ROUTE, "this port is for the nodes of the cluster");
     else if (call->route == NULL && is_etcd)
-        call_fail_err(call, ERR_NO_ROUTE, "etcd's API has no such method; all of them take POST");
+        call_fail_err(call, ERR_NO_ROUTE, "etcd's API has no such method; all methods use POST");
     else if (call->route == NULL)
         refuse(call, http_request_method(request), http_request_path(request));
     else if (!parameters_parse(request, call->route->parameters, &call->front->api->defaults,

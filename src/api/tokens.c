@@ -47,8 +47,9 @@ static void fail_creation(struct call *call)
 {
     struct problem problem;
     if (call->op.err == OK && call->replayed) {
-        problem_set(&problem, ERR_TOKEN_EXISTS, "if its secret is lost, delete it and make another",
-                    "an earlier copy of this request made the token; secrets are not stored");
+        problem_set(&problem, ERR_TOKEN_EXISTS,
+                    "if its secret is lost, delete it and create a new token",
+                    "an earlier attempt of this request created the token; secrets are not stored");
         call_fail_with(call, &(struct failure) { .problem = &problem, .outcome = OUTCOME_APPLIED });
         return;
     }
@@ -56,7 +57,9 @@ static void fail_creation(struct call *call)
         call_fail_op(call);
         return;
     }
-    problem_set(&problem, call->op.err, "GET /auth/tokens shows whether it was made; if so, delete it and make another",
+    problem_set(&problem, call->op.err,
+                "GET /auth/tokens shows whether it was created; if so, delete it and create a "
+                "new token",
                 "the token was not confirmed in time, and its secret is lost");
     call_fail_with(call, &(struct failure) { .problem = &problem, .outcome = OUTCOME_UNKNOWN });
 }

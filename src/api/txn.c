@@ -39,9 +39,8 @@ static void txn_done(struct call *call)
 
 void txn_post(struct call *call)
 {
-    static const char example[] = "curl http://localhost:8001/txn -d '{\"if\":[{\"key\":\"lock\",\"exists\":false}],"
-                                  "\"then\":[{\"type\":\"set\",\"key\":\"lock\",\"value\":\"me\"}],"
-                                  "\"else\":[{\"type\":\"get\",\"key\":\"lock\"}]}'";
+    static const char example[] = "curl http://localhost:8001/txn -d "
+                                  "'{\"if\":[{\"key\":\"lock\",\"exists\":false}],\"then\":[{\"type\":\"set\",\"key\":\"lock\",\"value\":\"me\"}],\"else\":[{\"type\":\"get\",\"key\":\"lock\"}]}'";
     struct txn txn = { .ops = call->front->ops };
     struct problem problem;
     struct cJSON *tree = kv_body_is_plain(call, &problem) ? json_parse(http_request_body(call->http), &problem) : NULL;

@@ -1,6 +1,7 @@
 /* txn_in.c - the body of POST /txn: comparisons, and the operations that depend on them.
  *
- * {"key":"a","revision":{"gte":5,"lt":9}} are two comparisons with one key: each has one aspect and one relation. */
+ * {"key":"a","revision":{"gte":5,"lt":9}} are two comparisons with one key: each has one aspect and
+ * one relation. */
 #include "txn_in.h"
 
 #include "batch_in.h"
@@ -35,7 +36,8 @@ static const struct {
     [MEMBER_VERSION] = { ASPECT_VERSION, JSON_COUNT },
 };
 
-static const char *const relations[] = { "eq", "ne", "lt", "lte", "gt", "gte" }; /* from RELATION_EQ on */
+/* from RELATION_EQ on */
+static const char *const relations[] = { "eq", "ne", "lt", "lte", "gt", "gte" };
 enum { RELATIONS = sizeof relations / sizeof relations[0] };
 
 struct reading {
@@ -63,7 +65,8 @@ static bool add_comparison(struct reading *r, enum kv_aspect aspect, enum kv_rel
     if (!has_room(r->txn, r->problem))
         return false;
     if (value->text.size > VALUE_SIZE_MAX)
-        return problem_set(r->problem, ERR_TOO_LARGE, "", "%sthe value has %zu bytes; at most %d are allowed", r->where,
+        return problem_set(r->problem, ERR_TOO_LARGE, "",
+                           "%sthe value has %zu bytes; at most %d are allowed", r->where,
                            value->text.size, VALUE_SIZE_MAX);
     struct kv_op *op = &r->txn->ops[r->txn->n_if++];
     *op = r->op;
@@ -97,7 +100,8 @@ static bool read_aspect(struct reading *r, unsigned member, const struct cJSON *
             return false;
     }
     return some || problem_set(r->problem, ERR_BAD_REQUEST, "as in {\"gte\":5}",
-                               "%sthe object is empty; it needs one of eq, ne, lt, lte, gt and gte", where);
+                               "%sthe object is empty; it needs one of eq, ne, lt, lte, gt and "
+                               "gte", where);
 }
 
 /* The key or the prefix, in one of four members. */
@@ -111,14 +115,16 @@ static bool read_key(struct reading *r, const struct json_value values[MEMBERS])
     if (n != 1)
         return problem_set(r->problem, ERR_BAD_REQUEST, "", "%s%s", r->where,
                            n == 0 ? "member \"key\" or \"prefix\" is missing"
-                                  : "give one of key, key_b64, prefix and prefix_b64");
+                                  : "use only one of key, key_b64, prefix and prefix_b64");
     bool prefix = given >= MEMBER_PREFIX;
     r->op = (struct kv_op){ .type = prefix ? KV_COMPARE_PREFIX : KV_COMPARE, .key = values[given].text };
     if (r->op.key.size == 0 && !prefix)
-        return problem_set(r->problem, ERR_BAD_REQUEST, "", "%sthe key is empty; a key has 1 to %d bytes", r->where,
+        return problem_set(r->problem, ERR_BAD_REQUEST, "",
+                           "%sthe key is empty; a key must have 1 to %d bytes", r->where,
                            KEY_SIZE_MAX);
     return r->op.key.size <= KEY_SIZE_MAX ||
-           problem_set(r->problem, ERR_TOO_LARGE, "", "%sthe %s has %zu bytes; at most %d are allowed", r->where,
+           problem_set(r->problem, ERR_TOO_LARGE, "",
+                       "%sthe %s has %zu bytes; at most %d are allowed", r->where,
                        prefix ? "prefix" : "key", r->op.key.size, KEY_SIZE_MAX);
 }
 
@@ -136,7 +142,8 @@ static bool read_comparison(struct reading *r, const struct cJSON *element)
             return false;
     return r->txn->n_if > before ||
            problem_set(r->problem, ERR_BAD_REQUEST, "as in {\"key\":\"a\",\"revision\":58}",
-                       "%sit compares nothing; give exists, value, revision, create_revision or version", r->where);
+                       "%snothing to compare; specify exists, value, revision, create_revision "
+                       "or version", r->where);
 }
 
 static bool read_operations(struct txn *txn, const char *name, const struct cJSON *first, uint32_t *n,

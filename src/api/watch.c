@@ -27,7 +27,7 @@ struct watching {
     enum stage stage;
     struct kv_watch watch; /* of the operation */
     struct watch_text text;
-    struct http_feed *feed;  /* NULL: not yet, or it is over */
+    struct http_feed *feed;  /* NULL: not started, or finished */
     uint64_t open;           /* this revision was sent in part; 0: none */
     struct kv_watch polled;  /* with ?wait=: parts of a revision that is not complete yet */
     size_t polled_bytes;
@@ -73,10 +73,12 @@ static void explain(struct call *call, struct problem *problem)
     const struct watching *watching = call->room;
     enum err err = call->front->stopping ? ERR_SHUTTING_DOWN : call->op.err;
     if (err == ERR_COMPACTED && watching->stage == STAGE_KEYS)
-        problem_set(problem, err, "begin anew", "more has changed during the list than this node keeps");
+        problem_set(problem, err, "restart the watch",
+                    "the changes made during the initial listing exceed this node's history");
     else if (err == ERR_COMPACTED)
-        problem_set(problem, err, "list the keys again, and watch from the revision of the list on",
-                    "the changes from revision %llu on are not kept any more; the oldest that are have revision %llu",
+        problem_set(problem, err, "list the keys again, and watch from that list's revision",
+                    "the changes from revision %llu are no longer retained; the oldest available "
+                    "revision is %llu",
                     (unsigned long long)watching->watch.revision, (unsigned long long)watching->watch.oldest);
     else if (err == ERR_UNAUTHENTICATED || err == ERR_FORBIDDEN)
         admission_explain(call, problem);
@@ -90,8 +92,10 @@ static void send(struct call *call, struct blob *text)
     struct problem problem;
     if (!http_feed_has_room(watching->feed, text->size)) {
         blob_unref(text);
-        problem_set(&problem, ERR_OVERLOADED, "go on behind the last revision that came, with from_revision",
-                    "large bodies and answers under way take all of their %d bytes", HTTP_HELD_MAX);
+        problem_set(&problem, ERR_OVERLOADED,
+                    "use from_revision to resume after the last revision received",
+                    "large requests and responses in flight have reached the memory limit of %d "
+                    "bytes", HTTP_HELD_MAX);
         end_with(call, &problem);
         return;
     }
@@ -215,7 +219,7 @@ static void reply_polled(struct call *call)
     json_close(&out, ']');
     json_close(&out, '}');
     watch_clear(&watching->polled);
-    call->started_us = config->now_us(config->arg); /* waiting is not slow */
+    call->started_us = config->now_us(config->arg); /* waiting does not count as a slow request */
     call_reply_json(call, 200, &out);
 }
 
@@ -249,7 +253,8 @@ static void polled(struct call *call)
         reply_polled(call);
     } else if (watching->polled_bytes > POLLED_BYTES_MAX) {
         watch_clear(&watching->polled);
-        call_fail_err(call, ERR_TOO_LARGE, "a revision is too large for a single answer; watch without wait");
+        call_fail_err(call, ERR_TOO_LARGE,
+                      "a revision is too large for a single response; watch without wait");
     } else {
         watching->watch.at_once = true;
         call_submit(call, OP_WATCH, polled);
@@ -321,14 +326,16 @@ static bool check(const struct parameters *parameters, struct problem *problem)
 {
     uint32_t given = parameters->given;
     if ((given & PARAM_KEY) != 0 && (given & (PARAM_PREFIX | PARAM_START | PARAM_END)) != 0)
-        return problem_set(problem, ERR_BAD_REQUEST, "", "parameter \"key\" names one key; prefix, start and end cannot be "
-                                                         "combined with it");
+        return problem_set(problem, ERR_BAD_REQUEST, "",
+                           "parameter \"key\" names one key; prefix, start and end cannot be "
+                           "combined with it");
     if ((given & PARAM_WAIT) != 0 && (given & PARAM_HEARTBEAT) != 0)
-        return problem_set(problem, ERR_BAD_REQUEST, "", "parameter \"wait\" asks for a single answer, which has no "
-                                                         "heartbeat");
+        return problem_set(problem, ERR_BAD_REQUEST, "",
+                           "parameter \"wait\" asks for a single response, which has no heartbeat");
     if ((given & PARAM_INITIAL) != 0 && (given & (PARAM_WAIT | PARAM_FROM_REVISION)) != 0)
-        return problem_set(problem, ERR_BAD_REQUEST, "", "parameter \"initial\" begins with the keys that there are now; it "
-                                                         "cannot be combined with wait or from_revision");
+        return problem_set(problem, ERR_BAD_REQUEST, "",
+                           "parameter \"initial\" starts from the current keys; it cannot be "
+                           "combined with wait or from_revision");
     return true;
 }
 

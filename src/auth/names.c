@@ -1,4 +1,4 @@
-/* names.c - what a role or a token may look like, and the names of the areas. */
+/* names.c - validation of roles and tokens, and the names of the areas. */
 #include <holdfast/auth.h>
 #include <holdfast/panic.h>
 

@@ -46,7 +46,7 @@ static bool host_is_plain(const char *host, size_t size, bool bracketed)
 
 bool address_parse(const char *address, bool port_zero, char host[256], uint16_t *port, char *why)
 {
-    static const char right[] = "is no address; write host:port, as in localhost:8001, "
+    static const char right[] = "is not an address; write host:port, as in localhost:8001, "
                                 "127.0.0.1:8001 or [::1]:8001";
     bool bracketed = address[0] == '[';
     const char *begin = bracketed ? address + 1 : address;

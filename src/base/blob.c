@@ -1,4 +1,4 @@
-/* blob.c - reference-counted bytes, and memory that is there or ends the process. */
+/* blob.c - reference-counted bytes, and allocation that exits on failure. */
 #include <holdfast/blob.h>
 #include <holdfast/panic.h>
 

@@ -1,4 +1,4 @@
-/* descriptors.c - shares the file descriptors out at the start, so that clients, however many,
+/* descriptors.c - budgets file descriptors at startup, so that clients, however many,
  * cannot take those that the node needs to reach its peers and its disk. */
 #include <holdfast/descriptors.h>
 
@@ -8,7 +8,7 @@
 
 enum {
     LANES_OUT = 2, /* to each peer */
-    LANES_IN = 4,  /* from each: as many, and as many again while old ones are not yet gone */
+    LANES_IN = 4,  /* from each: twice that, while old connections close */
     PLENTY = 16,   /* a share of the limit: non-members never need more of it */
 };
 

@@ -1,4 +1,4 @@
-/* histogram.c - log-linear buckets: sixteen to each doubling. */
+/* histogram.c - log-linear buckets: sixteen per power of two. */
 #include <holdfast/histogram.h>
 
 static unsigned bucket_of(uint64_t value)

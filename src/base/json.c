@@ -1,5 +1,5 @@
 /* json.c - the JSON writer.  Every answer passes through it, so it writes numbers and strings
- * itself: 64-bit numbers stay whole, strings are copied in runs. */
+ * itself: 64-bit numbers stay exact, strings are copied in runs. */
 #include <holdfast/base64.h>
 #include <holdfast/json.h>
 #include <holdfast/panic.h>
@@ -192,7 +192,7 @@ static void append_escape(struct json *json, unsigned char c)
 /* The inside of a string, of valid UTF-8. */
 static void append_utf8(struct json *json, const unsigned char *from, size_t size)
 {
-    size_t run = 0; /* begin of the bytes that need no escape */
+    size_t run = 0; /* start of the bytes that need no escape */
 
     reserve(json, size + 1);
     for (size_t i = 0; i < size; i++) {
@@ -230,7 +230,7 @@ void json_text(struct json *json, const char *name, const char *text)
     json_string(json, name, slice_text(text));
 }
 
-/* Every reader gets such bytes back whole from a JSON string. */
+/* Such bytes survive a round trip through any JSON parser. */
 bool json_is_text(struct slice bytes)
 {
     if (bytes.size == 0)

@@ -1,4 +1,4 @@
-/* log.c - one line an event, written whole to standard error. */
+/* log.c - one line per event, written whole to standard error. */
 #include "log_json.h"
 
 #include <holdfast/clock.h>

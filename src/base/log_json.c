@@ -54,7 +54,7 @@ static bool read_pair(const char *format, struct pair *out)
     return true;
 }
 
-/* Where the value ends that begins at `value`: before the next pair's name. */
+/* Finds the end of `value`: just before the next pair's name. */
 static const char *value_end(const char *value, const struct pair *pair)
 {
     char mark[64];

@@ -4,7 +4,7 @@
 
 #include <holdfast/json.h>
 
-enum { LOG_LINE_MAX = 4096 }; /* bytes, with the newline: what a pipe takes in one piece */
+enum { LOG_LINE_MAX = 4096 }; /* bytes, with the newline: an atomic pipe write */
 
 /* Writes {"time":..,"level":..,"node":..,"message":..} and a member for each pair, at most
  * LOG_LINE_MAX bytes.  `format` has the pairs as log_write got them, `text` the same with their

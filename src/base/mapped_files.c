@@ -1,7 +1,7 @@
-/* mapped_files.c - turns a SIGBUS in a mapped file into a sentence and an exit status.
+/* mapped_files.c - turns a SIGBUS in a mapped file into a message and an exit status.
  *
  * The signal comes from a read of the file's memory, never from within libc's own locks, so the
- * handler may do what any function may. */
+ * handler may call any function. */
 #include <holdfast/mapped_files.h>
 #include <holdfast/panic.h>
 
@@ -17,7 +17,7 @@ enum { FILE_PATH_MAX = 4096 };
 
 static _Thread_local sigjmp_buf *trying;
 
-/* The file that is mapped at `address`, and the place in it. */
+/* The file that is mapped at `address`, and the offset in it. */
 static bool find_file(uintptr_t address, char path[FILE_PATH_MAX], uint64_t *offset)
 {
     char line[FILE_PATH_MAX + 128];
@@ -55,13 +55,13 @@ static void on_bus_error(int number, siginfo_t *info, void *context)
     }
     if (stat(path, &file) == 0 && offset >= (uint64_t)file.st_size)
         panic(EXIT_STATUS_CORRUPT,
-              "%s is damaged: it ends at byte %" PRIu64 ", but a page at byte %" PRIu64
-              " is in use; restore it from a backup, or replace this member by a new one with an "
+              "%s is damaged: it ends at byte %" PRIu64 ", but a page at byte %" PRIu64 " is in "
+              "use; restore it from a backup, or replace this member with a new one that has an "
               "empty --data-dir",
               path, (uint64_t)file.st_size, offset);
     panic(EXIT_STATUS_IO,
           "the disk cannot read %s at byte %" PRIu64 "; replace the disk, and this "
-          "member by a new one with an empty --data-dir",
+          "member with a new one that has an empty --data-dir",
           path, offset);
 }
 

@@ -1,4 +1,4 @@
-/* panic.c - ends the process at once, with a line that says why. */
+/* panic.c - logs the reason and exits immediately. */
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 

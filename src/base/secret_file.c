@@ -11,7 +11,7 @@
 
 enum { PATH_SIZE_MAX = 4096 };
 
-/* As much as there is, up to `max`; -1 after an error. */
+/* Reads up to `max` bytes; -1 on error. */
 static ssize_t read_all(int fd, char *out, size_t max)
 {
     size_t size = 0;
@@ -28,7 +28,7 @@ static ssize_t read_all(int fd, char *out, size_t max)
     return (ssize_t)size;
 }
 
-/* A file of root's may be readable by its group: so a server that is not root gets its key. */
+/* A root-owned file may be group-readable, so that a non-root server can read its key. */
 static bool others_may_read(const struct stat *about)
 {
     bool by_group = about->st_uid == 0 && geteuid() != 0;
@@ -48,7 +48,7 @@ static bool read_open(int fd, const char *path, size_t max, char *out, size_t *s
     if (got < 0)
         return reject(why, "cannot read %s: %s", path, strerror(errno));
     if ((size_t)got > max)
-        return reject(why, "%s has more than %zu bytes: it is not the file that is needed here",
+        return reject(why, "%s has more than %zu bytes: this is the wrong file",
                       path, max);
     out[got] = '\0';
     *size = (size_t)got;
@@ -59,11 +59,11 @@ bool secret_file_read(const char *path, size_t max, char *out, size_t *size, cha
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     if (fd < 0 && (strncmp(path, "hf_", 3) == 0 || strncmp(path, "hfk1_", 5) == 0))
-        return reject(why, "that is a secret, where the name of the file that holds it is needed; a token can also "
-                           "stand in HOLDFAST_TOKEN");
+        return reject(why, "expected a file name, but got a secret; a token can also be set in "
+                           "HOLDFAST_TOKEN");
     if (fd < 0 && errno == EACCES)
-        return reject(why, "cannot read %s: %s; let the group of this program's user read it: chgrp GROUP %s && chmod "
-                           "640 %s", path, strerror(errno), path, path);
+        return reject(why, "cannot read %s: %s; let the group of this program's user read it: "
+                           "chgrp GROUP %s && chmod 640 %s", path, strerror(errno), path, path);
     if (fd < 0)
         return reject(why, "cannot read %s: %s", path, strerror(errno));
     bool fine = read_open(fd, path, max, out, size, why);
@@ -85,7 +85,7 @@ static bool write_all(int fd, const char *data, size_t size)
     return true;
 }
 
-/* Makes the entry of the new name durable; a file system that cannot is no reason to fail. */
+/* Makes the new directory entry durable, if the file system supports it. */
 static void flush_folder(const char *path)
 {
     char folder[PATH_SIZE_MAX];
@@ -119,7 +119,7 @@ bool file_write_whole(const char *path, const void *data, size_t size, unsigned 
     if (!fine || !replace)
         unlink(draft);
     if (!fine && error == EEXIST)
-        return reject(why, "%s exists already, and was not changed", path);
+        return reject(why, "%s already exists and was not changed", path);
     if (!fine)
         return reject(why, "cannot write %s: %s", path, strerror(error));
     flush_folder(path);
@@ -131,5 +131,5 @@ void secret_output(FILE *out)
     struct stat about;
     int fd = fileno(out);
     if (fd >= 0 && fstat(fd, &about) == 0 && S_ISREG(about.st_mode))
-        (void)fchmod(fd, about.st_mode & S_IRWXU); /* of another owner: it is not ours to close */
+        (void)fchmod(fd, about.st_mode & S_IRWXU); /* may fail if another user owns it */
 }

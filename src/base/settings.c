@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Cuts the comment and the blanks at both ends; a # within a word belongs to the word. */
+/* Strips the comment and surrounding whitespace; a # within a word belongs to the word. */
 static char *trim(char *line)
 {
     for (char *c = line; *c != '\0'; c++) {

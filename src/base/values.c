@@ -101,7 +101,7 @@ bool value_duration(const char *text, uint64_t min_ms, uint64_t max_ms, uint64_t
     if (!take_number(&at, ms) ||
         !((*ms == 0 && *at == '\0') || apply_unit(ms, at, strlen(at), duration_units))) {
         return reject(why,
-                      "\"%.100s\" is no duration: write a whole number and a unit, such as "
+                      "\"%.100s\" is not a duration: write a whole number and a unit, such as "
                       "150ms, 5s or 2m",
                       text);
     }
@@ -124,7 +124,7 @@ bool value_duration_range(const char *text, uint64_t min_ms, uint64_t max_ms, ui
     if (!fine || !apply_unit(low_ms, unit, unit_size, duration_units) ||
         !apply_unit(high_ms, at, strlen(at), duration_units)) {
         return reject(why,
-                      "\"%.100s\" is no range of durations: write the least and the most, "
+                      "\"%.100s\" is not a range of durations: write minimum and maximum, "
                       "such as 150-300ms",
                       text);
     }
@@ -147,7 +147,7 @@ bool value_count(const char *text, uint64_t min, uint64_t max, uint64_t *count, 
 {
     const char *at = text;
     if (!take_number(&at, count) || *at != '\0')
-        return reject(why, "\"%.100s\" is no whole number: write one from %llu to %llu", text,
+        return reject(why, "\"%.100s\" is not a whole number: write one from %llu to %llu", text,
                       (unsigned long long)min, (unsigned long long)max);
     return number_within(text, *count, min, max, why);
 }
@@ -157,7 +157,7 @@ bool value_size(const char *text, uint64_t min, uint64_t max, uint64_t *bytes, c
     const char *at = text;
     if (!take_number(&at, bytes) || !apply_unit(bytes, at, strlen(at), size_units))
         return reject(why,
-                      "\"%.100s\" is no size: write a whole number of bytes, or with a "
+                      "\"%.100s\" is not a size: write a whole number of bytes, or with a "
                       "unit such as 64MiB or 16GiB",
                       text);
     return number_within(text, *bytes, min, max, why);
@@ -196,7 +196,7 @@ bool value_name(const char *text, char out[NODE_NAME_MAX + 1], char *why)
     if (size == 0 || size > NODE_NAME_MAX || fine != size || strcmp(text, ".") == 0 ||
         strcmp(text, "..") == 0) {
         return reject(why,
-                      "\"%.100s\" is no name for a node: use 1 to %d letters, digits, dots, "
+                      "\"%.100s\" is not a valid node name: use 1 to %d letters, digits, dots, "
                       "dashes or underscores, such as node1",
                       text, NODE_NAME_MAX);
     }
@@ -243,7 +243,7 @@ bool value_addresses(const char *text, struct address_list *out, char *why)
         char word[ADDRESS_MAX + 2];
         if (take_word(&at, word, sizeof word) == 0)
             return reject(why,
-                          "\"%.100s\" has an empty place between commas: write addresses "
+                          "\"%.100s\" has an empty entry between commas: write addresses "
                           "such as localhost:9002,localhost:9003",
                           text);
         if (out->n == VOTERS_MAX)
@@ -252,7 +252,7 @@ bool value_addresses(const char *text, struct address_list *out, char *why)
             return false;
         for (uint32_t i = 0; i < out->n; i++) {
             if (strcmp(out->at[i], out->at[out->n]) == 0)
-                return reject(why, "%s is named twice: name each member once", out->at[i]);
+                return reject(why, "%s is listed twice: list each member once", out->at[i]);
         }
         out->n++;
     }
@@ -273,13 +273,13 @@ bool value_discover(const char *text, struct discover_source *out, char *why)
         (srv && strspn(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-") !=
                     size)) {
         return reject(why,
-                      "\"%.100s\" names no place to look: write dns:NAME:PORT, such as "
+                      "\"%.100s\" is not a discovery source: write dns:NAME:PORT, such as "
                       "dns:holdfast.default.svc:9001, or dns-srv:NAME, such as "
                       "dns-srv:_raft._tcp.holdfast.default.svc",
                       text);
     }
     if (!srv && !address_parse(text + 4, false, host, &out->port, reason))
-        return reject(why, "behind dns: %.500s", reason);
+        return reject(why, "after dns: %.500s", reason);
     out->kind = srv ? DISCOVER_SRV : DISCOVER_DNS;
     memcpy(out->name, host, sizeof out->name);
     return true;

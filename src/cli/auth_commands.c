@@ -34,7 +34,7 @@ static struct holdfast_result *request(struct session *session, const struct cli
     return result;
 }
 
-/* The names between commas, as an array. */
+/* Splits comma-separated names into an array. */
 static cJSON *names_of(const char *list)
 {
     cJSON *array = cJSON_CreateArray();
@@ -61,8 +61,8 @@ static cJSON *read_permission(const char *word)
     bool only = size == 10 && strncmp(word, "write-only", size) == 0;
     bool admin = size == 5 && strncmp(word, "admin", size) == 0;
     if (word[size] == '\0' || !(read || write || only || admin) || (admin && word[size] != ':')) {
-        usage_error("\"%s\" is no permission; write read:PREFIX or write:PREFIX for all keys that "
-                    "begin with it (read: for every key), read=KEY or write=KEY for one, or "
+        usage_error("\"%s\" is not a permission; write read:PREFIX or write:PREFIX for all keys "
+                    "that begin with it (read: for every key), read=KEY or write=KEY for one, or "
                     "admin:members,backup,auth,operate",
                     word);
         return NULL;
@@ -75,8 +75,8 @@ static cJSON *read_permission(const char *word)
     cJSON_AddStringToObject(permission, word[size] == ':' ? "prefix" : "key", rest);
     cJSON_AddStringToObject(permission, "access", read ? "read" : only ? "write-only" : "write");
     if (word[strlen(word) - 1] == '*')
-        fprintf(stderr, "holdfast: the * in \"%s\" is no wildcard, it matches only a star; for all "
-                        "keys with the prefix write %.*s:%.*s\n",
+        fprintf(stderr, "holdfast: the * in \"%s\" is not a wildcard and matches only a literal "
+                        "*; for all keys with the prefix write %.*s:%.*s\n",
                 word, (int)size, word, (int)strlen(rest) - 1, rest);
     return permission;
 }
@@ -135,7 +135,7 @@ static void print_roles(const struct client_flags *flags, const struct holdfast_
     (void)flags;
     cJSON_ArrayForEach(role, roles) print_role(role);
     if (cJSON_IsArray(roles) && cJSON_GetArraySize(roles) == 0)
-        puts("there are no roles but root; make one with: holdfast role set app read:app/");
+        puts("there are no roles but root; create one with: holdfast role set app read:app/");
     if (roles == NULL)
         print_role(json);
     cJSON_Delete(json);
@@ -177,7 +177,7 @@ int client_role(struct session *session, const struct client_flags *flags, int a
         int status =
             client_show(session, flags, request(session, flags, "DELETE", path, NULL), NULL);
         if (status == COMMAND_OK && !flags->json)
-            printf("%s is deleted; identities that had it lack its permissions from now on\n",
+            printf("%s is deleted; identities that had it lose its permissions\n",
                    argv[1]);
         return status;
     }
@@ -216,7 +216,7 @@ static void print_secret(const struct client_flags *flags, const struct holdfast
     client_cell(json, "expires", expires);
     if (flags->certificate)
         fprintf(stderr,
-                "%s is known by its client certificate, with the role %s\n"
+                "%s is identified by its client certificate, with the role %s\n"
                 "  holdfast cert issue %s\n",
                 name, roles, name);
     else
@@ -231,7 +231,7 @@ static void print_secret(const struct client_flags *flags, const struct holdfast
 static int create_token(struct session *session, const struct client_flags *flags, const char *name)
 {
     if (flags->role == NULL)
-        return usage_error("say what it may do, as in: holdfast token create %s --role=ROLE; "
+        return usage_error("a token needs a role, as in: holdfast token create %s --role=ROLE; "
                            "holdfast role list shows the roles",
                            name);
     cJSON *token = cJSON_CreateObject();
@@ -247,8 +247,8 @@ static int create_token(struct session *session, const struct client_flags *flag
     struct holdfast_result *result = request(session, flags, "POST", "/auth/tokens", token);
     if (result->error != HOLDFAST_OK && result->outcome == HOLDFAST_UNKNOWN)
         return client_fail_with(session, flags, result,
-                                "the token may exist, but nobody knows its secret: see holdfast "
-                                "token list, and delete it before you make it again");
+                                "the token may exist, but its secret was not received: see "
+                                "holdfast token list, and delete it before you create it again");
     if (result->error != HOLDFAST_OK || flags->json) {
         secret_output(stdout);
         return client_show(session, flags, result, NULL);
@@ -291,7 +291,7 @@ static void print_identity(const struct client_flags *flags, const struct holdfa
     client_cell(json, "identity", identity);
     client_cell(json, "kind", kind);
     if (cJSON_IsFalse(auth)) {
-        puts("anyone: this node runs without --auth, so everybody may do everything");
+        puts("anyone: this node runs without --auth, so all clients have full access");
     } else {
         printf("%s (%s)\n", identity[0] != '\0' ? identity : kind, kind);
         client_cell(json, "roles", cell);
@@ -301,7 +301,7 @@ static void print_identity(const struct client_flags *flags, const struct holdfa
         if (strcmp(kind, "root") == 0)
             puts(" everything");
         else if (cJSON_GetArraySize(cJSON_GetObjectItemCaseSensitive(json, "permissions")) == 0)
-            puts(" nothing: an administrator allows something with: holdfast role set");
+            puts(" nothing: an administrator can grant permissions with: holdfast role set");
         else
             print_permissions(json);
         client_cell(json, "expires", cell);

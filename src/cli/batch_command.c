@@ -9,7 +9,7 @@ struct batch {
     bool percent;
 };
 
-/* An operation to a line; as arguments as many as there are. */
+/* A line holds one operation; the arguments may hold any number. */
 static bool add(void *arg, int n, char **words, bool is_line)
 {
     struct batch *batch = arg;
@@ -21,7 +21,7 @@ static bool add(void *arg, int n, char **words, bool is_line)
         }
         taken = operation_read(n - i, words + i, "in a batch", batch->percent, &batch->ops[batch->n]);
         if (taken > 0 && is_line && taken < n)
-            usage_error("an operation to a line: \"%.100s\" is one word too many", words[taken]);
+            usage_error("one operation per line: unexpected \"%.100s\"", words[taken]);
         if (taken == 0 || (is_line && taken < n)) {
             batch->n = before;
             return false;
@@ -53,7 +53,8 @@ int client_batch(struct session *session, const struct client_flags *flags, int 
         return usage_error("out of memory");
     batch->percent = flags->percent;
     struct operations operations = { .name = "batch",
-                                     .syntax = "an operation a line: set KEY VALUE, get KEY, delete KEY, add KEY NUMBER",
+                                     .syntax = "one operation per line: set KEY VALUE, get KEY, "
+                                               "delete KEY, add KEY NUMBER",
                                      .add = add, .send = send_ops, .send_json = send_json, .arg = batch };
     int status = operations_run(session, flags, &operations, argc, argv);
     free(batch);

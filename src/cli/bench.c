@@ -1,7 +1,7 @@
 /* bench.c - holdfast bench: a load against a cluster, from its flags to its result.
  *
- * Keys are made if they are to be read, the load runs, the keys that were written are deleted.  An
- * interrupt ends what is under way, not what follows: the result is printed and the keys are
+ * It creates the keys if the load reads them, runs the load, and deletes the keys it wrote.  An
+ * interrupt stops only the current phase: the result is printed and the keys are
  * deleted.  A second interrupt ends the process. */
 #include "bench.h"
 
@@ -20,7 +20,7 @@ enum { SECONDS_DEFAULT = 10, SHOW_EVERY_US = 1000 * 1000, KEYS_TRIES = 5 };
 /* ---- interrupts */
 
 static atomic_bool interrupted;
-static char *farewell; /* a handler may not print, but write */
+static char *farewell; /* signal handlers may call write(), not printf() */
 static size_t farewell_size;
 
 static void on_interrupt(int number)
@@ -45,8 +45,8 @@ static bool is_time(struct progress *progress)
 {
     uint64_t now_us = clock_monotonic_us();
     if (atomic_load(&interrupted) && !progress->told && progress->show)
-        fprintf(stderr, "\nending; once more ends at once%s\n",
-                progress->bench->plan.keep ? "" : ", and leaves the keys there");
+        fprintf(stderr, "\nstopping; interrupt again to exit immediately%s\n",
+                progress->bench->plan.keep ? "" : ", leaving the keys in place");
     progress->told = atomic_load(&interrupted);
     if (!progress->show || now_us < progress->shown_us + SHOW_EVERY_US)
         return false;
@@ -76,7 +76,7 @@ static bool on_look(void *arg, const struct bench_result *result)
 
 /* ---- the phases */
 
-/* Makes all keys, or deletes those that were written; returns the exit status. */
+/* Creates all keys, or deletes those that were written; returns the exit status. */
 static int change_keys(struct bench *bench, struct session *session, struct progress *progress,
                        enum holdfast_op_type type)
 {
@@ -92,7 +92,7 @@ static int change_keys(struct bench *bench, struct session *session, struct prog
                 numbers[n++] = next;
         struct holdfast_result *result = NULL;
         for (int tries = 0; n > 0 && tries < KEYS_TRIES;
-             tries++) { /* to do it twice does no harm */
+             tries++) { /* idempotent */
             holdfast_result_free(result);
             result = bench_send_batch(session->db, bench, numbers, n, type);
             if (result->outcome != HOLDFAST_UNKNOWN)
@@ -146,7 +146,7 @@ static int run(struct bench *bench, struct session *session, const struct client
     if (!flags->json) {
         fputs("writes keys under ", stderr);
         text_quote(stderr, slice_of(bench->prefix.data, bench->prefix.size), HOLDFAST_KEY_MAX);
-        fputs(bench->plan.keep ? ", which stay\n" : ", and deletes them at the end\n", stderr);
+        fputs(bench->plan.keep ? ", and keeps them\n" : ", and deletes them at the end\n", stderr);
     }
     int status = measure(bench, session, &progress, &result), left = COMMAND_OK;
     bool measured = result.elapsed_us > 0;
@@ -169,14 +169,14 @@ static int run(struct bench *bench, struct session *session, const struct client
     return left != COMMAND_OK ? left : status;
 }
 
-/* ---- before it */
+/* ---- preparation */
 
 static int check_plan(struct bench *bench)
 {
     struct bench_plan *plan = &bench->plan;
     if (bench->prefix.size == 0)
         return usage_error(
-            "an empty prefix would mix its keys with all others; name one of at least a byte");
+            "an empty prefix would mix its keys with all others; use at least one byte");
     if (bench->prefix.size + BENCH_KEY_DIGITS > HOLDFAST_KEY_MAX)
         return usage_error("--prefix has more than %d bytes; the keys are %d digits longer",
                            HOLDFAST_KEY_MAX - BENCH_KEY_DIGITS, BENCH_KEY_DIGITS);
@@ -216,8 +216,8 @@ static int check_prefix(const struct bench *bench, struct session *session,
         fputs("holdfast: there are keys under this --prefix already, the first is ", stderr);
         text_quote(stderr, slice_of(page->kvs[0].key.data, page->kvs[0].key.size),
                    HOLDFAST_KEY_MAX);
-        fputs("; name another, or say --force if those that the load writes may be overwritten and "
-              "deleted\n",
+        fputs("; choose another, or use --force to let the benchmark overwrite and delete the "
+              "keys it uses\n",
               stderr);
     }
     holdfast_result_free(page);
@@ -243,7 +243,7 @@ int client_bench(struct session *session, const struct client_flags *flags, int 
     bench.value = holdfast_bytes(value, bench.plan.value_size);
     bench.written = memory_new_array(bench.plan.keys, 1);
     FILE *out = open_memstream(&farewell, &farewell_size);
-    fputs("\nholdfast: ended at once; ", out);
+    fputs("\nholdfast: aborted; ", out);
     bench_print_left(out, &bench);
     fclose(out);
     atomic_store(&interrupted, false);

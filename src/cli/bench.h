@@ -12,7 +12,7 @@
 enum bench_kind { BENCH_PUT, BENCH_GET, BENCH_MIXED, BENCH_BATCH };
 
 enum {
-    BENCH_KEY_DIGITS = 8, /* of a key, behind the prefix */
+    BENCH_KEY_DIGITS = 8, /* of a key, after the prefix */
     BENCH_KEY_MAX = HOLDFAST_KEY_MAX + 1,
     BENCH_BUCKETS_MAX = 20,
     BENCH_FAILURES_MAX = 40,
@@ -35,8 +35,8 @@ struct bench {
 
 bool bench_is_read(const struct bench_plan *plan, uint64_t request);
 uint64_t bench_key_number(const struct bench_plan *plan, uint64_t request, uint64_t i);
-/* With a rate: when a request is due, in microseconds from the beginning; how many are due before.
- */
+/* With a rate: a request's due time in microseconds from the start, and the number of requests due
+ * before a given time. */
 uint64_t bench_due_us(const struct bench_plan *plan, uint64_t request);
 uint64_t bench_due_before(const struct bench_plan *plan, uint64_t us);
 /* As many sets as a batch may hold. */
@@ -50,7 +50,7 @@ struct bench_result {
     struct histogram reads, writes; /* microseconds, of the requests that succeeded */
     uint64_t failed, retries, sets;
     uint64_t elapsed_us; /* 0: it has not begun */
-    uint64_t unsent;     /* with a rate: what was due, while all clients still waited for answers */
+    uint64_t unsent;     /* with a rate: requests due while all clients were busy */
     struct {
         uint64_t requests;
         struct holdfast_result *first;
@@ -58,7 +58,7 @@ struct bench_result {
     size_t n_failures;
 };
 
-/* Called several times a second; false ends the load: no request begins any more. */
+/* Called several times a second; false stops the load: no new requests start. */
 typedef bool bench_look_fn(void *arg, const struct bench_result *result);
 /* False if the load could not begin, which was reported. */
 bool bench_run(struct bench *bench, struct session *session, bench_look_fn *look, void *arg, struct bench_result *out);
@@ -68,8 +68,8 @@ bool bench_run(struct bench *bench, struct session *session, bench_look_fn *look
 struct bench_bucket {
     uint64_t up_to_us, requests; /* above the bound of the bucket before, and up to this one */
 };
-/* From the first bucket that holds something to the last; if there are too many, the first takes
- * what is below it.  Returns how many. */
+/* Covers the first to the last non-empty bucket.  If there are too many, the lowest are merged.
+ * Returns the count. */
 size_t bench_buckets(const struct histogram *histogram, struct bench_bucket out[BENCH_BUCKETS_MAX]);
 /* How to delete what a load may have left. */
 void bench_print_left(FILE *out, const struct bench *bench);

@@ -2,7 +2,7 @@
  *
  * They take the numbers of the requests from one counter.  Without a rate each client sends its
  * next request when the last was answered.  With a rate each request is due at a time of its own,
- * and its latency counts from there, so a cluster that stands still cannot hide for how long. */
+ * and its latency counts from there, so a stall shows up in full. */
 #include "bench.h"
 
 #include <holdfast/blob.h>
@@ -23,7 +23,7 @@ enum {
 
 /* ---- what the requests are */
 
-/* splitmix64 of the place in the sequence that the seed names. */
+/* splitmix64 at the given position in the seed's sequence. */
 static uint64_t chance(const struct bench_plan *plan, uint64_t request, uint64_t i)
 {
     uint64_t x = plan->seed + (request * (BATCH_OPS_MAX + 1) + i + 1) * 0x9e3779b97f4a7c15u;
@@ -113,7 +113,7 @@ struct load {
     pthread_cond_t changed; /* the load begins or ends early, or a client has ended */
     uint64_t ready, running;
     uint64_t next;             /* number of the next request */
-    uint64_t start_us, end_us; /* 0: not yet; none begins from the end on */
+    uint64_t start_us, end_us; /* 0: not yet; no request starts after the end */
     struct bench_result result;
 };
 
@@ -165,10 +165,10 @@ static void wait_until(struct load *load, uint64_t us)
 {
     struct timespec until = { .tv_sec = (time_t)(us / 1000000),
                               .tv_nsec = (long)(us % 1000000) * 1000 };
-    (void)pthread_cond_timedwait(&load->changed, &load->mutex, &until); /* callers look again */
+    (void)pthread_cond_timedwait(&load->changed, &load->mutex, &until); /* callers recheck */
 }
 
-/* With the mutex. */
+/* The caller holds the mutex. */
 static void end_load(struct load *load, uint64_t now_us)
 {
     load->end_us = now_us < load->end_us ? now_us : load->end_us;
@@ -194,8 +194,8 @@ static bool next_request(struct load *load, uint64_t *request, uint64_t *due_us)
     return is_one;
 }
 
-/* The load begins when every client has spoken to the cluster and knows the leader: no request that
- * is measured pays for that.  False: it was ended before. */
+/* The load starts once every client has connected and found the leader, so that setup is not
+ * measured.  False: the load was stopped first. */
 static bool get_ready(struct client *client)
 {
     struct load *load = client->load;
@@ -234,7 +234,7 @@ static void *run(void *arg)
 
 /* ---- beginning and end */
 
-/* Each client begins with another node, so that stale reads are spread over all of them. */
+/* Each client starts at a different node, so that stale reads are spread over all of them. */
 static bool open_handle(struct client *client, struct session *session, uint64_t turn)
 {
     char urls[HOLDFAST_ENDPOINTS_MAX][HOLDFAST_URL_MAX];
@@ -250,7 +250,7 @@ static bool open_handle(struct client *client, struct session *session, uint64_t
     return connect_open(&connect, &options, &client->db) == COMMAND_OK;
 }
 
-/* Returns how many clients run.  Signals are for the thread that waits. */
+/* Returns the number of clients started.  Only the waiting thread receives signals. */
 static uint64_t start_clients(struct load *load, struct client *clients, struct session *session)
 {
     sigset_t all, before;
@@ -264,13 +264,13 @@ static uint64_t start_clients(struct load *load, struct client *clients, struct 
         n += code == 0;
     }
     if (code != 0)
-        usage_error("no more than %llu threads can be started: %s; ask for fewer --clients",
+        usage_error("no more than %llu threads can be started: %s; use fewer --clients",
                     (unsigned long long)n, strerror(code));
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return n;
 }
 
-/* With the mutex. */
+/* The caller holds the mutex. */
 static void measure_time(struct load *load)
 {
     uint64_t now_us = clock_monotonic_us();
@@ -308,7 +308,7 @@ bool bench_run(struct bench *bench, struct session *session, bench_look_fn *look
     uint64_t n = bench->plan.clients, needed = n * CLIENT_DESCRIPTORS + DESCRIPTORS_OWN;
     if (descriptors_limit() < needed) {
         usage_error(
-            "%llu clients need %llu file descriptors, of which this process may have %llu; ask for "
+            "%llu clients need %llu file descriptors, but this process is limited to %llu; use "
             "fewer --clients, or raise ulimit -n",
             (unsigned long long)n, (unsigned long long)needed,
             (unsigned long long)descriptors_limit());
@@ -323,7 +323,7 @@ bool bench_run(struct bench *bench, struct session *session, bench_look_fn *look
     pthread_cond_init(&load.changed, &attributes);
     pthread_condattr_destroy(&attributes);
     uint64_t started = start_clients(&load, clients, session);
-    if (started < n) { /* those that run wait for the others */
+    if (started < n) { /* started clients are waiting for the rest */
         pthread_mutex_lock(&load.mutex);
         load.running -= n - started;
         end_load(&load, 0);

@@ -1,4 +1,4 @@
-/* bench_report.c - what has come of a load, for people or as JSON. */
+/* bench_report.c - benchmark results, as text or JSON. */
 #include "bench.h"
 
 #include <holdfast/json.h>
@@ -61,15 +61,16 @@ void bench_print_left(FILE *out, const struct bench *bench)
     fputs("keys may be left under ", out);
     text_quote(out, slice_of(p, bench->prefix.size), HOLDFAST_KEY_MAX);
     fprintf(out, "; to delete %s: holdfast delete %s--prefix=%s",
-            bench->forced ? "all that is there" : "them",
+            bench->forced ? "everything under it" : "them",
             strchr(text, '%') != NULL ? "--percent " : "", text);
     if (bench->plan.keys > BATCH_PREFIX_KEYS_MAX)
-        fprintf(out, " (%d keys at once; of more, each part: add the first digits, 000, 001 ...)",
+        fprintf(out, " (%d keys at a time; for more, extend the prefix with the first digits, "
+                     "000, 001 ...)",
                 BATCH_PREFIX_KEYS_MAX);
     fputc('\n', out);
 }
 
-/* ---- for people */
+/* ---- text output */
 
 static void print_sums(const struct bench *bench, const struct bench_result *result,
                        uint64_t succeeded)
@@ -82,7 +83,7 @@ static void print_sums(const struct bench *bench, const struct bench_result *res
            kinds[plan->kind], plan->clients, plan->keys, size, plan->seed);
     text_span(bench->made_us, span);
     if (bench->made > 0)
-        printf("made %" PRIu64 " keys in %s\n", bench->made, span);
+        printf("created %" PRIu64 " keys in %s\n", bench->made, span);
     text_span(result->elapsed_us, span);
     printf("\n%" PRIu64 " requests succeeded in %s%s, %.1f/s", succeeded, span,
            bench->interrupted ? ", until it was interrupted" : "", (double)succeeded / seconds);
@@ -160,7 +161,7 @@ void bench_print_text(const struct bench *bench, const struct bench_result *resu
     print_buckets(&all);
 }
 
-/* ---- for programs */
+/* ---- JSON output */
 
 static void json_rate(struct json *json, const char *name, uint64_t n, uint64_t us)
 {

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum { NODE_TIMEOUT_MS = 1500 }; /* what one silent node may cost */
+enum { NODE_TIMEOUT_MS = 1500 }; /* timeout for one unresponsive node */
 
 static struct holdfast_call short_call(const struct client_flags *flags)
 {
@@ -38,7 +38,7 @@ static bool note(struct census *census, const char *id)
     return true;
 }
 
-/* In JSON the nodes are an array of what each says. */
+/* In JSON the nodes are an array of their responses. */
 static void write_json(struct census *census, struct holdfast_bytes json)
 {
     const char *text = json.data;
@@ -126,8 +126,8 @@ int client_status(struct session *session, const struct client_flags *flags, int
     struct census census = { .flags = flags };
     struct holdfast_call call = short_call(flags);
     (void)argc, (void)argv;
-    /* This also teaches the library the members that are no endpoints.  Without leave to speak to
-     * those nothing can be said of them. */
+    /* The library also learns the members that are not endpoints.  Their status is unknown unless
+     * we may connect to them. */
     struct holdfast_result *info = holdfast_info(session->db, &call);
     if (client_is_refused(info))
         return client_fail(session, flags, info);
@@ -191,7 +191,7 @@ int client_info(struct session *session, const struct client_flags *flags, int a
 
 /* ---- documents */
 
-/* Indented for people, as it came for programs. */
+/* Indented in text mode, unchanged in JSON mode. */
 static int print_document(struct session *session, const struct client_flags *flags,
                           const char *path)
 {

@@ -4,7 +4,7 @@
 
 #include "session.h"
 
-/* Those that speak to a cluster; the table ends with one without a name. */
+/* Client commands.  An entry without a name ends the table. */
 extern const struct client_command client_commands[];
 
 int demo_command(int argc, char **argv);

@@ -44,13 +44,13 @@ static int read_flags(int argc, char **argv, struct demo_flags *flags)
     if (status != COMMAND_GOES_ON)
         return status;
     if (flags->dir != NULL && (flags->dir[0] == '\0' || strlen(flags->dir) >= DEMO_PATH_MAX - 64))
-        return usage_error("--dir: a path has 1 to %d bytes", DEMO_PATH_MAX - 65);
+        return usage_error("--dir: the path must be 1 to %d bytes", DEMO_PATH_MAX - 65);
     if (flags->tour && flags->nodes < 3)
         return usage_error("--tour kills a node: it needs --nodes=3 or more");
     return COMMAND_GOES_ON;
 }
 
-/* With the path of this very program, which need not be installed. */
+/* Uses this executable's path, since it may not be installed. */
 static void print_client_lines(const struct demo *demo)
 {
     char program[DEMO_PATH_MAX];
@@ -68,7 +68,7 @@ static void print_client_lines(const struct demo *demo)
 static void print_lines_to_try(const struct demo *demo, unsigned leader)
 {
     const char *first = demo->nodes[0].url, *other = demo->nodes[demo->n_nodes - 1].url;
-    printf("\nThe cluster runs; %s leads.  Any node takes any request:\n\n",
+    printf("\nThe cluster is running; %s leads.  Any node accepts any request:\n\n",
            demo->nodes[leader].name);
     for (unsigned i = 0; i < demo->n_nodes; i++)
         printf("  %s  %s   process %d, its log is in %s\n", demo->nodes[i].name, demo->nodes[i].url,
@@ -83,7 +83,7 @@ static void print_lines_to_try(const struct demo *demo, unsigned leader)
            "  curl %s/cluster/info\n"
            "  curl %s/status\n"
            "  mdb_stat -a %s/node1/log\n"
-           "  kill -9 %d        # the leader: see who leads then\n\n"
+           "  kill -9 %d        # the leader: see which node takes over\n\n"
            "Ctrl-C stops the cluster.\n",
            first, other, first, first, other, demo->dir, (int)demo->nodes[leader].pid);
     fflush(stdout);
@@ -91,8 +91,8 @@ static void print_lines_to_try(const struct demo *demo, unsigned leader)
 
 /* ---- until Ctrl-C
  *
- * A node that another program has killed is missing for a while, so that one can look at what the
- * others do, and is then started again.  One that was killed on the web page waits for its button. */
+ * A node that another program has killed stays down for a while, so the user can watch the others
+ * react, and is then restarted.  One that was killed on the web page waits for its button. */
 
 struct watch {
     struct demo *demo;
@@ -111,7 +111,7 @@ static void on_signal(evutil_socket_t fd, short what, void *arg)
     if (signal.ssi_signo != SIGCHLD) {
         event_base_loopbreak(watch->base);
     } else if (demo_reap(watch->demo) > 0) {
-        printf("What was killed is started again in %d seconds.\n", RESTART_AFTER_S);
+        printf("Killed nodes are restarted in %d seconds.\n", RESTART_AFTER_S);
         fflush(stdout);
         event_add(watch->restart, &missing);
     }
@@ -124,7 +124,7 @@ static void on_restart(evutil_socket_t fd, short what, void *arg)
     for (unsigned i = 0; i < watch->demo->n_nodes; i++) {
         struct demo_node *node = &watch->demo->nodes[i];
         if (node->pid == 0 && node->killed && demo_start_node(watch->demo, i))
-            printf("%s is started again, as process %d.\n", node->name, (int)node->pid);
+            printf("%s was restarted as process %d.\n", node->name, (int)node->pid);
     }
     fflush(stdout);
 }

@@ -45,19 +45,19 @@ bool demo_add_network(struct demo *demo);
 bool demo_start_node(struct demo *demo, unsigned i);
 /* Waits until a node says that it leads; -1 after the deadline or if a child died. */
 int demo_wait_leader(struct demo *demo, uint64_t within_ms);
-/* kill -9, and waits for the end. */
+/* kill -9, and waits for the process to exit. */
 void demo_kill_node(struct demo *demo, unsigned i);
 /* Stops and continues the process. */
 void demo_pause_node(struct demo *demo, unsigned i, bool paused);
-/* Ctrl-C or SIGTERM waits to be taken: give up soon. */
+/* Ctrl-C or SIGTERM is pending: give up soon. */
 bool demo_interrupted(void);
-/* Notes children that ended by themselves, and says so. Returns how many. */
+/* Records and reports children that exited on their own.  Returns the count. */
 unsigned demo_reap(struct demo *demo);
-/* Stops all children in order, and frees. Says what becomes of the data: kept, or removed if it
+/* Stops all children in order, and frees. Prints what happens to the data: kept, or removed if it
  * is a fresh directory and `fine`. */
 void demo_close(struct demo *demo, bool fine);
 
-/* What node `i` says of itself, NULL if nothing within a second; the caller frees it. */
+/* The status of node `i`, or NULL after a one-second timeout.  The caller frees it. */
 struct holdfast_result *demo_status(struct demo *demo, unsigned i);
 
 /* The narrated tour; true if every step went well. */

@@ -120,8 +120,8 @@ static bool recall_ports(struct demo *demo, FILE *file, const char *path)
     if (n == demo->n_nodes)
         return true;
     fprintf(stderr,
-            "holdfast: demo: %s is of a cluster of another size (%u nodes, not %u): use its "
-            "size or another directory\n",
+            "holdfast: demo: %s belongs to a cluster of a different size (%u nodes, not %u): use "
+            "its size or another directory\n",
             path, n, demo->n_nodes);
     return false;
 }
@@ -159,14 +159,15 @@ static bool make_directory(struct demo *demo, const char *dir)
 {
     if (dir != NULL) {
         snprintf(demo->dir, sizeof demo->dir, "%s", dir);
-        return mkdir(demo->dir, 0777) == 0 || errno == EEXIST || complain("cannot make", demo->dir);
+        return mkdir(demo->dir, 0777) == 0 || errno == EEXIST || complain(
+            "cannot create", demo->dir);
     }
     const char *temporary = getenv("TMPDIR");
     if (temporary == NULL || temporary[0] == '\0' || strlen(temporary) > DEMO_PATH_MAX - 64)
         temporary = "/tmp";
     snprintf(demo->dir, sizeof demo->dir, "%s/holdfast-demo-XXXXXX", temporary);
     if (mkdtemp(demo->dir) == NULL)
-        return complain("cannot make a directory in", temporary);
+        return complain("cannot create a directory in", temporary);
     demo->dir_is_ours = true;
     return true;
 }
@@ -197,8 +198,8 @@ bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes)
 /* In the child, between fork and exec. */
 static _Noreturn void become_node(const struct demo_node *node, char **argv, pid_t parent)
 {
-    /* A group of its own: Ctrl-C is for the demo, which then stops its nodes in order.  And
-     * should the demo itself be killed, its nodes go with it. */
+    /* A separate process group, so Ctrl-C reaches only the demo, which stops its nodes cleanly.  If
+     * the demo is killed, the nodes die too. */
     setpgid(0, 0);
     prctl(PR_SET_PDEATHSIG, SIGTERM);
     int log = open(node->log_path, O_WRONLY | O_CREAT | O_APPEND, 0666);
@@ -239,7 +240,7 @@ bool demo_start_node(struct demo *demo, unsigned i)
         argv[8] = listen;
     }
 
-    fflush(NULL); /* or the child would carry a copy of what is not yet written */
+    fflush(NULL); /* or the child would inherit buffered output */
     pid_t parent = getpid(), pid = fork();
     if (pid < 0)
         return complain("cannot start", node->name);
@@ -294,10 +295,10 @@ unsigned demo_reap(struct demo *demo)
         node->killed = WIFSIGNALED(status);
         ended++;
         if (WIFSIGNALED(status))
-            fprintf(stderr, "%s was ended by signal %d; the end of %s:\n", node->name,
+            fprintf(stderr, "%s was killed by signal %d; the end of %s:\n", node->name,
                     WTERMSIG(status), node->log_path);
         else
-            fprintf(stderr, "%s ended with status %d; the end of %s:\n", node->name,
+            fprintf(stderr, "%s exited with status %d; the end of %s:\n", node->name,
                     WEXITSTATUS(status), node->log_path);
         show_end_of_log(node);
     }
@@ -349,7 +350,7 @@ int demo_wait_leader(struct demo *demo, uint64_t within_ms)
     return -1;
 }
 
-/* ---- the end */
+/* ---- shutdown */
 
 static void stop_all(struct demo *demo)
 {
@@ -389,7 +390,7 @@ void demo_close(struct demo *demo, bool fine)
     if (!demo->dir_is_ours || !fine)
         printf("The data is kept in %s\n", demo->dir);
     else if (nftw(demo->dir, remove_one, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) == 0)
-        printf("The data in %s is removed; with --dir DIR it would be kept.\n", demo->dir);
+        printf("The data in %s was removed; use --dir DIR to keep it.\n", demo->dir);
     else
         complain("cannot remove all of", demo->dir);
 }

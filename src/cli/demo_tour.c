@@ -53,7 +53,7 @@ static void key_and_value(unsigned i, char key[32], char value[64])
     snprintf(value, 64, "value %u of this tour", i);
 }
 
-/* Writes the next `n` keys, each through another of the running nodes. */
+/* Writes the next `n` keys, rotating through the running nodes. */
 static bool write_keys(struct tour *tour, unsigned n)
 {
     struct demo *demo = tour->demo;
@@ -93,7 +93,8 @@ static bool read_keys(struct tour *tour, unsigned i, enum holdfast_consistency c
             fine = failed("GET %s at %s: %s", key, demo->nodes[i].name, r->message);
         else if (r->n_kvs != 1 || r->kvs[0].value.size != strlen(value) ||
                  memcmp(r->kvs[0].value.data, value, strlen(value)) != 0)
-            fine = failed("GET %s at %s: another value than was written", key, demo->nodes[i].name);
+            fine = failed("GET %s at %s: the value differs from the one written",
+                          key, demo->nodes[i].name);
         holdfast_result_free(r);
         if (!fine || demo_interrupted())
             return false;
@@ -110,7 +111,7 @@ static bool read_everywhere(struct tour *tour)
     return true;
 }
 
-/* The first write that is accepted after `since_ms`; it tells how long the cluster was away. */
+/* The first write that is accepted after `since_ms`; it measures the outage. */
 static bool wait_for_write(struct tour *tour, uint64_t since_ms)
 {
     struct demo *demo = tour->demo;
@@ -137,7 +138,7 @@ static bool wait_for_write(struct tour *tour, uint64_t since_ms)
 static bool kill_leader(struct tour *tour, unsigned leader)
 {
     struct demo *demo = tour->demo;
-    tell(tour, "kill -9 %d: %s, the leader, is gone without a word", (int)demo->nodes[leader].pid,
+    tell(tour, "kill -9 %d: %s, the leader, dies without warning", (int)demo->nodes[leader].pid,
          demo->nodes[leader].name);
     uint64_t since = clock_monotonic_ms();
     demo_kill_node(demo, leader);
@@ -187,9 +188,10 @@ bool demo_tour(struct demo *demo)
     int leader = demo_wait_leader(demo, ELECTION_WITHIN_MS);
     if (leader < 0)
         return false;
-    tell(&tour, "%u nodes run, %s was elected leader", demo->n_nodes, demo->nodes[leader].name);
+    tell(&tour, "%u nodes are running, %s was elected leader",
+                demo->n_nodes, demo->nodes[leader].name);
 
-    tell(&tour, "writing %d keys, each through another node", KEYS);
+    tell(&tour, "writing %d keys, rotating through the nodes", KEYS);
     if (!write_keys(&tour, KEYS))
         return false;
     printf("   %u writes were acknowledged\n", tour.written);
@@ -198,16 +200,16 @@ bool demo_tour(struct demo *demo)
     if (!read_everywhere(&tour))
         return false;
 
-    /* The leader may have changed since; it is the leader of now that must go. */
+    /* The leader may have changed since; kill the current one. */
     leader = demo_wait_leader(demo, ELECTION_WITHIN_MS);
     if (leader < 0 || !kill_leader(&tour, (unsigned)leader))
         return false;
 
-    tell(&tour, "nothing is lost: reading them again from each node that is left");
+    tell(&tour, "nothing is lost: reading them again from each remaining node");
     if (!read_everywhere(&tour))
         return false;
 
-    tell(&tour, "writing %d more while %s is away", KEYS, demo->nodes[leader].name);
+    tell(&tour, "writing %d more while %s is down", KEYS, demo->nodes[leader].name);
     if (!write_keys(&tour, KEYS))
         return false;
     printf("   %u writes were acknowledged so far\n", tour.written);

@@ -51,7 +51,7 @@ static size_t find(pid_t *found, size_t max)
 {
     char self[24] = "";
     size_t n = 0;
-    /* The /proc of another namespace has other numbers. */
+    /* The /proc of another namespace has different pids. */
     if (readlink("/proc/self", self, sizeof self - 1) < 0 || strtol(self, NULL, 10) != getpid())
         return 0;
     DIR *all = opendir("/proc");

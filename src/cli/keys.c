@@ -68,7 +68,7 @@ int client_delete(struct session *session, const struct client_flags *flags, int
     if (!client_key(many ? flags->prefix : argv[0], flags->percent, &key))
         return COMMAND_USAGE;
     if (many && key.size == 0)
-        return usage_error("an empty prefix would delete every key; name one of at least a byte");
+        return usage_error("an empty prefix would delete every key; use at least one byte");
     return client_show(session, flags,
                        many ? holdfast_delete_prefix(session->db, key, &call)
                             : holdfast_delete(session->db, key, &call),
@@ -81,7 +81,7 @@ static bool make_range(const struct client_flags *flags, int argc, char **argv,
                        struct holdfast_range *range)
 {
     if (argc == 1 && flags->prefix != NULL) {
-        usage_error("the prefix is given twice");
+        usage_error("the prefix was given twice");
         return false;
     }
     char *prefix = argc == 1 ? argv[0] : flags->prefix;
@@ -105,7 +105,7 @@ static void print_lines(const struct client_flags *flags, const struct holdfast_
     }
 }
 
-/* What stands in the array of a page, as it came. */
+/* The raw contents of a page's array. */
 static struct holdfast_bytes items_of(struct holdfast_bytes json)
 {
     const char *p = json.data, *end = p + json.size, *begin = NULL;
@@ -127,9 +127,9 @@ static struct holdfast_bytes items_of(struct holdfast_bytes json)
                                      : holdfast_bytes(begin, (size_t)(p - begin));
 }
 
-/* All pages as if they were one, which is never held in memory. */
+/* Prints all pages as one document, without holding it in memory. */
 struct listing {
-    uint64_t count, revision; /* that of the first page: all that was written until then is there */
+    uint64_t count, revision; /* of the first page: all earlier writes are included */
     bool begun;
 };
 
@@ -187,11 +187,11 @@ int client_list(struct session *session, const struct client_flags *flags, int a
         next = holdfast_list(session->db, &range, &call);
         if (next->error != HOLDFAST_OK) {
             plain.json =
-                flags->json && !listing.begun; /* else the document has its end, and says `more` */
+                flags->json && !listing.begun; /* otherwise the document is closed, with `more` */
             status = client_fail(session, &plain, next);
             break;
         }
-        holdfast_result_free(page); /* until here its cursor was needed */
+        holdfast_result_free(page); /* its cursor was needed until now */
         page = next;
         client_note(session, page);
         if (flags->json)

@@ -85,5 +85,6 @@ int client_lease(struct session *session, const struct client_flags *flags, int 
                            holdfast_request(session->db, keeps ? "POST" : "DELETE", path, holdfast_bytes(NULL, 0), &call),
                            keeps ? print_kept : print_revoked);
     }
-    return usage_error("lease takes: list | grant TIME | keepalive LEASE | revoke LEASE, as in: holdfast lease grant 30s");
+    return usage_error("lease takes: list | grant TIME | keepalive LEASE | revoke LEASE, as in: "
+                       "holdfast lease grant 30s");
 }

@@ -1,7 +1,8 @@
-/* lock_command.c - holdfast lock NAME [-- COMMAND ARG...]: runs a command while this process holds a lock.
+/* lock_command.c - holdfast lock NAME [-- COMMAND ARG...]: runs a command while this process holds
+ * a lock.
  *
- * libholdfast renews the lock.  If that fails, the command is asked to end when a quarter of the
- * time to live is left, and killed before another client can have the lock. */
+ * libholdfast renews the lock.  If that fails, the command is asked to exit when a quarter of the
+ * time to live is left, and killed before another client can acquire the lock. */
 #include "descendants.h"
 #include "session.h"
 
@@ -18,9 +19,9 @@
 #include <unistd.h>
 
 enum {
-    REVOKED_MS = 1000, /* a command may take so long to end if somebody has taken the lock away */
-    LOOK_MS = 250,     /* timers stand still while the machine is suspended */
-    REST_MS = 10,      /* between looks at what the command has left behind */
+    REVOKED_MS = 1000, /* time for the command to exit after the lock is revoked */
+    LOOK_MS = 250,     /* timers stop while the machine is suspended */
+    REST_MS = 10,      /* polling interval for leftover processes */
     NOT_RUN = 127,
 };
 
@@ -29,7 +30,7 @@ struct lock {
     char token[24];
     atomic_bool lost, revoked;
     pid_t child;      /* 0: none */
-    uint64_t kill_ms; /* 0: it was not asked to end */
+    uint64_t kill_ms; /* 0: it was not asked to exit */
     bool ended;       /* the child; its descendants may still run */
     bool interrupted; /* by a signal */
     sigset_t signals;
@@ -121,7 +122,7 @@ static bool start(struct lock *lock, char **argv)
     return lock->child > 0;
 }
 
-/* True: the command has ended.  Also reaps its orphans. */
+/* True: the command has exited.  Also reaps its orphans. */
 static bool has_ended(struct lock *lock, int *status)
 {
     int how;
@@ -141,7 +142,7 @@ static void signal_all(const struct lock *lock, int signal)
     descendants_signal(signal, lock->child);
 }
 
-/* Ends what an interrupted command has left behind. */
+/* Terminates the processes left by an interrupted command. */
 static void end_descendants(struct lock *lock)
 {
     int status;
@@ -169,7 +170,7 @@ static uint64_t enforce(struct lock *lock)
     if (lock->kill_ms == 0) {
         lock->kill_ms = now + (lock->revoked ? REVOKED_MS : holdfast_lease_left_ms(lock->lease));
         fprintf(stderr, "holdfast: the lock cannot be renewed%s\n",
-                lock->child != 0 ? "; the command has to end" : "");
+                lock->child != 0 ? "; stopping the command" : "");
         if (lock->child != 0)
             signal_all(lock, SIGTERM);
     }
@@ -182,7 +183,7 @@ static uint64_t enforce(struct lock *lock)
     return 0;
 }
 
-/* Until the command ends, or a signal if there is none. */
+/* Waits for the command to exit or, without a command, for a signal. */
 static int hold(struct lock *lock)
 {
     int status = COMMAND_OK;
@@ -216,9 +217,9 @@ int client_lock(struct session *session, const struct client_flags *flags, int a
     static const int passed[] = { SIGCHLD, SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2 };
     struct lock lock = { 0 };
     if (session->in_shell)
-        return usage_error("lock runs outside of the shell only");
+        return usage_error("lock is not available in the shell");
     if (argv[0][0] == '\0' || strlen(argv[0]) > 256)
-        return usage_error("the name of a lock has 1 to 256 bytes");
+        return usage_error("a lock name must be 1 to 256 bytes");
     int status = take(&lock, session, flags, argv[0]);
     if (status != COMMAND_OK)
         return status;

@@ -22,14 +22,14 @@ static int help_command(int argc, char **argv);
 static const struct subcommand commands[] = {
     { "server", "run a node", server_command },
     { "demo", "run a cluster on this machine, with commands to try", demo_command },
-    { "doctor", "check a cluster or a data directory, and print how to fix it", doctor_command },
+    { "doctor", "check a cluster or a data directory, and suggest fixes", doctor_command },
     { "inspect", "print the contents of a data directory", inspect_command },
     { "restore", "create the data directory of a new cluster from a backup", restore_command },
     { "recover", "turn a stopped node into a new cluster after the majority is lost",
       recover_command },
     { "etcd-import", "copy the keys and leases of etcd into an empty cluster", import_command },
-    { "keygen", "make the key by which the nodes of a cluster know each other", keygen_command },
-    { "cert", "make a certificate authority and certificates, or look at one", cert_command },
+    { "keygen", "generate the key that nodes use to authenticate each other", keygen_command },
+    { "cert", "create a certificate authority, and issue or show certificates", cert_command },
     { "version", "print the versions of the program and its libraries", version_command },
     { "help", "list the commands, or the flags of one command", help_command },
 };
@@ -41,7 +41,7 @@ static int unknown_command(const char *name)
     const char *names[NAMES_MAX], *meant = client_command_meant(name);
     size_t n = 0;
     if (meant != NULL)
-        return usage_error("there is no command \"%s\"; it is: holdfast %s", name, meant);
+        return usage_error("there is no command \"%s\"; use: holdfast %s", name, meant);
     for (; n < COMMANDS; n++)
         names[n] = commands[n].name;
     for (const struct client_command *c = client_commands; c->name != NULL && n < NAMES_MAX; c++)
@@ -85,7 +85,7 @@ static int help_command(int argc, char **argv)
     puts("\nrequests to a cluster:");
     for (const struct client_command *c = client_commands; c->name != NULL; c++)
         printf("  %-11s %s\n", c->name, c->summary);
-    puts("\nTry: holdfast demo          a cluster on this machine, with lines to try\n"
+    puts("\nTry: holdfast demo          a cluster on this machine, with commands to try\n"
          "     holdfast server        a cluster of one node on localhost:8001\n"
          "     holdfast help COMMAND  the flags of one command\n"
          "Manual pages: holdfast(1), holdfast-server(8), holdfast-api(7), holdfast.conf(5)");
@@ -110,8 +110,8 @@ static const char *take_mode(int *argc, char **argv)
     return NULL;
 }
 
-/* `holdfast --endpoints=db1 get a`: the command moves before its flags.  Their values, which may
- * stand apart, are no names of commands. */
+/* `holdfast --endpoints=db1 get a`: the command moves before its flags.  A flag's value may be a
+ * separate argument, and is not a command name. */
 static int run_behind_flags(int argc, char **argv)
 {
     char *unknown = NULL;
@@ -129,7 +129,7 @@ static int run_behind_flags(int argc, char **argv)
     if (unknown != NULL)
         return unknown_command(unknown);
     return usage_error(
-        "say which command: holdfast server, holdfast demo, ...; see: holdfast help");
+        "a command is required: holdfast server, holdfast demo, ...; see: holdfast help");
 }
 
 /* `holdfast -mode=server -id=node1 ...`: the mode names the command. */
@@ -144,7 +144,7 @@ static int run_mode(int argc, char **argv)
               : strcmp(mode, "demo") == 0   ? demo
                                             : NULL;
     if (argv[0] == NULL)
-        return usage_error("there is no mode \"%s\": it is server, client or demo", mode);
+        return usage_error("there is no mode \"%s\": use server, client or demo", mode);
     return run(argc, argv);
 }
 
@@ -162,7 +162,7 @@ static int run_any(int argc, char **argv)
 
 int main(int argc, char **argv)
 {
-    /* A peer or reader that goes away shows as EPIPE where it is written to. */
+    /* Writing to a closed peer or pipe fails with EPIPE. */
     signal(SIGPIPE, SIG_IGN);
     mapped_files_watch();
     if (argc < 2) {

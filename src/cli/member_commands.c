@@ -1,5 +1,4 @@
-/* member_commands.c - holdfast member and holdfast leader: who belongs to the cluster, who leads
- * it. */
+/* member_commands.c - holdfast member and holdfast leader: membership and leadership. */
 #include "session.h"
 
 #include <cjson/cJSON.h>
@@ -7,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The role says also what is to become of the member. */
+/* The role also shows any pending change to the member. */
 static void explain_role(cJSON *member)
 {
     char role[TABLE_CELL_MAX], replaces[TABLE_CELL_MAX], text[80];
@@ -81,8 +80,8 @@ static bool is_address(const char *text)
     return strchr(text, ':') != NULL;
 }
 
-/* The command that starts a new member.  Where clients need TLS or a token, the node needs the other
- * members' settings, or it would serve all data to everybody. */
+/* The command that starts a new member.  Where clients need TLS or a token, the node needs the
+ * other members' settings, or it would serve all data to everybody. */
 static void write_start(struct session *session, const struct client_flags *flags,
                         const char *raft_addr, char *out, size_t size)
 {
@@ -96,7 +95,8 @@ static void write_start(struct session *session, const struct client_flags *flag
     snprintf(out, size,
              "  holdfast server --id=NAME --raft-addr=%.270s --http-addr=HOST:PORT --join=%.270s%s",
              raft_addr, join,
-             guarded ? " --config=FILE\nwhere FILE has the other members' keys, certificates and auth" : "");
+             guarded ? " --config=FILE\nwhere FILE has the other members' keys, "
+                       "certificates and auth" : "");
     holdfast_result_free(info);
 }
 
@@ -106,7 +106,8 @@ static int add(struct session *session, const struct client_flags *flags, const 
     char *body = body_of("raft_addr", raft_addr, flags->learner);
     write_start(session, flags, raft_addr, start, sizeof start);
     snprintf(done, sizeof done,
-             "A member is expected at %.270s; start it within ten minutes, with an empty --data-dir:\n%s",
+             "A member is expected at %.270s; start it within ten minutes, with an empty "
+             "--data-dir:\n%s",
              raft_addr, start);
     int status = request(session, flags, "POST", "/cluster/members", body, done);
     free(body);
@@ -122,11 +123,11 @@ static int replace(struct session *session, const struct client_flags *flags, co
     if (is_address(new)) {
         write_start(session, flags, new, start, sizeof start);
         snprintf(done, sizeof done,
-                 "%.270s leaves when the member at %.270s has caught up; start that with an empty "
+                 "%.270s leaves when the member at %.270s has caught up; start it with an empty "
                  "--data-dir:\n%s",
                  old, new, start);
     } else {
-        snprintf(done, sizeof done, "%.270s has taken the place of %.270s", new, old);
+        snprintf(done, sizeof done, "%.270s has replaced %.270s", new, old);
     }
     int status = request(session, flags, "POST", path, body, done);
     free(body);
@@ -165,8 +166,8 @@ int client_leader(struct session *session, const struct client_flags *flags, int
         return usage_error("leader takes: transfer [MEMBER]");
     char *body = argc == 2 ? body_of("to", argv[1], false) : NULL;
     int status = request(session, flags, "POST", "/cluster/leader", body,
-                         argc == 2 ? "the leadership was handed over to it"
-                                   : "the leadership was handed over");
+                         argc == 2 ? "leadership was transferred to that member"
+                                   : "leadership was transferred");
     free(body);
     return status;
 }

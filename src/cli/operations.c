@@ -1,4 +1,4 @@
-/* operations.c - operations from arguments, from lines, or as JSON; and what became of them. */
+/* operations.c - operations from arguments, from lines, or as JSON; and their results. */
 #include "operations.h"
 
 #include <errno.h>
@@ -52,7 +52,8 @@ int operation_read(int n, char **words, const char *where, bool percent, struct 
             op->value = holdfast_text(words[2]);
         return kinds[i].words;
     }
-    usage_error("there is no operation \"%.100s\" %s: it is set, get, delete, delete-prefix, add or list", words[0], where);
+    usage_error("there is no operation \"%.100s\" %s: use set, get, delete, delete-prefix, add or "
+                "list", words[0], where);
     return 0;
 }
 
@@ -147,7 +148,7 @@ static bool ask_lines(struct session *session, const struct operations *operatio
         char *line = session->next_line(session, prompt);
         if (line == NULL || strcmp(line, "cancel") == 0) {
             free(line);
-            usage_error("the %s is dropped; nothing was sent", operations->name);
+            usage_error("the %s was discarded; nothing was sent", operations->name);
             return false;
         }
         if (strcmp(line, "end") == 0) {
@@ -161,7 +162,7 @@ static bool ask_lines(struct session *session, const struct operations *operatio
         }
         *texts = longer;
         longer[(*n_texts)++] = line;
-        /* In front of a terminal a slip costs a line, not all of them. */
+        /* On a terminal a typo discards only that line. */
         if (!add_line(operations, line) && !session->interactive)
             return false;
     }
@@ -194,7 +195,8 @@ static int run_text(struct session *session, const struct client_flags *flags, c
     if (text[strspn(text, " \t\r\n")] == '{')
         status = operations->send_json(session, flags, holdfast_bytes(text, size));
     else if (strlen(text) != size)
-        status = usage_error("%s holds a NUL byte; send such values as JSON with \"value_b64\"", name);
+        status = usage_error("%s contains a NUL byte; send such values as JSON with \"value_b64\"",
+                             name);
     else if (add_lines(operations, text))
         status = operations->send(session, flags, operations->arg);
     free(text);

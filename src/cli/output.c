@@ -45,7 +45,7 @@ enum command_status client_status_of(const struct holdfast_result *result)
     switch (result->error) {
     case HOLDFAST_NOT_FOUND:
     case HOLDFAST_CONDITION_FAILED:
-    case HOLDFAST_CONFLICT: /* the same again would end the same way */
+    case HOLDFAST_CONFLICT: /* a retry would fail the same way */
         return COMMAND_NOT_FOUND;
     case HOLDFAST_BAD_ARGUMENT:
     case HOLDFAST_BAD_REQUEST:
@@ -58,33 +58,35 @@ enum command_status client_status_of(const struct holdfast_result *result)
 
 #define BY_PASSWORD "; with a password from etcdctl, see /v3/auth/authenticate in holdfast(1)"
 
-/* The node's hints are for people with curl; here some have words of their own. */
+/* The node's hints assume curl; some are replaced with CLI equivalents. */
 static const char *hint_for(const struct session *session, const struct holdfast_result *result)
 {
     if (result->error == HOLDFAST_UNAUTHENTICATED && session->connect.token == NULL)
-        return "give a token with --token-file or HOLDFAST_TOKEN; an administrator makes one with: "
-               "holdfast token create NAME --role=ROLE > NAME.token" BY_PASSWORD;
+        return "give a token with --token-file or HOLDFAST_TOKEN; an administrator "
+               "can create one with: holdfast token create NAME --role=ROLE > "
+               "NAME.token" BY_PASSWORD;
     if (result->error == HOLDFAST_UNAUTHENTICATED)
-        return "it may have expired, or been deleted; an administrator makes another with: holdfast "
-               "token create NAME --role=ROLE > NAME.token" BY_PASSWORD;
+        return "it may have expired, or been deleted; an administrator can create "
+               "another with: holdfast token create NAME --role=ROLE > NAME.token" BY_PASSWORD;
     if (result->error == HOLDFAST_FORBIDDEN)
-        return "holdfast whoami shows what you may do; an administrator allows more with: holdfast "
-               "role set";
+        return "holdfast whoami shows your permissions; an administrator can grant more with: "
+               "holdfast role set";
     if (result->error == HOLDFAST_NOT_FOUND && strcmp(result->code, "key_not_found") == 0)
         return "holdfast list shows the existing keys";
     if (strcmp(result->code, "no_such_role") == 0)
-        return "holdfast role list shows the roles; make one with: holdfast role set ROLE read:PREFIX";
+        return "holdfast role list shows the roles; create one with: holdfast role set ROLE "
+               "read:PREFIX";
     if (strcmp(result->code, "no_such_token") == 0)
         return "holdfast token list shows the tokens";
     if (strcmp(result->code, "token_exists") == 0)
-        return "take another name, or delete the old one first: holdfast token delete NAME";
+        return "choose another name, or delete the old one first: holdfast token delete NAME";
     if (strcmp(result->code, "no_such_member") == 0)
         return "holdfast member list shows the members";
     if (result->error == HOLDFAST_CONDITION_FAILED)
         return "read the key again, and write with its current revision";
     if (result->outcome == HOLDFAST_UNKNOWN && result->http_status == 0)
         return "the write may have been applied: get the key before you write again, from another "
-               "node (--endpoints) if this one stays silent";
+               "node (--endpoints) if this one does not respond";
     if (result->outcome == HOLDFAST_UNKNOWN)
         return "the write may have been applied: get the key before you write again";
     if (result->hint[0] != '\0')
@@ -96,7 +98,7 @@ static const char *hint_for(const struct session *session, const struct holdfast
     return "";
 }
 
-/* In the shape that nodes use, for what the library itself found. */
+/* Formats the library's own errors like those of a node. */
 static void print_own_error(const struct holdfast_result *result, const char *hint)
 {
     struct json json;
@@ -309,7 +311,7 @@ bool client_key(char *text, bool percent, struct holdfast_bytes *key)
     if (percent && strchr(text, '%') != NULL &&
         !percent_decode(slice_of(text, size), false, (unsigned char *)text, &size)) {
         usage_error(
-            "with --percent a %% in a key is followed by two hexadecimal digits; %%25 is the "
+            "with --percent a %% in a key must be followed by two hexadecimal digits; %%25 is the "
             "percent sign itself");
         return false;
     }
@@ -319,7 +321,7 @@ bool client_key(char *text, bool percent, struct holdfast_bytes *key)
 
 char *client_read_all(FILE *file, const char *name, size_t max, size_t *size)
 {
-    char *data = memory_new(max + 2); /* a byte more shows what is too large */
+    char *data = memory_new(max + 2); /* one extra byte detects oversized input */
     *size = fread(data, 1, max + 1, file);
     if (ferror(file))
         usage_error("%s cannot be read: %s", name, strerror(errno));

@@ -93,7 +93,7 @@ static void on_action(struct playground *playground, struct http_request *reques
 
 /* ---- requests */
 
-/* No other web page may send requests through the browser, nor a name that was made to lead here. */
+/* Rejects cross-origin requests and DNS rebinding. */
 static bool is_own_page(const struct playground *playground, const struct http_request *request)
 {
     const char *authority = playground->url + strlen("http://");
@@ -119,7 +119,8 @@ static void on_request(void *arg, struct http_request *request)
     struct playground *playground = arg;
     struct slice path = http_request_path(request);
     if (!is_own_page(playground, request)) {
-        reply_text(request, playground, 403, "this page is for the browser on this machine\n");
+        reply_text(request, playground, 403, "this page is only available to a browser on this "
+                                             "machine\n");
         return;
     }
     if (http_request_method(request) == HTTP_POST) {
@@ -146,7 +147,7 @@ static size_t error_body(void *arg, int status, const char *code, const char *me
     return n < 0 ? 0 : (size_t)n < size ? (size_t)n : size - 1;
 }
 
-/* ---- birth and death */
+/* ---- setup and teardown */
 
 struct playground *playground_new(struct event_base *base, struct demo *demo)
 {
@@ -166,7 +167,7 @@ struct playground *playground_new(struct event_base *base, struct demo *demo)
                               &playground->server, message);
     }
     if (err != OK) {
-        fprintf(stderr, "holdfast: demo: there will be no web page: %s\n", message);
+        fprintf(stderr, "holdfast: demo: cannot serve the web page: %s\n", message);
         free(playground);
         return NULL;
     }

@@ -8,7 +8,7 @@
 struct event_base;
 struct playground;
 
-/* Listens on localhost, at port 8000 if that is free.  NULL: it cannot, and says why. */
+/* Listens on localhost, at port 8000 if that is free.  Returns NULL after an error message. */
 struct playground *playground_new(struct event_base *base, struct demo *demo);
 const char *playground_url(const struct playground *playground);
 void playground_free(struct playground *playground); /* NULL is fine */

@@ -15,7 +15,8 @@ static void print_answer(const char *address, const cJSON *answer)
 {
     const struct {
         const char *member, *what;
-    } lists[] = { { "changed", " changed " }, { "files", " read " }, { "needs_restart", " needs a restart: " } };
+    } lists[] = { { "changed", " changed " }, { "files", " read " }, { "needs_restart",
+        " needs a restart: " } };
     const char *refused = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(answer, "refused"));
     const char *separator = "";
     printf("%s:", address);

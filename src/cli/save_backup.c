@@ -1,7 +1,7 @@
 /* save_backup.c - holdfast backup: a copy of all data, from any node, into a file.
  *
- * The file appears under its name only when it is whole, checked and flushed; beside it then stands
- * its SHA-256. */
+ * The file appears under its name only when it is complete, verified and flushed.  Its SHA-256 goes
+ * into a second file. */
 #include "session.h"
 
 #include <holdfast/clock.h>
@@ -56,7 +56,7 @@ static void show(struct target *target, bool last)
 static bool on_begin(void *arg, const struct holdfast_snapshot *snapshot)
 {
     struct target *target = arg;
-    if (target->written > 0) { /* the node before has broken off */
+    if (target->written > 0) { /* the previous node's transfer failed */
         target->cut = target->file == NULL;
         if (!target->cut && (ftruncate(target->fd, 0) != 0 || lseek(target->fd, 0, SEEK_SET) != 0))
             target->code = errno;
@@ -105,13 +105,13 @@ static int open_target(struct target *target, const char *file, bool force)
     if (strcmp(file, "-") == 0)
         return isatty(STDOUT_FILENO)
                    ? usage_error(
-                         "a backup is not for a terminal: name a file, or redirect the output")
+                         "cannot write a backup to a terminal: name a file, or redirect the output")
                    : COMMAND_OK;
     if (strpbrk(file, "\n\\") != NULL || strlen(file) > SUMS_PATH_MAX - 32)
         return usage_error(
-            "the name of the file is too long, or holds a backslash or a line break");
+            "the file name is too long, or contains a backslash or a line break");
     if (!force && lstat(file, &found) == 0)
-        return usage_error("%s is there already; name another file, or say --force to replace it",
+        return usage_error("%s already exists; name another file, or use --force to replace it",
                            file);
     target->file = file;
     snprintf(target->part, sizeof target->part, "%s.part", file);
@@ -119,7 +119,7 @@ static int open_target(struct target *target, const char *file, bool force)
     return target->fd >= 0 ? COMMAND_OK : refuse_file("write", target->part, errno);
 }
 
-/* Flushed and under its name, with the sum beside it. */
+/* Flushes the file, gives it its final name, and writes the checksum file. */
 static int settle(struct target *target, const char *sha256)
 {
     char old[SUMS_PATH_MAX + 16];
@@ -138,12 +138,13 @@ static int settle(struct target *target, const char *sha256)
 
 static int check(const struct target *target)
 {
-    const char *name = target->file != NULL ? target->file : "what was written";
+    const char *name = target->file != NULL ? target->file : "the output";
     if (target->written == target->snapshot.size &&
         sums_xxh3(target->sums) == target->snapshot.checksum)
         return COMMAND_OK;
     fprintf(stderr,
-            "holdfast: the copy was damaged on its way from %s: %s is no backup; try again\n",
+            "holdfast: the copy was damaged in transit from %s: %s is not a valid backup; try "
+            "again\n",
             target->node, name);
     return COMMAND_NO_CLUSTER;
 }
@@ -199,7 +200,7 @@ static int fetch(struct session *session, const struct client_flags *flags, stru
         return client_fail(session, flags, result);
     holdfast_result_free(result);
     if (target->cut) {
-        fputs("holdfast: the node broke off, and what was written to standard output is no backup; "
+        fputs("holdfast: the transfer was interrupted, so the output is not a valid backup; "
               "try again\n",
               stderr);
         return COMMAND_NO_CLUSTER;

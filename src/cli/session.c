@@ -16,7 +16,7 @@ const struct client_command *client_command_find(const struct client_command *co
 const char *client_command_meant(const char *word)
 {
     static const char *const words[][2] = {
-        { "watch", "list PREFIX --min-revision=N, which waits until revision N is there" },
+        { "watch", "list PREFIX --min-revision=N, which waits for revision N" },
         { "del", "delete" },
         { "rm", "delete" },
         { "remove", "delete" },
@@ -34,7 +34,7 @@ const char *client_command_meant(const char *word)
         { "tokens", "token list" },
         { "login", "whoami" },
         { "user", "token create NAME --role=ROLE" },
-        { "auth", "token, and role; the nodes ask for tokens with --auth" },
+        { "auth", "token, and role; the nodes require tokens with --auth" },
         { "snapshot", "backup FILE" },
         { "start", "server" },
         { "run", "server" },

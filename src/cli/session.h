@@ -12,7 +12,7 @@ struct condition {
     uint64_t revision;
 };
 
-/* What the flags of `holdfast bench` say; 0: not given. */
+/* The flags of `holdfast bench`; 0: not given. */
 struct bench_plan {
     size_t kind; /* enum bench_kind */
     uint64_t clients;
@@ -31,12 +31,12 @@ struct lock_wait {
 
 struct client_flags {
     const char *idempotency_key;
-    /* how to reach the cluster; in the shell these stand before the first command */
+    /* how to reach the cluster; in the shell these are given at startup */
     struct connect connect;
     /* any command */
     bool json, output_given;
     uint64_t timeout_ms; /* 0: the library's */
-    /* one or the other command */
+    /* command-specific */
     size_t consistency; /* enum holdfast_consistency */
     uint64_t max_stale_ms, min_revision;
     struct condition condition;
@@ -46,7 +46,7 @@ struct client_flags {
     char *prefix, *start, *end;
     uint64_t limit; /* 0: all */
     const char *file;
-    const char *role; /* of a token; several by commas */
+    const char *role; /* of a token; comma-separated */
     uint64_t ttl_ms;
     uint64_t key_ttl_ms; /* of a put, as is the next */
     const char *lease;
@@ -84,7 +84,7 @@ struct client_command;
 
 struct session {
     struct holdfast *db;
-    const struct client_command *commands; /* for the shell; ends with one without a name */
+    const struct client_command *commands; /* for the shell; a nameless entry ends it */
     struct connect connect;                /* how `db` was opened */
     struct client_flags base;              /* what each command of the shell begins with */
     bool in_shell, interactive;
@@ -103,7 +103,7 @@ struct client_command {
 /* NULL if there is no such command. */
 const struct client_command *client_command_find(const struct client_command *commands,
                                                  const char *name);
-/* What a word means that other stores use as a command: "delete" for "rm"; NULL: nothing. */
+/* Our equivalent of another store's command, such as "delete" for "rm"; or NULL. */
 const char *client_command_meant(const char *word);
 /* Runs a command in a session of its own, or in that of the shell; argv[0] is its name. */
 int client_command_run(struct session *session, const struct client_command *command, int argc,
@@ -138,13 +138,13 @@ int client_shell(struct session *session, const struct client_flags *flags, int 
 
 struct holdfast_call client_call(const struct client_flags *flags);
 
-/* It is a matter of identity, permission or TLS: other nodes would say the same. */
+/* An authentication, permission or TLS error: other nodes would return the same. */
 bool client_is_refused(const struct holdfast_result *result);
 /* The exit status that belongs to a result. */
 enum command_status client_status_of(const struct holdfast_result *result);
 
-/* Says on standard error what went wrong, in JSON output also on standard output; notes where
- * the session stands; frees the result.  Returns its exit status. */
+/* Prints the error to standard error (with JSON output, also to standard output), updates the
+ * session, and frees the result.  Returns the exit status. */
 int client_fail(struct session *session, const struct client_flags *flags,
                 struct holdfast_result *result);
 /* The same with a hint of the caller's. */
@@ -153,20 +153,20 @@ int client_fail_with(struct session *session, const struct client_flags *flags,
 void client_note(struct session *session, const struct holdfast_result *result);
 typedef void client_print_fn(const struct client_flags *flags,
                              const struct holdfast_result *result);
-/* Prints a success: the answer as it came with --output=json, else by `print`, if any; a failure
+/* Prints a success: the raw response with --output=json, else by `print`, if any; a failure
  * goes to client_fail.  Frees the result.  Returns the exit status. */
 int client_show(struct session *session, const struct client_flags *flags,
                 struct holdfast_result *result, client_print_fn *print);
 
-/* The answer as it came, and a newline. */
+/* Prints the raw response and a newline. */
 void client_print_json(const struct holdfast_result *result);
-/* Text for people: control characters and what is no UTF-8 as \n, \t, \x1b; or all of it
+/* Readable text: control characters and invalid UTF-8 as \n, \t, \x1b; or all of it
  * percent-encoded. */
 void client_print_bytes(struct holdfast_bytes bytes, bool percent);
 /* The bytes of an argument, decoded in place if they are percent-encoded.  False if they are
  * not valid, after an error message. */
 bool client_key(char *text, bool percent, struct holdfast_bytes *key);
-/* All of a file, malloced and NUL-terminated; NULL after saying why not. */
+/* A whole file, malloced and NUL-terminated; NULL after an error message. */
 char *client_read_all(FILE *file, const char *name, size_t max, size_t *size);
 
 enum { TABLE_COLUMNS_MAX = 16, TABLE_CELL_MAX = 300 };
@@ -180,8 +180,8 @@ void table_print(const struct table *table); /* the first row is the heading */
 void table_free(struct table *table);
 
 struct cJSON;
-/* A member of a JSON object as text: "" if it is absent or null, the items of an array by commas,
- * what ends in _ms as a time span. */
+/* A member of a JSON object as text: "" if it is absent or null, arrays comma-separated, members
+ * ending in _ms as durations. */
 void client_cell(const struct cJSON *object, const char *name, char out[TABLE_CELL_MAX]);
 /* A table of JSON objects: `columns` headings, and the names of the members below them. */
 void client_print_rows(const struct cJSON *rows, size_t columns, const char *const *headings,

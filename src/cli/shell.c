@@ -21,8 +21,8 @@ static struct holdfast_result *completion_keys;
 
 /* ---- history */
 
-/* The file's name in `path`; false if there is none to use.  It may hold values, so it is the
- * user's alone. */
+/* The file's name in `path`; false if there is none to use.  It may hold values, so only the user
+ * can read it. */
 static bool history_path(char *path, size_t size)
 {
     const char *home = getenv("HOME");
@@ -118,7 +118,7 @@ static char **complete(const char *text, int start, int end)
 
 /* ---- lines */
 
-/* While a line is typed, Ctrl-C is a key like others, which clears it; it interrupts commands only.
+/* At the prompt Ctrl-C just clears the line; it interrupts only running commands.
  */
 static char *terminal_line(struct session *session, const char *prompt)
 {
@@ -172,7 +172,7 @@ static void print_help(struct session *session, char *name)
     }
     puts("  help     this list; help COMMAND shows its flags\n"
          "  quit     end the session\n\n"
-         "Quote what holds spaces: put greeting \"hello world\".");
+         "Quote arguments that contain spaces: put greeting \"hello world\".");
 }
 
 /* False: the session ends. */
@@ -198,7 +198,7 @@ static bool run_line(struct session *session, char *line, int *status)
     const struct client_command *command = find(session, words[0]);
     const char *meant = command == NULL ? client_command_meant(words[0]) : NULL;
     if (meant != NULL)
-        *status = usage_error("there is no command \"%.100s\" here; it is: %s", words[0], meant);
+        *status = usage_error("there is no command \"%.100s\" here; use: %s", words[0], meant);
     else if (command == NULL)
         *status = usage_error("there is no command \"%.100s\" here; see: help", words[0]);
     else
@@ -265,6 +265,6 @@ int client_shell(struct session *session, const struct client_flags *flags, int 
         putchar('\n');
     holdfast_result_free(completion_keys);
     completion_keys = NULL;
-    /* A script fails if a line of it did; people have seen what failed. */
+    /* A script fails if any line failed; an interactive user has already seen the errors. */
     return session->interactive ? COMMAND_OK : first_failure;
 }

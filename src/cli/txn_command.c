@@ -2,7 +2,8 @@
  *
  *     if lock absent a revision = 58 then set lock me else get lock
  *
- * The words are the same as arguments and in lines, which may end anywhere between comparisons and operations. */
+ * The words are the same as arguments and in lines, which may end anywhere between comparisons and
+ * operations. */
 #include "operations.h"
 
 #include <holdfast/blob.h>
@@ -51,8 +52,9 @@ static bool read_aspect(const char *word, enum holdfast_aspect *out)
 
 static int refuse_comparison(const char *key)
 {
-    usage_error("what about the key \"%.100s\"?  Write \"KEY exists\", \"KEY absent\", or \"KEY revision = 58\" with value, "
-                "revision, create_revision or version, and one of = != lt lte gt gte", key);
+    usage_error("invalid comparison for the key \"%.100s\"; write \"KEY exists\", \"KEY absent\", "
+                "or \"KEY revision = 58\" with value, revision, create_revision or version, and "
+                "one of = != lt lte gt gte", key);
     return 0;
 }
 
@@ -60,7 +62,7 @@ static int refuse_comparison(const char *key)
 static int read_comparison(int n, char **words, bool percent, struct holdfast_comparison *out)
 {
     enum holdfast_aspect aspect;
-    /* People say so, and all must hold anyway.  It may also be a key. */
+    /* Natural to write, but redundant: all must hold.  It may also be a key. */
     if (strcmp(words[0], "and") == 0 && n > 1 && !read_aspect(words[1], &aspect)) {
         int rest = read_comparison(n - 1, words + 1, percent, out);
         return rest > 0 ? rest + 1 : 0;
@@ -79,7 +81,8 @@ static int read_comparison(int n, char **words, bool percent, struct holdfast_co
     if (out->aspect > HOLDFAST_HAS_VALUE) {
         struct slice text = slice_text(words[each + 3]);
         if (!slice_number(text, &out->number)) {
-            usage_error("\"%.100s\" is not a number to compare a %s with", words[each + 3], words[each + 1]);
+            usage_error("\"%.100s\" is not a number and cannot be compared with a %s",
+                        words[each + 3], words[each + 1]);
             return 0;
         }
         out->value = holdfast_bytes(NULL, 0);
@@ -89,7 +92,7 @@ static int read_comparison(int n, char **words, bool percent, struct holdfast_co
 
 /* ---- words */
 
-/* A section's name may stand before any comparison or operation; they come in order. */
+/* A section's name may precede any comparison or operation; they come in order. */
 static bool take_section(struct txn *txn, const char *word)
 {
     for (enum section section = IF; section < SECTIONS; section++) {
@@ -158,7 +161,8 @@ static int send_txn(struct session *session, const struct client_flags *flags, v
     struct holdfast_call call = client_call(flags);
     struct holdfast_txn request = HOLDFAST_TXN_INIT;
     if (txn->section == NONE)
-        return usage_error("the transaction is empty; write it like: holdfast txn if lock absent then set lock me");
+        return usage_error("the transaction is empty; write it like: holdfast txn if lock absent "
+                           "then set lock me");
     request.comparisons = txn->comparisons;
     request.n_comparisons = txn->n[IF];
     request.then_ops = txn->ops;
@@ -181,7 +185,8 @@ int client_txn(struct session *session, const struct client_flags *flags, int ar
         return usage_error("out of memory");
     txn->percent = flags->percent;
     struct operations operations = { .name = "txn",
-                                     .syntax = "if KEY absent, then set KEY VALUE, else get KEY, in one or more lines",
+                                     .syntax = "if KEY absent, then set KEY VALUE, else get KEY, "
+                                               "in one or more lines",
                                      .add = add, .send = send_txn, .send_json = send_json, .arg = txn };
     int status = operations_run(session, flags, &operations, argc, argv);
     free(txn);

@@ -1,4 +1,5 @@
-/* watch_command.c - `holdfast watch`: changes as they happen, in columns for people, as lines of JSON for programs. */
+/* watch_command.c - `holdfast watch`: changes as they happen, in columns for people, as lines of
+ * JSON for programs. */
 #include "session.h"
 
 #include <inttypes.h>
@@ -8,7 +9,7 @@
 
 struct printing {
     bool json, percent, previous;
-    bool connected; /* something has come */
+    bool connected; /* something was received */
 };
 
 static void print_event(const struct printing *printing, const struct holdfast_event *event)
@@ -36,7 +37,7 @@ static bool on_change(void *arg, const struct holdfast_change *change)
         printf("%.*s\n", (int)change->json.size, (const char *)change->json.data);
     for (size_t i = 0; i < change->n_events && !printing->json; i++)
         print_event(printing, &change->events[i]);
-    return fflush(stdout) == 0; /* a reader that has gone wants no more */
+    return fflush(stdout) == 0; /* stop if the reader has gone */
 }
 
 /* The nodes may come back. */
@@ -79,7 +80,8 @@ int client_watch(struct session *session, const struct client_flags *flags, int 
     watch.changed = on_change;
     watch.arg = &printing;
     if (flags->initial && flags->from_revision > 0)
-        return usage_error("--initial begins with the keys that there are now, --from-revision in the past: give one of them");
+        return usage_error("--initial starts from the current keys and --from-revision from a "
+                           "past revision: use only one");
     if (flags->exact && argc == 0)
         return usage_error("--exact needs a key");
     if (argc == 1 && !client_key(argv[0], flags->percent, flags->exact ? &watch.key : &watch.prefix))

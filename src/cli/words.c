@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-/* Copies the rest of a quoted part; returns what is behind the closing quote, NULL if none. */
+/* Copies the rest of a quoted part; returns the position after the closing quote, NULL if none. */
 static const char *copy_quoted(const char *in, char **out)
 {
     char quote = *in++;
@@ -30,7 +30,7 @@ static const char *copy_quoted(const char *in, char **out)
         case '\\':
             *(*out)++ = *in;
             break;
-        default: /* no escape of ours: keep both */
+        default: /* unknown escape: keep both */
             *(*out)++ = '\\';
             *(*out)++ = *in;
         }

@@ -1,5 +1,5 @@
-/* answer.c - what nodes answer, from JSON into results.  Nothing in an answer is trusted: each
- * member is looked at for its type, and what is missing makes a BROKEN_ANSWER. */
+/* answer.c - parses JSON responses into results.  Nothing in an answer is trusted: each member's
+ * type is checked, and a missing member is a BROKEN_ANSWER. */
 #include "internal.h"
 
 #include <holdfast/base64.h>
@@ -56,7 +56,7 @@ static const char *read_text(struct result *result, const cJSON *json, const cha
     return result_text(result, cJSON_GetStringValue(item));
 }
 
-/* `name` as text or `name`_b64; false if neither is there in order. */
+/* `name` as text or `name`_b64; false if neither is present and valid. */
 static bool read_bytes(struct result *result, const cJSON *json, const char *name,
                        struct holdfast_bytes *out)
 {
@@ -154,7 +154,7 @@ bool answer_error(struct result *result, const struct cJSON *json, bool *retryab
     r->code = result_text(result, code);
     r->hint = read_text(result, error, "hint");
     *retryable = read_bool(error, "retryable");
-    /* A failed condition tells what it found. */
+    /* A failed condition reports what it found. */
     uint64_t failed_op;
     if (!read_number(error, "revision", &r->revision))
         read_number(json, "revision", &r->revision);
@@ -329,7 +329,7 @@ bool answer_events(struct result *result, const struct cJSON *json, struct holdf
     {
         struct holdfast_event *event = &events[change->n_events++];
         const char *type = cJSON_GetStringValue(member(item, "type"));
-        event->kv.revision = change->revision; /* unless it says another */
+        event->kv.revision = change->revision; /* unless the response overrides it */
         if (type == NULL || !read_kv(result, item, &event->kv))
             return false;
         event->deleted = strcmp(type, "delete") == 0;

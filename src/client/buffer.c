@@ -1,4 +1,4 @@
-/* buffer.c - bytes that grow, and the encodings that requests are written in: percent, JSON
+/* buffer.c - a growable buffer, and the encodings that requests are written in: percent, JSON
  * strings, base64. */
 #include "internal.h"
 
@@ -86,7 +86,7 @@ void buffer_percent(struct buffer *buffer, struct holdfast_bytes bytes, bool kee
 
 /* ---- JSON */
 
-/* True for valid UTF-8 without NUL: what a JSON string carries unharmed. */
+/* True for valid UTF-8 without NUL: what a JSON string carries unchanged. */
 static bool is_text(struct holdfast_bytes bytes)
 {
     return bytes.size == 0 ||

@@ -1,8 +1,8 @@
-/* call.c - a request's way from node to node until it has an end.
+/* call.c - tries a request on node after node until it completes.
  *
- * The rule that everything here serves: a write that may have been applied is not sent again,
+ * The central rule: a write that may have been applied is not sent again,
  * unless it has an idempotency key.
- * A node that is suspended, or that has no leader, would keep other writes until the deadline.
+ * A node that is suspended, or that has no leader, would hold other writes until the deadline.
  * So a node that has not served lately is first asked whether it is ready, if there are others. */
 #include "internal.h"
 
@@ -24,13 +24,13 @@ struct call {
     unsigned rounds; /* finished ones */
     unsigned redirects;
     char next[HOLDFAST_URL_MAX]; /* where a redirect points; "" if nowhere */
-    uint32_t wait_ms;            /* what the node asked us to wait */
-    unsigned untrusted;          /* nodes of this round with which there is no TLS; waiting will not help */
+    uint32_t wait_ms;            /* delay requested by the node */
+    unsigned untrusted;          /* TLS failures this round; waiting will not help */
 };
 
 enum verdict { CALL_DONE, CALL_TRY_NEXT };
 
-/* After an exchange: what it taught us about the nodes.  `ready`: an answer other than 503 means
+/* Updates the node list after an exchange.  `ready`: an answer other than 503 means
  * that the node can serve. */
 static void learn_from(struct call *call, const char *node, const struct exchange *exchange,
                        bool ready)
@@ -72,7 +72,7 @@ static void say_unreached(struct call *call, const char *node, const struct exch
     }
 }
 
-/* No whole answer came. */
+/* No complete response arrived. */
 static enum verdict judge_failure(struct call *call, const char *node,
                                   const struct exchange *exchange)
 {
@@ -86,7 +86,8 @@ static enum verdict judge_failure(struct call *call, const char *node,
         say_unreached(call, node, exchange);
         return CALL_TRY_NEXT;
     case EXCHANGE_TOO_BIG:
-        result_error(result, HOLDFAST_TOO_LARGE, "the answer of %s is larger than %zu bytes", node,
+        result_error(result, HOLDFAST_TOO_LARGE, "the response from %s is larger than %zu bytes",
+                                                 node,
                      call->db->answer_max);
         return CALL_DONE;
     case EXCHANGE_NO_MEMORY:
@@ -97,7 +98,7 @@ static enum verdict judge_failure(struct call *call, const char *node,
         break;
     }
     if (exchange->sink_ended) {
-        result_error(result, HOLDFAST_BAD_ARGUMENT, "the caller took no more of the answer of %s",
+        result_error(result, HOLDFAST_BAD_ARGUMENT, "the caller aborted the response from %s",
                      node);
         return CALL_DONE;
     }
@@ -105,7 +106,7 @@ static enum verdict judge_failure(struct call *call, const char *node,
         result->failed = true;
     result_error(result, exchange->timed_out ? HOLDFAST_TIMEOUT : HOLDFAST_BROKEN_ANSWER,
                  exchange->timed_out ? "%s did not answer in time: %s"
-                                     : "the connection to %s broke before its answer: %s",
+                                     : "the connection to %s broke before it answered: %s",
                  node, exchange->error);
     bool stays = is_write || (call->request->is_stream && exchange->sink_begun);
     return stays || result->failed ? CALL_DONE : CALL_TRY_NEXT;
@@ -135,7 +136,7 @@ static enum verdict judge_error(struct call *call, const char *node, cJSON *json
     if (!answer_error(call->result, json, &retryable)) {
         if (!call->request->is_document)
             return judge_garbage(call, node, exchange->status);
-        /* Such as /health, which says 503 in words of its own. */
+        /* Such as /health, whose 503 has its own body format. */
         result_error(call->result, HOLDFAST_SERVER_ERROR, "%s answered %d", node, exchange->status);
     }
     if (call->request->is_document)
@@ -162,7 +163,7 @@ static enum verdict judge_answer(struct call *call, const char *node, struct exc
     r->revision = exchange->revision;
     if (exchange->status == 307 || exchange->status == 308) {
         r->outcome = HOLDFAST_NOT_APPLIED;
-        result_error(result, HOLDFAST_NO_LEADER, "%s points to %s, where no answer was found", node,
+        result_error(result, HOLDFAST_NO_LEADER, "%s redirects to %s, which gave no answer", node,
                      exchange->location[0] == '\0' ? "nowhere" : exchange->location);
         if (call->next[0] != '\0' && call->redirects++ >= REDIRECTS_MAX)
             call->next[0] = '\0';
@@ -194,16 +195,16 @@ static bool is_alone(struct call *call)
     return alone;
 }
 
-/* Whether a node that is not ready is sent the request all the same. */
+/* Whether to send the request even to a node that is not ready. */
 static bool takes_unready(const struct call *call, uint64_t now)
 {
     const struct request *request = call->request;
-    /* Without ?timeout= a node does not wait for a leader, but says at once what it knows. */
+    /* Without ?timeout= a node does not wait for a leader, but responds immediately. */
     return request->any_node || now >= call->last_resort_ms ||
            (!request->takes_timeout && call->rounds > 0);
 }
 
-/* Why a node was passed over, unless an answer has said more already. */
+/* Records why a node was skipped, unless an earlier response is more informative. */
 static void say_unready(struct call *call, const char *node, const struct exchange *exchange)
 {
     struct result *result = call->result;
@@ -215,7 +216,7 @@ static void say_unready(struct call *call, const char *node, const struct exchan
     r->outcome = HOLDFAST_NOT_APPLIED;
     if (exchange->end == EXCHANGE_ANSWERED) {
         r->http_status = exchange->status;
-        result_error(result, HOLDFAST_NO_LEADER, "%s knows no leader, or is stopping", node);
+        result_error(result, HOLDFAST_NO_LEADER, "%s has no leader, or is stopping", node);
     } else if (exchange->timed_out) {
         result_error(result, HOLDFAST_TIMEOUT, "%s did not answer in time: %s", node,
                      exchange->error);
@@ -264,7 +265,7 @@ static enum verdict try_node(struct call *call, const char *node, uint64_t now)
     struct request request = *call->request;
     request.key = call->key.key[0] != '\0' ? &call->key : NULL;
     bool waits = strncmp(request.target, "/locks/", 7) == 0;
-    /* One node that is silent must not cost a read, nor a connect, all of its time. */
+    /* One unresponsive node must not use up the whole timeout of a read or a connect. */
     if (!alone && (!request.is_write || (request.key != NULL && !waits)) && remaining / 2 > 300)
         timeout = remaining / 2;
     uint32_t connect = !alone && remaining / 4 > 200 ? remaining / 4 : remaining;
@@ -298,7 +299,7 @@ static uint32_t random_below(struct holdfast *db, uint32_t n)
     return (uint32_t)((x >> 32) * n >> 32);
 }
 
-/* Between rounds: doubles each time, half of it by chance.  False if the deadline comes first. */
+/* Exponential backoff between rounds, half of it jitter.  False if the deadline comes first. */
 static bool back_off(struct call *call)
 {
     uint32_t most = call->rounds < 5 ? (uint32_t)BACKOFF_MIN_MS << call->rounds : BACKOFF_MAX_MS;
@@ -333,7 +334,7 @@ static bool choose(struct call *call, char node[HOLDFAST_URL_MAX])
         memcpy(node, call->next, HOLDFAST_URL_MAX);
         return true;
     }
-    /* A node that is overloaded is not helped by our asking the others at once. */
+    /* Trying the other nodes immediately would not help an overloaded node. */
     if (call->wait_ms > 0 && !back_off(call))
         return false;
     for (;;) {
@@ -358,7 +359,7 @@ static bool is_ready(struct call *call, const char *node, uint64_t now)
     return known || is_alone(call) || check_node(call, node, now);
 }
 
-/* The last moments are not for sending a write again: a known end would become an unknown one. */
+/* Do not retry a write just before the deadline: a known outcome would become unknown. */
 static bool in_time(const struct call *call, uint64_t now)
 {
     bool again = call->result->public.attempts > 0 && call->request->is_write;
@@ -381,7 +382,7 @@ static void run(struct call *call)
             return;
     }
     if (call->result->public.attempts == 0)
-        result_error(call->result, HOLDFAST_TIMEOUT, "no time was left to ask a node");
+        result_error(call->result, HOLDFAST_TIMEOUT, "timed out before contacting a node");
 }
 
 /* ---- the members, so that a handle outlives its endpoints */
@@ -405,8 +406,8 @@ void learn_members(struct holdfast *db, struct result *info)
     pthread_mutex_unlock(&db->lock);
 }
 
-/* Asks for the members when it is time: from the second call on, so that a handle for one
- * call makes one request.  What goes wrong here does not matter. */
+/* Refreshes the member list when due, but not on the first call, so a single-use handle makes one
+ * request.  Errors are ignored. */
 static void ask_members(struct holdfast *db, struct connection *connection, uint64_t deadline_ms)
 {
     static const struct request request = { .method = "GET", .target = "/cluster/info" };
@@ -454,7 +455,7 @@ static bool call_init(struct call *call, const struct holdfast_call *asked,
     }
     if (!write_key_begin(db, call->request, asked->idempotency_key, timeout_ms, &call->key)) {
         result_error(call->result, HOLDFAST_BAD_ARGUMENT,
-                     "an idempotency key has 1 to 64 visible ASCII characters");
+                     "an idempotency key must be 1 to 64 visible ASCII characters");
         return false;
     }
     call->connection = connection_take(db);

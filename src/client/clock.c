@@ -1,4 +1,4 @@
-/* clock.c - the time by which requests end and nodes are tried again. */
+/* clock.c - the clock for deadlines and retries. */
 #include "internal.h"
 
 #include <time.h>
@@ -6,6 +6,6 @@
 uint64_t monotonic_ms(void)
 {
     struct timespec now;
-    clock_gettime(CLOCK_BOOTTIME, &now); /* leases also end while the machine is suspended */
+    clock_gettime(CLOCK_BOOTTIME, &now); /* leases also expire while the machine is suspended */
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }

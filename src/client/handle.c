@@ -1,4 +1,4 @@
-/* handle.c - opening and closing, and the connections that wait for the next call. */
+/* handle.c - opening and closing, and the pool of idle connections. */
 #include "internal.h"
 
 #include <stdio.h>
@@ -51,7 +51,7 @@ static enum holdfast_error take_credentials(struct holdfast *db, const struct ho
     }
     if (o->token != NULL && !trust_is_token(o->token)) {
         snprintf(why, HOLDFAST_MESSAGE_MAX,
-                 "the token has blanks or line breaks, or is longer than %d characters", TOKEN_MAX);
+                 "the token has spaces or line breaks, or is longer than %d characters", TOKEN_MAX);
         return HOLDFAST_BAD_ARGUMENT;
     }
     snprintf(db->token, sizeof(db->token), "%s", o->token != NULL ? o->token : "");
@@ -121,7 +121,7 @@ enum holdfast_error holdfast_set_token(struct holdfast *db, const char *token)
     if (token == NULL || token[0] == '\0' || !trust_is_token(token))
         return HOLDFAST_BAD_ARGUMENT;
     pthread_mutex_lock(&db->lock);
-    bool had = db->token[0] != '\0'; /* else the endpoints were not judged for it */
+    bool had = db->token[0] != '\0'; /* otherwise the endpoints were not checked for it */
     if (had) {
         memset(db->token, 0, sizeof(db->token));
         memcpy(db->token, token, strlen(token));

@@ -4,17 +4,18 @@
  * refuses the parameter.  So a copy whose answer was lost was never applied without its key.
  *
  * The library acknowledges its own keys with later writes, but only if every copy was answered: a
- * copy that is still on its way must find the key. */
+ * copy that is still in flight must find the key. */
 #include "internal.h"
 
 #include <stdio.h>
 #include <sys/random.h>
 
 enum {
-    /* A first copy asks for its call's time and this, since a short process never acknowledges. */
+    /* The first attempt asks for the call's timeout plus this margin, since a short-lived process
+     * never acknowledges. */
     WINDOW_SLACK_S = 5 * 60,
     WINDOW_FULL_S = 7 * 24 * 3600, /* the node's setting limits it */
-    UNSUPPORTED_MS = 2000,         /* without keys after an older member was met */
+    UNSUPPORTED_MS = 2000,         /* send no keys for this long after seeing an older member */
 };
 
 static bool begins(const char *text, const char *prefix)

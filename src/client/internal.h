@@ -11,22 +11,21 @@
 enum {
     DEFAULT_TIMEOUT_MS = 5000,
     DEFAULT_PORT = 8001,
-    CONNECTIONS_IDLE_MAX = 16, /* connections that wait for the next call */
-    CONNECTION_AGE_MAX_S = 20, /* an older idle one is not used: nodes close theirs later */
+    CONNECTIONS_IDLE_MAX = 16, /* pooled idle connections */
+    CONNECTION_AGE_MAX_S = 20, /* maximum idle time; shorter than the nodes' */
     AVOID_MS = 10 * 1000,      /* a failed or unready node is tried last for this long */
     READY_MS = 2000,           /* a node that served is not checked again for this long */
-    CHECK_MIN_MS = 250,        /* limits of the time that a node has to say that it is ready */
+    CHECK_MIN_MS = 250,        /* bounds on the readiness check's timeout */
     CHECK_MAX_MS = 1000,
-    HANDSHAKE_MS = 1500, /* the least time for TLS: one that is given up was work for nothing on
-                          * both sides */
+    HANDSHAKE_MS = 1500, /* minimum for TLS: an aborted handshake wastes work */
     BACKOFF_MIN_MS = 20,
     BACKOFF_MAX_MS = 400,
     REDIRECTS_MAX = 4,
-    NODE_TIMEOUT_MAX_MS = 60 * 1000, /* more than this a node does not grant */
+    NODE_TIMEOUT_MAX_MS = 60 * 1000, /* the maximum that a node allows */
     WRITE_AGAIN_MIN_MS = 50,         /* with less time left a write is not tried again */
-    LEARN_MS = 500,                  /* the most that asking for the members may take */
+    LEARN_MS = 500,                  /* timeout for fetching the members */
     LEARN_EVERY_MS = 30 * 1000,
-    SILENCE_MAX_S = 60, /* of an answer that takes its time */
+    SILENCE_MAX_S = 60, /* of a slow response */
     TOKEN_MAX = 1024,
     OWN_KEY_SIZE = 32,   /* of the idempotency keys that the library makes */
     DONE_MAX = 256,      /* keys that wait to be acknowledged; further ones expire */
@@ -34,8 +33,8 @@ enum {
     PROBE_MS = 500,  /* to find out whether a port speaks TLS */
 };
 
-/* ---- buffer.c: bytes that grow.  Sticky: after a failed allocation every append does nothing;
- * look at `failed` once, at the end. */
+/* ---- buffer.c: a growable buffer.  Errors are sticky: after a failed allocation every append does
+ * nothing; check `failed` once, at the end. */
 
 struct buffer {
     char *data; /* always followed by a NUL when not NULL */
@@ -71,8 +70,7 @@ const char *result_copy(struct result *result, const void *data, size_t size);
 const char *result_text(struct result *result, const char *text); /* NULL: "" */
 void result_error(struct result *result, enum holdfast_error error, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* For another attempt: what the result holds goes to `before`; it is as new, but for their
- * number. */
+/* Moves the contents to `before` and resets the result for a retry, except the attempt count. */
 void result_put_aside(struct result *result, struct result *before);
 /* Afterwards: prefers an earlier node's response to a failure to reach the next node. */
 void result_prefer_answer(struct result *result, struct result *before);
@@ -97,17 +95,17 @@ struct nodes {
     uint64_t preferred;            /* id of the node that answered last */
     char leader[HOLDFAST_URL_MAX]; /* "" if not known */
     bool only_endpoints;
-    bool secret; /* there is a token: plain HTTP is for this machine alone */
+    bool secret; /* there is a token: plain HTTP only to this machine */
 };
 
 /* Reads an entry of an endpoints list into `out`, in canonical form; what it leaves out comes
  * from `before` ("" or an earlier result).  False with a sentence in `why`. */
 bool url_parse(const char *text, size_t size, const char *before, char out[HOLDFAST_URL_MAX],
                char why[HOLDFAST_MESSAGE_MAX]);
-/* `tls`: the scheme may be left out for https.  The flags in *nodes are set before. */
+/* `tls`: the scheme may be left out for https.  The flags in *nodes must already be set. */
 bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls,
                 char why[HOLDFAST_MESSAGE_MAX]);
-/* Whether the node may be sent what this client has to say.  False with a sentence in `why`. */
+/* Whether this client may send requests to the node.  False with a message in `why`. */
 bool nodes_may_send(const struct nodes *nodes, const char *url, char why[HOLDFAST_MESSAGE_MAX]);
 /* A URL that the node at `from` named: canonical in `out` if it may be asked, else false. */
 bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
@@ -150,7 +148,7 @@ struct request {
     bool is_document;   /* any answer will do, JSON or not, and ends the call */
     bool wants_leader;
     bool any_node; /* a node without a leader serves it as well */
-    bool is_stream; /* an answer that has begun is not asked for again */
+    bool is_stream; /* no retry once the response has started */
     const struct holdfast_sink *sink; /* takes the body of a 200; NULL: it is kept in memory */
     const struct write_key *key;      /* set by call.c; or NULL */
 };
@@ -158,15 +156,15 @@ struct request {
 enum exchange_end {
     EXCHANGE_ANSWERED,
     EXCHANGE_NOT_SENT, /* nothing of it left this machine */
-    EXCHANGE_LOST,     /* it may have arrived; there is no whole answer */
-    EXCHANGE_TOO_BIG,  /* the answer was larger than allowed, and was cut */
+    EXCHANGE_LOST,     /* it may have arrived; no complete response */
+    EXCHANGE_TOO_BIG,  /* the response exceeded the limit and was truncated */
     EXCHANGE_NO_MEMORY,
 };
 
 struct exchange {
     enum exchange_end end;
     bool timed_out;
-    bool untrusted; /* no TLS connection that both accept; `error` says why, `hint` what helps */
+    bool untrusted; /* TLS failed; see `error` and `hint` */
     int status;
     struct buffer body;
     char leader[HOLDFAST_URL_MAX];   /* headers; "" if absent */
@@ -174,8 +172,8 @@ struct exchange {
     uint64_t revision;
     uint32_t retry_after_ms;
     struct holdfast_snapshot snapshot;
-    bool sink_begun; /* it has got a part of the body */
-    bool sink_ended; /* it took no more */
+    bool sink_begun; /* it received part of the body */
+    bool sink_ended; /* it refused more data */
     char error[CURL_ERROR_SIZE + HOLDFAST_URL_MAX];
     char hint[HOLDFAST_MESSAGE_MAX];
 };
@@ -187,7 +185,7 @@ void exchange_fini(struct exchange *exchange);
 /* ---- handle.c */
 
 struct holdfast {
-    /* Held for moments only, never during an exchange. */
+    /* Held only briefly, never during an exchange. */
     pthread_mutex_t lock;
     struct nodes nodes;
     struct connection *idle;
@@ -209,7 +207,7 @@ struct holdfast {
 struct connection *connection_take(struct holdfast *db); /* NULL: no memory */
 void connection_give(struct holdfast *db, struct connection *connection);
 
-/* ---- trust.c: certificates, and what is said when they do not fit */
+/* ---- trust.c: certificates, and messages for verification errors */
 
 /* Visible characters only: a token becomes a part of a header. */
 bool trust_is_token(const char *token);
@@ -227,27 +225,27 @@ bool trust_explain(const struct holdfast *db, const char *node, CURLcode code, s
 struct write_key {
     char key[HOLDFAST_IDEMPOTENCY_KEY_MAX + 1];     /* "": the request has none */
     char done[DONE_PER_WRITE * (OWN_KEY_SIZE + 1)]; /* Idempotency-Done */
-    char token[TOKEN_MAX + 1]; /* keys belong to an identity, so all copies show the same */
+    char token[TOKEN_MAX + 1]; /* keys belong to an identity, so all attempts use the same one */
     uint32_t window_s;
     bool own;      /* made by the library */
     bool in_doubt; /* a copy may have been applied, or may still be */
 };
 
-/* *out is zeroed before.  False: `given`, the caller's key or NULL, is malformed. */
+/* *out must be zeroed.  False: `given`, the caller's key or NULL, is malformed. */
 bool write_key_begin(struct holdfast *db, const struct request *request, const char *given,
                      uint32_t timeout_ms, struct write_key *out);
 /* After each attempt. */
 enum write_key_next { KEY_NO_OPINION, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
 enum write_key_next write_key_judge(struct holdfast *db, struct write_key *key,
                                     const struct holdfast_result *r);
-/* Makes the outcome true for all attempts together. */
+/* Sets the outcome to reflect all attempts. */
 void write_key_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r);
 
 /* ---- clock.c */
 
 uint64_t monotonic_ms(void);
 
-/* ---- call.c: a request until its end */
+/* ---- call.c: runs a request to completion */
 
 /* Does the request and fills in what every answer has: error, outcome, message, json ...  Ends
  * with result->error OK only for a 2xx answer that is Holdfast's. */
@@ -264,13 +262,13 @@ struct cJSON;
 struct cJSON *answer_parse(const struct buffer *body);
 /* A plain request reached a port that speaks TLS, and was not read any further. */
 bool answer_wants_tls(const struct cJSON *json);
-/* What an error answer says; false if it is not one of Holdfast's. */
+/* Parses an error response; false if it is not from Holdfast. */
 bool answer_error(struct result *result, const struct cJSON *json, bool *retryable);
-/* The events of a line of a watch.  False if they are not in order, or memory ran out. */
+/* The events of a line of a watch.  False if they are malformed, or memory ran out. */
 bool answer_events(struct result *result, const struct cJSON *json, struct holdfast_change *change);
 /* The URL of each member, for learning; the result is unused for that. */
 void answer_members(struct result *result, const struct cJSON *json);
-/* One for each kind of request; a missing or misshapen member is a BROKEN_ANSWER. */
+/* One for each kind of request; a missing or malformed member is a BROKEN_ANSWER. */
 enum answer_kind {
     ANSWER_DOCUMENT,
     ANSWER_GET,

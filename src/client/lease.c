@@ -15,7 +15,7 @@ enum {
     TTL_MS = 15 * 1000,
     PARTS = 4,
     RENEW_AGAIN_MS = 50,
-    SLEEP_MAX_MS = 250, /* the timer stands still while the machine is suspended */
+    SLEEP_MAX_MS = 250, /* the timer stops while the machine is suspended */
     WAIT_MIN_MS = 100,  /* of one request for a lock */
     WAIT_MAX_MS = 10 * 60 * 1000,
     ID_SIZE = 16,
@@ -157,14 +157,14 @@ static bool read_grant(struct holdfast_lease *lease, const struct holdfast_resul
 static struct holdfast_result *start(struct holdfast_lease *lease)
 {
     sigset_t all, before;
-    /* The grant may be old: the request has waited, or was a repetition. */
+    /* The grant may be old: the request has waited, or was a retry. */
     struct holdfast_result *renewed = renew(lease, UINT32_MAX);
     if (renewed->error != HOLDFAST_OK)
         return renewed;
     holdfast_result_free(renewed);
     if (holdfast_lease_left_ms(lease) <= lease->options.ttl_ms / PARTS)
         return fail(HOLDFAST_TIMEOUT, "the first renewal took most of the time to live");
-    sigfillset(&all); /* signals are for the threads of the program */
+    sigfillset(&all); /* leave signals to the application's threads */
     pthread_sigmask(SIG_SETMASK, &all, &before);
     int error = pthread_create(&lease->thread, NULL, keep, lease);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
@@ -179,7 +179,7 @@ static struct holdfast_result *hold(struct holdfast_lease *lease, struct holdfas
     if (granted->error == HOLDFAST_OK) {
         failure = read_grant(lease, granted)
                       ? start(lease)
-                      : fail(HOLDFAST_BROKEN_ANSWER, "the answer names no lease");
+                      : fail(HOLDFAST_BROKEN_ANSWER, "the response has no lease");
         if (failure == NULL) {
             *out = lease;
             return granted;

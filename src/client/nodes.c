@@ -1,7 +1,7 @@
 /* nodes.c - the nodes that a handle knows, and the reported leader.
  *
- * Endpoints are the caller's and stay.  Other URLs come from answers: a name in an answer is a
- * claim, so nodes_accept decides which of them may be sent anything. */
+ * Endpoints come from the caller and are never dropped.  Other URLs come from answers: a name in an
+ * answer is untrusted, so nodes_accept decides which of them may be sent anything. */
 #include "internal.h"
 
 #include <stdio.h>
@@ -86,11 +86,11 @@ static bool url_read(const char *text, size_t size, struct url *url, char *why)
         port_alone = port_alone && (is_digit(*q) || (q == p && *q == ':'));
     if (port_alone) {
         if (!parse_port(p + (*p == ':'), end, &url->port))
-            return url_fail(why, text, size, "is no port from 1 to 65535");
+            return url_fail(why, text, size, "is not a port from 1 to 65535");
         return true;
     }
     if (memchr(p, '@', (size_t)(end - p)) != NULL)
-        return url_fail(why, text, size, "holds a user name");
+        return url_fail(why, text, size, "contains a user name");
     p = parse_host(p, end, url);
     if (p == NULL)
         return url_fail(why, text, size, "has no valid host");
@@ -99,7 +99,7 @@ static bool url_read(const char *text, size_t size, struct url *url, char *why)
         if (!parse_port(p + 1, end, &url->port))
             return url_fail(why, text, size, "has no port from 1 to 65535");
     } else if (p < end) {
-        return url_fail(why, text, size, *p == '/' ? "holds a path" : "has no valid host");
+        return url_fail(why, text, size, *p == '/' ? "contains a path" : "has no valid host");
     }
     return true;
 }
@@ -142,8 +142,8 @@ bool nodes_may_send(const struct nodes *nodes, const char *url, char why[HOLDFAS
     if (!nodes->secret || is_https(url) || url_is_loopback(url))
         return true;
     snprintf(why, HOLDFAST_MESSAGE_MAX,
-             "the token would cross the network in plain text to %s: write https%s, or allow it with "
-             "`insecure` (--insecure)",
+             "the token would cross the network in plain text to %s: write https%s, or allow it "
+             "with `insecure` (--insecure)",
              url, url + 4);
     return false;
 }
@@ -178,7 +178,7 @@ bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls,
         if (find_node(nodes, url) != NULL)
             continue;
         if (nodes->n_endpoints == HOLDFAST_ENDPOINTS_MAX) {
-            snprintf(why, HOLDFAST_MESSAGE_MAX, "more than %d endpoints; some of the nodes suffice",
+            snprintf(why, HOLDFAST_MESSAGE_MAX, "more than %d endpoints; list only some nodes",
                      HOLDFAST_ENDPOINTS_MAX);
             return false;
         }
@@ -202,7 +202,7 @@ bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
     if (text[0] == '\0' || strstr(text, "://") == NULL ||
         !url_parse(text, strlen(text), "", out, why))
         return false;
-    /* From TLS never to plain text. */
+    /* Never downgrade from TLS to plain text. */
     if (is_https(from) && !is_https(out)) {
         snprintf(secure, sizeof(secure), "https%s", out + 4);
         if (!url_parse(secure, strlen(secure), "", out, why))
@@ -212,8 +212,7 @@ bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
         return true;
     if (nodes->only_endpoints)
         return false;
-    /* "localhost", said by a distant node, means itself, while here it would be whatever listens on
-     * this machine. */
+    /* "localhost" from a remote node means that node's machine, not this one. */
     bool elsewhere = url_is_loopback(out) && !url_is_loopback(from);
     return !elsewhere && nodes_may_send(nodes, out, why);
 }

@@ -1,5 +1,5 @@
-/* requests.c - the calls of the library: each is an HTTP request written down, run, and its
- * answer read. */
+/* requests.c - the calls of the library: each builds an HTTP request, runs it, and parses the
+ * response. */
 #include "internal.h"
 
 #include <stdio.h>
@@ -35,7 +35,7 @@ static void add_bytes(struct buffer *target, const char *name, struct holdfast_b
     buffer_percent(target, bytes, true);
 }
 
-/* What software between us and the node may change in a path: dot segments, doubled and outer
+/* What a proxy may change in a path: dot segments, doubled and outer
  * slashes; and NUL, which some refuse. */
 static bool key_needs_query(struct holdfast_bytes key)
 {
@@ -98,7 +98,7 @@ static bool key_in_order(struct holdfast_bytes key)
     return key.size > 0 && key.size <= HOLDFAST_KEY_MAX && key.data != NULL;
 }
 
-/* For bytes that are no key, or no prefix to delete. */
+/* For an invalid key, or an invalid prefix to delete. */
 static struct holdfast_result *refuse_key(struct holdfast_bytes key)
 {
     if (key.size <= HOLDFAST_KEY_MAX)
@@ -313,7 +313,7 @@ static bool op_in_order(const struct holdfast_op *op, bool of_txn)
            (op->type != HOLDFAST_OP_LIST || is_count(op->value));
 }
 
-/* As elements of an array.  False: one is not in order, and `why` names it. */
+/* As elements of an array.  False: one is invalid, and `why` names it. */
 static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n_ops, const char *of,
                     bool *is_write, char why[HOLDFAST_MESSAGE_MAX])
 {
@@ -382,7 +382,8 @@ static bool add_comparisons(struct buffer *body, const struct holdfast_txn *txn,
     for (size_t i = 0; i < txn->n_comparisons; i++) {
         if (add_comparison(body, &txn->comparisons[i], i == 0))
             continue;
-        snprintf(why, HOLDFAST_MESSAGE_MAX, "comparison %zu has no key of 1 to 511 bytes, or what it compares is wrong", i);
+        snprintf(why, HOLDFAST_MESSAGE_MAX, "comparison %zu has no key of 1 to 511 bytes, or what "
+                                            "it compares is wrong", i);
         return false;
     }
     return true;
@@ -420,7 +421,7 @@ static struct holdfast_result *get_document(struct holdfast *db, const char *pat
 {
     struct holdfast_call c = read_call(call);
     struct buffer target = { 0 };
-    /* Of the cluster a node without a leader knows little. */
+    /* A node without a leader knows little about the cluster. */
     struct request request = { .method = "GET",
                                .is_document = is_document,
                                .any_node = strncmp(path, "/cluster/", 9) != 0 };
@@ -449,7 +450,7 @@ struct holdfast_result *holdfast_document(struct holdfast *db, const char *path,
         in_order = *p > ' ' && *p < 0x7f && *p != '#';
     if (!in_order)
         return refuse(result_new(), HOLDFAST_BAD_ARGUMENT,
-                      "the path of a document begins with / and is percent-encoded");
+                      "the path of a document must begin with / and be percent-encoded");
     return get_document(db, path, call, true, ANSWER_DOCUMENT);
 }
 
@@ -465,11 +466,12 @@ struct holdfast_result *holdfast_request(struct holdfast *db, const char *method
     if (!in_order || (strcmp(method, "POST") != 0 && strcmp(method, "PUT") != 0 &&
                       strcmp(method, "DELETE") != 0))
         return refuse(result_new(), HOLDFAST_BAD_ARGUMENT,
-                      "the method is POST, PUT or DELETE, the path begins with / and is percent-encoded");
+                      "the method must be POST, PUT or DELETE; the path must begin with / and be "
+                      "percent-encoded");
     struct request request = { .method = method,
                                .content_type = json.data != NULL ? "application/json" : NULL,
                                .body = json,
-                               /* Content-Length: 0 where there is none: older nodes insist on it */
+                               /* Content-Length: 0 without a body: older nodes require it */
                                .has_body = json.data != NULL || strcmp(method, "POST") == 0,
                                .is_write = true,
                                .takes_timeout = true,

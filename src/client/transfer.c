@@ -1,9 +1,9 @@
-/* transfer.c - one HTTP exchange with one node, and the truth about how far it came.
+/* transfer.c - one HTTP exchange with one node, and exactly how far it got.
  *
- * libcurl by itself repeats a request, also a write, when a connection that it had kept breaks
+ * libcurl automatically retries a request, even a write, when a reused connection breaks
  * before the answer.  For a store that is forbidden: the first copy may have been applied.  So
- * the callback that curl makes before each sending lets the first through and no other, and
- * "nothing left this machine" is said only if the callback was never made. */
+ * the callback that curl runs before each send allows only the first, and
+ * "nothing left this machine" is reported only if the callback never ran. */
 #include "internal.h"
 
 #include <stdio.h>
@@ -26,7 +26,7 @@ static int on_send(void *arg, char *remote_ip, char *local_ip, int remote_port, 
     return sending->times++ == 0 ? CURL_PREREQFUNC_OK : CURL_PREREQFUNC_ABORT;
 }
 
-/* Only a 200 is for the sink; an error is read as any other. */
+/* Only a 200 goes to the sink; errors are read as usual. */
 static bool is_for_sink(const struct sending *sending)
 {
     long status = 0;
@@ -213,7 +213,7 @@ static enum exchange_end judge(CURLcode code, const struct sending *sending)
     return code == CURLE_OUT_OF_MEMORY ? EXCHANGE_NO_MEMORY : EXCHANGE_NOT_SENT;
 }
 
-/* What came of it, once curl has returned. */
+/* Determines the outcome after curl returns. */
 static void take_end(const struct holdfast *db, const char *node, CURLcode code,
                      const struct sending *sending, struct exchange *out)
 {
@@ -244,7 +244,7 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
     out->snapshot.node = node;
     buffer_format(&url, "%s", node);
     buffer_text(&url, request->target);
-    /* The node gives up a little before us, so that its word on the outcome still arrives. */
+    /* The node times out slightly before we do, so that its response still arrives. */
     uint32_t node_ms = timeout_ms - timeout_ms / 10;
     if (request->takes_timeout)
         buffer_format(&url, "%ctimeout=%ums", strchr(request->target, '?') == NULL ? '?' : '&',
@@ -262,7 +262,7 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
         }
         curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)connect_ms);
         take_end(db, node, curl_easy_perform(curl), &sending, out);
-        /* Nothing of this call may be looked at by a later one. */
+        /* A later call must not see this call's data. */
         curl_easy_reset(curl);
     }
     curl_slist_free_all(headers);

@@ -86,14 +86,14 @@ static bool explain_certificate(const struct holdfast *db, const char *node, str
         return say(out, hint, "the certificate of %s is for other names", node);
     }
     if (strstr(reason, "purpose") != NULL)
-        return say(out, "give the node one that is made with its hosts: holdfast cert issue NAME HOST...",
+        return say(out, "issue the node one that lists its hosts: holdfast cert issue NAME HOST...",
                    "the certificate of %s is a client's", node);
     if (strstr(reason, "issuer") == NULL && strstr(reason, "self-signed") == NULL &&
         strstr(reason, "self signed") == NULL && strstr(reason, "signature") == NULL)
         return false;
     if (db->cacert == NULL)
         return say(out, "name the cluster's authority: --cacert=ca.crt, or HOLDFAST_CACERT",
-                   "no authority that this machine knows has signed the certificate of %s", node);
+                   "no authority that this machine trusts has signed the certificate of %s", node);
     snprintf(
         hint, sizeof(hint),
         "it may be a node of another cluster, or the file is out of date; holdfast cert show %s "
@@ -150,10 +150,10 @@ static bool explain_refusal(const struct holdfast *db, const char *node, struct 
     snprintf(reason, sizeof(reason), "%.*s", (int)strcspn(alert + 6, ","), alert + 6);
     if (db->cert == NULL)
         return say(out,
-                   "give one that its authority has signed: --cert=NAME.crt --key=NAME.key; or, if that is "
-                   "the port for other nodes, use the port for clients, as in :8001",
-                   "%s wants a client certificate", node);
-    return say(out, "holdfast cert show prints its issuer and its end",
+                   "give one that its authority has signed: --cert=NAME.crt --key=NAME.key; or, "
+                   "if that is the port for other nodes, use the port for clients, as in :8001",
+                   "%s requires a client certificate", node);
+    return say(out, "holdfast cert show prints its issuer and expiry",
                "%s refuses the certificate in %.200s: %s", node, db->cert, reason);
 }
 

@@ -12,11 +12,11 @@ enum { PAUSE_MS = 20, HEARTBEAT_MS = 15 * 1000, HEARTBEAT_MAX_MS = SILENCE_MAX_S
 
 struct watching {
     const struct holdfast_watch *watch;
-    uint64_t next;        /* the first revision that has not come as a whole; 0: any */
+    uint64_t next;        /* the first revision that was not fully received; 0: any */
     bool synced;          /* or nothing to be */
     bool received;        /* a line of this answer */
-    bool enough;          /* the caller has said so */
-    bool garbled;         /* a line was none of Holdfast's */
+    bool enough;          /* at the caller's request */
+    bool garbled;         /* a line was malformed */
     bool failed;          /* no memory */
     struct buffer line;
     cJSON *events;        /* of a revision that comes in several lines, or NULL */
@@ -31,7 +31,7 @@ static bool is_true(const cJSON *json, const char *name)
     return cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, name));
 }
 
-/* Adds the line's events to those of the lines before it, which so become one. */
+/* Merges the line's events into those of the preceding lines. */
 static void join(struct watching *w, cJSON *json)
 {
     cJSON *more = cJSON_GetObjectItemCaseSensitive(json, "events");
@@ -68,7 +68,7 @@ static void deliver(struct watching *w, cJSON *json, uint64_t revision)
         holdfast_result_free(&memory->public);
 }
 
-/* False: nothing more is wanted of this answer. */
+/* False: stop reading this response. */
 static bool on_line(struct watching *w)
 {
     cJSON *json = cJSON_ParseWithLength(w->line.data, w->line.size);
@@ -172,7 +172,7 @@ static bool may_pass(enum holdfast_error error)
            error == HOLDFAST_UNREACHABLE || error == HOLDFAST_BROKEN_ANSWER;
 }
 
-/* The answer has ended.  False: the watch as well, with what *result says. */
+/* The response has ended.  False: the watch ends too, with *result. */
 static bool goes_on(struct watching *w, struct result **result)
 {
     struct result *end = w->end;
@@ -195,7 +195,7 @@ static bool goes_on(struct watching *w, struct result **result)
         enum holdfast_error error = (*result)->public.error;
         again = again && (error == HOLDFAST_OK || w->garbled || may_pass(error));
     }
-    if (again) { /* nodes that end every answer at once are not to be kept busy */
+    if (again) { /* avoid a busy loop if responses end immediately */
         const struct timespec pause = { .tv_nsec = PAUSE_MS * 1000000 };
         clock_nanosleep(CLOCK_MONOTONIC, 0, &pause, NULL);
     }
@@ -213,7 +213,7 @@ struct holdfast_result *holdfast_watch(struct holdfast *db, const struct holdfas
     struct watching w = { .watch = &copy, .next = copy.from_revision, .synced = !copy.initial };
     struct result *result = copy.changed != NULL ? run_once(&w, db, &c) : result_new();
     if (copy.changed == NULL && result != NULL)
-        result_error(result, HOLDFAST_BAD_ARGUMENT, "a watch needs a function to call");
+        result_error(result, HOLDFAST_BAD_ARGUMENT, "a watch needs a callback");
     while (copy.changed != NULL && goes_on(&w, &result)) {
         holdfast_result_free(&result->public);
         result = run_once(&w, db, &c);

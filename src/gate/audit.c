@@ -1,6 +1,6 @@
 /* audit.c - the audit log's writer.
  *
- * A disk that is full or hangs stops no request: lines wait in a queue of limited size, and lines
+ * A full or stalled disk never blocks a request: lines wait in a queue of limited size, and lines
  * that do not fit there or on the disk are dropped.  Their number is logged at most every ten
  * seconds. */
 #include "audit.h"
@@ -52,7 +52,8 @@ static void reopen(struct audit *audit)
 {
     int fd = open_file(audit->path);
     if (fd < 0) {
-        log_error("the audit log cannot be opened anew; the old file is still written", "file=%s why=\"%s\"",
+        log_error("cannot reopen the audit log; still writing to the old file",
+                  "file=%s why=\"%s\"",
                   audit->path, strerror(errno));
         return;
     }
@@ -150,7 +151,7 @@ bool audit_open(const char *path, struct audit **out, char *why)
     pthread_mutex_init(&audit->mutex, NULL);
     pthread_cond_init(&audit->work, NULL);
     if (!thread_start(&audit->thread, "audit", run, audit))
-        panic(EXIT_STATUS_IO, "the system gives no thread for the audit log");
+        panic(EXIT_STATUS_IO, "cannot start the audit log thread");
     *out = audit;
     return true;
 }
@@ -167,7 +168,7 @@ void audit_close(struct audit *audit)
     clock_gettime(CLOCK_REALTIME, &until);
     until.tv_sec += CLOSE_S;
     if (pthread_timedjoin_np(audit->thread, NULL, &until) != 0) {
-        log_error("the audit log was not written to its end: its disk hangs", "file=%s", audit->path);
+        log_error("cannot flush the audit log: its disk has stalled", "file=%s", audit->path);
         return; /* the thread still uses it, and ends with the process */
     }
     close(audit->fd);

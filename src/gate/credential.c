@@ -1,8 +1,8 @@
 /* credential.c - from a header to a name and a secret, and the form of the cluster's own tokens.
  *
- * A token is hf_ID_SECRET: the id finds it in the replicated state, where only the digest of SECRET is stored.  32
- * random bytes need no salt and no slow hash.  A user's SECRET is scrypt of the password: every
- * node derives the same token at a login, and again only its digest is stored. */
+ * A token is hf_ID_SECRET: the id finds it in the replicated state, where only the digest of SECRET
+ * is stored. 32 random bytes need no salt and no slow hash.  A user's SECRET is scrypt of the
+ * password: every node derives the same token at a login, and again only its digest is stored. */
 #include "credential.h"
 
 #include <holdfast/base64.h>
@@ -25,7 +25,8 @@ enum {
     SECRET_BYTES = 32,
     BASIC_MAX = IDENTITY_NAME_MAX + 1 + CREDENTIAL_SECRET_MAX,
 };
-_Static_assert((int)SECRET_AT + (int)SECRET_SIZE == (int)TOKEN_TEXT_SIZE, "gate.h says how long it is");
+_Static_assert((int)SECRET_AT + (int)SECRET_SIZE == (int)TOKEN_TEXT_SIZE,
+               "the length must match gate.h");
 
 /* ---- the cluster's tokens */
 
@@ -122,9 +123,12 @@ static bool read_secret(const char *text, size_t size, struct credential *out, c
 {
     for (size_t i = 0; i < size; i++)
         if (text[i] <= ' ' || text[i] > '~')
-            return reject(why, "the token in the Authorization header holds a character that no token has");
+            return reject(why,
+                          "the token in the Authorization header contains an invalid character");
     if (size < CREDENTIAL_SECRET_MIN || size > CREDENTIAL_SECRET_MAX)
-        return reject(why, "the token in the Authorization header has %zu characters; a token has %d to %d", size,
+        return reject(why,
+                      "the token in the Authorization header has %zu characters; a token must "
+                      "have %d to %d", size,
                       CREDENTIAL_SECRET_MIN, CREDENTIAL_SECRET_MAX);
     memcpy(out->secret, text, size);
     out->secret[size] = '\0';
@@ -137,11 +141,14 @@ static bool read_basic(struct slice text, struct credential *out, char *why)
     unsigned char bytes[BASE64_DECODED_MAX(BASE64_ENCODED_SIZE(BASIC_MAX))];
     size_t size;
     if (text.size > BASE64_ENCODED_SIZE(BASIC_MAX) || !base64_decode(BASE64_STANDARD, text, bytes, &size))
-        return reject(why, "Basic in the Authorization header must be followed by base64 of NAME:TOKEN");
+        return reject(why,
+                      "Basic in the Authorization header must be followed by base64 of NAME:TOKEN");
     const unsigned char *colon = memchr(bytes, ':', size);
     size_t name = colon != NULL ? (size_t)(colon - bytes) : size;
     if (colon == NULL || name > IDENTITY_NAME_MAX || memchr(bytes, '\0', name) != NULL)
-        return reject(why, "Basic in the Authorization header must hold NAME:TOKEN, as curl -u NAME:TOKEN sends it");
+        return reject(why,
+                      "Basic in the Authorization header must contain NAME:TOKEN, as sent by "
+                      "curl -u NAME:TOKEN");
     memcpy(out->name, bytes, name);
     out->name[name] = '\0';
     return read_secret((const char *)bytes + name + 1, size - name - 1, out, why);
@@ -156,5 +163,7 @@ bool credential_read(const char *authorization, struct credential *out, char *wh
         return read_secret(rest, strlen(rest), out, why);
     if (scheme == 5 && strncasecmp(authorization, "Basic", scheme) == 0)
         return read_basic(slice_text(rest), out, why);
-    return reject(why, "the Authorization header must be \"Bearer TOKEN\", or what curl -u NAME:TOKEN sends");
+    return reject(why,
+                  "the Authorization header must be \"Bearer TOKEN\", or what curl -u NAME:TOKEN "
+                  "sends");
 }

@@ -1,4 +1,4 @@
-/* credential.h - the Authorization header, taken apart. */
+/* credential.h - parses the Authorization header. */
 #ifndef GATE_CREDENTIAL_H
 #define GATE_CREDENTIAL_H
 
@@ -12,7 +12,8 @@ struct credential {
     char secret[CREDENTIAL_SECRET_MAX + 1];
 };
 
-/* "Bearer SECRET", or "Basic" with base64 of NAME:SECRET.  False with a sentence in `why`: neither. */
+/* "Bearer SECRET", or "Basic" with base64 of NAME:SECRET.  False with a sentence in `why`:
+ * neither. */
 bool credential_read(const char *authorization, struct credential *out, char *why);
 
 /* The secret has the form of a token of the cluster: fills in `id` and `digest`. */

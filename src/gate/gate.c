@@ -144,7 +144,7 @@ static uint64_t number_of(const struct gate *gate, enum who_kind kind, const voi
     return XXH3_64bits_withSeed(bytes, size, gate->seed + (uint64_t)kind);
 }
 
-/* An IPv4 address; of an IPv6 address the network, as one customer usually gets it whole. */
+/* The IPv4 address, or the IPv6 network, since one customer usually gets a whole network. */
 static uint64_t number_of_address(const struct gate *gate, const char *address)
 {
     static const unsigned char mapped[12] = { [10] = 0xff, [11] = 0xff };

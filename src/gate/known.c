@@ -1,4 +1,5 @@
-/* known.c - see known.h.  A forgotten sender is only counted by its address once more, so no lock is needed. */
+/* known.c - see known.h.  A forgotten sender is only counted by its address once more, so no lock
+ * is needed. */
 #include "known.h"
 
 #include <holdfast/blob.h>
@@ -8,7 +9,8 @@
 #include <stdlib.h>
 
 enum { WAYS = 8, SETS = SENDERS_MAX / WAYS };
-_Static_assert((int)SENDERS_MAX >= 4 * (int)TOKENS_MAX, "all tokens find a place, though they are spread unevenly");
+_Static_assert((int)SENDERS_MAX >= 4 * (int)TOKENS_MAX,
+               "all tokens must fit, even if spread unevenly");
 
 struct known {
     atomic_uint_fast64_t at[SETS][WAYS]; /* 0: free */

@@ -12,7 +12,7 @@ struct rates;
  * least usage are evicted. */
 struct rates *rates_new(uint64_t limit, uint32_t window_ms, uint32_t senders);
 void rates_free(struct rates *rates);
-/* A different limit forgets what was used. */
+/* Changing the limit resets the usage. */
 void rates_set_limit(struct rates *rates, uint64_t limit);
 bool rates_are_limited(const struct rates *rates);
 

@@ -2,7 +2,8 @@
  * old one is removed.
  *
  * Only digests stay in memory.  The file is checked when a root token is presented, and while a
- * watch by one is open, so a removed token ends within a second, and an idle node does nothing. */
+ * watch that uses one is open, so a removed token stops working within a second, and an idle node
+ * does nothing. */
 #include "root_tokens.h"
 
 #include "credential.h"
@@ -35,15 +36,19 @@ static bool add_line(struct slice line, const char *path, struct digests *out, c
     const char *text = line.data;
     struct who who;
     if (out->n == TOKENS)
-        return reject(why, "%.300s holds more than %d tokens", path, TOKENS);
+        return reject(why, "%.300s contains more than %d tokens", path, TOKENS);
     for (size_t i = 0; i < line.size; i++)
         if (text[i] <= ' ' || text[i] > '~')
-            return reject(why, "%.300s: a token has visible characters alone, and no spaces", path);
+            return reject(why, "%.300s: a token must have only visible characters, and no spaces", path);
     if (line.size < CREDENTIAL_SECRET_MIN || line.size > CREDENTIAL_SECRET_MAX)
-        return reject(why, "%.300s: a token has %d to %d characters, not %zu; to make one: holdfast keygen", path,
+        return reject(why,
+                      "%.300s: a token must have %d to %d characters, not %zu; to make one: "
+                      "holdfast keygen", path,
                       CREDENTIAL_SECRET_MIN, CREDENTIAL_SECRET_MAX, line.size);
     if (credential_is_token(line, &who))
-        return reject(why, "%.300s holds a token that the cluster has made; to make one for root: holdfast keygen",
+        return reject(why,
+                      "%.300s contains a token issued by the cluster; to make one for root: "
+                      "holdfast keygen",
                       path);
     credential_digest(line, out->at[out->n++]);
     return true;
@@ -76,7 +81,7 @@ bool root_tokens_open(const char *path, struct root_tokens **out, char *why)
     tokens->path = memory_strdup(path);
     if (load(path, &tokens->digests, &tokens->seen, why) &&
         (tokens->digests.n > 0 ||
-         reject(why, "%.300s holds no token; to make one: holdfast keygen > %.300s", path, path))) {
+         reject(why, "%.300s contains no token; to make one: holdfast keygen > %.300s", path, path))) {
         *out = tokens;
         return true;
     }
@@ -97,12 +102,12 @@ static bool reload(struct root_tokens *tokens, char *why)
 {
     struct digests fresh;
     if (!load(tokens->path, &fresh, &tokens->seen, why)) {
-        log_error("the root tokens were not reloaded; those that were there before stay valid", "why=\"%s\"", why);
+        log_error("the root tokens were not reloaded; the previous ones stay valid", "why=\"%s\"", why);
         return false;
     }
     tokens->digests = fresh;
     if (fresh.n == 0)
-        log_warn("there is no root token any more", "file=%s", tokens->path);
+        log_warn("no root tokens remain", "file=%s", tokens->path);
     else
         log_info("reloaded the root tokens", "file=%s tokens=%u", tokens->path, fresh.n);
     return true;

@@ -5,7 +5,7 @@
 #include "server_state.h"
 
 void accept_pause(struct http_server *server);
-/* Accepts again, if there is room and nothing else forbids it. */
+/* Resumes accepting, unless a limit or a pause prevents it. */
 void accept_resume(struct http_server *server);
 
 #endif

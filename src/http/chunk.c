@@ -1,8 +1,8 @@
 /* chunk.c - the framing of chunked bodies.
  *
- * evhttp buffers a chunk-size line without bound, takes "0x5" and "+5" as sizes, does not miss
- * the line end after a chunk, and lets trailers join the headers.  It is shown a chunked body
- * only as far as it passed here. */
+ * evhttp buffers a chunk-size line without bound, takes "0x5" and "+5" as sizes, does not require
+ * the line end after a chunk, and lets trailers join the headers.  It sees only the part of a
+ * chunked body that was validated here. */
 #include "guard.h"
 #include <holdfast/percent.h>
 
@@ -17,12 +17,12 @@ static bool take_size_byte(struct chunk_scanner *scanner, unsigned char c, size_
         return true;
     }
     if (digit < 0)
-        return refusal_bad(refusal, "the size of a chunk must be hex digits and nothing else");
+        return refusal_bad(refusal, "a chunk size must contain only hex digits");
     if (++scanner->digits > SIZE_DIGITS_MAX)
         return refusal_bad(refusal, "the size of a chunk has more than 8 digits");
     scanner->left = scanner->left * 16 + (uint64_t)digit;
     if (scanner->total + scanner->left > body_max) {
-        refusal_set(refusal, 413, "too_large", "the body may have %zu bytes", body_max);
+        refusal_set(refusal, 413, "too_large", "the body is limited to %zu bytes", body_max);
         return false;
     }
     return true;
@@ -34,7 +34,7 @@ static bool expect_byte(struct chunk_scanner *scanner, unsigned char c, unsigned
     if (c != wanted)
         return refusal_bad(refusal, scanner->state >= CHUNK_LAST_CR
                                         ? "a chunked body may not have trailers"
-                                        : "a chunk does not end where its size says");
+                                        : "a chunk does not match its declared size");
     scanner->state = next;
     return true;
 }

@@ -134,8 +134,8 @@ static void on_gone(struct evhttp_connection *evcon, void *arg)
         lost(lost_arg);
 }
 
-/* Not in connection_new: evhttp then sets the descriptor, which resets the priority.  So does the end
- * of a TLS handshake. */
+/* Not in connection_new: evhttp then sets the descriptor, which resets the priority.  So does the
+ * end of a TLS handshake. */
 static void set_priority(struct connection *connection)
 {
     int priority = connection->server->priority;
@@ -205,7 +205,7 @@ static void on_leaving_written(struct bufferevent *bev, void *arg)
         connection_cut(connection);
         return;
     }
-    /* Written by TLS, its callbacks come late: there may be more. */
+    /* With TLS the write callbacks are deferred, so there may be more output. */
     if (evbuffer_get_length(bufferevent_get_output(bev)) > 0)
         return;
     /* If the client still sends, closing now could reset the connection before it reads the

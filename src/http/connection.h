@@ -1,5 +1,4 @@
-/* connection.h - the life of a connection: from evhttp's accept to its end, and its phases between.
- */
+/* connection.h - a connection's lifecycle, from evhttp's accept to close. */
 #ifndef HTTP_CONNECTION_H
 #define HTTP_CONNECTION_H
 
@@ -9,9 +8,9 @@ enum { HELD_SMALL = 16 * 1024 }; /* bodies and responses up to this size are not
 
 /* For a socket that evhttp has accepted.  Its evhttp half is adopted in the same loop turn. */
 struct connection *connection_new(struct http_server *server);
-/* Adopts new connections, and takes those that leave away from evhttp. */
+/* Adopts new connections, and detaches closing ones from evhttp. */
 void connection_handle_deferred(struct http_server *server);
-/* The first input has come, through TLS if there is any. */
+/* The first input has arrived, through TLS if enabled. */
 void connection_opened(struct connection *connection);
 void connection_set_phase(struct connection *connection, enum phase phase);
 /* Lets the input grow to a head and a body of this size, and little more. */

@@ -12,7 +12,7 @@
 #include <malloc.h>
 
 enum {
-    YIELD_PART = 16,               /* at most 1 in so many connections is closed at a time */
+    YIELD_PART = 16,               /* at most 1 in this many connections is closed at a time */
     QUIET_MS = 10 * 1000,
     QUIET_REQUESTS = 10 * 1000,
     TRIM_BYTES = 8 * 1024 * 1024,  /* give memory back only after a burst above this */
@@ -87,8 +87,8 @@ static void hurry_some(struct http_server *server, uint32_t n)
     }
 }
 
-/* Responses without an end would keep everybody else out.  Their clients can go on where they were, here or at another
- * node.  The oldest first. */
+/* Endless responses would lock out other clients, so close them, oldest first.  Their clients can
+ * resume on this node or another. */
 static bool end_feeds(struct http_server *server, uint32_t n)
 {
     struct connection *c, *next;

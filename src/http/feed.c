@@ -1,7 +1,7 @@
-/* feed.c - responses without a known end.
+/* feed.c - responses of unknown length.
  *
- * What is sent goes to the socket at once, so an idle feed has no event and an empty buffer.  Only when the client does not
- * keep up does output gather, and nothing more is to be sent until it is nearly gone. */
+ * Data goes to the socket at once, so an idle feed has no event and an empty buffer.  Output
+ * accumulates only if the client lags; the sender must then wait until it has nearly drained. */
 #include "connection.h"
 #include "evict.h"
 #include "reply.h"
@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { BEHIND = 16 * 1024 }; /* with more unsent bytes a client does not keep up */
+enum { BEHIND = 16 * 1024 }; /* a client with more unsent bytes is lagging */
 
 struct http_feed {
     struct http_request *request;
@@ -58,7 +58,7 @@ struct http_feed *http_reply_feed(struct http_request *request, const char *cont
     if (connection == NULL)
         return NULL;
     struct http_feed *feed = memory_new(sizeof *feed);
-    /* It may wait for long, with thousands of others, and its query is not looked at any more. */
+    /* Thousands of feeds may stay open for a long time, and the query is no longer needed. */
     request = memory_grow(request, 1, offsetof(struct http_request, query));
     connection->request = feed->request = request;
     feed->events = *events;

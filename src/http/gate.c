@@ -4,8 +4,8 @@
  * where it is, so a good request costs one scan and no copy.  An incomplete head is hidden in
  * `partial`.  Invalid input is removed and the request refused.
  *
- * While a request is handled or answered nothing is read, so what a client sends ahead is limited
- * by the read watermark and the kernel's buffers. */
+ * While a request is handled or answered nothing is read, so pipelined input is limited by the read
+ * watermark and the kernel's buffers. */
 #include "gate.h"
 
 #include "connection.h"
@@ -37,7 +37,7 @@ static void hide_input(struct connection *connection)
     connection->partial = memory_grow(connection->partial, connection->partial_size + size, 1);
     connection->editing = true;
     if (evbuffer_remove(input, connection->partial + connection->partial_size, size) != (int)size)
-        panic(EXIT_STATUS_BUG, "an evbuffer holds less than it says");
+        panic(EXIT_STATUS_BUG, "an evbuffer is shorter than its reported length");
     connection->editing = false;
     connection->partial_size += size;
 }
@@ -55,7 +55,7 @@ static bool count_body(struct connection *connection, size_t added)
         return true;
     }
     refusal_set(&refusal, 429, "overloaded",
-                "large bodies and answers under way take all of their %zu bytes",
+                "large requests and responses in flight have reached the memory limit of %zu bytes",
                 connection->server->config.held_max);
     refuse(connection, &refusal);
     return false;
@@ -77,7 +77,7 @@ static void gate_body(struct connection *connection, size_t added)
     struct evbuffer_ptr at;
     size_t length = evbuffer_get_length(input);
     if (evbuffer_ptr_set(input, &at, length - added, EVBUFFER_PTR_SET) != 0)
-        panic(EXIT_STATUS_BUG, "an evbuffer holds less than it says");
+        panic(EXIT_STATUS_BUG, "an evbuffer is shorter than its reported length");
     struct evbuffer_iovec parts[64];
     while (added > 0) {
         int n = evbuffer_peek(input, (ev_ssize_t)added, &at, parts, 64);
@@ -99,7 +99,7 @@ static void gate_body(struct connection *connection, size_t added)
         }
         added -= looked;
         if (added > 0 && evbuffer_ptr_set(input, &at, looked, EVBUFFER_PTR_ADD) != 0)
-            panic(EXIT_STATUS_BUG, "an evbuffer holds less than it says");
+            panic(EXIT_STATUS_BUG, "an evbuffer is shorter than its reported length");
     }
 }
 
@@ -113,7 +113,7 @@ static void head_passed(struct connection *connection, size_t size)
         connection_set_phase(connection, PHASE_HANDLING);
         return;
     }
-    /* A body where none belongs: the request is answered, but nothing after it is trusted. */
+    /* An unexpected body: the request is answered, but nothing after it is trusted. */
     if (head->method == HTTP_GET || head->method == HTTP_HEAD || head->method == HTTP_OTHER)
         head->close = true;
     if (head->body_unread) {
@@ -173,7 +173,7 @@ static void gate_head(struct connection *connection)
         head_passed(connection, end);
 }
 
-/* Judges the last `added` bytes of the input. */
+/* Validates the last `added` bytes of the input. */
 static void judge(struct connection *connection, size_t added)
 {
     switch (connection->phase) {
@@ -186,7 +186,7 @@ static void judge(struct connection *connection, size_t added)
         break;
     case PHASE_HANDLING:
     case PHASE_WRITING:
-        break; /* sent ahead: judged in its turn */
+        break; /* pipelined: validated later */
     case PHASE_H2:
         break;
     case PHASE_TUNNEL:

@@ -1,4 +1,4 @@
-/* gate.h - judges a connection's input before evhttp sees it. */
+/* gate.h - validates a connection's input before evhttp sees it. */
 #ifndef HTTP_GATE_H
 #define HTTP_GATE_H
 

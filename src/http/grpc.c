@@ -57,7 +57,7 @@ static void count_as(struct grpc_stream *stream, size_t bytes)
     connection_hold(h2->connection, h2->bytes > UNCOUNTED ? h2->bytes - UNCOUNTED : 0);
 }
 
-/* A message is one piece of memory, which its last unread byte still keeps. */
+/* A message is one allocation, held until its last byte is read. */
 static size_t held_by(struct evbuffer *buffer, size_t *peak)
 {
     size_t length = evbuffer_get_length(buffer);

@@ -1,8 +1,8 @@
-/* guard.c - the strict reading of a request's head.
+/* guard.c - strict parsing of a request's head.
  *
- * evhttp's parser takes bare line feeds, folded headers, NULs that cut a value, "+5" as a
- * length, repeated lengths, absolute URIs and requests without Host: each a way to make two
- * programs see two different requests in the same bytes.  Here all of them end. */
+ * evhttp's parser accepts bare line feeds, folded headers, NULs that cut a value, "+5" as a length,
+ * repeated lengths, absolute URIs and requests without Host: each a way to make two programs see
+ * two different requests in the same bytes.  All of them are rejected here. */
 #include "guard.h"
 
 #include <stdarg.h>
@@ -11,7 +11,7 @@
 
 enum {
     CONTENT_LENGTH_DIGITS_MAX = 15,
-    METHOD_SIZE_MIN = 3, /* evhttp refuses a line shorter than "GET / HTTP/1.1" by its own means */
+    METHOD_SIZE_MIN = 3, /* evhttp itself rejects a line shorter than "GET / HTTP/1.1" */
 };
 
 void refusal_set(struct refusal *refusal, int status, const char *code, const char *format, ...)
@@ -44,11 +44,11 @@ static enum scan too_long(const unsigned char *data, size_t size, size_t headers
     const unsigned char *line_end = memchr(data, '\n', size);
     size_t line = line_end != NULL ? (size_t)(line_end - data) : size;
     if (line > TARGET_SIZE_MAX)
-        refusal_set(refusal, 414, "uri_too_long", "the path and query may have %d bytes",
+        refusal_set(refusal, 414, "uri_too_long", "the path and query are limited to %d bytes",
                     TARGET_SIZE_MAX);
     else
         refusal_set(refusal, 431, "headers_too_large",
-                    "the request line and headers may have %zu bytes", headers_max);
+                    "the request line and headers are limited to %zu bytes", headers_max);
     return SCAN_REFUSED;
 }
 
@@ -58,7 +58,7 @@ enum scan head_scan(const unsigned char *data, size_t size, size_t seen, size_t 
     if (size == 0)
         return SCAN_MORE;
     if (!is_token_character(data[0])) {
-        refusal_bad(refusal, "this is no HTTP request; this port speaks plain HTTP/1.1");
+        refusal_bad(refusal, "this is not an HTTP request; this port speaks plain HTTP/1.1");
         return SCAN_REFUSED;
     }
     const unsigned char *stop = data + size;
@@ -72,7 +72,7 @@ enum scan head_scan(const unsigned char *data, size_t size, size_t seen, size_t 
         if (line_feed == NULL)
             break;
         if (line_feed == data || line_feed[-1] != '\r') {
-            refusal_bad(refusal, "a line of the headers ends without a carriage return");
+            refusal_bad(refusal, "a header line ends without a carriage return");
             return SCAN_REFUSED;
         }
         size_t here = (size_t)(line_feed - data) + 1;
@@ -103,7 +103,7 @@ static bool is_text(struct slice text, const char *word)
     return text.size == strlen(word) && memcmp(text.data, word, text.size) == 0;
 }
 
-static bool is_word(struct slice text, const char *word) /* without regard to case */
+static bool is_word(struct slice text, const char *word) /* case-insensitive */
 {
     return text.size == strlen(word) && strncasecmp(text.data, word, text.size) == 0;
 }
@@ -139,14 +139,14 @@ static bool judge_target(struct slice target, struct refusal *refusal)
     if (target.size > 1 && at[1] == '/')
         return refusal_bad(refusal, "the path begins with two slashes");
     if (target.size > TARGET_SIZE_MAX) {
-        refusal_set(refusal, 414, "uri_too_long", "the path and query may have %d bytes",
+        refusal_set(refusal, 414, "uri_too_long", "the path and query are limited to %d bytes",
                     TARGET_SIZE_MAX);
         return false;
     }
     for (size_t i = 0; i < target.size; i++)
         if (at[i] < 0x21 || at[i] == 0x7f || at[i] == '#')
             return refusal_bad(refusal,
-                               "the path or query holds a byte that must be percent-encoded");
+                               "the path or query contains a byte that must be percent-encoded");
     return true;
 }
 
@@ -163,12 +163,12 @@ static bool judge_request_line(struct slice line, struct head *head, struct refu
     struct slice version = slice_of(second + 1, (size_t)(stop - second - 1));
     head->target = slice_of(first + 1, (size_t)(second - first - 1));
     if (!is_token(method) || method.size < METHOD_SIZE_MIN)
-        return refusal_bad(refusal, "the method is not a word of three letters or more");
+        return refusal_bad(refusal, "the method must be a token of at least three characters");
     judge_method(method, head);
     head->http10 = is_text(version, "HTTP/1.0");
     if (!head->http10 && !is_text(version, "HTTP/1.1")) {
         if (version.size == 8 && memcmp(version.data, "HTTP/", 5) == 0)
-            refusal_set(refusal, 505, "http_version", "only HTTP/1.1 and HTTP/1.0 are spoken here");
+            refusal_set(refusal, 505, "http_version", "only HTTP/1.1 and HTTP/1.0 are supported");
         else
             refusal_bad(refusal, "the request line must be 'METHOD /path HTTP/1.1'");
         return false;
@@ -221,9 +221,9 @@ static bool judge_coding(struct slice value, struct seen *seen, struct head *hea
         return refusal_bad(refusal, "Transfer-Encoding is given twice");
     seen->coding = true;
     if (!is_word(value, "chunked"))
-        return refusal_bad(refusal, "the only Transfer-Encoding understood is chunked");
+        return refusal_bad(refusal, "the only supported Transfer-Encoding is chunked");
     if (head->http10)
-        return refusal_bad(refusal, "HTTP/1.0 has no Transfer-Encoding");
+        return refusal_bad(refusal, "HTTP/1.0 does not support Transfer-Encoding");
     head->chunked = head->has_body = true;
     return true;
 }
@@ -236,7 +236,7 @@ static bool judge_host(struct slice value, struct seen *seen, struct refusal *re
     seen->host = true;
     for (size_t i = 0; i < value.size; i++)
         if (at[i] <= ' ' || at[i] >= 0x7f || strchr(",/?#@\\\"<>", at[i]) != NULL)
-            return refusal_bad(refusal, "Host is not a name and port");
+            return refusal_bad(refusal, "Host is not a valid name and port");
     return true;
 }
 
@@ -248,7 +248,7 @@ static bool judge_expect(struct slice value, struct seen *seen, struct refusal *
     if (is_word(value, "100-continue"))
         return true;
     refusal_set(refusal, 417, "expectation_failed",
-                "the only expectation understood is 100-continue");
+                "the only supported Expect value is 100-continue");
     return false;
 }
 
@@ -290,10 +290,10 @@ static bool judge_header(struct slice line, struct seen *seen, struct head *head
     struct slice value = trim(slice_of(colon + 1, line.size - name.size - 1));
     const unsigned char *at = value.data;
     if (!is_token(name))
-        return refusal_bad(refusal, "the name of a header is not a word");
+        return refusal_bad(refusal, "a header name is invalid");
     for (size_t i = 0; i < value.size; i++)
         if ((at[i] < ' ' && at[i] != '\t') || at[i] == 0x7f)
-            return refusal_bad(refusal, "a header holds a control character");
+            return refusal_bad(refusal, "a header contains a control character");
     switch (name.size) {
     case 4:
         return !is_word(name, "Host") || judge_host(value, seen, refusal);
@@ -314,7 +314,7 @@ static bool judge_header(struct slice line, struct seen *seen, struct head *head
     }
 }
 
-/* ---- the whole */
+/* ---- the whole head */
 
 static bool judge_whole(const struct seen *seen, size_t body_max, struct head *head,
                         struct refusal *refusal)
@@ -322,14 +322,14 @@ static bool judge_whole(const struct seen *seen, size_t body_max, struct head *h
     if (!seen->host && !head->http10)
         return refusal_bad(refusal, "the Host header is missing");
     if (seen->length && seen->coding)
-        return refusal_bad(refusal, "Content-Length and Transfer-Encoding exclude each other");
+        return refusal_bad(refusal, "Content-Length and Transfer-Encoding cannot be combined");
     /* A POST without a length has no body; a PUT would store an empty value by mistake. */
     if (head->method == HTTP_PUT && !seen->length && !seen->coding) {
         refusal_set(refusal, 411, "length_required", "PUT needs a Content-Length");
         return false;
     }
     if (head->content_length > body_max) {
-        refusal_set(refusal, 413, "too_large", "the body may have %zu bytes", body_max);
+        refusal_set(refusal, 413, "too_large", "the body is limited to %zu bytes", body_max);
         return false;
     }
     head->close = head->close || (head->http10 && !seen->keep_alive);

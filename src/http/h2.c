@@ -1,7 +1,7 @@
 /* h2.c - see h2.h.  Drives an nghttp2 session from a bufferevent.
  *
  * nghttp2 must not be re-entered from its callbacks, so they only mark streams as due.  Handlers
- * run afterwards, and what all of them answer in one loop turn leaves in one write. */
+ * run afterwards, and all responses of one loop turn are sent in one write. */
 #include "h2.h"
 
 #include "connection.h"
@@ -72,7 +72,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     return 0;
 }
 
-/* The response is complete: the client is to stop sending (RFC 9113, 8.1). */
+/* The response is complete: the client should stop sending (RFC 9113, 8.1). */
 static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, void *h2)
 {
     int32_t id = frame->hd.stream_id;
@@ -240,7 +240,7 @@ void h2_sweep(struct connection *connection)
     }
 }
 
-/* ---- the beginning */
+/* ---- connection setup */
 
 static void open_session(struct h2 *h2)
 {

@@ -14,8 +14,8 @@ struct h2 {
     struct connection *connection;
     nghttp2_session *session;
     struct grpc_streams streams;
-    struct grpc_streams due; /* those with news for their handler */
-    struct event *turn;      /* reports that news, then writes */
+    struct grpc_streams due; /* streams with events for their handler */
+    struct event *turn;      /* delivers those events, then writes */
     bool turn_is_due;
     size_t bytes;        /* of all streams */
     uint64_t used_ms;    /* when it last had a stream */
@@ -49,13 +49,14 @@ struct grpc_stream {
 };
 
 struct grpc_stream *grpc_stream_new(struct h2 *h2, int32_t id);
-/* These may be called inside nghttp2's callbacks; they only take notes. */
+/* These may be called inside nghttp2's callbacks; they only record state. */
 void grpc_on_header(struct grpc_stream *stream, struct slice name, struct slice value);
 void grpc_on_data(struct grpc_stream *stream, struct slice bytes);
 void grpc_set_due(struct grpc_stream *stream);
 /* Ends the call without its handler, which sees a lost client. */
 void grpc_refuse(struct grpc_stream *stream, enum grpc_code code, const char *message);
-/* Calls the handler with the stream's news, or frees the stream.  Not inside nghttp2's callbacks. */
+/* Calls the handler with the stream's events, or frees the stream.  Not inside nghttp2's
+ * callbacks. */
 void grpc_report(struct grpc_stream *stream);
 /* Enforces the deadlines.  Returns since when the client has kept the stream waiting. */
 uint64_t grpc_sweep(struct grpc_stream *stream);

@@ -58,7 +58,7 @@ static int listen_on(const struct sockaddr_storage *address, socklen_t size, boo
     int fd = socket(address->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return -1;
-    /* With its own IPv4 socket beside it, an IPv6 socket must not claim the port for both. */
+    /* If there is a separate IPv4 socket, the IPv6 socket must not claim the port for both. */
     if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
         (shared && setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof on) != 0) ||
         (address->ss_family == AF_INET6 &&
@@ -79,8 +79,8 @@ static void close_all(struct listeners *listeners)
     listeners->n = 0;
 }
 
-/* 0 or an errno.  An address that this machine does not have (often ::1) is passed over as
- * long as another one works. */
+/* 0 or an errno.  An address that this machine does not have (often ::1) is skipped as long as
+ * another one works. */
 static int listen_on_all(const struct addrinfo *infos, uint16_t port, struct listeners *out)
 {
     int error = EADDRNOTAVAIL;
@@ -125,14 +125,14 @@ enum err address_listen(const char *address, struct listeners *out, char *messag
     if (error == 0)
         return OK;
     if (error == EADDRINUSE)
-        snprintf(message, HTTP_MESSAGE_MAX, "the address %s is taken by another process", address);
+        snprintf(message, HTTP_MESSAGE_MAX, "the address %s is in use by another process", address);
     else
         snprintf(message, HTTP_MESSAGE_MAX, "cannot listen on %s: %s", address, strerror(error));
     return error == EADDRNOTAVAIL ? ERR_NOT_FOUND : ERR_IO;
 }
 
-/* The first socket was bound alone, so nobody else had its address, and only then let others in:
- * a second process that is started by mistake still finds it taken. */
+/* The first socket was bound exclusively and made shareable only afterwards, so a second process
+ * started by mistake still finds the address in use. */
 static int listen_beside(int other)
 {
     struct sockaddr_storage address = { 0 };
@@ -151,7 +151,7 @@ enum err address_listen_beside(const struct listeners *others, struct listeners 
     for (unsigned i = 0; i < others->n; i++) {
         int fd = listen_beside(others->fds[i]);
         if (fd < 0) {
-            snprintf(message, HTTP_MESSAGE_MAX, "cannot listen on port %u once more: %s",
+            snprintf(message, HTTP_MESSAGE_MAX, "cannot add a listener on port %u: %s",
                      others->port, strerror(errno));
             close_all(out);
             return ERR_IO;

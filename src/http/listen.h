@@ -18,8 +18,8 @@ struct listeners {
  * same port.  ERR_IO with a sentence in `message` (HTTP_MESSAGE_MAX bytes); ERR_NOT_FOUND: this
  * machine has no such address. */
 MUST_CHECK enum err address_listen(const char *address, struct listeners *out, char *message);
-/* Listens on the very addresses of sockets of this process, and the kernel shares the
- * connections out among them.  Another process is as little let in as before. */
+/* Listens on the same addresses as existing sockets of this process; the kernel distributes the
+ * connections.  Other processes remain locked out. */
 MUST_CHECK enum err address_listen_beside(const struct listeners *others, struct listeners *out,
                                           char *message);
 

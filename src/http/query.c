@@ -1,4 +1,4 @@
-/* query.c - takes a query apart.  libevent's own parser refuses "?flag" and cuts values at NUL. */
+/* query.c - parses a query. libevent's own parser refuses "?flag" and cuts values at NUL. */
 #include "query.h"
 
 #include <holdfast/percent.h>
@@ -21,7 +21,7 @@ static const char *parse_one(struct slice text, struct query *query, unsigned ch
     if (!percent_decode(slice_of(begin, name_size), true, name, &size))
         return "a percent sign in the query must be followed by two hex digits";
     if (memchr(name, '\0', size) != NULL)
-        return "the name of a query parameter holds a NUL byte";
+        return "the name of a query parameter contains a NUL byte";
     name[size] = '\0';
     parameter->name = (const char *)name;
     /* The terminator takes the place of the '=' or '&' that followed. */

@@ -13,7 +13,7 @@ struct error_response {
     size_t n_headers;
 };
 
-/* What the server's owner wants to say about this refusal; counts it. */
+/* Counts the refusal and lets the server's owner format it. */
 void refuse_describe(struct http_server *server, const struct refusal *refusal,
                      struct error_response *out);
 /* Answers the current request, which evhttp has not seen yet, and closes the connection. */

@@ -1,6 +1,6 @@
 /* reply.c - the usual way to answer: a response in one piece.
  *
- * It is written to the connection's output, and evhttp is told that the request is done. */
+ * It is written to the connection's output, and evhttp is notified that the request is done. */
 #include "reply.h"
 
 #include "connection.h"
@@ -69,14 +69,14 @@ static void on_event(struct bufferevent *bev, short what, void *connection)
     connection_cut(connection);
 }
 
-/* evhttp would take the next write callback for the end of the response.  With TLS these come late,
- * and one may be on its way that belongs to earlier output. */
+/* evhttp would take the next write callback for the end of the response.  With TLS callbacks are
+ * deferred, and one for earlier output may still be pending. */
 void reply_end(struct http_request *request)
 {
     struct connection *connection = request->connection;
     struct evhttp_request *ev = request->ev;
     connection->request = NULL;
-    ev->chunked = 0; /* the request was, perhaps; evhttp would end the response with a chunk */
+    ev->chunked = 0; /* if the request was chunked, evhttp would end the response with a chunk */
     evhttp_request_set_on_complete_cb(ev, on_sent, connection);
     free(request);
     if (evbuffer_get_length(bufferevent_get_output(connection->bev)) == 0) {
@@ -120,7 +120,7 @@ bool http_reply_has_room(struct http_request *request, size_t size)
     if (size <= HELD_SMALL || request->server == NULL || request->connection == NULL ||
         evict_for_bytes(request->connection, size))
         return true;
-    /* It has perhaps asked for more of the kind ahead. */
+    /* The client may have pipelined more such requests. */
     request->connection->head.close = true;
     return false;
 }

@@ -8,7 +8,7 @@
 /* Marks a request as answered.  NULL: its server or connection is gone, and so is the request now.
  */
 struct connection *reply_claim(struct http_request *request);
-/* Writes the head, and `body` behind it. */
+/* Writes the head, followed by `body`. */
 void reply_write(struct connection *connection, struct response *response, struct slice body);
 /* Frees an answered request whose connection has ended. */
 void reply_drop(struct http_request *request);

@@ -27,7 +27,7 @@ static void decode_target(struct http_request *request, struct refusal *refusal)
         refusal_bad(refusal, wrong);
 }
 
-/* As accept() told it to evhttp: a client that has reset its connection meanwhile has no other. */
+/* The address from accept(): it cannot be queried once the client has reset the connection. */
 static void keep_peer(struct http_request *request)
 {
     char *address = NULL;
@@ -39,7 +39,7 @@ static void keep_peer(struct http_request *request)
 static struct http_request *allocate(struct connection *connection, const char *target,
                                      size_t size)
 {
-    /* Not zeroed: `query` and `space` are large, and few of them used. */
+    /* Not zeroed: `query` and `space` are large, and mostly unused. */
     struct http_request *request = memory_grow(NULL, 1, size);
     memset(request, 0, offsetof(struct http_request, query.parameters));
     request->server = connection->server;
@@ -105,7 +105,7 @@ struct blob *http_request_body_blob(const struct http_request *request)
     struct evbuffer *body = evhttp_request_get_input_buffer(request->ev);
     struct blob *blob = blob_new(evbuffer_get_length(body));
     if (evbuffer_copyout(body, blob->data, blob->size) != (ev_ssize_t)blob->size)
-        panic(EXIT_STATUS_BUG, "an evbuffer holds less than it says");
+        panic(EXIT_STATUS_BUG, "an evbuffer is shorter than its reported length");
     return blob;
 }
 

@@ -11,7 +11,8 @@ struct response {
     int status;
     const char *content_type; /* NULL: no such header */
     const struct http_header *headers;
-    size_t n_headers, body_size; /* body_size BODY_CHUNKED: the body is; BODY_TO_CLOSE: it ends with the connection */
+    size_t n_headers, body_size; /* body_size BODY_CHUNKED: the body is chunked; BODY_TO_CLOSE: it
+                                  * ends with the connection */
     bool close, keep_alive10;
 };
 

@@ -7,10 +7,10 @@
 #include <string.h>
 #include <sys/socket.h>
 
-enum { LOG_AGAIN_MS = 10 * 1000, SWEEPS_PER_LOOK = 4 /* at the end of a certificate */ };
+enum { LOG_AGAIN_MS = 10 * 1000, SWEEPS_PER_LOOK = 4 /* when a certificate expires */ };
 
-/* Whoever forgets the s of https:// gets a sentence instead of bytes that no client understands.
- * Nothing of the request is looked at. */
+/* A client that uses http:// by mistake gets a readable error instead of TLS bytes.  The request is
+ * not parsed. */
 static void answer_plain_http(int fd)
 {
     static const char answer[] =
@@ -19,7 +19,8 @@ static void answer_plain_http(int fd)
         "{\"error\":{\"code\":\"tls_required\",\"message\":\"this port speaks https\","
         "\"hint\":\"write https:// instead of http://\"}}\n";
     char unread[4096];
-    /* Closing with unread input would reset the connection, and the client might lose the answer. */
+    /* Closing with unread input would reset the connection, and the client might lose the
+     * answer. */
     for (int i = 0; i < 8 && recv(fd, unread, sizeof unread, MSG_DONTWAIT) > 0; i++)
         ;
     (void)!send(fd, answer, sizeof answer - 1, MSG_DONTWAIT | MSG_NOSIGNAL);
@@ -61,7 +62,8 @@ bool secure_is_accepted(struct connection *connection)
 {
     struct tls *tls = connection->server->config.tls;
     unsigned version = tls_version(tls);
-    /* A node whose certificate ends keeps the connections that it has: the cluster would stop at that moment. */
+    /* A node whose certificate expires keeps its connections; otherwise the cluster would stop at
+     * that moment. */
     if (!connection->trusted && (connection->server->sweeps + (unsigned)connection->fd) % SWEEPS_PER_LOOK == 0 &&
         tls_has_expired(connection->bev))
         return false;

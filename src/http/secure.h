@@ -4,7 +4,7 @@
 
 #include "server_state.h"
 
-/* The connection is about to be closed: says so, or logs why no TLS came about. */
+/* Before closing: notifies the client, or logs why the TLS handshake failed. */
 void secure_end(struct connection *connection);
 /* Whether the client would still be accepted.  Cheap unless the settings have changed. */
 bool secure_is_accepted(struct connection *connection);

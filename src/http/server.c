@@ -48,8 +48,8 @@ static void on_accept_error(struct evconnlistener *listener, void *evhttp)
     event_active(server->defer, EV_TIMEOUT, 0);
 }
 
-/* evhttp asks for the bufferevent of a socket that it has accepted.  It would serve the socket by
- * its own means if it got NULL. */
+/* evhttp asks for the bufferevent of a socket that it has accepted.  It would serve the socket
+ * itself if it got NULL. */
 static struct bufferevent *on_accepted(struct event_base *base, void *server)
 {
     struct connection *connection = connection_new(server);
@@ -98,7 +98,7 @@ static void on_request(struct evhttp_request *ev, void *arg)
     server->handler(server->arg, request);
 }
 
-/* ---- birth and death */
+/* ---- setup and teardown */
 
 static struct event *new_event(struct http_server *server, event_callback_fn callback)
 {

@@ -1,8 +1,8 @@
 /* server_state.h - the HTTP server and its connections, as the files of this folder see them.
  *
- * A request's way: bufferevent input -> gate.c (evhttp sees nothing that was not judged) ->
- * evhttp's parser -> server.c -> the handler -> reply.c, stream.c or tunnel.c.  Files further down
- * that way use those further up; below all of them are connection.c and accept.c. */
+ * A request's path: bufferevent input -> gate.c (evhttp sees only validated input) -> evhttp's
+ * parser -> server.c -> the handler -> reply.c, stream.c or tunnel.c.  Files further down that path
+ * use those further up; below all of them are connection.c and accept.c. */
 #ifndef HTTP_SERVER_STATE_H
 #define HTTP_SERVER_STATE_H
 
@@ -20,7 +20,7 @@
 
 enum phase {
     PHASE_IDLE, /* nothing of a request has arrived; or the TLS handshake is under way */
-    PHASE_HEAD, /* a part of a head has */
+    PHASE_HEAD, /* part of a head has arrived */
     PHASE_BODY,
     PHASE_HANDLING, /* the handler has the request, or gets it in this loop turn */
     PHASE_WRITING,  /* the response is being sent */
@@ -40,7 +40,7 @@ struct connection {
     struct evbuffer_cb_entry *input_watch;
     int fd;
     bool secure;          /* TLS */
-    bool opening;         /* no input has come through TLS yet */
+    bool opening;         /* no input has arrived through TLS yet */
     unsigned tls_version; /* of the settings that accepted the client */
     char common_name[IDENTITY_NAME_MAX + 1]; /* of its certificate, once it was asked for */
 
@@ -88,8 +88,8 @@ struct http_server {
     unsigned n_sockets;
     uint16_t port;
     bool stopping;
-    bool held_off; /* not to accept yet */
-    bool paused;   /* accepting is: at the limit, or out of descriptors */
+    bool held_off; /* do not accept yet */
+    bool paused;   /* not accepting: at the limit, or out of descriptors */
     bool starved;  /* out of descriptors */
 
     struct connection_list connections, deferred;
@@ -98,7 +98,7 @@ struct http_server {
     struct evbuffer *draft; /* empty between calls: a response on its way through TLS */
     struct event *defer; /* activated by hand: handles `deferred` */
     struct event *sweep; /* the one timer */
-    uint64_t now_ms;     /* of the last sweep: deadlines need no more */
+    uint64_t now_ms;     /* of the last sweep: precise enough for deadlines */
     unsigned sweeps;
     char date[40];       /* the Date header's value, of the last sweep */
     uint64_t handshake_logged_ms; /* when a failed one was logged last, and how many failed since */

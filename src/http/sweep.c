@@ -40,7 +40,7 @@ void sweep_tick(struct http_server *server)
 static void refuse_late(struct connection *connection, const char *what, uint32_t limit_ms)
 {
     struct refusal refusal;
-    refusal_set(&refusal, 408, "request_timeout", "%s did not come within %u ms", what, limit_ms);
+    refusal_set(&refusal, 408, "request_timeout", "%s did not arrive within %u ms", what, limit_ms);
     connection->server->stats.timeouts++;
     refuse(connection, &refusal);
 }

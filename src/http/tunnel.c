@@ -24,7 +24,7 @@ static void on_read(struct bufferevent *bev, void *arg)
 static void on_written(struct bufferevent *bev, void *arg)
 {
     (void)arg;
-    /* TLS calls late, and more may have been added. */
+    /* TLS callbacks are deferred, so more may have been added. */
     if (evbuffer_get_length(bufferevent_get_output(bev)) == 0)
         bufferevent_disable(bev, EV_WRITE);
 }

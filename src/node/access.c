@@ -143,10 +143,10 @@ static enum err too_early(struct node *node, struct op *op)
                  "the member at %.120s runs an older release", old);
     else if (silent != NULL)
         snprintf(op->why_room, sizeof op->why_room,
-                 "the member at %.120s has not been heard of yet", silent);
+                 "the member at %.120s has not responded yet", silent);
     else
         snprintf(op->why_room, sizeof op->why_room,
-                 "the members are still finding out what all of them support");
+                 "the members are still negotiating supported features");
     op->why = op->why_room;
     return ERR_OLDER_MEMBER;
 }

@@ -50,7 +50,7 @@ void apply_start(struct node *node)
 static void storage_failed(enum err err, const char *what)
 {
     panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
-          "%s: %s; this node stops, its data is left as it is", what, err_text(err));
+          "%s: %s; stopping and leaving the data untouched", what, err_text(err));
 }
 
 static bool apply_one(void *arg, raft_index index, struct slice bytes)

@@ -171,7 +171,7 @@ static void log_role(struct node *node, enum raft_role role_before, raft_id lead
     }
     if (node->role == RAFT_CANDIDATE && role_before != RAFT_CANDIDATE) {
         node->stats.elections_started++;
-        log_info("starts an election", "term=%" PRIu64, node->term);
+        log_info("starting an election", "term=%" PRIu64, node->term);
     }
     node->stats.leader_changes += node->leader != leader_before;
     if (node->leader == 0 && leader_before != 0)
@@ -264,10 +264,10 @@ static void check_fitness(struct node *node)
 {
     bool stalled = node_now(node) >= log_writer_stalls_at(node);
     if (stalled && !node->disk_stalled)
-        log_warn("the disk does not respond", "oldest_write_ms=%" PRIu64,
+        log_warn("the disk is not responding", "oldest_write_ms=%" PRIu64,
                  node_now(node) - log_writer_stalls_at(node) + node->config.election_max_ms);
     else if (!stalled && node->disk_stalled)
-        log_info("the disk responds again", "");
+        log_info("the disk is responding again", "");
     node->disk_stalled = stalled;
     bool unfit = stalled || statemachine_doubt(node->sm) == DOUBT_DIFFERS;
     if (unfit == node->core->unfit)

@@ -76,19 +76,18 @@ static void keep(struct node *node, raft_index index, uint64_t digest)
 static void say_doubt(const struct node *node, enum state_doubt doubt, raft_index index)
 {
     if (doubt == DOUBT_DIFFERS)
-        log_error("the data of this node differs from what a majority of the members agrees in; it "
-                  "serves no client until it is replaced: remove this member and add a new one "
-                  "with an empty data directory",
+        log_error("this node's data differs from the majority's; it serves no clients until it "
+                  "is replaced: remove this member and add a new one with an empty data directory",
                   "index=%" PRIu64 " digest=%016" PRIx64 " agreed_index=%" PRIu64
                   " agreed=%016" PRIx64, statemachine_applied(node->sm),
                   statemachine_digest(node->sm), index, node->digests->agreed.digest);
     else if (doubt == DOUBT_UNDECIDED)
-        log_error("the members hold different data and no majority agrees; none that is concerned "
-                  "serves clients until one does: start the members that are down, or restore a "
-                  "backup",
+        log_error("the members hold different data and no majority agrees; the affected members "
+                  "serve no clients until one does: start the members that are down, or restore "
+                  "a backup",
                   "index=%" PRIu64, index);
     else
-        log_info("a majority of the members agrees in the data of this node; it serves again",
+        log_info("this node's data matches the majority's; serving again",
                  "index=%" PRIu64, index);
 }
 
@@ -182,8 +181,8 @@ static bool votes(const struct peer *peer)
 static void log_odd(struct peer *peer, raft_index index)
 {
     if (!peer->digest.logged)
-        log_error("the data of a member differs from what a majority agrees in; it serves no "
-                  "client until it is replaced",
+        log_error("a member's data differs from the majority's; it serves no clients until it is "
+                  "replaced",
                   "member=%s index=%" PRIu64, peer->raft_addr, index);
     peer->digest.logged = true;
 }
@@ -422,8 +421,8 @@ void digest_start(struct node *node)
     d->newest[index % NEWEST_MAX] =
         (struct mark){ index, statemachine_digest(node->sm) };
     if (node_is_doubted(node))
-        log_error("the data of this node was found to differ from the other members'; it serves no "
-                  "client",
+        log_error("this node's data was found to differ from the other members'; it serves no "
+                  "clients",
                   "index=%" PRIu64 " since=%" PRIu64, index, statemachine_doubt_index(node->sm));
 }
 

@@ -151,7 +151,7 @@ enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob 
             handlers[frame.type](node, envelope->from, &frame);
     node->speaker = 0;
     if (err != ERR_NOT_FOUND) {
-        snprintf(why, REFUSAL_MAX, "a frame of this body is damaged");
+        snprintf(why, REFUSAL_MAX, "a frame in this body is damaged");
         if (peers_may_log(node, peers_find(node, envelope->from)))
             log_warn("a peer sent a damaged frame", "peer=%016" PRIx64, envelope->from);
         return VERDICT_REFUSED;

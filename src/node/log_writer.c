@@ -280,8 +280,8 @@ void log_writer_read(struct node *node, raft_index first, log_read_fn *fn, void 
         enum err err = node->log->ops->read(node->log, first, pass_on, &from);
         if (err != OK)
             panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
-                  "the log entry %llu cannot be read (%s): this node stops, its log is left as it "
-                  "is; replace this member by a new one with an empty --data-dir",
+                  "the log entry %llu cannot be read (%s): stopping and leaving the log "
+                  "untouched; replace this member with a new one on an empty --data-dir",
                   (unsigned long long)from.next, err_name(err));
         if (from.stopped)
             return;

@@ -22,8 +22,8 @@ static void stop(struct node *node, const char *what)
 {
     char why[REFUSAL_MAX];
     snprintf(why, sizeof why,
-             "%s: this is an old copy of the data directory, or the disk has lost writes; it must "
-             "not vote again: the member has to be replaced by one with an empty data directory",
+             "%s: this is an old copy of the data directory, or the disk has lost writes; it "
+             "must not vote again: replace the member with one that has an empty data directory",
              what);
     node->host.refused(node->host.arg, why);
 }

@@ -81,9 +81,9 @@ static enum err check_majority(const struct node *node, struct plan *plan,
 
 enum err plan_check_quorum(const struct node *node, struct plan *plan, uint64_t since_ms)
 {
-    enum err err = check_majority(node, plan, &plan->to, "that there would be", since_ms);
+    enum err err = check_majority(node, plan, &plan->to, "after the change", since_ms);
     if (err == OK)
-        err = check_majority(node, plan, configs_current(node), "that there are", since_ms);
+        err = check_majority(node, plan, configs_current(node), "at present", since_ms);
     return err;
 }
 
@@ -168,14 +168,14 @@ static enum err settle_address(struct node *node, struct plan *plan,
             continue;
         if (c->members.at[i].voter)
             return because(plan, ERR_MEMBER_EXISTS,
-                           "the raft address %.120s is that of the voter %016" PRIx64
-                           ": choose another, or, if that has lost its data, take its place with "
+                           "the raft address %.120s belongs to the voter %016" PRIx64 ": choose "
+                           "another, or, if it has lost its data, take its place with "
                            "--replace=%016" PRIx64,
                            change->raft_addr, id, id);
         if (reachable(node, id))
             return because(plan, ERR_MEMBER_EXISTS,
-                           "the raft address %.120s is that of the learner %016" PRIx64
-                           ", which is alive",
+                           "the raft address %.120s belongs to the learner %016" PRIx64 ", which "
+                           "is alive",
                            change->raft_addr, id);
         c->stays[newcomer] = c->stays[newcomer] || c->stays[i];
         if (c->replaces[newcomer] == 0)
@@ -294,7 +294,7 @@ static enum err give_vote(struct node *node, struct plan *plan, const struct mem
     struct raft_progress progress;
     if (core_progress(node, change->id, &progress) && progress.snapshot && !change->force)
         return because(plan, ERR_QUORUM_AT_RISK,
-                       "the learner at %.200s has no state yet, it is about to get it whole",
+                       "the learner at %.200s has no state yet and is waiting for a snapshot",
                        c->raft_addr[i]);
     promote(c, change->id);
     if (configs_voters(c) > VOTERS_MAX)
@@ -317,12 +317,12 @@ enum err plan_change(struct node *node, struct plan *plan, const struct member_c
         return give_vote(node, plan, change);
     case MEMBER_MOVE:
         return because(plan, ERR_BAD_REQUEST,
-                       "a member tells its new address itself: start it with --raft-addr "
-                       "and --join");
+                       "a member reports its own new address: start it with --raft-addr and "
+                       "--join");
     case MEMBER_LEAD:
         break;
     }
-    return because(plan, ERR_BAD_REQUEST, "this is no change of the members");
+    return because(plan, ERR_BAD_REQUEST, "not a valid membership change");
 }
 
 /* Applied, too: the members that the last change removed must be known before one is added
@@ -451,7 +451,7 @@ void plan_run(struct node *node, uint64_t now_ms)
         gives_way(node, &plan, now_ms))
         return;
     if (plan_propose(node, &plan) == RAFT_OK)
-        log_info("the members are brought up to date", "voters=%u members=%u level=%" PRIu32,
+        log_info("updating the membership", "voters=%u members=%u level=%" PRIu32,
                  configs_voters(&plan.to), plan.to.members.n, plan.to.members.level);
 }
 

@@ -99,7 +99,7 @@ static void begin_lead(struct node *node, struct op *op, uint64_t now_ms)
     else if (configs_single(node))
         refuse(node, op, ERR_BAD_REQUEST, "there is no other voter");
     else
-        refuse(node, op, ERR_CHANGE_UNDER_WAY, "the leadership is being handed over already");
+        refuse(node, op, ERR_CHANGE_UNDER_WAY, "a leadership transfer is in progress");
 }
 
 static void await_applied(struct node *node, struct op *op)
@@ -147,7 +147,7 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
     if (status == RAFT_OK)
         await_applied(node, op);
     else if (status == RAFT_INVALID)
-        refuse(node, op, ERR_TOO_LARGE, "old and new members together are too many for one step");
+        refuse(node, op, ERR_TOO_LARGE, "too many old and new members for a single change");
     /* else retry later: nothing of this term is committed yet, or a transfer is in progress */
 }
 
@@ -169,7 +169,7 @@ static void look_at_handing(struct node *node, struct op *op, uint64_t now_ms)
         } else if (change->id == 0 || change->id == node->leader) {
             succeed(node, op);
         } else {
-            refuse(node, op, ERR_TIMEOUT, "another node has become the leader meanwhile");
+            refuse(node, op, ERR_TIMEOUT, "another node has since become the leader");
         }
     } else if (now_ms >= op->node_b && node->role == RAFT_LEADER) {
         refuse(node, op, ERR_TIMEOUT,

@@ -252,8 +252,8 @@ static enum err boot_stores(struct node *node, char *message)
     } else if (statemachine_applied(node->sm) < log.base) { /* B53 */
         err = ERR_CORRUPT;
         snprintf(message, STORAGE_MESSAGE_MAX,
-                 "the log begins behind entry %" PRIu64 ", the state ends at entry %" PRIu64
-                 ": the state directory was lost or replaced",
+                 "the log begins after entry %" PRIu64 ", the state ends at entry %" PRIu64 ": "
+                 "the state directory was lost or replaced",
                  log.base, statemachine_applied(node->sm));
     } else {
         err = configs_boot(node, log.first, log.last, message);

@@ -23,15 +23,13 @@ static enum verdict refuse_former(struct node *node, const struct envelope *enve
 {
     const struct identity *own = &node->config.identity;
     snprintf(why, REFUSAL_MAX,
-             "%s: node %s has left the cluster %016" PRIx64
-             " by holdfast recover, and begun the cluster "
-             "%016" PRIx64
-             "; to become a member there, a node needs an empty data directory and --join=%s",
+             "%s: node %s has left the cluster %016" PRIx64 " by holdfast recover and formed the "
+             "cluster %016" PRIx64 "; to join it, a node needs an empty data directory and "
+             "--join=%s",
              RECOVERED, own->name, own->recovered_from, own->cluster, own->raft_addr);
     if (peers_may_log(node, NULL))
-        log_warn("a member of the old cluster, which this node has left by holdfast recover, is "
-                 "refused",
-                 "from=%016" PRIx64 " raft_addr=%s advice=\"to take it in, start it with an empty "
+        log_warn("refused a member of the old cluster, which this node left with holdfast recover",
+                 "from=%016" PRIx64 " raft_addr=%s advice=\"to add it, start it with an empty "
                  "data directory and --join=%s\"", envelope->from,
                  envelope->raft_addr != NULL ? envelope->raft_addr : "", own->raft_addr);
     return VERDICT_REFUSED;
@@ -113,8 +111,8 @@ static enum verdict refuse_cluster(struct node *node, const struct envelope *env
     if (has_another_disk(node, envelope->from, 0, life_of_incarnation(envelope->incarnation)) ||
         (!configs_unborn(node) && is_voters_address(node, envelope->raft_addr))) {
         snprintf(why, REFUSAL_MAX,
-                 "%s: this node is a member of the cluster %016" PRIx64
-                 ", which knows it with another data directory; it must not begin a new cluster",
+                 "%s: this node is a member of the cluster %016" PRIx64 ", which knows it with "
+                 "another data directory; it must not start a new cluster",
                  KNOWN, own->cluster);
         return VERDICT_REFUSED;
     }
@@ -128,13 +126,12 @@ static enum verdict refuse_cluster(struct node *node, const struct envelope *env
                         own->name, own->cluster, members, envelope->cluster);
     if (configs_unborn(node) && is_from_nothing(node, envelope->cluster))
         snprintf(why + used, REFUSAL_MAX - (size_t)used,
-                 "this cluster begins from a backup: move your data "
-                 "directory away, and restore the same file there too (holdfast restore FILE, then "
-                 "your flags)");
+                 "this cluster started from a backup: move your data directory away, and restore "
+                 "the same file too (holdfast restore FILE, then your flags)");
     else if (node->leader != 0) /* else there may be nothing to join */
         snprintf(why + used, REFUSAL_MAX - (size_t)used,
-                 "to become a member there, a new node needs an empty "
-                 "data directory and --join=%s instead of --peers",
+                 "to join it, a new node needs an empty data directory and --join=%s instead of "
+                 "--peers",
                  own->raft_addr);
     else
         snprintf(why + used, REFUSAL_MAX - (size_t)used,
@@ -206,7 +203,7 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
      * does not know it yet (B10). */
     struct peer *peer = peers_find(node, envelope->from);
     if (peer == NULL && (peer = meet(node, envelope)) == NULL) {
-        snprintf(why, REFUSAL_MAX, "node %016" PRIx64 " is no member here", envelope->from);
+        snprintf(why, REFUSAL_MAX, "node %016" PRIx64 " is not a member", envelope->from);
         return envelope->raft_addr == NULL ? VERDICT_REFUSED : VERDICT_LATER;
     }
     peer->last_ms = node_now(node);
@@ -227,8 +224,8 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
         peers_heard_address(node, peer, envelope->raft_addr);
     if (peers_runs_twice(peer, peer->last_ms)) {
         snprintf(why, REFUSAL_MAX,
-                 "this node runs twice, with copies of one data directory: stop one of the two, "
-                 "and give it an empty directory");
+                 "this node is running twice, on copies of one data directory: stop one and give "
+                 "it an empty directory");
         return VERDICT_REFUSED;
     }
     peer->heard_ms = peer->last_ms;

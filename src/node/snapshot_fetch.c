@@ -289,7 +289,7 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
         return;
     }
     node->stats.snapshots_resumed += job->offset > 0;
-    log_info("fetches a snapshot",
+    log_info("fetching a snapshot",
              "from=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64 " already_here=%" PRIu64,
              fetch->from, fetch->info.index, fetch->info.size, job->offset);
     fetch->phase = READING;
@@ -337,7 +337,7 @@ static void offer_to_core(struct node *node)
         node->installing = true;
         return;
     }
-    log_info("a fetched snapshot is not needed any more", "index=%" PRIu64, fetch->info.index);
+    log_info("a fetched snapshot is no longer needed", "index=%" PRIu64, fetch->info.index);
     rest(node);
     submit(node, (struct snapshot_job){ .type = SNAPSHOT_ABORT });
 }
@@ -456,9 +456,9 @@ void fetch_installed(struct node *node)
     if (err != OK || statemachine_applied(node->sm) != fetch->info.index ||
         statemachine_revision(node->sm) < revision)
         panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
-              "the installed snapshot cannot be read: %s; this node stops, its data is left as it "
-              "is; replace this member by a new one with an empty --data-dir",
-              err != OK ? err_text(err) : "it is not what was verified");
+              "the installed snapshot cannot be read: %s; stopping and leaving the data "
+              "untouched; replace this member with a new one on an empty --data-dir",
+              err != OK ? err_text(err) : "it differs from what was verified");
     uint64_t ms = node_now(node) - fetch->begun_ms;
     node->stats.snapshots_installed++;
     node->stats.snapshot_ms += ms;

@@ -95,7 +95,7 @@ static void say_opened(struct node *node, const struct taker *taker)
     if (copy->configuration != NULL)
         frame.snapshot_open_reply.configuration = blob_slice(copy->configuration);
     peers_send(node, taker->follower, LANE_CONTROL, true, &frame);
-    log_info("sends a snapshot", "to=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64,
+    log_info("sending a snapshot", "to=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64,
              taker->follower, copy->info.index, copy->info.size);
 }
 
@@ -334,7 +334,7 @@ static void end_slow_backup(struct node *node)
         if (taker->number == 0 || taker->opening || ms < SLOW_AFTER_MS ||
             taker->read / ms >= SLOW_BYTES_PER_MS)
             continue;
-        log_warn("a client reads its backup too slowly and gives way to another",
+        log_warn("dropped a slow backup client to make room for another",
                  "bytes=%" PRIu64 " of=%" PRIu64 " ms=%" PRIu64, taker->read,
                  taker->copy->info.size, ms);
         end_backup(node, taker, ERR_OVERLOADED);
@@ -475,9 +475,8 @@ bool serve_lacks_room(const struct node *node)
 static void note_for_follower(struct node *node, enum err err)
 {
     if (err == ERR_NO_SPACE && !serve_lacks_room(node))
-        log_error("the disk has no room for a copy of the state, which a follower needs; free as "
-                  "much as the "
-                  "data takes",
+        log_error("not enough disk space for a snapshot that a follower needs; free at least the "
+                  "size of the data",
                   "see=\"holdfast doctor\"");
     node->server->no_room_ms = err == ERR_NO_SPACE ? node_now(node) : 0;
 }

@@ -74,8 +74,8 @@ static void raise_alarm(struct node *node, const struct log_stats *log,
     if (lack)
         space->calm_ms = now_ms + CALM_MS;
     if (alarm && space->pinned_by != 0 && space->pinned_by != space->logged)
-        log_error("a process that reads the data directory keeps free pages from being used, "
-                  "writes are refused until it ends or goes on",
+        log_error("a process reading the data directory is pinning free pages; writes are "
+                  "refused until it exits or finishes its read",
                   "pid=%ld log_pinned=%" PRIu64 " state_pinned=%" PRIu64 " todo=\"kill -9 %ld\"",
                   space->pinned_by, log->room.pinned_bytes, state->room.pinned_bytes,
                   space->pinned_by);
@@ -88,7 +88,7 @@ static void raise_alarm(struct node *node, const struct log_stats *log,
                   " state_map=%" PRIu64 " needed=%" PRIu64,
                   log->room.bytes, log->map_bytes, state->room.bytes, state->map_bytes, need);
     if (!alarm && space->alarm)
-        log_info("the storage has room again", "log_room=%" PRIu64 " state_room=%" PRIu64,
+        log_info("storage space is available again", "log_room=%" PRIu64 " state_room=%" PRIu64,
                  log->room.bytes, state->room.bytes);
     space->alarm = alarm;
     if (!alarm)

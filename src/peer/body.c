@@ -76,7 +76,7 @@ static enum verdict judge(struct side *side, struct blob *body, const struct sen
         return VERDICT_REFUSED;
     }
     if (sender->expected != 0 && envelope->from != sender->expected) {
-        snprintf(why, REFUSAL_MAX, "this comes from another node than the one expected");
+        snprintf(why, REFUSAL_MAX, "the sender is not the expected node");
         return VERDICT_REFUSED;
     }
     envelope->level = sender->level;

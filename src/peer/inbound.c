@@ -238,7 +238,7 @@ void inbound_request(struct side *side, const struct peer_table *peers,
     if (verdict == VERDICT_REFUSED)
         http_reply(request, 409, "text/plain", NULL, 0, slice_text(why));
     else if (verdict == VERDICT_LATER)
-        reply_error(request, 503, "later", "this node is not ready for it");
+        reply_error(request, 503, "later", "this node is not ready yet");
     else if (peer == NULL) /* the node accepts it, but has named no address for it */
         reply_error(request, 503, "later", "this node does not know the sender yet");
     else

@@ -65,7 +65,7 @@ static void send_frame(struct network *network, raft_id to, enum lane lane, bool
         link_push(&peer->links[lane], frame, answer);
         return;
     }
-    log_debug("a frame is not sent", "to=%016" PRIx64 " bytes=%zu", to, frame->size);
+    log_debug("a frame was not sent", "to=%016" PRIx64 " bytes=%zu", to, frame->size);
     transport->side.stats.frames_dropped++;
     blob_unref(frame);
 }

@@ -62,8 +62,8 @@ static void log_former(struct process *process, raft_id peer)
         if (members[i].id != peer)
             continue;
         char *command = server_command_again(process, members[i].raft_addr, NULL);
-        log_error("this node still belongs to the old cluster, which another member has left by "
-                  "holdfast recover; to take it into the new one, stop it and run the command",
+        log_error("this node still belongs to the old cluster, which another member left with "
+                  "holdfast recover; to move it to the new one, stop it and run the command",
                   "command=\"%s\"", command);
         free(command);
         process->former_logged_ms = now;
@@ -98,7 +98,7 @@ static bool log_leader(const struct process *process, const struct node_status *
     for (uint32_t i = 0; i < n; i++) {
         if (members[i].id != status->leader || members[i].name[0] == '\0')
             continue;
-        log_info(status->leader == status->id ? "this node leads" : "new leader",
+        log_info(status->leader == status->id ? "this node is the leader" : "new leader",
                  "leader=%s http=%s raft=%s term=%" PRIu64, members[i].name, status->leader_http,
                  members[i].raft_addr, status->term);
         return true;
@@ -168,7 +168,7 @@ static void log_waiting(struct process *process, uint64_t now)
     else if (!had_leader || process->waiting_logged_ms == 0)
         log_write(had_leader ? LOG_LEVEL_WARN : LOG_LEVEL_INFO,
                   e.seen >= e.needed ? "waiting for a leader"
-                  : e.unborn ? "a new cluster begins once all of its first members have started"
+                  : e.unborn ? "a new cluster starts once all of its initial members are running"
                              : "waiting for a majority",
                   "seen=%u of=%u needed=%u silent=%s", e.seen, e.voters, e.needed, e.silent);
     process->waiting_logged_ms = now;

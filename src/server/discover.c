@@ -84,7 +84,7 @@ static void on_request(void *arg, struct http_request *request)
     } else {
         json_open(&json, "error", '{');
         json_text(&json, "code", "no_leader");
-        json_text(&json, "message", "this node belongs to no cluster yet");
+        json_text(&json, "message", "this node has not joined a cluster yet");
         json_text(&json, "outcome", "not_applied");
         json_close(&json, '}');
     }
@@ -200,7 +200,7 @@ static void ask(struct seeker *seeker, const char *contact)
     asking->connection = ask_connect(seeker->base, seeker->tls, host, port, false, 0);
     struct evhttp_request *request = evhttp_request_new(on_answer, asking);
     if (request == NULL)
-        panic(EXIT_STATUS_IO, "no connection could be made");
+        panic(EXIT_STATUS_IO, "could not connect");
     struct timeval time = { ASK_TIMEOUT_MS / 1000, 0 };
     evhttp_connection_set_timeout_tv(asking->connection, &time);
     evhttp_connection_set_max_body_size(asking->connection, WHOIS_MAX);
@@ -235,7 +235,7 @@ static bool look_up(struct seeker *seeker, struct contacts *out, char *why)
     pthread_t thread;
     job->options = seeker->options;
     if (pthread_create(&thread, NULL, run_lookup, job) != 0)
-        panic(EXIT_STATUS_IO, "no thread could be made");
+        panic(EXIT_STATUS_IO, "cannot create a thread");
     while (!atomic_load(&job->done))
         turn(seeker, LOOK_MS);
     pthread_join(thread, NULL);
@@ -332,12 +332,12 @@ static struct seeker *open_seeker(const struct process *process, char *why)
     random_bytes(&seeker->discovery.nonce, sizeof seeker->discovery.nonce);
     seeker->base = event_base_new();
     if (seeker->base == NULL)
-        panic(EXIT_STATUS_IO, "no event loop could be made");
+        panic(EXIT_STATUS_IO, "cannot create the event loop");
     seeker->sigterm = evsignal_new(seeker->base, SIGTERM, on_signal, seeker);
     seeker->sigint = evsignal_new(seeker->base, SIGINT, on_signal, seeker);
     if (seeker->sigterm == NULL || seeker->sigint == NULL ||
         event_add(seeker->sigterm, NULL) != 0 || event_add(seeker->sigint, NULL) != 0)
-        panic(EXIT_STATUS_IO, "signals could not be watched");
+        panic(EXIT_STATUS_IO, "cannot set up signal handlers");
     if (open_port(seeker, why))
         return seeker;
     close_seeker(seeker);
@@ -368,7 +368,7 @@ bool server_discover(struct process *process, bool *stopped, char *why)
                    sizeof options->join.at[0]);
     close_seeker(seeker);
     if (verdict == DISCOVERY_BEGIN)
-        log_info("all are ready: a cluster begins", "nodes=%u", options->peers.n + 1);
+        log_info("all nodes are ready: creating the cluster", "nodes=%u", options->peers.n + 1);
     else if (verdict == DISCOVERY_JOIN)
         log_info("found a cluster to join", "at=%s", options->join.at[0]);
     process->must_join = verdict == DISCOVERY_JOIN;

@@ -33,12 +33,12 @@ static int ask(struct lookup *lookup, const char *name, ns_type type)
     if (size < 0 && (problem == HOST_NOT_FOUND || problem == NO_DATA))
         return 0;
     if (size < 0) {
-        snprintf(lookup->why, WHY_MAX, "DNS does not answer for %.250s: %s", name,
+        snprintf(lookup->why, WHY_MAX, "no DNS response for %.250s: %s", name,
                  hstrerror(problem));
         return -1;
     }
     if (size > DNS_ANSWER_MAX || ns_initparse(lookup->answer, size, &lookup->message) != 0) {
-        snprintf(lookup->why, WHY_MAX, "the answer of DNS for %.250s cannot be read", name);
+        snprintf(lookup->why, WHY_MAX, "cannot parse the DNS response for %.250s", name);
         return -1;
     }
     return ns_msg_count(lookup->message, ns_s_an);
@@ -134,7 +134,7 @@ bool discover_look_up(const struct discover_source *source, const char *server,
     struct lookup *lookup = calloc(1, sizeof *lookup);
     memset(out, 0, sizeof *out);
     if (lookup == NULL || res_ninit(&lookup->resolver) != 0) {
-        snprintf(why, WHY_MAX, "the resolver cannot be set up");
+        snprintf(why, WHY_MAX, "cannot set up the resolver");
         free(lookup);
         return false;
     }

@@ -83,7 +83,7 @@ static bool stands_by(const struct answer *answer, const struct address_list *se
     return answer->kind == ANSWER_WAITS || answer->cluster == cluster_id_of(ids, set->n);
 }
 
-/* The answer of the node that calls itself so; NULL: there is none. */
+/* The answer of the node with this address; NULL: there is none. */
 static const struct answer *answer_of(const struct round *round, const char *raft_addr)
 {
     for (uint32_t i = 0; i < round->n; i++)
@@ -112,7 +112,7 @@ static bool all_stand_by(const struct discovery *discovery, const struct round *
         const struct answer *answer = answer_of(round, set->at[i]);
         if (answer != NULL && stands_by(answer, set))
             continue;
-        return reject(why, "ready to begin a cluster of %u; %s %s", set->n, set->at[i],
+        return reject(why, "ready to form a cluster of %u; %s %s", set->n, set->at[i],
                       answer == NULL ? "does not answer"
                                      : "is not ready for the same set of nodes yet");
     }
@@ -135,8 +135,8 @@ static bool is_free_of(const struct discovery *discovery, const struct round *ro
     if (left->n == 0 || left->n - free_nodes < left->n / 2 + 1)
         return true;
     return reject(why,
-                  "this node was ready to begin a cluster with others (%.200s ...) before the "
-                  "lookups changed: too few of them say that they did not",
+                  "this node was ready to form a cluster with others (%.200s ...) before DNS "
+                  "changed: too few of them confirm that it was not formed",
                   left->at[0]);
 }
 
@@ -177,12 +177,12 @@ static bool all_wait(const struct discovery *discovery, const struct round *roun
         const char *contact = round->seen.at[i];
         const struct answer *answer = answer_at(round, contact);
         if (answer == NULL || answer->kind != ANSWER_WAITS)
-            return reject(why, "%u addresses are seen, as expected; %s does not answer yet",
+            return reject(why, "found %u addresses, as expected; %s does not answer yet",
                           round->seen.n, contact);
         if (has(out, answer->raft_addr))
             return reject(why,
-                          "two of the addresses seen lead to nodes with the raft-addr %s; each "
-                          "node needs its own, which the others can reach",
+                          "two of the addresses found belong to nodes with raft-addr %s; each "
+                          "node needs its own, reachable by the others",
                           answer->raft_addr);
         if (!is_self(discovery, answer) && answer->expect != discovery->expect)
             return reject(why, "%s expects %u nodes, this one %u: start all with the same --expect",
@@ -192,7 +192,7 @@ static bool all_wait(const struct discovery *discovery, const struct round *roun
     }
     if (!self)
         snprintf(why, WHY_MAX,
-                 "%u addresses are seen, but this node (raft-addr %s) is at none of them",
+                 "found %u addresses, but none belongs to this node (raft-addr %s)",
                  round->seen.n, discovery->raft_addr);
     qsort(out->at, out->n, sizeof out->at[0], by_text);
     return self;
@@ -206,20 +206,20 @@ static void wanted_set(const struct discovery *discovery, const struct round *ro
     out->n = 0;
     if (expect == 0) {
         snprintf(why, WHY_MAX,
-                 "no node of a cluster is among the %u addresses seen; this node begins "
-                 "none by itself: the first nodes need --expect=N",
+                 "no cluster member is among the %u addresses found; to create a new cluster, "
+                 "start its first nodes with --expect=N",
                  round->seen.total);
     } else if (round->seen.total > expect) {
         snprintf(why, WHY_MAX,
-                 "%u addresses are seen, more than the %u expected: with which of them a "
-                 "cluster should begin cannot be told",
+                 "found %u addresses, more than the %u expected: cannot decide which of them "
+                 "should form the cluster",
                  round->seen.total, expect);
     } else if (round->seen.total < expect) {
-        snprintf(why, WHY_MAX, "%u of %u expected addresses are seen", round->seen.total, expect);
+        snprintf(why, WHY_MAX, "%u of %u expected addresses found", round->seen.total, expect);
     } else if (!all_wait(discovery, round, out, why)) {
         out->n = 0;
     } else if (!twice) {
-        snprintf(why, WHY_MAX, "%u addresses are seen, as expected; they are looked up once more",
+        snprintf(why, WHY_MAX, "found %u addresses, as expected; repeating the lookup to confirm",
                  expect);
         out->n = 0;
     }
@@ -263,7 +263,7 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
     if (ready->n > 0) {
         *left = *ready;
         ready->n = 0;
-        snprintf(why, WHY_MAX, "other nodes are seen than before");
+        snprintf(why, WHY_MAX, "the set of nodes has changed");
         return DISCOVERY_WAIT;
     }
     if ((joins || !same(left, &want)) && !is_free_of(discovery, round, why))
@@ -272,7 +272,7 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
     if (joins)
         return DISCOVERY_JOIN;
     *ready = want;
-    snprintf(why, WHY_MAX, "ready to begin a cluster of %u", ready->n);
+    snprintf(why, WHY_MAX, "ready to form a cluster of %u", ready->n);
     return DISCOVERY_WAIT;
 }
 

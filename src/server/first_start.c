@@ -29,8 +29,8 @@ static bool join_members(struct node_config *config, char *why)
                                config->members[i].raft_addr);
         if (printed < 0 || (size_t)printed >= META_TEXT_MAX - used)
             return reject(why,
-                          "the members' raft addresses have more than %d bytes together: "
-                          "use shorter names or IP addresses",
+                          "the members' raft addresses exceed %d bytes in total: use shorter "
+                          "names or IP addresses",
                           META_TEXT_MAX - 1);
         used += (size_t)printed;
     }

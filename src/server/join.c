@@ -112,7 +112,7 @@ static void read_refusal(const struct ask_answer *answer, struct refusal *out)
     copy_text(error, "hint", out->hint, sizeof out->hint);
     if (out->message[0] == '\0')
         snprintf(out->message, sizeof out->message, "%s",
-                 answer->status == 0 ? answer->why : "the answer is not that of a Holdfast node");
+                 answer->status == 0 ? answer->why : "the response is not from a Holdfast node");
     cJSON_Delete(json);
 }
 
@@ -139,8 +139,8 @@ static void log_waiting(const struct refusal *refusal, const char *asked, uint64
     bool unknown = strcmp(refusal->code, "no_such_member") == 0;
     log_warn(
         "waiting to join the cluster", "asked=%s why=\"%s\" check=\"%s\"", asked, refusal->message,
-        unknown ? "does --replace name a member, as holdfast member lists them"
-                : "are these raft addresses, does a node listen there, has the cluster a leader");
+        unknown ? "does --replace name a member shown by holdfast member list"
+                : "are these raft addresses, is a node listening there, is there a leader");
 }
 
 enum joining { JOINING_ON, JOINING_DONE, JOINING_REFUSED };
@@ -155,15 +155,15 @@ static enum joining ask_member(struct process *process, unsigned key, const char
     if (answer.status == 200 && read_answer(process, slice_of(answer.text, answer.size))) {
         result = JOINING_DONE;
     } else if (answer.status == 200) {
-        snprintf(why, WHY_MAX, "the answer of %.200s is not that of a Holdfast node", address);
+        snprintf(why, WHY_MAX, "the response from %.200s is not from a Holdfast node", address);
         result = JOINING_REFUSED;
     } else {
         read_refusal(&answer, refusal);
         if (strcmp(refusal->code, "tls_required") == 0) {
             snprintf(why, WHY_MAX,
-                     "the nodes of this cluster accept only nodes that prove to be its own: copy the "
-                     "cluster key from another node and add --cluster-key-file=FILE, or add "
-                     "--peer-cert, --peer-key and --peer-ca if the others have them");
+                     "this cluster accepts only authenticated nodes: copy the cluster key from "
+                     "another node and add --cluster-key-file=FILE, or add --peer-cert, "
+                     "--peer-key and --peer-ca if the others have them");
             result = JOINING_REFUSED;
         } else if (is_final(refusal, unknown)) {
             snprintf(why, WHY_MAX, "the cluster refuses this node: %s%s%s", refusal->message,
@@ -206,7 +206,7 @@ bool server_join(struct process *process, char *why)
 {
     if (!names_others(&process->options))
         return reject(why,
-                      "--join names no node but this one: name another member's raft address");
+                      "--join lists only this node: give another member's raft address");
     if (process->config.identity.id == 0)
         random_bytes(&process->config.identity.id, sizeof process->config.identity.id);
     struct json body;

@@ -30,7 +30,7 @@ static bool set_option(struct options *out, const char *where, const char *name,
 static bool set_from_file(void *arg, const char *where, const char *name, const char *value, char *why)
 {
     if (strcmp(name, "config") == 0)
-        return reject(why, "%s: a configuration file cannot name another", where);
+        return reject(why, "%s: a configuration file cannot load another", where);
     return set_option(arg, where, name, value, why);
 }
 
@@ -66,17 +66,17 @@ static bool check_beginning(const struct options *out, char *why)
         snprintf(why, WHY_MAX,
                  "--peers creates a cluster, --join joins an existing one: use only one of them");
     else if (discovers && out->peers.n + out->join.n > 0)
-        snprintf(why, WHY_MAX, "discover finds the others by itself: give it without %s",
+        snprintf(why, WHY_MAX, "discover finds the other nodes itself: use it without %s",
                  out->peers.n > 0 ? "peers" : "join");
     else if (!discovers && (out->expect > 0 || out->dns_server[0] != '\0'))
-        snprintf(why, WHY_MAX, "%s goes with discover alone",
+        snprintf(why, WHY_MAX, "%s requires discover",
                  out->expect > 0 ? "expect" : "dns-server");
     else if (!enters && special)
-        snprintf(why, WHY_MAX, "%s goes with join or discover alone", word);
+        snprintf(why, WHY_MAX, "%s requires join or discover", word);
     else if (out->expect > 0 && special)
-        snprintf(why, WHY_MAX, "a node with %s begins no cluster: give it without expect", word);
+        snprintf(why, WHY_MAX, "a node with %s cannot create a cluster: remove expect", word);
     else if (enters && out->storage == STORAGE_MEMORY && out->replace[0] != '\0')
-        snprintf(why, WHY_MAX, "a node that forgets everything cannot take a member's place");
+        snprintf(why, WHY_MAX, "a node with storage=memory cannot replace a member");
     else
         return true;
     return false;
@@ -97,13 +97,13 @@ static bool check_tls(const struct options *out, char *why)
         return reject(why, "tls-cert and tls-key go together: give both");
     if (clients && !is_set(out->tls_cert))
         return reject(why, "the options tls-client-ca, tls-client-crl, tls-client-required and "
-                           "http-plain go with tls-cert and tls-key alone");
+                           "http-plain require tls-cert and tls-key");
     if (!is_set(out->tls_client_ca) && (is_set(out->tls_client_crl) || out->tls_client_required))
         return reject(why, "tls-client-crl and tls-client-required need the CA of the clients' "
                            "certificates: add tls-client-ca");
     if (peers && is_set(out->cluster_key_file))
-        return reject(why, "nodes know each other by cluster-key-file or by peer-cert, peer-key and "
-                           "peer-ca: use one of the two");
+        return reject(why, "nodes authenticate with either cluster-key-file or peer-cert, "
+                           "peer-key and peer-ca, not both");
     if (peers && !(is_set(out->peer_cert) && is_set(out->peer_key) && is_set(out->peer_ca)))
         return reject(why, "peer-cert, peer-key and peer-ca go together: give all three");
     return true;
@@ -116,8 +116,8 @@ static bool check_together(struct options *out, char *why)
     if (out->heartbeat_ms * 2 > out->election.min_ms)
         return reject(
             why,
-            "a heartbeat interval of %llums is too near the election timeout of %llums: one "
-            "lost heartbeat would cause an election; make it half as long or less",
+            "a heartbeat interval of %llums is too close to the election timeout of %llums: one "
+            "lost heartbeat would cause an election; use at most half the timeout",
             (unsigned long long)out->heartbeat_ms, (unsigned long long)out->election.min_ms);
     if (out->timeout_ms > out->timeout_max_ms)
         return reject(why, "timeout (%llums) is above max-timeout (%llums)",
@@ -126,7 +126,7 @@ static bool check_together(struct options *out, char *why)
         return reject(why, "a quota above nine tenths of state-map-size is never reached: make it "
                            "smaller, or the map larger");
     if (strcmp(out->http_addr, out->raft_addr) == 0)
-        return reject(why, "http-addr and raft-addr are both %s: give each a port of its own",
+        return reject(why, "http-addr and raft-addr are both %s: give each its own port",
                       out->http_addr);
     if (out->http_listen[0] == '\0')
         memcpy(out->http_listen, out->http_addr, sizeof out->http_listen);
@@ -134,8 +134,8 @@ static bool check_together(struct options *out, char *why)
         memcpy(out->raft_listen, out->raft_addr, sizeof out->raft_listen);
     if (strcmp(out->http_listen, out->raft_listen) == 0)
         return reject(why,
-                      "clients and other nodes are both listened for at %s: give http-listen "
-                      "and raft-listen a port of their own",
+                      "the client and raft listeners both use %s: give http-listen and "
+                      "raft-listen different ports",
                       out->http_listen);
     struct address_list *peers = &out->peers;
     if (!check_beginning(out, why) || !check_tls(out, why))

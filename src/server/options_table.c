@@ -32,9 +32,8 @@ static bool read_own_address(const struct flag *flag, const char *text, void *at
     const char *port = strrchr(address, ':');
     snprintf(
         why, WHY_MAX,
-        "%s is every address of this machine and no address that others can use; to listen there, "
-        "write --%.4s-listen=%s --%.4s-addr=HOST%s with the name or address of this machine as "
-        "HOST",
+        "%s is a wildcard address that others cannot connect to; to listen there, use "
+        "--%.4s-listen=%s --%.4s-addr=HOST%s with the name or address of this machine as HOST",
         address, flag->name, address, flag->name, port);
     return false;
 }
@@ -48,7 +47,7 @@ static bool read_addresses(const struct flag *flag, const char *text, void *at, 
     for (uint32_t i = 0; i < list->n; i++) {
         if (address_is_any(list->at[i])) {
             snprintf(why, WHY_MAX,
-                     "%s names no machine: write the raft-addr of the node that is meant",
+                     "%s does not identify a machine: use the other node's raft-addr",
                      list->at[i]);
             return false;
         }
@@ -67,7 +66,7 @@ static bool read_member(const struct flag *flag, const char *text, void *at, cha
     size_t size = strlen(text);
     (void)flag;
     if (size == 0 || size > ADDRESS_MAX)
-        return reject(why, "a member is named by its name, its id or its raft address");
+        return reject(why, "expected a member's name, id or raft address");
     memcpy(at, text, size + 1);
     return true;
 }
@@ -76,7 +75,7 @@ static bool read_list(const struct flag *flag, const char *text, void *at, char 
 {
     size_t size = strlen(text);
     if (size >= OPTION_LIST_MAX || strpbrk(text, " \t;") != NULL) {
-        snprintf(why, WHY_MAX, "write at most %d bytes, with commas and no spaces between the items: %s",
+        snprintf(why, WHY_MAX, "expected at most %d bytes, separated by commas without spaces: %s",
                  OPTION_LIST_MAX - 1, flag->argument);
         return false;
     }
@@ -89,7 +88,7 @@ static bool read_path(const struct flag *flag, const char *text, void *at, char 
     size_t size = strlen(text);
     (void)flag;
     if (size == 0 || size >= OPTION_PATH_MAX - NODE_NAME_MAX - 1)
-        return reject(why, "a path has 1 to %d bytes", OPTION_PATH_MAX - NODE_NAME_MAX - 2);
+        return reject(why, "a path must be 1 to %d bytes", OPTION_PATH_MAX - NODE_NAME_MAX - 2);
     memcpy(at, text, size + 1);
     return true;
 }
@@ -97,7 +96,7 @@ static bool read_path(const struct flag *flag, const char *text, void *at, char 
 static bool read_url(const struct flag *flag, const char *text, void *at, char *why)
 {
     if (strncmp(text, "http://", 7) != 0 && strncmp(text, "https://", 8) != 0)
-        return reject(why, "\"%.100s\" is no URL such as http://localhost:4318/v1/traces", text);
+        return reject(why, "\"%.100s\" is not a URL such as http://localhost:4318/v1/traces", text);
     return read_path(flag, text, at, why);
 }
 
@@ -109,7 +108,7 @@ static bool read_dns_server(const struct flag *flag, const char *text, void *at,
     struct in_addr ip;
     (void)flag;
     if (!address_parse(text, false, host, &port, reason) || inet_pton(AF_INET, host, &ip) != 1)
-        return reject(why, "\"%.100s\" is no IPv4 address with a port, such as 10.96.0.10:53",
+        return reject(why, "\"%.100s\" is not an IPv4 address with a port, such as 10.96.0.10:53",
                       text);
     return value_address(text, at, why);
 }
@@ -139,13 +138,13 @@ const struct flag options_table[] = {
       AT(http_listen) },
     { "raft-listen", "HOST:PORT", "where to listen for other nodes (default: raft-addr)",
       read_address, AT(raft_listen) },
-    { "peers", "ADDRESS,...", "raft addresses of the other first members", read_addresses,
+    { "peers", "ADDRESS,...", "raft addresses of the other initial members", read_addresses,
       AT(peers), .fallback = "", .groups = OPTION_ENTERS | OPTION_RESTORE },
     { "join", "ADDRESS,...", "join the cluster of these nodes, given by raft addresses",
       read_addresses, AT(join), .fallback = "", .groups = OPTION_ENTERS },
     { "discover", "PLACE", "find the other nodes by dns:NAME:PORT or dns-srv:NAME", read_discover,
       AT(discover), .fallback = "", .groups = OPTION_ENTERS },
-    { "expect", "N", "with discover: begin a cluster of N nodes (default: only join)", flag_count,
+    { "expect", "N", "with discover: create a cluster of N nodes (default: only join)", flag_count,
       AT(expect), .min = 1, .max = VOTERS_MAX, .groups = OPTION_ENTERS },
     { "dns-server", "IP:PORT", "with discover: use this DNS server, not those in resolv.conf",
       read_dns_server, AT(dns_server), .groups = OPTION_ENTERS },
@@ -153,48 +152,48 @@ const struct flag options_table[] = {
       .fallback = "false", .groups = OPTION_ENTERS },
     { "replace", "MEMBER", "join and replace this member (name, id or raft address)", read_member,
       AT(replace), .groups = OPTION_ENTERS },
-    { "data-dir", "DIR", "parent of the data directories of nodes", read_path, AT(data_dir),
+    { "data-dir", "DIR", "parent of the nodes' data directories", read_path, AT(data_dir),
       .fallback = "./data", .groups = OPTION_RESTORE | OPTION_RECOVER },
     { "config", "FILE", "read options from this file, as name = value lines", read_path, AT(config),
       .groups = OPTION_RESTORE | OPTION_RECOVER },
     { "storage", "KIND", "lmdb, or memory: all data is lost at exit", flag_choice, AT(storage),
       .fallback = "lmdb", .words = WORDS("lmdb", "memory") },
-    { "allow-host", "NAME,...", "names that lead to this node, such as a load balancer's", read_list,
+    { "allow-host", "NAME,...", "other host names for this node, such as a load balancer's", read_list,
       AT(allow_hosts), .fallback = "" },
-    { "allow-origin", "ORIGIN,...", "web pages that may use this node, as in https://app.example.com",
+    { "allow-origin", "ORIGIN,...", "allowed web origins, such as https://app.example.com",
       read_list, AT(allow_origins), .fallback = "" },
-    { "tls-cert", "FILE", "certificate for clients (PEM, with intermediates): only https is spoken",
+    { "tls-cert", "FILE", "certificate for clients (PEM, with intermediates): serve only https",
       read_path, AT(tls_cert) },
-    { "tls-key", "FILE", "the key of that certificate", read_path, AT(tls_key) },
-    { "tls-client-ca", "FILE", "accept client certificates that this CA has issued", read_path,
+    { "tls-key", "FILE", "private key for that certificate", read_path, AT(tls_key) },
+    { "tls-client-ca", "FILE", "accept client certificates issued by this CA", read_path,
       AT(tls_client_ca) },
-    { "tls-client-crl", "FILE", "client certificates that are revoked", read_path,
+    { "tls-client-crl", "FILE", "revocation list for client certificates", read_path,
       AT(tls_client_crl) },
     { "tls-client-required", NULL, "refuse clients without a certificate", flag_true,
       AT(tls_client_required), .fallback = "false" },
     { "http-plain", "HOST:PORT", "also answer probes and metrics here, without TLS", read_address,
       AT(http_plain) },
-    { "cluster-key-file", "FILE", "nodes prove by this key that they belong together", read_path,
+    { "cluster-key-file", "FILE", "shared key that authenticates nodes to each other", read_path,
       AT(cluster_key_file) },
     { "peer-cert", "FILE", "instead of a cluster key: certificate for other nodes", read_path,
       AT(peer_cert) },
-    { "peer-key", "FILE", "the key of that certificate", read_path, AT(peer_key) },
-    { "peer-ca", "FILE", "the CA that has issued the certificates of all nodes", read_path,
+    { "peer-key", "FILE", "private key for that certificate", read_path, AT(peer_key) },
+    { "peer-ca", "FILE", "CA that issued the certificates of all nodes", read_path,
       AT(peer_ca) },
-    { "peer-crl", "FILE", "certificates of nodes that are revoked", read_path, AT(peer_crl) },
+    { "peer-crl", "FILE", "revocation list for node certificates", read_path, AT(peer_crl) },
     { "insecure", NULL, "let other machines use the raft port without a key, and send tokens without TLS", flag_true,
       AT(insecure), .fallback = "false" },
     { "auth", NULL, "serve only clients with a token or a client certificate", flag_true, AT(auth),
       .fallback = "false" },
     { "open-discovery", NULL, "serve /version and etcd's member list without an identity",
       flag_true, AT(open_discovery), .fallback = "false" },
-    { "root-token-file", "FILE", "tokens that may do everything, one a line", read_path, AT(root_token_file) },
+    { "root-token-file", "FILE", "tokens with full access, one per line", read_path, AT(root_token_file) },
     { "audit-log", "FILE", "log each change and each refused request as a line of JSON", read_path, AT(audit_log) },
-    { "request-rate", "N", "maximum requests per second of all clients; 0: unlimited", flag_count, AT(request_rate),
+    { "request-rate", "N", "maximum requests per second across all clients; 0: unlimited", flag_count, AT(request_rate),
       .fallback = "0", .max = 1000ULL * 1000 * 1000, .groups = OPTION_LIVE },
     { "request-bytes", "SIZE", "maximum bytes per second to and from all clients; 0: unlimited", flag_size,
       AT(request_bytes), .fallback = "0", .max = TIB, .groups = OPTION_LIVE },
-    { "identity-rate", "N", "maximum requests per second of one identity or address", flag_count,
+    { "identity-rate", "N", "maximum requests per second for one identity or address", flag_count,
       AT(identity_rate), .fallback = "0", .max = 1000ULL * 1000 * 1000, .groups = OPTION_LIVE },
     { "identity-bytes", "SIZE", "maximum bytes per second to and from one identity or address", flag_size,
       AT(identity_bytes), .fallback = "0", .max = TIB, .groups = OPTION_LIVE },
@@ -208,17 +207,17 @@ const struct flag options_table[] = {
       AT(batch_entries), .fallback = "100", .min = 1, .max = 1024 },
     { "linger", "DURATION", "delay for followers that are not needed for a commit", flag_duration,
       AT(linger_ms), .fallback = "5ms", .max = 1000, .groups = OPTION_LIVE },
-    { "ill-after", "DURATION", "time until a bad disk, network or clock counts; 0: never",
+    { "ill-after", "DURATION", "time before a bad disk, network or clock is reported; 0: never",
       flag_duration, AT(illness_ms), .fallback = "60s", .max = HOUR_MS, .groups = OPTION_LIVE },
     { "flush-interval", "DURATION", "maximum time before changes are written to the state file",
       flag_duration, AT(flush_ms), .fallback = "20s", .min = 1, .max = 60 * 1000, .groups = OPTION_LIVE },
     { "cache-size", "SIZE", "memory for changes that are not yet in the state file", flag_size,
       AT(cache_bytes), .fallback = "128MiB", .min = 8 * MIB, .max = TIB, .groups = OPTION_LIVE },
-    { "history-size", "SIZE", "maximum size of past changes, for watches and reads of the past; 0: none", flag_size,
+    { "history-size", "SIZE", "maximum history for watches and historical reads; 0: none", flag_size,
       AT(history_bytes), .fallback = "256MiB", .max = TIB, .groups = OPTION_LIVE },
     { "history-age", "DURATION", "how long past changes are kept", flag_duration, AT(history_age_ms),
       .fallback = "1h", .min = 1, .max = 10ULL * 365 * 24 * HOUR_MS, .groups = OPTION_LIVE },
-    { "idempotency-window", "DURATION", "how long a write with an Idempotency-Key can be repeated",
+    { "idempotency-window", "DURATION", "how long a write with an Idempotency-Key can be retried",
       flag_duration, AT(idempotency_window_ms), .fallback = "1h", .min = 1000,
       .max = IDEMPOTENCY_WINDOW_MAX_MS, .groups = OPTION_LIVE },
     { "log-keep", "N", "log entries kept for slow followers, at most 256MiB", flag_count,
@@ -231,13 +230,13 @@ const struct flag options_table[] = {
       .fallback = "5s", .min = 10, .max = HOUR_MS, .groups = OPTION_LIVE },
     { "max-timeout", "DURATION", "maximum deadline of client requests", flag_duration,
       AT(timeout_max_ms), .fallback = "60s", .min = 10, .max = HOUR_MS, .groups = OPTION_LIVE },
-    { "stop-timeout", "DURATION", "maximum duration of an orderly stop", flag_duration,
+    { "stop-timeout", "DURATION", "time limit for a graceful shutdown", flag_duration,
       AT(stop_timeout_ms), .fallback = "5s", .max = HOUR_MS, .groups = OPTION_LIVE },
-    { "trace-collector", "URL", "send traces there, as in http://localhost:4318/v1/traces", read_url,
+    { "trace-collector", "URL", "send traces to this URL, such as http://localhost:4318/v1/traces", read_url,
       AT(trace_url) },
-    { "trace-rate", "N", "of a million requests without a trace, begin one for N", flag_count,
+    { "trace-rate", "N", "start a trace for N per million untraced requests", flag_count,
       AT(trace_per_million), .fallback = "0", .max = 1000000 },
-    { "slow-request", "DURATION", "log requests that take so long; 0: none", flag_duration,
+    { "slow-request", "DURATION", "log requests that take at least this long; 0: none", flag_duration,
       AT(slow_ms), .fallback = "1s", .max = HOUR_MS, .groups = OPTION_LIVE },
     { "max-connections", "N", "maximum number of client connections", flag_count,
       AT(connections_max), .fallback = "4096", .min = 1, .max = 1000000 },

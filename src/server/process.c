@@ -87,7 +87,7 @@ static void watch_signals(struct process *process)
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++)
         if (all[i] == NULL || event_priority_set(all[i], LOOP_PRIORITY_PEERS) != 0 ||
             event_add(all[i], NULL) != 0)
-            panic(EXIT_STATUS_IO, "signals could not be watched");
+            panic(EXIT_STATUS_IO, "cannot set up signal handlers");
     process->stop_timer =
         loop_event_new(&process->loop, -1, 0, LOOP_PRIORITY_PEERS, on_stop_timer, process);
 }
@@ -102,7 +102,7 @@ static int open_memory(struct process *process, const struct storage_options *op
     process->log = log_memory_open(process->disk, options);
     process->state = state_memory_open(process->disk, options);
     process->snapshots = snapshot_memory_open(process->disk, options);
-    log_warn("storage=memory: nothing survives the end of this process, and a restarted node is "
+    log_warn("storage=memory: all data is lost when this process exits, and a restarted node is "
              "refused by its cluster",
              "");
     return EXIT_STATUS_OK;
@@ -198,9 +198,8 @@ static bool share_descriptors(struct process *process)
     while (others > known && !descriptors_share(limit, others, threads, wanted, share))
         others--;
     if (!descriptors_share(limit, others, threads, wanted, share)) {
-        usage_error("this process may have %" PRIu64
-                    " file descriptors, but the node needs %" PRIu64
-                    " and more for more clients: raise the limit, as with ulimit -n 4096",
+        usage_error("this process is limited to %" PRIu64 " file descriptors, but the node needs "
+                    "%" PRIu64 " or more: raise the limit, as with ulimit -n 4096",
                     limit, share->needed);
         return false;
     }
@@ -250,7 +249,7 @@ static void removed(void *arg, const char *why)
 {
     struct process *process = process_of(arg);
     char *command = server_command_again(process, NULL, NULL);
-    log_warn("this node was removed from the cluster and stops; its data directory can be "
+    log_warn("this node was removed from the cluster and is stopping; its data directory can be "
              "deleted",
              "why=\"%s\" to_come_back=\"%s\"", why, command);
     free(command);
@@ -262,8 +261,8 @@ static void damaged(void *arg, enum err err)
 {
     (void)arg;
     panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
-          "the state cannot be read: %s; this node stops, its data is left as it is; replace this "
-          "member by a new one with an empty --data-dir",
+          "the state cannot be read: %s; stopping and leaving the data untouched; replace this "
+          "member with a new one on an empty --data-dir",
           err_text(err));
 }
 
@@ -394,7 +393,7 @@ static int open_all(struct process *process)
     if (!share_descriptors(process))
         return EXIT_STATUS_USAGE;
     if (!loop_init(&process->loop))
-        return usage_error("the event loop cannot be made: %s", strerror(errno));
+        return usage_error("cannot create the event loop: %s", strerror(errno));
     char why[WHY_MAX];
     if (!server_open_tls(process, why) || !server_try_addresses(process, why))
         return refuse_start(why);
@@ -427,12 +426,12 @@ static void warn_of_open_doors(const struct process *process)
     uint16_t port;
     bool has_roots = options->root_token_file[0] != '\0';
     if (options->auth && !has_roots)
-        log_warn("without --root-token-file this node has no administrator who could make tokens",
+        log_warn("without --root-token-file this node has no administrator to create tokens",
                  "advice=\"holdfast keygen > root.token, and add --root-token-file=root.token\"");
     if (!options->auth && has_roots)
         log_warn("--root-token-file has no effect without --auth or etcdctl auth enable", "");
     if (!options->auth && !options->insecure && !address_is_loopback(options->http_listen, true))
-        log_warn("everybody who reaches the port for clients can read and change all data",
+        log_warn("anyone who can reach the client port can read and change all data",
                  "listen=%s advice=\"see docs/SECURITY.md: --tls-cert, --tls-key, --auth\"",
                  options->http_listen);
     if (process->client_tls != NULL &&
@@ -445,7 +444,7 @@ static void warn_of_open_doors(const struct process *process)
 static void run(struct process *process)
 {
     const struct identity *identity = &process->config.identity;
-    log_info("clients are served", "http=%s://%s listen=%s redirect=%s",
+    log_info("serving clients", "http=%s://%s listen=%s redirect=%s",
              process->client_tls != NULL ? "https" : "http", process->options.http_addr, process->options.http_listen,
              process->options.redirect ? "yes" : "no");
     log_info("listening for peers", "raft=%s listen=%s cluster=%016" PRIx64 " members=%s",

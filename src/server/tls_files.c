@@ -58,9 +58,10 @@ static bool check_tokens(const struct options *options, char *why)
         return true;
     host_of(options->http_addr, host);
     return reject(why,
-                  "clients would send their tokens to %.80s in plain text: make a certificate (holdfast cert init; "
-                  "holdfast cert issue %s %.60s) and add --tls-cert=%s.crt --tls-key=%s.key; or, behind a load balancer "
-                  "that speaks https for this node, add --insecure",
+                  "clients would send their tokens to %.80s in plain text: create a certificate "
+                  "(holdfast cert init; holdfast cert issue %s %.60s) and add --tls-cert=%s.crt "
+                  "--tls-key=%s.key; or, behind a load balancer that terminates TLS for this "
+                  "node, add --insecure",
                   options->http_addr, options->id, host, options->id, options->id);
 }
 
@@ -72,8 +73,8 @@ static bool check_own_name(const struct process *process, char *why)
     host_of(options->raft_addr, host);
     return tls_own_names_host(process->peer_tls, host) ||
            reject(why,
-                  "the certificate %.200s does not name %.100s, the host of raft-addr: make one that "
-                  "does: holdfast cert issue %s %.100s",
+                  "the certificate %.200s does not name %.100s, the host of raft-addr: issue one "
+                  "that does: holdfast cert issue %s %.100s",
                   options->peer_cert, host, options->id, host);
 }
 
@@ -84,18 +85,18 @@ static bool refuse_exposed(const struct options *options, char *why)
     if (options->join.n > 0 || options->discover.kind != DISCOVER_NOT)
         return reject(
             why,
-            "other machines can reach the raft port of %.80s, and could read and change all data: start "
-            "this node with the configuration of the members; copy their key and add "
-            "--cluster-key-file=cluster.key, or their authority's certificate and add --peer-ca, "
+            "other machines can reach the raft port of %.80s, and could read and change all "
+            "data: start this node with the members' configuration; copy their key and add "
+            "--cluster-key-file=cluster.key, or their CA certificate and add --peer-ca, "
             "--peer-cert and --peer-key; if they run with --insecure, add that",
             options->raft_addr);
     return reject(
         why,
-        "other machines can reach the raft port of %.80s, and could read and change all data: make a "
-        "key (holdfast keygen cluster.key), copy it to all nodes, and add "
-        "--cluster-key-file=cluster.key; or use certificates (holdfast cert init; holdfast cert issue "
-        "%s %.60s) and add --peer-cert=%s.crt --peer-key=%s.key --peer-ca=ca.crt; or, in a network "
-        "where everybody may do that, add --insecure",
+        "other machines can reach the raft port of %.80s, and could read and change all data: "
+        "create a key (holdfast keygen cluster.key), copy it to all nodes, and add "
+        "--cluster-key-file=cluster.key; or use certificates (holdfast cert init; holdfast cert "
+        "issue %s %.60s) and add --peer-cert=%s.crt --peer-key=%s.key --peer-ca=ca.crt; or, on a "
+        "fully trusted network, add --insecure",
         options->raft_addr, options->id, host, options->id, options->id);
 }
 

@@ -168,7 +168,7 @@ void history_prepare(struct statemachine *sm)
     enum err err = history->bytes_max > 0 ? forget(sm) : OK;
     view_close_store(sm);
     if (err != OK)
-        log_error("the history cannot be read and begins anew", "err=%s", err_name(err));
+        log_error("the history cannot be read; starting a new one", "err=%s", err_name(err));
     if (history->bytes_max == 0 || err != OK)
         history->first = sm->changes.segment = sm->revision + 1;
     snprintf(text, sizeof text, "%" PRIu64 " %" PRIu64, history->first, sm->revision);

@@ -5,8 +5,8 @@
  *     l<id, 8 bytes, big-endian>          COMMAND_SET_LEASE, with its owner
  *     l<id, 8 bytes, big-endian><key>     nothing: this key is bound to it
  *
- * The key's own row names its lease, too.  A batch that sets and deletes keys notes what becomes of their leases, and
- * carries it out once it has succeeded as a whole. */
+ * The key's own row names its lease, too.  A batch that sets and deletes keys notes what becomes of
+ * their leases, and carries it out once it has succeeded as a whole. */
 #include "shares.h"
 #include "statemachine_private.h"
 
@@ -162,8 +162,8 @@ static void forget(struct statemachine *sm, struct entry *entry)
     free(entry);
 }
 
-/* ---- with their rows.  A damaged or foreign snapshot may hold a key whose lease does not know it, or the other way round:
- * then each is taken as it is. */
+/* ---- with their rows.  A damaged or foreign snapshot may hold a key whose lease does not know it,
+ * or the other way round: then each is taken as it is. */
 
 static struct entry *create(struct statemachine *sm, const struct lease_info *info)
 {

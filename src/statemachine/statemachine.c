@@ -49,7 +49,7 @@ static enum err make_digest(struct statemachine *sm)
     if (err == OK && keys != sm->keys)
         err = ERR_CORRUPT;
     if (err == OK)
-        log_info("the state had no digest, it was walked",
+        log_info("the state had no digest; computed it with a full scan",
                  "applied=%" PRIu64 " keys=%" PRIu64 " digest=%016" PRIx64, sm->applied, keys,
                  statemachine_digest(sm));
     return err;

@@ -106,8 +106,8 @@ static int look(const char *path, struct contents *out)
 static enum err foreign(const char *path, const char *name, char *message)
 {
     return storage_fail(message, ERR_FOREIGN,
-                        "the directory %.200s is not empty and not Holdfast's (it holds \"%.60s\"); "
-                        "choose another --data-dir",
+                        "the directory %.200s is not empty and not Holdfast's (it "
+                        "holds \"%.60s\"); choose another --data-dir",
                         path, name);
 }
 
@@ -128,7 +128,7 @@ static enum err check_contents(const char *path, const struct contents *found, c
     if (found->lock && found->log != found->state && !found->creating)
         return storage_fail(message, ERR_CORRUPT,
                             "the data directory %.300s has lost its folder %s; restore it from a "
-                            "backup, or replace this member by a new one with an empty --data-dir",
+                            "backup, or replace this member with a new one on an empty --data-dir",
                             path, found->log ? "state" : "log");
     if (found->other[0] != '\0')
         return foreign(path, found->other, message);
@@ -147,8 +147,8 @@ static const char *user_name(uid_t user, char number[16])
     return known != NULL ? known->pw_name : number;
 }
 
-/* What others could have written must not be trusted; what they could only read is closed to them from
- * now on.  What the group may do is up to the operator. */
+/* What others could have written must not be trusted; what they could only read is closed to them
+ * from now on.  What the group may do is up to the operator. */
 static enum err check_access(const char *path, char *message)
 {
     struct stat found;
@@ -157,19 +157,19 @@ static enum err check_access(const char *path, char *message)
         return storage_fail_code(message, errno, "read", path);
     if (found.st_uid != geteuid())
         return storage_fail(message, ERR_FOREIGN,
-                            "the data directory %.150s belongs to the user %.32s; start this node as that "
-                            "user, or give it the directory: chown -R %.32s '%.150s'",
+                            "the data directory %.150s belongs to the user %.32s; start this node "
+                            "as that user, or give it the directory: chown -R %.32s '%.150s'",
                             path, user_name(found.st_uid, owner), user_name(geteuid(), self), path);
     if (found.st_mode & S_IWOTH)
         return storage_fail(message, ERR_FOREIGN,
-                            "every user of this machine can write to the data directory %.150s; if you "
-                            "trust what is in it: chmod -R o= '%.150s'",
+                            "every user of this machine can write to the data directory %.150s; "
+                            "if you trust what is in it: chmod -R o= '%.150s'",
                             path, path);
     if ((found.st_mode & S_IRWXO) == 0)
         return OK;
     if (chmod(path, found.st_mode & 07777 & ~(mode_t)S_IRWXO) != 0)
         return storage_fail_code(message, errno, "change the mode of", path);
-    log_info("closed the data directory to other users", "path=%s", path);
+    log_info("removed other users' access to the data directory", "path=%s", path);
     return OK;
 }
 
@@ -244,7 +244,7 @@ static enum err reach(const char *path, struct contents *found, char *message)
     int code = make_all(path);
     if (code == ENOTDIR)
         return storage_fail(message, ERR_FOREIGN,
-                            "%.300s is a file or lies below one, not a directory; choose another "
+                            "%.300s is not a directory: it or a parent is a file; choose another "
                             "--data-dir",
                             path);
     if (code != 0)
@@ -322,8 +322,8 @@ static enum err settle_restore(const char *path, struct identity *identity, stru
     enum err err = check_contents(path, &found, message);
     if (err == OK && found.log)
         err = storage_fail(message, ERR_FOREIGN,
-                           "the directory %.300s holds a node already; choose another --data-dir, or "
-                           "move that one away",
+                           "the directory %.300s already holds a node; choose another "
+                           "--data-dir, or move that one away",
                            path);
     if (err == OK && found.creating)
         err = birth_clean(path, false, message);

@@ -38,7 +38,7 @@ static enum err compare(const char *path, const struct meta_put *found,
         unsigned row;
         const char *what, *advice;
     } checks[] = { /* what a person would recognise first comes first */
-        { NAME, "the node named", "give each node a --data-dir of its own" },
+        { NAME, "the node named", "give each node its own --data-dir" },
         { RAFT_ADDR, "a node with the raft address",
           "start it with its old --raft-addr, or choose another --data-dir" },
         { MEMBERS, "the cluster of",
@@ -113,7 +113,7 @@ enum err identity_compare_log(const char *path, struct identity *identity, char 
     if (err == OK && !meta_parse_incarnation(found[INCARNATION].text, identity->incarnation))
         err = storage_fail(message, ERR_CORRUPT,
                            "the incarnation in %.300s/log is not 32 hexadecimal digits; replace "
-                           "this member by a new one with an empty --data-dir",
+                           "this member with a new one on an empty --data-dir",
                            path);
     return err;
 }
@@ -135,8 +135,8 @@ enum err identity_compare_state(const char *path, const struct identity *identit
     if (err == OK && (strcmp(state[1].text, incarnation) != 0 ||
                       strcmp(state[2].text, cluster.text) != 0))
         err = storage_fail(message, ERR_FOREIGN,
-                           "%.200s/state was made with another log than %.200s/log; put back the "
-                           "two that belong together",
+                           "%.200s/state belongs to a different log than %.200s/log; restore the "
+                           "matching pair",
                            path, path);
     return err;
 }

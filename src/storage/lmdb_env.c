@@ -70,7 +70,7 @@ static const char *advice(int code)
     case MDB_PAGE_NOTFOUND:
     case MDB_VERSION_MISMATCH:
     case MDB_INCOMPATIBLE:
-        return "; restore it from a backup, or replace this member by a new one with an empty "
+        return "; restore it from a backup, or replace this member with a new one on an empty "
                "--data-dir";
     default:
         return "";
@@ -149,7 +149,7 @@ static int try_open(const char *path, uint64_t map_bytes, MDB_env **out)
         int dead = 0;
         code = mdb_reader_check(env, &dead); /* places of readers that were killed */
         if (dead > 0)
-            log_info("cleared places of dead readers", "path=%s readers=%d", path, dead);
+            log_info("cleared stale reader slots", "path=%s readers=%d", path, dead);
     }
     if (code != 0) {
         mdb_env_close(env);
@@ -198,7 +198,7 @@ enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_en
     if (code != 0)
         return storage_fail_code(message, code, "open", path);
     if (map_bytes == 0 && want < map_default)
-        log_warn("little address space, the store is smaller than usual", "path=%s map_bytes=%llu",
+        log_warn("address space is limited; using a smaller map", "path=%s map_bytes=%llu",
                  path, (unsigned long long)want);
     return OK;
 }

@@ -135,7 +135,7 @@ static void put_back(struct log_lmdb *log, const struct bounds *before, struct s
     STAILQ_CONCAT(done, jobs);
     STAILQ_CONCAT(jobs, done);
     if (!log->waits)
-        log_error("no space for the log; writes are blocked until there is", "path=%s", log->path);
+        log_error("no space for the log; writes are blocked until space is freed", "path=%s", log->path);
     log->waits = true;
 }
 
@@ -438,8 +438,8 @@ static enum err look(struct log_lmdb *log, char *message)
     lmdb_reader_end(&log->reader);
     if (err != OK)
         return storage_fail(message, err,
-                            "the log in %.300s has a hole or a broken page; replace this member "
-                            "by a new one with an empty --data-dir",
+                            "the log in %.300s has a gap or a damaged page; replace this member "
+                            "with a new one on an empty --data-dir",
                             log->path);
     return OK;
 }
@@ -458,7 +458,7 @@ enum err log_lmdb_open(struct data_directory *dir, const struct storage_options 
     if (err == OK) {
         log->writer = writer_new("log-writer", write_jobs, log, options);
         if (log->writer == NULL)
-            err = storage_fail(message, ERR_IO, "the system gives no thread for the log's writer");
+            err = storage_fail(message, ERR_IO, "cannot create the log writer thread");
     }
     if (err != OK) {
         log_close(&log->base);

@@ -64,8 +64,8 @@ static enum err check_format(struct look *look, char *message)
                            look->path);
     else if (!meta_format_is_read(format, known))
         err = storage_fail(message, ERR_FOREIGN,
-                           "%.200s is in format \"%.60s\", this program reads \"%s\"; use the version "
-                           "of the program that wrote it",
+                           "%.200s is in format \"%.60s\", this program reads \"%s\"; use "
+                           "the version of the program that wrote it",
                            look->path, format, known);
     look_end(look);
     return err;

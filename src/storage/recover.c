@@ -128,8 +128,8 @@ enum err data_directory_recover(const char *path, bool write, struct recovery *o
     memset(out, 0, sizeof *out);
     enum err err = data_directory_identity(path, &out->identity, message);
     if (err == ERR_NOT_FOUND)
-        return storage_fail(message, err, "there is no node in %.300s; name its place with --data-dir "
-                            "and --id, as when it was started", path);
+        return storage_fail(message, err, "there is no node in %.300s; use the --data-dir and "
+                                          "--id that it was started with", path);
     if (err == OK)
         err = data_directory_open(path, &out->identity, &dir, message);
     if (err == OK)

@@ -56,7 +56,7 @@ static struct readers find_readers(MDB_env *env)
         return readers;
     const char *path = "?";
     mdb_env_get_path(env, &path);
-    log_info("cleared places of dead readers", "path=%s readers=%d", path, dead);
+    log_info("cleared stale reader slots", "path=%s readers=%d", path, dead);
     readers = (struct readers){ .dead = true };
     mdb_reader_list(env, note_reader, &readers);
     return readers;

@@ -204,12 +204,12 @@ enum err snapshot_file_examine(const char *file, const uint64_t *cluster,
     if (err == OK)
         err = sum_file(file, info);
     if (err != OK)
-        return storage_fail(message, err, "%.300s is not a whole and sound snapshot: %s; take "
-                            "another one", file, err_text(err));
+        return storage_fail(message, err, "%.300s is not a complete, valid snapshot: %s; use "
+                                          "another one", file, err_text(err));
     if (cluster != NULL && rows.has_cluster && rows.cluster != *cluster)
         return storage_fail(message, ERR_FOREIGN,
-                            "%.200s is of cluster %016" PRIx64 ", not of %016" PRIx64
-                            "; take another one, or say that it is to be adopted",
+                            "%.200s belongs to cluster %016" PRIx64 ", not %016" PRIx64 "; use "
+                            "another snapshot, or adopt it explicitly",
                             file, rows.cluster, *cluster);
     return OK;
 }

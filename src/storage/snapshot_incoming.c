@@ -135,7 +135,7 @@ enum err incoming_begin(struct incoming *in, const struct snapshot_info *info, u
             if (err == OK)
                 err = check_room(in, info);
             if (err == OK && (err = start(in, info)) != OK)
-                err = give_up(in, err, "it cannot be begun");
+                err = give_up(in, err, "it cannot be created");
         }
     }
     *offset = in->size;
@@ -257,7 +257,7 @@ enum err incoming_verify(struct incoming *in, enum err (*judge)(struct state_sto
         err = state_lmdb_try(path, in->progress.info.size + commit_room_bytes,
                              in->directory->identity.cluster, judge);
     if (err != OK)
-        return give_up(in, err, "it was not found good");
+        return give_up(in, err, "it failed verification");
     incoming_close(in); /* what comes next is the state's writer's */
     return OK;
 }

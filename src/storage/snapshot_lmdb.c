@@ -320,7 +320,7 @@ enum err snapshot_lmdb_open(struct data_directory *dir, struct state_store *stat
     if (err == OK) {
         store->writer = writer_new("copier", work_jobs, store, options);
         if (store->writer == NULL)
-            err = storage_fail(message, ERR_IO, "the system gives no thread for the copier");
+            err = storage_fail(message, ERR_IO, "cannot create the snapshot copier thread");
     }
     if (err != OK) {
         snapshot_close(&store->base);

@@ -108,7 +108,7 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
     int code = lmdb_txn_commit(&txn);
     if (code != 0 && lmdb_txn_may_wait(&txn, state->writing->env)) {
         if (!state->waits)
-            log_error("the state has no room, its write waits", "path=%s", state->path);
+            log_error("no space for the state; its write is blocked", "path=%s", state->path);
         state->waits = true;
         return false;
     }
@@ -404,7 +404,7 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
         state->writer = writer_new("state-writer", write_jobs, state, options);
         if (state->writer == NULL)
             err = storage_fail(message, ERR_IO,
-                               "the system gives no thread for the state's writer");
+                               "cannot create the state writer thread");
     }
     if (err != OK) {
         state_close(&state->base);

@@ -70,7 +70,7 @@ static enum err read_state(const char *path, const char *name, raft_index *appli
     if (err == OK && rows[0].text[0] != '\0' && !text_read_number(slice_text(rows[0].text), applied))
         err = storage_fail(message, ERR_CORRUPT,
                            "the applied index in %.200s/%s is not a number; restore it from a "
-                           "backup, or replace this member by a new one with an empty --data-dir",
+                           "backup, or replace this member with a new one on an empty --data-dir",
                            path, name);
     memcpy(incarnation, rows[1].text, META_TEXT_MAX);
     return err;
@@ -95,8 +95,8 @@ static enum err check_incoming(const char *path, raft_index install, const char 
     if (err == OK)
         return OK;
     return storage_fail(message, ERR_CORRUPT,
-                        "the log in %.200s goes on behind a snapshot at entry %" PRIu64
-                        ", and that is not in %.60s (%s); replace this member by a new one with an "
+                        "the log in %.200s continues after a snapshot at entry %" PRIu64 ", "
+                        "which is not in %.60s (%s); replace this member with a new one on an "
                         "empty --data-dir",
                         path, install, INCOMING_DIRECTORY, err_text(err));
 }
@@ -126,8 +126,8 @@ static enum err read_log(const char *path, raft_index *install, raft_index *base
     if (!parse_install(rows[0].text, install) ||
         (rows[1].text[0] != '\0' && !text_read_number(slice_text(rows[1].text), base)))
         return storage_fail(message, ERR_CORRUPT,
-                            "the rows install and base_index in %.300s/log are not numbers; replace "
-                            "this member by a new one with an empty --data-dir",
+                            "the rows install and base_index in %.300s/log are not numbers; "
+                            "replace this member with a new one on an empty --data-dir",
                             path);
     return OK;
 }
@@ -152,10 +152,9 @@ enum err swap_settle(const char *path, bool has_state, const struct identity *id
         return storage_fail_code(message, code, "clear an installed snapshot in", path);
     if (base > applied) /* B53 */
         return storage_fail(message, ERR_CORRUPT,
-                            "the log in %.200s begins behind entry %" PRIu64
-                            ", but the state has come to %" PRIu64 " only; put back the two that "
-                            "belong together, or replace this member by a new one with an empty "
-                            "--data-dir",
+                            "the log in %.200s begins after entry %" PRIu64 ", but the state "
+                            "ends at %" PRIu64 "; restore the matching pair, or replace this "
+                            "member with a new one on an empty --data-dir",
                             path, base, applied);
     return OK;
 }

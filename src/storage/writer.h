@@ -7,8 +7,8 @@
 struct writer;
 
 /* On the writer's thread: takes one or more jobs off the front of `jobs`, makes them durable
- * (or ends the process), and appends them to `done` in the same order.  `done` empty: there is no room
- * for them now, and they are in `jobs` as they were; it is called again soon. */
+ * (or ends the process), and appends them to `done` in the same order.  `done` empty: there is no
+ * room for them now, and they are in `jobs` as they were; it is called again soon. */
 typedef void writer_work_fn(void *arg, struct storage_queue *jobs, struct storage_queue *done);
 typedef void writer_done_fn(void *arg, struct storage_link *job);
 

@@ -58,8 +58,9 @@ static bool use_own(SSL_CTX *context, const struct tls_files *files, char *why)
         return false;
     unsigned long error = ERR_peek_last_error();
     if (asked)
-        reject(why, "the key %.200s needs a passphrase, which a server cannot ask for; write one "
-                    "without: openssl pkey -in %.200s -out plain.key",
+        reject(why,
+               "the key %.200s needs a passphrase, which a server cannot ask for; to remove it: "
+               "openssl pkey -in %.200s -out plain.key",
                files->key, files->key);
     else if (ERR_GET_REASON(error) == X509_R_KEY_VALUES_MISMATCH ||
              ERR_GET_REASON(error) == X509_R_KEY_TYPE_MISMATCH)
@@ -99,12 +100,11 @@ static bool use_others(SSL_CTX *context, const struct tls_files *files, bool ser
         X509_LOOKUP *lookup = X509_STORE_add_lookup(store, X509_LOOKUP_file());
         if (lookup == NULL || (X509_load_crl_file(lookup, files->crl, X509_FILETYPE_PEM) <= 0 &&
                                X509_load_crl_file(lookup, files->crl, X509_FILETYPE_ASN1) <= 0))
-            return tls_reject(why, "cannot read the list of revoked certificates", files->crl);
+            return tls_reject(why, "cannot read the certificate revocation list", files->crl);
         ERR_clear_error(); /* of the first format */
         X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK);
     }
-    /* Between nodes both sides are servers: a certificate that is for clients alone joins no
-     * cluster. */
+    /* Between nodes both sides are servers: a client-only certificate cannot join a cluster. */
     if (files->both && SSL_CTX_set_purpose(context, X509_PURPOSE_SSL_SERVER) != 1)
         return tls_reject(why, "cannot use the CA's certificate", files->ca);
     int mode = SSL_VERIFY_PEER;
@@ -119,8 +119,9 @@ static bool may_serve(SSL_CTX *context, const struct tls_files *files, char *why
 {
     if (X509_check_purpose(SSL_CTX_get0_certificate(context), X509_PURPOSE_SSL_SERVER, 0) == 1)
         return true;
-    return reject(why, "the certificate %.300s is for a client; one for a node is made with the node's names: "
-                       "holdfast cert issue NAME HOST...", files->certificate);
+    return reject(why,
+                  "the certificate %.300s is for a client; issue a node certificate with its "
+                  "host names: holdfast cert issue NAME HOST...", files->certificate);
 }
 
 SSL_CTX *certificates_context(const struct tls_files *files, bool server, char *why)

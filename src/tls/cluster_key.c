@@ -1,7 +1,8 @@
 /* cluster_key.c - contexts whose connections prove that both sides know a key.
  *
- * TLS 1.3 takes it as an external pre-shared key: OpenSSL is handed a session that never was, with
- * the key as its secret.  The name of a key, which travels in plain text, is made of its digest. */
+ * TLS 1.3 takes it as an external pre-shared key: OpenSSL is handed a synthetic session, with the
+ * key as its secret.  The name of a key, which travels in plain text, is derived from its
+ * digest. */
 #include "tls_private.h"
 
 #include <holdfast/base64.h>
@@ -26,7 +27,7 @@ struct cluster_keys {
     struct cluster_key at[KEYS_MAX];
 };
 
-/* Places in OpenSSL's objects: the keys of a context, and the name of a connection's key. */
+/* Slots in OpenSSL's objects: the keys of a context, and the name of a connection's key. */
 static int keys_place, name_place;
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 
@@ -92,8 +93,8 @@ static bool read_keys(const char *path, struct cluster_keys *out, char *why)
     if (good && out->n > 0)
         return true;
     return reject(why,
-                  "%.300s is no cluster key file: it holds one or two lines that begin with %s; "
-                  "make a new one: holdfast keygen FILE",
+                  "%.300s is not a cluster key file: expected one or two lines that begin with "
+                  "%s; make a new one: holdfast keygen FILE",
                   path, MARK);
 }
 
@@ -171,7 +172,7 @@ SSL_CTX *cluster_key_context(const char *path, bool server, char *why)
     }
     /* With SHA-384 a server would ignore the key. */
     if (SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256") != 1) {
-        tls_reject(why, "OpenSSL refuses the settings for", path);
+        tls_reject(why, "OpenSSL rejects the settings for", path);
         SSL_CTX_free(context);
         return NULL;
     }

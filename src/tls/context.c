@@ -35,7 +35,7 @@ SSL_CTX *context_new(bool server, bool old_clients, char *why)
         SSL_CTX_set_min_proto_version(context, old_clients ? TLS1_2_VERSION : TLS1_3_VERSION) != 1 ||
         SSL_CTX_set_cipher_list(context, "ECDHE+AESGCM:ECDHE+CHACHA20") != 1 ||
         SSL_CTX_set_num_tickets(context, 0) != 1) {
-        tls_reject(why, "OpenSSL refuses the settings for", server ? "servers" : "clients");
+        tls_reject(why, "OpenSSL rejects the settings for", server ? "servers" : "clients");
         SSL_CTX_free(context);
         return NULL;
     }

@@ -2,7 +2,8 @@
  *
  * libevent's bufferevents for OpenSSL have gaps that a server would notice: each piece of output
  * becomes a record and a system call of its own, input that OpenSSL has read already is forgotten
- * when reading pauses, and a connection ends without a word.  The functions here close them. */
+ * when reading pauses, and a connection closes without notifying the peer.  The functions here fill
+ * these gaps. */
 #include "tls_private.h"
 
 #include "tls_state.h"
@@ -128,7 +129,7 @@ bool tls_is_accepted(struct tls *tls, struct bufferevent *bev)
     return good;
 }
 
-/* NULL: there is none that was verified. */
+/* NULL: no verified certificate. */
 static X509 *certificate_of(struct bufferevent *bev)
 {
     const SSL *ssl = bufferevent_openssl_get_ssl(bev);
@@ -149,7 +150,7 @@ bool tls_common_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1])
     const X509 *certificate = certificate_of(bev);
     const X509_NAME *subject = certificate != NULL ? X509_get_subject_name(certificate) : NULL;
     int place = subject != NULL ? X509_NAME_get_index_by_NID(subject, NID_commonName, -1) : -1;
-    /* Of several names none is the right one. */
+    /* Several names are ambiguous: accept none. */
     if (place < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, place) >= 0)
         return false;
     unsigned char *text = NULL;
@@ -179,7 +180,7 @@ bool tls_why_failed(struct bufferevent *bev, char *out, size_t size)
     out[0] = '\0';
     if (ssl == NULL)
         return false;
-    /* The newest comes first; some are not of OpenSSL's errors, but what SSL_get_error returned. */
+    /* Newest first; some are results of SSL_get_error, not OpenSSL error codes. */
     while ((next = bufferevent_get_openssl_error(bev)) != 0)
         error = ERR_GET_LIB(next) != 0 ? next : error;
     const char *reason = error != 0 ? ERR_reason_error_string(error) : NULL;
@@ -208,8 +209,8 @@ static void write_from(struct bufferevent *bev, struct evbuffer *bytes)
     if (data == NULL)
         panic(EXIT_STATUS_IO, "out of memory");
     ERR_clear_error();
-    /* What blocks is repeated by libevent, from the same first byte; so is what fails, and then
-     * reported. */
+    /* libevent retries a blocked or failed write from the same first byte, and then reports any
+     * failure. */
     if (SSL_write(ssl, data, (int)size) > 0)
         evbuffer_drain(bytes, size);
     ERR_clear_error();

@@ -1,4 +1,4 @@
-/* tls.c - the settings as a whole: contexts made from files, and made again when those change. */
+/* tls.c - builds TLS contexts from files, and rebuilds them when the files change. */
 #include "tls_private.h"
 
 #include "tls_state.h"
@@ -74,22 +74,22 @@ enum tls_reload tls_reload(struct tls *tls, bool now, char *why)
     return read_files(tls, why) ? TLS_RELOADED : TLS_KEPT;
 }
 
-/* ---- birth and death */
+/* ---- setup and teardown */
 
 static char *copy_path(const char *path)
 {
     return is_set(path) ? memory_strdup(path) : NULL;
 }
 
-/* Files that are of no use without each other. */
+/* Files that must be given together. */
 static bool check_files(const struct tls_files *files, char *why)
 {
     if (is_set(files->cluster_key))
         return true;
     if (!is_set(files->certificate) || !is_set(files->key))
-        return reject(why, "a certificate and its key are given together");
+        return reject(why, "a certificate and its key must be given together");
     if (!is_set(files->ca) && (files->both || files->required || is_set(files->crl)))
-        return reject(why, "certificates of others cannot be verified without that of their CA");
+        return reject(why, "cannot verify peer certificates without a CA certificate");
     return true;
 }
 

@@ -9,7 +9,7 @@
 /* Writes "<begin>: <OpenSSL's reason>" to `why`, and clears OpenSSL's errors.  Returns false. */
 bool tls_reject(char *why, const char *begin, const char *path);
 
-/* What both ways to prove an identity have in common.  NULL with a sentence in `why`. */
+/* Setup shared by certificates and cluster keys.  NULL with a sentence in `why`. */
 SSL_CTX *context_new(bool server, bool old_clients, char *why);
 
 /* ---- certificates.c */
@@ -26,7 +26,7 @@ SSL_CTX *cluster_key_context(const char *path, bool server, char *why);
 /* Its connections are made with keys, not with certificates. */
 bool cluster_key_context_is(const SSL_CTX *context);
 unsigned cluster_key_count(const SSL_CTX *context);
-/* Of a client: which key it is to use. */
+/* Selects the key that a client uses. */
 void cluster_key_choose(SSL *connection, unsigned place);
 /* The connection was made with a key, whether it is still in use or not. */
 bool cluster_key_is_used(const SSL *connection);

@@ -10,7 +10,7 @@
 
 enum { FILES = 5 };
 
-/* What tells a file from its successor. */
+/* Detects that a file has changed. */
 struct stamps {
     uint64_t at[FILES][5];
 };

@@ -17,7 +17,7 @@ struct cert_asked {
 
 /* A certificate's subject: a common name, and host names and addresses (subjectAltName). */
 struct cert_names {
-    bool serves; /* it is a node's; else a client's alone, which joins no cluster */
+    bool serves; /* a node's; otherwise client-only, and cannot join a cluster */
     char name[NODE_NAME_MAX + 1];
     unsigned n;
     char hosts[CERT_NAMES_MAX][256]; /* "DNS:db1", "IP:10.0.0.1" */
@@ -49,7 +49,7 @@ struct cert_authority {
 bool cert_open_authority(const char *dir, struct cert_authority *out, char *why);
 void cert_close_authority(struct cert_authority *authority);
 
-/* What OpenSSL last complained about, for the end of a sentence. */
+/* OpenSSL's last error, to append to a message. */
 const char *cert_reason(void);
 
 #endif

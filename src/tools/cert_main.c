@@ -9,25 +9,25 @@
 #define YEAR_MS (365ULL * 24 * 60 * 60 * 1000)
 
 static const struct flag flags[] = {
-    { "dir", "DIR", "issue: where the authority is", flag_text, AT(dir), .fallback = "." },
+    { "dir", "DIR", "issue: the directory of the certificate authority",
+                    flag_text, AT(dir), .fallback = "." },
     { "ttl", "TIME",
       "init, issue: how long the certificate is valid, such as 90d (3650d for the "
       "authority, else 825d)",
       flag_duration, AT(valid_ms), .min = 1000, .max = 100 * YEAR_MS },
-    { "renew", NULL, "init, issue: replace the certificate by a new one for the same key",
+    { "renew", NULL, "init, issue: replace the certificate with a new one for the same key",
       flag_true, AT(renew) },
     { .name = NULL },
 };
 
 static const struct usage usage = {
     .arguments = "init [DIR] | issue NAME [HOST...] | show FILE|HOST:PORT | revoke NAME",
-    .summary = "makes certificates for nodes and clients, or shows one\n\n"
-               "  init [DIR]           makes a certificate authority: ca.crt and ca.key\n"
+    .summary = "creates certificates for nodes and clients, or shows one\n\n"
+               "  init [DIR]           creates a certificate authority: ca.crt and ca.key\n"
                "  issue NAME [HOST...] signs a certificate: NAME.crt and NAME.key.  HOST is each\n"
-               "                       further name or IP address by which a node is reached\n"
+               "                       additional name or IP address by which a node is reached\n"
                "  show FILE|HOST:PORT  prints the certificates in a file, or those of a server\n"
-               "  revoke NAME          adds NAME.crt to ca.crl, the list of those that are not "
-               "accepted any more",
+               "  revoke NAME          adds NAME.crt to ca.crl, the revocation list",
     .exit_status = "0 done, 1 the certificate shown is not valid now, 2 wrong usage",
     .flags = flags,
     .arguments_min = 1,

@@ -59,7 +59,7 @@ static EVP_PKEY *read_key(const char *path, char *why)
     BIO_free(bio);
     OPENSSL_cleanse(text, sizeof text);
     if (key == NULL)
-        reject(why, "%s holds no private key that can be read: %s", path, cert_reason());
+        reject(why, "%s contains no readable private key: %s", path, cert_reason());
     return key;
 }
 
@@ -95,7 +95,7 @@ static EVP_PKEY *take_key(const char *path, bool existing, char *why)
         return read_key(path, why);
     EVP_PKEY *key = EVP_EC_gen("P-256");
     if (key == NULL)
-        reject(why, "cannot make a key: %s", cert_reason());
+        reject(why, "cannot create a key: %s", cert_reason());
     else if (!write_key(path, key, why)) {
         EVP_PKEY_free(key);
         return NULL;
@@ -119,14 +119,14 @@ static bool set_serial(X509 *certificate)
 {
     unsigned char bytes[SERIAL_BYTES];
     random_bytes(bytes, sizeof bytes);
-    bytes[0] = (unsigned char)((bytes[0] & 0x7f) | 0x40); /* positive, and always as long */
+    bytes[0] = (unsigned char)((bytes[0] & 0x7f) | 0x40); /* positive, and of fixed length */
     BIGNUM *number = BN_bin2bn(bytes, sizeof bytes, NULL);
     bool fine = number != NULL && BN_to_ASN1_INTEGER(number, X509_get_serialNumber(certificate));
     BN_free(number);
     return fine;
 }
 
-/* All but names and extensions.  It begins an hour ago: clocks differ. */
+/* Sets everything but names and extensions.  Backdated an hour to allow for clock skew. */
 static bool set_basics(X509 *certificate, EVP_PKEY *key, uint64_t valid_ms)
 {
     time_t now = time(NULL);
@@ -150,7 +150,7 @@ static bool fill_authority(X509 *ca, const X509 *before, EVP_PKEY *key, uint64_t
     char name[64];
     uint32_t number;
     random_bytes(&number, sizeof number);
-    /* A name of its own: two authorities of one name are easily taken for each other. */
+    /* A unique name: two authorities with the same name are easily confused. */
     snprintf(name, sizeof name, "Holdfast CA %08x", number);
     return set_basics(ca, key, valid_ms) &&
            (before != NULL ? X509_set_subject_name(ca, X509_get_subject_name(before)) == 1
@@ -190,13 +190,13 @@ static bool make_authority(const struct cert_asked *asked, const char *crt, cons
     X509 *before = asked->renew ? cert_read(crt) : NULL;
     if (asked->renew && before == NULL)
         return reject(
-            why, "there is no authority in %s to renew; make one with: holdfast cert init", crt);
+            why, "there is no authority in %s to renew; create one with: holdfast cert init", crt);
     EVP_PKEY *key = take_key(key_path, asked->renew, why);
     X509 *ca = X509_new();
     bool fine = key != NULL;
     if (fine &&
         !fill_authority(ca, before, key, asked->valid_ms != 0 ? asked->valid_ms : CA_DAYS * DAY_MS))
-        fine = reject(why, "cannot make the certificate: %s", cert_reason());
+        fine = reject(why, "cannot create the certificate: %s", cert_reason());
     fine = fine && write_certificate(crt, ca, asked->renew, why);
     X509_free(before);
     X509_free(ca);
@@ -208,7 +208,7 @@ int cert_init(const struct cert_asked *asked, const char *dir)
 {
     char crt[CERT_PATH_MAX], key[CERT_PATH_MAX], why[WHY_MAX], where[CERT_PATH_MAX + 16] = "";
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
-        return usage_error("cannot make the directory %s: %s", dir, strerror(errno));
+        return usage_error("cannot create the directory %s: %s", dir, strerror(errno));
     cert_path(crt, dir, "ca", "crt");
     cert_path(key, dir, "ca", "key");
     if (!asked->renew && (access(crt, F_OK) == 0 || access(key, F_OK) == 0))
@@ -220,11 +220,12 @@ int cert_init(const struct cert_asked *asked, const char *dir)
     if (strcmp(dir, ".") != 0)
         snprintf(where, sizeof where, " --dir=%s", dir);
     if (asked->renew) {
-        printf("%s: the same authority with a new end; copy it to every node and client\n", crt);
+        printf("%s: the same authority with a new expiry date; copy it to every node and client\n",
+               crt);
         return COMMAND_OK;
     }
     printf("%s: the authority's certificate, for every node and client\n"
-           "%s: its key, which signs certificates: no node needs it, keep it to yourself\n"
+           "%s: its key, which signs certificates: no node needs it, keep it private\n"
            "Next, for each node, with all names and addresses by which it is reached:\n"
            "  holdfast cert issue%s db1 10.0.0.1\n",
            crt, key, where);
@@ -261,8 +262,8 @@ bool cert_open_authority(const char *dir, struct cert_authority *out, char *why)
     *out = (struct cert_authority) { .certificate = cert_read(crt) };
     if (out->certificate == NULL)
         return reject(why,
-                      "there is no authority in %s: make one with holdfast cert init, or name its "
-                      "directory with --dir",
+                      "there is no authority in %s: create one with holdfast cert init, or name "
+                      "its directory with --dir",
                       dir);
     out->key = read_key(key, why);
     bool fine = out->key != NULL && (X509_check_private_key(out->certificate, out->key) == 1 ||
@@ -289,7 +290,7 @@ static bool issue(const struct cert_asked *asked, const struct cert_names *names
     bool fine = key != NULL;
     if (fine && !fill_member(certificate, key, ca.certificate, ca.key, names,
                              asked->valid_ms != 0 ? asked->valid_ms : DAYS * DAY_MS))
-        fine = reject(why, "cannot make the certificate: %s", cert_reason());
+        fine = reject(why, "cannot create the certificate: %s", cert_reason());
     fine = fine && write_certificate(crt, certificate, asked->renew, why);
     X509_free(certificate);
     EVP_PKEY_free(key);
@@ -302,15 +303,15 @@ int cert_issue(const struct cert_asked *asked, int argc, char **argv)
     char crt[CERT_PATH_MAX], key[CERT_PATH_MAX], ca[CERT_PATH_MAX], why[WHY_MAX];
     struct cert_names names = { .n = 0 };
     if (!value_name(argv[0], names.name, why))
-        return usage_error("%s; the hosts and addresses come behind the name", why);
+        return usage_error("%s; the hosts and addresses go after the name", why);
     if (strcmp(names.name, "ca") == 0)
         return usage_error("ca is the authority's own name: choose another");
     cert_path(crt, asked->dir, names.name, "crt");
     cert_path(key, asked->dir, names.name, "key");
     cert_path(ca, asked->dir, "ca", "crt");
     if (!asked->renew && (access(crt, F_OK) == 0 || access(key, F_OK) == 0))
-        return usage_error("%s has a certificate already; replace it, with the names that it has and those "
-                           "that you add, with: holdfast cert issue --renew %s%s",
+        return usage_error("%s already has a certificate; to renew it, keeping its names and "
+                           "adding any you give: holdfast cert issue --renew %s%s",
                            names.name, names.name, argc > 1 ? " HOST..." : "");
     if (!read_names(asked, argc, argv, crt, &names, why) || !issue(asked, &names, crt, key, why))
         return usage_error("%s", why);
@@ -318,11 +319,12 @@ int cert_issue(const struct cert_asked *asked, int argc, char **argv)
     for (unsigned i = 0; i < names.n; i++)
         printf(" %s", strchr(names.hosts[i], ':') + 1);
     if (asked->renew)
-        printf("\nCopy %s to where the old one is in use; nodes read it by themselves.\n", crt);
+        printf("\nCopy %s over the old certificate; nodes reload it automatically.\n", crt);
     else if (names.serves)
         printf("\nFor a node: holdfast server --tls-cert=%s --tls-key=%s ...\n", crt, key);
     else
-        printf("\nFor a client of nodes with --tls-client-ca=%s: holdfast status --cacert=%s --cert=%s --key=%s\n"
+        printf("\nFor a client of nodes with --tls-client-ca=%s: holdfast status --cacert=%s "
+               "--cert=%s --key=%s\n"
                "For a node, add the names and addresses by which it is reached.\n",
                ca, ca, crt, key);
     return COMMAND_OK;

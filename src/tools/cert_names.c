@@ -28,7 +28,7 @@ bool cert_names_add(struct cert_names *names, const char *host, char *why)
     if (!address && !is_host(host))
         return reject(
             why,
-            "\"%.100s\" is no host: write a name or an IP address without a port, such as "
+            "\"%.100s\" is not a host: write a name or an IP address without a port, such as "
             "db1.example.com or 10.0.0.1",
             host);
     snprintf(entry, sizeof entry, "%s:%s", address ? "IP" : "DNS", host);

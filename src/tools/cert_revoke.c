@@ -78,7 +78,7 @@ int cert_revoke(const struct cert_asked *asked, const char *name)
     bool fine =
         add(list, certificate, now) && sign(list, authority.certificate, authority.key, now);
     if (!fine)
-        reject(why, "cannot make the list: %s", cert_reason());
+        reject(why, "cannot create the revocation list: %s", cert_reason());
     fine = fine && write_list(crl, list, why);
     ASN1_TIME_free(now);
     X509_CRL_free(list);
@@ -86,7 +86,7 @@ int cert_revoke(const struct cert_asked *asked, const char *name)
     cert_close_authority(&authority);
     if (!fine)
         return usage_error("%s", why);
-    printf("%s: %s is on the list.  Copy the list to the nodes, which need to know it:\n"
+    printf("%s: %s is revoked.  Copy this list to the nodes and set:\n"
            "  --tls-client-crl=%s for clients, --peer-crl=%s for nodes\n"
            "Delete %s and its key before you issue another certificate to this name.\n",
            crl, name, crl, crl, crt);

@@ -49,7 +49,7 @@ static void print_time(const char *what, const ASN1_TIME *time)
     printf("  %-9s %s", what, text);
 }
 
-/* Prints the end, and what it means.  False: it is not valid now. */
+/* Prints the expiry date and status.  False: not currently valid. */
 static bool print_validity(const X509 *certificate)
 {
     int days = 0, seconds = 0;
@@ -106,7 +106,7 @@ static int show_file(const char *path)
     X509 *certificate;
     unsigned n = 0, valid = 0;
     if (file == NULL)
-        return usage_error("cannot read %s: %s; for what a server shows, write HOST:PORT", path,
+        return usage_error("cannot read %s: %s; for a server's certificate, write HOST:PORT", path,
                            strerror(errno));
     while ((certificate = PEM_read_X509(file, NULL, NULL, NULL)) != NULL) {
         valid += print_certificate(certificate);
@@ -147,13 +147,13 @@ static int show_chain(SSL *tls, const char *address)
     const STACK_OF(X509) *chain = SSL_get_peer_cert_chain(tls);
     int n = sk_X509_num(chain), valid = 0;
     if (n <= 0)
-        return usage_error("%s shows no certificate", address);
+        return usage_error("%s presents no certificate", address);
     for (int i = 0; i < n; i++)
         valid += print_certificate(sk_X509_value(chain, i));
     return valid == n ? COMMAND_OK : COMMAND_NOT_FOUND;
 }
 
-/* The certificate comes before the server judges ours: an error afterwards does not matter. */
+/* The server sends its certificate before it verifies ours, so later errors do not matter. */
 static int shake_hands(int fd, const char *host, const char *address)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
@@ -166,10 +166,11 @@ static int shake_hands(int fd, const char *host, const char *address)
     if (SSL_connect(tls) == 1 || SSL_get_peer_cert_chain(tls) != NULL)
         status = show_chain(tls, address);
     else if (ERR_GET_REASON(ERR_peek_last_error()) == SSL_R_WRONG_VERSION_NUMBER)
-        status = usage_error("%s does not speak TLS; a node does with --tls-cert and --tls-key",
+        status = usage_error("%s does not speak TLS; enable it on a node with --tls-cert and "
+                             "--tls-key",
                              address);
     else if (ERR_peek_last_error() != 0)
-        status = usage_error("%s shows no certificate (%s); the port for the nodes has none with "
+        status = usage_error("%s presents no certificate (%s); the Raft port has none with "
                              "--cluster-key-file",
                              address, cert_reason());
     else

@@ -80,8 +80,8 @@ static void fill(const char **setting, const char *value)
         *setting = value;
 }
 
-/* What `from` says, where `connect` says nothing.  A certificate and its key go together, and so do
- * a token and the file that holds it. */
+/* Fills the unset fields of `connect` from `from`.  A certificate and its key go together, and so
+ * do a token and the file that holds it. */
 static void fill_all(struct connect *connect, const struct connect *from)
 {
     bool own = connect->cert != NULL || connect->key != NULL;

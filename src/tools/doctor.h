@@ -1,4 +1,4 @@
-/* doctor.h - `holdfast doctor`: looks at a data directory, or at a cluster, and says in words what
+/* doctor.h - `holdfast doctor`: checks a data directory or a cluster, and reports what
  * is wrong and what to do. */
 #ifndef TOOLS_DOCTOR_H
 #define TOOLS_DOCTOR_H
@@ -11,7 +11,7 @@
 #include <holdfast/look.h>
 #include <holdfast/text.h>
 
-/* ---- doctor_report.c: what is found */
+/* ---- doctor_report.c: findings */
 
 enum severity { FINDING_OK, FINDING_WARNING, FINDING_PROBLEM, SEVERITIES };
 
@@ -19,7 +19,7 @@ struct report {
     FILE *out;
     struct json *bundle; /* an open array that gets each finding, too; or NULL */
     bool json;
-    bool progress; /* on a terminal: how far a long walk has come */
+    bool progress; /* on a terminal: progress of a long scan */
     unsigned n[SEVERITIES];
     uint64_t shown_us; /* when the progress was last shown; 0: it is not on the screen */
 };
@@ -33,7 +33,7 @@ void report_find(struct report *report, enum severity severity, const char *abou
     report_find(report, FINDING_WARNING, about, todo, __VA_ARGS__)
 #define fine(report, about, ...) report_find(report, FINDING_OK, about, "", __VA_ARGS__)
 void report_progress(struct report *report, const char *what, uint64_t done, uint64_t all);
-/* In words how it ended; returns the exit status. */
+/* Prints the summary; returns the exit status. */
 int report_end(struct report *report);
 
 /* ---- doctor_bundle.c: one JSON document for a bug report */
@@ -55,7 +55,7 @@ struct patient {
     char path[OPTION_PATH_MAX];
     struct look_directory directory;
     struct look *log, *state; /* NULL: cannot be read */
-    uint64_t base, base_term; /* before the state was looked at */
+    uint64_t base, base_term; /* before the state was read */
     uint64_t applied;         /* of the state */
     bool applied_known;
     uint64_t install; /* 0: no snapshot was ever to be installed */
@@ -71,7 +71,7 @@ void doctor_guard(const struct patient *patient, enum look_env which);
 
 extern const char doctor_replace[]; /* what to do about a node whose data is damaged */
 
-/* ---- online: what is seen of a cluster, and what follows from it */
+/* ---- online: observations of a cluster, and their diagnosis */
 
 struct seen_node {
     char url[HOLDFAST_URL_MAX];
@@ -80,7 +80,7 @@ struct seen_node {
     char id[20], name[NODE_NAME_MAX + 1], cluster[20], recovered_from[20], state[16], leader[20],
         digest[20], version[32], alarms[128];
     uint64_t term, commit, applied;
-    uint64_t heartbeat_ms; /* UINT64_MAX: an older version, which does not say */
+    uint64_t heartbeat_ms; /* UINT64_MAX: an older version, which does not report it */
     uint64_t log_write_us; /* 0, UINT64_MAX: not known */
     double round_trip_us, clock_ahead_ms; /* compared with a majority, as it has measured */
     bool stopping, fetching;
@@ -94,16 +94,16 @@ struct seen_member { /* as the leader sees it */
     char id[20], name[NODE_NAME_MAX + 1], role[16], http_addr[ADDRESS_MAX + 1],
         raft_addr[ADDRESS_MAX + 1];
     uint64_t match, lag, silence_ms; /* UINT64_MAX: not known */
-    bool stuck;                      /* did not come closer between two looks */
+    bool stuck;                      /* lag did not shrink between two samples */
 };
 
 struct seen_cluster {
     uint32_t n_nodes, n_members;
     struct seen_node nodes[HOLDFAST_NODES_MAX];
     struct seen_member members[MEMBERS_MAX];
-    bool from_leader; /* the leader's view was had */
-    char id[20];      /* of the cluster that the members are of; "": not known */
-    char refused[512], hint[512]; /* why the doctor may not ask; "": it may */
+    bool from_leader; /* the leader's view is available */
+    char id[20];      /* of the members' cluster; "": unknown */
+    char refused[512], hint[512]; /* why access was denied; "": it was not */
 };
 
 /* Ends the findings, and adds what each node reports. */
@@ -114,16 +114,16 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
 /* Parses a /status response; false if it is invalid. */
 bool doctor_read_status(struct holdfast_bytes json, uint64_t before_ms, uint64_t after_ms,
                         struct seen_node *out);
-/* Reads what /cluster/info answers. */
+/* Parses a /cluster/info response. */
 void doctor_read_info(struct holdfast_bytes json, struct seen_cluster *out);
-/* Of two clusters whose nodes answer, the first is the one to judge; the nodes seen are the same.
- */
+/* Nodes of two clusters respond: true if the first cluster is the one to diagnose.  Both have the
+ * same list of nodes. */
 bool doctor_prefers(const struct seen_cluster *one, const struct seen_cluster *other);
-/* It answers, as a node of the cluster that is judged. */
+/* The node responds and belongs to the cluster being diagnosed. */
 bool doctor_takes_part(const struct seen_cluster *cluster, const struct seen_node *node);
-/* A member that was silent for longer is not heard. */
+/* A member silent for longer counts as unreachable. */
 uint64_t doctor_heard_ms(const struct seen_cluster *cluster);
-/* The leader hears the members that answer here, and no others.  If not, a member may just have
+/* The leader reaches exactly the members that we reach.  If not, a member may just have
  * started or stopped. */
 bool doctor_views_agree(const struct seen_cluster *cluster);
 void doctor_judge(struct report *report, const struct seen_cluster *cluster);

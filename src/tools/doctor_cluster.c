@@ -1,4 +1,4 @@
-/* doctor_cluster.c - asks a cluster's nodes what they say of themselves and of each other. */
+/* doctor_cluster.c - collects each node's status and view of the cluster. */
 #include "doctor.h"
 
 #include <holdfast/clock.h>
@@ -123,7 +123,7 @@ static void ask_node(struct asking *asking, const char *url, struct seen_cluster
     if (result->error != HOLDFAST_OK)
         snprintf(node.why, sizeof node.why, "%s", result->message);
     else if (!doctor_read_status(result->json, before_ms, clock_wall_ms(), &node))
-        snprintf(node.why, sizeof node.why, "the answer is not a Holdfast node's");
+        snprintf(node.why, sizeof node.why, "the response is not from Holdfast");
     holdfast_result_free(result);
     /* A node may have two names: localhost and 127.0.0.1. */
     if (!node.answers || !seen_already(out, node.id))

@@ -1,4 +1,4 @@
-/* doctor_directory.c - a data directory: what is in it, and what the two environments say. */
+/* doctor_directory.c - checks a data directory's files and its two environments. */
 #include "doctor.h"
 
 #include <errno.h>
@@ -17,22 +17,22 @@ static void check_leftovers(struct patient *patient)
     const struct look_directory *found = &patient->directory;
     const struct snapshot_info *info = &found->incoming_info;
     if (found->running)
-        fine(report, "directory", "a node runs here, process %ld", found->holder);
+        fine(report, "directory", "a node is running here, process %ld", found->holder);
     else
-        fine(report, "directory", "no node runs here");
+        fine(report, "directory", "no node is running here");
     if (found->incoming && !found->incoming_known)
-        warning(report, "directory", "the node begins it anew",
-                "what came in of a snapshot cannot be told (snapshot.incoming/info)");
+        warning(report, "directory", "the node will restart the download",
+                "cannot read the progress of a snapshot download (snapshot.incoming/info)");
     else if (found->incoming)
         fine(report, "directory", "a snapshot at entry %" PRIu64 " %s", info->index,
-             found->incoming_verified ? "has come in and is verified"
-                                      : "has come in in part; the node will go on with it");
+             found->incoming_verified ? "was received and verified"
+                                      : "was partly received; the node will resume the download");
     if (!found->running && (found->creating || found->old_state || found->copies))
-        fine(report, "directory", "a stop in the middle of something left%s%s%s",
+        fine(report, "directory", "an interrupted operation left%s%s%s",
              found->creating ? " creating/" : "", found->old_state ? " state.old/" : "",
              found->copies ? " snapshot/" : "");
     if (found->other[0] != '\0')
-        fine(report, "directory", "%s is not Holdfast's, and does no harm", found->other);
+        fine(report, "directory", "%s does not belong to Holdfast, but is harmless", found->other);
 }
 
 static void check_layout(struct patient *patient)
@@ -46,7 +46,7 @@ static void check_layout(struct patient *patient)
                 "log/data.mdb is missing: the node's votes and entries are gone");
     if (!found->state && swapping)
         warning(report, "directory", "start the node",
-                "the installation of a snapshot was cut short; the next start finishes it");
+                "the installation of a snapshot was interrupted; the next start finishes it");
     else if (!found->state)
         problem(report, "directory", doctor_replace, "state/data.mdb is missing");
 }
@@ -61,10 +61,10 @@ static void check_disk(struct patient *patient)
     text_size(found->disk_free_bytes, room);
     text_size(found->disk_bytes, all);
     if (found->disk_free_bytes < least)
-        problem(patient->report, "disk", "free some space on it",
+        problem(patient->report, "disk", "free some disk space",
                 "%s of %s are free: writes are refused, or will be soon", room, all);
     else if (found->disk_free_bytes < little)
-        warning(patient->report, "disk", "free some space on it", "only %s of %s are free", room,
+        warning(patient->report, "disk", "free some disk space", "only %s of %s are free", room,
                 all);
     else
         fine(patient->report, "disk", "%s of %s are free", room, all);
@@ -125,11 +125,11 @@ static void check_install(struct patient *patient)
         return;
     if (here)
         fine(patient->report, "state",
-             "the snapshot at entry %" PRIu64 " waits to be installed; %s finishes it",
+             "the snapshot at entry %" PRIu64 " is waiting to be installed; %s finishes it",
              patient->install, found->running ? "the node" : "the next start");
     else if (!found->running)
         problem(patient->report, "state", doctor_replace,
-                "the log goes on behind a snapshot at entry %" PRIu64
+                "the log continues after a snapshot at entry %" PRIu64
                 " that is not in snapshot.incoming",
                 patient->install);
     patient->applied = patient->install;
@@ -140,10 +140,10 @@ static void check_meeting(struct patient *patient)
 {
     if (patient->log != NULL && patient->applied_known && patient->base > patient->applied)
         problem(patient->report, "log",
-                "put back the log and state that belong together, or replace this member by a "
-                "new one with an empty --data-dir",
-                "begins behind entry %" PRIu64 ", but the state has come to %" PRIu64
-                " only: entries are missing between them",
+                "restore a matching log and state, or replace this member with a new one that has "
+                "an empty --data-dir",
+                "begins after entry %" PRIu64 ", but the state has only reached %" PRIu64 ": "
+                "entries are missing between them",
                 patient->base, patient->applied);
 }
 

@@ -8,8 +8,8 @@
 #include <string.h>
 
 enum {
-    HEARTBEATS_MISSED = 10,  /* a member that was silent for longer is not heard, */
-    HEARD_LEAST_MS = 500,    /* but a busy machine may be so late, */
+    HEARTBEATS_MISSED = 10,  /* a member silent for longer is unreachable, */
+    HEARD_LEAST_MS = 500,    /* but a busy machine may be this late, */
     HEARD_UNKNOWN_MS = 3000, /* for old versions, which do not report their interval */
     CLOCKS_APART_MS = 1000,
     LAG_MAX = 10 * 1000, /* entries */
@@ -78,7 +78,7 @@ bool doctor_views_agree(const struct seen_cluster *cluster)
 
 /* ---- which cluster */
 
-/* It was begun by the same first members, but without the backup that this cluster begins from. */
+/* It has the same initial members, but was not restored from this cluster's backup. */
 static bool lacks_backup(const struct seen_cluster *cluster, const char *id)
 {
     raft_id ids[MEMBERS_MAX];
@@ -91,7 +91,7 @@ static bool lacks_backup(const struct seen_cluster *cluster, const char *id)
     return strcmp(id, without) == 0 && strcmp(cluster->id, without) != 0;
 }
 
-/* Its first members are still waiting for each other. */
+/* Its initial members are still waiting for each other. */
 static bool is_unborn(const struct seen_cluster *cluster)
 {
     bool waits = false;
@@ -105,7 +105,7 @@ static bool is_unborn(const struct seen_cluster *cluster)
     return waits;
 }
 
-/* The larger, the more it is the one that people mean. */
+/* The higher, the more likely this is the cluster that the user means. */
 static unsigned weight(const struct seen_cluster *cluster, const struct seen_cluster *other)
 {
     unsigned nodes = 0, recovered = 0;
@@ -153,7 +153,7 @@ static const struct seen_node *begun_anew(const struct seen_cluster *cluster,
     return NULL;
 }
 
-/* The raft address of a member that can let others in. */
+/* The raft address of a member to pass to --join. */
 static const char *join_address(const struct seen_cluster *cluster,
                                 const struct seen_member *except)
 {
@@ -164,7 +164,7 @@ static const char *join_address(const struct seen_cluster *cluster,
     return join;
 }
 
-/* How a member that is down comes back, or another in its place. */
+/* Advice on restarting or replacing a member that is down. */
 static void advise_return(const struct seen_cluster *cluster, const struct seen_member *gone,
                           char *out, size_t size)
 {
@@ -196,23 +196,24 @@ static void judge_member(struct report *report, const struct seen_cluster *clust
     const char *at = member->http_addr[0] != '\0' ? member->http_addr : member->raft_addr;
     advise_return(cluster, member, todo, sizeof todo);
     if (!heard && !votes(member)) {
-        snprintf(todo, sizeof todo, "start it, or take it out again: holdfast member remove %s",
+        snprintf(todo, sizeof todo, "start it, or remove it: holdfast member remove %s",
                  name);
         warning(report, name, todo, "is a learner that %s",
-                cluster->from_leader ? "the leader does not hear" : "does not answer");
+                cluster->from_leader ? "the leader cannot reach" : "does not answer");
     } else if (node == NULL && begun_anew(cluster, member) != NULL)
         problem(report, name, todo,
-                "the node at %s is of another cluster: its --data-dir was empty, or is an old one",
+                "the node at %s belongs to another cluster: its --data-dir was empty, or is an "
+                "old one",
                 at);
     else if (node == NULL && !heard)
         problem(report, name, todo, "does not answer at %s%s", at,
-                cluster->from_leader ? ", and the leader does not hear it" : "");
+                cluster->from_leader ? ", and the leader cannot reach it" : "");
     else if (node == NULL)
-        warning(report, name, "look at its HTTP address and at what lies between",
-                "the leader hears it, but from here it does not answer at %s", at);
+        warning(report, name, "check its HTTP address and the network path to it",
+                "the leader can reach it, but from here it does not answer at %s", at);
     else if (!heard)
-        problem(report, name, "look at the network between the nodes, and at its log",
-                "answers here, but the leader does not hear it at %s", member->raft_addr);
+        problem(report, name, "check its log and the network between the nodes",
+                "answers here, but the leader cannot reach it at %s", member->raft_addr);
 }
 
 static bool is_at(const struct seen_node *node, const struct seen_member *member)
@@ -249,7 +250,7 @@ static void judge_strangers(struct report *report, const struct seen_cluster *cl
                  "stop it; to become a member it needs an empty --data-dir and --join=%s",
                  join_address(cluster, NULL));
         if (node->answers)
-            warning(report, called(node), todo, "is no member of its cluster any more");
+            warning(report, called(node), todo, "is no longer a member of its cluster");
         else
             fine(report, node->url, "no node here, and none is expected");
     }
@@ -270,10 +271,10 @@ static void judge_foreign(struct report *report, const struct seen_cluster *clus
     snprintf(todo, sizeof todo,
              "%sstop it, move its data directory away, and start it with its flags, but with "
              "--join=%s instead of --peers",
-             recovered == NULL ? "if it is to be a member here, " : "", join);
+             recovered == NULL ? "to add it to this cluster, " : "", join);
     if (recovered != NULL)
         problem(report, called(node), todo,
-                "still belongs to the old cluster %s, which %s has left by holdfast recover",
+                "still belongs to the old cluster %s, which %s left through holdfast recover",
                 node->cluster, called(recovered));
     else
         problem(report, called(node), todo, "is in cluster %s, but %s is in %s", node->cluster,
@@ -305,13 +306,13 @@ static void judge_leader(struct report *report, const struct seen_cluster *clust
     }
     if (is_unborn(cluster)) {
         problem(
-            report, "leader", "start those that are missing",
-            "no leader yet: a new cluster begins once all of its first members have started");
+            report, "leader", "start the missing members",
+            "no leader yet: a new cluster forms once all of its initial members have started");
         return;
     }
     if (leader == NULL && !cluster->from_leader) {
         problem(report, "leader",
-                "start so many voters that a majority runs, and see that they reach each other",
+                "start a majority of the voters, and check that they can reach each other",
                 "no leader: only stale reads work");
         return;
     }
@@ -322,19 +323,19 @@ static void judge_leader(struct report *report, const struct seen_cluster *clust
         if (!doctor_takes_part(cluster, node) || node == leader)
             continue;
         if (strcmp(node->state, "leader") == 0)
-            problem(report, called(node), "look at the network between the nodes",
-                    "believes to lead too, in term %" PRIu64 ": it is cut off from the others",
+            problem(report, called(node), "check the network between the nodes",
+                    "also claims to be leader, in term %" PRIu64 ": it is cut off from the others",
                     node->term);
         else if (node->term != leader->term || strcmp(node->leader, leader->id) != 0)
             warning(report, called(node),
-                    "ask again; if it stays so, look at the network between the nodes",
+                    "try again; if this persists, check the network between the nodes",
                     "is in term %" PRIu64 " and follows %s", node->term,
                     node->leader[0] != '\0' ? "another leader" : "nobody");
     }
 }
 
 struct votes {
-    unsigned all, heard, behind; /* behind: heard, but of no use yet if another fails */
+    unsigned all, heard, behind; /* behind: reachable, but not caught up */
 };
 
 static bool is_behind(const struct seen_cluster *cluster, const struct seen_member *member)
@@ -370,32 +371,31 @@ static void judge_quorum(struct report *report, const struct seen_cluster *clust
         problem(report, "quorum",
                 "start more of them; if their disks are lost for good, see A LOST MAJORITY in "
                 "holdfast(1)",
-                "%u of %u voters are there, %u are needed: the cluster stands still", heard, voters,
+                "%u of %u voters are up, %u are needed: the cluster is unavailable", heard, voters,
                 majority);
     else if (voters == 1)
         warning(report, "quorum", "add two members",
-                "there is one voter: if it fails, the cluster stands still, and its disk is the "
-                "only one that holds the data");
+                "there is only one voter: if it fails, the cluster is unavailable, and its disk "
+                "holds the only copy of the data");
     else if (heard == majority)
         warning(report, "quorum",
                 heard < voters ? "bring the missing ones back soon" : "add a member",
-                "%u of %u voters are there: one more failure stops the cluster", heard, voters);
+                "%u of %u voters are up: one more failure stops the cluster", heard, voters);
     else if (heard - count.behind <= majority)
-        warning(report, "quorum", "see below what keeps the others from catching up",
-                "%u of %u voters are there, but only %u have caught up: one more failure may stop "
+        warning(report, "quorum", "see below for why the others are not catching up",
+                "%u of %u voters are up, but only %u have caught up: one more failure may stop "
                 "the cluster",
                 heard, voters, heard - count.behind);
     else
-        fine(report, "quorum", "%u of %u voters are there: %u may fail", heard, voters,
+        fine(report, "quorum", "%u of %u voters are up: %u may fail", heard, voters,
              heard - count.behind - majority);
     if (voters > 1 && voters % 2 == 0)
         warning(report, "quorum", "add or remove one",
-                "the number of voters, %u, is even: one more than %u that makes no failure more "
-                "bearable",
+                "the number of voters, %u, is even: it tolerates no more failures than %u",
                 voters, voters - 1);
 }
 
-/* ---- how they are */
+/* ---- node health */
 
 /* The measurement behind an alarm, or "". */
 static void write_figure(const struct seen_node *node, const char *alarm, char *out, size_t size)
@@ -417,30 +417,31 @@ static void judge_alarms(struct report *report, const struct seen_node *node)
     static const struct {
         const char *alarm, *what, *todo;
     } known[] = {
-        { "disk_stalled", "its disk does not answer in time", "look at the disk" },
+        { "disk_stalled", "its disk does not answer in time", "check the disk" },
         { "disk_slow", "its disk is slow", "see what else uses the disk, or replace it" },
-        { "network_slow", "its network is much slower than that of the others",
+        { "network_slow", "its network is much slower than the other nodes'",
           "check its link and its load; if it is that far away, raise --election-timeout" },
         { "clock_wrong", "its clock is wrong", "on its machine: timedatectl set-ntp true" },
         { "certificate_expires", "a certificate expires within 14 days, or has expired",
           "replace the file (holdfast cert issue), then: holdfast reload" },
         { "no_space", "its storage is full: writes are refused",
-          "delete keys, free space on the disk, end the process that its /status names as "
+          "delete keys, free space on the disk, stop the process that its /status names as "
           "pinned_by, or "
           "start it with larger maps" },
         { "no_copy_space",
           "the disk of its --data-dir has no room for a copy of the data, without which a "
           "member that is far behind cannot catch up",
-          "free as much on that disk as the data takes, and 16 MiB, or move the directory to a "
+          "free the size of the data plus 16 MiB on that disk, or move the directory to a "
           "larger one" },
-        { "quota", "its data is at the quota: writes are refused, deletes go on",
+        { "quota", "its data is at the quota: writes are refused, deletes still work",
           "delete keys, or start the nodes with a larger --quota" },
         { "state_differs", "its data differs from the majority's: it serves no clients",
           doctor_replace },
         { "state_undecided", "the members hold different data and none has a majority",
-          "start all members, so that a majority can tell" },
-        { "auth_open", "the cluster has roles or tokens, but this node lets everybody do everything",
-          "start it with --auth, or close all nodes with: etcdctl auth enable" },
+          "start all members, so that a majority can decide" },
+        { "auth_open", "the cluster has roles or tokens, but this node gives all clients full "
+                       "access",
+          "start it with --auth, or protect all nodes with: etcdctl auth enable" },
     };
     char alarms[sizeof node->alarms], *save, *alarm;
     memcpy(alarms, node->alarms, sizeof alarms);
@@ -469,11 +470,11 @@ static void judge_lag(struct report *report, const struct seen_cluster *cluster,
     if (node != NULL && node->fetching)
         warning(report, name, "", "is fetching a snapshot from the leader");
     else if (member->stuck)
-        problem(report, name, "look at its log and its disk",
-                "%s %" PRIu64 " entries behind, and does not come closer",
+        problem(report, name, "check its log and its disk",
+                "%s %" PRIu64 " entries behind, and is not catching up",
                 votes(member) ? "is" : "is a learner", member->lag);
     else if (member->lag > LAG_MAX)
-        warning(report, name, "look at its disk and the network if it stays so",
+        warning(report, name, "if this persists, check its disk and the network",
                 "is %" PRIu64 " entries behind the leader", member->lag);
 }
 
@@ -490,15 +491,14 @@ static void judge_digests(struct report *report, const struct seen_cluster *clus
             if (strcmp(a->digest, b->digest) != 0)
                 problem(report, called(b),
                         "see which of them raises an alarm, and replace that one",
-                        "holds other data than %s after entry %" PRIu64, called(a), a->applied);
+                        "has different data from %s after entry %" PRIu64, called(a), a->applied);
         }
     }
     if (equal > 0 && report->n[FINDING_PROBLEM] == 0)
         fine(report, "data", "nodes with the same applied index have the same digest");
 }
 
-/* A disk that is much slower than those of the others; what is slow everywhere is their alarm's
- * matter. */
+/* Reports a disk much slower than the others.  If all are slow, the nodes' alarms cover it. */
 static void judge_disks(struct report *report, const struct seen_cluster *cluster)
 {
     const struct seen_node *slowest = NULL, *next = NULL;
@@ -536,8 +536,8 @@ static void judge_clocks(struct report *report, const struct seen_cluster *clust
         return;
     int64_t apart = fast->clock_ms - slow->clock_ms;
     if (apart - fast->clock_off_ms - slow->clock_off_ms > CLOCKS_APART_MS)
-        warning(report, "clocks", "let all nodes keep time (NTP)",
-                "that of %s is %.1f s ahead of that of %s: time stamps in logs mislead",
+        warning(report, "clocks", "synchronize the clocks of all nodes (NTP)",
+                "%s is %.1f s ahead of %s: timestamps in logs are misleading",
                 called(fast), (double)apart / 1000, called(slow));
 }
 

@@ -1,4 +1,4 @@
-/* doctor_log.c - the log: every record's checksum, no hole, no term that falls. */
+/* doctor_log.c - the log: every record's checksum, no gaps, no decreasing terms. */
 #include "doctor.h"
 
 #include <inttypes.h>
@@ -10,12 +10,12 @@ struct log_check {
     struct patient *patient;
     struct kv_op *ops;
     raft_index first, last;
-    raft_term term_max; /* as `meta` says; 0: it does not */
+    raft_term term_max; /* from `meta`; 0: not recorded */
     uint64_t looked_at, all, damaged;
 };
 
 static const char whole_log_todo[] =
-    "do not start it: replace this member by a new one with an empty --data-dir";
+    "do not start it: replace this member with a new one that has an empty --data-dir";
 
 static void find_damage(struct log_check *check, raft_index index, const char *what)
 {
@@ -30,10 +30,10 @@ static void check_payload(struct log_check *check, const struct look_entry *entr
     const struct record *record = &entry->record;
     if (record->kind == RAFT_DATA && command_decode(record->payload, check->ops, &command) != OK)
         warning(check->patient->report, "log", "",
-                "entry %" PRIu64 " holds no command that this version knows; it changes nothing",
+                "entry %" PRIu64 " has a command unknown to this version; it changes nothing",
                 entry->index);
     if (record->kind == RAFT_MEMBERS && configuration_decode(record->payload, &configuration) != OK)
-        find_damage(check, entry->index, "is to hold the members and does not");
+        find_damage(check, entry->index, "contains an invalid member list");
 }
 
 static bool on_entry(void *arg, const struct look_entry *entry, raft_index expected, raft_term term)
@@ -50,9 +50,9 @@ static bool on_entry(void *arg, const struct look_entry *entry, raft_index expec
     } else {
         check_payload(check, entry);
         if (entry->record.term < term)
-            find_damage(check, entry->index, "is of a lower term than the entry before it");
+            find_damage(check, entry->index, "has a lower term than the entry before it");
         if (check->term_max > 0 && entry->record.term > check->term_max)
-            find_damage(check, entry->index, "is of a higher term than the node has ever been in");
+            find_damage(check, entry->index, "has a higher term than the node has ever seen");
     }
     check->first = check->first == 0 ? entry->index : check->first;
     check->last = entry->index;
@@ -78,13 +78,13 @@ static void conclude(struct log_check *check)
                 check->damaged - DAMAGE_SHOWN_MAX);
     if (patient->applied_known && patient->applied > last)
         problem(patient->report, "log", doctor_replace,
-                "ends at entry %" PRIu64 ", but the state has come to %" PRIu64
+                "ends at entry %" PRIu64 ", but the state has reached %" PRIu64
                 ": the log has lost its tail",
                 last, patient->applied);
     if (check->damaged > 0)
         return;
     if (check->looked_at == 0)
-        fine(patient->report, "log", "holds no entries behind %" PRIu64, patient->base);
+        fine(patient->report, "log", "holds no entries after %" PRIu64, patient->base);
     else
         fine(patient->report, "log",
              "%" PRIu64 " entries, %" PRIu64 " to %" PRIu64 ", all match their checksums",
@@ -102,7 +102,7 @@ void doctor_check_log(struct patient *patient)
     enum err err = walk_log(&walk, 0, on_entry);
     if (err != OK)
         problem(patient->report, "log", whole_log_todo,
-                "cannot be read behind entry %" PRIu64 ": %s", check.last, err_text(err));
+                "cannot be read after entry %" PRIu64 ": %s", check.last, err_text(err));
     else
         conclude(&check);
     free(check.ops);

@@ -16,12 +16,12 @@ struct asked {
 #define AT(member) .at = offsetof(struct asked, member)
 
 static const struct flag flags[] = {
-    { "data-dir", "DIR", "of one node, or of several", flag_text, AT(data_dir) },
+    { "data-dir", "DIR", "data directory of one or more nodes", flag_text, AT(data_dir) },
     { "id", "NAME", "the node's name, if the directory holds several", flag_text, AT(id) },
     CONNECT_FLAGS(struct asked, connect, 0),
-    { "timeout", "DURATION", "deadline for the answer of one node", flag_duration, AT(timeout_ms),
+    { "timeout", "DURATION", "timeout for each node's response", flag_duration, AT(timeout_ms),
       .fallback = "2s", .min = 1, .max = 3600 * 1000 },
-    { "bundle", "FILE", "also write what a bug report needs to this new file", flag_text,
+    { "bundle", "FILE", "also write diagnostics for a bug report to this new file", flag_text,
       AT(bundle) },
     { "output", "KIND", "text (default) or json: one object per line", flag_output, AT(json) },
     { .name = NULL },
@@ -57,7 +57,7 @@ int doctor_command(int argc, char **argv)
     struct report report = { .out = stdout, .json = asked.json, .progress = isatty(STDERR_FILENO) };
     bool offline = asked.data_dir != NULL || asked.id != NULL;
     if (asked.connect.endpoints != NULL && offline)
-        return usage_error("doctor looks at a data directory or at a cluster: give --data-dir or "
+        return usage_error("doctor checks a data directory or a cluster: give --data-dir or "
                            "--endpoints, not both");
     if (asked.bundle != NULL && offline)
         return usage_error("--bundle is for a cluster: findings about a data directory may name "

@@ -29,8 +29,8 @@ static void check_pair(struct patient *patient, const char *key, bool may_be_abs
     get_text(patient->state, key, state);
     if ((may_be_absent && state[0] == '\0') || (log[0] != '\0' && strcmp(log, state) == 0))
         return;
-    problem(patient->report, "identity", "put back the log and state that belong together",
-            "log and state are of different %ss: %.64s and %.64s", key,
+    problem(patient->report, "identity", "restore a matching log and state",
+            "log and state belong to different %ss: %.64s and %.64s", key,
             log[0] != '\0' ? log : "none", state[0] != '\0' ? state : "none");
 }
 
@@ -62,22 +62,22 @@ static void check_marks(struct patient *patient)
         get_text(patient->log, "removed", text);
         if (text[0] != '\0')
             problem(patient->report, "membership",
-                    "delete this directory; to come back, join with an empty one",
+                    "delete this directory; to rejoin, start with an empty one",
                     "this node was removed from the cluster: %s", text);
         get_text(patient->log, "lost", text);
         if (text[0] != '\0')
             problem(patient->report, "log", doctor_replace,
-                    "this node has lost what it acknowledged: %s", text);
+                    "this node has lost data that it acknowledged: %s", text);
     }
     if (patient->state == NULL)
         return;
     get_text(patient->state, "doubt", text);
     if (strncmp(text, "differs", 7) == 0)
         problem(patient->report, "state", doctor_replace,
-                "the other members hold other data (%s): a majority agrees in it", text);
+                "a majority of the members agree on different data (%s)", text);
     else if (text[0] != '\0')
         problem(patient->report, "state",
-                "start all members, so that a majority can tell; if there are only two, decide "
+                "start all members, so that a majority can decide; if there are only two, decide "
                 "which one is right and replace the other",
                 "the members hold different data and none has a majority (%s)", text);
 }
@@ -158,8 +158,8 @@ static void check_readers(struct patient *patient, struct look *look, const char
         const struct place *place = &before.at[i];
         if (kill((pid_t)place->pid, 0) != 0 && errno == ESRCH)
             fine(patient->report, name,
-                 "process %ld is gone and still noted as a reader; the next start of the node "
-                 "clears that",
+                 "process %ld has exited but is still registered as a reader; the next start of "
+                 "the node clears that",
                  place->pid);
         else
             suspect = suspect || (place->reads && place->transaction < last);
@@ -171,7 +171,7 @@ static void check_readers(struct patient *patient, struct look *look, const char
     for (size_t i = 0; i < before.n; i++)
         if (before.at[i].reads && before.at[i].transaction < last &&
             still_there(&after, &before.at[i]))
-            warning(patient->report, name, "end that process if it hangs",
+            warning(patient->report, name, "stop that process if it hangs",
                     "process %ld has been reading since transaction %" PRIu64 " of %" PRIu64
                     ": the file grows meanwhile",
                     before.at[i].pid, before.at[i].transaction, last);

@@ -9,7 +9,7 @@
 
 enum { PROGRESS_EVERY_US = 200 * 1000, FINDING_TEXT_MAX = 2048 };
 
-const char doctor_replace[] = "replace this member by a new one with an empty --data-dir";
+const char doctor_replace[] = "replace this member with a new one that has an empty --data-dir";
 
 static const char *const names[SEVERITIES] = { "ok", "warning", "problem" };
 
@@ -66,7 +66,7 @@ void doctor_guard(const struct patient *patient, enum look_env which)
     if (said.out == NULL)
         abort();
     problem(&said, name, doctor_replace,
-            "a page of %.200s/%s cannot be read: the file is damaged or cut off", patient->path,
+            "a page of %.200s/%s cannot be read: the file is damaged or truncated", patient->path,
             name);
     fclose(said.out);
     tool_guard(line);

@@ -11,7 +11,7 @@ enum { RUNNING_US_MAX = 10 * 1000 * 1000, DAMAGE_SHOWN_MAX = 10, KEY_SHOWN_MAX =
 struct state_check {
     struct patient *patient;
     uint64_t keys, sum, damaged, all;
-    uint64_t written_keys, revision, digest; /* as the first view says */
+    uint64_t written_keys, revision, digest; /* from the first view */
     bool has_digest;
     unsigned views;
     enum err err; /* of the other tables */
@@ -75,21 +75,21 @@ static void compare(struct state_check *check)
     uint64_t found = look_digest(check->sum, check->revision, check->keys);
     if (check->views > 1)
         fine(report, "state",
-             "the digest was not compared: that would take too long beside a running node");
+             "the digest was not compared: that would take too long on a running node");
     else if (check->written_keys != check->keys)
         problem(report, "state", doctor_replace,
-                "holds %" PRIu64 " keys, but it was written that there are %" PRIu64, check->keys,
+                "holds %" PRIu64 " keys, but the recorded count is %" PRIu64, check->keys,
                 check->written_keys);
     else if (check->has_digest && found != check->digest && check->damaged == 0)
         problem(report, "state", doctor_replace,
-                "the digest of all that is there is %016" PRIx64 ", but %016" PRIx64
-                " was written: something has changed or is gone",
+                "the computed digest is %016" PRIx64 ", but %016" PRIx64 " was recorded: data has "
+                "changed or is missing",
                 found, check->digest);
     else if (check->damaged == 0)
         fine(report, "state",
              "%" PRIu64 " keys at entry %" PRIu64 ", all match their checksums; %s %016" PRIx64,
              check->keys, check->patient->applied,
-             check->has_digest ? "the digest is as written:" : "no digest is written; it would be",
+             check->has_digest ? "the digest matches:" : "no digest is recorded; it would be",
              found);
 }
 
@@ -108,7 +108,7 @@ void doctor_check_state(struct patient *patient)
         patient->applied = applied;
     if (err != OK)
         problem(patient->report, "state", doctor_replace,
-                "cannot be read behind its first %" PRIu64 " keys: %s", check.keys, err_text(err));
+                "cannot be read after its first %" PRIu64 " keys: %s", check.keys, err_text(err));
     else
         compare(&check);
     if (err == OK && check.damaged > DAMAGE_SHOWN_MAX)

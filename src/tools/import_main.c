@@ -28,7 +28,7 @@ static const struct flag flags[] = {
       flag_text, AT(etcd.cacert) },
     { "etcd-cert", "FILE", "client certificate for etcd", flag_text, AT(etcd.cert) },
     { "etcd-key", "FILE", "the key of --etcd-cert", flag_text, AT(etcd.key) },
-    { "etcd-user", "NAME", "a user of etcd that may read all keys", flag_text, AT(user) },
+    { "etcd-user", "NAME", "an etcd user that may read all keys", flag_text, AT(user) },
     { "etcd-password-file", "FILE", "file with the password of --etcd-user", flag_text,
       AT(password_file) },
     CONNECT_FLAGS(struct import, connect, 0),

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-enum { PAGE_KEYS = 500 }; /* of etcd's largest values, this many still fit into one message */
+enum { PAGE_KEYS = 500 }; /* this many of etcd's largest values fit in one message */
 
 static void begin(struct json *request)
 {

@@ -17,18 +17,18 @@ struct inspect {
     uint64_t from, to, limit; /* UINT64_MAX: no bound */
     struct slice prefix;
     size_t table;     /* enum state_table */
-    uint64_t damaged; /* what was found so */
-    FILE *out;        /* gathers lines while the environment is looked at */
+    uint64_t damaged; /* damaged items found */
+    FILE *out;        /* buffers output while a view is open */
     char *text;
     size_t text_size;
 };
 
-/* Each returns an exit status, and says what is wrong. */
+/* Each returns an exit status, and reports its errors. */
 int inspect_log(struct inspect *inspect);
 int inspect_state(struct inspect *inspect);
 int inspect_meta(struct inspect *inspect);
 
-/* Opens; if that fails says so, and *status is the exit status. */
+/* On failure, prints an error and sets *status to the exit status. */
 struct look *inspect_open(struct inspect *inspect, enum look_env which, int *status);
 /* Prints what was written to inspect->out. */
 void inspect_print(struct inspect *inspect);
@@ -56,7 +56,7 @@ void inspect_write_answer(FILE *out, struct json *json, const struct look_item *
 void inspect_write_changes(FILE *out, struct slice part);
 void inspect_write_changes_json(struct json *json, struct slice part);
 
-/* One line for one entry, with its newline; `ops` has BATCH_OPS_MAX places. */
+/* One line for one entry, with its newline; `ops` has BATCH_OPS_MAX elements. */
 void inspect_write_entry(FILE *out, bool json, const struct look_entry *entry, struct kv_op *ops);
 void inspect_write_item(FILE *out, bool json, const struct look_item *item);
 

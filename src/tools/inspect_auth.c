@@ -1,4 +1,4 @@
-/* inspect_auth.c - roles, tokens and leases for people and programs. */
+/* inspect_auth.c - roles, tokens and leases as text and JSON. */
 #include "inspect.h"
 
 #include <holdfast/wire.h>
@@ -155,7 +155,7 @@ void inspect_write_edit_json(struct json *json, struct slice bytes)
         write_permission_json(json, &edit.permission);
 }
 
-/* ---- leases; of one that ends only the id is known */
+/* ---- leases; an ending lease has only its id */
 
 void inspect_write_lease(FILE *out, const struct lease_info *lease)
 {

@@ -1,4 +1,4 @@
-/* inspect_history.c - changes of the past: `holdfast inspect state --table=history`. */
+/* inspect_history.c - past changes: `holdfast inspect state --table=history`. */
 #include "inspect.h"
 
 #include <holdfast/changes.h>

@@ -235,7 +235,7 @@ static void write_auth(FILE *out, const struct command *command)
         fprintf(out, "compact at revision %" PRIu64, command->revision);
         break;
     default:
-        fputs("the time, since a token expires", out);
+        fputs("clock update for token expiry", out);
     }
 }
 
@@ -256,7 +256,7 @@ static void write_auth_json(struct json *json, const struct command *command)
                    command->subject);
 }
 
-/* Of the operations from `first` on, up to `end`, as many as fit. */
+/* Prints as many operations from `first` to `end` as fit. */
 static void write_ops(FILE *out, const struct command *command, uint32_t first, uint32_t end)
 {
     uint32_t n = end - first;
@@ -317,7 +317,7 @@ static void write_what(FILE *out, const struct decoded *decoded)
         write_configuration(out, &decoded->configuration);
         break;
     case NO_COMMAND:
-        fputs("no command that this version knows; it changes nothing", out);
+        fputs("a command unknown to this version; it changes nothing", out);
         break;
     case DAMAGED:
         fputs("does not match its checksum", out);
@@ -446,7 +446,7 @@ static bool find_range(const struct inspect *inspect, struct look *look, raft_in
     uint64_t count, base = 0;
     char holds[80] = "is empty";
     if (look_bounds(look, &first, last, &count) != OK)
-        return true; /* the walk meets it too */
+        return true; /* the walk will hit the same error */
     look_number(look, "base_index", &base);
     *status = COMMAND_OK;
     if (count == 0 && inspect->from == 0 && inspect->to == UINT64_MAX)
@@ -456,9 +456,9 @@ static bool find_range(const struct inspect *inspect, struct look *look, raft_in
         return true;
     }
     if (count > 0)
-        snprintf(holds, sizeof holds, "holds the entries %" PRIu64 " to %" PRIu64, first, *last);
-    *status = usage_error("the log %s; choose --from and --to among them%s", holds,
-                          base > 0 ? " (what came before is in the state)" : "");
+        snprintf(holds, sizeof holds, "holds entries %" PRIu64 " to %" PRIu64, first, *last);
+    *status = usage_error("the log %s; choose --from and --to in that range%s", holds,
+                          base > 0 ? " (earlier entries are in the state)" : "");
     return false;
 }
 

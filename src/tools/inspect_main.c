@@ -19,7 +19,7 @@ struct asked {
 #define WORDS(...) ((const char *const[]) { __VA_ARGS__, NULL })
 
 static const struct flag flags[] = {
-    { "data-dir", "DIR", "of one node, or of several", flag_text, AT(data_dir),
+    { "data-dir", "DIR", "data directory of one or more nodes", flag_text, AT(data_dir),
       .fallback = "./data" },
     { "id", "NAME", "the node's name, if the directory holds several", flag_text, AT(id) },
     { "from", "N", "log: the first entry to show", flag_count, AT(inspect.from), .min = 1,
@@ -31,7 +31,8 @@ static const struct flag flags[] = {
     { "prefix", "PREFIX", "state: keys with this prefix", flag_text, AT(prefix) },
     { "percent", NULL, "the prefix is percent-encoded: a%20b, %00", flag_true, AT(percent) },
     { "table", "TABLE", "state: kv, members, auth, history or meta", flag_choice, AT(inspect.table),
-      .fallback = "kv", .words = WORDS("meta", "kv", "members", "auth", "history") }, /* enum state_table */
+      /* enum state_table */
+      .fallback = "kv", .words = WORDS("meta", "kv", "members", "auth", "history") },
     { "output", "KIND", "text (default) or json: one object per line, with whole values",
       flag_output, AT(inspect.json) },
     { .name = NULL },
@@ -54,7 +55,7 @@ static bool check(struct asked *asked, const char *what)
 {
     struct inspect *inspect = &asked->inspect;
     if (inspect->from > inspect->to) {
-        usage_error("--from=%" PRIu64 " is behind --to=%" PRIu64, inspect->from, inspect->to);
+        usage_error("--from=%" PRIu64 " is after --to=%" PRIu64, inspect->from, inspect->to);
         return false;
     }
     if ((asked->prefix != NULL || inspect->table != TABLE_KV) && strcmp(what, "state") != 0) {
@@ -70,8 +71,8 @@ static bool check(struct asked *asked, const char *what)
         if (asked->percent &&
             !percent_decode(inspect->prefix, false, (unsigned char *)asked->prefix,
                             &inspect->prefix.size)) {
-            usage_error("with --percent a %% in --prefix is followed by two hexadecimal digits; "
-                        "%%25 is the percent sign itself");
+            usage_error("with --percent a %% in --prefix must be followed by two hexadecimal "
+                        "digits; %%25 is the percent sign itself");
             return false;
         }
     }
@@ -86,7 +87,7 @@ static int run(struct inspect *inspect, const char *what)
         return inspect_state(inspect);
     if (strcmp(what, "meta") == 0)
         return inspect_meta(inspect);
-    return usage_error("there is nothing to inspect called \"%s\": it is log, state or meta", what);
+    return usage_error("cannot inspect \"%s\": use log, state or meta", what);
 }
 
 int inspect_command(int argc, char **argv)

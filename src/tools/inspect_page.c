@@ -1,5 +1,5 @@
-/* inspect_page.c - what the three parts of `holdfast inspect` share: opening, failing, and lines
- * that are written when nothing is being looked at. */
+/* inspect_page.c - what the three parts of `holdfast inspect` share: opening, errors, and output
+ * that is buffered until no view is open. */
 #include "inspect.h"
 
 #include <stdlib.h>

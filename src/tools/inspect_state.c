@@ -130,7 +130,7 @@ static void write_damaged(FILE *out, struct json *json, const struct look_item *
         return;
     }
     text_quote(out, item->key, KEY_SHOWN_MAX);
-    fprintf(out, "  damaged: the %zu bytes behind it do not match their checksum",
+    fprintf(out, "  damaged: the %zu bytes stored for it do not match their checksum",
             item->content.size);
 }
 

@@ -1,4 +1,4 @@
-/* keygen.c - holdfast keygen: the key by which the nodes of a cluster know each other.
+/* keygen.c - holdfast keygen: the key that nodes use to authenticate each other.
  *
  * A key file has one or two lines.  A node uses the first key and accepts both, so that the key of
  * a running cluster can be changed. */
@@ -24,8 +24,8 @@ static const struct flag flags[] = {
 
 static const struct usage usage = {
     .arguments = "[FILE]",
-    .summary = "makes the key by which the nodes of a cluster know each other\n\n"
-               "All nodes get a copy of the file.  Whoever has it can read and "
+    .summary = "generates the key that nodes use to authenticate each other\n\n"
+               "All nodes get a copy of the file.  Anyone who has it can read and "
                "change all data.\nWithout FILE the key is printed.",
     .flags = flags,
     .arguments_max = 1,
@@ -61,11 +61,12 @@ static int add_to(const char *path, const char *key)
         return usage_error("%s", why);
     size_t first = strcspn(old, "\r\n");
     if (strncmp(old, "hfk1_", 5) != 0)
-        return usage_error("%s holds no cluster key; make one with: holdfast keygen NEWFILE", path);
+        return usage_error("%s holds no cluster key; create one with: holdfast keygen NEWFILE",
+                           path);
     int length = snprintf(both, sizeof both, "%s%.*s\n", key, (int)first, old);
     if (!file_write_whole(path, both, (size_t)length, 0600, true, why))
         return usage_error("%s", why);
-    printf("%s: a new key, and behind it the old one, which is still accepted.  Copy the file to "
+    printf("%s: a new key, followed by the old one, which is still accepted.  Copy the file to "
            "each machine;\n20 seconds after all nodes have read it, remove the second line "
            "everywhere:\n"
            "  sed -i 2d %s\n",

@@ -33,19 +33,18 @@ static void explain(const char *path, const struct recovery *r)
            r->applied, r->last, r->last_term, r->term);
     if (r->last > r->applied)
         printf("The %" PRIu64
-               " entries behind the applied one will count as committed, whether the\n"
+               " entries after the last applied one will count as committed, whether the\n"
                "cluster had acknowledged them or not.\n",
                r->last - r->applied);
-    printf("What the other nodes acknowledged after entry %" PRIu64
-           ", and this one never got, IS LOST.\n"
-           "Of several nodes that are left, recover the one whose log ends at the highest term, "
-           "and of\n"
+    printf("Anything the other nodes acknowledged after entry %" PRIu64 " that this one never "
+           "received IS LOST.\n"
+           "If several nodes survive, recover the one whose log ends at the highest term, and of\n"
            "those at the highest entry; delete the data of the others.\n\n"
-           "This node will be the only member of a new cluster, %016" PRIx64
-           ", which refuses the members\n"
-           "of the old one.  Never start those again with their data: a majority of them would go "
-           "on as the\n"
-           "old cluster, beside this one.  Nodes join with empty directories and --join.\n",
+           "This node will be the only member of a new cluster, %016" PRIx64 ", which refuses the "
+           "members\n"
+           "of the old one.  Never start those again with their data: a majority of them would "
+           "continue as the\n"
+           "old cluster, alongside this one.  Nodes join with empty directories and --join.\n",
            r->last, r->cluster);
 }
 
@@ -58,7 +57,7 @@ static bool agreed(bool yes)
         usage_error("nothing was changed; run it again with --yes to confirm");
         return false;
     }
-    fputs("\nType yes to do it: ", stdout);
+    fputs("\nType yes to continue: ", stdout);
     fflush(stdout);
     if (fgets(answer, sizeof answer, stdin) != NULL && strcmp(answer, "yes\n") == 0)
         return true;
@@ -90,9 +89,9 @@ static int run(const struct options *options, bool yes)
         if (err != OK)
             return fail(err, message);
     }
-    printf("%s: start the node with the flags that it had; others join it with\n"
-           "empty data directories and --join=%s, those of the old cluster too\n",
-           recovery.done ? "it is recovered already" : "recovered", recovery.identity.raft_addr);
+    printf("%s: start the node with its previous flags; others join it with\n"
+           "empty data directories and --join=%s, including members of the old cluster\n",
+           recovery.done ? "already recovered" : "recovered", recovery.identity.raft_addr);
     return EXIT_STATUS_OK;
 }
 

@@ -1,7 +1,7 @@
 /* restore.c - holdfast restore: a data directory for one node of a new cluster, out of a backup.
  *
  * All nodes compute the same cluster id, from their addresses and the backup's checksum, so that
- * no node of the old cluster, nor of another restore, is taken for one of them. */
+ * no node of the old cluster, nor of another restore, is mistaken for one of them. */
 #include <holdfast/command.h>
 #include <holdfast/server.h>
 #include <holdfast/sums.h>
@@ -24,7 +24,7 @@ static int fail(const char *file, const char *sentence)
     return EXIT_STATUS_CORRUPT;
 }
 
-/* ---- is it a backup, and whole? */
+/* ---- verifying the backup */
 
 static int check_trailer(const char *file)
 {
@@ -33,8 +33,7 @@ static int check_trailer(const char *file)
         return fail(file, "is damaged: it does not match the SHA-256 at its end");
     if (code == ENOENT)
         fprintf(stderr,
-                "holdfast: there is no %s.sha256; the checksums inside the file are looked at "
-                "alone\n",
+                "holdfast: there is no %s.sha256; verifying only the checksums inside the file\n",
                 file);
     else if (code != 0)
         return usage_error("cannot read %s: %s", file, strerror(code));
@@ -48,14 +47,14 @@ static int check_sum(const char *file)
     if (code == ENOENT)
         return check_trailer(file);
     if (code == EINVAL)
-        return fail(file, "has a .sha256 beside it that does not begin with a checksum");
+        return fail(file, "has a .sha256 file that does not begin with a checksum");
     if (code == 0)
         code = sums_of_file(file, found);
     if (code != 0)
         return usage_error("cannot read %s and its .sha256: %s", file, strerror(code));
     return strcmp(wanted, found) == 0
                ? EXIT_STATUS_OK
-               : fail(file, "is damaged: it does not match the SHA-256 beside it");
+               : fail(file, "is damaged: it does not match its .sha256 file");
 }
 
 struct finding {
@@ -64,17 +63,17 @@ struct finding {
     char message[STORAGE_MESSAGE_MAX];
 };
 
-/* In a process of its own: LMDB believes its pages, and one that is damaged may kill it. */
+/* Runs in a child process: LMDB trusts its pages, and a damaged one may crash it. */
 static int examine(const char *file, struct finding *out)
 {
     int ends[2], status = 0;
     if (pipe2(ends, O_CLOEXEC) != 0)
-        return usage_error("cannot look at %s: %s", file, strerror(errno));
+        return usage_error("cannot check %s: %s", file, strerror(errno));
     fflush(stdout);
     pid_t child = fork();
     if (child == 0) {
         int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
-        if (null >= 0) /* what LMDB says when it gives up is not for people */
+        if (null >= 0) /* hide LMDB's abort message */
             (void)dup2(null, STDERR_FILENO);
         out->err = snapshot_file_check(file, &out->info, out->message);
         _exit(write(ends[1], out, sizeof *out) == (ssize_t)sizeof *out ? 0 : 1);
@@ -83,7 +82,7 @@ static int examine(const char *file, struct finding *out)
     ssize_t got = child > 0 ? read(ends[0], out, sizeof *out) : -1;
     close(ends[0]);
     if (child < 0 || waitpid(child, &status, 0) != child)
-        return usage_error("cannot look at %s: %s", file, strerror(errno));
+        return usage_error("cannot check %s: %s", file, strerror(errno));
     if (got != (ssize_t)sizeof *out || !WIFEXITED(status) || WEXITSTATUS(status) != 0)
         return fail(file, "is damaged: it cannot be read to its end");
     if (out->err != OK)
@@ -116,7 +115,8 @@ static int make(const struct options *options, struct node_config *config, const
         return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE;
     }
     if (info.checksum != seen->checksum)
-        return usage_error("%s changed while it was read; remove %s and begin again", file, path);
+        return usage_error("%s changed while it was being read; remove %s and try again",
+                           file, path);
     char size[TEXT_SIZE_MAX];
     text_size(info.size, size);
     printf("restored %s into %s\n"
@@ -134,10 +134,10 @@ static int check_options(const struct options *options)
 {
     if (options->join.n > 0 || options->discover.kind != DISCOVER_NOT)
         return usage_error(
-            "restore begins a new cluster: name its nodes with --peers; others --join "
+            "restore creates a new cluster: name its nodes with --peers; others --join "
             "or --discover it later, without restore");
     if (options->storage != STORAGE_LMDB)
-        return usage_error("restore makes a data directory, and --storage=memory has none");
+        return usage_error("restore creates a data directory, and --storage=memory has none");
     return EXIT_STATUS_OK;
 }
 

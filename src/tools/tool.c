@@ -10,7 +10,7 @@
 
 /* ---- directories */
 
-/* A directory of ours, be it damaged: it has the lock file, or one of the environments. */
+/* A Holdfast directory, even if damaged: it has the lock file or an environment. */
 static bool is_node(const char *path)
 {
     static const char *const signs[] = { "LOCK", "log/data.mdb", "state/data.mdb" };
@@ -49,11 +49,11 @@ static bool find_only(const char *data_dir, char out[OPTION_PATH_MAX])
     }
     closedir(dir);
     if (n > 1)
-        usage_error("%s holds the data of more than one node; say which with --id: %s", data_dir,
+        usage_error("%s holds the data of more than one node; choose one with --id: %s", data_dir,
                     names);
     else if (n == 0)
         usage_error(
-            "%s holds no data of a node: no node has ever started there; name the directory "
+            "%s contains no node data: no node has ever started there; name the directory "
             "with --data-dir, and the node with --id",
             data_dir);
     return n == 1;
@@ -74,7 +74,7 @@ bool tool_directory(const char *data_dir, const char *id, char out[OPTION_PATH_M
     }
     if (join(out, data_dir, name) && is_node(out))
         return true;
-    usage_error("%s/%s holds no data of a node: name the directory with --data-dir, and the node "
+    usage_error("%s/%s contains no node data: name the directory with --data-dir, and the node "
                 "with --id",
                 data_dir, name);
     return false;

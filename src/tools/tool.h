@@ -1,4 +1,4 @@
-/* tool.h - what inspect and doctor share: the way to a node's directory, and what happens
+/* tool.h - what inspect and doctor share: finding a node's directory, and what happens
  * when a file is too damaged to be read. */
 #ifndef TOOLS_TOOL_H
 #define TOOLS_TOOL_H
@@ -10,8 +10,8 @@
  * the only node's in it.  False after an error message if there is none, or more than one. */
 bool tool_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX]);
 
-/* From here on a SIGBUS or SIGSEGV, as LMDB gets from a file that is cut off or whose pages are
- * damaged, prints `line` to standard output and ends with status 1.  NULL: as before. */
+/* From here on a SIGBUS or SIGSEGV, as LMDB gets from a file that is truncated or whose pages are
+ * damaged, prints `line` to standard output and exits with status 1.  NULL: as before. */
 void tool_guard(const char *line);
 
 #endif

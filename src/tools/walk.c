@@ -54,7 +54,7 @@ static bool on_entry(void *arg, const struct look_entry *entry)
 {
     struct log_walk *log = arg;
     bool goes = true;
-    if (entry->index >= log->next) { /* the one before is there for its term alone */
+    if (entry->index >= log->next) { /* the previous entry is read only for its term */
         goes = goes_on(&log->view, log->fn(log->view.walk->arg, entry, log->next, log->term),
                        entry->bytes.size);
         log->next = entry->index + 1;
@@ -116,7 +116,7 @@ enum err walk_state(struct walk *walk, enum state_table table, struct slice pref
     if (prefix.size > KEY_SIZE_MAX)
         return OK; /* no key is this long */
     while (err == OK && state.view.paused && !state.view.ended) {
-        unsigned char from[KEY_SIZE_MAX]; /* state.key moves on under way */
+        unsigned char from[KEY_SIZE_MAX]; /* state.key changes during the walk */
         bool behind = state.key_size > 0;
         size_t size = behind ? state.key_size : prefix.size;
         if (size > 0)

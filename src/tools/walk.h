@@ -1,7 +1,7 @@
-/* walk.h - goes over a log or a state in short-lived views.
+/* walk.h - iterates over a log or a state in short-lived views.
  *
- * A view pins the pages of the environment, and a running node needs them back.  So what is found
- * is printed between two views: the reader of our output may be slow. */
+ * A view pins the pages of the environment, and a running node needs them back.  So results are
+ * printed between two views: the reader of our output may be slow. */
 #ifndef TOOLS_WALK_H
 #define TOOLS_WALK_H
 
@@ -15,7 +15,7 @@ struct walk {
     void (*rest)(void *arg);                     /* after each view; or NULL */
 };
 
-/* Returns false to end the walk.  `expected`: the index that should come; `term`: that of the entry
+/* Returns false to end the walk.  `expected`: the next expected index; `term`: that of the entry
  * before, 0 if that is not known. */
 typedef bool walk_entry_fn(void *arg, const struct look_entry *entry, raft_index expected,
                            raft_term term);

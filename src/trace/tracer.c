@@ -66,7 +66,7 @@ static const char *post(const struct tracer *tracer, struct slice body, bool las
     curl_slist_free_all(headers);
     if (end != CURLE_OK)
         return curl_easy_strerror(end);
-    snprintf(why, 64, "it answers with status %ld", status);
+    snprintf(why, 64, "it returned status %ld", status);
     return status / 100 == 2 ? NULL : why;
 }
 
@@ -86,7 +86,7 @@ static void export(struct tracer *tracer, size_t n, bool last)
     uint64_t now_ms = clock_monotonic_ms();
     if (why != NULL && (tracer->logged_ms == 0 || now_ms - tracer->logged_ms > LOG_AGAIN_MS)) {
         tracer->logged_ms = now_ms;
-        log_warn("the trace collector does not take spans", "url=%s why=\"%s\"", tracer->url, why);
+        log_warn("the trace collector does not accept spans", "url=%s why=\"%s\"", tracer->url, why);
     }
 }
 

@@ -1,6 +1,7 @@
 /* changes.c - lists of changes to bytes and back (docs/STORAGE.md, "The history").
  *
- * What follows from the rest is left out: a created key has version 1, a replaced one the next after its old one. */
+ * Derivable fields are omitted: a created key has version 1, a replaced one its old version plus
+ * 1. */
 #include "cursor.h"
 
 #include <holdfast/changes.h>

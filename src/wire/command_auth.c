@@ -1,5 +1,5 @@
-/* command_auth.c - commands about roles and tokens.  The state keeps the two that set one as they stood in the
- * log, so their layout is also that of its rows. */
+/* command_auth.c - commands about roles and tokens.  The state keeps the two that set one as they
+ * stood in the log, so their layout is also that of its rows. */
 #include "command_auth.h"
 
 enum {

@@ -43,7 +43,7 @@ static const char *envelope_trouble(struct slice bytes, struct envelope *out)
     if (out->cluster == 0)
         return "the envelope names no cluster";
     if (out->from == 0 || out->to == 0)
-        return "the envelope does not say who speaks to whom";
+        return "the envelope has no valid sender and receiver";
     if (out->n_frames > (PEER_BODY_MAX - ENVELOPE_SIZE) / FRAME_HEADER_SIZE)
         return "the envelope announces more frames than fit into a body";
     return NULL;

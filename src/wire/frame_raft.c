@@ -50,7 +50,7 @@ static size_t checked_size(enum raft_msg_type type, uint8_t flags)
 }
 
 _Static_assert(FRAME_HEADER_SIZE + MSG_HEADER_SIZE + 32 <= FRAME_OVERHEAD_MAX,
-               "an append's own bytes fit into what senders reckon with");
+               "an append's overhead fits in what senders reserve");
 
 /* ---- encoding */
 

@@ -133,7 +133,7 @@ class Backups(unittest.TestCase):
             other.nodes[0].kill()
             again = run("restore", file, *other.nodes[0].flags())
             self.assertEqual(again.returncode, 2)
-            self.assertIn("holds a node already", again.stderr)
+            self.assertIn("already holds a node", again.stderr)
             # Later a lost disk is no reason to restore: the others have newer data.
             shutil.rmtree(other.nodes[0].data)
             other.nodes[0].start()
@@ -153,7 +153,7 @@ class Backups(unittest.TestCase):
                 self.assertEqual(run("restore", file, *node.flags()).returncode, 0)
             cluster.start()
             forgotten = cluster.nodes[0]
-            wait_for("it is told to restore", lambda: "restore the same file there too" in forgotten.log())
+            wait_for("it is told to restore", lambda: "restore the same file too" in forgotten.log())
             forgotten.kill()
             shutil.rmtree(forgotten.data)
             self.assertEqual(run("restore", file, *forgotten.flags()).returncode, 0)

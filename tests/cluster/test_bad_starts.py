@@ -38,10 +38,10 @@ class OneSentence(unittest.TestCase):
         self.refused("-raft-adr=localhost:1", says="did you mean --raft-addr?")
         self.refused("--zzz", says="server has no flag --zzz")
         self.refused("--id", says="needs a value")
-        self.refused("--id=a b", says="no name for a node")
+        self.refused("--id=a b", says="not a valid node name")
         self.refused("--election-timeout=fast", says="150-300ms")
         self.refused("--heartbeat-interval=1s", says="election timeout")
-        self.refused("--peers=localhost:1,localhost:1", says="named twice")
+        self.refused("--peers=localhost:1,localhost:1", says="listed twice")
         self.refused("--http-addr=localhost", says="--http-addr")
         self.refused("--http-addr=localhost:99999", says="--http-addr")
         self.refused("--storage=floppy", says="lmdb, memory")
@@ -73,7 +73,7 @@ class OneSentence(unittest.TestCase):
                     flags = dict.fromkeys(flags, f"127.0.0.1:{free.getsockname()[1]}")
                 flags[flag] = taken
                 self.refused(*(f"{name}={value}" for name, value in flags.items()),
-                             f"--data-dir={self.folder}", says=f"{flag}: the address {taken} is taken")
+                             f"--data-dir={self.folder}", says=f"{flag}: the address {taken} is in use")
             self.assertEqual(os.listdir(self.folder), [], "nothing was left behind")
 
     def free_addresses(self):
@@ -165,7 +165,7 @@ class OfAnotherNode(unittest.TestCase):
             cluster.wait_ready()
             cluster.wait_applied()
             follower = cluster.followers()[0]
-            self.assertIn("nothing survives", follower.log())
+            self.assertIn("all data is lost", follower.log())
             self.assertFalse(os.path.exists(follower.data))
             self.assertEqual(follower.put("k", b"v").status, 200)
             self.assertEqual(follower.status()["storage"], "memory")

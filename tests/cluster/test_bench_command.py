@@ -172,7 +172,7 @@ class Loads(SharedCluster, Sums):
         self.assertEqual((ran.returncode, ran.stderr),
                          (0, 'writes keys under "bench/", and deletes them at the end\n'))
         self.assertTrue(ran.stdout.startswith('mixed, 8 clients, 500 keys, values of 256 B, seed 3\n'
-                                              'made 500 keys in '), ran.stdout)
+                                              'created 500 keys in '), ran.stdout)
         self.assertRegex(ran.stdout, r"(?m)^1000 requests succeeded in [\d.]+m?s, [\d.]+/s$")
         self.assertRegex(ran.stdout, r"(?m)^0 failed, \d+ retries$")
         self.assertRegex(ran.stdout, r"(?m)^LATENCY +REQUESTS +MEAN +P50 +P90 +P99 +P99.9 +MAX$")
@@ -192,7 +192,7 @@ class Loads(SharedCluster, Sums):
         self.assertTrue(10 < kept <= result["sets"] == 50, kept)
         refused = bench(self.cluster, f"--prefix={prefix}")
         self.assertEqual((refused.returncode, refused.stdout, refused.stderr.count("\n")), (2, "", 1))
-        self.assertIn("say --force", refused.stderr)
+        self.assertIn("use --force", refused.stderr)
         percent = "load%20%221%22/%c3%a4"
         ran = bench(self.cluster, "--load=get", "--requests=1", "--force", "--percent", f"--prefix={percent}")
         self.assertEqual(ran.returncode, 0, ran.stderr)  # all of them were written anew, and are its own now
@@ -284,7 +284,7 @@ class Loads(SharedCluster, Sums):
         wait_for("the progress is shown", lambda: shown(rb"\r\d+ of 600 s  \d+/s  p50 [\d.]+\S+  p99 [\d.]+\S+  "
                                                         rb"failed 0\x1b\[K"))
         process.send_signal(signal.SIGINT)
-        wait_for("it says that it ends", lambda: shown(rb"\nending; once more ends at once"))
+        wait_for("it says that it ends", lambda: shown(rb"\nstopping; interrupt again to exit immediately"))
         out, _ = process.communicate(timeout=30 * PATIENCE)
         os.close(ours)
         self.assertEqual(process.returncode, 0)
@@ -355,7 +355,7 @@ class Trouble(unittest.TestCase, Sums):
             process.send_signal(signal.SIGINT)
             _, err = process.communicate(timeout=10 * PATIENCE)
             self.assertEqual(process.returncode, -signal.SIGINT)
-            self.assertTrue(err.endswith("holdfast: ended at once; keys may be left under \"bench/\"; to delete "
+            self.assertTrue(err.endswith("holdfast: aborted; keys may be left under \"bench/\"; to delete "
                                          "them: holdfast delete --prefix=bench/\n"), err)
 
     def test_a_cluster_that_stands_still_is_seen_with_a_rate(self):

@@ -160,7 +160,7 @@ class Certificates(Files):
 
     def test_what_is_no_host(self):
         for host in ("10.0.0.1:8001", "a b", "DNS:x,IP:1.1.1.1", "https://db1", "-x.de", "", "x" * 300):
-            self.assertIn("is no host", self.run_command("cert", "issue", "x", "--", host, expect=2))
+            self.assertIn("is not a host", self.run_command("cert", "issue", "x", "--", host, expect=2))
         self.assertFalse(os.path.exists(self.path("x.key")))
 
     def test_expired(self):

@@ -55,11 +55,11 @@ class Commands(unittest.TestCase):
 
     def test_unknown_commands_and_modes(self):
         for arguments, says in ((["sevrer"], 'did you mean "server"?'), (["quit"], "holdfast help"),
-                                (["rm", "k"], "it is: holdfast delete"), (["keys"], "holdfast list --keys-only"),
+                                (["rm", "k"], "use: holdfast delete"), (["keys"], "holdfast list --keys-only"),
                                 (["put", "k"], "put takes KEY VALUE|-; see: holdfast help put"),
                                 (["put", "k", "a", "b"], "needs quotes"),
                                 (["-mode=servr"], "server, client or demo"),
-                                (["-id=node1"], "say which command"),
+                                (["-id=node1"], "a command is required"),
                                 (["--output", "json", "gte", "k"], 'did you mean "get"?'),
                                 (["put", "k", "-x"], "put -- before"),
                                 (["demo", "--tuor"], "did you mean --tour?"),

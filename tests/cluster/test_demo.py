@@ -57,7 +57,7 @@ class Demo:
         return re.search(r"their data is in (\S+)", self.said).group(1)
 
     def leader(self):
-        return re.search(r"runs; (\w+) leads", self.said).group(1)
+        return re.search(r"running; (\w+) leads", self.said).group(1)
 
 
 def gone(pid):
@@ -136,7 +136,7 @@ class DemoTest(unittest.TestCase):
             self.assertEqual(len(nodes), 3)
             http("PUT", nodes["node1"][0] + "/kv/hello", b'{"value":"world"}')
             os.kill(nodes[demo.leader()][1], signal.SIGKILL)
-            demo.wait_said(f"{demo.leader()} is started again")
+            demo.wait_said(f"{demo.leader()} was restarted")
             for url, _ in nodes.values():
                 wait_for(f"{url} answers", lambda url=url: self.reads(url), 30)
             directory = demo.directory()
@@ -164,7 +164,7 @@ class DemoTest(unittest.TestCase):
         ran = subprocess.run([PROGRAM, "demo", "--dir", folder], capture_output=True, text=True,
                              timeout=60 * PATIENCE, check=False)
         self.assertNotEqual(ran.returncode, 0)
-        self.assertIn("another size", ran.stderr)
+        self.assertIn("a different size", ran.stderr)
 
     def test_its_nodes_do_not_outlive_it(self):
         with Demo() as demo:

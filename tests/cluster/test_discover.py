@@ -97,10 +97,10 @@ class Discover(unittest.TestCase):
         with Dns() as dns, begin(dns) as cluster:
             dns.addresses[NAME] = hosts(1)
             one = Finder(cluster, "node1", "127.0.7.1", dns).start()
-            one.wait_says("1 of 3 expected addresses are seen")
+            one.wait_says("1 of 3 expected addresses found")
             dns.addresses[NAME] = hosts(1, 2)
             Finder(cluster, "node2", "127.0.7.2", dns).start()
-            one.wait_says("2 of 3 expected addresses are seen")
+            one.wait_says("2 of 3 expected addresses found")
             # The third address is there before the third node: nobody begins without its word.
             dns.addresses[NAME] = hosts(1, 2, 3)
             one.wait_says("127.0.7.3:%d does not answer yet" % cluster.raft_port)
@@ -113,7 +113,7 @@ class Discover(unittest.TestCase):
             dns.addresses[NAME] = hosts(1, 2, 3, 4)
             nodes = [Finder(cluster, f"node{i}", f"127.0.7.{i}", dns).start() for i in (1, 2, 3, 4)]
             for node in nodes:
-                node.wait_says("4 addresses are seen, more than the 3 expected")
+                node.wait_says("found 4 addresses, more than the 3 expected")
             self.assertEqual(clusters(nodes), {None})
             # A node that waits ends in order.
             self.assertEqual(nodes[3].stop(), 0)
@@ -141,7 +141,7 @@ class Discover(unittest.TestCase):
         with Dns() as dns, begin(dns) as cluster:
             dns.addresses[NAME] = hosts(1)
             joiner = Finder(cluster, "node1", "127.0.7.1", dns, expect=0).start()
-            joiner.wait_says("the first nodes need --expect=N")
+            joiner.wait_says("start its first nodes with --expect=N")
             # --expect=1 is the word for a cluster of one.
             dns.addresses[NAME] = hosts(2)
             Finder(cluster, "node2", "127.0.7.2", dns, expect=1).start()
@@ -169,7 +169,7 @@ class Discover(unittest.TestCase):
                      nodes[0].status().get("waiting_for") == [nodes[2].raft_addr])
             nodes[2].start()
             wait_members(cluster, ["node1", "node2", "node3"])
-            nodes[2].wait_says("all are ready: a cluster begins")
+            nodes[2].wait_says("all nodes are ready: creating the cluster")
 
     def test_a_first_member_that_lost_its_disk_is_told_that_its_place_is_taken(self):
         with Dns() as dns, begin(dns) as cluster:

@@ -65,10 +65,10 @@ class Directory(unittest.TestCase):
 
     def test_a_sound_one_running_and_stopped(self):
         stopped = doctor(f"--data-dir={os.path.dirname(self.data)}", "--id=node1")
-        for found, runs in ((self.running, "a node runs here"), (stopped, "no node runs here")):
+        for found, runs in ((self.running, "a node is running here"), (stopped, "no node is running here")):
             self.assertEqual([f for f in found if f[0] == "problem"], [])
             said = "\n".join(f[2] for f in found)
-            for word in (runs, "31 keys", "the digest is as written", "entries, 1 to", "node node1"):
+            for word in (runs, "31 keys", "the digest matches", "entries, 1 to", "node node1"):
                 self.assertIn(word, said)
 
     def test_a_damaged_entry_is_named(self):
@@ -86,13 +86,13 @@ class Directory(unittest.TestCase):
     @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils are not installed")
     def test_rows_that_contradict_what_is_there(self):
         for environment, key, value, about, words in (
-                ("state", "digest", "0000000000000001", "state", ("0000000000000001", "something has changed")),
-                ("state", "keys", "30", "state", ("31 keys", "there are 30")),
+                ("state", "digest", "0000000000000001", "state", ("0000000000000001", "data has changed")),
+                ("state", "keys", "30", "state", ("31 keys", "count is 30")),
                 ("state", "incarnation", "0" * 32, "identity", ("different incarnations",)),
-                ("state", "applied_index", "1000", "log", ("the state has come to 1000", "lost its tail")),
-                ("state", "doubt", "differs 12", "state", ("hold other data (differs 12)",)),
+                ("state", "applied_index", "1000", "log", ("the state has reached 1000", "lost its tail")),
+                ("state", "doubt", "differs 12", "state", ("agree on different data (differs 12)",)),
                 ("log", "removed", "nobody wants it", "membership", ("was removed", "nobody wants it")),
-                ("log", "lost", "the log ends early", "log", ("has lost what it acknowledged",)),
+                ("log", "lost", "the log ends early", "log", ("has lost data that it acknowledged",)),
                 ("log", "install", "5000 2", "state", ("snapshot at entry 5000", "not in snapshot.incoming"))):
             with self.subTest(row=key):
                 shutil.rmtree(self.path)
@@ -103,7 +103,7 @@ class Directory(unittest.TestCase):
     @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils are not installed")
     def test_a_log_that_begins_behind_the_state(self):
         self.set_row("log", "base_index", "5000")
-        self.expect_problem("log", "begins behind entry 5000", "entries are missing between them")
+        self.expect_problem("log", "begins after entry 5000", "entries are missing between them")
 
     def test_pages_that_lead_nowhere(self):
         """LMDB itself fails on them, or the kernel for it; that is said, too."""
@@ -125,7 +125,7 @@ class Directory(unittest.TestCase):
         os.mkdir(os.path.join(self.path, "snapshot.incoming"))
         open(os.path.join(self.path, "letter"), "w", encoding="utf-8").close()
         said = "\n".join(f[2] for f in self.look(0))
-        for word in ("creating/", "of a snapshot cannot be told", "letter is not Holdfast's"):
+        for word in ("creating/", "progress of a snapshot download", "letter does not belong to Holdfast"):
             self.assertIn(word, said)
 
     def test_what_is_no_data_directory(self):
@@ -160,20 +160,20 @@ class Online(unittest.TestCase):
             cluster.wait_applied()
             wait_for("one endpoint is enough to find that all is well", self.well)
             found = self.ask(0)
-            self.assertIn(("ok", "quorum", "3 of 3 voters are there: 1 may fail; "), found)
+            self.assertIn(("ok", "quorum", "3 of 3 voters are up: 1 may fail; "), found)
 
             lone = Lone(cluster, "lone", cluster.ports.take(), cluster.ports.take()).start()
             wait_for("a node that was to join has begun a cluster", lambda: (lone.status() or {}).get("leader"))
             found = self.ask(1, lone, *cluster.nodes) # though it is the first that answers
-            self.assertIn(("ok", "quorum", "3 of 3 voters are there: 1 may fail; "), found)
+            self.assertIn(("ok", "quorum", "3 of 3 voters are up: 1 may fail; "), found)
             (_, about, said), = problems(found)
             self.assertEqual(about, "lone")
-            self.assertIn("if it is to be a member here, stop it, move its data directory away", said)
+            self.assertIn("to add it to this cluster, stop it, move its data directory away", said)
             lone.kill()
 
             gone = cluster.followers()[0]
             gone.kill()
-            found = self.when(gone.name, "the leader does not hear it", *cluster.running())
+            found = self.when(gone.name, "the leader cannot reach it", *cluster.running())
             self.assertTrue(found, "it is missed at once")
             self.assertIn("one more failure stops the cluster", "".join(f[2] for f in found if f[1] == "quorum"))
             self.assertIn(("ok", "leader"), [f[:2] for f in found])
@@ -181,7 +181,7 @@ class Online(unittest.TestCase):
             leader.kill()
             found = self.ask(1)
             self.assertIn(("problem", "leader"), [f[:2] for f in found])
-            self.assertIn("1 of 3 voters are there, 2 are needed",
+            self.assertIn("1 of 3 voters are up, 2 are needed",
                           "".join(f[2] for f in found if f[1] == "quorum"))
             for node in cluster.running():
                 node.kill()

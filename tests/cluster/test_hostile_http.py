@@ -165,7 +165,7 @@ class Limits(unittest.TestCase):
         said = subprocess.run([*with_descriptors(30), PROGRAM, "server", "--data-dir=/nonexistent"],
                               capture_output=True, text=True, check=False)
         self.assertEqual(said.returncode, 2)
-        self.assertRegex(said.stderr, r"may have 30 file descriptors, but the node needs \d+")
+        self.assertRegex(said.stderr, r"is limited to 30 file descriptors, but the node needs \d+")
         self.assertIn("ulimit -n", said.stderr)
 
     def test_a_limit_of_64_descriptors(self):

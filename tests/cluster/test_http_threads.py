@@ -181,7 +181,7 @@ class HttpThreads(unittest.TestCase):
             code, said = start_in_vain("--id=second", f"--http-addr={node.http_addr}", f"--raft-addr=127.0.0.1:{port}",
                                        f"--data-dir={cluster.directory}/second", FLAG)
             self.assertEqual(code, 2, said)
-            self.assertIn("is taken by another process", said)
+            self.assertIn("is in use by another process", said)
 
 
 if __name__ == "__main__":

@@ -134,9 +134,9 @@ class HttpsOnThreads(Https):
 
 class Options(unittest.TestCase):
     def test_what_goes_together(self):
-        for says, flags in {"give both": ["--tls-cert=a"], "go with tls-cert": ["--http-plain=127.0.0.1:1"],
+        for says, flags in {"give both": ["--tls-cert=a"], "require tls-cert": ["--http-plain=127.0.0.1:1"],
                             "add tls-client-ca": ["--tls-cert=a", "--tls-key=b", "--tls-client-required"],
-                            "use one of the two": ["--peer-cert=a", "--cluster-key-file=b"],
+                            "not both": ["--peer-cert=a", "--cluster-key-file=b"],
                             "give all three": ["--peer-cert=a", "--peer-key=b"]}.items():
             code, said = start_in_vain(*flags)
             self.assertEqual(code, 2)

@@ -81,8 +81,8 @@ class Inspect(unittest.TestCase):
         self.assertEqual(shown("--from=2", "--to=4"), [2, 3, 4])
         self.assertEqual(shown("--from=2", "--limit=1"), [2])
         self.assertEqual(shown(f"--from={last}", f"--to={last + 100}"), [last])
-        for flags, says in (((f"--from={last + 1}",), f"1 to {last}"), (("--from=4", "--to=3"), "is behind"),
-                            (("--from=x",), "no whole number"), (("--from=0",), "out of range"),
+        for flags, says in (((f"--from={last + 1}",), f"1 to {last}"), (("--from=4", "--to=3"), "is after"),
+                            (("--from=x",), "not a whole number"), (("--from=0",), "out of range"),
                             (("--prefix=a",), "inspect state"), (("--form=1",), "--from")):
             self.assertIn(says, holdfast("inspect", "log", self.where, *flags, expect=2))
 
@@ -137,7 +137,7 @@ class Inspect(unittest.TestCase):
             self.assertIn("no node has ever started", holdfast("inspect", "meta", f"--data-dir={empty}", expect=2))
             with open(os.path.join(empty, "letter"), "w", encoding="utf-8") as file:
                 file.write("not a database")
-            self.assertIn("holds no data", holdfast("inspect", "log", f"--data-dir={empty}", expect=2))
+            self.assertIn("contains no node data", holdfast("inspect", "log", f"--data-dir={empty}", expect=2))
             os.mkdir(os.path.join(empty, "log"))
             with open(os.path.join(empty, "log", "data.mdb"), "wb") as file:
                 file.write(b"x" * 8192)

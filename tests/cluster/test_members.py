@@ -289,7 +289,7 @@ class Members(unittest.TestCase):
             # The advice works: first the dead one, then the other.
             status, said = command(cluster, "member", "remove", other.name, "--force")
             self.assertNotEqual(status, 0)
-            advice = said.split("remove that first: holdfast ")[1].split()
+            advice = said.split("remove it first: holdfast ")[1].split()
             self.assertEqual(advice, ["member", "remove", dead.raft_addr])
             self.assertEqual(command(cluster, *advice)[0], 0)
             remove(cluster, other)

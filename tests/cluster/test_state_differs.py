@@ -31,7 +31,7 @@ class StateDiffers(unittest.TestCase):
         wait_for(f"{node.name} finds that its data differs",
                  lambda: "state_differs" in (node.status() or {"alarms": ()})["alarms"])
         self.expect_no_service(node)
-        self.assertIn("the data of this node differs", node.log())
+        self.assertIn("this node's data differs", node.log())
 
     def expect_no_service(self, node):
         for query in ("?raw", "?raw&consistency=lease", "?raw&consistency=stale"):

@@ -154,7 +154,7 @@ class Tracing(unittest.TestCase):
             collector.status = 503
             for i in range(100):
                 self.assertEqual(node.put(f"key{i}", "1").status, 200)
-            wait_for("it says so", lambda: "the trace collector does not take spans" in node.log())
+            wait_for("it says so", lambda: "the trace collector does not accept spans" in node.log())
             self.assertEqual(node.stop(5), 0)
             self.assertEqual(collector.wrong, [])
 

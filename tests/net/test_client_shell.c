@@ -203,7 +203,7 @@ START_TEST(a_batch_is_asked_for_line_by_line)
     type("batch\n");
     expect("batch> ");
     type("delete a b\n");
-    expect("one word too many");
+    expect("one operation per line: unexpected");
     expect("batch> ");
     type("delete a\n");
     expect("batch> ");

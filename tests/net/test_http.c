@@ -470,7 +470,7 @@ START_TEST(addresses_that_are_wrong_or_taken_are_told)
     snprintf(taken, sizeof taken, "127.0.0.1:%u", port);
     config.address = taken;
     ck_assert_int_eq(http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &other, why), ERR_IO);
-    ck_assert_ptr_nonnull(strstr(why, "is taken"));
+    ck_assert_ptr_nonnull(strstr(why, "is in use"));
     config.address = "no-such-host.invalid:80";
     ck_assert_int_eq(http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &other, why), ERR_IO);
     ck_assert_ptr_nonnull(strstr(why, "cannot be resolved"));

@@ -346,11 +346,11 @@ START_TEST(a_cursor_of_another_list_is_refused)
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
         snprintf(target, sizeof target, "/kv?%s&cursor=%s", others[i], cursor);
         rest_expect_error(rest_get(&rest, target), 400, "bad_request", "not_applied",
-                          "another list", "repeat");
+                          "another list", "use the same");
     }
     cursor[3] = cursor[3] == 'A' ? 'B' : 'A';
     snprintf(target, sizeof target, "/kv?prefix=k&cursor=%s", cursor);
-    rest_expect_error(rest_get(&rest, target), 400, "bad_request", "not_applied", "not a cursor",
+    rest_expect_error(rest_get(&rest, target), 400, "bad_request", "not_applied", "not a valid cursor",
                       NULL);
     free(cursor);
 }

@@ -48,13 +48,13 @@ static void expect_bad(const struct rest_answer *answer, const char *message)
 
 START_TEST(an_empty_key)
 {
-    expect_bad(rest_put(&rest, "/kv/", "{\"value\":\"1\"}"), "key is empty; a key has 1 to 511");
+    expect_bad(rest_put(&rest, "/kv/", "{\"value\":\"1\"}"), "key is empty; a key must have 1 to 511");
     expect_bad(rest_get(&rest, "/kv/"), "key is empty");
     expect_bad(rest_delete(&rest, "/kv/"), "key is empty");
     expect_bad(rest_get(&rest, "/kv?key="), "key is empty");
-    expect_bad(rest_put(&rest, "/kv", "{\"value\":\"1\"}"), "names no key");
+    expect_bad(rest_put(&rest, "/kv", "{\"value\":\"1\"}"), "does not specify a key");
     rest_expect_error(rest_put(&rest, "/kv/a?key=b", "{\"value\":\"1\"}"), 400, "bad_request",
-                      "not_applied", "no parameter \"key\"", "known here");
+                      "not_applied", "unknown parameter \"key\"", "known parameters");
 }
 END_TEST
 
@@ -117,8 +117,8 @@ START_TEST(a_body_that_is_no_json)
         { "[]", "must be a JSON object" },
         { "{", "not JSON" },
         { "{\"value\":\"world\"", "not JSON" },
-        { "{\"value\":\"world\"} trailing", "behind the end of the value at byte 18" },
-        { "{\"value\":\"world\"}{\"value\":\"world\"}", "behind the end" },
+        { "{\"value\":\"world\"} trailing", "trailing data after the value at byte 18" },
+        { "{\"value\":\"world\"}{\"value\":\"world\"}", "trailing data" },
         { "{'value':'world'}", "not JSON" },
         { "{\"value\":\"a\",\"value\":\"b\"}", "\"value\" is given twice" },
         { "{\"value\":\"a\",\"value_b64\":\"YQ==\"}", "both \"value\" and \"value_b64\"" },
@@ -126,8 +126,8 @@ START_TEST(a_body_that_is_no_json)
         { "{\"value\":1}", "\"value\" is a number; it must be a string" },
         { "{\"value\":null}", "\"value\" is null; it must be a string" },
         { "{\"value\":[\"a\"]}", "\"value\" is an array; it must be a string" },
-        { "{\"Value\":\"a\"}", "there is no member \"Value\"" },
-        { "{\"value\":\"a\",\"ttl\":5}", "there is no member \"ttl\"" },
+        { "{\"Value\":\"a\"}", "unknown member \"Value\"" },
+        { "{\"value\":\"a\",\"ttl\":5}", "unknown member \"ttl\"" },
         { "{\"value_b64\":\"a\"}", "is not base64" },
         { "{\"value\":\"a\\u0000b\"}", "NUL" },
         { "{\"value\":\"\xff\"}", "not valid UTF-8 at byte 10" },
@@ -192,12 +192,12 @@ START_TEST(a_bad_batch)
         { "{}", "\"operations\" is missing" },
         { "{\"operations\":{}}", "must be an array" },
         { "{\"operations\":[]}", "at least one operation" },
-        { "{\"ops\":[]}", "there is no member \"ops\"" },
+        { "{\"ops\":[]}", "unknown member \"ops\"" },
         { "{\"operations\":[],\"operations\":[]}", "given twice" },
         { "{\"operations\":[1]}", "operation 0: it is a number" },
         { "{\"operations\":[{}]}", "operation 0: member \"type\" is missing" },
         { "{\"operations\":[{\"type\":\"get\",\"key\":\"a\"},{\"type\":\"post\",\"key\":\"a\"}]}",
-          "operation 1: there is no type \"post\"" },
+          "operation 1: unknown type \"post\"" },
         { "{\"operations\":[{\"type\":1,\"key\":\"a\"}]}", "\"type\" is a number" },
         { "{\"operations\":[{\"type\":\"set\",\"key\":\"a\"}]}",
           "\"value\" or \"value_b64\" is missing" },
@@ -208,15 +208,15 @@ START_TEST(a_bad_batch)
         { "{\"operations\":[{\"type\":\"set\",\"key\":\"\",\"value\":\"a\"}]}",
           "the key is empty" },
         { "{\"operations\":[{\"type\":\"get\",\"key\":\"a\",\"value\":\"a\"}]}",
-          "a get takes no member \"value\"" },
+          "a get does not accept member \"value\"" },
         { "{\"operations\":[{\"type\":\"delete\",\"prefix\":\"a\"}]}",
-          "a delete takes no member \"prefix\"" },
+          "a delete does not accept member \"prefix\"" },
         { "{\"operations\":[{\"type\":\"delete_prefix\",\"key\":\"a\"}]}",
-          "takes no member \"key\"" },
+          "does not accept member \"key\"" },
         { "{\"operations\":[{\"type\":\"delete_prefix\"}]}",
           "\"prefix\" or \"prefix_b64\" is missing" },
         { "{\"operations\":[{\"type\":\"delete_prefix\",\"prefix\":\"a\",\"if_revision\":1}]}",
-          "takes no member \"if_revision\"" },
+          "does not accept member \"if_revision\"" },
         { "{\"operations\":[{\"type\":\"get\",\"key\":\"a\",\"key_b64\":\"YQ==\"}]}",
           "both \"key\" and" },
         { "{\"operations\":[{\"type\":\"get\",\"key\":\"a\",\"if_revision\":\"1\"}]}",
@@ -227,14 +227,14 @@ START_TEST(a_bad_batch)
           "must be \"*\"" },
         { "{\"operations\":[{\"type\":\"get\",\"key\":\"a\",\"if_match\":\"*\",\"if_revision\":0}]"
           "}",
-          "give one of" },
+          "use only one of" },
         { "{\"operations\":[{\"type\":\"set\",\"key\":\"a\",\"value\":\"1\"},{\"type\":\"nope\"}]}",
           "operation 1" },
-        { "{\"operations\":[{\"type\":\"add\",\"key\":\"a\",\"value\":\"1\"}]}", "an add takes no member" },
-        { "{\"operations\":[{\"type\":\"add\",\"key\":\"a\",\"by\":1.5}]}", "\"by\" must be a whole number" },
-        { "{\"operations\":[{\"type\":\"add\",\"key\":\"a\",\"by\":9007199254740993}]}", "\"by\" must be a whole number" },
+        { "{\"operations\":[{\"type\":\"add\",\"key\":\"a\",\"value\":\"1\"}]}", "an add does not accept member" },
+        { "{\"operations\":[{\"type\":\"add\",\"key\":\"a\",\"by\":1.5}]}", "\"by\" must be a 64-bit integer" },
+        { "{\"operations\":[{\"type\":\"add\",\"key\":\"a\",\"by\":9007199254740993}]}", "\"by\" must be a 64-bit integer" },
         { "{\"operations\":[{\"type\":\"add\",\"key\":\"a\",\"by\":\"9223372036854775808\"}]}", "\"by\" must be" },
-        { "{\"operations\":[{\"type\":\"list\",\"key\":\"a\"}]}", "a list takes no member \"key\"" },
+        { "{\"operations\":[{\"type\":\"list\",\"key\":\"a\"}]}", "a list does not accept member \"key\"" },
         { "{\"operations\":[{\"type\":\"list\",\"prefix\":\"a\",\"limit\":0}]}", "from 1 to 1000" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
@@ -254,24 +254,24 @@ START_TEST(a_bad_transaction)
         const char *body, *message;
     } rows[] = {
         { "[]", "must be an object" },
-        { "{\"operations\":[]}", "there is no member \"operations\"" },
+        { "{\"operations\":[]}", "unknown member \"operations\"" },
         { "{\"if\":{}}", "must be an array" },
         { "{\"if\":[1]}", "comparison 0: it is a number" },
         { "{\"if\":[{\"exists\":true}]}", "comparison 0: member \"key\" or \"prefix\" is missing" },
-        { "{\"if\":[{\"key\":\"a\",\"exists\":true},{\"key\":\"a\"}]}", "comparison 1: it compares nothing" },
-        { "{\"if\":[{\"key\":\"a\",\"prefix\":\"a\",\"exists\":true}]}", "give one of key" },
+        { "{\"if\":[{\"key\":\"a\",\"exists\":true},{\"key\":\"a\"}]}", "comparison 1: nothing to compare" },
+        { "{\"if\":[{\"key\":\"a\",\"prefix\":\"a\",\"exists\":true}]}", "use only one of key" },
         { "{\"if\":[{\"key\":\"\",\"exists\":true}]}", "the key is empty" },
         { "{\"if\":[{\"key\":\"a\",\"exists\":{\"ne\":true}}]}", "must be true or false" },
         { "{\"if\":[{\"key\":\"a\",\"value\":1}]}", "comparison 0: member \"value\" is a number" },
         { "{\"if\":[{\"key\":\"a\",\"value\":{\"lt\":1}}]}", "comparison 0: \"value\": member \"lt\" is a number" },
         { "{\"if\":[{\"key\":\"a\",\"version\":{\"lt\":\"1\"}}]}", "must be a whole number" },
-        { "{\"if\":[{\"key\":\"a\",\"version\":{\"above\":1}}]}", "there is no member \"above\"" },
+        { "{\"if\":[{\"key\":\"a\",\"version\":{\"above\":1}}]}", "unknown member \"above\"" },
         { "{\"if\":[{\"key\":\"a\",\"version\":{}}]}", "the object is empty" },
-        { "{\"if\":[{\"key\":\"a\",\"lease\":1}]}", "there is no member \"lease\"" },
-        { "{\"then\":[{\"type\":\"get\",\"key\":\"a\"},{\"type\":\"nope\"}]}", "\"then\", operation 1: there is no type" },
-        { "{\"else\":[{\"type\":\"txn\",\"then\":[]}]}", "\"else\", operation 0: there is no member \"then\"" },
+        { "{\"if\":[{\"key\":\"a\",\"lease\":1}]}", "unknown member \"lease\"" },
+        { "{\"then\":[{\"type\":\"get\",\"key\":\"a\"},{\"type\":\"nope\"}]}", "\"then\", operation 1: unknown type" },
+        { "{\"else\":[{\"type\":\"txn\",\"then\":[]}]}", "\"else\", operation 0: unknown member \"then\"" },
         { "{\"then\":[{\"type\":\"set\",\"key\":\"a\",\"value\":\"1\",\"if_revision\":1}]}",
-          "in a transaction it takes no member \"if_revision\"" },
+          "\"if_revision\" is not allowed in a transaction" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         expect_bad(rest_post(&rest, "/txn", rows[i].body), rows[i].message);
@@ -334,7 +334,7 @@ START_TEST(a_wrong_method)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct rest_answer *answer =
             rest_ask(&rest, rows[i].method, rows[i].target, NULL, slice_text("{}"));
-        rest_expect_error(answer, 405, "method_not_allowed", "not_applied", "does not take",
+        rest_expect_error(answer, 405, "method_not_allowed", "not_applied", "does not support",
                           rows[i].allow);
         ck_assert_str_eq(rest_header(answer, "Allow"), rows[i].allow);
     }
@@ -353,31 +353,31 @@ START_TEST(bad_parameters)
         { "/kv/a?consistency=%ff", "\"\\xff\"" },
         { "/kv/a?consistency=stale%00", "\"stale\\x00\"" },
         { "/kv/a?max_stale=5", "a duration" },
-        { "/kv/a?max_stale=5s&consistency=lease", "consistency=stale only" },
+        { "/kv/a?max_stale=5s&consistency=lease", "requires consistency=stale" },
         { "/kv/a?min_revision=-1", "a revision" },
         { "/kv/a?min_revision=18446744073709551616", "a revision" },
         { "/kv/a?raw=maybe", "1 or 0" },
-        { "/kv/a?prefix=a", "no parameter \"prefix\"" },
+        { "/kv/a?prefix=a", "unknown parameter \"prefix\"" },
         { "/kv/a?timeout=1s&timeout=2s", NULL },
         { "/kv?limit=0", "from 1 to 1000" },
         { "/kv?limit=1001", "from 1 to 1000" },
         { "/kv?order=up", "asc or desc" },
-        { "/kv?cursor=", "not a cursor" },
-        { "/kv?cursor=abc", "not a cursor" },
-        { "/kv?cursor=%ff", "not a cursor" },
+        { "/kv?cursor=", "not a valid cursor" },
+        { "/kv?cursor=abc", "not a valid cursor" },
+        { "/kv?cursor=%ff", "not a valid cursor" },
         { "/kv?cursor=abc&count_only=1", "cannot be combined" },
         { "/kv?raw", "single key" },
-        { "/kv?key=a&prefix=b", "asks for one key" },
+        { "/kv?key=a&prefix=b", "selects one key" },
         { "/kv?key=%zz", NULL },
-        { "/status?verbose", "no parameter \"verbose\"" },
+        { "/status?verbose", "unknown parameter \"verbose\"" },
         { "/health?timeout=x", "a duration" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         expect_bad(rest_get(&rest, rows[i].target), rows[i].message);
     expect_bad(rest_delete(&rest, "/kv?key=untouched&prefix=u"), "cannot be combined");
     expect_bad(rest_delete(&rest, "/kv"), "needs a key or a prefix");
-    expect_bad(rest_delete(&rest, "/kv?prefix=u&if_revision=2"), "takes none");
-    expect_bad(rest_post(&rest, "/batch?if_revision=2", "{}"), "no parameter");
+    expect_bad(rest_delete(&rest, "/kv?prefix=u&if_revision=2"), "apply to a single key");
+    expect_bad(rest_post(&rest, "/batch?if_revision=2", "{}"), "unknown parameter");
 }
 END_TEST
 
@@ -397,7 +397,7 @@ START_TEST(bad_conditions)
     }
     expect_bad(rest_ask(&rest, "PUT", "/kv/untouched?if_revision=3", "If-Match: \"2\"\r\n",
                         slice_text("{\"value\":\"2\"}")),
-               "differ");
+               "contradict");
     expect_bad(rest_put(&rest, "/kv/untouched?if_revision=x", "{\"value\":\"2\"}"), "a revision");
 }
 END_TEST

@@ -511,7 +511,7 @@ START_TEST(an_address_that_is_taken_is_told_early)
     struct transport *transport;
     snprintf(address, sizeof address, "127.0.0.1:%u", nodes[0].port);
     ck_assert_int_eq(transport_new(base, &config, address, &transport, message), ERR_IO);
-    ck_assert_ptr_nonnull(strstr(message, "is taken"));
+    ck_assert_ptr_nonnull(strstr(message, "is in use"));
     ck_assert_int_eq(transport_new(base, &config, "nonsense", &transport, message), ERR_IO);
     ck_assert_ptr_nonnull(strstr(message, "host:port"));
 }

@@ -209,7 +209,7 @@ START_TEST(a_hole_in_the_log_is_corruption)
     wait_log(&h, 1);
     harness_close(&h);
     edit("log", "log", make_hole);
-    expect_open_error(ERR_CORRUPT, "has a hole");
+    expect_open_error(ERR_CORRUPT, "has a gap");
     harness_fini(&h);
 }
 END_TEST

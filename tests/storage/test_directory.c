@@ -398,7 +398,7 @@ START_TEST(a_state_of_another_log_is_noticed)
     below(here, "state");
     remove_tree(here);
     ck_assert_int_eq(rename(other, here), 0);
-    expect_refused(ERR_FOREIGN, "another log");
+    expect_refused(ERR_FOREIGN, "a different log");
 }
 END_TEST
 

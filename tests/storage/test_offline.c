@@ -85,7 +85,7 @@ START_TEST(a_directory_is_made_from_a_snapshot)
     harness_close(&b);
     err = data_directory_restore(path, &identity, file, false, &info, message);
     ck_assert_int_eq(err, ERR_FOREIGN); /* never over a node that is there */
-    expect_said("holds a node already");
+    expect_said("already holds a node");
 }
 END_TEST
 
@@ -111,7 +111,7 @@ START_TEST(a_damaged_snapshot_makes_nothing)
     ck_assert_int_eq(truncate(file, (off_t)info.size - 4096), 0);
     ck_assert_int_eq(data_directory_restore(path, &identity, file, false, &info, message),
                      ERR_CORRUPT);
-    expect_said("not a whole and sound snapshot");
+    expect_said("not a complete, valid snapshot");
     FILE *text = fopen(file, "w");
     fputs("no snapshot at all", text);
     fclose(text);

@@ -98,14 +98,14 @@ START_TEST(how_to_delete_what_is_left_can_be_copied)
                            "holdfast delete --prefix=bench/\n");
     free(text);
     text = left("a \0'%", 5, true);
-    ck_assert_str_eq(text, "keys may be left under \"a \\x00'%\"; to delete all that is there: "
+    ck_assert_str_eq(text, "keys may be left under \"a \\x00'%\"; to delete everything under it: "
                            "holdfast delete --percent --prefix=a%20%00%27%25\n");
     free(text);
     char longest[HOLDFAST_KEY_MAX - BENCH_KEY_DIGITS];
     memset(longest, 1, sizeof longest);
     bench.plan.keys = 10000000;
     text = left(longest, sizeof longest, true);
-    ck_assert_ptr_nonnull(strstr(text, "add the first digits, 000, 001 ...)\n"));
+    ck_assert_ptr_nonnull(strstr(text, "extend the prefix with the first digits, 000, 001 ...)\n"));
     free(text);
 }
 END_TEST

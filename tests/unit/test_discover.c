@@ -89,9 +89,9 @@ START_TEST(two_lookups_and_the_word_of_all_begin_a_cluster)
 {
     begin_story(3);
     see_all_wait("123", "");
-    ck_waits("once more");
+    ck_waits("repeating the lookup");
     see_all_wait("123", "123"); /* others may be ahead */
-    ck_waits("ready to begin");
+    ck_waits("ready to form");
     ck_assert_uint_eq(discovery.ready.n, 3);
     see_all_wait("123", "");
     ck_waits("not ready for the same set");
@@ -107,13 +107,13 @@ START_TEST(a_lookup_that_changes_counts_anew)
 {
     begin_story(2);
     see_all_wait("12", "");
-    ck_waits("once more");
+    ck_waits("repeating the lookup");
     see_all_wait("13", "");
-    ck_waits("once more");
+    ck_waits("repeating the lookup");
     see_all_wait("12", "");
-    ck_waits("once more");
+    ck_waits("repeating the lookup");
     see_all_wait("12", "");
-    ck_waits("ready to begin");
+    ck_waits("ready to form");
 }
 END_TEST
 
@@ -128,7 +128,7 @@ START_TEST(what_is_waited_for_is_said)
     round_now.answers[2].kind = ANSWER_NONE;
     ck_waits("n3:1 does not answer");
     see_all_wait("234", "");
-    ck_waits("is at none of them");
+    ck_waits("none belongs to this node");
     see_all_wait("123", "");
     round_now.answers[1].expect = 5;
     ck_waits("n2:1 expects 5");
@@ -156,9 +156,9 @@ START_TEST(one_is_a_cluster_only_when_it_is_asked_for)
 {
     begin_story(1);
     see_all_wait("1", "");
-    ck_waits("once more");
+    ck_waits("repeating the lookup");
     see_all_wait("1", "");
-    ck_waits("ready to begin");
+    ck_waits("ready to form");
     see_all_wait("1", "");
     ck_assert_int_eq(judge(), DISCOVERY_BEGIN);
 }
@@ -183,7 +183,7 @@ START_TEST(a_first_member_that_comes_late_begins_with_the_others)
     hear_member(2, "123")->vacant = true;
     hear_member(3, "123")->vacant = true;
     hear(4);
-    ck_waits("ready to begin");
+    ck_waits("ready to form");
     see("1234");
     hear(1);
     hear_member(2, "123")->vacant = true;
@@ -214,13 +214,13 @@ START_TEST(a_promise_is_left_only_with_the_word_of_enough_others)
     see_all_wait("124", "");
     judge();
     see_all_wait("124", "");
-    ck_waits("other nodes are seen than before");
+    ck_waits("the set of nodes has changed");
     ck_assert_uint_eq(discovery.ready.n, 0);
     see_all_wait("124", "123"); /* 2 may count on it still */
     ck_waits("too few of them");
     ck_assert_uint_eq(discovery.ready.n, 0);
     see_all_wait("124", "");
-    ck_waits("ready to begin");
+    ck_waits("ready to form");
     ck_assert_str_eq(discovery.ready.at[2], "n4:1");
 }
 END_TEST

@@ -62,7 +62,7 @@ static void goes(unsigned i)
 
 START_TEST(nothing_is_wrong_with_a_cluster_that_is_well)
 {
-    expect(0, 0, "ok       quorum: 3 of 3 voters are there: 1 may fail\n");
+    expect(0, 0, "ok       quorum: 3 of 3 voters are up: 1 may fail\n");
     ck_assert_int_eq(report_end(&report), COMMAND_OK);
 }
 END_TEST
@@ -70,9 +70,9 @@ END_TEST
 START_TEST(a_node_that_is_down_leaves_no_margin)
 {
     goes(1);
-    expect(1, 1, "problem  n2: does not answer at h:8002, and the leader does not hear it; start it "
+    expect(1, 1, "problem  n2: does not answer at h:8002, and the leader cannot reach it; start it "
                  "again");
-    ck_assert_ptr_nonnull(strstr(text, "warning  quorum: 2 of 3 voters are there: one more failure "
+    ck_assert_ptr_nonnull(strstr(text, "warning  quorum: 2 of 3 voters are up: one more failure "
                                        "stops the cluster"));
     ck_assert_int_eq(report_end(&report), COMMAND_NOT_FOUND);
 }
@@ -82,7 +82,7 @@ START_TEST(a_voter_that_cannot_catch_up_is_no_margin)
 {
     cluster.nodes[1].fetching = true;
     strcpy(cluster.nodes[0].alarms, "no_copy_space");
-    expect(1, 2, "warning  quorum: 3 of 3 voters are there, but only 2 have caught up: one more failure may stop");
+    expect(1, 2, "warning  quorum: 3 of 3 voters are up, but only 2 have caught up: one more failure may stop");
     ck_assert_ptr_nonnull(strstr(text, "problem  n1: alarm no_copy_space: the disk of its --data-dir has no room"));
 }
 END_TEST
@@ -93,7 +93,7 @@ START_TEST(without_a_majority_there_is_no_leader)
     goes(1);
     cluster.from_leader = false;
     strcpy(cluster.nodes[2].leader, "");
-    expect(4, 0, "problem  quorum: 1 of 3 voters are there, 2 are needed: the cluster stands still");
+    expect(4, 0, "problem  quorum: 1 of 3 voters are up, 2 are needed: the cluster is unavailable");
     ck_assert_ptr_nonnull(strstr(text, "problem  leader: no leader"));
 }
 END_TEST
@@ -101,14 +101,14 @@ END_TEST
 START_TEST(an_address_that_is_not_reached_from_here_is_no_node_that_is_down)
 {
     cluster.nodes[1].answers = false;
-    expect(0, 1, "warning  n2: the leader hears it, but from here it does not answer at h:8002");
+    expect(0, 1, "warning  n2: the leader can reach it, but from here it does not answer at h:8002");
 }
 END_TEST
 
 START_TEST(a_node_that_the_leader_does_not_hear)
 {
     cluster.members[2].silence_ms = UINT64_MAX;
-    expect(1, 1, "problem  n3: answers here, but the leader does not hear it at h:9003");
+    expect(1, 1, "problem  n3: answers here, but the leader cannot reach it at h:9003");
 }
 END_TEST
 
@@ -116,7 +116,7 @@ START_TEST(two_leaders_of_different_terms)
 {
     strcpy(cluster.nodes[2].state, "leader");
     cluster.nodes[2].term = 3;
-    expect(1, 0, "problem  n3: believes to lead too, in term 3: it is cut off");
+    expect(1, 0, "problem  n3: also claims to be leader, in term 3: it is cut off");
     ck_assert_ptr_nonnull(strstr(text, "ok       leader: n1 leads in term 4"));
 }
 END_TEST
@@ -126,7 +126,7 @@ START_TEST(nodes_of_another_cluster_and_of_none)
     strcpy(cluster.nodes[2].cluster, "other");
     cluster.n_members = 2; /* two voters: even, and no margin */
     expect(1, 3, "problem  n3: is in cluster other, but n1 is in c");
-    ck_assert_ptr_nonnull(strstr(text, "warning  n3: is no member"));
+    ck_assert_ptr_nonnull(strstr(text, "warning  n3: is no longer a member"));
     ck_assert_ptr_nonnull(strstr(text, "the number of voters, 2, is even"));
 }
 END_TEST
@@ -171,7 +171,7 @@ START_TEST(a_member_that_was_begun_with_an_empty_directory)
     strcpy(cluster.id, "c");
     strcpy(cluster.nodes[2].cluster, "fresh");
     cluster.members[2].silence_ms = 60000;
-    expect(1, 1, "problem  n3: the node at h:8003 is of another cluster: its --data-dir was empty, or is an old one; "
+    expect(1, 1, "problem  n3: the node at h:8003 belongs to another cluster: its --data-dir was empty, or is an old one; "
                  "start it again with its own --data-dir; if its data is lost for good, start it with an empty "
                  "--data-dir and --join=h:9002 --replace=n3 instead of --peers");
 }
@@ -185,9 +185,9 @@ START_TEST(a_node_of_the_cluster_before_a_recovery)
     strcpy(cluster.nodes[1].cluster, "old");
     strcpy(cluster.nodes[1].id, "1"); /* ids do not tell clusters apart */
     cluster.n_nodes = 2;
-    expect(1, 1, "problem  n2: still belongs to the old cluster old, which n1 has left by holdfast recover; stop "
+    expect(1, 1, "problem  n2: still belongs to the old cluster old, which n1 left through holdfast recover; stop "
                  "it, move its data directory away, and start it with its flags, but with --join=h:9001");
-    ck_assert_ptr_nonnull(strstr(text, "quorum: there is one voter"));
+    ck_assert_ptr_nonnull(strstr(text, "quorum: there is only one voter"));
 }
 END_TEST
 
@@ -224,7 +224,7 @@ START_TEST(a_new_cluster_needs_all_of_its_first_members)
 {
     not_begun();
     goes(2);
-    expect(2, 0, "problem  leader: no leader yet: a new cluster begins once all of its first members have started");
+    expect(2, 0, "problem  leader: no leader yet: a new cluster forms once all of its initial members have started");
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: does not answer at h:8003; start it\n"));
     ck_assert_ptr_null(strstr(text, "quorum"));
 }
@@ -242,7 +242,7 @@ START_TEST(a_backup_has_to_be_restored_on_all)
     other = cluster;
     strcpy(other.id, cluster.nodes[1].cluster);
     ck_assert(doctor_prefers(&cluster, &other) && !doctor_prefers(&other, &cluster));
-    expect(3, 0, "problem  n3: the node at h:8003 is of another cluster: its --data-dir was empty, or is an old one; "
+    expect(3, 0, "problem  n3: the node at h:8003 belongs to another cluster: its --data-dir was empty, or is an old one; "
                  "stop it, move its data directory away, and restore the same backup there too");
 }
 END_TEST
@@ -251,7 +251,7 @@ START_TEST(who_stays_must_be_a_majority_of_its_own)
 {
     strcpy(cluster.members[1].role, "leaving");
     goes(2);
-    expect(2, 1, "problem  quorum: 1 of 2 voters are there, 2 are needed");
+    expect(2, 1, "problem  quorum: 1 of 2 voters are up, 2 are needed");
 }
 END_TEST
 
@@ -259,7 +259,7 @@ START_TEST(data_that_differs)
 {
     strcpy(cluster.nodes[2].digest, "e");
     strcpy(cluster.nodes[2].alarms, "state_differs,odd,quota");
-    expect(5, 0, "problem  n3: holds other data than n1 after entry 90");
+    expect(5, 0, "problem  n3: has different data from n1 after entry 90");
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: alarm state_differs: its data differs"));
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: alarm quota: its data is at the quota"));
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: alarm odd: see holdfast-api(7)"));
@@ -292,7 +292,7 @@ START_TEST(clocks_apart_by_more_than_the_answers_took)
 {
     cluster.nodes[1].clock_ms = -400;
     cluster.nodes[2].clock_ms = 1100;
-    expect(0, 1, "warning  clocks: that of n3 is 1.5 s ahead of that of n2");
+    expect(0, 1, "warning  clocks: n3 is 1.5 s ahead of n2");
     cluster.nodes[2].clock_off_ms = 600; /* its answer took 1.2 s */
     expect(0, 1, "clocks");
 }
@@ -304,7 +304,7 @@ START_TEST(who_is_behind_and_who_is_stuck)
     strcpy(cluster.members[2].role, "learner");
     cluster.members[2].lag = 7;
     cluster.members[2].stuck = true;
-    expect(1, 3, "problem  n3: is a learner 7 entries behind, and does not come closer");
+    expect(1, 3, "problem  n3: is a learner 7 entries behind, and is not catching up");
     ck_assert_ptr_nonnull(strstr(text, "warning  n2: is 20000 entries behind the leader"));
 }
 END_TEST
@@ -313,7 +313,7 @@ START_TEST(a_learner_that_has_not_come_yet_is_no_problem)
 {
     goes(2);
     strcpy(cluster.members[2].role, "learner");
-    expect(0, 3, "warning  n3: is a learner that the leader does not hear; start it, or take it out");
+    expect(0, 3, "warning  n3: is a learner that the leader cannot reach; start it, or remove it");
 }
 END_TEST
 
@@ -323,7 +323,7 @@ START_TEST(versions_that_differ_and_a_single_voter)
     strcpy(cluster.members[1].role, "learner");
     strcpy(cluster.members[2].role, "learner");
     expect(0, 2, "warning  n2: runs version 0.2.0, n1 runs 0.1.0");
-    ck_assert_ptr_nonnull(strstr(text, "warning  quorum: there is one voter"));
+    ck_assert_ptr_nonnull(strstr(text, "warning  quorum: there is only one voter"));
 }
 END_TEST
 

@@ -145,8 +145,8 @@ END_TEST
 START_TEST(what_is_damaged_or_unknown_is_shown_as_such)
 {
     write_entry(false, 13, RAFT_DATA, slice_text("?"));
-    expect("13        term 7    unknown   2026-11-24T02:51:54.009Z       33 B  no command that this "
-           "version knows; it changes nothing\n"
+    expect("13        term 7    unknown   2026-11-24T02:51:54.009Z       33 B  a command unknown to this "
+           "version; it changes nothing\n"
            "13        term -    damaged   -                              33 B  does not match its "
            "checksum\n");
     write_entry(true, 13, RAFT_NOOP, slice_of(NULL, 0));

@@ -117,30 +117,30 @@ START_TEST(wrong_values_are_told_what_would_be_right)
     ck_refused("did you mean --election-timeout?", "--election-timeot=1s", NULL);
     ck_refused("server has no flag --colour", "--colour=red", NULL);
     ck_refused("--id needs a value", "--id", NULL);
-    ck_refused("--election-timeout: \"150\" is no range", "--election-timeout=150", NULL);
-    ck_refused("no range", "--election-timeout=150-300", NULL);
+    ck_refused("--election-timeout: \"150\" is not a range", "--election-timeout=150", NULL);
+    ck_refused("not a range", "--election-timeout=150-300", NULL);
     ck_refused("ends before it begins", "--election-timeout=300-150ms", NULL);
     ck_refused("write a whole number and a unit", "--heartbeat-interval=50", NULL);
-    ck_refused("half as long or less", "--heartbeat-interval=100ms", NULL);
+    ck_refused("at most half the timeout", "--heartbeat-interval=100ms", NULL);
     ck_refused("out of range", "--max-entries-per-message=0", NULL);
     ck_refused("from 1 to 1024", "--max-entries-per-message=many", NULL);
-    ck_refused("no name for a node", "--id=a/b", NULL);
-    ck_refused("no name for a node", "--id=..", NULL);
-    ck_refused("no name for a node", "--id=", NULL);
+    ck_refused("not a valid node name", "--id=a/b", NULL);
+    ck_refused("not a valid node name", "--id=..", NULL);
+    ck_refused("not a valid node name", "--id=", NULL);
     ck_refused("--raft-addr", "--raft-addr=localhost", NULL);
     ck_refused("--http-addr", "--http-addr=localhost:0", NULL);
-    ck_refused("named twice", "--peers=localhost:9002,localhost:9002", NULL);
-    ck_refused("empty place", "--peers=localhost:9002,,localhost:9003", NULL);
+    ck_refused("listed twice", "--peers=localhost:9002,localhost:9002", NULL);
+    ck_refused("empty entry", "--peers=localhost:9002,,localhost:9003", NULL);
     ck_refused("own http-addr", "--peers=localhost:8001", NULL);
     ck_refused("--raft-listen=0.0.0.0:9001 --raft-addr=HOST:9001", "--raft-addr=0.0.0.0:9001", NULL);
     ck_refused("--http-listen=[::0]:80 --http-addr=HOST:80", "--http-addr=[::0]:80", NULL);
-    ck_refused("0:9002 names no machine", "--peers=0:9002", NULL);
-    ck_refused("a port of their own", "--http-listen=0.0.0.0:9", "--raft-listen=0.0.0.0:9", NULL);
-    ck_refused("a port of its own", "--http-addr=localhost:9001", NULL);
+    ck_refused("0:9002 does not identify a machine", "--peers=0:9002", NULL);
+    ck_refused("different ports", "--http-listen=0.0.0.0:9", "--raft-listen=0.0.0.0:9", NULL);
+    ck_refused("its own port", "--http-addr=localhost:9001", NULL);
     ck_refused("not one of lmdb, memory", "--storage=disk", NULL);
     ck_refused("not one of error, warn, info, debug", "--log-level=loud", NULL);
     ck_refused("neither true nor false", "--redirect=maybe", NULL);
-    ck_refused("no size", "--log-map-size=big", NULL);
+    ck_refused("not a size", "--log-map-size=big", NULL);
     ck_refused("above max-timeout", "--timeout=90s", NULL);
 }
 END_TEST
@@ -158,19 +158,19 @@ START_TEST(where_to_look_for_others)
     ck_assert_str_eq(options.dns_server, "10.0.0.1:53");
     ck_assert_uint_eq(options.expect, 0);
     ck_assert_msg(load("--discover=dns:a:1", "--replace=node2", NULL), "%s", why);
-    ck_refused("names no place to look", "--discover=holdfast:9001", NULL);
-    ck_refused("names no place to look", "--discover=dns-srv:", NULL);
-    ck_refused("names no place to look", "--discover=dns-srv:a b", NULL);
-    ck_refused("behind dns:", "--discover=dns:holdfast", NULL);
-    ck_refused("behind dns:", "--discover=dns:holdfast:0", NULL);
+    ck_refused("is not a discovery source", "--discover=holdfast:9001", NULL);
+    ck_refused("is not a discovery source", "--discover=dns-srv:", NULL);
+    ck_refused("is not a discovery source", "--discover=dns-srv:a b", NULL);
+    ck_refused("after dns:", "--discover=dns:holdfast", NULL);
+    ck_refused("after dns:", "--discover=dns:holdfast:0", NULL);
     ck_refused("from 1 to 7", "--discover=dns:a:1", "--expect=8", NULL);
     ck_refused("from 1 to 7", "--discover=dns:a:1", "--expect=0", NULL);
     ck_refused("without peers", "--discover=dns:a:1", "--peers=b:1", NULL);
     ck_refused("without join", "--discover=dns:a:1", "--join=b:1", NULL);
-    ck_refused("expect goes with discover", "--expect=3", NULL);
-    ck_refused("dns-server goes with discover", "--dns-server=10.0.0.1:53", NULL);
-    ck_refused("no IPv4 address", "--discover=dns:a:1", "--dns-server=localhost:53", NULL);
-    ck_refused("begins no cluster", "--discover=dns:a:1", "--expect=3", "--learner", NULL);
+    ck_refused("expect requires discover", "--expect=3", NULL);
+    ck_refused("dns-server requires discover", "--dns-server=10.0.0.1:53", NULL);
+    ck_refused("not an IPv4 address", "--discover=dns:a:1", "--dns-server=localhost:53", NULL);
+    ck_refused("cannot create a cluster", "--discover=dns:a:1", "--expect=3", "--learner", NULL);
 }
 END_TEST
 
@@ -192,9 +192,9 @@ START_TEST(durations_and_sizes)
     ck_assert_uint_eq(options.flush_ms, 60000);
     ck_assert_uint_eq(options.log_map_bytes, 1ULL << 30);
     ck_assert(options.redirect);
-    ck_refused("no size", "--log-map-size=99999999999999999999", NULL);
+    ck_refused("not a size", "--log-map-size=99999999999999999999", NULL);
     ck_refused("out of range", "--log-map-size=1MiB", NULL);
-    ck_refused("no size", "--log-map-size=99999999TiB", NULL);
+    ck_refused("not a size", "--log-map-size=99999999TiB", NULL);
 }
 END_TEST
 
@@ -208,7 +208,7 @@ START_TEST(units_of_sizes_mean_the_same_however_written)
         ck_assert_msg(load(flag, NULL), "%s", why);
         ck_assert_uint_eq(options.quota, 8ULL << 30);
     }
-    ck_refused("no size", "--quota=8iB", NULL);
+    ck_refused("not a size", "--quota=8iB", NULL);
 }
 END_TEST
 
@@ -253,7 +253,7 @@ START_TEST(a_wrong_line_of_the_file_is_named)
     write_file(config_path, "id n1\n");
     ck_refused("has no '='", flag, NULL);
     write_file(config_path, "config = other\n");
-    ck_refused("cannot name another", flag, NULL);
+    ck_refused("cannot load another", flag, NULL);
     ck_refused("cannot read the configuration file", "--config=/nonexistent/file", NULL);
 }
 END_TEST

@@ -269,9 +269,9 @@ START_TEST(members_are_known_single_and_of_their_type)
     } rows[] = {
         { "[]", "is an array" },
         { "\"x\"", "is a string" },
-        { "{\"txt\":\"\"}", "here: there is no member \"txt\"" },
-        { "{\"\":\"\"}", "there is no member \"\"" },
-        { "{\"Text\":\"\"}", "there is no member \"Text\"" },
+        { "{\"txt\":\"\"}", "here: unknown member \"txt\"" },
+        { "{\"\":\"\"}", "unknown member \"\"" },
+        { "{\"Text\":\"\"}", "unknown member \"Text\"" },
         { "{\"text\":\"\",\"text\":\"\"}", "\"text\" is given twice" },
         { "{\"text\":\"\",\"te\\u0078t\":\"\"}", "\"text\" is given twice" },
         { "{\"text\":1}", "\"text\" is a number; it must be a string" },
@@ -311,7 +311,7 @@ START_TEST(a_flood_of_members_ends_at_the_first_strange_one)
         used += (size_t)sprintf(body + used, "\"m%u\":0,", i);
     memcpy(body + used, "\"z\":0}", 7);
     struct json_value values[4];
-    ck_assert_ptr_nonnull(strstr(read_object(body, values), "there is no member \"m0\""));
+    ck_assert_ptr_nonnull(strstr(read_object(body, values), "unknown member \"m0\""));
     free(body);
 }
 END_TEST

@@ -151,7 +151,7 @@ START_TEST(values_that_make_no_sense_are_named)
         { "limit", "ten", "a number from 1 to 1000" },
         { "order", "down", "asc or desc" },
         { "keys_only", "2", "must be 1 or 0" },
-        { "limt", "5", "there is no parameter \"limt\"" },
+        { "limt", "5", "unknown parameter \"limt\"" },
     };
     struct parameters parameters;
     struct problem problem;
@@ -202,7 +202,7 @@ START_TEST(only_what_the_route_takes_is_taken)
     struct problem problem;
     ck_assert(
         !parameters_parse(&request, PARAM_TIMEOUT | PARAM_REDIRECT, &defaults, &parameters, &problem));
-    ck_assert_str_eq(problem.hint, "known here: timeout, redirect");
+    ck_assert_str_eq(problem.hint, "known parameters: timeout, redirect");
     ck_assert(!parameters_parse(&request, 0, &defaults, &parameters, &problem));
     ck_assert_str_eq(problem.hint, "this path takes no parameters");
 }
@@ -367,7 +367,7 @@ START_TEST(what_is_not_our_cursor_is_refused)
     for (size_t i = 0; i <= sizeof large; i++)
         ck_assert(!cursor_decode(digest, slice_of(large, i), key, &after, &revision, &problem));
     ck_assert(!cursor_decode(digest, slice_text("hello"), key, &after, &revision, &problem));
-    ck_assert_ptr_nonnull(strstr(problem.message, "not a cursor"));
+    ck_assert_ptr_nonnull(strstr(problem.message, "not a valid cursor"));
 }
 END_TEST
 

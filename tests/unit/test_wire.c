@@ -397,7 +397,7 @@ START_TEST(a_refused_envelope_is_told_why)
     expect_refused(slice_of(bytes, sizeof bytes), "no cluster");
     wrong = envelope, wrong.to = 0;
     envelope_encode(&wrong, bytes);
-    expect_refused(slice_of(bytes, sizeof bytes), "who speaks");
+    expect_refused(slice_of(bytes, sizeof bytes), "sender and receiver");
     wrong = envelope, wrong.n_frames = UINT32_MAX;
     envelope_encode(&wrong, bytes);
     expect_refused(slice_of(bytes, sizeof bytes), "more frames");

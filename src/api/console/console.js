@@ -57,7 +57,7 @@ function ask(text, { secret = false, yes = "OK" } = {}) {
 }
 
 async function signIn() {
-  const token = await ask("This cluster asks who you are. The token stays in this tab.", { secret: true, yes: "Sign in" });
+  const token = await ask("This cluster requires a token. The token stays in this tab.", { secret: true, yes: "Sign in" });
   if (!token) return;
   sessionStorage.setItem("token", token.trim());
   refresh();
@@ -230,7 +230,7 @@ async function refresh() {
   } catch (failure) {
     $("sign-in").hidden = !needsToken(failure);
     $("summary").textContent = needsToken(failure) ? "Not signed in" : "Not connected";
-    showTrouble([failure instanceof Failure ? failure.message : "This node does not answer. The console goes on when it is back, or open it on another node."]);
+    showTrouble([failure instanceof Failure ? failure.message : "This node does not answer. Wait for it to return, or open the console on another node."]);
   }
   clearTimeout(timer); // an action may have started a second refresh meanwhile
   timer = setTimeout(refresh, REFRESH_MS);
@@ -249,7 +249,7 @@ const shown = key => new TextDecoder().decode(Uint8Array.from(key, c => c.charCo
 
 let folder = "", next = null;
 
-// The first key behind all that begin with this prefix, or null.
+// The first key after all that begin with this prefix, or null.
 function behind(prefix) {
   const kept = prefix.replace(/\xff+$/, "");
   return kept === "" ? null : kept.slice(0, -1) + String.fromCharCode(kept.charCodeAt(kept.length - 1) + 1);

@@ -14,7 +14,7 @@ static void sort_names(char **names, size_t n)
         qsort(names, n, sizeof *names, compare_names);
 }
 
-/* After the caller's own, looks among all; the node allows that only to administrators. */
+/* Searches the caller's own first, then all; the node allows the latter only for administrators. */
 static void not_found(struct call *call, enum err err)
 {
     if (!call->op.auth->own) {

@@ -32,7 +32,7 @@ static void confirmed(struct call *call)
     rpc_fail(call, call->op.err == ERR_UNAUTHENTICATED ? FAILED : error_of(call->op.err, NULL));
 }
 
-/* The node judges the token like any other: it may have expired or been replaced meanwhile. */
+/* The node verifies the token like any other: it may have expired or been replaced meanwhile. */
 static void confirm(struct call *call, char *token)
 {
     struct login *login = call->rpc->state;

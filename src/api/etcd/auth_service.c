@@ -10,7 +10,8 @@
 
 static const struct rpc_error bad_name = {
     GRPC_INVALID_ARGUMENT,
-    "a name has 1 to 64 letters, digits and characters of -_.@+:/, and is not 16 hexadecimal digits"
+    "a name must have 1 to 64 letters, digits or characters from -_.@+:/, and must not be 16 "
+    "hexadecimal digits"
 };
 
 /* Notes the name for the audit log.  False: none can be stored, and the call has ended. */
@@ -28,7 +29,7 @@ static void changed(struct call *call)
 {
     static const struct rpc_error too_many = {
         GRPC_INVALID_ARGUMENT,
-        "there may be 4096 users with 16 roles each, and 256 roles with 64 permissions each"
+        "the limits are 4096 users with 16 roles each, and 256 roles with 64 permissions each"
     };
     if (call->op.err == ERR_BAD_REQUEST)
         rpc_fail(call, INVALID);

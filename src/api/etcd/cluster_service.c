@@ -100,7 +100,8 @@ static void reply_known(struct call *call)
     reply_members(call, members, n);
 }
 
-/* The latest list if there is a quorum; otherwise, and for strangers, what this node knows. */
+/* The latest list if there is a quorum; otherwise, and for unauthenticated clients, what this node
+ * knows. */
 void etcd_member_list(struct call *call)
 {
     bool latest = call_node(call)->leader != 0 && call->op.who.kind != WHO_NOBODY;

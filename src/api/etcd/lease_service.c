@@ -113,7 +113,7 @@ void etcd_lease_keep(struct call *call)
     stream_open(call, &events);
 }
 
-/* ---- the time that is left, which the leader knows, and the keys */
+/* ---- the remaining TTL, from the leader, and the keys */
 
 static void reply_with_keys(struct call *call)
 {

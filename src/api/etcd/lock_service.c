@@ -105,7 +105,7 @@ static void waited(struct call *call)
     struct queue *queue = call->rpc->state;
     bool changed = queue->watch.n > 0 || call->op.err == ERR_COMPACTED;
     watch_clear(&queue->watch);
-    call->started_us = config->now_us(config->arg); /* waiting is not slow */
+    call->started_us = config->now_us(config->arg); /* waiting does not count as a slow request */
     if (call->op.hurried)
         rpc_fail(call, call->hung_up ? ETCD_CANCELLED : error_of(ERR_OVERLOADED, NULL));
     else if (changed)
@@ -160,7 +160,7 @@ static void enqueue(struct call *call)
     struct slice key = slice_of(queue->key, (size_t)(end - queue->key));
     const struct kv_op set = { .type = KV_SET, .key = key, .lease = lease,
                                .value = slice_of_field(request->value) };
-    /* The read is there for its permission, which waiting will need. */
+    /* The read checks the permission that waiting will need. */
     const struct kv_op ops[] = { set, { .type = KV_RANGE, .key = key } };
     queue->own.key = field_of(key);
     call_write(call, command_encode_program(ops, 2), enqueued);

@@ -151,14 +151,14 @@ static const char *read_scalar(struct arena *arena, const ProtobufCFieldDescript
     case PROTOBUF_C_TYPE_UINT64:
         return text != NULL && slice_number(slice_text(text), out) ? NULL : "an unsigned integer";
     case PROTOBUF_C_TYPE_ENUM:
-        return text != NULL && read_enum(field->descriptor, text, out) ? NULL : "a name of its enum";
+        return text != NULL && read_enum(field->descriptor, text, out) ? NULL : "a valid enum name";
     case PROTOBUF_C_TYPE_BYTES:
         return text != NULL && read_bytes(arena, text, out) ? NULL : "base64";
     case PROTOBUF_C_TYPE_STRING:
         *(char **)out = arena_copy(arena, slice_text(text != NULL ? text : ""));
         return text != NULL ? NULL : "a string";
     default:
-        return field->type == PROTOBUF_C_TYPE_MESSAGE ? "an object" : "left out";
+        return field->type == PROTOBUF_C_TYPE_MESSAGE ? "an object" : "omitted";
     }
 }
 

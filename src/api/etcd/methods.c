@@ -93,7 +93,7 @@ bool etcd_claim(struct call *call)
     if (!is_grpc) {
         if (!strip(&path, "/v3/", 1) && !strip(&path, "/v3beta/", 1) && !strip(&path, "/v3alpha/", 1))
             return false;
-        strip(&path, "/kv/lease/", strlen("/lease/")); /* their older place */
+        strip(&path, "/kv/lease/", strlen("/lease/")); /* their legacy path */
     }
     for (size_t i = 0; i < sizeof methods / sizeof methods[0] && found == NULL; i++)
         if (http_request_method(call->http) == HTTP_POST &&

@@ -38,7 +38,7 @@ static struct rpc_error check_put(const Etcd__PutRequest *put)
         return ETCD_ERROR(INVALID_ARGUMENT, "lease is provided");
     if (put->key.len > (put->lease != 0 ? LEASED_KEY_SIZE_MAX : KEY_SIZE_MAX))
         return (struct rpc_error){ GRPC_INVALID_ARGUMENT,
-                                   "a key may have 511 bytes, or 500 if it has a lease" };
+                                   "a key is limited to 511 bytes, or 500 if it has a lease" };
     return put->value.len > VALUE_SIZE_MAX ? ETCD_TOO_LARGE : ETCD_OK;
 }
 
@@ -137,7 +137,7 @@ static bool writes_twice(const struct program *program)
 {
     const struct kv_op *ops = program->ops;
     for (size_t i = 0; i < program->n_ops; i++) {
-        size_t reach = i + 1; /* guards behind i can lead up to here */
+        size_t reach = i + 1; /* guards after i can lead up to here */
         for (size_t j = i + 1; kv_op_writes(&ops[i]) && j < program->n_ops; j++) {
             if (overwrites(&ops[i], &ops[j]) || overwrites(&ops[j], &ops[i]))
                 return true;

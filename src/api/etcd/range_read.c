@@ -1,7 +1,7 @@
 /* range_read.c - see range_read.h.
  *
- * As in etcd, `count` is the number of all keys in the range, whatever the limit and the filters
- * leave of them.  So a read always visits the whole range, at the end without values. */
+ * As in etcd, `count` is the number of all keys in the range, regardless of the limit and the
+ * filters.  So a read always visits the whole range, at the end without values. */
 #include "range_read.h"
 
 #include <stdlib.h>
@@ -249,7 +249,8 @@ void range_read(struct call *call, const Etcd__RangeRequest *request, range_done
     call->op.need.identity = true;
     if (request->serializable) {
         call->parameters.consistency = CONSISTENCY_STALE;
-        /* A member of etcd answers a write after it has applied it; our followers answer earlier. */
+        /* A member of etcd answers a write after it has applied it; our followers answer
+         * earlier. */
         if (call_node(call)->leader != 0)
             call->parameters.min_revision = call->front->written;
     }

@@ -90,7 +90,8 @@ static const char *credential_of(const struct call *call)
     return given != NULL && given[0] != '\0' ? given : NULL;
 }
 
-/* Clients take "too many requests" and "no leader" for "not applied", and a timeout for "unknown". */
+/* Clients take "too many requests" and "no leader" for "not applied", and a timeout for
+ * "unknown". */
 static void fail_with(struct call *call, const struct failure *failure)
 {
     enum err err = failure->outcome == OUTCOME_NOT_APPLIED ? failure->problem->err : ERR_TIMEOUT;
@@ -151,7 +152,7 @@ bool rpc_failed(struct call *call, uint32_t n_results)
     if (op->type != OP_WRITE)
         return false;
     if (op->result == NULL || op->result->n < n_results) {
-        rpc_fail(call, error_of(ERR_INTERNAL, "the leader's answer cannot be read"));
+        rpc_fail(call, error_of(ERR_INTERNAL, "cannot decode the leader's response"));
         return true;
     }
     if (op->result->revision > call->front->written)

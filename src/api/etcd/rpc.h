@@ -14,7 +14,7 @@ enum { RPC_ARENA_SMALL = 10 * 1024 }; /* a decoded request up to this size is no
 
 struct method {
     struct route route;  /* its path is gRPC's */
-    const char *gateway; /* its path behind /v3 */
+    const char *gateway; /* its path after /v3 */
     const ProtobufCMessageDescriptor *request;
     void (*handle)(struct call *call);
 };
@@ -43,8 +43,8 @@ void *rpc_decode(struct call *call, struct arena *arena, struct problem *problem
 
 /* Allocates rpc->state, zeroed. */
 void *rpc_state(struct call *call, size_t size);
-/* Counts memory for a response that is being gathered.  False: all calls together have too much;
- * it is counted all the same. */
+/* Counts memory for a response that is being gathered.  False: the total for all calls is over the
+ * limit; it is still counted. */
 bool rpc_reserve(struct call *call, size_t bytes);
 void rpc_release(struct call *call, size_t bytes);
 void rpc_drop_results(struct call *call); /* also releases everything */

@@ -8,7 +8,7 @@
 #include "rpc.h"
 
 struct stream_events {
-    /* Time to receive and send what can be: after opening, after news from the client, after
+    /* The handler may receive and send.  Called after opening, after client activity, after
      * stream_wake, and perhaps at other times.  Not while the client is behind. */
     void (*ready)(struct call *call);
     void (*closed)(struct call *call); /* or NULL.  Then the call and its children end */

@@ -48,7 +48,7 @@ static void send_trailer(struct call *call)
     unsigned char digest[SHA256_SIZE];
     sums_sha256_bytes(transfer->sums, digest);
     send_bytes(call, slice_of(digest, sizeof digest));
-    log_info("gave a snapshot to a client", "index=%" PRIu64 " bytes=%" PRIu64,
+    log_info("sent a snapshot to a client", "index=%" PRIu64 " bytes=%" PRIu64,
              call->op.snapshot.index, call->op.snapshot.size);
     rpc_fail(call, ETCD_OK);
 }

@@ -15,7 +15,7 @@
 enum {
     NO_WATCHER = -1,
     NOTIFY_MS = 5000,             /* between notifications of an idle watcher that wants them */
-    RESUMED_MAX = 16,             /* stalled watchers that read on at a time */
+    RESUMED_MAX = 16,             /* stalled watchers that resume at a time */
     FRAGMENT_BYTES = 1024 * 1024,
 };
 
@@ -99,7 +99,7 @@ static void wait_in(struct watcher *watcher, struct watchers *list)
         TAILQ_INSERT_TAIL(list, watcher, link);
 }
 
-/* It has dealt with what it read: another stalled watcher may read. */
+/* It has processed its changes: another stalled watcher may read. */
 static void settle(struct watcher *watcher)
 {
     watch_clear(&watcher->gathered);
@@ -130,7 +130,7 @@ static void cancel(struct watcher *watcher, Etcd__WatchResponse response)
     drop(watcher);
 }
 
-/* A refusal concerns this watcher; with any other error the client had better try another node. */
+/* A refusal concerns this watcher; with any other error the client should try another node. */
 static void fail(struct watcher *watcher, enum err err, bool is_new)
 {
     Etcd__WatchResponse response = { .created = is_new };

@@ -1,4 +1,4 @@
-// The demo's page.  It asks the demo for its processes, and each node for what it believes.
+// The demo's page.  It asks the demo for its processes, and each node for its own view.
 "use strict";
 
 const $ = id => document.getElementById(id);

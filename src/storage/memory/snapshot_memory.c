@@ -315,7 +315,8 @@ void memory_settle(struct memory_disk *disk)
         memory_install(disk, old);
         memory_tables_free(old);
     }
-    /* B53: no entry is missing between them; what LMDB's stores refuse, only a bug can bring here. */
+    /* B53: no entry is missing between them; what LMDB's stores refuse, only a bug can bring
+     * here. */
     ASSERT(disk->log.base <= meta_number(meta, "applied_index", 0));
 }
 
