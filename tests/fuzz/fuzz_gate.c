@@ -7,12 +7,13 @@
 #include "tests/fuzz/rest_server.h"
 
 #include <holdfast/values.h>
+#include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 /* Inputs in the corpus use it. */
 #define TOKEN "hf_00000000000000a1_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
-static const char hidden[] = "value-that-nobody-may-see";
 
 static void apply(struct blob *command)
 {
@@ -83,7 +84,9 @@ static void check_identities(void)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct gate *gate;
-    char why[WHY_MAX];
+    char why[WHY_MAX], hidden[17];
+    /* The fuzzer would learn a constant from the comparison below, and have it echoed. */
+    snprintf(hidden, sizeof hidden, "%016llx", (unsigned long long)XXH3_64bits(data, size));
     FUZZ_MUST(gate_open(&(struct gate_config){ .auth = true }, &gate, why));
     rest_server_start(gate);
     make_identity(gate);
