@@ -17,6 +17,7 @@ struct json {
 };
 
 void json_init(struct json *json);
+void json_init_object(struct json *json); /* and opens an object */
 void json_fini(struct json *json);
 struct slice json_slice(const struct json *json);
 /* Writes the buffer and a line feed to `out`, then empties the buffer. */

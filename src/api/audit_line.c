@@ -6,7 +6,7 @@
  * a rate limit are only counted. */
 #include "audit_line.h"
 
-#include "batch_in.h"
+#include "rest/batch_in.h"
 #include "call.h"
 
 #include <holdfast/gate.h>
@@ -119,8 +119,7 @@ static void begin(struct json *out, struct call *call)
 {
     char time[TEXT_TIME_MAX];
     text_time(call_node(call)->wall_ms, time);
-    json_init(out);
-    json_open(out, NULL, '{');
+    json_init_object(out);
     json_text(out, "time", time);
     json_text(out, "node", call->front->api->identity.name);
 }

@@ -1,5 +1,5 @@
 /* front.c - an HTTP event loop: its listener, thread and shutdown. */
-#include "call.h"
+#include "handlers.h"
 
 #include <holdfast/panic.h>
 #include <holdfast/thread.h>

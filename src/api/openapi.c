@@ -4,7 +4,7 @@
  * openapi.json is the rest of the document, with "operations" in place of "paths".  Each names its
  * "route", and what it "takes" (or "may_take") and "returns": JSON by the name of a schema, other
  * bodies by their media type.  A route without an operation is left out. */
-#include "call.h"
+#include "handlers.h"
 
 #include <holdfast/panic.h>
 

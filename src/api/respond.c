@@ -238,6 +238,12 @@ void call_reply_json(struct call *call, int status, struct json *out)
     json_fini(out);
 }
 
+void call_reply_object(struct call *call, int status, struct json *out)
+{
+    json_close(out, '}');
+    call_reply_json(call, status, out);
+}
+
 /* ---- errors */
 
 /* What to do about it, where the message does not say so already. */
@@ -539,6 +545,14 @@ void call_fail_op(struct call *call)
         problem_set(&problem, op->err, "", "the request timed out after %ums",
                     call->parameters.timeout_ms);
     call_fail_with(call, &failure);
+}
+
+bool call_op_failed(struct call *call)
+{
+    if (call->op.err == OK)
+        return false;
+    call_fail_op(call);
+    return true;
 }
 
 void call_abandon(struct call *call)

@@ -1,6 +1,6 @@
 /* routes.c - one table: method, path and handler.  To add a route, add a row here and the handler
  * to call.h, and describe it in holdfast-api(7). */
-#include "call.h"
+#include "handlers.h"
 #include "idempotency.h"
 
 #include <holdfast/grpc.h>
@@ -145,8 +145,7 @@ static void refuse_path(struct call *call, struct slice path)
     problem_set(&problem, ERR_NO_ROUTE, "", "there is nothing at %s", problem_quote(path).text);
     if (near != NULL)
         snprintf(problem.hint, sizeof problem.hint,
-                 "did you mean %s%s? GET / lists the available paths", near->path,
-                 near->prefix ? "{key}" : "");
+                 "did you mean %s? GET / lists the available paths", strchr(near->shown, '/'));
     call_fail(call, &problem);
 }
 

@@ -253,3 +253,9 @@ void json_bytes(struct json *json, const char *name, struct slice bytes)
             base64_encode(BASE64_STANDARD, bytes, reserve(json, BASE64_ENCODED_SIZE(bytes.size)));
     append_char(json, '"');
 }
+
+void json_init_object(struct json *json)
+{
+    json_init(json);
+    json_open(json, NULL, '{');
+}

@@ -228,8 +228,7 @@ void bench_print_json(const struct bench *bench, const struct bench_result *resu
     struct histogram all = result->reads;
     struct json json;
     histogram_merge(&all, &result->writes);
-    json_init(&json);
-    json_open(&json, NULL, '{');
+    json_init_object(&json);
     json_plan(&json, bench);
     json_bool(&json, "interrupted", bench->interrupted);
     json_u64(&json, "elapsed_us", result->elapsed_us);

@@ -102,8 +102,7 @@ static const char *hint_for(const struct session *session, const struct holdfast
 static void print_own_error(const struct holdfast_result *result, const char *hint)
 {
     struct json json;
-    json_init(&json);
-    json_open(&json, NULL, '{');
+    json_init_object(&json);
     json_open(&json, "error", '{');
     json_text(&json, "code", holdfast_error_name(result->error));
     json_text(&json, "message", result->message);

@@ -156,8 +156,7 @@ static void report(const struct target *target, const struct client_flags *flags
     FILE *out = target->file != NULL ? stdout : stderr;
     if (flags->json) {
         struct json json;
-        json_init(&json);
-        json_open(&json, NULL, '{');
+        json_init_object(&json);
         json_text(&json, "file", target->file != NULL ? target->file : "-");
         json_u64(&json, "bytes", snapshot->size);
         json_text(&json, "node", target->node);

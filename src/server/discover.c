@@ -77,8 +77,7 @@ static void on_request(void *arg, struct http_request *request)
     struct json json;
     bool whois = http_request_method(request) == HTTP_GET &&
                  slice_equal(http_request_path(request), slice_text("/raft/whois"));
-    json_init(&json);
-    json_open(&json, NULL, '{');
+    json_init_object(&json);
     if (whois) {
         write_whois(&json, &seeker->discovery);
     } else {

@@ -25,8 +25,7 @@ bool bundle_open(struct bundle *bundle, const char *path)
     if (bundle->file == NULL)
         return complain(bundle);
     text_time(clock_wall_ms(), now);
-    json_init(json);
-    json_open(json, NULL, '{');
+    json_init_object(json);
     json_text(json, "holdfast", PACKAGE_VERSION);
     json_text(json, "time", now);
     if (uname(&system) == 0) {

@@ -7,8 +7,7 @@ enum { PAGE_KEYS = 500 }; /* this many of etcd's largest values fit in one messa
 
 static void begin(struct json *request)
 {
-    json_init(request);
-    json_open(request, NULL, '{');
+    json_init_object(request);
 }
 
 static cJSON *post(struct gateway *etcd, const char *path, struct json *request)

@@ -84,8 +84,7 @@ static bool grant(struct import_target *target, struct import_lease *lease)
     if (lease == NULL || lease->state != LEASE_IS_READ)
         return true;
     lease->state = LEASE_IS_GRANTED;
-    json_init(&request);
-    json_open(&request, NULL, '{');
+    json_init_object(&request);
     gateway_write_number(&request, "ID", lease->id);
     gateway_write_number(&request, "TTL", lease->ttl_s);
     return submit(target, "lease/grant", &request) || failed_with(target, "lease already exists");
@@ -127,8 +126,7 @@ static void write_guard(struct json *out, const struct put *put)
 static bool transact(struct import_target *target, const struct put *puts, size_t n)
 {
     struct json request;
-    json_init(&request);
-    json_open(&request, NULL, '{');
+    json_init_object(&request);
     write_guard(&request, &puts[0]);
     json_open(&request, "success", '[');
     for (size_t i = 0; i < n; i++) {

@@ -331,8 +331,7 @@ static void write_json(FILE *out, const struct look_entry *entry, const struct d
 {
     struct json json;
     char time[TEXT_TIME_MAX];
-    json_init(&json);
-    json_open(&json, NULL, '{');
+    json_init_object(&json);
     json_u64(&json, "index", entry->index);
     json_text(&json, "kind", kinds[decoded->kind]);
     json_u64(&json, "size", entry->bytes.size);
@@ -407,8 +406,7 @@ static void write_missing(struct inspect *inspect, raft_index from, raft_index t
         fprintf(inspect->out, "%-8" PRIu64 "  missing up to %" PRIu64 "\n", from, to);
         return;
     }
-    json_init(&json);
-    json_open(&json, NULL, '{');
+    json_init_object(&json);
     json_u64(&json, "index", from);
     json_text(&json, "kind", "missing");
     json_u64(&json, "up_to", to);

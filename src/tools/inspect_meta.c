@@ -79,8 +79,7 @@ static enum err write_json(struct look *look, enum look_env which, struct meta_p
 {
     struct json *json = &print->json;
     const struct look_stats *stats = &facts->stats;
-    json_init(json);
-    json_open(json, NULL, '{');
+    json_init_object(json);
     json_text(json, "environment", name_of(which));
     json_text(json, "path", print->inspect->path);
     json_open(json, "rows", '{');

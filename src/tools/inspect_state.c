@@ -166,8 +166,7 @@ void inspect_write_item(FILE *out, bool as_json, const struct look_item *item)
     struct kv_item kv;
     struct command command;
     if (as_json) {
-        json_init(&json);
-        json_open(&json, NULL, '{');
+        json_init_object(&json);
         json_text(&json, "table", tables[item->table]);
     }
     if (!decode(item, &kv, &command)) {

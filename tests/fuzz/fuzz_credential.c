@@ -2,8 +2,8 @@
  *
  * The first line of an input is the header, the rest is a body.  What is accepted keeps its meaning when it is encoded for
  * the log and read again; no header is taken for root unless it holds the root token. */
-#include "src/api/json_in.h"
-#include "src/api/role_json.h"
+#include "src/api/rest/json_in.h"
+#include "src/api/rest/role_json.h"
 #include "src/gate/credential.h"
 #include "tests/fuzz/fuzz.h"
 

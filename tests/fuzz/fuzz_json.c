@@ -3,10 +3,10 @@
  * What is accepted is within limits, and says the same when it is written down anew.  The first
  * byte of an input chooses. */
 #include "src/client/internal.h"
-#include "src/api/batch_in.h"
-#include "src/api/json_in.h"
-#include "src/api/quick.h"
-#include "src/api/txn_in.h"
+#include "src/api/rest/batch_in.h"
+#include "src/api/rest/json_in.h"
+#include "src/api/rest/quick.h"
+#include "src/api/rest/txn_in.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <unistr.h>

@@ -4,7 +4,7 @@
  * The first line of an input is the target, the second If-Match, the third If-None-Match. */
 #include "src/client/internal.h"
 #include <holdfast/base64.h>
-#include "src/api/cursor.h"
+#include "src/api/rest/cursor.h"
 #include "src/api/parameters.h"
 #include <holdfast/percent.h>
 #include "src/http/query.h"

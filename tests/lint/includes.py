@@ -65,7 +65,7 @@ def check_file(top, path, rules, owner):
         if quote == '"':
             beside = os.path.normpath(os.path.join(top, os.path.dirname(path), header))
             home = os.path.normpath(os.path.join(top, "src", rules.folder)) + os.sep
-            if "/" in header.removeprefix("../") or not beside.startswith(home) or not os.path.exists(beside):
+            if not beside.startswith(home) or not os.path.exists(beside):
                 complaints.append(f"{where}: \"{header}\" is not a header in this folder: what others "
                                   "may use belongs in include/holdfast, in <>")
         elif not rules.allows(header):

@@ -2,7 +2,7 @@
  */
 #include <holdfast/base64.h>
 #include "src/api/json_check.h"
-#include "src/api/json_in.h"
+#include "src/api/rest/json_in.h"
 #include <holdfast/json.h>
 
 #include <check.h>

@@ -1,5 +1,5 @@
 /* test_server_options.c - parameters, conditions, cursors, quoted bytes. */
-#include "src/api/cursor.h"
+#include "src/api/rest/cursor.h"
 #include "src/api/parameters.h"
 
 #include <check.h>

@@ -1,7 +1,7 @@
 /* test_server_quick.c - batches read the quick way say what they say the slow way. */
-#include "src/api/batch_in.h"
-#include "src/api/json_in.h"
-#include "src/api/quick.h"
+#include "src/api/rest/batch_in.h"
+#include "src/api/rest/json_in.h"
+#include "src/api/rest/quick.h"
 
 #include <holdfast/limits.h>
 

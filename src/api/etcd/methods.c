@@ -1,4 +1,5 @@
 /* methods.c - the table of etcd's methods.  Like a route, each says what a client needs. */
+#include "../handlers.h"
 #include "services.h"
 
 #define METHOD(name, gateway_path, type, handler, class_word, needs_word)                          \

@@ -84,8 +84,7 @@ static bool send_line(struct call *call, struct json *line)
 static bool send_json(struct call *call, const ProtobufCMessage *message)
 {
     struct json line;
-    json_init(&line);
-    json_open(&line, NULL, '{');
+    json_init_object(&line);
     message_write_json(&line, "result", message);
     json_close(&line, '}');
     return send_line(call, &line);

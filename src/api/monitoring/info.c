@@ -1,7 +1,7 @@
 /* info.c - information about this node: /status, /version, and the list of routes. */
 #include "alarms.h"
-#include "encryption.h"
-#include "call.h"
+#include "../encryption.h"
+#include "../handlers.h"
 
 #include <event2/event.h>
 #include <stdio.h>
@@ -104,8 +104,7 @@ static void status_done(struct call *call)
     char ahead[24];
     struct json out;
 
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_id(&out, "id", status->id);
     json_text(&out, "name", identity->name);
     json_id(&out, "cluster_id", identity->cluster);
@@ -145,8 +144,7 @@ static void status_done(struct call *call)
     info_write_alarms(&out, api, status);
     if (status->pinned_by != 0)
         json_u64(&out, "pinned_by", (uint64_t)status->pinned_by);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 void info_status(struct call *call)
@@ -161,16 +159,14 @@ void info_version(struct call *call)
 {
     struct json out;
 
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_text(&out, "holdfast", PACKAGE_VERSION);
     json_u64(&out, "api", 1);
     json_text(&out, "etcdserver", ETCD_VERSION);
     json_text(&out, "etcdcluster", "3.4.0");
     info_member_text(&out, "lmdb", call->front->api->config.lmdb_version);
     json_text(&out, "libevent", event_get_version());
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 void info_routes(struct call *call)
@@ -178,8 +174,7 @@ void info_routes(struct call *call)
     const struct api *api = call->front->api;
     struct json out;
 
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_text(&out, "holdfast", PACKAGE_VERSION);
     json_text(&out, "documentation", "man 7 holdfast-api");
     json_open(&out, "routes", '[');
@@ -187,6 +182,5 @@ void info_routes(struct call *call)
         if (api->routes[i].callers != FOR_NODES)
             json_text(&out, NULL, api->routes[i].shown);
     json_close(&out, ']');
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }

@@ -2,7 +2,7 @@
  *
  * The call lives as long as the response.  Each operation returns the changes after the previous
  * one.  The next is submitted once the client has read them, so a slow client affects no others. */
-#include "call.h"
+#include "../handlers.h"
 
 #include "watch_text.h"
 
@@ -211,8 +211,7 @@ static void reply_polled(struct call *call)
     const struct api_config *config = &call->front->api->config;
     struct watching *watching = call->room;
     struct json out;
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_u64(&out, "revision", watching->watch.revision - 1);
     json_open(&out, "changes", '[');
     watch_text_add(&out, &watching->text, &watching->polled);
@@ -294,10 +293,8 @@ static void look_at_keys(struct call *call)
 static void look_from_now(struct call *call)
 {
     struct watching *watching = call->room;
-    if (call->op.err != OK) {
-        call_fail_op(call);
+    if (call_op_failed(call))
         return;
-    }
     watching->watch.revision = call->node.revision + 1;
     look(call);
 }

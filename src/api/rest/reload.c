@@ -1,5 +1,5 @@
 /* reload.c - POST /admin/reload: the node reads its options, certificates and keys again. */
-#include "call.h"
+#include "../handlers.h"
 
 #include <holdfast/panic.h>
 
@@ -33,14 +33,12 @@ static void reply(struct call *call)
         call_fail(call, &problem);
         return;
     }
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     write_names(&out, "changed", reload->reloaded.changed);
     write_names(&out, "needs_restart", reload->reloaded.needs_restart);
     write_names(&out, "files", reload->reloaded.files);
     info_member_text(&out, "refused", reload->reloaded.refused);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 static void run(struct call *call)

@@ -1,7 +1,7 @@
 /* alarms.c - see alarms.h. */
 #include "alarms.h"
 
-#include "encryption.h"
+#include "../encryption.h"
 
 #include <holdfast/gate.h>
 #include <holdfast/limits.h>

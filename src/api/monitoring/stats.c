@@ -1,4 +1,5 @@
 /* stats.c - /stats: what this node has counted since it started.  Times are in microseconds. */
+#include "../handlers.h"
 #include "metrics.h"
 
 #include <stdio.h>
@@ -162,8 +163,7 @@ static void reply(struct call *call)
     const struct gathered *gathered = call->room;
     struct json out;
 
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_u64(&out, "uptime_ms", api->config.now_ms(api->config.arg) - api->started_ms);
     write_requests(&out, api, gathered);
     write_latency(&out, gathered);
@@ -171,8 +171,7 @@ static void reply(struct call *call)
     write_node(&out, gathered);
     write_connections(&out, api, gathered);
     write_network(&out, gathered);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 void stats_get(struct call *call)

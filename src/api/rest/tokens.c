@@ -2,7 +2,7 @@
  *
  * The node that is asked for a token makes its secret, and shows it once: only the id and a digest
  * enter the log. */
-#include "call.h"
+#include "../handlers.h"
 #include "json_in.h"
 #include "role_json.h"
 
@@ -17,12 +17,9 @@ static void listed(struct call *call)
     const struct auth_list *list = call->op.auth;
     struct auth_token token;
     struct json out;
-    if (call->op.err != OK) {
-        call_fail_op(call);
+    if (call_op_failed(call))
         return;
-    }
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_open(&out, "tokens", '[');
     for (uint32_t i = 0; i < list->n_tokens; i++) {
         if (!token_decode(blob_slice(list->tokens[i]), &token))
@@ -32,8 +29,7 @@ static void listed(struct call *call)
         json_close(&out, '}');
     }
     json_close(&out, ']');
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 void tokens_list(struct call *call)
@@ -75,8 +71,7 @@ static void created(struct call *call)
         fail_creation(call);
         return;
     }
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     token_write_members(&out, &token);
     if (!token.certificate)
         json_text(&out, "token", secret);
@@ -130,8 +125,7 @@ static void reply_whoami(struct call *call, const char *kind, const struct auth_
 {
     struct auth_role role;
     struct json out;
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_bool(&out, "auth", call->op.who.kind != WHO_ANYONE);
     if (token != NULL)
         json_string(&out, "identity", token->name);
@@ -155,8 +149,7 @@ static void reply_whoami(struct call *call, const char *kind, const struct auth_
         role_write_permissions(&out, auth_root_role());
     json_close(&out, ']');
     token_write_expiry(&out, token != NULL ? token->expires_ms : 0);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 static void found_own(struct call *call)

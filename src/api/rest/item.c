@@ -1,5 +1,5 @@
 /* item.c - a key with its value and its revisions, as an answer. */
-#include "call.h"
+#include "../handlers.h"
 
 #include <stdio.h>
 
@@ -48,13 +48,11 @@ static void reply_item(struct call *call, struct kv_item *item, const uint64_t *
         call_reply(call, 200, "application/octet-stream", item->value);
         return;
     }
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     write_members(&out, item, true);
     if (ttl_ms != NULL)
         json_u64(&out, "ttl_ms", *ttl_ms);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 /* ---- an expiring key: the leader knows the remaining time */

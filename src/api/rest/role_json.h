@@ -2,7 +2,7 @@
 #ifndef API_ROLE_JSON_H
 #define API_ROLE_JSON_H
 
-#include "problem.h"
+#include "../problem.h"
 
 #include <holdfast/auth.h>
 #include <holdfast/json.h>

@@ -2,7 +2,7 @@
 #ifndef API_BATCH_IN_H
 #define API_BATCH_IN_H
 
-#include "problem.h"
+#include "../problem.h"
 
 #include <holdfast/wire.h>
 

@@ -1,6 +1,6 @@
 /* batch.c - POST /batch: operations in order, in one log entry, all or nothing. */
 #include "batch_in.h"
-#include "call.h"
+#include "../handlers.h"
 
 #include "json_in.h"
 
@@ -76,25 +76,21 @@ static void batch_done(struct call *call)
     struct command command;
     struct json out;
 
-    if (call->op.err != OK) {
-        call_fail_op(call);
+    if (call_op_failed(call))
         return;
-    }
     /* Decode the operations from the command, since the JSON tree has been freed. */
     if (command_decode(blob_slice(call->op.command), call->front->ops, &command) != OK ||
         command.n != result->n) {
         batch_fail_damaged(call);
         return;
     }
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_u64(&out, "revision", result->revision);
     json_open(&out, "results", '[');
     for (uint32_t i = 0; i < result->n; i++)
         batch_write_result(&out, &command.ops[i], &result->results[i], result->revision);
     json_close(&out, ']');
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 void batch_post(struct call *call)

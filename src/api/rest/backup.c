@@ -4,7 +4,7 @@
  * or as ?consistency= says. Then the node copies its state to a file, and the file is sent in
  * parts, as fast as the client takes it.  The call lives as long as the stream; each part is an
  * operation. */
-#include "call.h"
+#include "../handlers.h"
 
 #include <holdfast/log.h>
 

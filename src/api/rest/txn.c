@@ -1,5 +1,5 @@
 /* txn.c - POST /txn: comparisons, and operations that depend on them, in one log entry. */
-#include "call.h"
+#include "../handlers.h"
 #include "json_in.h"
 #include "txn_in.h"
 
@@ -13,10 +13,8 @@ static void txn_done(struct call *call)
     struct command command;
     struct json out;
 
-    if (call->op.err != OK) {
-        call_fail_op(call);
+    if (call_op_failed(call))
         return;
-    }
     /* Decode the operations from the command, since the JSON tree has been freed. */
     enum err err = command_decode(blob_slice(call->op.command), call->front->ops, &command);
     uint32_t first = err != OK ? 0 : result->otherwise ? command.n_if + command.n_then : command.n_if;
@@ -25,16 +23,14 @@ static void txn_done(struct call *call)
         batch_fail_damaged(call);
         return;
     }
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_bool(&out, "succeeded", !result->otherwise);
     json_u64(&out, "revision", result->revision);
     json_open(&out, "results", '[');
     for (uint32_t i = 0; i < n; i++)
         batch_write_result(&out, &command.ops[first + i], &result->results[i], result->revision);
     json_close(&out, ']');
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 void txn_post(struct call *call)

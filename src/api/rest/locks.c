@@ -9,7 +9,7 @@
  * An idempotency key goes with the grant of the lease.  So all copies of a request share the lease
  * and the place in the queue.  They may run at the same time: each checks whether another has taken
  * the lock, and none ends the lease while the lock is bound to it. */
-#include "call.h"
+#include "../handlers.h"
 #include "json_in.h"
 
 #include <holdfast/gate.h>
@@ -114,14 +114,12 @@ static void reply_taken(struct call *call)
         return;
     }
     restart_timing(call);
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_bytes(&out, "lock", name_of(locking));
     json_u64(&out, "token", locking->place);
     json_id(&out, "lease", locking->lease);
     json_u64(&out, "ttl_ms", locking->ttl_ms);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 static void refuse(struct call *call)
@@ -275,10 +273,8 @@ static void woken(struct call *call)
     }
     if (call->op.err == ERR_COMPACTED)
         locking->watch.revision = 0;
-    else if (call->op.err != OK) {
-        call_fail_op(call);
+    else if (call_op_failed(call))
         return;
-    }
     call->parameters.timeout_ms = (uint32_t)locking->ttl_ms;
     call_write(call, command_encode_keep_lease(locking->lease, false), renewed);
 }
@@ -322,10 +318,8 @@ static void looked(struct call *call)
     struct locking *locking = call->room;
     struct kv_page *page = &locking->page;
     struct kv_item item;
-    if (call->op.err != OK) {
-        call_fail_op(call);
+    if (call_op_failed(call))
         return;
-    }
     if (locking->watch.revision == 0)
         locking->watch.revision = call->op.seen_revision + 1;
     for (size_t at = 0; kv_page_next(page, &at, &item);) {
@@ -467,13 +461,10 @@ static void listed(struct call *call)
     struct kv_item first;
     struct json out;
     size_t at = 0;
-    if (call->op.err != OK) {
-        call_fail_op(call);
+    if (call_op_failed(call))
         return;
-    }
     bool held = kv_page_next(&locking->page, &at, &first) && slice_equal(first.key, locking->held);
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_bytes(&out, "lock", name_of(locking));
     json_bool(&out, "held", held);
     if (held) {
@@ -481,8 +472,7 @@ static void listed(struct call *call)
         json_u64(&out, "token", first.create_revision);
     }
     write_waiters(&out, &locking->page, held ? at : 0);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 void lock_get(struct call *call)
@@ -500,16 +490,12 @@ static void released(struct call *call)
 {
     struct locking *locking = call->room;
     struct json out;
-    if (call->op.err != OK) {
-        call_fail_op(call);
+    if (call_op_failed(call))
         return;
-    }
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_bytes(&out, "lock", name_of(locking));
     json_u64(&out, "revision", call->op.result->revision);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 static void found(struct call *call)

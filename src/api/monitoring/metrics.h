@@ -4,7 +4,7 @@
 #ifndef API_METRICS_H
 #define API_METRICS_H
 
-#include "call.h"
+#include "../call.h"
 
 /* Everything that one request for statistics gathers, from the node and from all threads. */
 struct gathered {

@@ -3,7 +3,7 @@
  * of any member.
  *
  * Each handler first resolves the target in the local member list. */
-#include "call.h"
+#include "../handlers.h"
 
 #include "json_in.h"
 
@@ -149,14 +149,12 @@ static void changed(struct call *call)
     const struct node_cluster *cluster = call->op.cluster;
     const struct configuration *now = call->op.configuration;
     struct json out;
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_id(&out, "cluster_id", call->front->api->identity.cluster);
     json_id(&out, "id", subject_of(change_of(call), now));
     write_configuration(&out, "members", now);
     write_configuration(&out, "first_members", cluster->knows_first ? &cluster->first : now);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 enum { BODY_ID, BODY_NAME, BODY_RAFT_ADDR, BODY_HTTP_ADDR, BODY_LEARNER, BODY_REPLACE, BODY_FORCE,
@@ -383,11 +381,9 @@ static void handed_over(struct call *call)
         fail_change(call);
         return;
     }
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     info_member_id(&out, "leader", call->node.leader);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 static void hand_over(struct call *call)

@@ -1,6 +1,6 @@
 /* cluster.c - what is known of the cluster: /cluster/info, /cluster/members, and for nodes that
  * look for others /raft/whois. */
-#include "call.h"
+#include "../handlers.h"
 
 /* Submits the op with room for the members. */
 static void ask(struct call *call, enum op_type type, void (*finish)(struct call *))
@@ -91,8 +91,7 @@ static void info_done(struct call *call)
     const struct node_status *status = &call->node;
     struct json out;
 
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_id(&out, "cluster_id", call->front->api->identity.cluster);
     info_write_leader(&out, call->front->api, status, cluster);
     json_u64(&out, "term", status->term);
@@ -104,8 +103,7 @@ static void info_done(struct call *call)
     for (uint32_t i = 0; i < cluster->n; i++)
         write_info_member(&out, &cluster->at[i], status, info);
     json_close(&out, ']');
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 void cluster_info(struct call *call)
@@ -143,8 +141,7 @@ static void members_done(struct call *call)
 
     for (uint32_t i = 0; i < cluster->n; i++)
         changing = changing || cluster->at[i].leaving || cluster->at[i].replaces != 0;
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_id(&out, "cluster_id", call->front->api->identity.cluster);
     json_bool(&out, "from_leader", info != NULL);
     json_bool(&out, "change_under_way", changing);
@@ -152,8 +149,7 @@ static void members_done(struct call *call)
     for (uint32_t i = 0; i < cluster->n; i++)
         write_member(&out, &cluster->at[i], call->node.leader, info);
     json_close(&out, ']');
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 void cluster_members(struct call *call)
@@ -170,8 +166,7 @@ static void whois_done(struct call *call)
     const struct node_cluster *cluster = call->op.cluster;
     struct json out;
 
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_id(&out, "cluster_id", identity->cluster);
     json_text(&out, "raft_addr", identity->raft_addr);
     json_open(&out, "first_members", '[');
@@ -183,8 +178,7 @@ static void whois_done(struct call *call)
         if (cluster->at[i].name[0] == '\0' && cluster->at[i].id != identity->id)
             json_text(&out, NULL, cluster->at[i].raft_addr);
     json_close(&out, ']');
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 void cluster_whois(struct call *call)

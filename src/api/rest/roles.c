@@ -1,6 +1,6 @@
 /* roles.c - /auth/roles: named sets of permissions.  The state keeps each as the command that made
  * it. */
-#include "call.h"
+#include "../handlers.h"
 #include "json_in.h"
 #include "role_json.h"
 
@@ -38,19 +38,15 @@ static void listed(struct call *call)
     const struct auth_list *list = call->op.auth;
     struct auth_role role;
     struct json out;
-    if (call->op.err != OK) {
-        call_fail_op(call);
+    if (call_op_failed(call))
         return;
-    }
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_open(&out, "roles", '[');
     for (uint32_t i = 0; i < list->n_roles; i++)
         if (role_decode(blob_slice(list->roles[i]), &role) && !auth_name_is_root(role.name))
             write_role(&out, &role);
     json_close(&out, ']');
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 void roles_list(struct call *call)
@@ -64,10 +60,8 @@ static void found(struct call *call)
     struct auth_role role;
     struct slice name;
     struct json out;
-    if (call->op.err != OK) {
-        call_fail_op(call);
+    if (call_op_failed(call))
         return;
-    }
     if (!path_name(call, &name))
         return;
     for (uint32_t i = 0; i < list->n_roles; i++) {
@@ -92,10 +86,8 @@ static void set(struct call *call)
 {
     struct auth_role role;
     struct json out;
-    if (call->op.err != OK) {
-        call_fail_op(call);
+    if (call_op_failed(call))
         return;
-    }
     bool created = call->op.result->n > 0 && call->op.result->results[0].created;
     json_init(&out);
     if (role_decode(command_unwrap(blob_slice(call->op.command)), &role))
@@ -127,15 +119,11 @@ void auth_deleted(struct call *call)
                       "the user root is required until you run etcdctl auth disable");
         return;
     }
-    if (call->op.err != OK) {
-        call_fail_op(call);
+    if (call_op_failed(call))
         return;
-    }
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_bool(&out, "deleted", true);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 void roles_delete(struct call *call)

@@ -1,5 +1,5 @@
 /* health.c - health probes: loop liveness, node readiness and cluster availability. */
-#include "call.h"
+#include "../handlers.h"
 
 #include <stdio.h>
 
@@ -41,8 +41,7 @@ static void health_done(struct call *call)
         why = err_text(call->op.err);
     if (why == NULL)
         why = own_trouble(status);
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_bool(&out, "healthy", why == NULL);
     json_text(&out, "health", why == NULL ? "true" : "false"); /* for etcd's clients */
     json_text(&out, "state", info_state_name(status->role));
@@ -53,8 +52,7 @@ static void health_done(struct call *call)
         json_text(&out, "why", why);
     }
     info_write_alarms(&out, call->front->api, status);
-    json_close(&out, '}');
-    call_reply_json(call, why == NULL ? 200 : 503, &out);
+    call_reply_object(call, why == NULL ? 200 : 503, &out);
 }
 
 void health_get(struct call *call)
@@ -115,12 +113,10 @@ static void leader_done(struct call *call)
     bool leads = call->node.role == RAFT_LEADER;
     struct json out;
 
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_bool(&out, "is_leader", leads);
     info_member_id(&out, "leader", call->node.leader);
-    json_close(&out, '}');
-    call_reply_json(call, leads ? 200 : 503, &out);
+    call_reply_object(call, leads ? 200 : 503, &out);
 }
 
 void health_leader(struct call *call)

@@ -1,6 +1,6 @@
 /* leases.c - /leases.  Only the leader knows a lease's remaining time; a keepalive that does not
  * renew queries it. */
-#include "call.h"
+#include "../handlers.h"
 #include "json_in.h"
 
 #include <holdfast/gate.h>
@@ -66,14 +66,12 @@ static void shown(struct call *call)
             call_fail_err(call, ERR_NO_LEASE, err_text(ERR_NO_LEASE));
         return;
     }
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     write_lease(&out, &page->at[0].info, page->at[0].n_keys);
     json_u64(&out, "left_ms", *left_ms);
     if (!write_keys(&out, &page->keys, true))
         write_keys(&out, &page->keys, false);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 /* The leader has returned the remaining time; now read the lease's keys. */
@@ -116,13 +114,11 @@ static void ended(struct call *call)
         call_fail_op(call);
         return;
     }
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_id(&out, "lease", command.lease.id);
     json_u64(&out, "deleted", call->op.result->n);
     json_u64(&out, "revision", call->op.result->revision);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 void lease_delete(struct call *call)
@@ -144,12 +140,10 @@ static void promised(struct call *call)
         return;
     }
     bool made = command.type == COMMAND_SET_LEASE;
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_id(&out, "lease", made ? call->op.result->results[0].revision : command.lease.id);
     json_u64(&out, "ttl_ms", made ? command.lease.ttl_ms : call->op.result->results[0].version);
-    json_close(&out, '}');
-    call_reply_json(call, made ? 201 : 200, &out);
+    call_reply_object(call, made ? 201 : 200, &out);
 }
 
 void lease_post(struct call *call)
@@ -188,12 +182,9 @@ static void listed(struct call *call)
 {
     const struct lease_page *page = call->op.leases;
     struct json out;
-    if (call->op.err != OK) {
-        call_fail_op(call);
+    if (call_op_failed(call))
         return;
-    }
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_open(&out, "leases", '[');
     for (uint32_t i = 0; i < page->n; i++) {
         json_open(&out, NULL, '{');
@@ -204,8 +195,7 @@ static void listed(struct call *call)
     json_bool(&out, "more", page->more);
     if (page->more)
         json_id(&out, "cursor", page->after);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 void lease_list(struct call *call)

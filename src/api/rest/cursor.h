@@ -2,7 +2,7 @@
 #ifndef API_CURSOR_H
 #define API_CURSOR_H
 
-#include "problem.h"
+#include "../problem.h"
 
 #include <holdfast/node.h>
 

@@ -1,6 +1,6 @@
 /* kv.c - one key: GET, HEAD, PUT, DELETE; and DELETE by prefix. */
-#include "call.h"
-#include "encryption.h"
+#include "../handlers.h"
+#include "../encryption.h"
 #include "json_in.h"
 
 #include <holdfast/gate.h>
@@ -119,13 +119,10 @@ static void put_done(struct call *call)
 {
     struct json out;
 
-    if (call->op.err != OK) {
-        call_fail_op(call);
+    if (call_op_failed(call))
         return;
-    }
     const struct kv_result *result = &call->op.result->results[0];
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     json_bytes(&out, "key", call->key);
     json_u64(&out, "revision", result->revision);
     json_u64(&out, "version", result->version);
@@ -249,23 +246,19 @@ static void delete_done(struct call *call)
 {
     struct json out;
 
-    if (call->op.err != OK) {
-        call_fail_op(call);
+    if (call_op_failed(call))
         return;
-    }
     const struct kv_result *result = &call->op.result->results[0];
     if (result->type == KV_DELETE && !result->found) {
         fail_not_found(call);
         return;
     }
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     if (result->type == KV_DELETE)
         json_bytes(&out, "key", call->key);
     json_u64(&out, "deleted", result->deleted);
     json_u64(&out, "revision", call->op.result->revision);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 void kv_delete(struct call *call)

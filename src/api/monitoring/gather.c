@@ -1,6 +1,6 @@
 /* gather.c - collects what /stats and /metrics report: from the node, then from thread to thread,
  * since each reads its own counters. */
-#include "encryption.h"
+#include "../encryption.h"
 #include "metrics.h"
 
 #include <holdfast/panic.h>

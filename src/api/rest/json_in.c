@@ -3,7 +3,7 @@
 #include "json_in.h"
 
 #include <holdfast/base64.h>
-#include "json_check.h"
+#include "../json_check.h"
 #include "quick.h"
 
 #include <holdfast/panic.h>

@@ -2,8 +2,9 @@
  *
  * Every series exists from the first scrape, at 0 if nothing has happened, so that rates and alerts
  * see the first event.  Leader-only values are 0 on other nodes. */
+#include "../handlers.h"
 #include "alarms.h"
-#include "encryption.h"
+#include "../encryption.h"
 #include "metrics.h"
 
 #include <holdfast/panic.h>

@@ -2,7 +2,7 @@
 #include "role_json.h"
 
 #include "json_in.h"
-#include "parameters.h"
+#include "../parameters.h"
 
 #include <holdfast/limits.h>
 #include <holdfast/text.h>

@@ -3,7 +3,7 @@
 #include "batch_in.h"
 
 #include "json_in.h"
-#include "parameters.h"
+#include "../parameters.h"
 #include "quick.h"
 
 #include <holdfast/limits.h>

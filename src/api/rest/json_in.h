@@ -2,7 +2,7 @@
 #ifndef API_JSON_IN_H
 #define API_JSON_IN_H
 
-#include "problem.h"
+#include "../problem.h"
 
 #include <stdint.h>
 

@@ -1,5 +1,5 @@
 /* list.c - GET /kv: keys in order, a page at a time, or their number. */
-#include "call.h"
+#include "../handlers.h"
 
 #include "cursor.h"
 
@@ -34,8 +34,7 @@ static void list_done(struct call *call)
         kv_fail_read(call);
         return;
     }
-    json_init(&out);
-    json_open(&out, NULL, '{');
+    json_init_object(&out);
     write_items(&out, &list->page);
     json_u64(&out, "count", counts ? list->count.keys : result->count);
     json_bool(&out, "more", more);
@@ -45,8 +44,7 @@ static void list_done(struct call *call)
         json_string(&out, "cursor", slice_of(cursor, cursor_encode(list->digest, call->op.seen_revision, last, cursor)));
     }
     json_u64(&out, "revision", counts ? call->node.revision : call->op.seen_revision);
-    json_close(&out, '}');
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 static void get_page(struct call *call)

@@ -1,0 +1,82 @@
+/* handlers.h - the handlers that routes.c names.  Each ends its call, at once or later. */
+#ifndef HOLDFAST_API_HANDLERS_H
+#define HOLDFAST_API_HANDLERS_H
+
+#include "call.h"
+
+void kv_get(struct call *call);
+void kv_put(struct call *call);
+void kv_delete(struct call *call);
+void kv_collection_delete(struct call *call); /* DELETE /kv: ?key= or ?prefix= */
+void list_get(struct call *call);             /* GET /kv: one key by ?key=, or a list */
+void batch_post(struct call *call);
+void txn_post(struct call *call);
+void lease_list(struct call *call);
+void lease_get(struct call *call);
+void lease_grant(struct call *call);
+void lease_post(struct call *call); /* /leases/{lease}/keepalive */
+void lease_delete(struct call *call);
+void lock_take(struct call *call);
+void lock_get(struct call *call);
+void lock_release(struct call *call);
+void members_add(struct call *call);
+void members_delete(struct call *call);
+void members_post(struct call *call);
+void members_leader(struct call *call);
+void cluster_info(struct call *call);
+void cluster_members(struct call *call);
+void cluster_whois(struct call *call);
+void info_status(struct call *call);
+void info_version(struct call *call);
+void info_routes(struct call *call);
+void stats_get(struct call *call);
+void metrics_get(struct call *call);
+void console_get(struct call *call);
+void openapi_get(struct call *call);
+void reload_post(struct call *call);
+void health_get(struct call *call);
+void health_livez(struct call *call);
+void health_readyz(struct call *call);
+void health_leader(struct call *call);
+void backup_get(struct call *call);
+void watch_get(struct call *call);
+void roles_list(struct call *call);
+void roles_get(struct call *call);
+void roles_put(struct call *call);
+void roles_delete(struct call *call);
+void tokens_list(struct call *call);
+void tokens_post(struct call *call);
+void tokens_delete(struct call *call);
+void tokens_whoami(struct call *call);
+
+/* ---- what they share */
+
+const char *info_state_name(enum raft_role role); /* leader, follower or candidate */
+/* null if it is 0, or NULL or empty */
+void info_member_id(struct json *out, const char *name, raft_id id);
+void info_member_text(struct json *out, const char *name, const char *text);
+void info_write_leader(struct json *out, const struct api *api, const struct node_status *status,
+                       const struct node_cluster *cluster);
+void info_write_alarms(struct json *out, const struct api *api, const struct node_status *status);
+/* An item as an object. */
+void kv_write_item(struct json *out, const struct kv_item *item, bool with_value);
+/* Answers a GET with call->op.item, and its remaining time to live if it has one. */
+void kv_reply_item(struct call *call);
+/* The request's header Accept names this media type. */
+bool kv_accepts(const struct http_request *request, const char *type);
+/* A GET or a list did not succeed. */
+void kv_fail_read(struct call *call);
+/* Submits these operations as one command of at most COMMAND_SIZE_MAX bytes. */
+void kv_submit_write(struct call *call, const struct kv_op *ops, uint32_t n,
+                     void (*finish)(struct call *));
+bool kv_body_is_plain(const struct call *call, struct problem *problem); /* not compressed */
+/* The result of one operation of a batch or a transaction; `revision` is the store's. */
+void batch_write_result(struct json *out, const struct kv_op *op, const struct kv_result *result, uint64_t revision);
+/* The command was applied, but its result cannot be decoded. */
+void batch_fail_damaged(struct call *call);
+/* Answers a DELETE of a role or token. */
+void auth_deleted(struct call *call);
+void backup_cut(struct front *front); /* ends the responses in flight */
+void watch_cut(struct front *front);  /* the same, with a last line for each client */
+
+#endif
