@@ -34,7 +34,8 @@ struct who {
 };
 
 /* Compares in constant time. */
-bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE], const unsigned char b[AUTH_DIGEST_SIZE]);
+bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE],
+                      const unsigned char b[AUTH_DIGEST_SIZE]);
 
 /* ---- permissions, roles, tokens */
 
@@ -146,7 +147,8 @@ struct auth_rights {
 
 bool auth_may_key(const struct auth_rights *rights, enum auth_access access, struct slice key);
 /* All keys with this prefix. */
-bool auth_may_prefix(const struct auth_rights *rights, enum auth_access access, struct slice prefix);
+bool auth_may_prefix(const struct auth_rights *rights, enum auth_access access,
+                     struct slice prefix);
 /* All keys from `lower` on, up to `upper`, excluded; size 0: no bound.  Several permissions may
  * cover it together. */
 bool auth_may_range(const struct auth_rights *rights, enum auth_access access, struct slice lower,

@@ -199,7 +199,8 @@ struct holdfast_call {
 };
 #define HOLDFAST_CALL_INIT                                                                         \
     {                                                                                              \
-        sizeof(struct holdfast_call), 0, HOLDFAST_LINEARIZABLE, 0, 0, false, 0, NULL, 0, NULL, NULL \
+        sizeof(struct holdfast_call), 0, HOLDFAST_LINEARIZABLE, 0, 0, false, 0, NULL, 0, NULL,     \
+            NULL                                                                                   \
     }
 
 /* ---- results */

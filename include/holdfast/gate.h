@@ -37,8 +37,8 @@ bool gate_is_closed(const struct gate *gate); /* `auth` was set */
 /* Extracts a request's credential. `authorization` is that header or NULL, `certificate` the common
  * name in a verified client certificate or NULL.  False with a sentence in `why`: the header is
  * malformed, or no such token can exist. */
-bool gate_identify(struct gate *gate, const char *authorization, const char *certificate, uint64_t now_ms,
-                   struct who *out, char *why);
+bool gate_identify(struct gate *gate, const char *authorization, const char *certificate,
+                   uint64_t now_ms, struct who *out, char *why);
 
 /* Whether this root token is still in the file.  Used to recheck long-running requests. */
 bool gate_is_root(struct gate *gate, const struct who *who, uint64_t now_ms);

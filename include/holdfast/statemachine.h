@@ -41,7 +41,8 @@ MUST_CHECK enum err statemachine_apply(struct statemachine *sm, const struct rec
  * again with the same entry until *done.  Until then, reads and flushes see the state before the
  * entry. */
 MUST_CHECK enum err statemachine_apply_part(struct statemachine *sm, const struct record *entry,
-                                            uint64_t *work, struct command_result *result, bool *done);
+                                            uint64_t *work, struct command_result *result,
+                                            bool *done);
 
 /* What the last applied entry has changed (changes.h); no parts if that is nothing.  Borrowed until
  * the next apply; parts may be kept by reference. */
@@ -102,7 +103,8 @@ MUST_CHECK enum err statemachine_read_begin(struct statemachine *sm);
 void statemachine_read_end(struct statemachine *sm);
 
 /* OK, ERR_KEY_NOT_FOUND, or ERR_CORRUPT / ERR_IO. */
-MUST_CHECK enum err statemachine_get(struct statemachine *sm, struct slice key, struct kv_item *out);
+MUST_CHECK enum err statemachine_get(struct statemachine *sm, struct slice key,
+                                     struct kv_item *out);
 
 struct list_query {
     struct slice start;    /* first key, included; size 0: from the beginning */
@@ -154,7 +156,8 @@ void kv_count_begin(struct kv_count *count, const struct list_query *query);
 bool kv_count_same(const struct kv_count *a, const struct kv_count *b); /* the same range */
 /* Counts about `work` more keys, between read_begin and read_end.  A `complete` count is exact for
  * the current state if it took one call, or was followed from the start. */
-MUST_CHECK enum err statemachine_count(struct statemachine *sm, struct kv_count *count, uint64_t work);
+MUST_CHECK enum err statemachine_count(struct statemachine *sm, struct kv_count *count,
+                                       uint64_t work);
 /* Restarts this count and adjusts it for each entry applied from now on.  Replaces the previously
  * followed count.  NULL: follow none.  Borrowed. */
 void statemachine_follow(struct statemachine *sm, struct kv_count *count);
@@ -171,11 +174,12 @@ uint64_t statemachine_first_change(const struct statemachine *sm);
 uint64_t statemachine_compacted(const struct statemachine *sm);
 /* Receives one part of a revision's changes.  If `shared` is not NULL, the part is in memory and
  * may be kept by reference; otherwise it is valid only during the call.  Return false to stop. */
-typedef bool change_fn(void *arg, const struct changes_head *head, struct slice part, struct blob *shared);
+typedef bool change_fn(void *arg, const struct changes_head *head, struct slice part,
+                       struct blob *shared);
 /* Calls `fn` for the parts from this position on, in order.  ERR_COMPACTED: some are no longer
  * retained.  ERR_CORRUPT, ERR_IO. */
-MUST_CHECK enum err statemachine_read_changes(struct statemachine *sm, struct change_position from, change_fn *fn,
-                                              void *arg);
+MUST_CHECK enum err statemachine_read_changes(struct statemachine *sm, struct change_position from,
+                                              change_fn *fn, void *arg);
 
 /* Inside `fn` or a read: the old value of a change with `old_elsewhere`.  The search is taken off
  * *work, which counts changes.  False: the value is not kept any more. */
@@ -190,12 +194,12 @@ bool statemachine_replaced_value(struct statemachine *sm, const struct kv_change
 struct past;
 /* For reads of the keys from `lower` up to `upper`, excluded (size 0: no bound); a list that is
  * `backward` gets its pages from the end.  NULL: all slots are taken; try again later. */
-struct past *statemachine_past_take(struct statemachine *sm, uint64_t revision, struct slice lower, struct slice upper,
-                                    bool backward);
+struct past *statemachine_past_take(struct statemachine *sm, uint64_t revision, struct slice lower,
+                                    struct slice upper, bool backward);
 /* Processes about `work` changes.  ERR_COMPACTED: they are no longer retained; *oldest is the
  * oldest readable revision. */
-MUST_CHECK enum err statemachine_past_gather(struct statemachine *sm, struct past *past, uint64_t work, bool *ready,
-                                             uint64_t *oldest);
+MUST_CHECK enum err statemachine_past_gather(struct statemachine *sm, struct past *past,
+                                             uint64_t work, bool *ready, uint64_t *oldest);
 void statemachine_past_show(struct statemachine *sm, struct past *past); /* until read_end */
 void statemachine_past_release(struct past *past);                       /* NULL is fine */
 
@@ -219,7 +223,8 @@ struct auth_identity {
     const struct auth_token *token;
     struct auth_rights rights;
 };
-bool statemachine_identify(const struct statemachine *sm, const struct who *who, struct auth_identity *out);
+bool statemachine_identify(const struct statemachine *sm, const struct who *who,
+                           struct auth_identity *out);
 
 bool statemachine_has_identities(const struct statemachine *sm); /* there are any */
 bool statemachine_auth_enabled(const struct statemachine *sm);   /* by EDIT_ENABLE */

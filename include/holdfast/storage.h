@@ -171,8 +171,8 @@ struct state_store_ops {
     /* Places the cursor on the first key >= `key` (forward) or the last key <= `key` (backward);
      * `key` of size 0: the first, or the last, of all.  ERR_NOT_FOUND: no such key. `value` NULL:
      * only the key is read, and no checksum is verified; the same for `step`. */
-    enum err (*seek)(struct state_cursor *, struct slice key, bool backward, struct slice *found_key,
-                     struct slice *value);
+    enum err (*seek)(struct state_cursor *, struct slice key, bool backward,
+                     struct slice *found_key, struct slice *value);
     enum err (*step)(struct state_cursor *, bool backward, struct slice *found_key,
                      struct slice *value);
 

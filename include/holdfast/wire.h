@@ -119,7 +119,14 @@ enum kv_aspect {
     ASPECT_VERSION,
     ASPECT_LEASE,      /* only in a guard */
 };
-enum kv_relation { RELATION_EQ = 1, RELATION_NE, RELATION_LT, RELATION_LTE, RELATION_GT, RELATION_GTE };
+enum kv_relation {
+    RELATION_EQ = 1,
+    RELATION_NE,
+    RELATION_LT,
+    RELATION_LTE,
+    RELATION_GT,
+    RELATION_GTE
+};
 
 struct kv_op {
     enum kv_op_type type;
@@ -167,7 +174,8 @@ size_t command_encode_batch(const struct kv_op *ops, uint32_t n, unsigned char *
 /* The same for a transaction: n_if comparisons, n_then operations applied if all of them hold, and
  * n_else applied otherwise.  The total is 0..BATCH_OPS_MAX. */
 size_t command_txn_size(const struct kv_op *ops, uint32_t n);
-size_t command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then, uint32_t n_else, unsigned char *out);
+size_t command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then, uint32_t n_else,
+                          unsigned char *out);
 /* Whether these operations need a COMMAND_TXN instead of a COMMAND_BATCH. */
 bool command_needs_txn(const struct kv_op *ops, uint32_t n);
 /* 0..BATCH_OPS_MAX operations.  The node refuses a result that is above COMMAND_SIZE_MAX. */

@@ -22,7 +22,8 @@ static uint32_t areas_of(enum route_needs needs)
 
 /* ---- refusals */
 
-static bool must_wait(struct call *call, uint64_t wait_ms, const char *what, struct problem *problem)
+static bool must_wait(struct call *call, uint64_t wait_ms, const char *what,
+                      struct problem *problem)
 {
     call->is_over_limit = true;
     call->retry_after_s = (wait_ms + 999) / 1000;
@@ -70,7 +71,8 @@ void admission_explain(const struct call *call, struct problem *problem)
         problem_set(problem, op->err,
                     "GET /auth/whoami shows what this identity may do; PUT /auth/roles/{role} "
                     "changes it",
-                    "%s may not do this: it needs %s", problem_quote(slice_text(op->who_name)).text, op->why);
+                    "%s may not do this: it needs %s", problem_quote(slice_text(op->who_name)).text,
+                    op->why);
     else if (is_stranger(call))
         refuse_stranger(problem);
     else

@@ -29,9 +29,10 @@ static bool matters(const struct call *call, int status)
 
 static void write_who(struct json *out, const struct op *op)
 {
-    static const char *const kinds[] = { [WHO_ANYONE] = "anyone", [WHO_NOBODY] = "nobody", [WHO_ROOT] = "root",
-                                         [WHO_TOKEN] = "token", [WHO_CERTIFICATE] = "certificate",
-                                         [WHO_NODE] = "node" };
+    static const char *const kinds[] = {
+        [WHO_ANYONE] = "anyone", [WHO_NOBODY] = "nobody",           [WHO_ROOT] = "root",
+        [WHO_TOKEN] = "token",   [WHO_CERTIFICATE] = "certificate", [WHO_NODE] = "node"
+    };
     const char *name = op->who_name != NULL ? op->who_name : "";
     if (op->who.kind == WHO_ROOT)
         name = AUTH_ROOT;
@@ -50,7 +51,8 @@ static void write_bytes(struct json *out, const char *name, struct slice bytes, 
 {
     size_t size = bytes.size;
     if (refused && size > CUT_SIZE)
-        for (size = CUT_SIZE; size > CUT_SIZE - 4 && (((const unsigned char *)bytes.data)[size] & 0xc0) == 0x80;)
+        for (size = CUT_SIZE;
+             size > CUT_SIZE - 4 && (((const unsigned char *)bytes.data)[size] & 0xc0) == 0x80;)
             size--; /* not within a character */
     json_bytes(out, name, slice_of(bytes.data, size));
     if (size < bytes.size)
@@ -111,7 +113,8 @@ static void write_subject(struct json *out, struct call *call, bool refused)
         write_bytes(out, "prefix", value, refused);
     if (call->about[0] != '\0')
         json_text(out, "name", call->about);
-    if (route != NULL && (route->class == CLASS_BATCH || call->rpc != NULL) && call->op.command != NULL)
+    if (route != NULL && (route->class == CLASS_BATCH || call->rpc != NULL) &&
+        call->op.command != NULL)
         write_operations(out, call, refused);
 }
 
@@ -158,7 +161,8 @@ void audit_answer(struct call *call, int status)
     uint64_t now_ms = config->now_ms(config->arg);
     http_request_peer(call->http, address);
     if (!is_refusal(status) ||
-        (!call->is_over_limit && gate_may_audit(gate, gate_sender(gate, &call->op.who, address), now_ms)))
+        (!call->is_over_limit &&
+         gate_may_audit(gate, gate_sender(gate, &call->op.who, address), now_ms)))
         write_line(call, status, address);
     else
         gate_leave_out(gate);

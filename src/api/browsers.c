@@ -53,7 +53,8 @@ bool browser_origin_is_allowed(const struct browser_rules *rules, const char *or
 /* A link that the user followed: the page that holds the link sees nothing of the answer. */
 static bool is_navigation(const struct browser_headers *headers)
 {
-    return headers->reads && headers->fetch_mode != NULL && strcmp(headers->fetch_mode, "navigate") == 0;
+    return headers->reads && headers->fetch_mode != NULL &&
+           strcmp(headers->fetch_mode, "navigate") == 0;
 }
 
 bool browser_may(const struct browser_rules *rules, const struct browser_headers *headers,

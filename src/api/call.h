@@ -142,7 +142,8 @@ struct http_stream *call_reply_stream(struct call *call, const char *content_typ
                                       const struct http_stream_events *events);
 
 /* The same for a body of unknown length. */
-struct http_feed *call_reply_feed(struct call *call, const char *content_type, const struct http_feed_events *events);
+struct http_feed *call_reply_feed(struct call *call, const char *content_type,
+                                  const struct http_feed_events *events);
 /* For metrics, limits and the audit log; call_reply* do it themselves. */
 void call_note_answer(struct call *call, int status, uint64_t size);
 /* Counts bytes that are sent after the headers. */
@@ -171,7 +172,8 @@ void call_fail_op(struct call *call);
 /* True: the operation has failed, and the call has ended with its error. */
 bool call_op_failed(struct call *call);
 /* With ERR_COMPACTED, also reports the oldest available revision. */
-void call_fail_compacted(struct call *call, const struct problem *problem, uint64_t oldest_revision);
+void call_fail_compacted(struct call *call, const struct problem *problem,
+                         uint64_t oldest_revision);
 /* The error object, for a response that has begun already. */
 void call_write_problem(struct json *out, const struct problem *problem, uint64_t oldest_revision);
 /* At shutdown: fails an open call and releases it. */

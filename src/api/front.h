@@ -34,7 +34,8 @@ struct reply_headers {
     struct http_header at[24];
     size_t n;
     char leader[ADDRESS_MAX + sizeof "https://"];
-    char revision[21], term[21], retry_after[21], etag[24], staleness[32], trace[TRACE_PARENT_SIZE + 1];
+    char revision[21], term[21], retry_after[21], etag[24], staleness[32],
+        trace[TRACE_PARENT_SIZE + 1];
 };
 
 struct front {

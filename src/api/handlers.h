@@ -71,7 +71,8 @@ void kv_submit_write(struct call *call, const struct kv_op *ops, uint32_t n,
                      void (*finish)(struct call *));
 bool kv_body_is_plain(const struct call *call, struct problem *problem); /* not compressed */
 /* The result of one operation of a batch or a transaction; `revision` is the store's. */
-void batch_write_result(struct json *out, const struct kv_op *op, const struct kv_result *result, uint64_t revision);
+void batch_write_result(struct json *out, const struct kv_op *op, const struct kv_result *result,
+                        uint64_t revision);
 /* The command was applied, but its result cannot be decoded. */
 void batch_fail_damaged(struct call *call);
 /* Answers a DELETE of a role or token. */

@@ -97,14 +97,16 @@ static bool read_timeout(const struct reading *r)
 
 static bool read_duration(const struct reading *r)
 {
-    return parameters_parse_duration(r->value, r->to) || wrong(r, "a duration such as 500ms or 30s");
+    return parameters_parse_duration(r->value, r->to) ||
+           wrong(r, "a duration such as 500ms or 30s");
 }
 
 /* Between two answers, or until the only one. */
 static bool read_wait(const struct reading *r)
 {
     uint64_t ms;
-    if (!parameters_parse_duration(r->value, &ms) || ms < WATCH_HEARTBEAT_MIN_MS || ms > WATCH_WAIT_MAX_MS)
+    if (!parameters_parse_duration(r->value, &ms) || ms < WATCH_HEARTBEAT_MIN_MS ||
+        ms > WATCH_WAIT_MAX_MS)
         return wrong(r, "a duration from 100ms to 10m, such as 30s");
     *(uint32_t *)r->to = (uint32_t)ms;
     return true;
@@ -113,7 +115,8 @@ static bool read_wait(const struct reading *r)
 static bool read_ttl(const struct reading *r)
 {
     uint64_t *ms = r->to;
-    return (parameters_parse_duration(r->value, ms) && *ms >= LEASE_TTL_MIN_MS && *ms <= LEASE_TTL_MAX_MS) ||
+    return (parameters_parse_duration(r->value, ms) && *ms >= LEASE_TTL_MIN_MS &&
+            *ms <= LEASE_TTL_MAX_MS) ||
            wrong(r, "a duration from 1s to 336h, such as 30s");
 }
 
@@ -169,7 +172,8 @@ static bool read_limit(const struct reading *r)
 static bool read_order(const struct reading *r)
 {
     r->out->descending = slice_equal(r->value, slice_text("desc"));
-    return r->out->descending || slice_equal(r->value, slice_text("asc")) || wrong(r, "asc or desc");
+    return r->out->descending || slice_equal(r->value, slice_text("asc")) ||
+           wrong(r, "asc or desc");
 }
 
 #define TO(member) offsetof(struct parameters, member)

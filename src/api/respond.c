@@ -104,7 +104,8 @@ static void add_own(const struct call *call, int status, struct reply_headers *h
 {
     if (call->is_read) {
         add(h, "Holdfast-Consistency", consistency_name(call->parameters.consistency));
-        if (call->parameters.consistency == CONSISTENCY_STALE && call->op.err == OK && status == 200) {
+        if (call->parameters.consistency == CONSISTENCY_STALE && call->op.err == OK &&
+            status == 200) {
             if (call->op.staleness_ms == UINT64_MAX)
                 snprintf(h->staleness, sizeof h->staleness, "unknown");
             else
@@ -148,7 +149,8 @@ static void add_own(const struct call *call, int status, struct reply_headers *h
     if (status == 401)
         add(h, "WWW-Authenticate", "Bearer realm=\"holdfast\"");
     if (status == 429 || status == 503)
-        add(h, "Retry-After", digits_of(call->retry_after_s > 0 ? call->retry_after_s : 1, h->retry_after));
+        add(h, "Retry-After",
+            digits_of(call->retry_after_s > 0 ? call->retry_after_s : 1, h->retry_after));
 }
 
 /* Sends an error instead of a response that exceeds the memory limit. */
@@ -213,7 +215,8 @@ struct http_stream *call_reply_stream(struct call *call, const char *content_typ
                             events);
 }
 
-struct http_feed *call_reply_feed(struct call *call, const char *content_type, const struct http_feed_events *events)
+struct http_feed *call_reply_feed(struct call *call, const char *content_type,
+                                  const struct http_feed_events *events)
 {
     struct reply_headers headers;
 
@@ -378,16 +381,22 @@ void call_fail(struct call *call, const struct problem *problem)
 
 void call_fail_compacted(struct call *call, const struct problem *problem, uint64_t oldest_revision)
 {
-    call_fail_with(call, &(struct failure) { .problem = problem, .outcome = OUTCOME_NOT_APPLIED,
-                                             .oldest_revision = problem->err == ERR_COMPACTED ? oldest_revision : 0 });
+    call_fail_with(call,
+                   &(struct failure) { .problem = problem,
+                                       .outcome = OUTCOME_NOT_APPLIED,
+                                       .oldest_revision =
+                                           problem->err == ERR_COMPACTED ? oldest_revision : 0 });
 }
 
 void call_write_problem(struct json *out, const struct problem *problem, uint64_t oldest_revision)
 {
     enum err err = public_err(problem->err);
-    const struct failure failure = { .oldest_revision = err == ERR_COMPACTED ? oldest_revision : 0 };
-    const char *hint = problem->hint[0] != '\0' ? problem->hint : default_hint(err, OUTCOME_NOT_APPLIED);
-    write_error(out, err_name(err), problem->message, hint, err_retryable(err), OUTCOME_NOT_APPLIED, &failure);
+    const struct failure failure = { .oldest_revision =
+                                         err == ERR_COMPACTED ? oldest_revision : 0 };
+    const char *hint =
+        problem->hint[0] != '\0' ? problem->hint : default_hint(err, OUTCOME_NOT_APPLIED);
+    write_error(out, err_name(err), problem->message, hint, err_retryable(err), OUTCOME_NOT_APPLIED,
+                &failure);
 }
 
 void call_fail_err(struct call *call, enum err err, const char *message)
@@ -484,7 +493,8 @@ static void send_to_leader(struct call *call)
     struct slice target = http_request_target(call->http);
     const char *leader = call->node.leader_http;
     char *location = memory_new(sizeof "https://" + strlen(leader) + target.size);
-    size_t used = (size_t)(stpcpy(stpcpy(location, encryption_scheme(call->front->api)), leader) - location);
+    size_t used =
+        (size_t)(stpcpy(stpcpy(location, encryption_scheme(call->front->api)), leader) - location);
     const char *from = target.data, *end = from + target.size;
     const char *query = memchr(from, '?', target.size);
     size_t path_size = query != NULL ? (size_t)(query - from) : target.size;

@@ -44,10 +44,12 @@ static bool looks_like_id(struct slice name)
 bool auth_name_valid(struct slice name)
 {
     const char *text = name.data;
-    if (name.size == 0 || name.size > IDENTITY_NAME_MAX || text[0] == ' ' || text[name.size - 1] == ' ')
+    if (name.size == 0 || name.size > IDENTITY_NAME_MAX || text[0] == ' ' ||
+        text[name.size - 1] == ' ')
         return false;
     for (size_t i = 0; i < name.size; i++)
-        if (!is_letter_or_digit(text[i]) && (text[i] == '\0' || strchr("-_.@+:/ ", text[i]) == NULL))
+        if (!is_letter_or_digit(text[i]) &&
+            (text[i] == '\0' || strchr("-_.@+:/ ", text[i]) == NULL))
             return false;
     return !auth_name_is_root(name) && !looks_like_id(name);
 }

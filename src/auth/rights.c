@@ -4,7 +4,8 @@
  * the order of roles and permissions does not matter. */
 #include <holdfast/auth.h>
 
-bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE], const unsigned char b[AUTH_DIGEST_SIZE])
+bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE],
+                      const unsigned char b[AUTH_DIGEST_SIZE])
 {
     uint64_t x[AUTH_DIGEST_SIZE / 8], y[AUTH_DIGEST_SIZE / 8];
     memcpy(x, a, sizeof x);
@@ -13,7 +14,8 @@ bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE], const unsigned ch
     return difference == 0;
 }
 
-static bool covers_key(const struct auth_permission *permission, enum auth_access access, struct slice key)
+static bool covers_key(const struct auth_permission *permission, enum auth_access access,
+                       struct slice key)
 {
     enum auth_access too_little = access == ACCESS_READ ? ACCESS_WRITE_ONLY : ACCESS_READ;
     if (permission->scope == SCOPE_ADMIN || permission->access == too_little)

@@ -52,12 +52,14 @@ void auth_name_range(enum auth_access access, struct slice lower, struct slice u
     if (lower.size <= KEY_SIZE_MAX && slice_equal(slice_prefix_end(lower, end), upper))
         auth_name_prefix(access, lower, out);
     else if (upper.size == 0)
-        snprintf(out, AUTH_WHY_MAX + 1, "%s on all keys from %s on", name_of(access), quote(lower, from));
+        snprintf(out, AUTH_WHY_MAX + 1, "%s on all keys from %s on", name_of(access),
+                 quote(lower, from));
     else if (lower.size == 0)
-        snprintf(out, AUTH_WHY_MAX + 1, "%s on all keys before %s", name_of(access), quote(upper, to));
-    else
-        snprintf(out, AUTH_WHY_MAX + 1, "%s on keys from %s to %s", name_of(access), quote(lower, from),
+        snprintf(out, AUTH_WHY_MAX + 1, "%s on all keys before %s", name_of(access),
                  quote(upper, to));
+    else
+        snprintf(out, AUTH_WHY_MAX + 1, "%s on keys from %s to %s", name_of(access),
+                 quote(lower, from), quote(upper, to));
 }
 
 void auth_name_areas(uint32_t areas, char out[AUTH_WHY_MAX + 1])
@@ -70,6 +72,6 @@ void auth_name_areas(uint32_t areas, char out[AUTH_WHY_MAX + 1])
     }
     for (uint32_t area = 1, n = 0; area <= areas && area < AREA_ALL; area <<= 1)
         if ((areas & area) != 0)
-            at += (size_t)snprintf(out + at, AUTH_WHY_MAX + 1 - at, "%s\"%s\"", n++ > 0 ? " and " : "",
-                                   auth_area_name(area));
+            at += (size_t)snprintf(out + at, AUTH_WHY_MAX + 1 - at, "%s\"%s\"",
+                                   n++ > 0 ? " and " : "", auth_area_name(area));
 }

@@ -19,7 +19,8 @@ static bool add(void *arg, int n, char **words, bool is_line)
             usage_error("a batch has at most %d operations", BATCH_OPS_MAX);
             return false;
         }
-        taken = operation_read(n - i, words + i, "in a batch", batch->percent, &batch->ops[batch->n]);
+        taken =
+            operation_read(n - i, words + i, "in a batch", batch->percent, &batch->ops[batch->n]);
         if (taken > 0 && is_line && taken < n)
             usage_error("one operation per line: unexpected \"%.100s\"", words[taken]);
         if (taken == 0 || (is_line && taken < n)) {
@@ -37,13 +38,16 @@ static int send_ops(struct session *session, const struct client_flags *flags, v
     struct holdfast_call call = client_call(flags);
     if (batch->n == 0)
         return usage_error("the batch is empty; write it like: holdfast batch set a 1 get b");
-    return client_show(session, flags, holdfast_batch(session->db, batch->ops, batch->n, &call), operations_print);
+    return client_show(session, flags, holdfast_batch(session->db, batch->ops, batch->n, &call),
+                       operations_print);
 }
 
-static int send_json(struct session *session, const struct client_flags *flags, struct holdfast_bytes json)
+static int send_json(struct session *session, const struct client_flags *flags,
+                     struct holdfast_bytes json)
 {
     struct holdfast_call call = client_call(flags);
-    return client_show(session, flags, holdfast_batch_json(session->db, json, &call), operations_print);
+    return client_show(session, flags, holdfast_batch_json(session->db, json, &call),
+                       operations_print);
 }
 
 int client_batch(struct session *session, const struct client_flags *flags, int argc, char **argv)
@@ -55,7 +59,10 @@ int client_batch(struct session *session, const struct client_flags *flags, int 
     struct operations operations = { .name = "batch",
                                      .syntax = "one operation per line: set KEY VALUE, get KEY, "
                                                "delete KEY, add KEY NUMBER",
-                                     .add = add, .send = send_ops, .send_json = send_json, .arg = batch };
+                                     .add = add,
+                                     .send = send_ops,
+                                     .send_json = send_json,
+                                     .arg = batch };
     int status = operations_run(session, flags, &operations, argc, argv);
     free(batch);
     return status;

@@ -140,7 +140,8 @@ static void on_accept(struct evconnlistener *listener, int fd, struct sockaddr *
     relay->to = entrance->node;
     LIST_INSERT_HEAD(&relay->network->relays, relay, link);
     relay->ends[0] = open_end(relay, fd);
-    relay->ends[1] = open_end(relay, socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+    relay->ends[1] =
+        open_end(relay, socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
     if (++relay->network->n_relays > RELAYS_MAX || relay->ends[0] == NULL ||
         relay->ends[1] == NULL ||
         bufferevent_socket_connect(relay->ends[1], (void *)&to, sizeof to) != 0)

@@ -53,12 +53,14 @@ static bool is_id(const char *text)
     return strlen(text) == 16 && strspn(text, "0123456789abcdef") == 16;
 }
 
-static struct holdfast_result *grant(struct session *session, const struct holdfast_call *call, const char *ttl)
+static struct holdfast_result *grant(struct session *session, const struct holdfast_call *call,
+                                     const char *ttl)
 {
     cJSON *body = cJSON_CreateObject();
     cJSON_AddStringToObject(body, "ttl", ttl);
     char *text = cJSON_PrintUnformatted(body);
-    struct holdfast_result *result = holdfast_request(session->db, "POST", "/leases", holdfast_text(text), call);
+    struct holdfast_result *result =
+        holdfast_request(session->db, "POST", "/leases", holdfast_text(text), call);
     cJSON_free(text);
     cJSON_Delete(body);
     return result;
@@ -70,7 +72,8 @@ int client_lease(struct session *session, const struct client_flags *flags, int 
     const char *what = argc > 0 ? argv[0] : "list";
     char path[64];
     if (strcmp(what, "list") == 0 && argc <= 1)
-        return client_show(session, flags, holdfast_document(session->db, "/leases", &call), print_leases);
+        return client_show(session, flags, holdfast_document(session->db, "/leases", &call),
+                           print_leases);
     if (strcmp(what, "grant") == 0 && argc == 2) {
         char why[WHY_MAX];
         uint64_t ms;
@@ -82,7 +85,8 @@ int client_lease(struct session *session, const struct client_flags *flags, int 
     if ((keeps || revokes) && argc == 2 && is_id(argv[1])) {
         snprintf(path, sizeof path, "/leases/%s%s", argv[1], keeps ? "/keepalive" : "");
         return client_show(session, flags,
-                           holdfast_request(session->db, keeps ? "POST" : "DELETE", path, holdfast_bytes(NULL, 0), &call),
+                           holdfast_request(session->db, keeps ? "POST" : "DELETE", path,
+                                            holdfast_bytes(NULL, 0), &call),
                            keeps ? print_kept : print_revoked);
     }
     return usage_error("lease takes: list | grant TIME | keepalive LEASE | revoke LEASE, as in: "

@@ -89,7 +89,8 @@ static void write_start(struct session *session, const struct client_flags *flag
     struct holdfast_result *info = holdfast_info(session->db, &call);
     const char *join = "ANY_MEMBER";
     for (size_t i = 0; i < info->n_members; i++)
-        if (info->members[i].raft_addr != NULL && strcmp(info->members[i].raft_addr, raft_addr) != 0)
+        if (info->members[i].raft_addr != NULL &&
+            strcmp(info->members[i].raft_addr, raft_addr) != 0)
             join = info->members[i].raft_addr;
     bool guarded = session->connect.token != NULL || session->connect.cacert != NULL;
     snprintf(out, size,

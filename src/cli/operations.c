@@ -68,7 +68,8 @@ static void print_kv(const struct holdfast_kv *kv, bool percent)
     putchar('\n');
 }
 
-static void print_op(const struct holdfast_op_result *op, const struct holdfast_kv *kvs, bool percent)
+static void print_op(const struct holdfast_op_result *op, const struct holdfast_kv *kvs,
+                     bool percent)
 {
     static const char *const names[] = { "set", "get", "delete", "delete-prefix", "add", "list" };
     printf("%s ", names[op->type]);
@@ -138,7 +139,8 @@ static bool add_lines(const struct operations *operations, char *text)
 }
 
 /* In the shell: lines until "end".  Keeps them in *texts, to which the operations point. */
-static bool ask_lines(struct session *session, const struct operations *operations, char ***texts, size_t *n_texts)
+static bool ask_lines(struct session *session, const struct operations *operations, char ***texts,
+                      size_t *n_texts)
 {
     char prompt[16];
     snprintf(prompt, sizeof prompt, "%s> ", operations->name);
@@ -168,7 +170,8 @@ static bool ask_lines(struct session *session, const struct operations *operatio
     }
 }
 
-static int run_shell(struct session *session, const struct client_flags *flags, const struct operations *operations)
+static int run_shell(struct session *session, const struct client_flags *flags,
+                     const struct operations *operations)
 {
     char **texts = NULL;
     size_t n_texts = 0;
@@ -184,8 +187,8 @@ static int run_shell(struct session *session, const struct client_flags *flags, 
 /* ---- files */
 
 /* JSON when it begins with {, else lines. */
-static int run_text(struct session *session, const struct client_flags *flags, const struct operations *operations,
-                    FILE *file, const char *name)
+static int run_text(struct session *session, const struct client_flags *flags,
+                    const struct operations *operations, FILE *file, const char *name)
 {
     size_t size = 0;
     int status = COMMAND_USAGE;
@@ -203,7 +206,8 @@ static int run_text(struct session *session, const struct client_flags *flags, c
     return status;
 }
 
-static int run_file(struct session *session, const struct client_flags *flags, const struct operations *operations)
+static int run_file(struct session *session, const struct client_flags *flags,
+                    const struct operations *operations)
 {
     FILE *file = fopen(flags->file, "re");
     if (file == NULL)
@@ -213,8 +217,8 @@ static int run_file(struct session *session, const struct client_flags *flags, c
     return status;
 }
 
-int operations_run(struct session *session, const struct client_flags *flags, const struct operations *operations,
-                   int argc, char **argv)
+int operations_run(struct session *session, const struct client_flags *flags,
+                   const struct operations *operations, int argc, char **argv)
 {
     bool from_input = argc == 0 || (argc == 1 && strcmp(argv[0], "-") == 0);
     if (flags->file != NULL)
@@ -223,6 +227,7 @@ int operations_run(struct session *session, const struct client_flags *flags, co
     if (from_input)
         return session->in_shell ? run_shell(session, flags, operations)
                                  : run_text(session, flags, operations, stdin, "standard input");
-    return operations->add(operations->arg, argc, argv, false) ? operations->send(session, flags, operations->arg)
-                                                               : COMMAND_USAGE;
+    return operations->add(operations->arg, argc, argv, false)
+               ? operations->send(session, flags, operations->arg)
+               : COMMAND_USAGE;
 }

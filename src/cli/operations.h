@@ -21,12 +21,13 @@ struct operations {
      * error message; nothing is kept then. */
     bool (*add)(void *arg, int n, char **words, bool is_line);
     int (*send)(struct session *session, const struct client_flags *flags, void *arg);
-    int (*send_json)(struct session *session, const struct client_flags *flags, struct holdfast_bytes json);
+    int (*send_json)(struct session *session, const struct client_flags *flags,
+                     struct holdfast_bytes json);
     void *arg;
 };
 
 /* Returns the exit status. */
-int operations_run(struct session *session, const struct client_flags *flags, const struct operations *operations,
-                   int argc, char **argv);
+int operations_run(struct session *session, const struct client_flags *flags,
+                   const struct operations *operations, int argc, char **argv);
 
 #endif

@@ -30,8 +30,8 @@ static void reply(struct http_request *request, const struct playground *playgro
     http_reply(request, status, type, headers, 2, body);
 }
 
-static void reply_text(struct http_request *request, const struct playground *playground, int status,
-                       const char *text)
+static void reply_text(struct http_request *request, const struct playground *playground,
+                       int status, const char *text)
 {
     reply(request, playground, status, "text/plain", slice_text(text));
 }

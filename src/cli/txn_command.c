@@ -40,7 +40,8 @@ static bool read_relation(const char *word, enum holdfast_relation *out)
 
 static bool read_aspect(const char *word, enum holdfast_aspect *out)
 {
-    static const char *const names[] = { "exists", "absent", "value", "revision", "create_revision", "version" };
+    static const char *const names[] = { "exists",   "absent",          "value",
+                                         "revision", "create_revision", "version" };
     for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++) {
         if (strcmp(word, names[i]) == 0) {
             *out = (enum holdfast_aspect)i;
@@ -115,8 +116,9 @@ static int add_one(struct txn *txn, int n, char **words)
         usage_error("a transaction has at most %d comparisons and operations", BATCH_OPS_MAX);
         return 0;
     }
-    int taken = txn->section == IF ? read_comparison(n, words, txn->percent, &txn->comparisons[txn->n[IF]])
-                                   : operation_read(n, words, "in a transaction", txn->percent, &txn->ops[n_ops]);
+    int taken = txn->section == IF
+                    ? read_comparison(n, words, txn->percent, &txn->comparisons[txn->n[IF]])
+                    : operation_read(n, words, "in a transaction", txn->percent, &txn->ops[n_ops]);
     txn->n[txn->section] += taken > 0;
     return taken;
 }
@@ -148,7 +150,8 @@ static void print(const struct client_flags *flags, const struct holdfast_result
 }
 
 /* Like a condition, so that scripts can say: if holdfast txn ...; then ... */
-static int show(struct session *session, const struct client_flags *flags, struct holdfast_result *result)
+static int show(struct session *session, const struct client_flags *flags,
+                struct holdfast_result *result)
 {
     bool failed = result->error == HOLDFAST_OK && !result->succeeded;
     int status = client_show(session, flags, result, print);
@@ -172,7 +175,8 @@ static int send_txn(struct session *session, const struct client_flags *flags, v
     return show(session, flags, holdfast_txn(session->db, &request, &call));
 }
 
-static int send_json(struct session *session, const struct client_flags *flags, struct holdfast_bytes json)
+static int send_json(struct session *session, const struct client_flags *flags,
+                     struct holdfast_bytes json)
 {
     struct holdfast_call call = client_call(flags);
     return show(session, flags, holdfast_txn_json(session->db, json, &call));
@@ -187,7 +191,10 @@ int client_txn(struct session *session, const struct client_flags *flags, int ar
     struct operations operations = { .name = "txn",
                                      .syntax = "if KEY absent, then set KEY VALUE, else get KEY, "
                                                "in one or more lines",
-                                     .add = add, .send = send_txn, .send_json = send_json, .arg = txn };
+                                     .add = add,
+                                     .send = send_txn,
+                                     .send_json = send_json,
+                                     .arg = txn };
     int status = operations_run(session, flags, &operations, argc, argv);
     free(txn);
     return status;

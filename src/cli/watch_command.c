@@ -84,7 +84,8 @@ int client_watch(struct session *session, const struct client_flags *flags, int 
                            "past revision: use only one");
     if (flags->exact && argc == 0)
         return usage_error("--exact needs a key");
-    if (argc == 1 && !client_key(argv[0], flags->percent, flags->exact ? &watch.key : &watch.prefix))
+    if (argc == 1 &&
+        !client_key(argv[0], flags->percent, flags->exact ? &watch.key : &watch.prefix))
         return COMMAND_USAGE;
     struct holdfast_result *result = watch_on(session, &watch, &call);
     if (result->error != HOLDFAST_OK)

@@ -240,7 +240,9 @@ static bool check_node(struct call *call, const char *node, uint64_t now)
     struct holdfast *db = call->db;
     uint32_t remaining = (uint32_t)(call->deadline_ms - now), timeout = remaining / 10;
     struct exchange exchange;
-    timeout = timeout < CHECK_MIN_MS ? CHECK_MIN_MS : timeout > CHECK_MAX_MS ? CHECK_MAX_MS : timeout;
+    timeout = timeout < CHECK_MIN_MS   ? CHECK_MIN_MS
+              : timeout > CHECK_MAX_MS ? CHECK_MAX_MS
+                                       : timeout;
     timeout <<= call->rounds < 5 ? call->rounds : 5; /* all may be slow, or far away */
     timeout = time_to_connect(node, timeout, remaining);
     if (timeout > remaining / 2)

@@ -218,7 +218,8 @@ void trust_set_options(CURL *curl, const struct holdfast *db);
 void trust_explain_plain(const char *node, struct exchange *out);
 /* After a failed exchange: whether TLS was the reason.  Then nothing was applied, and `error` and
  * `hint` are written. */
-bool trust_explain(const struct holdfast *db, const char *node, CURLcode code, struct exchange *out);
+bool trust_explain(const struct holdfast *db, const char *node, CURLcode code,
+                   struct exchange *out);
 
 /* ---- idempotency.c: the key of one call */
 

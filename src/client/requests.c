@@ -241,9 +241,9 @@ struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast
 
 /* ---- batches and transactions */
 
-static struct holdfast_result *post_operations(struct holdfast *db, const char *path, struct buffer *body,
-                                               struct holdfast_bytes json, bool is_write,
-                                               const struct holdfast_call *call)
+static struct holdfast_result *post_operations(struct holdfast *db, const char *path,
+                                               struct buffer *body, struct holdfast_bytes json,
+                                               bool is_write, const struct holdfast_call *call)
 {
     struct buffer target = { 0 };
     buffer_text(&target, path);
@@ -308,14 +308,15 @@ static bool is_count(struct holdfast_bytes text)
 static bool op_in_order(const struct holdfast_op *op, bool of_txn)
 {
     bool any_prefix = op->type == HOLDFAST_OP_LIST && op->key.size == 0;
-    return (any_prefix || key_in_order(op->key)) && (int)op->type >= HOLDFAST_OP_SET && op->type <= HOLDFAST_OP_LIST &&
-           (op->value.size == 0 || op->value.data != NULL) && !(op->conditional && (has_prefix(op) || of_txn)) &&
+    return (any_prefix || key_in_order(op->key)) && (int)op->type >= HOLDFAST_OP_SET &&
+           op->type <= HOLDFAST_OP_LIST && (op->value.size == 0 || op->value.data != NULL) &&
+           !(op->conditional && (has_prefix(op) || of_txn)) &&
            (op->type != HOLDFAST_OP_LIST || is_count(op->value));
 }
 
 /* As elements of an array.  False: one is invalid, and `why` names it. */
-static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n_ops, const char *of,
-                    bool *is_write, char why[HOLDFAST_MESSAGE_MAX])
+static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n_ops,
+                    const char *of, bool *is_write, char why[HOLDFAST_MESSAGE_MAX])
 {
     for (size_t i = 0; i < n_ops; i++) {
         if (!op_in_order(&ops[i], strcmp(of, "the batch") != 0)) {
@@ -326,7 +327,8 @@ static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n
             return false;
         }
         add_op(body, &ops[i], i == 0);
-        *is_write = *is_write || (ops[i].type != HOLDFAST_OP_GET && ops[i].type != HOLDFAST_OP_LIST);
+        *is_write =
+            *is_write || (ops[i].type != HOLDFAST_OP_GET && ops[i].type != HOLDFAST_OP_LIST);
     }
     return true;
 }
@@ -348,13 +350,16 @@ struct holdfast_result *holdfast_batch(struct holdfast *db, const struct holdfas
     return post_operations(db, "/batch", &body, json, is_write, &c);
 }
 
-static bool add_comparison(struct buffer *body, const struct holdfast_comparison *comparison, bool first)
+static bool add_comparison(struct buffer *body, const struct holdfast_comparison *comparison,
+                           bool first)
 {
-    static const char *const aspects[] = { "exists", "exists", "value", "revision", "create_revision", "version" };
+    static const char *const aspects[] = { "exists",   "exists",          "value",
+                                           "revision", "create_revision", "version" };
     static const char *const relations[] = { "eq", "ne", "lt", "lte", "gt", "gte" };
     enum holdfast_aspect aspect = comparison->aspect;
     bool any_prefix = comparison->is_prefix && comparison->key.size == 0;
-    if ((!any_prefix && !key_in_order(comparison->key)) || (unsigned)aspect > HOLDFAST_HAS_VERSION ||
+    if ((!any_prefix && !key_in_order(comparison->key)) ||
+        (unsigned)aspect > HOLDFAST_HAS_VERSION ||
         (unsigned)comparison->relation > HOLDFAST_GREATER_OR_EQUAL ||
         (comparison->value.size > 0 && comparison->value.data == NULL))
         return false;
@@ -377,7 +382,8 @@ static bool add_comparison(struct buffer *body, const struct holdfast_comparison
     return true;
 }
 
-static bool add_comparisons(struct buffer *body, const struct holdfast_txn *txn, char why[HOLDFAST_MESSAGE_MAX])
+static bool add_comparisons(struct buffer *body, const struct holdfast_txn *txn,
+                            char why[HOLDFAST_MESSAGE_MAX])
 {
     for (size_t i = 0; i < txn->n_comparisons; i++) {
         if (add_comparison(body, &txn->comparisons[i], i == 0))

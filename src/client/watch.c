@@ -125,7 +125,8 @@ static void write_target(const struct watching *w, struct buffer *target)
 {
     const struct holdfast_watch *watch = w->watch;
     uint32_t heartbeat_ms = watch->heartbeat_ms == 0 ? HEARTBEAT_MS : watch->heartbeat_ms;
-    buffer_format(target, "/watch?heartbeat=%ums", heartbeat_ms < HEARTBEAT_MAX_MS ? heartbeat_ms : HEARTBEAT_MAX_MS);
+    buffer_format(target, "/watch?heartbeat=%ums",
+                  heartbeat_ms < HEARTBEAT_MAX_MS ? heartbeat_ms : HEARTBEAT_MAX_MS);
     add_bytes(target, "key", watch->key);
     add_bytes(target, "prefix", watch->prefix);
     add_bytes(target, "start", watch->start);
@@ -139,12 +140,15 @@ static void write_target(const struct watching *w, struct buffer *target)
 }
 
 /* One answer, to its end. */
-static struct result *run_once(struct watching *w, struct holdfast *db, const struct holdfast_call *call)
+static struct result *run_once(struct watching *w, struct holdfast *db,
+                               const struct holdfast_call *call)
 {
     const struct holdfast_sink sink = { sizeof(sink), on_begin, on_data, w };
     struct result *result = result_new();
     struct buffer target = { 0 };
-    struct request request = { .method = "GET", .takes_timeout = true, .is_stream = true, .sink = &sink };
+    struct request request = {
+        .method = "GET", .takes_timeout = true, .is_stream = true, .sink = &sink
+    };
     w->received = w->garbled = false;
     w->line.size = 0;
     cJSON_Delete(w->events);
@@ -167,8 +171,9 @@ static struct result *run_once(struct watching *w, struct holdfast *db, const st
 
 static bool may_pass(enum holdfast_error error)
 {
-    return error == HOLDFAST_OVERLOADED || error == HOLDFAST_NO_LEADER || error == HOLDFAST_TOO_STALE ||
-           error == HOLDFAST_SHUTTING_DOWN || error == HOLDFAST_STATE_DIFFERS || error == HOLDFAST_TIMEOUT ||
+    return error == HOLDFAST_OVERLOADED || error == HOLDFAST_NO_LEADER ||
+           error == HOLDFAST_TOO_STALE || error == HOLDFAST_SHUTTING_DOWN ||
+           error == HOLDFAST_STATE_DIFFERS || error == HOLDFAST_TIMEOUT ||
            error == HOLDFAST_UNREACHABLE || error == HOLDFAST_BROKEN_ANSWER;
 }
 

@@ -97,8 +97,9 @@ static void say_lost(struct audit *audit, uint64_t *lost)
     if (*lost == 0 || (audit->said_ms != 0 && now_ms - audit->said_ms < SAY_LOST_MS))
         return;
     audit->said_ms = now_ms;
-    log_error("lines of the audit log were lost; requests are still served", "file=%s lines=%" PRIu64 " why=\"%s\"",
-              audit->path, *lost, errno != 0 ? strerror(errno) : "the disk is too slow");
+    log_error("lines of the audit log were lost; requests are still served",
+              "file=%s lines=%" PRIu64 " why=\"%s\"", audit->path, *lost,
+              errno != 0 ? strerror(errno) : "the disk is too slow");
     *lost = 0;
 }
 

@@ -50,7 +50,8 @@ static bool is_base64url(const char *text, size_t size)
 bool credential_is_token(struct slice secret, struct who *out)
 {
     const char *text = secret.data;
-    if (secret.size != TOKEN_TEXT_SIZE || memcmp(text, "hf_", PREFIX_SIZE) != 0 || text[SECRET_AT - 1] != '_' ||
+    if (secret.size != TOKEN_TEXT_SIZE || memcmp(text, "hf_", PREFIX_SIZE) != 0 ||
+        text[SECRET_AT - 1] != '_' ||
         !text_read_id(slice_of(text + PREFIX_SIZE, ID_SIZE), &out->id) ||
         !is_base64url(text + SECRET_AT, SECRET_SIZE))
         return false;
@@ -140,7 +141,8 @@ static bool read_basic(struct slice text, struct credential *out, char *why)
 {
     unsigned char bytes[BASE64_DECODED_MAX(BASE64_ENCODED_SIZE(BASIC_MAX))];
     size_t size;
-    if (text.size > BASE64_ENCODED_SIZE(BASIC_MAX) || !base64_decode(BASE64_STANDARD, text, bytes, &size))
+    if (text.size > BASE64_ENCODED_SIZE(BASIC_MAX) ||
+        !base64_decode(BASE64_STANDARD, text, bytes, &size))
         return reject(why,
                       "Basic in the Authorization header must be followed by base64 of NAME:TOKEN");
     const unsigned char *colon = memchr(bytes, ':', size);

@@ -17,7 +17,13 @@
 #include <stdlib.h>
 #include <xxhash.h>
 
-enum { SECOND_MS = 1000, FAILURES = 20, FAILURES_MS = 60 * 1000, REFUSALS = 600, REFUSALS_MS = 60 * 1000 };
+enum {
+    SECOND_MS = 1000,
+    FAILURES = 20,
+    FAILURES_MS = 60 * 1000,
+    REFUSALS = 600,
+    REFUSALS_MS = 60 * 1000
+};
 
 struct gate {
     bool auth;
@@ -48,7 +54,8 @@ bool gate_open(const struct gate_config *config, struct gate **out, char *why)
     gate->failures = rates_new(FAILURES, FAILURES_MS, SENDERS_MAX);
     gate->refusals = rates_new(REFUSALS, REFUSALS_MS, SENDERS_MAX);
     gate->known = known_new();
-    if ((!given(config->root_token_file) || root_tokens_open(config->root_token_file, &gate->root_tokens, why)) &&
+    if ((!given(config->root_token_file) ||
+         root_tokens_open(config->root_token_file, &gate->root_tokens, why)) &&
         (!given(config->audit_log) || audit_open(config->audit_log, &gate->audit, why))) {
         *out = gate;
         return true;
@@ -105,13 +112,14 @@ bool gate_is_root(struct gate *gate, const struct who *who, uint64_t now_ms)
     return gate->root_tokens != NULL && root_tokens_have(gate->root_tokens, who->digest, now_ms);
 }
 
-bool gate_identify(struct gate *gate, const char *authorization, const char *certificate, uint64_t now_ms,
-                   struct who *out, char *why)
+bool gate_identify(struct gate *gate, const char *authorization, const char *certificate,
+                   uint64_t now_ms, struct who *out, char *why)
 {
     struct credential credential;
     *out = (struct who){ .kind = WHO_NOBODY };
     if (authorization == NULL) {
-        if (certificate == NULL || certificate[0] == '\0' || strlen(certificate) > IDENTITY_NAME_MAX)
+        if (certificate == NULL || certificate[0] == '\0' ||
+            strlen(certificate) > IDENTITY_NAME_MAX)
             return true;
         out->kind = WHO_CERTIFICATE;
         memcpy(out->name, certificate, strlen(certificate) + 1);
@@ -139,7 +147,8 @@ bool gate_identify(struct gate *gate, const char *authorization, const char *cer
 
 /* ---- rate limits */
 
-static uint64_t number_of(const struct gate *gate, enum who_kind kind, const void *bytes, size_t size)
+static uint64_t number_of(const struct gate *gate, enum who_kind kind, const void *bytes,
+                          size_t size)
 {
     return XXH3_64bits_withSeed(bytes, size, gate->seed + (uint64_t)kind);
 }
@@ -291,7 +300,8 @@ void gate_leave_out(struct gate *gate)
 uint64_t gate_left_out(struct gate *gate, uint64_t now_ms)
 {
     uint_fast64_t said_ms = atomic_load_explicit(&gate->left_out_ms, memory_order_relaxed);
-    if (atomic_load_explicit(&gate->left_out, memory_order_relaxed) == 0 || now_ms < said_ms + SECOND_MS ||
+    if (atomic_load_explicit(&gate->left_out, memory_order_relaxed) == 0 ||
+        now_ms < said_ms + SECOND_MS ||
         !atomic_compare_exchange_strong(&gate->left_out_ms, &said_ms, now_ms))
         return 0;
     return atomic_exchange(&gate->left_out, 0);

@@ -29,7 +29,8 @@ void known_free(struct known *known)
 static unsigned find(const struct known *known, uint64_t sender, uint64_t wanted)
 {
     unsigned way = 0;
-    while (way < WAYS && atomic_load_explicit(&known->at[sender % SETS][way], memory_order_relaxed) != wanted)
+    while (way < WAYS &&
+           atomic_load_explicit(&known->at[sender % SETS][way], memory_order_relaxed) != wanted)
         way++;
     return way;
 }
@@ -48,5 +49,6 @@ void known_set(struct known *known, uint64_t sender, bool is_known)
         way = find(known, sender, 0);
     if (way == WAYS)
         way = (unsigned)(sender / SETS % WAYS);
-    atomic_store_explicit(&known->at[sender % SETS][way], is_known ? sender : 0, memory_order_relaxed);
+    atomic_store_explicit(&known->at[sender % SETS][way], is_known ? sender : 0,
+                          memory_order_relaxed);
 }

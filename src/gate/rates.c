@@ -30,7 +30,8 @@ struct rates {
 struct rates *rates_new(uint64_t limit, uint32_t window_ms, uint32_t senders)
 {
     uint32_t sets = senders > WAYS ? senders / WAYS : 1;
-    struct rates *rates = memory_new(sizeof *rates + (size_t)sets * WAYS * sizeof rates->buckets[0]);
+    struct rates *rates =
+        memory_new(sizeof *rates + (size_t)sets * WAYS * sizeof rates->buckets[0]);
     pthread_mutex_init(&rates->mutex, NULL);
     rates->limit = limit;
     rates->limited = limit > 0;

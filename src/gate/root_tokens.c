@@ -39,7 +39,8 @@ static bool add_line(struct slice line, const char *path, struct digests *out, c
         return reject(why, "%.300s contains more than %d tokens", path, TOKENS);
     for (size_t i = 0; i < line.size; i++)
         if (text[i] <= ' ' || text[i] > '~')
-            return reject(why, "%.300s: a token must have only visible characters, and no spaces", path);
+            return reject(why, "%.300s: a token must have only visible characters, and no spaces",
+                          path);
     if (line.size < CREDENTIAL_SECRET_MIN || line.size > CREDENTIAL_SECRET_MAX)
         return reject(why,
                       "%.300s: a token must have %d to %d characters, not %zu; to make one: "
@@ -81,7 +82,8 @@ bool root_tokens_open(const char *path, struct root_tokens **out, char *why)
     tokens->path = memory_strdup(path);
     if (load(path, &tokens->digests, &tokens->seen, why) &&
         (tokens->digests.n > 0 ||
-         reject(why, "%.300s contains no token; to make one: holdfast keygen > %.300s", path, path))) {
+         reject(why, "%.300s contains no token; to make one: holdfast keygen > %.300s", path,
+                path))) {
         *out = tokens;
         return true;
     }
@@ -102,7 +104,8 @@ static bool reload(struct root_tokens *tokens, char *why)
 {
     struct digests fresh;
     if (!load(tokens->path, &fresh, &tokens->seen, why)) {
-        log_error("the root tokens were not reloaded; the previous ones stay valid", "why=\"%s\"", why);
+        log_error("the root tokens were not reloaded; the previous ones stay valid", "why=\"%s\"",
+                  why);
         return false;
     }
     tokens->digests = fresh;
@@ -127,11 +130,13 @@ static bool has_changed(const struct root_tokens *tokens)
     struct stat now;
     if (stat(tokens->path, &now) != 0)
         return false;
-    return now.st_ino != seen->st_ino || now.st_size != seen->st_size || now.st_mtim.tv_sec != seen->st_mtim.tv_sec ||
+    return now.st_ino != seen->st_ino || now.st_size != seen->st_size ||
+           now.st_mtim.tv_sec != seen->st_mtim.tv_sec ||
            now.st_mtim.tv_nsec != seen->st_mtim.tv_nsec || now.st_mode != seen->st_mode;
 }
 
-bool root_tokens_have(struct root_tokens *tokens, const unsigned char digest[AUTH_DIGEST_SIZE], uint64_t now_ms)
+bool root_tokens_have(struct root_tokens *tokens, const unsigned char digest[AUTH_DIGEST_SIZE],
+                      uint64_t now_ms)
 {
     bool found = false;
     char why[WHY_MAX];

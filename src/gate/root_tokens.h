@@ -14,6 +14,7 @@ void root_tokens_close(struct root_tokens *tokens); /* NULL is fine */
 bool root_tokens_reload(struct root_tokens *tokens, char *why);
 /* Looks up the secret's digest in constant time.  First checks whether the file has changed, at
  * most once a second. */
-bool root_tokens_have(struct root_tokens *tokens, const unsigned char digest[AUTH_DIGEST_SIZE], uint64_t now_ms);
+bool root_tokens_have(struct root_tokens *tokens, const unsigned char digest[AUTH_DIGEST_SIZE],
+                      uint64_t now_ms);
 
 #endif

@@ -263,7 +263,8 @@ static void open_session(struct h2 *h2)
     nghttp2_option_set_no_closed_streams(option, 1);
     nghttp2_option_set_stream_reset_rate_limit(option, RESETS_PER_S, RESETS_PER_S);
     if (nghttp2_session_server_new2(&h2->session, callbacks, h2, option) != 0 ||
-        nghttp2_submit_settings(h2->session, 0, settings, sizeof settings / sizeof *settings) != 0 ||
+        nghttp2_submit_settings(h2->session, 0, settings, sizeof settings / sizeof *settings) !=
+            0 ||
         nghttp2_session_set_local_window_size(h2->session, 0, 0, WINDOW) != 0)
         panic(EXIT_STATUS_IO, "out of memory");
     nghttp2_session_callbacks_del(callbacks);

@@ -39,8 +39,8 @@ static void log_failure(struct connection *connection, const char *why)
     if (getpeername(connection->fd, (struct sockaddr *)&address, &size) == 0)
         (void)getnameinfo((struct sockaddr *)&address, size, host, sizeof host, NULL, 0,
                           NI_NUMERICHOST);
-    log_warn("refused a connection without valid TLS", "from=%s why=\"%s\" since_last=%u", host, why,
-             server->handshakes_failed);
+    log_warn("refused a connection without valid TLS", "from=%s why=\"%s\" since_last=%u", host,
+             why, server->handshakes_failed);
     server->handshake_logged_ms = server->now_ms;
     server->handshakes_failed = 0;
 }
@@ -64,7 +64,8 @@ bool secure_is_accepted(struct connection *connection)
     unsigned version = tls_version(tls);
     /* A node whose certificate expires keeps its connections; otherwise the cluster would stop at
      * that moment. */
-    if (!connection->trusted && (connection->server->sweeps + (unsigned)connection->fd) % SWEEPS_PER_LOOK == 0 &&
+    if (!connection->trusted &&
+        (connection->server->sweeps + (unsigned)connection->fd) % SWEEPS_PER_LOOK == 0 &&
         tls_has_expired(connection->bev))
         return false;
     if (connection->tls_version == version)

@@ -36,13 +36,14 @@ static bool is_vouched(const struct op *op)
 static bool needs_identity(const struct op *op)
 {
     return op->need.identity || areas_of(op) != 0 || op->type == OP_GET || op->type == OP_LIST ||
-           op->type == OP_WRITE || op->type == OP_WATCH || (op->type == OP_READ && (op->count != NULL || op->auth != NULL || op->leases != NULL));
+           op->type == OP_WRITE || op->type == OP_WATCH ||
+           (op->type == OP_READ && (op->count != NULL || op->auth != NULL || op->leases != NULL));
 }
 
 /* ---- permission checks */
 
-static enum err judge_range(const struct auth_rights *rights, struct slice lower, struct slice upper,
-                            char *why)
+static enum err judge_range(const struct auth_rights *rights, struct slice lower,
+                            struct slice upper, char *why)
 {
     if (auth_may_range(rights, ACCESS_READ, lower, upper))
         return OK;
@@ -96,7 +97,9 @@ static enum err judge(struct node *node, struct op *op)
     if (who->kind == WHO_ANYONE)
         return statemachine_auth_enabled(node->sm) && needs_identity(op) ? ERR_UNAUTHENTICATED : OK;
     if (who->kind == WHO_ROOT)
-        return node->host.is_root == NULL || node->host.is_root(node->host.arg, who) ? OK : ERR_UNAUTHENTICATED;
+        return node->host.is_root == NULL || node->host.is_root(node->host.arg, who)
+                   ? OK
+                   : ERR_UNAUTHENTICATED;
     if (who->kind == WHO_NOBODY || !statemachine_identify(node->sm, who, &identity))
         return needs_identity(op) ? ERR_UNAUTHENTICATED : OK;
     memcpy(who->name, identity.token->name.data, identity.token->name.size);
@@ -216,7 +219,8 @@ static bool is_final(struct node *node, const struct op *op)
     bool reads = op->type == OP_READ || op->type == OP_GET || op->type == OP_LIST;
     if (reads && op->consistency == CONSISTENCY_STALE)
         return op->min_revision <= statemachine_revision(node->sm);
-    return op->who.kind == WHO_ROOT || !(reads || op->type == OP_WRITE || op->type == OP_WATCH || is_administration(op));
+    return op->who.kind == WHO_ROOT ||
+           !(reads || op->type == OP_WRITE || op->type == OP_WATCH || is_administration(op));
 }
 
 enum access access_submit(struct node *node, struct op *op)

@@ -35,7 +35,8 @@ void leases_run(struct node *node, uint64_t now_ms)
     if (node->role != RAFT_LEADER || node->stopping)
         return;
     leases_lead(node, now_ms);
-    for (int set = 0, over = 0; lease != NULL && lease->due_ms <= now_ms; lease = statemachine_first_due(node->sm)) {
+    for (int set = 0, over = 0; lease != NULL && lease->due_ms <= now_ms;
+         lease = statemachine_first_due(node->sm)) {
         uint64_t due = leases_due_ms(node, lease, now_ms);
         if (set++ == SET_PER_TURN || over == ENDED_PER_TURN) {
             node_wake(node);
@@ -54,5 +55,6 @@ void leases_run(struct node *node, uint64_t now_ms)
 uint64_t leases_deadline(const struct node *node)
 {
     const struct lease *first = statemachine_first_due(node->sm);
-    return first != NULL && node->role == RAFT_LEADER && !node->stopping ? first->due_ms : UINT64_MAX;
+    return first != NULL && node->role == RAFT_LEADER && !node->stopping ? first->due_ms
+                                                                         : UINT64_MAX;
 }

@@ -94,7 +94,9 @@ bool leases_confirmed(struct node *node, struct op *op)
     struct kv_op none[1];
     struct kv_result renewed = { 0 };
     struct command command;
-    struct command_result result = { .revision = statemachine_revision(node->sm), .n = 1, .results = &renewed };
+    struct command_result result = { .revision = statemachine_revision(node->sm),
+                                     .n = 1,
+                                     .results = &renewed };
     if (op->node_keeps == 0)
         return false;
     if (op->node_keeps != node->term && node->role == RAFT_LEADER) {
@@ -102,8 +104,10 @@ bool leases_confirmed(struct node *node, struct op *op)
         return true;
     }
     op->node_keeps = 0;
-    op->err = command_decode(blob_slice(op->command), none, &command) != OK || command.type != COMMAND_KEEP_LEASE
-                  ? ERR_BAD_REQUEST : renew(node, &command, &renewed);
+    op->err = command_decode(blob_slice(op->command), none, &command) != OK ||
+                      command.type != COMMAND_KEEP_LEASE
+                  ? ERR_BAD_REQUEST
+                  : renew(node, &command, &renewed);
     if (op->err == OK) {
         op->outcome = OUTCOME_APPLIED;
         op->result = &result;

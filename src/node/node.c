@@ -604,8 +604,9 @@ void node_free(struct node *node)
     log_writer_stop(node);
     configs_fini(node);
     statemachine_free(node->sm);
-    void *rest[] = { node->peers, node->raft, node->core, node->outbox, node->space, node->probes,
-                     node->compaction, node->applying, node->digests, node->writes, node->reads, node->leases };
+    void *rest[] = { node->peers,   node->raft,   node->core,       node->outbox,
+                     node->space,   node->probes, node->compaction, node->applying,
+                     node->digests, node->writes, node->reads,      node->leases };
     for (size_t i = 0; i < sizeof rest / sizeof rest[0]; i++)
         free(rest[i]);
     free(node);

@@ -55,7 +55,8 @@ bool watch_holds(const struct kv_watch *watch, struct slice key)
 void watch_add(struct kv_watch *watch, struct blob *part)
 {
     if ((watch->n & (watch->n - 1)) == 0) /* capacity is the next power of two */
-        watch->parts = memory_grow(watch->parts, watch->n > 0 ? 2 * (size_t)watch->n : 1, sizeof *watch->parts);
+        watch->parts = memory_grow(watch->parts, watch->n > 0 ? 2 * (size_t)watch->n : 1,
+                                   sizeof *watch->parts);
     watch->parts[watch->n++] = blob_ref(part);
 }
 

@@ -43,7 +43,8 @@ static bool make_room(struct node *node)
         return true;
     for (uint32_t i = 0; i < node->n_peers; i++) {
         struct peer *peer = &node->peers[i];
-        if (!peer->member && peer->id != node->speaker && (oldest == NULL || peer->last_ms < oldest->last_ms))
+        if (!peer->member && peer->id != node->speaker &&
+            (oldest == NULL || peer->last_ms < oldest->last_ms))
             oldest = peer;
     }
     if (oldest == NULL)

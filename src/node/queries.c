@@ -20,7 +20,8 @@ static struct past *take_past(struct node *node, const struct op *op)
     if (op->type == OP_GET) { /* the next possible key is this one plus a zero byte */
         memcpy(room, op->key.data, op->key.size);
         room[op->key.size] = 0;
-        return statemachine_past_take(node->sm, op->revision, op->key, slice_of(room, op->key.size + 1), false);
+        return statemachine_past_take(node->sm, op->revision, op->key,
+                                      slice_of(room, op->key.size + 1), false);
     }
     const struct list_query *query = &op->page->query;
     list_query_range(query, room, &lower, &upper);
@@ -79,7 +80,8 @@ static void list_leases(struct node *node, struct op *op)
     }
     if (page->id != 0)
         return;
-    for (int looked = 0; (lease = statemachine_next_lease(node->sm, page->after)) != NULL; looked++) {
+    for (int looked = 0; (lease = statemachine_next_lease(node->sm, page->after)) != NULL;
+         looked++) {
         if (page->n == page->limit || looked == LOOKED_AT_MAX) {
             page->more = true;
             return;
@@ -100,7 +102,8 @@ static enum err read_state(struct node *node, struct op *op, bool large, bool *l
     if (op->type == OP_GET)
         err = get(node, op, large, later);
     else
-        err = statemachine_list(node->sm, &op->page->query, kv_page_add, op->page, &op->page->result);
+        err =
+            statemachine_list(node->sm, &op->page->query, kv_page_add, op->page, &op->page->result);
     statemachine_read_end(node->sm);
     return err;
 }
@@ -109,8 +112,9 @@ bool query_state(struct node *node, struct op *op, bool large, enum err *err)
 {
     bool later = op->type == OP_LIST && !large;
     if (op->type == OP_READ && op->auth != NULL)
-        statemachine_list_auth(node->sm, op->who.kind == WHO_TOKEN || op->who.kind == WHO_CERTIFICATE
-                                             ? op->who.id : 0, op->auth);
+        statemachine_list_auth(
+            node->sm, op->who.kind == WHO_TOKEN || op->who.kind == WHO_CERTIFICATE ? op->who.id : 0,
+            op->auth);
     if (op->type == OP_READ && op->leases != NULL)
         list_leases(node, op);
     if ((op->type != OP_GET && op->type != OP_LIST) || later)

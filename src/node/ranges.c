@@ -118,7 +118,8 @@ struct range_node *ranges_holding(const struct ranges *ranges, struct slice key)
     /* If some range on the left ends after the key, but none there holds it, then that range begins
      * after the key, and so do this node's and all on the right: one way down is enough. */
     while (node != NULL) {
-        if (node->left != NULL && (node->left->top.size == 0 || slice_compare(key, node->left->top) < 0)) {
+        if (node->left != NULL &&
+            (node->left->top.size == 0 || slice_compare(key, node->left->top) < 0)) {
             node = node->left;
             continue;
         }

@@ -21,7 +21,8 @@ static bool key_of_text(const char *text, unsigned char key[RECEIPT_KEY_SIZE])
 void receipt_load(struct node *node)
 {
     char text[META_TEXT_MAX];
-    if (node->log->ops->meta_get(node->log, ROW, text) == OK && key_of_text(text, node->receipts.key)) {
+    if (node->log->ops->meta_get(node->log, ROW, text) == OK &&
+        key_of_text(text, node->receipts.key)) {
         node->receipts.ready = true;
         return;
     }

@@ -150,7 +150,8 @@ static bool find_replaced(void *arg, const struct kv_change *change, struct slic
 }
 
 /* Takes a part if it concerns the watch.  False: it has enough, or the turn's work is done. */
-static bool take_part(void *arg, const struct changes_head *head, struct slice part, struct blob *shared)
+static bool take_part(void *arg, const struct changes_head *head, struct slice part,
+                      struct blob *shared)
 {
     struct reading *reading = arg;
     struct kv_watch *watch = reading->watch;
@@ -213,7 +214,8 @@ void watches_run(struct node *node)
     struct watches *all = node->watches;
     uint64_t work = WORK_PER_TURN;
     struct kv_watch *watch;
-    while (work > 0 && ((watch = next_with_news(all)) != NULL || (watch = TAILQ_FIRST(&all->behind)) != NULL)) {
+    while (work > 0 &&
+           ((watch = next_with_news(all)) != NULL || (watch = TAILQ_FIRST(&all->behind)) != NULL)) {
         leave(all, watch);
         read_on(node, watch, &work);
     }
@@ -259,7 +261,8 @@ void watches_applied(struct node *node)
         struct range_node *range;
         for (size_t at = 0; changes_next(blob_slice(list->parts[i]), &at, &change);)
             while ((range = ranges_holding(&all->quiet, change.key)) != NULL)
-                wake_topic(node, (struct topic *)(void *)range, (struct change_position){ list->revision, i });
+                wake_topic(node, (struct topic *)(void *)range,
+                           (struct change_position) { list->revision, i });
     }
 }
 
@@ -268,7 +271,8 @@ void watches_jumped(struct node *node, uint64_t revision)
     struct watches *all = node->watches;
     all->auth_version = UINT64_MAX;
     while (all->quiet.root != NULL)
-        wake_topic(node, (struct topic *)(void *)all->quiet.root, (struct change_position){ revision + 1, 0 });
+        wake_topic(node, (struct topic *)(void *)all->quiet.root,
+                   (struct change_position) { revision + 1, 0 });
 }
 
 /* ---- giving up */

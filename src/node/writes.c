@@ -112,7 +112,9 @@ static size_t returned_by(struct node *node, const struct kv_op *op)
     if (names_one_key(op))
         return statemachine_get(node->sm, op->key, &item) == OK ? item.value.size : 0;
     bool read = statemachine_list(node->sm, &query, add_size, &bytes, &list) == OK;
-    return read && (!list.more || list.count == query.limit) ? bytes : WIDE_BYTES + 1; /* or it was much work */
+    return read && (!list.more || list.count == query.limit)
+               ? bytes
+               : WIDE_BYTES + 1; /* or it was much work */
 }
 
 /* True: its gets and lists return more than WIDE_BYTES, by what the keys hold now, or what the
@@ -223,7 +225,10 @@ void writes_submit(struct node *node, struct op *op)
     }
     op->node_us = node_now_us(node);
     struct writes *w = node->writes;
-    TAILQ_INSERT_TAIL(keeps ? &w->keeping : batch && is_wide(node, &command) ? &w->wide : &w->gathering, op, link);
+    TAILQ_INSERT_TAIL(keeps                              ? &w->keeping
+                      : batch && is_wide(node, &command) ? &w->wide
+                                                         : &w->gathering,
+                      op, link);
     node_wake(node);
 }
 
@@ -374,7 +379,8 @@ static void retry(struct node *node, struct op *op)
     if (node->stopping || node->removed || op->local_only)
         done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
     else
-        TAILQ_INSERT_TAIL(leases_is_kept(op) ? &node->writes->keeping : &node->writes->gathering, op, link);
+        TAILQ_INSERT_TAIL(leases_is_kept(op) ? &node->writes->keeping : &node->writes->gathering,
+                          op, link);
 }
 
 static void answer(struct node *node, struct op *op, const struct command_result *result)

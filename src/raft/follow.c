@@ -44,7 +44,8 @@ raft_index contradiction(const struct raft *r, const struct raft_msg *msg,
     if (msg->type == RAFT_SNAPSHOT)
         return differs(r, msg->snapshot.base, msg->snapshot.base_term) ? msg->snapshot.base : 0;
     if (msg->type == RAFT_HEARTBEAT)
-        return msg->heartbeat.commit > 0 && differs(r, msg->heartbeat.commit, msg->heartbeat.commit_term)
+        return msg->heartbeat.commit > 0 &&
+                       differs(r, msg->heartbeat.commit, msg->heartbeat.commit_term)
                    ? msg->heartbeat.commit
                    : 0;
     raft_index settled = members_settled(r);

@@ -17,10 +17,10 @@ struct progress {
     enum progress_state state;
     bool probe_sent;  /* probe: its append is in flight */
     bool probe_empty; /* and carries no entries, so that its answer does not raise match */
-    bool late;        /* replicate, set at a heartbeat: appends sent before the previous heartbeat are
-                         still unanswered */
+    bool late; /* replicate, set at a heartbeat: appends sent before the previous heartbeat are
+                  still unanswered */
     bool nudged;      /* an empty append or a snapshot offer was sent since the last heartbeat */
-    bool resent;      /* everything in flight was resent since match last rose, or since a heartbeat */
+    bool resent; /* everything in flight was resent since match last rose, or since a heartbeat */
     raft_msec contact;       /* last reply in this term; 0: none */
     uint64_t round;          /* highest read round echoed */
 

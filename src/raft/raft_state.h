@@ -143,7 +143,8 @@ void members_append(struct raft *r, raft_index index, const struct raft_members 
 void members_truncate(struct raft *r, raft_index first); /* entries from `first` on are erased */
 void members_committed(struct raft *r);                  /* the commit index has grown */
 /* A snapshot up to `last` holds `members`.  keep: the configurations after it stay. */
-void members_install(struct raft *r, raft_index last, const struct raft_members *members, bool keep);
+void members_install(struct raft *r, raft_index last, const struct raft_members *members,
+                     bool keep);
 raft_index members_settled(const struct raft *r); /* committed, by what is known of
                                                    * configurations */
 void members_lead(struct raft *r);            /* a new leader starts with empty progress */

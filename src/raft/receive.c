@@ -140,7 +140,8 @@ static void refuse_stale(struct raft *r, const struct raft_msg *msg)
 /* A leader holds every entry committed in earlier terms (Leader Completeness, §5.4.3).  If this
  * one does not, a majority has lost an entry, or this server holds an entry that was never
  * committed. */
-static bool contradicts(struct raft *r, const struct raft_msg *msg, const struct raft_entry *entries)
+static bool contradicts(struct raft *r, const struct raft_msg *msg,
+                        const struct raft_entry *entries)
 {
     raft_index at = msg->term >= r->term ? contradiction(r, msg, entries) : 0;
     if (at == 0)

@@ -53,8 +53,8 @@ static void on_answer(struct evhttp_request *request, void *arg)
     evbuffer_remove(body, out->text, out->size);
 }
 
-void ask_post(struct tls *tls, unsigned key, const char *raft_addr, const char *path, struct slice json,
-              uint32_t timeout_ms, struct ask_answer *out)
+void ask_post(struct tls *tls, unsigned key, const char *raft_addr, const char *path,
+              struct slice json, uint32_t timeout_ms, struct ask_answer *out)
 {
     char host[256], why[ADDRESS_WHY_MAX];
     uint16_t port;

@@ -29,7 +29,7 @@ struct ask_answer {
 };
 
 /* Sends a JSON body and waits for the answer. */
-void ask_post(struct tls *tls, unsigned key, const char *raft_addr, const char *path, struct slice json,
-              uint32_t timeout_ms, struct ask_answer *out);
+void ask_post(struct tls *tls, unsigned key, const char *raft_addr, const char *path,
+              struct slice json, uint32_t timeout_ms, struct ask_answer *out);
 
 #endif

@@ -174,7 +174,8 @@ static void on_answer(struct evhttp_request *request, void *arg)
     if (size > 0 && size <= WHOIS_MAX)
         read_answer(&asking->seeker->discovery, (const char *)evbuffer_pullup(body, -1), size,
                     asking->answer);
-    if (asking->answer->kind != ANSWER_NONE && !ask_is_to(asking->connection, asking->answer->raft_addr)) {
+    if (asking->answer->kind != ANSWER_NONE &&
+        !ask_is_to(asking->connection, asking->answer->raft_addr)) {
         log_warn("a node's certificate does not name the host of its raft address",
                  "asked=%s raft_addr=%s", asking->answer->contact, asking->answer->raft_addr);
         asking->answer->kind = ANSWER_NONE;

@@ -151,7 +151,8 @@ static enum joining ask_member(struct process *process, unsigned key, const char
 {
     enum joining result = JOINING_ON;
     struct ask_answer answer;
-    ask_post(process->peer_tls, key, address, "/cluster/members", question, ASK_TIMEOUT_MS, &answer);
+    ask_post(process->peer_tls, key, address, "/cluster/members", question, ASK_TIMEOUT_MS,
+             &answer);
     if (answer.status == 200 && read_answer(process, slice_of(answer.text, answer.size))) {
         result = JOINING_DONE;
     } else if (answer.status == 200) {

@@ -27,7 +27,8 @@ static bool set_option(struct options *out, const char *where, const char *name,
 
 /* ---- the configuration file, holdfast.conf(5) */
 
-static bool set_from_file(void *arg, const char *where, const char *name, const char *value, char *why)
+static bool set_from_file(void *arg, const char *where, const char *name, const char *value,
+                          char *why)
 {
     if (strcmp(name, "config") == 0)
         return reject(why, "%s: a configuration file cannot load another", where);

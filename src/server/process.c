@@ -445,8 +445,8 @@ static void run(struct process *process)
 {
     const struct identity *identity = &process->config.identity;
     log_info("serving clients", "http=%s://%s listen=%s redirect=%s",
-             process->client_tls != NULL ? "https" : "http", process->options.http_addr, process->options.http_listen,
-             process->options.redirect ? "yes" : "no");
+             process->client_tls != NULL ? "https" : "http", process->options.http_addr,
+             process->options.http_listen, process->options.redirect ? "yes" : "no");
     log_info("listening for peers", "raft=%s listen=%s cluster=%016" PRIx64 " members=%s",
              identity->raft_addr, process->options.raft_listen, identity->cluster,
              server_has_joined(identity) ? strchr(identity->members, ' ') + 1 : identity->members);

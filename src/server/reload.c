@@ -71,7 +71,8 @@ bool server_reload(void *arg, struct reloaded *out, char *why)
     char refused[WHY_MAX];
     size_t used = strlen(out->refused);
     if (!gate_reload(process->gate, refused))
-        snprintf(out->refused + used, sizeof out->refused - used, "%sroot-token-file: %s", used > 0 ? "; " : "", refused);
+        snprintf(out->refused + used, sizeof out->refused - used, "%sroot-token-file: %s",
+                 used > 0 ? "; " : "", refused);
     free(argv);
     free(fresh);
     return good;

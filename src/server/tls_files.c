@@ -54,7 +54,8 @@ static bool check_tokens(const struct options *options, char *why)
 {
     char host[256];
     if (!options->auth || options->tls_cert[0] != '\0' || options->insecure ||
-        (address_is_loopback(options->http_addr, true) && address_is_loopback(options->http_listen, true)))
+        (address_is_loopback(options->http_addr, true) &&
+         address_is_loopback(options->http_listen, true)))
         return true;
     host_of(options->http_addr, host);
     return reject(why,

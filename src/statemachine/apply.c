@@ -32,7 +32,8 @@ static enum err check_condition(struct batch *batch, const struct kv_op *op, boo
 
 /* Puts a change on the list while the row that it replaces is still there; NULL: the key does not
  * exist before, or after it. */
-static void list_change(struct statemachine *sm, struct slice key, const struct row *before, const struct row *after)
+static void list_change(struct statemachine *sm, struct slice key, const struct row *before,
+                        const struct row *after)
 {
     struct kv_change change = { .key = key, .existed = before != NULL, .exists = after != NULL };
     if (before != NULL)
@@ -46,8 +47,9 @@ static void list_change(struct statemachine *sm, struct slice key, const struct 
 }
 
 /* `here`: the key's node in the target, if there is one. */
-static void apply_set(struct statemachine *sm, const struct kv_op *op, const struct pending_node *probe,
-                      struct pending_node *here, const struct row *before, struct kv_result *result)
+static void apply_set(struct statemachine *sm, const struct kv_op *op,
+                      const struct pending_node *probe, struct pending_node *here,
+                      const struct row *before, struct kv_result *result)
 {
     struct batch *batch = &sm->batch;
     bool exists = probe->existed;
@@ -149,7 +151,8 @@ static enum err delete_own(struct statemachine *sm, struct slice prefix, struct 
     for (uint32_t i = sm->batch.first; i < sm->batch.next; i++) {
         struct slice key = sm->ops[i].key;
         struct row row;
-        if ((sm->ops[i].type != KV_SET && sm->ops[i].type != KV_ADD) || !slice_has_prefix(key, prefix))
+        if ((sm->ops[i].type != KV_SET && sm->ops[i].type != KV_ADD) ||
+            !slice_has_prefix(key, prefix))
             continue;
         enum err err = view_get(sm, key, &row);
         if (err == ERR_KEY_NOT_FOUND)
@@ -199,8 +202,11 @@ static enum err apply_delete_prefix(struct statemachine *sm, const struct kv_op 
         const struct kv_op *deleted = next_deleted(sm, from);
         if (deleted == NULL || !slice_has_prefix(from, deleted->key)) {
             bool within = deleted != NULL && slice_has_prefix(deleted->key, op->key);
-            struct range range = { .lower = from, .after = after, .work = batch->work,
-                                   .upper = within ? deleted->key : slice_prefix_end(op->key, end) };
+            struct range range = { .lower = from,
+                                   .after = after,
+                                   .work = batch->work,
+                                   .upper =
+                                       within ? deleted->key : slice_prefix_end(op->key, end) };
             err = delete_range(sm, &range, UINT64_MAX, result);
             if (!within || batch->passed_size > 0)
                 break;
@@ -214,8 +220,9 @@ static enum err apply_delete_prefix(struct statemachine *sm, const struct kv_op 
 }
 
 /* Stores the sum as text, and returns it. */
-static enum err apply_add(struct statemachine *sm, const struct kv_op *op, const struct pending_node *probe,
-                          struct pending_node *here, const struct row *before, struct kv_result *result)
+static enum err apply_add(struct statemachine *sm, const struct kv_op *op,
+                          const struct pending_node *probe, struct pending_node *here,
+                          const struct row *before, struct kv_result *result)
 {
     char text[INTEGER_TEXT_MAX + 1];
     enum err err = txn_add(probe->existed ? &before->value : NULL, (int64_t)op->number, text);
@@ -330,8 +337,8 @@ static bool is_direct(const struct kv_op *ops, uint32_t n)
     if (n == 1)
         return !kv_op_has_prefix(ops) && !ops->ranged;
     for (uint32_t i = 0; i < n; i++)
-        if ((ops[i].type != KV_SET && ops[i].type != KV_DELETE) || ops[i].condition != CONDITION_NONE ||
-            ops[i].lease != 0)
+        if ((ops[i].type != KV_SET && ops[i].type != KV_DELETE) ||
+            ops[i].condition != CONDITION_NONE || ops[i].lease != 0)
             return false;
     return true;
 }
@@ -354,7 +361,8 @@ static enum err apply_ops(struct statemachine *sm, const struct command *command
             batch->paused = true;
             return OK;
         }
-        enum err err = apply_op(sm, &command->ops[batch->next], &sm->results[batch->next - batch->first]);
+        enum err err =
+            apply_op(sm, &command->ops[batch->next], &sm->results[batch->next - batch->first]);
         if (err != OK)
             return err;
         batch->next += batch->passed_size == 0;
@@ -365,8 +373,9 @@ static enum err apply_ops(struct statemachine *sm, const struct command *command
     return OK;
 }
 
-static enum err apply_batch(struct statemachine *sm, const struct record *entry, const struct command *command,
-                            uint64_t *work, struct command_result *result)
+static enum err apply_batch(struct statemachine *sm, const struct record *entry,
+                            const struct command *command, uint64_t *work,
+                            struct command_result *result)
 {
     struct batch *batch = &sm->batch;
     bool hold = true;
@@ -382,7 +391,9 @@ static enum err apply_batch(struct statemachine *sm, const struct record *entry,
         err = txn_compare(sm, command, &hold);
         if (err == OK && !batch->paused) {
             begin_ops(batch, command, !hold);
-            batch->target = is_direct(&command->ops[batch->first], batch->end - batch->first) ? &sm->open : &sm->stage;
+            batch->target = is_direct(&command->ops[batch->first], batch->end - batch->first)
+                                ? &sm->open
+                                : &sm->stage;
         }
     }
     if (err == OK && !batch->paused)
@@ -398,8 +409,8 @@ static enum err apply_batch(struct statemachine *sm, const struct record *entry,
     return of_the_store(err) ? err : OK;
 }
 
-static void apply_other(struct statemachine *sm, const struct record *entry, const struct command *command,
-                        struct command_result *result)
+static void apply_other(struct statemachine *sm, const struct record *entry,
+                        const struct command *command, struct command_result *result)
 {
     if (command->type == COMMAND_SET_LEASE) {
         leases_grant(sm, command, result);
@@ -423,7 +434,8 @@ static enum err apply_command(struct statemachine *sm, const struct record *entr
 {
     struct command command;
     uint64_t ended = 0; /* a lease: its end is a batch that deletes its keys */
-    if (command_decode(entry->payload, sm->ops, &command) != OK || command.type == COMMAND_KEEP_LEASE)
+    if (command_decode(entry->payload, sm->ops, &command) != OK ||
+        command.type == COMMAND_KEEP_LEASE)
         result->err = ERR_BAD_REQUEST;
     else if (!statemachine_admits(sm, &command)) /* nor does it get a stored answer */
         result->err = ERR_UNAUTHENTICATED;
@@ -451,8 +463,8 @@ static void release_held(struct statemachine *sm)
         blob_unref(sm->held[--sm->n_held]);
 }
 
-enum err statemachine_apply_part(struct statemachine *sm, const struct record *entry, uint64_t *work,
-                                 struct command_result *result, bool *done)
+enum err statemachine_apply_part(struct statemachine *sm, const struct record *entry,
+                                 uint64_t *work, struct command_result *result, bool *done)
 {
     ASSERT(entry->index == sm->applied + 1 && !sm->reading && *work > 0);
     if (!sm->batch.paused) {

@@ -25,7 +25,8 @@ enum { REMOVED_TEXT_MAX = REMOVED_MAX * 17 + 1 };
 
 /* ---- to text */
 
-static int write_member(const struct configuration *configuration, uint32_t i, char *out, size_t room)
+static int write_member(const struct configuration *configuration, uint32_t i, char *out,
+                        size_t room)
 {
     const struct raft_member *member = &configuration->members.at[i];
     char replaces[32] = "", life[32] = "";
@@ -113,7 +114,8 @@ static bool parse_roles(char *text, struct configuration *out, uint32_t i)
         else if (strncmp(word, "life=", 5) == 0) {
             if (!text_read_id(slice_text(word + 5), &member->life))
                 return false;
-        } else if (strncmp(word, "replaces=", 9) != 0 || !text_read_id(slice_text(word + 9), &out->replaces[i]))
+        } else if (strncmp(word, "replaces=", 9) != 0 ||
+                   !text_read_id(slice_text(word + 9), &out->replaces[i]))
             return false;
     }
     return true;
@@ -140,8 +142,8 @@ static bool parse_configuration(struct slice text, raft_index *index, struct con
         return false;
     for (uint32_t i = 0; at < stop; i++) {
         if (i == MEMBERS_MAX || !take(&at, stop, ' ', id, sizeof id) ||
-            !text_read_id(slice_text(id), &out->members.at[i].id) || !take(&at, stop, ' ', roles, sizeof roles) ||
-            !parse_roles(roles, out, i) ||
+            !text_read_id(slice_text(id), &out->members.at[i].id) ||
+            !take(&at, stop, ' ', roles, sizeof roles) || !parse_roles(roles, out, i) ||
             !take(&at, stop, '\n', out->raft_addr[i], sizeof out->raft_addr[i]))
             return false;
         out->members.n = i + 1;

@@ -41,8 +41,11 @@ bool kv_count_same(const struct kv_count *a, const struct kv_count *b)
 
 enum err statemachine_count(struct statemachine *sm, struct kv_count *count, uint64_t work)
 {
-    struct range range = { .lower = slice_of_bound(&count->lower), .upper = slice_of_bound(&count->upper),
-                           .after = slice_of_bound(&count->at), .only_keys = true, .work = work };
+    struct range range = { .lower = slice_of_bound(&count->lower),
+                           .upper = slice_of_bound(&count->upper),
+                           .after = slice_of_bound(&count->at),
+                           .only_keys = true,
+                           .work = work };
     struct slice last = range.after;
     struct walk walk;
     ASSERT(sm->reading && !count->complete);
@@ -91,7 +94,8 @@ void count_correct_staged(struct statemachine *sm)
 {
     if (sm->followed == NULL)
         return;
-    struct pending_node *node = pending_seek(&sm->stage, TABLE_KV, slice_of_bound(&sm->followed->lower), false);
+    struct pending_node *node =
+        pending_seek(&sm->stage, TABLE_KV, slice_of_bound(&sm->followed->lower), false);
     for (; node != NULL; node = pending_step(node, false))
         count_correct(sm->followed, pending_key(node), !node->tombstone - node->existed);
 }

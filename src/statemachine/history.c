@@ -66,7 +66,8 @@ static void end_segment(struct history *history, struct change_list *list)
 {
     bool old = list->time_ms > history->segment_ms &&
                list->time_ms - history->segment_ms > history->age_max_ms / SEGMENTS;
-    if (list->n == 1 && !old && list->position - history->segment_position < history->bytes_max / SEGMENTS &&
+    if (list->n == 1 && !old &&
+        list->position - history->segment_position < history->bytes_max / SEGMENTS &&
         list->revision - list->segment < SEGMENT_REVISIONS)
         return;
     list->segment = list->revision + 1;
@@ -81,7 +82,9 @@ void history_add(struct history *history, struct change_list *list)
             grow(history);
         history->n++;
         history->parts[(history->begin + history->n - 1) & (history->capacity - 1)] =
-            (struct history_part){ { list->revision, i }, i + 1 == list->n, blob_ref(list->parts[i]) };
+            (struct history_part) { { list->revision, i },
+                                    i + 1 == list->n,
+                                    blob_ref(list->parts[i]) };
         history->bytes += cost(list->parts[i]);
         if (history->bytes_max == 0)
             continue;
@@ -122,7 +125,9 @@ static enum err read_part(struct statemachine *sm, uint64_t revision, struct sli
     unsigned char key[CHANGES_KEY_SIZE];
     changes_write_key(at, key);
     enum err err = view_open_store(sm);
-    return err == OK ? sm->store->ops->get(sm->store, TABLE_HISTORY, slice_of(key, sizeof key), bytes) : err;
+    return err == OK
+               ? sm->store->ops->get(sm->store, TABLE_HISTORY, slice_of(key, sizeof key), bytes)
+               : err;
 }
 
 static enum err read_head(struct statemachine *sm, uint64_t revision, struct changes_head *out)
@@ -144,7 +149,8 @@ static enum err forget(struct statemachine *sm)
     /* The first revision is usually still within the limits, so test it first. */
     for (uint64_t look = low; err == OK && low < high; look = low + (high - low) / 2) {
         err = read_head(sm, look, &head);
-        bool too_old = newest.time_ms > head.time_ms && newest.time_ms - head.time_ms > history->age_max_ms;
+        bool too_old =
+            newest.time_ms > head.time_ms && newest.time_ms - head.time_ms > history->age_max_ms;
         if (err == OK && !too_old && sm->changes.position - head.position <= history->bytes_max) {
             high = look;
             segment = head.segment;
@@ -172,14 +178,16 @@ void history_prepare(struct statemachine *sm)
     if (history->bytes_max == 0 || err != OK)
         history->first = sm->changes.segment = sm->revision + 1;
     snprintf(text, sizeof text, "%" PRIu64 " %" PRIu64, history->first, sm->revision);
-    memcpy(pending_put(&sm->open, TABLE_META, slice_text(META_ROW), strlen(text)), text, strlen(text));
+    memcpy(pending_put(&sm->open, TABLE_META, slice_text(META_ROW), strlen(text)), text,
+           strlen(text));
 }
 
 void history_seal(struct history *history, struct state_job *job)
 {
     for (uint32_t i = history->n - history->n_open; i < history->n; i++) {
         struct slice bytes = blob_slice(history_get(history, i)->bytes);
-        job->changes[job->n++] = (struct state_change){ TABLE_HISTORY, slice_of(bytes.data, CHANGES_KEY_SIZE), bytes };
+        job->changes[job->n++] =
+            (struct state_change) { TABLE_HISTORY, slice_of(bytes.data, CHANGES_KEY_SIZE), bytes };
     }
     job->trim = (struct state_trim){ .table = TABLE_HISTORY };
     if (history->trimmed < history->first) {
@@ -308,8 +316,8 @@ uint64_t statemachine_first_change(const struct statemachine *sm)
 }
 
 /* From the store up to `end`.  *at advances; *more: `fn` wants what follows. */
-static enum err read_stored(struct statemachine *sm, struct change_position *at, struct change_position end,
-                            change_fn *fn, void *arg, bool *more)
+static enum err read_stored(struct statemachine *sm, struct change_position *at,
+                            struct change_position end, change_fn *fn, void *arg, bool *more)
 {
     const struct state_store_ops *ops = sm->store->ops;
     unsigned char from[CHANGES_KEY_SIZE];
@@ -347,7 +355,8 @@ bool statemachine_replaced_value(struct statemachine *sm, const struct kv_change
     return changes_find_value(bytes, change->key, value);
 }
 
-static enum err read_changes(struct statemachine *sm, struct change_position from, change_fn *fn, void *arg)
+static enum err read_changes(struct statemachine *sm, struct change_position from, change_fn *fn,
+                             void *arg)
 {
     const struct history *history = &sm->history;
     struct change_position end = { sm->revision + 1, 0 };
@@ -372,7 +381,8 @@ static enum err read_changes(struct statemachine *sm, struct change_position fro
     return OK;
 }
 
-enum err statemachine_read_changes(struct statemachine *sm, struct change_position from, change_fn *fn, void *arg)
+enum err statemachine_read_changes(struct statemachine *sm, struct change_position from,
+                                   change_fn *fn, void *arg)
 {
     enum err err = read_changes(sm, from, fn, arg);
     view_close_store(sm); /* only now: `fn` may have used slices of the store */

@@ -89,7 +89,8 @@ static void delete_row(struct statemachine *sm, struct slice key, const struct b
 void identities_save_clock(struct statemachine *sm)
 {
     if (sm->identities->clock_ms != 0)
-        write_number(pending_put(&sm->open, TABLE_AUTH, slice_of("c", 1), 8), sm->identities->clock_ms);
+        write_number(pending_put(&sm->open, TABLE_AUTH, slice_of("c", 1), 8),
+                     sm->identities->clock_ms);
 }
 
 uint64_t identities_sum(const struct statemachine *sm)
@@ -503,8 +504,8 @@ static enum err apply_edit(struct statemachine *sm, struct slice bytes, struct k
     return OK;
 }
 
-void identities_apply(struct statemachine *sm, const struct record *entry, const struct command *command,
-                      struct command_result *result)
+void identities_apply(struct statemachine *sm, const struct record *entry,
+                      const struct command *command, struct command_result *result)
 {
     switch (command->type) {
     case COMMAND_SET_ROLE:
@@ -539,7 +540,8 @@ static void fill_identity(const struct identities *all, const struct auth_token 
         out->rights.roles[out->rights.n++] = find_role(all, token->roles[i]);
 }
 
-bool statemachine_identify(const struct statemachine *sm, const struct who *who, struct auth_identity *out)
+bool statemachine_identify(const struct statemachine *sm, const struct who *who,
+                           struct auth_identity *out)
 {
     static const struct token nobody;
     const struct identities *all = sm->identities;
@@ -586,7 +588,8 @@ static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
         return false;
     if (op->ranged)
         return auth_may_range(rights, access, op->key, op->end);
-    return kv_op_has_prefix(op) ? auth_may_prefix(rights, access, op->key) : auth_may_key(rights, access, op->key);
+    return kv_op_has_prefix(op) ? auth_may_prefix(rights, access, op->key)
+                                : auth_may_key(rights, access, op->key);
 }
 
 enum err identities_judge(const struct statemachine *sm, const struct record *entry,

@@ -44,7 +44,8 @@ struct leases {
 };
 
 enum { LEASE_KEY_SIZE = 9, ROW_KEY_MAX = LEASE_KEY_SIZE + LEASED_KEY_SIZE_MAX };
-_Static_assert(sizeof(char[ROW_KEY_MAX]) <= sizeof(char[KEY_SIZE_MAX]), "the row of a bound key has a key of its own");
+_Static_assert(sizeof(char[ROW_KEY_MAX]) <= sizeof(char[KEY_SIZE_MAX]),
+               "the row of a bound key has a key of its own");
 
 static int compare_keys(const struct bound_key *a, const struct bound_key *b)
 {
@@ -105,7 +106,8 @@ uint64_t leases_sum(const struct statemachine *sm)
         sum += digest_item(TABLE_AUTH, row_key(id, slice_of("", 0), room), blob_slice(row));
         blob_unref(row);
         RB_FOREACH (key, bound_keys, &entry->keys)
-            sum += digest_item(TABLE_AUTH, row_key(id, slice_of(key->bytes, key->size), room), slice_of("", 0));
+        sum += digest_item(TABLE_AUTH, row_key(id, slice_of(key->bytes, key->size), room),
+                           slice_of("", 0));
     }
     return sum;
 }
@@ -236,12 +238,15 @@ enum err leases_check(struct statemachine *sm, const struct kv_op *op, bool is_b
     if (op->ttl_ms != 0) /* nobody else has this id, but a repeated entry */
         return entry != NULL ? ERR_BAD_REQUEST
                : is_full(sm->leases, sm->batch.as, leases->n_new) ? ERR_TOO_LARGE : OK;
-    if (entry == NULL || entry->lease.info.single || !statemachine_owns_lease(&entry->lease, sm->batch.as))
+    if (entry == NULL || entry->lease.info.single ||
+        !statemachine_owns_lease(&entry->lease, sm->batch.as))
         return ERR_NO_LEASE;
-    return !is_bound && entry->lease.n_keys + leases->n_bound >= LEASE_KEYS_MAX ? ERR_TOO_LARGE : OK;
+    return !is_bound && entry->lease.n_keys + leases->n_bound >= LEASE_KEYS_MAX ? ERR_TOO_LARGE
+                                                                                : OK;
 }
 
-void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to, uint64_t ttl_ms)
+void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to,
+                 uint64_t ttl_ms)
 {
     struct leases *leases = sm->leases;
     if (from == to)
@@ -275,14 +280,16 @@ void leases_settle(struct statemachine *sm)
 
 /* ---- commands */
 
-void leases_grant(struct statemachine *sm, const struct command *command, struct command_result *result)
+void leases_grant(struct statemachine *sm, const struct command *command,
+                  struct command_result *result)
 {
     struct lease_info info = command->lease;
     const struct entry *entry = find(sm, info.id);
     info.owner = command->as;
     info.single = false;
     info.granted = result->index;
-    if (entry != NULL && (entry->lease.info.owner != info.owner || entry->lease.info.ttl_ms != info.ttl_ms))
+    if (entry != NULL &&
+        (entry->lease.info.owner != info.owner || entry->lease.info.ttl_ms != info.ttl_ms))
         result->err = ERR_BAD_REQUEST;
     else if (entry == NULL && is_full(sm->leases, info.owner, 0))
         result->err = ERR_TOO_LARGE;
@@ -311,7 +318,9 @@ enum err leases_end(struct statemachine *sm, struct command *command, uint64_t *
         sm->ops[n++] = (struct kv_op){ .type = KV_DELETE, .key = slice_of(key->bytes, key->size) };
     }
     *id = entry->lease.info.id;
-    *command = (struct command){ .type = COMMAND_BATCH, .as = command->as, .n = n, .n_then = n, .ops = sm->ops };
+    *command = (struct command) {
+        .type = COMMAND_BATCH, .as = command->as, .n = n, .n_then = n, .ops = sm->ops
+    };
     return OK;
 }
 
@@ -390,7 +399,8 @@ bool leases_load(struct statemachine *sm, struct slice key, struct slice value)
     if (key.size > LEASE_KEY_SIZE)
         return entry != NULL && value.size == 0 && entry->lease.n_keys < LEASE_KEYS_MAX &&
                bind(sm, entry, slice_of(bytes + LEASE_KEY_SIZE, key.size - LEASE_KEY_SIZE));
-    if (entry != NULL || value.size == 0 || *(const unsigned char *)value.data != COMMAND_SET_LEASE ||
+    if (entry != NULL || value.size == 0 ||
+        *(const unsigned char *)value.data != COMMAND_SET_LEASE ||
         command_decode(value, NULL, &command) != OK || command.lease.id != id)
         return false;
     keep(sm, &command.lease);

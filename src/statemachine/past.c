@@ -58,12 +58,14 @@ static bool is_below(struct slice key, struct slice upper)
 /* The far end; `cut` is set. */
 static struct pending_node *last_row(struct past *past)
 {
-    return past->backward ? pending_seek(&past->rows, TABLE_KV, slice_of(NULL, 0), false) : past->rows.last;
+    return past->backward ? pending_seek(&past->rows, TABLE_KV, slice_of(NULL, 0), false)
+                          : past->rows.last;
 }
 
 static bool holds(struct past *past, struct slice key)
 {
-    if (slice_compare(key, slice_of_edge(&past->lower)) < 0 || !is_below(key, slice_of_edge(&past->upper)))
+    if (slice_compare(key, slice_of_edge(&past->lower)) < 0 ||
+        !is_below(key, slice_of_edge(&past->upper)))
         return false;
     if (!past->cut)
         return true;
@@ -91,7 +93,8 @@ bool past_limit(struct past *past, struct range *range, struct slice *last)
 /* ---- slots */
 
 /* Whether the table is, or will be, good for this range, and more than its last key. */
-static bool suits(struct past *past, uint64_t revision, struct slice lower, struct slice upper, bool backward)
+static bool suits(struct past *past, uint64_t revision, struct slice lower, struct slice upper,
+                  bool backward)
 {
     struct slice own_upper = slice_of_edge(&past->upper);
     if (past->revision != revision || past->held || past->backward != backward ||
@@ -111,8 +114,8 @@ static void clear(struct past *past)
     past->cut = false;
 }
 
-struct past *statemachine_past_take(struct statemachine *sm, uint64_t revision, struct slice lower, struct slice upper,
-                                    bool backward)
+struct past *statemachine_past_take(struct statemachine *sm, uint64_t revision, struct slice lower,
+                                    struct slice upper, bool backward)
 {
     struct past *oldest = NULL;
     if (sm->pasts == NULL)
@@ -196,15 +199,19 @@ static void add(struct gathering *gathering, uint64_t revision, const struct kv_
                 !statemachine_replaced_value(gathering->sm, change, &old, &gathering->work))) {
         gathering->omitted = revision;
     } else {
-        const struct row row = { .create_revision = change->before.create_revision, .revision = change->before.revision,
-                                 .version = change->before.version, .value = old,
+        const struct row row = { .create_revision = change->before.create_revision,
+                                 .revision = change->before.revision,
+                                 .version = change->before.version,
+                                 .value = old,
                                  .lease = change->before.lease };
-        row_encode(&row, pending_put_found(&past->rows, &probe, NULL, row_header_size(&row) + old.size));
+        row_encode(&row,
+                   pending_put_found(&past->rows, &probe, NULL, row_header_size(&row) + old.size));
     }
     give_up_end(past);
 }
 
-static bool gather(void *arg, const struct changes_head *head, struct slice part, struct blob *shared)
+static bool gather(void *arg, const struct changes_head *head, struct slice part,
+                   struct blob *shared)
 {
     struct gathering *gathering = arg;
     struct kv_change change;
@@ -213,12 +220,13 @@ static bool gather(void *arg, const struct changes_head *head, struct slice part
         return false;
     for (size_t at = 0; changes_next(part, &at, &change); gathering->work -= gathering->work > 0)
         add(gathering, head->at.revision, &change);
-    gathering->past->next = (struct change_position){ head->at.revision + head->last, head->last ? 0 : head->at.part + 1 };
+    gathering->past->next = (struct change_position) { head->at.revision + head->last,
+                                                       head->last ? 0 : head->at.part + 1 };
     return gathering->omitted == 0;
 }
 
-enum err statemachine_past_gather(struct statemachine *sm, struct past *past, uint64_t work, bool *ready,
-                                  uint64_t *oldest)
+enum err statemachine_past_gather(struct statemachine *sm, struct past *past, uint64_t work,
+                                  bool *ready, uint64_t *oldest)
 {
     struct gathering gathering = { sm, past, work, 0 };
     enum err err = statemachine_read_changes(sm, past->next, gather, &gathering);

@@ -32,8 +32,9 @@ static uint64_t head_word(struct slice key, size_t from)
     size_t n = key.size > from ? key.size - from : 0;
     if (n > 0)
         memcpy(b, (const unsigned char *)key.data + from, n < sizeof b ? n : sizeof b);
-    return (uint64_t)b[0] << 56 | (uint64_t)b[1] << 48 | (uint64_t)b[2] << 40 | (uint64_t)b[3] << 32 |
-           (uint64_t)b[4] << 24 | (uint64_t)b[5] << 16 | (uint64_t)b[6] << 8 | (uint64_t)b[7];
+    return (uint64_t)b[0] << 56 | (uint64_t)b[1] << 48 | (uint64_t)b[2] << 40 |
+           (uint64_t)b[3] << 32 | (uint64_t)b[4] << 24 | (uint64_t)b[5] << 16 |
+           (uint64_t)b[6] << 8 | (uint64_t)b[7];
 }
 
 struct pending_node pending_probe(enum state_table table, struct slice key)
@@ -185,7 +186,8 @@ void pending_delete(struct pending *pending, enum state_table table, struct slic
 {
     struct pending_node probe = pending_probe(table, key);
     probe.existed = true;
-    struct pending_node *old = is_behind_all(pending, &probe) ? NULL : pending_find(pending, &probe);
+    struct pending_node *old =
+        is_behind_all(pending, &probe) ? NULL : pending_find(pending, &probe);
     place(pending, &probe, old, 0)->tombstone = true;
 }
 
@@ -240,7 +242,8 @@ struct pending_node *pending_seek(struct pending *pending, enum state_table tabl
 {
     /* Backward without a key: what lies before the first key of the next table. */
     bool from_end = backward && key.size == 0;
-    struct pending_node probe = pending_probe(from_end ? (enum state_table)(table + 1) : table, key);
+    struct pending_node probe =
+        pending_probe(from_end ? (enum state_table)(table + 1) : table, key);
     struct pending_node *node = RB_NFIND(pending_tree, &pending->tree, &probe);
     if (backward && (node == NULL || node_compare(node, &probe) != 0))
         node = node == NULL ? pending->last

@@ -19,7 +19,8 @@ void statemachine_read_end(struct statemachine *sm)
 
 static struct kv_item item_of(struct slice key, const struct row *row)
 {
-    return (struct kv_item){ key, row->value, row->revision, row->create_revision, row->version, row->lease };
+    return (struct kv_item) { key,          row->value, row->revision, row->create_revision,
+                              row->version, row->lease };
 }
 
 enum err statemachine_get(struct statemachine *sm, struct slice key, struct kv_item *out)

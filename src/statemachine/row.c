@@ -62,6 +62,7 @@ enum err statemachine_decode_item(struct slice key, struct slice bytes, struct k
     struct row row;
     enum err err = row_decode(bytes, &row);
     if (err == OK)
-        *out = (struct kv_item){ key, row.value, row.revision, row.create_revision, row.version, row.lease };
+        *out = (struct kv_item) { key,         row.value, row.revision, row.create_revision,
+                                  row.version, row.lease };
     return err;
 }

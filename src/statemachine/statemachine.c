@@ -237,8 +237,8 @@ raft_index statemachine_durable(const struct statemachine *sm)
 
 bool statemachine_unsaved(const struct statemachine *sm)
 {
-    return !sm->failed &&
-           (sm->applied != sm->durable || sm->bootstrapped || sm->doubt_unsaved || sm->history.excess);
+    return !sm->failed && (sm->applied != sm->durable || sm->bootstrapped || sm->doubt_unsaved ||
+                           sm->history.excess);
 }
 
 bool statemachine_urgent(const struct statemachine *sm)
@@ -285,7 +285,8 @@ struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied
     sm->sealed_out = true;
 
     sm->job.n = sm->sealed.n;
-    sm->job.changes = memory_grow(sm->job.changes, sm->job.n + sm->history.n_open, sizeof *sm->job.changes);
+    sm->job.changes =
+        memory_grow(sm->job.changes, sm->job.n + sm->history.n_open, sizeof *sm->job.changes);
     pending_changes(&sm->sealed, sm->job.changes);
     history_seal(&sm->history, &sm->job);
     *applied = sm->sealed_applied;

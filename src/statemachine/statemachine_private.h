@@ -171,7 +171,8 @@ struct walk {
 
 /* The keys of TABLE_KV in the range.  Its slices are borrowed until walk_close, which is due even
  * when this fails.  Keys that the walk has not yet come to must not change meanwhile. */
-MUST_CHECK enum err walk_open(struct walk *walk, struct statemachine *sm, const struct range *range);
+MUST_CHECK enum err walk_open(struct walk *walk, struct statemachine *sm,
+                              const struct range *range);
 MUST_CHECK enum err walk_next(struct walk *walk);
 void walk_close(struct walk *walk);
 /* Closes a walk of the command that is being applied, which resumes after sm->passed if the walk
@@ -195,14 +196,16 @@ void count_correct_staged(struct statemachine *sm);
  * used up (batch.paused).  ERR_TOO_LARGE, or a store error. */
 MUST_CHECK enum err txn_compare(struct statemachine *sm, const struct command *command, bool *hold);
 /* Continues a list into sm->held; to be called again if batch.passed_size is not 0 afterwards. */
-MUST_CHECK enum err txn_list(struct statemachine *sm, const struct kv_op *op, struct kv_result *result);
+MUST_CHECK enum err txn_list(struct statemachine *sm, const struct kv_op *op,
+                             struct kv_result *result);
 /* The same for KV_RANGE, and for KV_GUARD and KV_SKIP, which may move batch.next. */
 MUST_CHECK enum err txn_range(struct statemachine *sm, const struct kv_op *op,
                               struct kv_result *result);
 MUST_CHECK enum err txn_guard(struct statemachine *sm, const struct kv_op *op,
                               struct kv_result *result);
 /* What is left of the range of a program's operation.  ERR_TOO_LARGE: it has too many of them. */
-MUST_CHECK enum err txn_range_of(struct statemachine *sm, const struct kv_op *op, struct range *out);
+MUST_CHECK enum err txn_range_of(struct statemachine *sm, const struct kv_op *op,
+                                 struct range *out);
 /* The sum of a value (NULL: the key is absent) and `by` as text.  ERR_NO_INTEGER,
  * ERR_OUT_OF_RANGE. */
 enum { INTEGER_TEXT_MAX = 20 };
@@ -229,8 +232,8 @@ MUST_CHECK enum err identities_load(struct statemachine *sm);
 void identities_fini(struct statemachine *sm);
 uint64_t identities_sum(const struct statemachine *sm); /* of digest_item over their rows */
 /* A command about roles or tokens, or COMMAND_TIME. */
-void identities_apply(struct statemachine *sm, const struct record *entry, const struct command *command,
-                      struct command_result *result);
+void identities_apply(struct statemachine *sm, const struct record *entry,
+                      const struct command *command, struct command_result *result);
 /* May the identity do what the command asks for?  ERR_UNAUTHENTICATED: it is gone.  ERR_FORBIDDEN:
  * not this operation. */
 enum err identities_judge(const struct statemachine *sm, const struct record *entry,
@@ -252,10 +255,12 @@ uint64_t leases_sum(const struct statemachine *sm); /* of digest_item over their
 enum err leases_check(struct statemachine *sm, const struct kv_op *op, bool is_bound /* already */);
 /* A batch binds keys and frees them; that counts once all of it has succeeded. */
 void leases_begin(struct statemachine *sm);
-void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to, uint64_t ttl_ms);
+void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to,
+                 uint64_t ttl_ms);
 void leases_settle(struct statemachine *sm);
 
-void leases_grant(struct statemachine *sm, const struct command *command, struct command_result *result);
+void leases_grant(struct statemachine *sm, const struct command *command,
+                  struct command_result *result);
 /* Makes of a COMMAND_END_LEASE a batch that deletes its keys; leases_drop follows.
  * ERR_NO_LEASE. */
 enum err leases_end(struct statemachine *sm, struct command *command, uint64_t *id);

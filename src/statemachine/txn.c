@@ -71,7 +71,8 @@ static bool all_hold(const struct kv_op *ops, uint32_t n, const struct row *row)
     return true;
 }
 
-static enum err compare_key(struct statemachine *sm, const struct kv_op *ops, uint32_t n, bool *hold)
+static enum err compare_key(struct statemachine *sm, const struct kv_op *ops, uint32_t n,
+                            bool *hold)
 {
     struct batch *batch = &sm->batch;
     struct row row;
@@ -101,11 +102,14 @@ static enum err compare_range(struct statemachine *sm, const struct range *range
     return err;
 }
 
-static enum err compare_prefix(struct statemachine *sm, const struct kv_op *ops, uint32_t n, bool *hold)
+static enum err compare_prefix(struct statemachine *sm, const struct kv_op *ops, uint32_t n,
+                               bool *hold)
 {
     struct batch *batch = &sm->batch;
     unsigned char end[KEY_SIZE_MAX];
-    struct range range = { .lower = ops->key, .upper = slice_prefix_end(ops->key, end), .work = batch->work,
+    struct range range = { .lower = ops->key,
+                           .upper = slice_prefix_end(ops->key, end),
+                           .work = batch->work,
                            .after = slice_of(sm->passed, batch->passed_size) };
     if (batch->passed_size == 0 && ++batch->prefixes > BATCH_PREFIXES_MAX)
         return ERR_TOO_LARGE;
@@ -123,9 +127,11 @@ enum err txn_compare(struct statemachine *sm, const struct command *command, boo
             batch->paused = true;
             return OK;
         }
-        while (batch->next + n < command->n_if && ops[n].type == ops->type && slice_equal(ops[n].key, ops->key))
+        while (batch->next + n < command->n_if && ops[n].type == ops->type &&
+               slice_equal(ops[n].key, ops->key))
             n++;
-        enum err err = ops->type == KV_COMPARE ? compare_key(sm, ops, n, hold) : compare_prefix(sm, ops, n, hold);
+        enum err err = ops->type == KV_COMPARE ? compare_key(sm, ops, n, hold)
+                                               : compare_prefix(sm, ops, n, hold);
         if (err != OK)
             return err;
         if (batch->passed_size == 0)
@@ -158,7 +164,8 @@ static enum err list_walked(struct statemachine *sm, struct walk *walk, const st
     enum err err = OK;
     while (err == OK && !walk->ended) {
         const struct row *row = &walk->row;
-        struct kv_item item = { walk->key, row->value, row->revision, row->create_revision, row->version, 0 };
+        struct kv_item item = { walk->key,    row->value, row->revision, row->create_revision,
+                                row->version, 0 };
         size_t size = kv_items_size(&item);
         result->more = batch->listed == op->number ||
                        (batch->listed > 0 && result->value.size + size > PAGE_BYTES_MAX);
@@ -178,7 +185,9 @@ enum err txn_list(struct statemachine *sm, const struct kv_op *op, struct kv_res
 {
     struct batch *batch = &sm->batch;
     unsigned char end[KEY_SIZE_MAX];
-    struct range range = { .lower = op->key, .upper = slice_prefix_end(op->key, end), .work = batch->work,
+    struct range range = { .lower = op->key,
+                           .upper = slice_prefix_end(op->key, end),
+                           .work = batch->work,
                            .after = slice_of(sm->passed, batch->passed_size) };
     struct walk walk;
     if (batch->passed_size == 0) {

@@ -158,8 +158,11 @@ struct range range_of(const struct list_query *query, unsigned char *room)
 {
     ASSERT(query->start.size <= KEY_SIZE_MAX && query->end.size <= KEY_SIZE_MAX &&
            query->prefix.size <= KEY_SIZE_MAX && query->after.size <= KEY_SIZE_MAX);
-    struct range range = { .lower = query->start, .upper = slice_prefix_end(query->prefix, room),
-                           .after = query->after, .backward = query->descending, .work = UINT64_MAX };
+    struct range range = { .lower = query->start,
+                           .upper = slice_prefix_end(query->prefix, room),
+                           .after = query->after,
+                           .backward = query->descending,
+                           .work = UINT64_MAX };
     if (slice_compare(query->prefix, range.lower) > 0)
         range.lower = query->prefix;
     if (query->end.size > 0 &&

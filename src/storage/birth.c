@@ -175,7 +175,9 @@ enum err birth_clean(const char *path, bool whole, char *message)
                             "the folder " BIRTH_DIRECTORY " in %.300s holds files that are not "
                             "Holdfast's; move them away, or choose another --data-dir",
                             path);
-    return code == 0 ? OK : storage_fail_code(message, code, "clean up an interrupted creation in", path);
+    return code == 0
+               ? OK
+               : storage_fail_code(message, code, "clean up an interrupted creation in", path);
 }
 
 enum err birth_undo(const char *path, char *message)

@@ -87,7 +87,8 @@ enum err data_directory_identity(const char *path, struct identity *out, char *m
     copy_row(out->raft_addr, sizeof out->raft_addr, &rows[RAFT_ADDR]);
     copy_row(out->members, sizeof out->members, &rows[MEMBERS]);
     const char *origin = rows[IDENTITY_ROWS].text, *from = strstr(origin, META_RECOVERED_FROM);
-    if (from != NULL && !text_read_id(slice_text(from + strlen(META_RECOVERED_FROM)), &out->recovered_from))
+    if (from != NULL &&
+        !text_read_id(slice_text(from + strlen(META_RECOVERED_FROM)), &out->recovered_from))
         out->recovered_from = 0;
     return OK;
 }

@@ -39,7 +39,8 @@ void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct sl
     check(txn, mdb_put(txn->txn, dbi, &k, &v, flags));
 }
 
-unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size, bool last)
+unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
+                                bool last)
 {
     if (txn->code != 0)
         return NULL;
@@ -94,7 +95,8 @@ uint64_t lmdb_txn_used_bytes(struct lmdb_txn *txn, const MDB_dbi *dbis, size_t n
     return txn->code == 0 ? lmdb_used_bytes(txn->txn, dbis, n) : 0;
 }
 
-void lmdb_txn_take_room(struct lmdb_txn *txn, const struct room *room, uint64_t used, uint64_t bytes)
+void lmdb_txn_take_room(struct lmdb_txn *txn, const struct room *room, uint64_t used,
+                        uint64_t bytes)
 {
     if (txn->code == 0)
         check(txn, room_take(room, mdb_txn_env(txn->txn), used, bytes));

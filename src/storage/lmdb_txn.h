@@ -20,7 +20,8 @@ void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct sl
                   unsigned flags);
 /* Room for a value, to be filled before the next call; NULL after a failure.  `last`: the key is
  * probably greater than all others; then pages get full, which saves half of them. */
-unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size, bool last);
+unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
+                                bool last);
 void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key); /* or it is absent */
 /* Deletes up to `most` of the first rows with keys less than `below`; returns their number. */
 size_t lmdb_txn_trim(struct lmdb_txn *txn, MDB_dbi dbi, struct slice below, size_t most);
@@ -28,7 +29,8 @@ void lmdb_txn_empty(struct lmdb_txn *txn, MDB_dbi dbi); /* all its keys at once 
 void lmdb_txn_put_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row);
 uint64_t lmdb_txn_used_bytes(struct lmdb_txn *txn, const MDB_dbi *dbis, size_t n);
 /* Reserves disk blocks for a commit of about `bytes`; see room_take. */
-void lmdb_txn_take_room(struct lmdb_txn *txn, const struct room *room, uint64_t used, uint64_t bytes);
+void lmdb_txn_take_room(struct lmdb_txn *txn, const struct room *room, uint64_t used,
+                        uint64_t bytes);
 /* Durable when it returns 0; else nothing of it has happened, and the code is the failure's. */
 MUST_CHECK int lmdb_txn_commit(struct lmdb_txn *txn);
 

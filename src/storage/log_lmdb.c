@@ -135,7 +135,8 @@ static void put_back(struct log_lmdb *log, const struct bounds *before, struct s
     STAILQ_CONCAT(done, jobs);
     STAILQ_CONCAT(jobs, done);
     if (!log->waits)
-        log_error("no space for the log; writes are blocked until space is freed", "path=%s", log->path);
+        log_error("no space for the log; writes are blocked until space is freed", "path=%s",
+                  log->path);
     log->waits = true;
 }
 

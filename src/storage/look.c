@@ -55,13 +55,13 @@ static enum err check_format(struct look *look, char *message)
     char format[META_TEXT_MAX];
     enum err err = look_begin(look);
     if (err == ERR_NOT_FOUND)
-        return storage_fail(message, ERR_FOREIGN, "%.300s is an LMDB environment, but not Holdfast's",
-                            look->path);
+        return storage_fail(message, ERR_FOREIGN,
+                            "%.300s is an LMDB environment, but not Holdfast's", look->path);
     if (err != OK)
         return storage_fail(message, err, "cannot read %.300s: %s", look->path, err_text(err));
     if (!look_row(look, "format", format, sizeof format))
-        err = storage_fail(message, ERR_FOREIGN, "%.300s is an LMDB environment, but not Holdfast's",
-                           look->path);
+        err = storage_fail(message, ERR_FOREIGN,
+                           "%.300s is an LMDB environment, but not Holdfast's", look->path);
     else if (!meta_format_is_read(format, known))
         err = storage_fail(message, ERR_FOREIGN,
                            "%.200s is in format \"%.60s\", this program reads \"%s\"; use "

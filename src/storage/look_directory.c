@@ -76,7 +76,8 @@ static void find_holder(const char *path, struct look_directory *out)
         unsigned major, minor;
         unsigned long inode;
         /* On some file systems the device differs from what stat tells; then the process counts. */
-        if (sscanf(line, "%*s FLOCK %*s WRITE %ld %x:%x:%lu", &holder, &major, &minor, &inode) == 4 &&
+        if (sscanf(line, "%*s FLOCK %*s WRITE %ld %x:%x:%lu", &holder, &major, &minor, &inode) ==
+                4 &&
             inode == (unsigned long)lock.st_ino &&
             (makedev(major, minor) == lock.st_dev || holder == out->holder))
             out->running = true;

@@ -14,7 +14,12 @@ bool meta_format_is_read(const char *found, const char *ours);
 #define META_ORIGIN "origin"
 #define META_RECOVERED_FROM " from cluster " /* and its id */
 
-enum { IDENTITY_ROWS = 7, VOTE_ROWS = 2, BASE_ROWS = 2, INCARNATION_TEXT = 2 * INCARNATION_SIZE + 1 };
+enum {
+    IDENTITY_ROWS = 7,
+    VOTE_ROWS = 2,
+    BASE_ROWS = 2,
+    INCARNATION_TEXT = 2 * INCARNATION_SIZE + 1
+};
 
 void meta_put_text(struct meta_put *row, const char *key, const char *text);
 

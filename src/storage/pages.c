@@ -161,7 +161,8 @@ static bool nodes_fit(const struct check *check, const struct page *page, uint32
 
 /* ---- keys */
 
-static int compare(const struct walk *walk, const struct key *a, const unsigned char *b, size_t size)
+static int compare(const struct walk *walk, const struct key *a, const unsigned char *b,
+                   size_t size)
 {
     if (walk->is_free) { /* a number */
         uint64_t left, right;
@@ -294,7 +295,8 @@ static bool check_tree(struct check *check, const struct tree *tree, bool is_fre
     if (tree->root == UINT64_MAX)
         return tree->depth == 0 && tree->entries == 0;
     struct walk *walk = memory_new(sizeof *walk);
-    *walk = (struct walk){ .check = check, .said = *tree, .is_free = is_free, .is_names = is_names };
+    *walk =
+        (struct walk) { .check = check, .said = *tree, .is_free = is_free, .is_names = is_names };
     bool good = tree->depth > 0 && tree->depth <= DEPTH_MAX && check_page(walk, tree->root, 1) &&
                 walk->found.branches == tree->branches && walk->found.leaves == tree->leaves &&
                 walk->found.overflows == tree->overflows && walk->found.entries == tree->entries;

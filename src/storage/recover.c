@@ -48,9 +48,10 @@ static uint64_t new_cluster(const struct recovery *recovery)
 static struct blob *make_record(const struct recovery *recovery)
 {
     struct configuration alone = { .members = { .n = 1, .level = LEVEL_NOW } };
-    alone.members.at[0] = (struct raft_member){ .id = recovery->identity.id,
-                                                .life = life_of_incarnation(recovery->identity.incarnation),
-                                                .voter = true };
+    alone.members.at[0] =
+        (struct raft_member) { .id = recovery->identity.id,
+                               .life = life_of_incarnation(recovery->identity.incarnation),
+                               .voter = true };
     snprintf(alone.raft_addr[0], sizeof alone.raft_addr[0], "%s", recovery->identity.raft_addr);
     struct blob *payload = configuration_encode(&alone);
     const struct record record = { .index = recovery->last + 1, .term = recovery->term + 1,

@@ -66,8 +66,8 @@ bool room_is_pinned(MDB_env *env)
 {
     MDB_envinfo info;
     struct readers readers = find_readers(env);
-    return readers.dead ||
-           (readers.oldest != 0 && mdb_env_info(env, &info) == 0 && readers.oldest < info.me_last_txnid);
+    return readers.dead || (readers.oldest != 0 && mdb_env_info(env, &info) == 0 &&
+                            readers.oldest < info.me_last_txnid);
 }
 
 /* Database 0 holds what each transaction has freed: the number of pages, then the pages.  What is
@@ -157,7 +157,8 @@ int room_take(const struct room *room, MDB_env *env, uint64_t used, uint64_t byt
     uint64_t step = least(end + GROW_BYTES, info.me_mapsize);
     if (end <= size || fallocate(fd, 0, (off_t)size, (off_t)(step - size)) == 0)
         return 0;
-    if ((errno == ENOSPC || errno == EDQUOT) && fallocate(fd, 0, (off_t)size, (off_t)(end - size)) == 0)
+    if ((errno == ENOSPC || errno == EDQUOT) &&
+        fallocate(fd, 0, (off_t)size, (off_t)(end - size)) == 0)
         return 0;
     return errno == ENOSPC || errno == EDQUOT ? ENOSPC : 0; /* some file systems cannot do it */
 }

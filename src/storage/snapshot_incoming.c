@@ -158,7 +158,8 @@ enum err incoming_write(struct incoming *in, uint64_t offset, struct slice bytes
 {
     if (in->fd < 0)
         return ERR_NOT_FOUND;
-    if (in->progress.verified || offset != in->size || bytes.size > in->progress.info.size - in->size)
+    if (in->progress.verified || offset != in->size ||
+        bytes.size > in->progress.info.size - in->size)
         return ERR_CORRUPT;
     int code = files_write(in->fd, bytes.data, bytes.size, offset);
     if (code == 0)

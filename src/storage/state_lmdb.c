@@ -74,7 +74,8 @@ static void write_change(struct state_lmdb *state, struct lmdb_txn *txn,
         return;
     }
     size_t size = change->value.size + value_overhead(change->table);
-    unsigned char *room = lmdb_txn_reserve(txn, dbi, change->key, size, change->table == TABLE_HISTORY);
+    unsigned char *room =
+        lmdb_txn_reserve(txn, dbi, change->key, size, change->table == TABLE_HISTORY);
     if (room != NULL)
         value_store(change->table, change->key, change->value, room);
 }
@@ -92,7 +93,8 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
     uint64_t bytes = 0;
     struct lmdb_txn txn;
     lmdb_txn_begin(&txn, state->writing->env);
-    job->trim.done = lmdb_txn_trim(&txn, state->writing->dbis[job->trim.table], job->trim.below, job->trim.most);
+    job->trim.done =
+        lmdb_txn_trim(&txn, state->writing->dbis[job->trim.table], job->trim.below, job->trim.most);
     for (size_t i = 0; i < job->n; i++) {
         write_change(state, &txn, &job->changes[i]);
         bytes += job->changes[i].key.size + job->changes[i].value.size;

@@ -67,7 +67,8 @@ static enum err read_state(const char *path, const char *name, raft_index *appli
     meta_put_text(&rows[1], "incarnation", "");
     enum err err = rows_read(path, name, rows, 2, message);
     *applied = 0;
-    if (err == OK && rows[0].text[0] != '\0' && !text_read_number(slice_text(rows[0].text), applied))
+    if (err == OK && rows[0].text[0] != '\0' &&
+        !text_read_number(slice_text(rows[0].text), applied))
         err = storage_fail(message, ERR_CORRUPT,
                            "the applied index in %.200s/%s is not a number; restore it from a "
                            "backup, or replace this member with a new one on an empty --data-dir",

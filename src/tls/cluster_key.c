@@ -31,7 +31,8 @@ struct cluster_keys {
 static int keys_place, name_place;
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 
-static void free_keys(void *context, void *keys, CRYPTO_EX_DATA *data, int place, long argl, void *arg)
+static void free_keys(void *context, void *keys, CRYPTO_EX_DATA *data, int place, long argl,
+                      void *arg)
 {
     (void)context, (void)data, (void)place, (void)argl, (void)arg;
     if (keys != NULL)
@@ -147,8 +148,8 @@ static int on_named(SSL *connection, const unsigned char *name, size_t size, SSL
 }
 
 /* On the client.  `digest` is set when the server asked for another hash. */
-static int on_wanted(SSL *connection, const EVP_MD *digest, const unsigned char **name, size_t *size,
-                     SSL_SESSION **out)
+static int on_wanted(SSL *connection, const EVP_MD *digest, const unsigned char **name,
+                     size_t *size, SSL_SESSION **out)
 {
     const struct cluster_keys *keys = keys_of(SSL_get_SSL_CTX(connection));
     const struct cluster_key *key = &keys->at[(uintptr_t)SSL_get_app_data(connection) % keys->n];

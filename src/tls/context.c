@@ -32,7 +32,8 @@ SSL_CTX *context_new(bool server, bool old_clients, char *why)
 {
     SSL_CTX *context = SSL_CTX_new(server ? TLS_server_method() : TLS_client_method());
     if (context == NULL ||
-        SSL_CTX_set_min_proto_version(context, old_clients ? TLS1_2_VERSION : TLS1_3_VERSION) != 1 ||
+        SSL_CTX_set_min_proto_version(context, old_clients ? TLS1_2_VERSION : TLS1_3_VERSION) !=
+            1 ||
         SSL_CTX_set_cipher_list(context, "ECDHE+AESGCM:ECDHE+CHACHA20") != 1 ||
         SSL_CTX_set_num_tickets(context, 0) != 1) {
         tls_reject(why, "OpenSSL rejects the settings for", server ? "servers" : "clients");

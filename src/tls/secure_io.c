@@ -104,8 +104,9 @@ unsigned tls_keys(struct tls *tls)
 
 static bool names_host(X509 *certificate, const char *host)
 {
-    return certificate != NULL && (is_ip(host) ? X509_check_ip_asc(certificate, host, 0)
-                                               : X509_check_host(certificate, host, 0, 0, NULL)) == 1;
+    return certificate != NULL &&
+           (is_ip(host) ? X509_check_ip_asc(certificate, host, 0)
+                        : X509_check_host(certificate, host, 0, 0, NULL)) == 1;
 }
 
 bool tls_own_names_host(struct tls *tls, const char *host)

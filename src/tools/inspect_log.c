@@ -39,11 +39,15 @@ static const char *op_name(enum kv_op_type type)
     return "?";
 }
 
-static const char *const aspects[] = { [ASPECT_EXISTS] = "exists", [ASPECT_VALUE] = "value",
-                                       [ASPECT_REVISION] = "revision", [ASPECT_CREATE_REVISION] = "create_revision",
-                                       [ASPECT_VERSION] = "version", [ASPECT_LEASE] = "lease" };
-static const char *const relations[] = { [RELATION_EQ] = "=",  [RELATION_NE] = "!=",  [RELATION_LT] = "<",
-                                         [RELATION_LTE] = "<=", [RELATION_GT] = ">", [RELATION_GTE] = ">=" };
+static const char *const aspects[] = {
+    [ASPECT_EXISTS] = "exists",     [ASPECT_VALUE] = "value",
+    [ASPECT_REVISION] = "revision", [ASPECT_CREATE_REVISION] = "create_revision",
+    [ASPECT_VERSION] = "version",   [ASPECT_LEASE] = "lease"
+};
+static const char *const relations[] = {
+    [RELATION_EQ] = "=",   [RELATION_NE] = "!=", [RELATION_LT] = "<",
+    [RELATION_LTE] = "<=", [RELATION_GT] = ">",  [RELATION_GTE] = ">="
+};
 
 static void write_keys(FILE *out, const struct kv_op *op)
 {
@@ -184,7 +188,8 @@ struct decoded {
     struct configuration configuration;
 };
 
-static const char *const kinds[] = { "noop", "batch", "txn", "announce", "auth", "members", "unknown", "damaged" };
+static const char *const kinds[] = { "noop", "batch",   "txn",     "announce",
+                                     "auth", "members", "unknown", "damaged" };
 
 static void decode(const struct look_entry *entry, struct kv_op *ops, struct decoded *out)
 {
@@ -279,8 +284,8 @@ static void write_txn(FILE *out, const struct command *command)
     write_ops(out, command, behind_then, command->n);
 }
 
-static void write_ops_json(struct json *json, const char *name, const struct command *command, uint32_t first,
-                           uint32_t end)
+static void write_ops_json(struct json *json, const char *name, const struct command *command,
+                           uint32_t first, uint32_t end)
 {
     json_open(json, name, '[');
     for (uint32_t i = first; i < end; i++)
@@ -291,7 +296,8 @@ static void write_ops_json(struct json *json, const char *name, const struct com
 static void write_what(FILE *out, const struct decoded *decoded)
 {
     const struct command *command = &decoded->command;
-    if ((decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH) && command->as != 0)
+    if ((decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH) &&
+        command->as != 0)
         fprintf(out, "by token %016" PRIx64 ": ", command->as);
     switch (decoded->kind) {
     case NOOP:
@@ -344,7 +350,8 @@ static void write_json(FILE *out, const struct look_entry *entry, const struct d
         json_text(&json, "time", time);
     }
     const struct command *command = &decoded->command;
-    if ((decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH) && command->as != 0)
+    if ((decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH) &&
+        command->as != 0)
         json_id(&json, "by_token", command->as);
     if (decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH)
         inspect_write_once(out, &json, &command->once);

@@ -20,8 +20,8 @@ static bool is_clock(const struct look_item *item)
 enum { LEASE_KEY_SIZE = 9 };
 static bool is_bound_key(const struct look_item *item)
 {
-    return item->table == TABLE_AUTH && item->key.size > LEASE_KEY_SIZE && *(const char *)item->key.data == 'l' &&
-           item->content.size == 0;
+    return item->table == TABLE_AUTH && item->key.size > LEASE_KEY_SIZE &&
+           *(const char *)item->key.data == 'l' && item->content.size == 0;
 }
 
 static void write_bound_key(FILE *out, struct json *json, struct slice row_key)
@@ -152,10 +152,9 @@ static bool decode(const struct look_item *item, struct kv_item *kv, struct comm
         return item->content.size == 8;
     if (is_bound_key(item))
         return true;
-    return item->content.size > 0 && type[0] != COMMAND_BATCH && type[0] != COMMAND_AS && type[0] != COMMAND_TXN &&
-           type[0] != COMMAND_ONCE &&
-           type[0] != COMMAND_PROGRAM && type[0] != COMMAND_COMPACT &&
-           command_decode(item->content, ops, command) == OK &&
+    return item->content.size > 0 && type[0] != COMMAND_BATCH && type[0] != COMMAND_AS &&
+           type[0] != COMMAND_TXN && type[0] != COMMAND_ONCE && type[0] != COMMAND_PROGRAM &&
+           type[0] != COMMAND_COMPACT && command_decode(item->content, ops, command) == OK &&
            (item->table == TABLE_AUTH) == (command->type != COMMAND_ANNOUNCE);
 }
 

@@ -117,7 +117,8 @@ static void write_change(struct writer *writer, const struct kv_change *change)
 {
     struct slice value = change->exists ? change->after.value : slice_of(NULL, 0);
     int flags = (change->existed ? CHANGE_EXISTED : 0) | (change->exists ? CHANGE_EXISTS : 0) |
-                (change->old_omitted ? CHANGE_OMITTED : 0) | (change->old_elsewhere ? CHANGE_ELSEWHERE : 0);
+                (change->old_omitted ? CHANGE_OMITTED : 0) |
+                (change->old_elsewhere ? CHANGE_ELSEWHERE : 0);
     write_u8(writer, (uint8_t)(flags | (is_leased(change) ? CHANGE_LEASED : 0)));
     write_u16(writer, (uint16_t)change->key.size);
     write_u32(writer, (uint32_t)value.size);
@@ -174,8 +175,10 @@ static void read_change(struct reader *reader, uint64_t revision, struct kv_chan
 {
     uint8_t flags = read_u8(reader);
     size_t key_size = read_u16(reader), value_size = read_u32(reader), old_size = read_u32(reader);
-    *out = (struct kv_change){ .existed = flags & CHANGE_EXISTED, .exists = flags & CHANGE_EXISTS,
-                               .old_omitted = flags & CHANGE_OMITTED, .old_elsewhere = flags & CHANGE_ELSEWHERE };
+    *out = (struct kv_change) { .existed = flags & CHANGE_EXISTED,
+                                .exists = flags & CHANGE_EXISTS,
+                                .old_omitted = flags & CHANGE_OMITTED,
+                                .old_elsewhere = flags & CHANGE_ELSEWHERE };
     if (out->existed) {
         out->before.create_revision = read_u64(reader);
         out->before.revision = read_u64(reader);
@@ -202,7 +205,8 @@ bool changes_next(struct slice part, size_t *at, struct kv_change *out)
         *at = HEAD_SIZE;
     if (!changes_read_head(part, &head) || *at >= part.size)
         return false;
-    struct reader reader = reader_of(slice_of((const unsigned char *)part.data + *at, part.size - *at));
+    struct reader reader =
+        reader_of(slice_of((const unsigned char *)part.data + *at, part.size - *at));
     read_change(&reader, head.at.revision, out);
     *at = part.size - reader.left;
     return !reader.bad;

@@ -29,7 +29,8 @@ static bool comparison_valid(const struct kv_op *op)
 /* `last`: the last of the types that the command knows. */
 static bool op_valid(const struct kv_op *op, enum kv_op_type last)
 {
-    bool compares = op->type == KV_COMPARE || op->type == KV_COMPARE_PREFIX, prefix = kv_op_has_prefix(op);
+    bool compares = op->type == KV_COMPARE || op->type == KV_COMPARE_PREFIX,
+         prefix = kv_op_has_prefix(op);
     bool has_value = op->type == KV_SET || (compares && op->aspect == ASPECT_VALUE);
 
     if (op->type < KV_SET || op->type > last || op->condition > CONDITION_EXISTS)
@@ -75,8 +76,9 @@ static size_t ops_size(const struct kv_op *ops, uint32_t n)
 
 static void write_op(struct writer *writer, const struct kv_op *op)
 {
-    unsigned how = op->type >= KV_COMPARE ? (unsigned)op->aspect | (unsigned)op->relation << 4
-                                          : (unsigned)op->condition | (op->lease != 0 ? LEASE_FLAG : 0);
+    unsigned how = op->type >= KV_COMPARE
+                       ? (unsigned)op->aspect | (unsigned)op->relation << 4
+                       : (unsigned)op->condition | (op->lease != 0 ? LEASE_FLAG : 0);
     write_u8(writer, (uint8_t)op->type);
     write_u8(writer, (uint8_t)how);
     write_u16(writer, (uint16_t)op->key.size);
@@ -180,11 +182,13 @@ static bool txn_op_valid(const struct kv_op *op, bool compares)
     return op_valid(op, KV_COMPARE_PREFIX) && (op->type >= KV_COMPARE) == compares;
 }
 
-size_t command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then, uint32_t n_else, unsigned char *out)
+size_t command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then, uint32_t n_else,
+                          unsigned char *out)
 {
     uint32_t n = n_if + n_then + n_else;
     size_t size = command_txn_size(ops, n);
-    ASSERT(n_if <= BATCH_OPS_MAX && n_then <= BATCH_OPS_MAX && n_else <= BATCH_OPS_MAX && n <= BATCH_OPS_MAX);
+    ASSERT(n_if <= BATCH_OPS_MAX && n_then <= BATCH_OPS_MAX && n_else <= BATCH_OPS_MAX &&
+           n <= BATCH_OPS_MAX);
     ASSERT(size <= COMMAND_SIZE_MAX);
 
     struct writer writer = writer_of(out, size);
@@ -204,7 +208,8 @@ size_t command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_the
 static enum err decode_txn(struct reader *reader, struct kv_op *ops, struct command *out)
 {
     read_zeros(reader, 1);
-    uint32_t n_if = read_u16(reader), n_then = read_u16(reader), n = n_if + n_then + read_u16(reader);
+    uint32_t n_if = read_u16(reader), n_then = read_u16(reader),
+             n = n_if + n_then + read_u16(reader);
     if (reader->bad || n > BATCH_OPS_MAX)
         return ERR_CORRUPT;
     for (uint32_t i = 0; i < n; i++)
@@ -212,7 +217,9 @@ static enum err decode_txn(struct reader *reader, struct kv_op *ops, struct comm
             return ERR_CORRUPT;
     if (!reader_ended(reader))
         return ERR_CORRUPT;
-    *out = (struct command){ .type = COMMAND_TXN, .n = n, .n_if = n_if, .n_then = n_then, .ops = ops };
+    *out = (struct command) {
+        .type = COMMAND_TXN, .n = n, .n_if = n_if, .n_then = n_then, .ops = ops
+    };
     return OK;
 }
 
@@ -280,7 +287,8 @@ static enum err decode(struct slice bytes, bool judged, struct kv_op *ops, struc
         return command_decode_lease(bytes, out);
     if (judged && (type == COMMAND_ANNOUNCE || type == COMMAND_TIME))
         return ERR_CORRUPT;
-    return type == COMMAND_ANNOUNCE ? decode_announce(&reader, out) : command_decode_auth(bytes, out);
+    return type == COMMAND_ANNOUNCE ? decode_announce(&reader, out)
+                                    : command_decode_auth(bytes, out);
 }
 
 /* A command with or without an idempotency key. */

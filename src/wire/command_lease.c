@@ -5,7 +5,8 @@
 
 enum { HEADER_SIZE = 16, SET_SIZE = HEADER_SIZE + 16, FLAG_SINGLE = 1, FLAG_LOOK = 1 };
 
-static struct blob *encode(enum command_type type, bool flag, uint64_t id, size_t size, struct writer *rest)
+static struct blob *encode(enum command_type type, bool flag, uint64_t id, size_t size,
+                           struct writer *rest)
 {
     struct blob *blob = blob_new(size);
     ASSERT(id != 0);
@@ -73,7 +74,9 @@ enum err command_decode_lease(struct slice bytes, struct command *out)
     bool may_name_grant = type == COMMAND_SET_LEASE || (type == COMMAND_END_LEASE && flag == 0);
     if (may_name_grant && reader.left > 0 && (lease.granted = read_u64(&reader)) == 0)
         return ERR_CORRUPT;
-    *out = (struct command){ .type = type, .lease = lease, .look = type == COMMAND_KEEP_LEASE && flag == FLAG_LOOK };
+    *out = (struct command) { .type = type,
+                              .lease = lease,
+                              .look = type == COMMAND_KEEP_LEASE && flag == FLAG_LOOK };
     out->if_unused = type == COMMAND_END_LEASE && flag != 0;
     bool valid = reader_ended(&reader) && lease.id != 0 && flag <= 1 &&
                  (type != COMMAND_SET_LEASE || lease_ttl_valid(lease.ttl_ms));

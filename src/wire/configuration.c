@@ -26,7 +26,8 @@ static bool member_valid(const struct configuration *configuration, uint32_t i)
         return false;
     if (member->leaving && member->voter)
         return false;
-    bool has_life = configuration->members.level >= RAFT_LEVEL_LIVES && !configuration->members.unborn;
+    bool has_life =
+        configuration->members.level >= RAFT_LEVEL_LIVES && !configuration->members.unborn;
     if ((member->life != 0 && !has_life) ||
         (member->life == 0 && has_life && (member->voter || member->old_voter)))
         return false;

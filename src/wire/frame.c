@@ -144,7 +144,8 @@ static void write_body(struct writer *writer, const struct frame *frame)
     case FRAME_DIGEST_REPLY:
         write_u8(writer, (uint8_t)frame->digest_reply.answer);
         write_zeros(writer, 7);
-        write_u64(writer, frame->digest_reply.answer == DIGEST_KNOWN ? frame->digest_reply.digest : 0);
+        write_u64(writer,
+                  frame->digest_reply.answer == DIGEST_KNOWN ? frame->digest_reply.digest : 0);
         return;
     case FRAME_ACKNOWLEDGED:
         write_u64(writer, frame->acknowledged.term);

@@ -49,7 +49,8 @@ bool frame_change_read(struct reader *reader, struct frame *out)
 
 size_t frame_change_reply_size(const struct frame *frame)
 {
-    return REPLY_HEADER_SIZE + frame->change_reply.why.size + frame->change_reply.configuration.size;
+    return REPLY_HEADER_SIZE + frame->change_reply.why.size +
+           frame->change_reply.configuration.size;
 }
 
 void frame_change_reply_write(struct writer *writer, const struct frame *frame)

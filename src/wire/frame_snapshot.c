@@ -27,8 +27,8 @@ static void write_open_reply(struct writer *writer, const struct frame *frame)
     write_u32(writer, later ? frame->snapshot_open_reply.wait_ms : 0);
     write_zeros(writer, 4);
     const struct snapshot_info *info = &frame->snapshot_open_reply.info;
-    const uint64_t numbers[] = { info->index, info->term, info->revision, info->keys, info->digest, info->size,
-                                 info->checksum };
+    const uint64_t numbers[] = { info->index,  info->term, info->revision, info->keys,
+                                 info->digest, info->size, info->checksum };
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
         write_u64(writer, later ? 0 : numbers[i]);
     if (!later)
@@ -70,7 +70,8 @@ static bool read_open_reply(struct reader *reader, struct frame *out)
     uint64_t n[7], any = 0;
     for (size_t i = 0; i < 7; i++)
         any |= n[i] = read_u64(reader);
-    out->snapshot_open_reply.info = (struct snapshot_info){ n[0], n[1], n[2], n[3], n[4], n[5], n[6] };
+    out->snapshot_open_reply.info =
+        (struct snapshot_info) { n[0], n[1], n[2], n[3], n[4], n[5], n[6] };
     out->snapshot_open_reply.configuration = read_slice(reader, reader->left);
     size_t size = out->snapshot_open_reply.configuration.size;
     if (out->snapshot_open_reply.file == 0)

@@ -81,7 +81,8 @@ static bool type_valid(unsigned type)
 
 static bool has_revisions(const struct kv_result *result)
 {
-    return result->type == KV_SET || result->type == KV_ADD || (result->type == KV_GET && result->found);
+    return result->type == KV_SET || result->type == KV_ADD ||
+           (result->type == KV_GET && result->found);
 }
 
 static bool has_items(const struct kv_result *result)
@@ -135,8 +136,8 @@ static void write_item(struct writer *writer, const struct kv_result *result)
 
 static bool result_err_valid(enum err err)
 {
-    return err == OK || err == ERR_CONDITION_FAILED || err == ERR_TOO_LARGE || err == ERR_NO_INTEGER ||
-           err == ERR_OUT_OF_RANGE || err == ERR_COMPACTED ||
+    return err == OK || err == ERR_CONDITION_FAILED || err == ERR_TOO_LARGE ||
+           err == ERR_NO_INTEGER || err == ERR_OUT_OF_RANGE || err == ERR_COMPACTED ||
            err == ERR_BAD_REQUEST || err == ERR_UNAUTHENTICATED || err == ERR_FORBIDDEN ||
            err == ERR_NO_ROLE || err == ERR_NO_TOKEN || err == ERR_TOKEN_EXISTS ||
            err == ERR_NO_LEASE || err == ERR_KEY_REUSED || err == ERR_KEYS_FULL;
@@ -223,7 +224,8 @@ enum err result_decode(struct slice bytes, struct kv_result *results, struct com
     out->revision = read_u64(&reader);
     out->index = read_u64(&reader);
     out->term = read_u64(&reader);
-    if (reader.bad || !code_to_err(code, &out->err) || !result_err_valid(out->err) || otherwise > (out->err == OK))
+    if (reader.bad || !code_to_err(code, &out->err) || !result_err_valid(out->err) ||
+        otherwise > (out->err == OK))
         return ERR_CORRUPT;
     if (replayed > 1)
         return ERR_CORRUPT;

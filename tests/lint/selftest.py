@@ -135,6 +135,10 @@ class Size(unittest.TestCase):
         self.assertEqual(len(found), 1, found)
         self.assertIn("opening brace", found[0])
 
+    def test_a_line_of_101_columns(self):
+        self.assertEqual(self.complaints("a" * 100), [])
+        self.assertIn("100 columns", self.complaints("a" * 101)[0])
+
     def test_a_file_of_801_lines(self):
         self.assertEqual(self.complaints("int a;\n" * 800), [])
         self.assertIn("801 lines", self.complaints("int a;\n" * 801)[0])

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""size: a file has at most 800 lines, a function at most 70.
+"""size: a file has at most 800 lines, a function at most 70, a line of the product 100 columns.
 
 A function in our style begins with `{` and ends with `}`, each alone in the first column.  A
 function whose brace stands elsewhere could not be measured, so that is a complaint too.
@@ -11,6 +11,7 @@ import sources
 
 FILE_LINES_MAX = 800
 FUNCTION_LINES_MAX = 70
+COLUMNS_MAX = 100
 FOLDERS = ("src", "include", "tests", "scripts", "clients")
 
 
@@ -48,6 +49,10 @@ def check(top):
                               "so that each part has one purpose, and name the parts after it")
         if path.endswith((".c", ".h")):
             complaints += check_functions(path, lines)
+        if path.startswith(("src/", "include/")):
+            complaints += [f"{path}:{n}: more than {COLUMNS_MAX} columns: run "
+                           f"clang-format -i --lines={n}:{n} {path}"
+                           for n, line in enumerate(lines, 1) if len(line) > COLUMNS_MAX]
     return complaints, len(paths)
 
 

@@ -36,12 +36,13 @@ def plant(bugs, path, source):
         for wanted, old, new in edits:
             if not source.endswith(wanted):
                 continue
-            count = text.count(old) if old else 0
+            wrapped_anywhere = re.compile(r"\s+".join(map(re.escape, re.split(r"\s+", old))))
+            count = len(wrapped_anywhere.findall(text)) if old else 0
             if count != 1 or f'mutant("{name}")' not in new:
                 why = f"occurs {count} times in {wanted}, not once" if count != 1 else "gets no switch"
                 sys.exit(f"{path}: the text that the planted bug \"{name}\" replaces {why}:\n{old}\n"
                          f"Adapt the lines below \"{name}\" there to the source as it is now.")
-            text = text.replace(old, new)
+            text = new.join(wrapped_anywhere.split(text))
     return f'#include "tests/sim/mutants.h"\n#line 1 "{source}"\n{text}'
 
 

@@ -156,7 +156,8 @@ static void enqueue(struct call *call)
     struct queue *queue = call->rpc->state;
     uint64_t lease = (uint64_t)queue->own.lease;
     char *end = mempcpy(queue->key, queue->candidates.key.data, queue->candidates.key.len);
-    end += queue->own.lease < 0 ? sprintf(end, "-%" PRIx64, -lease) : sprintf(end, "%" PRIx64, lease);
+    end +=
+        queue->own.lease < 0 ? sprintf(end, "-%" PRIx64, -lease) : sprintf(end, "%" PRIx64, lease);
     struct slice key = slice_of(queue->key, (size_t)(end - queue->key));
     const struct kv_op set = { .type = KV_SET, .key = key, .lease = lease,
                                .value = slice_of_field(request->value) };

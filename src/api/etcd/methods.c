@@ -92,7 +92,8 @@ bool etcd_claim(struct call *call)
     bool is_grpc = grpc_stream_of(call->http) != NULL;
     const struct method *found = NULL;
     if (!is_grpc) {
-        if (!strip(&path, "/v3/", 1) && !strip(&path, "/v3beta/", 1) && !strip(&path, "/v3alpha/", 1))
+        if (!strip(&path, "/v3/", 1) && !strip(&path, "/v3beta/", 1) &&
+            !strip(&path, "/v3alpha/", 1))
             return false;
         strip(&path, "/kv/lease/", strlen("/lease/")); /* their legacy path */
     }

@@ -377,7 +377,8 @@ static void begin_progress(struct call *call)
     struct watcher *watcher;
     if (rpc_failed(call, 0))
         return;
-    watching->progress = call->node.revision > watching->sent ? call->node.revision : watching->sent;
+    watching->progress =
+        call->node.revision > watching->sent ? call->node.revision : watching->sent;
     RB_FOREACH (watcher, watcher_tree, &watching->all) {
         if (watcher->next > watching->progress)
             continue;

@@ -38,7 +38,8 @@ void alarms_of(const struct api *api, const struct node_status *status, bool rai
     raised[ALARM_NO_COPY_SPACE] = status->no_copy_space;
     raised[ALARM_STATE_DIFFERS] = status->doubt == DOUBT_DIFFERS;
     raised[ALARM_STATE_UNDECIDED] = status->doubt == DOUBT_UNDECIDED;
-    raised[ALARM_CERTIFICATE_EXPIRES] = encryption_days(api, status->wall_ms) < CERTIFICATE_WARN_DAYS;
+    raised[ALARM_CERTIFICATE_EXPIRES] =
+        encryption_days(api, status->wall_ms) < CERTIFICATE_WARN_DAYS;
     raised[ALARM_AUTH_OPEN] = status->has_identities && !status->auth_enabled &&
                               (gate == NULL || !gate_is_closed(gate));
 }

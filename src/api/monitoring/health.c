@@ -96,7 +96,8 @@ static void readyz_done(struct call *call)
     add_line(lines, sizeof lines, leader, leader ? "leader ok" : "leader unknown");
     add_line(lines, sizeof lines, !status->disk_stalled,
              status->disk_stalled ? "disk stalled" : "disk ok");
-    add_line(lines, sizeof lines, !status->stopping, status->stopping ? "node stopping" : "node ok");
+    add_line(lines, sizeof lines, !status->stopping,
+             status->stopping ? "node stopping" : "node ok");
     add_line(lines, sizeof lines, agreed, agreed ? "state ok" : "state differs");
     reply_lines(call, leader && !status->disk_stalled && !status->stopping && agreed, lines);
 }

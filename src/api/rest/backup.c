@@ -66,7 +66,8 @@ static void send_part(struct call *call)
         if (!http_stream_send(backup->stream, bytes))
             return;
         log_info("sent a snapshot to a client", "index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64,
-                 op->snapshot.index, op->snapshot.size, config->now_ms(config->arg) - backup->began_ms);
+                 op->snapshot.index, op->snapshot.size,
+                 config->now_ms(config->arg) - backup->began_ms);
         end_stream(call);
     }
 }
@@ -82,8 +83,9 @@ static void on_more(void *arg)
 static void on_lost(void *arg)
 {
     struct call *call = arg;
-    log_info("a snapshot download was interrupted", "index=%" PRIu64 " bytes=%" PRIu64 " of=%" PRIu64,
-             call->op.snapshot.index, call->op.offset, call->op.snapshot.size);
+    log_info("a snapshot download was interrupted",
+             "index=%" PRIu64 " bytes=%" PRIu64 " of=%" PRIu64, call->op.snapshot.index,
+             call->op.offset, call->op.snapshot.size);
     cut(call);
 }
 
@@ -113,7 +115,8 @@ static void begin_stream(struct call *call)
     snprintf(keys, sizeof keys, "%" PRIu64, info->keys);
     snprintf(digest, sizeof digest, "%016" PRIx64, info->digest);
     snprintf(checksum, sizeof checksum, "%016" PRIx64, info->checksum);
-    snprintf(name, sizeof name, "attachment; filename=\"holdfast-%" PRIu64 ".mdb\"", info->revision);
+    snprintf(name, sizeof name, "attachment; filename=\"holdfast-%" PRIu64 ".mdb\"",
+             info->revision);
     const struct http_header headers[SNAPSHOT_HEADERS] = {
         { "Holdfast-Snapshot-Index", index },       { "Holdfast-Snapshot-Term", term },
         { "Holdfast-Snapshot-Revision", revision }, { "Holdfast-Snapshot-Keys", keys },

@@ -24,7 +24,8 @@ static void write_listed(struct json *out, const struct kv_result *result)
     json_bool(out, "more", result->more);
 }
 
-void batch_write_result(struct json *out, const struct kv_op *op, const struct kv_result *result, uint64_t revision)
+void batch_write_result(struct json *out, const struct kv_op *op, const struct kv_result *result,
+                        uint64_t revision)
 {
     json_open(out, NULL, '{');
     json_text(out, "type", batch_type_name(op->type));
@@ -106,11 +107,13 @@ void batch_post(struct call *call)
         return;
     }
     struct cJSON *tree;
-    bool good = batch_read_body(http_request_body(call->http), &tree, call->front->ops, &n, &problem);
+    bool good =
+        batch_read_body(http_request_body(call->http), &tree, call->front->ops, &n, &problem);
     size_t size = good ? command_txn_size(call->front->ops, n) : 0; /* also that of a plain batch */
     if (size > COMMAND_SIZE_MAX)
         good = problem_set(&problem, ERR_TOO_LARGE, "split the batch",
-                           "the operations take %zu bytes; at most %d are allowed", size, COMMAND_SIZE_MAX);
+                           "the operations take %zu bytes; at most %d are allowed", size,
+                           COMMAND_SIZE_MAX);
     if (!good && problem.hint[0] == '\0' && problem.err == ERR_BAD_REQUEST)
         snprintf(problem.hint, sizeof problem.hint, "%s", example);
     if (good)

@@ -117,15 +117,17 @@ static bool read_conditions(struct reading *r, struct kv_op *op)
                 r->where);
         }
     }
-    return n <= 1 || problem_set(r->problem, ERR_BAD_REQUEST, "",
-                                 "%suse only one of if_revision, if_match and if_none_match", r->where);
+    return n <= 1 ||
+           problem_set(r->problem, ERR_BAD_REQUEST, "",
+                       "%suse only one of if_revision, if_match and if_none_match", r->where);
 }
 
 static bool check_sizes(struct reading *r, const struct kv_op *op)
 {
     if (op->key.size == 0 && !kv_op_has_prefix(op))
         return problem_set(r->problem, ERR_BAD_REQUEST, "",
-                           "%sthe key is empty; a key must have 1 to %d bytes", r->where, KEY_SIZE_MAX);
+                           "%sthe key is empty; a key must have 1 to %d bytes", r->where,
+                           KEY_SIZE_MAX);
     if (op->key.size > KEY_SIZE_MAX)
         return problem_set(
             r->problem, ERR_TOO_LARGE, "", "%sthe %s has %zu bytes; at most %d are allowed",
@@ -147,8 +149,8 @@ static bool read_number(struct reading *r, struct kv_op *op)
         return true;
     op->number = limit->present ? limit->count : PAGE_KEYS_MAX;
     return (op->number >= 1 && op->number <= PAGE_KEYS_MAX) ||
-           problem_set(r->problem, ERR_BAD_REQUEST, "", "%smember \"limit\" must be from 1 to %d", r->where,
-                       PAGE_KEYS_MAX);
+           problem_set(r->problem, ERR_BAD_REQUEST, "", "%smember \"limit\" must be from 1 to %d",
+                       r->where, PAGE_KEYS_MAX);
 }
 
 /* The index in `types`; TYPES: `problem` says what is wrong. */
@@ -168,8 +170,8 @@ static unsigned read_type(struct reading *r)
     return i;
 }
 
-bool batch_read_operation(const struct cJSON *element, const char *where, bool of_txn, struct kv_op *op,
-                          struct problem *problem)
+bool batch_read_operation(const struct cJSON *element, const char *where, bool of_txn,
+                          struct kv_op *op, struct problem *problem)
 {
     struct reading reading = { .problem = problem, .where = where };
     struct reading *r = &reading;
@@ -185,11 +187,12 @@ bool batch_read_operation(const struct cJSON *element, const char *where, bool o
         if (of_txn && (BIT(member) & CONDITIONS) != 0)
             return problem_set(problem, ERR_BAD_REQUEST,
                                "compare the key in \"if\", as in {\"key\":\"a\",\"revision\":58}",
-                               "%smember \"%s\" is not allowed in a transaction", where, members[member].name);
+                               "%smember \"%s\" is not allowed in a transaction", where,
+                               members[member].name);
         if ((types[i].allowed & BIT(member)) == 0)
-            return problem_set(problem, ERR_BAD_REQUEST, "",
-                               "%sa%s %s does not accept member \"%s\"", where,
-                               types[i].type == KV_ADD ? "n" : "", types[i].name, members[member].name);
+            return problem_set(
+                problem, ERR_BAD_REQUEST, "", "%sa%s %s does not accept member \"%s\"", where,
+                types[i].type == KV_ADD ? "n" : "", types[i].name, members[member].name);
     }
     memset(op, 0, sizeof *op);
     op->type = types[i].type;

@@ -19,8 +19,8 @@ bool batch_read_body(struct slice body, struct cJSON **tree, struct kv_op *ops, 
 
 /* One operation of a batch or a transaction.  `where` begins the message ("operation 3: ").  Those
  * of a transaction take no conditions. */
-bool batch_read_operation(const struct cJSON *element, const char *where, bool of_txn, struct kv_op *op,
-                          struct problem *problem);
+bool batch_read_operation(const struct cJSON *element, const char *where, bool of_txn,
+                          struct kv_op *op, struct problem *problem);
 
 /* The name of an operation type, and the member that holds its key. */
 const char *batch_type_name(enum kv_op_type type);

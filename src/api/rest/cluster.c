@@ -32,7 +32,8 @@ static void write_number(struct json *out, const char *name, bool known, uint64_
         json_null(out, name);
 }
 
-static void write_progress(struct json *out, const struct frame *info, const struct info_member *said)
+static void write_progress(struct json *out, const struct frame *info,
+                           const struct info_member *said)
 {
     bool lags = said != NULL && info->info_reply.last > said->match;
     write_number(out, "lag", said != NULL, lags ? info->info_reply.last - said->match : 0);

@@ -32,7 +32,8 @@ uint64_t cursor_digest(uint64_t cluster, const struct list_query *query)
     return digest;
 }
 
-size_t cursor_encode(uint64_t digest, uint64_t revision, struct slice last_key, char out[CURSOR_TEXT_MAX])
+size_t cursor_encode(uint64_t digest, uint64_t revision, struct slice last_key,
+                     char out[CURSOR_TEXT_MAX])
 {
     unsigned char bytes[CURSOR_BYTES_MAX];
     size_t size = CURSOR_HEAD;
@@ -47,8 +48,8 @@ size_t cursor_encode(uint64_t digest, uint64_t revision, struct slice last_key, 
     return base64_encode(BASE64_URL, slice_of(bytes, size + 8), out);
 }
 
-bool cursor_decode(uint64_t digest, struct slice text, unsigned char *key, struct slice *after, uint64_t *revision,
-                   struct problem *problem)
+bool cursor_decode(uint64_t digest, struct slice text, unsigned char *key, struct slice *after,
+                   uint64_t *revision, struct problem *problem)
 {
     unsigned char bytes[BASE64_DECODED_MAX(CURSOR_TEXT_MAX)];
     size_t size = 0;

@@ -66,17 +66,20 @@ static bool read_text(const cJSON *node, enum json_type type, const char *where,
 }
 
 /* As a JSON number it is exact up to 2^53 only. */
-static bool read_integer(const cJSON *node, const char *where, struct json_value *value, struct problem *problem)
+static bool read_integer(const cJSON *node, const char *where, struct json_value *value,
+                         struct problem *problem)
 {
     const char *text = cJSON_IsString(node) ? node->valuestring : "";
     bool negative = *text == '-';
     uint64_t number = 0;
-    if (cJSON_IsNumber(node) && node->valuedouble > -9007199254740992.0 && node->valuedouble < 9007199254740992.0 &&
+    if (cJSON_IsNumber(node) && node->valuedouble > -9007199254740992.0 &&
+        node->valuedouble < 9007199254740992.0 &&
         node->valuedouble == (double)(int64_t)node->valuedouble) {
         value->integer = (int64_t)node->valuedouble;
         return true;
     }
-    if (!slice_number(slice_text(text + negative), &number) || number > (uint64_t)INT64_MAX + negative)
+    if (!slice_number(slice_text(text + negative), &number) ||
+        number > (uint64_t)INT64_MAX + negative)
         return problem_set(problem, ERR_BAD_REQUEST,
                            "quote numbers of more than 15 digits: \"9223372036854775807\"",
                            "%smember \"%s\" must be a 64-bit integer", where, node->string);
@@ -166,18 +169,19 @@ bool json_is_object(const struct cJSON *any)
     return cJSON_IsObject(any);
 }
 
-bool json_read_any(const struct cJSON *any, enum json_type type, const char *where, struct json_value *value,
-                   struct problem *problem)
+bool json_read_any(const struct cJSON *any, enum json_type type, const char *where,
+                   struct json_value *value, struct problem *problem)
 {
     *value = (struct json_value){ .present = true };
     return read_member(any, type, where, value, problem);
 }
 
-bool json_read_text(const struct cJSON *element, const char *where, struct slice *out, struct problem *problem)
+bool json_read_text(const struct cJSON *element, const char *where, struct slice *out,
+                    struct problem *problem)
 {
     if (!cJSON_IsString(element))
-        return problem_set(problem, ERR_BAD_REQUEST, "", "%san element is %s; it must be a string", where,
-                           type_of(element));
+        return problem_set(problem, ERR_BAD_REQUEST, "", "%san element is %s; it must be a string",
+                           where, type_of(element));
     *out = slice_text(element->valuestring);
     return true;
 }

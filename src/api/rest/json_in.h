@@ -8,7 +8,15 @@
 
 struct cJSON;
 
-enum json_type { JSON_STRING, JSON_BASE64, JSON_COUNT, JSON_INTEGER, JSON_BOOL, JSON_ARRAY, JSON_ANY };
+enum json_type {
+    JSON_STRING,
+    JSON_BASE64,
+    JSON_COUNT,
+    JSON_INTEGER,
+    JSON_BOOL,
+    JSON_ARRAY,
+    JSON_ANY
+};
 
 /* One member that an object may have. */
 struct json_member_spec {
@@ -40,11 +48,12 @@ bool json_read_object(const struct cJSON *object, const struct json_member_spec 
 
 bool json_is_object(const struct cJSON *any);
 /* Reads a JSON_ANY value as `type`. */
-bool json_read_any(const struct cJSON *any, enum json_type type, const char *where, struct json_value *value,
-                   struct problem *problem);
+bool json_read_any(const struct cJSON *any, enum json_type type, const char *where,
+                   struct json_value *value, struct problem *problem);
 
 /* An array's element that must be a string. */
-bool json_read_text(const struct cJSON *element, const char *where, struct slice *out, struct problem *problem);
+bool json_read_text(const struct cJSON *element, const char *where, struct slice *out,
+                    struct problem *problem);
 
 /* Array elements, one after the other; NULL at the end. */
 const struct cJSON *json_next(const struct cJSON *element);

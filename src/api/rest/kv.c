@@ -163,11 +163,12 @@ static void show_put(const struct call *call, struct problem *problem)
         strspn(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]") ==
             strlen(host);
     char url[200];
-    snprintf(url, sizeof url, "%s%s%.*s", encryption_scheme(call->front->api), host_plain ? host : "localhost:8001",
-             plain ? (int)target.size : 9, plain ? (const char *)target.data : "/kv/hello");
+    snprintf(url, sizeof url, "%s%s%.*s", encryption_scheme(call->front->api),
+             host_plain ? host : "localhost:8001", plain ? (int)target.size : 9,
+             plain ? (const char *)target.data : "/kv/hello");
     snprintf(problem->hint, sizeof problem->hint,
-             "curl -X PUT '%s' -d '{\"value\":\"world\"}'  or  curl -X PUT '%s%craw' -d world", url, url,
-             strchr(url, '?') != NULL ? '&' : '?');
+             "curl -X PUT '%s' -d '{\"value\":\"world\"}'  or  curl -X PUT '%s%craw' -d world", url,
+             url, strchr(url, '?') != NULL ? '&' : '?');
 }
 
 bool kv_body_is_plain(const struct call *call, struct problem *problem)
@@ -232,8 +233,8 @@ void kv_put(struct call *call)
     op.ttl_ms = call->parameters.ttl_ms;
     if (op.ttl_ms != 0)
         op.lease = gate_new_id();
-    if (!parameters_condition(call->http, &call->parameters, &op, &problem) || !lease_fits(&op, &problem) ||
-        !read_value(call, &tree, &op.value, &problem))
+    if (!parameters_condition(call->http, &call->parameters, &op, &problem) ||
+        !lease_fits(&op, &problem) || !read_value(call, &tree, &op.value, &problem))
         call_fail(call, &problem);
     else
         kv_submit_write(call, &op, 1, put_done);

@@ -202,7 +202,8 @@ void lease_list(struct call *call)
 {
     struct lease_page *page = call->op.leases = memory_new(sizeof *page);
     page->limit = call->parameters.limit;
-    if ((call->parameters.given & PARAM_CURSOR) && !text_read_id(call->parameters.cursor, &page->after))
+    if ((call->parameters.given & PARAM_CURSOR) &&
+        !text_read_id(call->parameters.cursor, &page->after))
         call_fail_err(call, ERR_BAD_REQUEST,
                       "parameter \"cursor\" must come from the previous page");
     else

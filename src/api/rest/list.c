@@ -41,7 +41,9 @@ static void list_done(struct call *call)
     if (more && result->last_size > 0) {
         char cursor[CURSOR_TEXT_MAX];
         struct slice last = slice_of(result->last, result->last_size);
-        json_string(&out, "cursor", slice_of(cursor, cursor_encode(list->digest, call->op.seen_revision, last, cursor)));
+        json_string(
+            &out, "cursor",
+            slice_of(cursor, cursor_encode(list->digest, call->op.seen_revision, last, cursor)));
     }
     json_u64(&out, "revision", counts ? call->node.revision : call->op.seen_revision);
     call_reply_object(call, 200, &out);
@@ -66,7 +68,8 @@ static void get_page(struct call *call)
     call->op.revision = parameters->revision;
     list->digest = cursor_digest(call->front->api->identity.cluster, query);
     if ((parameters->given & PARAM_CURSOR) != 0 &&
-        !cursor_decode(list->digest, parameters->cursor, list->after, &query->after, &call->op.revision, &problem)) {
+        !cursor_decode(list->digest, parameters->cursor, list->after, &query->after,
+                       &call->op.revision, &problem)) {
         call_fail(call, &problem);
         return;
     }

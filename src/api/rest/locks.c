@@ -48,7 +48,8 @@ static bool read_name(struct call *call, struct slice *name)
     size_t skip = strlen(call->route->path);
     struct problem problem;
     *name = slice_of((const char *)path.data + skip, path.size - skip);
-    if (name->size > 0 && name->size <= LOCK_NAME_MAX && memchr(name->data, '\0', name->size) == NULL)
+    if (name->size > 0 && name->size <= LOCK_NAME_MAX &&
+        memchr(name->data, '\0', name->size) == NULL)
         return true;
     problem_set(&problem, ERR_BAD_REQUEST, "",
                 "a lock name must have 1 to %d bytes and must not contain NUL", LOCK_NAME_MAX);
@@ -126,7 +127,9 @@ static void refuse(struct call *call)
 {
     restart_timing(call);
     struct problem problem;
-    struct failure failure = { .problem = &problem, .outcome = OUTCOME_NOT_APPLIED, .has_holder = call->op.err == OK,
+    struct failure failure = { .problem = &problem,
+                               .outcome = OUTCOME_NOT_APPLIED,
+                               .has_holder = call->op.err == OK,
                                .holder = call->op.item.value };
     problem_set(&problem, ERR_HELD, "wait for it with ?wait=30s, or watch its key",
                 call->replayed && !failure.has_holder
@@ -211,8 +214,14 @@ static void try(struct call *call)
     struct locking *locking = call->room;
     bool queues = locking->place == 0 && !locking->leaves;
     struct kv_op ops[] = {
-        { .type = KV_COMPARE, .key = locking->held, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ },
-        { .type = KV_COMPARE_PREFIX, .key = locking->queue, .aspect = ASPECT_CREATE_REVISION, .relation = RELATION_GTE,
+        { .type = KV_COMPARE,
+          .key = locking->held,
+          .aspect = ASPECT_EXISTS,
+          .relation = RELATION_EQ },
+        { .type = KV_COMPARE_PREFIX,
+          .key = locking->queue,
+          .aspect = ASPECT_CREATE_REVISION,
+          .relation = RELATION_GTE,
           .number = locking->place != 0 ? locking->place : UINT64_MAX },
         { .type = KV_SET, .key = locking->held, .value = locking->value, .lease = locking->lease },
         { .type = KV_DELETE, .key = locking->own },
@@ -346,8 +355,11 @@ static void list(struct call *call, bool keys_only, void (*finish)(struct call *
     struct locking *locking = call->room;
     kv_page_free(&locking->page);
     /* The lock itself, then all that wait for it: no other key lies between. */
-    locking->page.query = (struct list_query){ .start = locking->held, .end = slice_prefix_end(locking->queue, locking->bounds),
-                                               .limit = PAGE_KEYS_MAX, .keys_only = keys_only };
+    locking->page.query =
+        (struct list_query) { .start = locking->held,
+                              .end = slice_prefix_end(locking->queue, locking->bounds),
+                              .limit = PAGE_KEYS_MAX,
+                              .keys_only = keys_only };
     call->op.page = &locking->page;
     call_submit(call, OP_LIST, finish);
 }
@@ -392,7 +404,10 @@ static void granted(struct call *call)
 static void begin(struct call *call)
 {
     const struct locking *locking = call->room;
-    call_write(call, command_encode_lease(&(struct lease_info){ .id = locking->lease, .ttl_ms = locking->ttl_ms }), granted);
+    call_write(call,
+               command_encode_lease(
+                   &(struct lease_info) { .id = locking->lease, .ttl_ms = locking->ttl_ms }),
+               granted);
 }
 
 /* A request that does not wait costs no log entry while the lock is held. */
@@ -434,7 +449,8 @@ void lock_take(struct call *call)
 static int by_place(const void *a, const void *b)
 {
     const struct kv_item *left = a, *right = b;
-    return (left->create_revision > right->create_revision) - (left->create_revision < right->create_revision);
+    return (left->create_revision > right->create_revision) -
+           (left->create_revision < right->create_revision);
 }
 
 static void write_waiters(struct json *out, const struct kv_page *page, size_t at)

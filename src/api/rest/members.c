@@ -209,7 +209,8 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
             (!members[i].voter && strcmp(members[i].raft_addr, change->raft_addr) == 0))
             continue;
         /* A request from the member's own address is from that member, after losing its disk. */
-        if (members[i].silence_ms < HEARD_LATELY_MS && strcmp(members[i].raft_addr, change->raft_addr) != 0)
+        if (members[i].silence_ms < HEARD_LATELY_MS &&
+            strcmp(members[i].raft_addr, change->raft_addr) != 0)
             return problem_set(problem, ERR_MEMBER_EXISTS, "choose another name: --id=NAME",
                                "the name %s belongs to the member at %.100s, which is running",
                                problem_quote(name).text, members[i].raft_addr);
@@ -264,7 +265,8 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
             name_is_free(cluster, values[BODY_NAME].text, change, problem);
         return false;
     }
-    return !values[BODY_NAME].present || name_is_free(cluster, values[BODY_NAME].text, change, problem);
+    return !values[BODY_NAME].present ||
+           name_is_free(cluster, values[BODY_NAME].text, change, problem);
 }
 
 /* A node of the first release is trying to join: it could not read a log that newer ones have
@@ -272,7 +274,8 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
 static bool is_too_old(struct call *call, struct problem *problem)
 {
     const char *agent = http_request_header(call->http, "User-Agent");
-    if (call->node.level <= LEVEL_FIRST || agent == NULL || strncmp(agent, "holdfast-join libholdfast/0.1.", 30) != 0)
+    if (call->node.level <= LEVEL_FIRST || agent == NULL ||
+        strncmp(agent, "holdfast-join libholdfast/0.1.", 30) != 0)
         return false;
     return !problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
                         "holdfast 0.1 cannot read this cluster's data");
@@ -355,7 +358,8 @@ static void promote_or_replace(struct call *call)
     struct cJSON *tree = NULL;
     struct slice path = http_request_path(call->http);
     size_t tail = sizeof promote - 1;
-    bool promotes = path.size > tail && memcmp((const char *)path.data + path.size - tail, promote, tail) == 0;
+    bool promotes =
+        path.size > tail && memcmp((const char *)path.data + path.size - tail, promote, tail) == 0;
 
     change->type = MEMBER_PROMOTE;
     change->force = call->parameters.force;

@@ -34,8 +34,8 @@ static bool read_areas(const struct cJSON *first, const char *where, struct auth
                        "%s\"admin\" must list at least one area", where);
 }
 
-static bool read_access(const struct json_value *value, const char *where, struct auth_permission *out,
-                        struct problem *problem)
+static bool read_access(const struct json_value *value, const char *where,
+                        struct auth_permission *out, struct problem *problem)
 {
     if (value->present && slice_equal(value->text, slice_text("read")))
         out->access = ACCESS_READ;
@@ -50,8 +50,8 @@ static bool read_access(const struct json_value *value, const char *where, struc
     return true;
 }
 
-static bool read_permission(const struct cJSON *object, const char *where, struct auth_permission *out,
-                            struct problem *problem)
+static bool read_permission(const struct cJSON *object, const char *where,
+                            struct auth_permission *out, struct problem *problem)
 {
     enum { PREFIX, PREFIX_B64, KEY, KEY_B64, START, START_B64, ADMIN, ACCESS,
            END, END_B64, MEMBERS };
@@ -87,12 +87,14 @@ static bool read_permission(const struct cJSON *object, const char *where, struc
     if (out->key.size > KEY_SIZE_MAX || out->end.size > KEY_SIZE_MAX ||
         (out->scope == SCOPE_KEY && out->key.size == 0))
         return problem_set(problem, ERR_BAD_REQUEST, "{\"prefix\":\"\"} means all keys",
-                           "%sa key must have 1 to %d bytes; a prefix has the same maximum", where, KEY_SIZE_MAX);
+                           "%sa key must have 1 to %d bytes; a prefix has the same maximum", where,
+                           KEY_SIZE_MAX);
     auth_simplify(out);
     return read_access(&values[ACCESS], where, out, problem);
 }
 
-bool role_read(struct slice body, struct cJSON **tree, struct auth_role *out, struct problem *problem)
+bool role_read(struct slice body, struct cJSON **tree, struct auth_role *out,
+               struct problem *problem)
 {
     static const struct json_member_spec specs[] = { { "permissions", JSON_ARRAY } };
     struct json_value permissions;
@@ -178,11 +180,13 @@ bool token_read(struct slice body, struct cJSON **tree, struct auth_token *out, 
     if (*tree == NULL || !json_read_object(*tree, specs, MEMBERS, "", values, problem))
         return false;
     if (!values[NAME].present || !values[ROLES].present)
-        return problem_set(problem, ERR_BAD_REQUEST, "{\"name\":\"billing\",\"roles\":[\"app\"],\"ttl\":\"720h\"}",
+        return problem_set(problem, ERR_BAD_REQUEST,
+                           "{\"name\":\"billing\",\"roles\":[\"app\"],\"ttl\":\"720h\"}",
                            "member \"%s\" is missing", values[NAME].present ? "roles" : "name");
     out->name = values[NAME].text;
     out->certificate = values[CERTIFICATE].count != 0;
-    if (values[TTL].present && (!parameters_parse_duration(values[TTL].text, ttl_ms) || *ttl_ms == 0))
+    if (values[TTL].present &&
+        (!parameters_parse_duration(values[TTL].text, ttl_ms) || *ttl_ms == 0))
         return problem_set(problem, ERR_BAD_REQUEST, "omit it for a token that never expires",
                            "member \"ttl\" must be a duration such as \"30m\" or \"720h\"");
     return read_roles(values[ROLES].first, out, problem);
@@ -193,11 +197,13 @@ bool token_check(const struct auth_token *token, struct problem *problem)
     if (!auth_name_valid(token->name))
         return problem_set(problem, ERR_BAD_REQUEST, "",
                            "%s is not a valid token name: use 1 to %d letters, digits or "
-                           "characters from -_.@+:/, and not \"root\" or an id", problem_quote(token->name).text, IDENTITY_NAME_MAX);
+                           "characters from -_.@+:/, and not \"root\" or an id",
+                           problem_quote(token->name).text, IDENTITY_NAME_MAX);
     for (uint32_t i = 0; i < token->n_roles; i++) {
         struct slice role = token->roles[i];
         if (!auth_name_valid(role) && !slice_equal(role, slice_text(AUTH_ROOT)))
-            return problem_set(problem, ERR_NO_ROLE, "", "there is no role %s", problem_quote(role).text);
+            return problem_set(problem, ERR_NO_ROLE, "", "there is no role %s",
+                               problem_quote(role).text);
         for (uint32_t j = 0; j < i; j++)
             if (slice_equal(role, token->roles[j]))
                 return problem_set(problem, ERR_BAD_REQUEST, "", "the role %s is given twice",

@@ -11,7 +11,8 @@ struct cJSON;
 
 /* {"permissions":[...]} of a PUT.  The slices are borrowed from `*tree`, which the caller frees (it
  * may be NULL). */
-bool role_read(struct slice body, struct cJSON **tree, struct auth_role *out, struct problem *problem);
+bool role_read(struct slice body, struct cJSON **tree, struct auth_role *out,
+               struct problem *problem);
 
 /* {"name":...,"roles":[...],"ttl":...,"certificate":...} of a POST, likewise.  `*ttl_ms` is 0
  * without a ttl. */

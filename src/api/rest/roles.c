@@ -16,7 +16,8 @@ static bool path_name(struct call *call, struct slice *name)
     bool root = slice_equal(*name, slice_text(AUTH_ROOT));
     problem_set(&problem, ERR_BAD_REQUEST, "",
                 root ? "the role root always exists, has all permissions and cannot be changed"
-                     : "a role name must have 1 to %d letters, digits or characters from -_.@+:/", IDENTITY_NAME_MAX);
+                     : "a role name must have 1 to %d letters, digits or characters from -_.@+:/",
+                IDENTITY_NAME_MAX);
     call_fail(call, &problem);
     return false;
 }

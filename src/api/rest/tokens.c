@@ -86,7 +86,8 @@ void tokens_post(struct call *call)
     struct problem problem;
     struct cJSON *tree;
     uint64_t ttl_ms;
-    if (token_read(http_request_body(call->http), &tree, &token, &ttl_ms, &problem) && token_check(&token, &problem)) {
+    if (token_read(http_request_body(call->http), &tree, &token, &ttl_ms, &problem) &&
+        token_check(&token, &problem)) {
         char *secret = call->room = memory_new(TOKEN_TEXT_SIZE + 1);
         token_make(&token, secret);
         if (token.certificate)

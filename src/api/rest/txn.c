@@ -17,7 +17,9 @@ static void txn_done(struct call *call)
         return;
     /* Decode the operations from the command, since the JSON tree has been freed. */
     enum err err = command_decode(blob_slice(call->op.command), call->front->ops, &command);
-    uint32_t first = err != OK ? 0 : result->otherwise ? command.n_if + command.n_then : command.n_if;
+    uint32_t first = err != OK           ? 0
+                     : result->otherwise ? command.n_if + command.n_then
+                                         : command.n_if;
     uint32_t n = err != OK ? 0 : result->otherwise ? command.n - first : command.n_then;
     if (err != OK || n != result->n) {
         batch_fail_damaged(call);
@@ -35,18 +37,23 @@ static void txn_done(struct call *call)
 
 void txn_post(struct call *call)
 {
-    static const char example[] = "curl http://localhost:8001/txn -d "
-                                  "'{\"if\":[{\"key\":\"lock\",\"exists\":false}],\"then\":[{\"type\":\"set\",\"key\":\"lock\",\"value\":\"me\"}],\"else\":[{\"type\":\"get\",\"key\":\"lock\"}]}'";
+    static const char example[] =
+        "curl http://localhost:8001/txn -d "
+        "'{\"if\":[{\"key\":\"lock\",\"exists\":false}],\"then\":[{\"type\":\"set\",\"key\":"
+        "\"lock\",\"value\":\"me\"}],\"else\":[{\"type\":\"get\",\"key\":\"lock\"}]}'";
     struct txn txn = { .ops = call->front->ops };
     struct problem problem;
-    struct cJSON *tree = kv_body_is_plain(call, &problem) ? json_parse(http_request_body(call->http), &problem) : NULL;
+    struct cJSON *tree = kv_body_is_plain(call, &problem)
+                             ? json_parse(http_request_body(call->http), &problem)
+                             : NULL;
     bool good = tree != NULL && txn_read(tree, &txn, &problem);
     uint32_t n = txn.n_if + txn.n_then + txn.n_else;
     size_t size = good ? command_txn_size(txn.ops, n) : 0;
 
     if (size > COMMAND_SIZE_MAX)
         good = problem_set(&problem, ERR_TOO_LARGE, "split the transaction",
-                           "the transaction takes %zu bytes; at most %d are allowed", size, COMMAND_SIZE_MAX);
+                           "the transaction takes %zu bytes; at most %d are allowed", size,
+                           COMMAND_SIZE_MAX);
     if (!good && problem.hint[0] == '\0' && problem.err == ERR_BAD_REQUEST)
         snprintf(problem.hint, sizeof problem.hint, "%s", example);
     if (good) {

@@ -9,7 +9,19 @@
 
 #include <stdio.h>
 
-enum { MEMBER_KEY, MEMBER_KEY_B64, MEMBER_PREFIX, MEMBER_PREFIX_B64, MEMBER_EXISTS, MEMBER_VALUE, MEMBER_VALUE_B64, MEMBER_REVISION, MEMBER_CREATE_REVISION, MEMBER_VERSION, MEMBERS };
+enum {
+    MEMBER_KEY,
+    MEMBER_KEY_B64,
+    MEMBER_PREFIX,
+    MEMBER_PREFIX_B64,
+    MEMBER_EXISTS,
+    MEMBER_VALUE,
+    MEMBER_VALUE_B64,
+    MEMBER_REVISION,
+    MEMBER_CREATE_REVISION,
+    MEMBER_VERSION,
+    MEMBERS
+};
 
 static const struct json_member_spec members[MEMBERS] = {
     [MEMBER_KEY] = { "key", JSON_STRING },
@@ -56,7 +68,8 @@ static bool has_room(const struct txn *txn, struct problem *problem)
 {
     return count(txn) < BATCH_OPS_MAX ||
            problem_set(problem, ERR_TOO_LARGE, "split the transaction",
-                       "the transaction has more than %d comparisons and operations", BATCH_OPS_MAX);
+                       "the transaction has more than %d comparisons and operations",
+                       BATCH_OPS_MAX);
 }
 
 static bool add_comparison(struct reading *r, enum kv_aspect aspect, enum kv_relation relation,
@@ -95,8 +108,8 @@ static bool read_aspect(struct reading *r, unsigned member, const struct cJSON *
         return false;
     for (unsigned i = 0; i < RELATIONS; i++) {
         some |= values[i].present;
-        if (values[i].present &&
-            !add_comparison(r, aspects[member].aspect, (enum kv_relation)(RELATION_EQ + i), &values[i]))
+        if (values[i].present && !add_comparison(r, aspects[member].aspect,
+                                                 (enum kv_relation)(RELATION_EQ + i), &values[i]))
             return false;
     }
     return some || problem_set(r->problem, ERR_BAD_REQUEST, "as in {\"gte\":5}",
@@ -117,7 +130,8 @@ static bool read_key(struct reading *r, const struct json_value values[MEMBERS])
                            n == 0 ? "member \"key\" or \"prefix\" is missing"
                                   : "use only one of key, key_b64, prefix and prefix_b64");
     bool prefix = given >= MEMBER_PREFIX;
-    r->op = (struct kv_op){ .type = prefix ? KV_COMPARE_PREFIX : KV_COMPARE, .key = values[given].text };
+    r->op = (struct kv_op) { .type = prefix ? KV_COMPARE_PREFIX : KV_COMPARE,
+                             .key = values[given].text };
     if (r->op.key.size == 0 && !prefix)
         return problem_set(r->problem, ERR_BAD_REQUEST, "",
                            "%sthe key is empty; a key must have 1 to %d bytes", r->where,
@@ -133,9 +147,11 @@ static bool read_comparison(struct reading *r, const struct cJSON *element)
     struct json_value values[MEMBERS];
     uint32_t before = r->txn->n_if;
 
-    if (!json_read_object(element, members, MEMBERS, r->where, values, r->problem) || !read_key(r, values))
+    if (!json_read_object(element, members, MEMBERS, r->where, values, r->problem) ||
+        !read_key(r, values))
         return false;
-    if (values[MEMBER_EXISTS].present && !add_comparison(r, ASPECT_EXISTS, RELATION_EQ, &values[MEMBER_EXISTS]))
+    if (values[MEMBER_EXISTS].present &&
+        !add_comparison(r, ASPECT_EXISTS, RELATION_EQ, &values[MEMBER_EXISTS]))
         return false;
     for (unsigned i = MEMBER_VALUE; i < MEMBERS; i++)
         if (values[i].present && !read_aspect(r, i, values[i].any))
@@ -146,13 +162,14 @@ static bool read_comparison(struct reading *r, const struct cJSON *element)
                        "or version", r->where);
 }
 
-static bool read_operations(struct txn *txn, const char *name, const struct cJSON *first, uint32_t *n,
-                            struct problem *problem)
+static bool read_operations(struct txn *txn, const char *name, const struct cJSON *first,
+                            uint32_t *n, struct problem *problem)
 {
     for (const struct cJSON *at = first; at != NULL; at = json_next(at)) {
         char where[40];
         snprintf(where, sizeof where, "\"%s\", operation %u: ", name, *n);
-        if (!has_room(txn, problem) || !batch_read_operation(at, where, true, &txn->ops[count(txn)], problem))
+        if (!has_room(txn, problem) ||
+            !batch_read_operation(at, where, true, &txn->ops[count(txn)], problem))
             return false;
         ++*n;
     }
@@ -161,7 +178,9 @@ static bool read_operations(struct txn *txn, const char *name, const struct cJSO
 
 bool txn_read(const struct cJSON *tree, struct txn *txn, struct problem *problem)
 {
-    static const struct json_member_spec specs[] = { { "if", JSON_ARRAY }, { "then", JSON_ARRAY }, { "else", JSON_ARRAY } };
+    static const struct json_member_spec specs[] = { { "if", JSON_ARRAY },
+                                                     { "then", JSON_ARRAY },
+                                                     { "else", JSON_ARRAY } };
     struct reading reading = { .txn = txn, .problem = problem };
     struct json_value parts[3];
     uint32_t number = 0;

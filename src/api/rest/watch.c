@@ -79,7 +79,8 @@ static void explain(struct call *call, struct problem *problem)
         problem_set(problem, err, "list the keys again, and watch from that list's revision",
                     "the changes from revision %llu are no longer retained; the oldest available "
                     "revision is %llu",
-                    (unsigned long long)watching->watch.revision, (unsigned long long)watching->watch.oldest);
+                    (unsigned long long)watching->watch.revision,
+                    (unsigned long long)watching->watch.oldest);
     else if (err == ERR_UNAUTHENTICATED || err == ERR_FORBIDDEN)
         admission_explain(call, problem);
     else
@@ -197,7 +198,8 @@ static void begin(struct call *call)
         return;
     }
     TAILQ_INSERT_TAIL(&call->front->watches, call, link);
-    call->parameters.timeout_ms = call->parameters.heartbeat_ms > 0 ? call->parameters.heartbeat_ms : HEARTBEAT_MS;
+    call->parameters.timeout_ms =
+        call->parameters.heartbeat_ms > 0 ? call->parameters.heartbeat_ms : HEARTBEAT_MS;
     if (watching->stage == STAGE_KEYS)
         listed(call);
     else
@@ -231,7 +233,8 @@ static bool gather(struct watching *watching)
     to->lower = from->lower;
     to->upper = from->upper;
     for (uint32_t i = 0; i < from->n; i++) {
-        if (to->n > 0 && watch_text_revision(from->parts[i]) == partial && watch_text_revision(to->parts[0]) != partial)
+        if (to->n > 0 && watch_text_revision(from->parts[i]) == partial &&
+            watch_text_revision(to->parts[0]) != partial)
             break;
         watch_add(to, from->parts[i]);
         watching->polled_bytes += from->parts[i]->size;
@@ -304,13 +307,16 @@ static void look_from_now(struct call *call)
 static void set_range(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
-    const struct list_query query = { .prefix = parameters->prefix, .start = parameters->start, .end = parameters->end };
+    const struct list_query query = { .prefix = parameters->prefix,
+                                      .start = parameters->start,
+                                      .end = parameters->end };
     unsigned char room[KEY_SIZE_MAX];
     struct slice lower = parameters->key, upper = parameters->key;
     bool is_key = (parameters->given & PARAM_KEY) != 0;
     if (!is_key)
         list_query_range(&query, room, &lower, &upper);
-    struct watching *watching = call->room = memory_new(sizeof *watching + lower.size + upper.size + is_key);
+    struct watching *watching = call->room =
+        memory_new(sizeof *watching + lower.size + upper.size + is_key);
     if (lower.size > 0)
         memcpy(watching->bounds, lower.data, lower.size);
     if (upper.size > 0) /* a single key's upper bound is the key plus a zero byte */
@@ -341,7 +347,8 @@ static void resume(struct call *call)
 {
     const char *last = http_request_header(call->http, "Last-Event-ID");
     uint64_t revision;
-    if (last == NULL || !slice_number(slice_text(last), &revision) || revision == 0 || revision >= UINT64_MAX - 1)
+    if (last == NULL || !slice_number(slice_text(last), &revision) || revision == 0 ||
+        revision >= UINT64_MAX - 1)
         return;
     call->parameters.given |= PARAM_FROM_REVISION;
     call->parameters.from_revision = revision + 1;
@@ -360,7 +367,8 @@ void watch_get(struct call *call)
     struct watching *watching = call->room;
     watching->watch.needs_leader = parameters->consistency != CONSISTENCY_STALE;
     watching->text.previous = watching->watch.previous = parameters->previous;
-    watching->text.server_sent = kv_accepts(call->http, "text/event-stream") && (parameters->given & PARAM_WAIT) == 0;
+    watching->text.server_sent =
+        kv_accepts(call->http, "text/event-stream") && (parameters->given & PARAM_WAIT) == 0;
     if (watching->text.server_sent)
         resume(call);
     watching->watch.revision = parameters->from_revision;

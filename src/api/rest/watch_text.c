@@ -47,7 +47,8 @@ uint64_t watch_text_revision(const struct blob *part)
     return changes_read_head(blob_slice(part), &head) ? head.at.revision : 0;
 }
 
-static void write_change(struct json *out, const struct watch_text *text, const struct kv_change *change)
+static void write_change(struct json *out, const struct watch_text *text,
+                         const struct kv_change *change)
 {
     json_open(out, NULL, '{');
     json_text(out, "type", change->exists ? "put" : "delete");
@@ -65,8 +66,8 @@ static void write_change(struct json *out, const struct watch_text *text, const 
 }
 
 /* The members of the revision to which part `first` belongs.  Returns the first part after it. */
-static uint32_t write_revision(struct json *out, const struct watch_text *text, const struct kv_watch *watch,
-                               uint32_t first)
+static uint32_t write_revision(struct json *out, const struct watch_text *text,
+                               const struct kv_watch *watch, uint32_t first)
 {
     uint64_t revision = watch_text_revision(watch->parts[first]);
     json_u64(out, "revision", revision);
@@ -91,7 +92,8 @@ static void write_heartbeat(struct json *out, const struct watch_text *text, uin
     end_line(out, text);
 }
 
-struct blob *watch_text_lines(const struct watch_text *text, const struct kv_watch *watch, uint64_t *open)
+struct blob *watch_text_lines(const struct watch_text *text, const struct kv_watch *watch,
+                              uint64_t *open)
 {
     struct json out;
     json_init(&out);
@@ -111,8 +113,8 @@ struct blob *watch_text_lines(const struct watch_text *text, const struct kv_wat
     return take(&out);
 }
 
-struct blob *watch_text_initial(const struct watch_text *text, const struct kv_watch *watch, const struct kv_page *page,
-                                uint64_t revision)
+struct blob *watch_text_initial(const struct watch_text *text, const struct kv_watch *watch,
+                                const struct kv_page *page, uint64_t revision)
 {
     struct json out;
     struct kv_item item;

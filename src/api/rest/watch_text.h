@@ -15,10 +15,11 @@ struct watch_text {
 
 /* One line for each revision in the watch.  *open (in and out) is the revision that continues in a
  * later line, or 0.  The caller frees the result. */
-struct blob *watch_text_lines(const struct watch_text *text, const struct kv_watch *watch, uint64_t *open);
+struct blob *watch_text_lines(const struct watch_text *text, const struct kv_watch *watch,
+                              uint64_t *open);
 /* The range's keys at a revision (NULL: none in this page), and the line that ends the listing. */
-struct blob *watch_text_initial(const struct watch_text *text, const struct kv_watch *watch, const struct kv_page *page,
-                                uint64_t revision);
+struct blob *watch_text_initial(const struct watch_text *text, const struct kv_watch *watch,
+                                const struct kv_page *page, uint64_t revision);
 struct blob *watch_text_synced(const struct watch_text *text, uint64_t revision);
 /* All up to this revision has been sent. */
 struct blob *watch_text_heartbeat(const struct watch_text *text, uint64_t revision);

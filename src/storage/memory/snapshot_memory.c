@@ -124,8 +124,10 @@ static void read_rows(struct memory_table *meta, struct snapshot_rows *out)
     out->info.term = meta_number(meta, "applied_term", 0);
     out->info.revision = meta_number(meta, "revision", 1);
     out->info.keys = meta_number(meta, "keys", 0);
-    out->has_digest = meta_text(meta, "digest", text) && text_read_id(slice_text(text), &out->info.digest);
-    out->has_cluster = meta_text(meta, "cluster", text) && text_read_id(slice_text(text), &out->cluster);
+    out->has_digest =
+        meta_text(meta, "digest", text) && text_read_id(slice_text(text), &out->info.digest);
+    out->has_cluster =
+        meta_text(meta, "cluster", text) && text_read_id(slice_text(text), &out->cluster);
 }
 
 static bool walk(struct memory_table tables[STATE_TABLES], const struct snapshot_rows *rows)
