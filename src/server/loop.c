@@ -82,6 +82,7 @@ static void run(struct loop *loop)
     loop->running = true;
     node_run(loop->node);
     loop->running = false;
+    event_base_update_cache_time(loop->base); /* or after a long slice the timer is due at once */
     if (loop->bounds_turn)
         loop->armed_ms = UINT64_MAX;
     arm(loop);

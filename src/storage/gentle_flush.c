@@ -33,7 +33,7 @@ static int write_in_steps(int fd)
     off_t step = (file.st_size / STEP_BYTES / STEPS_MAX + 1) * STEP_BYTES;
     for (off_t at = 0; at < file.st_size; at += step)
         if (sync_file_range(fd, at, step, write_and_wait) != 0)
-            return errno == ENOSYS ? 0 : -1;
+            return errno == ENOSYS || errno == EPERM ? 0 : -1; /* a sandbox may refuse the call */
     return 0;
 }
 

@@ -102,7 +102,7 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
     }
     uint64_t used = lmdb_txn_used_bytes(&txn, state->writing->dbis, STATE_TABLES);
     uint64_t data = lmdb_txn_used_bytes(&txn, state->writing->dbis, TABLE_HISTORY);
-    uint64_t rewritten = pages_of(job, bytes, used);
+    uint64_t rewritten = pages_of(job, bytes, data);
     lmdb_txn_take_room(&txn, &state->room, used, rewritten);
     gentle_flush_enable(rewritten >= LARGE_FLUSH_BYTES);
     storage_step("state: before commit");
