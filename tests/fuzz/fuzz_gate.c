@@ -6,6 +6,7 @@
 #include "tests/fuzz/pipe.h"
 #include "tests/fuzz/rest_server.h"
 
+#include <holdfast/base64.h>
 #include <holdfast/values.h>
 #include <stdio.h>
 #include <sys/socket.h>
@@ -84,7 +85,7 @@ static void check_identities(void)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct gate *gate;
-    char why[WHY_MAX], hidden[17];
+    char why[WHY_MAX], hidden[17], base64[BASE64_ENCODED_SIZE(16) + 1];
     /* The fuzzer would learn a constant from the comparison below, and have it echoed. */
     snprintf(hidden, sizeof hidden, "%016llx", (unsigned long long)XXH3_64bits(data, size));
     FUZZ_MUST(gate_open(&(struct gate_config){ .auth = true }, &gate, why));
@@ -98,10 +99,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         FUZZ_MUST(write(fd, data, size) == (ssize_t)size);
     rest_server_settle(fd);
     (void)shutdown(fd, SHUT_WR);
-    FUZZ_MUST(!rest_server_settle(fd));
+    (void)rest_server_settle(fd); /* a watch stays open until the next sweep */
     close(fd);
     rest_server_turn();
     FUZZ_MUST(memmem(rest_answers, rest_answers_size, hidden, sizeof hidden - 1) == NULL);
+    size_t encoded = base64_encode(BASE64_STANDARD, slice_text(hidden), base64);
+    FUZZ_MUST(memmem(rest_answers, rest_answers_size, base64, encoded) == NULL);
     check_keys();
     check_identities();
     rest_server_check_answers();

@@ -221,7 +221,9 @@ static void check_json(int status, struct slice body)
     cJSON *json = cJSON_ParseWithLength(body.data, body.size);
     FUZZ_MUST(cJSON_IsObject(json));
     const cJSON *error = cJSON_GetObjectItem(json, "error");
-    if (status >= 400 && status != 503) { /* a probe that fails is no error */
+    if (cJSON_IsString(error)) { /* of etcd's gateway */
+        FUZZ_MUST(cJSON_IsNumber(cJSON_GetObjectItem(json, "code")));
+    } else if (status >= 400 && status != 503) { /* a probe that fails is no error */
         FUZZ_MUST(cJSON_IsString(cJSON_GetObjectItem(error, "code")));
         FUZZ_MUST(cJSON_IsString(cJSON_GetObjectItem(error, "message")));
         FUZZ_MUST(cJSON_IsString(cJSON_GetObjectItem(error, "outcome")));
@@ -246,8 +248,11 @@ void rest_server_check_answers(void)
         *end = '\0';
         at = end + 4;
         int status = atoi(head + 9);
-        FUZZ_MUST(status == 100 || status == 200 || (status >= 400 && status < 600));
+        FUZZ_MUST(status == 100 || status == 200 || status == 201 || status == 304 ||
+                  (status >= 400 && status < 600));
         check_header_lines(head);
+        if (status == 200 && strstr(head, "\r\nContent-Length: ") == NULL)
+            return; /* a stream: it lasts as long as the connection */
         const char *length = strstr(head, "\r\nContent-Length: ");
         size_t size = length != NULL ? strtoul(length + 18, NULL, 10) : 0;
         if (size == 0 || ((size_t)(stop - at) < size || !begins_answer(at + size, stop))) {
