@@ -144,12 +144,13 @@ static void meet(struct program *p, const struct identity *own, uint64_t seed)
     hostile_init(&p->hostile, seed, ids, n);
 }
 
-static void add_timer(struct program *p, event_callback_fn fn, short flags, long us)
+static struct event *add_timer(struct program *p, event_callback_fn fn, short flags, long us)
 {
     struct timeval span = { us / 1000000, us % 1000000 };
     struct event *event = event_new(p->base, -1, flags, fn, p);
     if (event == NULL || event_add(event, &span) != 0)
         die("libevent", "no timer");
+    return event;
 }
 
 int main(int argc, char **argv)
@@ -178,9 +179,11 @@ int main(int argc, char **argv)
     struct network_events events = { .on_body = on_body, .on_unreachable = on_unreachable,
                                      .on_refused = on_refused, .arg = &p };
     transport_start(transport, &events);
-    add_timer(&p, on_turn, EV_PERSIST, TURN_US);
-    add_timer(&p, on_end, 0, strtol(argv[2], NULL, 10) * 1000000);
+    struct event *turn = add_timer(&p, on_turn, EV_PERSIST, TURN_US);
+    struct event *end = add_timer(&p, on_end, 0, strtol(argv[2], NULL, 10) * 1000000);
     event_base_dispatch(p.base);
+    event_free(turn);
+    event_free(end);
     printf("sent %llu frames, heard %llu bodies, was refused %llu times\n",
            (unsigned long long)p.sent, (unsigned long long)p.bodies, (unsigned long long)p.refused);
     for (uint32_t i = 0; i < p.n_reasons; i++)

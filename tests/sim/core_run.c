@@ -615,8 +615,10 @@ static void must_change(struct core_world *w)
     if (w->options.change == 0 || w->minority != 0 || w->gone != 0 ||
         !core_draw_change(w, leader, &members))
         return;
-    if (core_introduce(w, leader, &members))
+    if (core_introduce(w, leader, &members)) {
         must_converge(w, "after newcomers were added");
+        pass(w, 10000); /* their first answers may still be in flight */
+    }
     core_must_change(w, core_leader(w), &members);
     must_converge(w, "after a change of the members");
     const struct raft_members *now = core_config(w, w->node[core_leader(w)]);

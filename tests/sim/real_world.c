@@ -426,8 +426,11 @@ bool real_may_wipe(const struct real_world *w, uint32_t i)
         return false;
     if (w->options.churn == 0)
         return sick <= (w->options.n - 1) / 2;
-    for (uint32_t k = 0; leader >= 0 && k < w->options.n; k++)
+    for (uint32_t k = 0; leader >= 0 && k < w->options.n; k++) {
+        if (w->node[k].disk_term > w->node[leader].disk_term)
+            return false; /* a deposed leader does not know the voters */
         voters += k != i && configs_is_voter(w->node[leader].node, w->peers[k].id);
+    }
     return sick == 1 && voters > 1;
 }
 
