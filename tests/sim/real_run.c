@@ -437,8 +437,9 @@ static void send_away(struct real_world *w)
     uint32_t n = w->options.n, spare = (n - 1) / 2;
     for (uint32_t i = 0; i < n; i++) {
         struct real_node *m = &w->node[i];
-        if (m->replaced && !m->gone && !real_is_missed(w, i))
-            m->sick = false; /* nothing had recorded the disk that it lost */
+        /* A first entry can get a node refused and then be lost: the operator starts it again. */
+        if (m->replaced && (!m->gone || w->committed == 0) && !real_is_missed(w, i))
+            m->sick = m->gone = false; /* nothing had recorded the disk that it lost */
         if (!m->sick)
             continue;
         spare--; /* whose disk is damaged is replaced, some day */
