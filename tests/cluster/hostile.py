@@ -246,7 +246,7 @@ class Bystander:
         self.judge(test, name, latencies, troubles, most, bound or memory_bound(connections))
         status = wait_for("the leader tells its state", self.leader.status)
         test.assertEqual((status["state"], status["term"]), ("leader", term),
-                         f"{name}: the leader leads on")
+                         f"{name}: the leader leads on\n{self.leader.log()[-2000:]}")
         test.assertEqual([each.process.pid for each in self.cluster.running()], self.pids,
                          f"{name}: no process ended")
         self.comes_back(name, ours)
