@@ -117,6 +117,7 @@ const char *const sim_real_marks[] = {
     [REAL_LOST] = "bodies-lost",
     [REAL_UNSENT] = "bodies-unsent",
     [REAL_DUPLICATED] = "bodies-duplicated",
+    [REAL_OLD_FORWARDS] = "forwards-repeated-after-a-restart",
     [REAL_LATE] = "bodies-late",
     [REAL_STALLS] = "disk-stalls",
     [REAL_CORRUPTED_LOG] = "log-records-corrupted",

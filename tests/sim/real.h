@@ -62,6 +62,7 @@ struct real_node {
     uint64_t timer_us, stalled_until_us, wall_skew_ms;
     bool writing[3];        /* log, state, snapshots: the oldest job is under way */
     struct real_outgoing out[SIM_NODES_MAX][LANES];
+    struct real_packet forward; /* the last to arrive with a forwarded write; `life` is this node's */
 
     /* ghosts: over all lives, but for the first two */
     raft_index commit, applied;
@@ -101,7 +102,7 @@ enum real_mark {
     REAL_UNKNOWN, REAL_NOT_APPLIED, REAL_RETRIES, REAL_GIVEN_UP, REAL_HISTORY_OPS, REAL_UNDECIDED,
     REAL_CRASHES, REAL_CRASHES_LOST_LOG, REAL_CRASHES_LOST_STATE, REAL_CRASHES_KEPT,
     REAL_CRASHES_OF_ALL, REAL_REPLAYS, REAL_PAUSES, REAL_PARTITIONS, REAL_ONE_WAY, REAL_LINK_CUTS,
-    REAL_CLOGS, REAL_LOST, REAL_UNSENT, REAL_DUPLICATED, REAL_LATE, REAL_STALLS, REAL_CORRUPTED_LOG,
+    REAL_CLOGS, REAL_LOST, REAL_UNSENT, REAL_DUPLICATED, REAL_OLD_FORWARDS, REAL_LATE, REAL_STALLS, REAL_CORRUPTED_LOG,
     REAL_CORRUPTED_STATE, REAL_CORRUPT_EXITS, REAL_WIPES, REAL_REFUSED, REAL_SINGLE,
     REAL_WILD_CLOCKS, REAL_NO_PRE_VOTE, REAL_NO_CHECK_QUORUM, REAL_MINORITY_DOWN,
     REAL_DIGESTS_AGREED,

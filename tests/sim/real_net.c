@@ -98,6 +98,10 @@ void real_net_end(struct real_world *w)
     for (uint32_t i = 0; i < w->n_packets; i++)
         blob_unref(w->packets[i].body);
     w->n_packets = 0;
+    for (uint32_t i = 0; i < SIM_NODES_MAX; i++) {
+        blob_unref(w->node[i].forward.body);
+        w->node[i].forward.body = NULL;
+    }
 }
 
 /* ---- posting */
@@ -160,8 +164,25 @@ static bool lingers(struct real_world *w, uint32_t i, struct real_outgoing *out)
     return true;
 }
 
+/* A node leads again after a restart, and gets a copy of a write that was forwarded before.  Random
+ * delays are hardly ever long enough for this. */
+static void repeat_old_forward(struct real_world *w, struct real_node *m)
+{
+    struct real_packet *old = &m->forward;
+    if (old->body == NULL || old->life == m->life || m->node == NULL || m->node->role != RAFT_LEADER)
+        return;
+    uint32_t packet = packet_new(w, old->from, old->to, old->lane, old->body);
+    w->packets[packet].doubled = true;
+    sim_heap_add(&w->heap, w->now_us + 50, REAL_DELIVER, packet, 0, 0);
+    w->marks[REAL_OLD_FORWARDS]++;
+    blob_unref(old->body);
+    old->body = NULL;
+}
+
 void real_post_all(struct real_world *w, uint32_t i)
 {
+    if (!w->healed)
+        repeat_old_forward(w, &w->node[i]);
     for (uint32_t to = 0; to < w->options.n; to++) {
         for (int lane = 0; lane < LANES; lane++) {
             struct real_outgoing *out = &w->node[i].out[to][lane];
@@ -191,6 +212,20 @@ static void lose(struct real_world *w, uint32_t number)
     blob_unref(packet.body);
 }
 
+static void remember_forward(struct real_node *m, const struct real_packet *packet)
+{
+    static struct frame_scratch scratch;
+    struct slice frames = slice_of(packet->body->data + ENVELOPE_SIZE, packet->body->size - ENVELOPE_SIZE);
+    struct frame first;
+    if (m->node->role != RAFT_LEADER || frame_decode(&frames, &scratch, &first) != OK ||
+        first.type != FRAME_FORWARD)
+        return;
+    blob_unref(m->forward.body);
+    m->forward = *packet;
+    m->forward.life = m->life;
+    blob_ref(packet->body);
+}
+
 void real_arrive(struct real_world *w, uint32_t number)
 {
     struct real_packet packet = w->packets[number];
@@ -211,6 +246,7 @@ void real_arrive(struct real_world *w, uint32_t number)
     TRACE("%10" PRIu64 "  n%u <- n%u lane=%d frames=%u bytes=%zu", w->now_us, packet.to + 1,
           packet.from + 1, (int)packet.lane, envelope.n_frames, packet.body->size);
     envelope.raft_addr = w->peers[packet.from].raft_addr;
+    remember_forward(&w->node[packet.to], &packet);
     real_body(w, packet.to, &envelope, packet.body);
     blob_unref(packet.body);
 }
