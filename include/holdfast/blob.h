@@ -2,6 +2,7 @@
 #ifndef HOLDFAST_BLOB_H
 #define HOLDFAST_BLOB_H
 
+#include <endian.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -49,6 +50,20 @@ static inline struct slice slice_text(const char *text)
 static inline struct slice blob_slice(const struct blob *blob)
 {
     return (struct slice){ blob->data, blob->size };
+}
+
+/* Numbers of up to 8 bytes, at any alignment. */
+static inline uint64_t little_endian_get(const void *bytes, size_t size)
+{
+    uint64_t number = 0;
+    memcpy(&number, bytes, size);
+    return le64toh(number);
+}
+
+static inline void little_endian_put(void *out, uint64_t number, size_t size)
+{
+    number = htole64(number);
+    memcpy(out, &number, size);
 }
 
 /* Bytewise order, with a prefix sorting first: LMDB's default key order. */

@@ -9,6 +9,7 @@
 void writes_start(struct node *node);
 void writes_submit(struct node *node, struct op *op);
 void writes_run(struct node *node); /* proposes what was gathered, or sends it to the leader */
+uint64_t writes_deadline(const struct node *node);
 bool writes_are_proposed(const struct node *node); /* nothing is left to propose */
 void writes_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
 void writes_refuse_all(struct node *node, enum err err); /* what was not proposed */

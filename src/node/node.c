@@ -519,7 +519,7 @@ uint64_t node_deadline(const struct node *node)
     due = least(due, least(digest_deadline(node), plan_deadline(node)));
     due = least(due, least(space_deadline(node), clock_deadline(node)));
     due = least(due, least(watches_deadline(node), leases_deadline(node)));
-    due = least(due, probes_deadline(node));
+    due = least(due, least(probes_deadline(node), writes_deadline(node)));
     if (has_requests(node))
         due = least(due, node->turns.sweep_ms);
     if (node->stopping) /* it does not announce itself any more */

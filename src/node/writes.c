@@ -5,6 +5,7 @@
 #include "clients.h"
 
 #include "access.h"
+#include "batching.h"
 #include "configs.h"
 #include "core.h"
 #include "log_writer.h"
@@ -16,11 +17,14 @@ enum {
     WIDE_KEYS = 1000,       /* a write that deletes more by prefix, or compares them, is wide, */
     WIDE_BYTES = 64 * 1024, /* or one whose gets and lists return more */
     WIDE_PAUSE = 3, /* pause between wide writes, as a multiple of the last one's time */
+    SMALL_BATCH_BYTES = 128 * 1024, /* up to here, a commit's time hardly depends on its size */
 };
 
 /* op->node_a, op->node_b: index and term, once proposed; leader and request, once forwarded. */
 struct writes {
     struct op_list gathering;   /* not yet proposed */
+    struct batching batching;   /* when they will be */
+    bool waits_for_more;
     struct op_list wide;        /* as leader: the same, of wide ones */
     raft_index wide_index;      /* the last of them that was proposed */
     uint64_t wide_since_ms, wide_next_ms; /* when it was; when the next may be */
@@ -225,10 +229,14 @@ void writes_submit(struct node *node, struct op *op)
     }
     op->node_us = node_now_us(node);
     struct writes *w = node->writes;
-    TAILQ_INSERT_TAIL(keeps                              ? &w->keeping
-                      : batch && is_wide(node, &command) ? &w->wide
-                                                         : &w->gathering,
-                      op, link);
+    if (keeps) {
+        TAILQ_INSERT_TAIL(&w->keeping, op, link);
+    } else if (batch && is_wide(node, &command)) {
+        TAILQ_INSERT_TAIL(&w->wide, op, link);
+    } else {
+        TAILQ_INSERT_TAIL(&w->gathering, op, link);
+        batching_arrived(&w->batching, node->n_writes);
+    }
     node_wake(node);
 }
 
@@ -335,15 +343,36 @@ static void keep_leases(struct node *node)
     }
 }
 
+/* Group commit: while the log writes, proposals gather, and the next batch takes them all. */
+static bool batch_is_due(struct node *node)
+{
+    struct writes *w = node->writes;
+    if (node->n_log_writes > 0 || statemachine_unsaved_bytes(node->sm) >= node->config.cache_bytes)
+        return false;
+    if (wide_is_due(node))
+        return true;
+    if (TAILQ_EMPTY(&w->gathering))
+        return false;
+    if (node->n_writes > RAFT_BATCH_MAX || node->writes_bytes > SMALL_BATCH_BYTES)
+        return true;
+    w->waits_for_more =
+        !batching_is_due(&w->batching, node->n_writes, log_writer_us(node), node_now_us(node));
+    return !w->waits_for_more;
+}
+
+uint64_t writes_deadline(const struct node *node)
+{
+    const struct writes *w = node->writes;
+    return w->waits_for_more ? w->batching.until_us / 1000 + 1 : UINT64_MAX;
+}
+
 void writes_run(struct node *node)
 {
     struct writes *w = node->writes;
+    w->waits_for_more = false;
     if (node->role == RAFT_LEADER) {
         keep_leases(node);
-        /* Group commit by back-pressure: while the log writes, proposals gather, and the next batch
-         * takes them all. */
-        if (node->n_log_writes == 0 && (!TAILQ_EMPTY(&w->gathering) || wide_is_due(node)) &&
-            statemachine_unsaved_bytes(node->sm) < node->config.cache_bytes)
+        if (batch_is_due(node))
             propose(node);
         return;
     }

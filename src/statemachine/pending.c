@@ -28,13 +28,15 @@ RB_GENERATE_INTERNAL(pending_tree, pending_node, link, node_compare,
 
 static uint64_t head_word(struct slice key, size_t from)
 {
-    unsigned char b[8] = { 0 };
-    size_t n = key.size > from ? key.size - from : 0;
-    if (n > 0)
-        memcpy(b, (const unsigned char *)key.data + from, n < sizeof b ? n : sizeof b);
-    return (uint64_t)b[0] << 56 | (uint64_t)b[1] << 48 | (uint64_t)b[2] << 40 |
-           (uint64_t)b[3] << 32 | (uint64_t)b[4] << 24 | (uint64_t)b[5] << 16 |
-           (uint64_t)b[6] << 8 | (uint64_t)b[7];
+    const unsigned char *bytes = key.data;
+    uint64_t word = 0;
+    if (key.size >= from + sizeof word) {
+        memcpy(&word, bytes + from, sizeof word);
+        return be64toh(word);
+    }
+    for (size_t i = from; i < key.size; i++)
+        word |= (uint64_t)bytes[i] << (56 - 8 * (i - from));
+    return word;
 }
 
 struct pending_node pending_probe(enum state_table table, struct slice key)

@@ -5,27 +5,13 @@
 
 static const uint64_t HAS_LEASE = 1ull << 63; /* in the version: a lease follows */
 
-static void write_u64(unsigned char *out, uint64_t number)
-{
-    for (unsigned i = 0; i < 8; i++)
-        out[i] = (unsigned char)(number >> (8 * i));
-}
-
-static uint64_t read_u64(const unsigned char *bytes)
-{
-    uint64_t number = 0;
-    for (unsigned i = 0; i < 8; i++)
-        number |= (uint64_t)bytes[i] << (8 * i);
-    return number;
-}
-
 void row_encode(const struct row *row, unsigned char *out)
 {
-    write_u64(out, row->create_revision);
-    write_u64(out + 8, row->revision);
-    write_u64(out + 16, row->lease != 0 ? row->version | HAS_LEASE : row->version);
+    little_endian_put(out, row->create_revision, 8);
+    little_endian_put(out + 8, row->revision, 8);
+    little_endian_put(out + 16, row->lease != 0 ? row->version | HAS_LEASE : row->version, 8);
     if (row->lease != 0)
-        write_u64(out + ROW_HEADER_SIZE, row->lease);
+        little_endian_put(out + ROW_HEADER_SIZE, row->lease, 8);
     if (row->value.size > 0)
         memcpy(out + row_header_size(row), row->value.data, row->value.size);
 }
@@ -40,15 +26,15 @@ enum err row_decode(struct slice bytes, struct row *out)
     const unsigned char *at = bytes.data;
     if (bytes.size < ROW_HEADER_SIZE)
         return ERR_CORRUPT;
-    out->create_revision = read_u64(at);
-    out->revision = read_u64(at + 8);
-    out->version = read_u64(at + 16);
+    out->create_revision = little_endian_get(at, 8);
+    out->revision = little_endian_get(at + 8, 8);
+    out->version = little_endian_get(at + 16, 8);
     out->lease = 0;
     if (out->version & HAS_LEASE) {
         if (bytes.size < ROW_HEADER_SIZE + ROW_LEASE_SIZE)
             return ERR_CORRUPT;
         out->version -= HAS_LEASE;
-        out->lease = read_u64(at + ROW_HEADER_SIZE);
+        out->lease = little_endian_get(at + ROW_HEADER_SIZE, 8);
         if (out->lease == 0)
             return ERR_CORRUPT;
     }

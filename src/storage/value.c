@@ -21,9 +21,7 @@ void value_store(enum state_table table, struct slice key, struct slice content,
         memcpy(out, content.data, content.size);
     if (table == TABLE_META)
         return;
-    uint64_t sum = value_checksum(table, key, content);
-    for (unsigned i = 0; i < VALUE_CHECKSUM_SIZE; i++)
-        out[content.size + i] = (unsigned char)(sum >> (8 * i));
+    little_endian_put(out + content.size, value_checksum(table, key, content), VALUE_CHECKSUM_SIZE);
 }
 
 enum err value_load_sum(enum state_table table, struct slice key, struct slice stored,
@@ -38,8 +36,7 @@ enum err value_load_sum(enum state_table table, struct slice key, struct slice s
         return ERR_CORRUPT;
     struct slice bytes = slice_of(stored.data, stored.size - VALUE_CHECKSUM_SIZE);
     const unsigned char *tail = (const unsigned char *)stored.data + bytes.size;
-    for (unsigned i = 0; i < VALUE_CHECKSUM_SIZE; i++)
-        *sum |= (uint64_t)tail[i] << (8 * i);
+    *sum = little_endian_get(tail, VALUE_CHECKSUM_SIZE);
     if (*sum != value_checksum(table, key, bytes))
         return ERR_CORRUPT;
     *content = bytes;

@@ -48,12 +48,7 @@ static inline struct slice read_slice(struct reader *reader, size_t size)
 static inline uint64_t read_number(struct reader *reader, size_t size)
 {
     const unsigned char *bytes = read_bytes(reader, size);
-    uint64_t number = 0;
-    if (bytes == NULL)
-        return 0;
-    for (size_t i = 0; i < size; i++)
-        number |= (uint64_t)bytes[i] << (8 * i);
-    return number;
+    return bytes != NULL ? little_endian_get(bytes, size) : 0;
 }
 
 static inline uint8_t read_u8(struct reader *reader)
@@ -102,8 +97,7 @@ static inline struct writer writer_of(unsigned char *out, size_t size)
 static inline void write_number(struct writer *writer, uint64_t number, size_t size)
 {
     ASSERT(writer->left >= size);
-    for (size_t i = 0; i < size; i++)
-        writer->at[i] = (unsigned char)(number >> (8 * i));
+    little_endian_put(writer->at, number, size);
     writer->at += size;
     writer->left -= size;
 }
