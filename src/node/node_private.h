@@ -10,6 +10,7 @@
  *   membership.h  membership changes and peer identity
  *   apply_log.h, compact.h, snapshots.h, digests.h, space.h, probes.h
  *   access.h      authorizes client requests
+ *   batching.h, wide.h  when writes are proposed
  *   core.h        steps the Raft core and carries out its updates
  *   outbox.h, pace.h, log_writer.h, configs.h, peers.h
  *

@@ -3,8 +3,8 @@
  * An entry is committed once a majority has it.  As many followers as that takes, the quickest
  * ones, are sent it first and without delay; entries for the others are batched briefly
  * (config.linger_ms), so that several writes travel, and are flushed to their disks, together. This
- * affects latency only: a follower that turns slow delays a commit by at most one linger interval,
- * and then another one takes its place among the quickest. */
+ * affects latency only: a follower that turns slow delays one or two commits by a linger
+ * interval, and then another one takes its place among the quickest. */
 #include "pace.h"
 
 #include "configs.h"

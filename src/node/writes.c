@@ -12,13 +12,9 @@
 #include "outbox.h"
 #include "peers.h"
 #include "space.h"
+#include "wide.h"
 
-enum {
-    WIDE_KEYS = 1000,       /* a write that deletes more by prefix, or compares them, is wide, */
-    WIDE_BYTES = 64 * 1024, /* or one whose gets and lists return more */
-    WIDE_PAUSE = 3, /* pause between wide writes, as a multiple of the last one's time */
-    SMALL_BATCH_BYTES = 128 * 1024, /* up to here, a commit's time hardly depends on its size */
-};
+enum { SMALL_BATCH_BYTES = 128 * 1024 }; /* up to here, a commit's time hardly grows with size */
 
 /* op->node_a, op->node_b: index and term, once proposed; leader and request, once forwarded. */
 struct writes {
@@ -27,7 +23,8 @@ struct writes {
     bool waits_for_more;
     struct op_list wide;        /* as leader: the same, of wide ones */
     raft_index wide_index;      /* the last of them that was proposed */
-    uint64_t wide_since_ms, wide_next_ms; /* when it was; when the next may be */
+    uint64_t wide_since_ms;     /* when it was */
+    struct wide_pause wide_pause;
     struct op_list proposed;    /* by index; in this leadership or in an earlier one */
     struct op_list keeping;     /* keepalives of leases: for the leader, not for the log */
     struct op_list forwarded;   /* sent to the leader, not answered yet */
@@ -61,107 +58,6 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
     node->complete(node, op);
 }
 
-/* ---- wide writes
- *
- * A small request may be much work to apply: a delete by prefix of 100,000 keys, even one that
- * fails in the end, or gets that return 4 MiB.  That holds up all that is committed after it, on
- * every node.  So the leader proposes such writes one at a time, with pauses that leave most of the
- * time to others. */
-
-static struct list_query query_of(const struct kv_op *op)
-{
-    struct list_query query = { .limit = (uint32_t)least(op->number, PAGE_KEYS_MAX),
-                                .end = op->end, .keys_only = op->keys_only };
-    *(op->ranged ? &query.start : &query.prefix) = op->key;
-    return query;
-}
-
-static bool returns_values(const struct kv_op *op)
-{
-    return op->type == KV_GET || op->type == KV_LIST || op->keep_value ||
-           (op->type == KV_RANGE && op->number > 0);
-}
-
-static bool names_one_key(const struct kv_op *op)
-{
-    return !op->ranged && !kv_op_has_prefix(op);
-}
-
-/* True: its prefix or range has `*left` keys, or more.  Else their number is taken off. */
-static bool has_many(struct node *node, const struct kv_op *op, uint64_t *left)
-{
-    struct kv_count count;
-    const struct list_query query = query_of(op);
-    kv_count_begin(&count, &query);
-    if (statemachine_read_begin(node->sm) != OK)
-        return true;
-    enum err err = statemachine_count(node->sm, &count, *left);
-    statemachine_read_end(node->sm);
-    *left -= count.keys;
-    return err != OK || !count.complete;
-}
-
-static void add_size(void *bytes, const struct kv_item *item)
-{
-    *(size_t *)bytes += kv_items_size(item);
-}
-
-/* Bytes that a get or a list would return in the current state. */
-static size_t returned_by(struct node *node, const struct kv_op *op)
-{
-    struct list_query query = query_of(op);
-    struct list_result list;
-    struct kv_item item;
-    size_t bytes = 0;
-    if (names_one_key(op))
-        return statemachine_get(node->sm, op->key, &item) == OK ? item.value.size : 0;
-    bool read = statemachine_list(node->sm, &query, add_size, &bytes, &list) == OK;
-    return read && (!list.more || list.count == query.limit)
-               ? bytes
-               : WIDE_BYTES + 1; /* or it was much work */
-}
-
-/* True: its gets and lists return more than WIDE_BYTES, by what the keys hold now, or what the
- * batch itself may set before. */
-static bool returns_much(struct node *node, const struct command *batch)
-{
-    size_t bytes = 0, largest = 0, all = 0;
-    if (statemachine_read_begin(node->sm) != OK)
-        return true;
-    for (uint32_t i = batch->n_if; i < batch->n && bytes <= WIDE_BYTES; i++) {
-        const struct kv_op *op = &batch->ops[i];
-        all += op->value.size;
-        if (op->value.size > largest)
-            largest = op->value.size;
-        if (!returns_values(op))
-            continue;
-        size_t now = returned_by(node, op), set = names_one_key(op) ? largest : all;
-        bytes += now > set ? now : set;
-    }
-    statemachine_read_end(node->sm);
-    return bytes > WIDE_BYTES;
-}
-
-static bool is_wide(struct node *node, const struct command *batch)
-{
-    uint64_t left = WIDE_KEYS;
-    bool returns = false;
-    for (uint32_t i = 0; i < batch->n; i++) {
-        const struct kv_op *op = &batch->ops[i];
-        returns |= returns_values(op);
-        if (!names_one_key(op) && op->type != KV_LIST && has_many(node, op, &left))
-            return true;
-    }
-    return returns && returns_much(node, batch);
-}
-
-static bool wide_is_due(const struct node *node)
-{
-    const struct writes *w = node->writes;
-    return !TAILQ_EMPTY(&w->wide) && statemachine_applied(node->sm) >= w->wide_index &&
-           (node->stopping || node_now(node) >= w->wide_next_ms);
-}
-
 /* ---- submitting */
 
 /* Also true for revoking permissions, which must work when the storage is full. */
@@ -177,15 +73,6 @@ static bool only_deletes(const struct command *command)
     return command_has_ops(command) || command->type == COMMAND_DELETE_ROLE ||
            command->type == COMMAND_DELETE_TOKEN || command->type == COMMAND_TIME ||
            command->type == COMMAND_END_LEASE || command->type == COMMAND_COMPACT;
-}
-
-/* What gets and lists return is stored with the idempotency key, and needs room. */
-static uint32_t answer_bytes(struct node *node, const struct command *batch)
-{
-    for (uint32_t i = 0; batch->once.key.size > 0 && i < batch->n; i++)
-        if (batch->ops[i].type == KV_GET || batch->ops[i].type == KV_LIST)
-            return returns_much(node, batch) ? BATCH_RESULT_MAX : WIDE_BYTES;
-    return 0;
 }
 
 static enum err check(const struct node *node, const struct op *op)
@@ -213,7 +100,7 @@ void writes_submit(struct node *node, struct op *op)
     if (err == OK && node->role == RAFT_LEADER && !keeps) {
         bool known = command_decode(blob_slice(op->command), steps, &command) == OK;
         batch = known && command_has_ops(&command);
-        op->node_answer_bytes = batch ? answer_bytes(node, &command) : 0;
+        op->node_answer_bytes = batch ? wide_answer_bytes(node->sm, &command) : 0;
         node->answers_bytes += op->node_answer_bytes;
         enum space_for space =
             space_for_write(node, op->command->size + least(op->node_answer_bytes, WIDE_BYTES));
@@ -231,7 +118,7 @@ void writes_submit(struct node *node, struct op *op)
     struct writes *w = node->writes;
     if (keeps) {
         TAILQ_INSERT_TAIL(&w->keeping, op, link);
-    } else if (batch && is_wide(node, &command)) {
+    } else if (batch && wide_command(node->sm, &command)) {
         TAILQ_INSERT_TAIL(&w->wide, op, link);
     } else {
         TAILQ_INSERT_TAIL(&w->gathering, op, link);
@@ -241,6 +128,13 @@ void writes_submit(struct node *node, struct op *op)
 }
 
 /* ---- proposing */
+
+static bool wide_is_due(const struct node *node)
+{
+    const struct writes *w = node->writes;
+    return !TAILQ_EMPTY(&w->wide) && statemachine_applied(node->sm) >= w->wide_index &&
+           (node->stopping || node_now(node) >= w->wide_pause.until_ms);
+}
 
 static uint32_t take_batch(struct op_list *from, uint32_t max, struct op_list *batch)
 {
@@ -291,6 +185,8 @@ static void propose(struct node *node)
     if (wide) {
         w->wide_index = index;
         w->wide_since_ms = node_now(node);
+    } else {
+        wide_pause_extend(&w->wide_pause, node_now(node));
     }
     node->stats.proposals += n;
     node->stats.proposal_batches++;
@@ -451,10 +347,9 @@ void writes_applied(struct node *node, const struct record *record,
 {
     struct writes *w = node->writes;
     settle(node, record->index, record->term, result);
-    if (w->wide_index == record->index) { /* with the time that writing a large answer took */
-        uint64_t now = node_now(node);
-        w->wide_next_ms = now + WIDE_PAUSE * (now - w->wide_since_ms);
-    }
+    if (w->wide_index == record->index) /* with the time that writing a large answer took */
+        wide_pause_begin(&w->wide_pause, node_now(node) - w->wide_since_ms,
+                         node_now_us(node) - node->committed_us, node_now(node));
 }
 
 void writes_jumped(struct node *node, raft_index index)

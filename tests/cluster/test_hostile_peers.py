@@ -58,6 +58,7 @@ class Peers(unittest.TestCase):
         cls.leader = cls.cluster.wait_ready()
         with Load(cls.cluster, writers=4) as load: # all that nodes say: entries, forwards, reads
             load.wait_progress(200)
+        cls.cluster.network.tell("record")
         cls.exchanges = recorded(cls.folder)
         cls.bodies = [body for _, _, body in cls.exchanges]
         cls.bystander = Bystander(cls.cluster)

@@ -6,7 +6,7 @@ import time
 import unittest
 
 import overload
-from cluster import SharedCluster, main, number
+from cluster import SharedCluster, main, number, wait_for
 from hostile import Bystander
 
 KEYS = number("HOLDFAST_OVERLOAD_KEYS", 200_000)
@@ -19,6 +19,9 @@ class Overload(SharedCluster):
         connection = leader.connect(timeout=60)
         overload.fill(connection, overload.MANY, KEYS)
         connection.close()
+        last = leader.status()["commit_index"]
+        wait_for("the keys are flushed, which would otherwise count as usual latency",
+                 lambda: all(node.status()["durable_index"] >= last for node in self.cluster.nodes), 60)
         bystander = Bystander(self.cluster)
         self.addCleanup(bystander.close)
         for name, (attack, connections) in overload.ATTACKS.items():

@@ -11,6 +11,7 @@
  *     count                answers with the bytes carried since the start
  *     record DIRECTORY     from now on what who connects says is also written there, each connection
  *                          to a file of its own, at most 4 MiB of it
+ *     record               ends that, so that a busy disk cannot hold up the links
  *
  * What is held back is not lost: as with TCP over a cut wire, it arrives after the healing, if
  * the connection still stands.  The end of standard input ends the program. */
@@ -129,7 +130,7 @@ static FILE *record_new(unsigned from, unsigned to)
 static void record(struct pipe *pipe)
 {
     size_t n = pipe->end - pipe->begin;
-    if (pipe->record == NULL || n > RECORD_MAX - pipe->recorded)
+    if (pipe->record == NULL || record_in[0] == '\0' || n > RECORD_MAX - pipe->recorded)
         return;
     fwrite(pipe->bytes + pipe->begin, 1, n, pipe->record);
     pipe->recorded += n;
@@ -239,7 +240,8 @@ static void obey(const char *line)
     char word[16] = "";
     int n = sscanf(line, "%15s %u %u %u", word, &from, &to, &port);
     if (n == 1 && strcmp(word, "record") == 0) {
-        snprintf(record_in, sizeof record_in, "%s", line + strlen("record "));
+        const char *space = strchr(line, ' ');
+        snprintf(record_in, sizeof record_in, "%s", space != NULL ? space + 1 : "");
         puts("ok");
         fflush(stdout);
         return;

@@ -91,14 +91,15 @@ START_TEST(what_waits_leaves_together)
 }
 END_TEST
 
-START_TEST(who_falls_silent_costs_one_wait)
+/* The first wait is only the rest of an interval, which may be too short to show who is faster. */
+START_TEST(a_silent_follower_costs_at_most_two_waits)
 {
-    struct cluster *cluster = paced_cluster(3, 9);
+    struct cluster *cluster = paced_cluster(3, (uint64_t)_i);
     uint32_t leader = must_lead(cluster);
     put_some(cluster, leader, 30);
     uint32_t slow = follower(cluster, leader, true), quick = follower(cluster, leader, false);
     cluster_link(cluster, quick, leader, false); /* its answers are lost, silently */
-    must_put(cluster, leader, "k");
+    put_some(cluster, leader, 2);
     ck_assert_uint_le(must_put(cluster, leader, "k"), LINGER_MS / 2);
     ck_assert_uint_eq(cluster_linger(cluster, leader, slow), 0);
     cluster_free(cluster);
@@ -212,7 +213,7 @@ int main(void)
     tcase_set_timeout(one, 60);
     tcase_add_test(one, as_many_as_a_commit_needs_get_entries_at_once);
     tcase_add_test(one, what_waits_leaves_together);
-    tcase_add_test(one, who_falls_silent_costs_one_wait);
+    tcase_add_loop_test(one, a_silent_follower_costs_at_most_two_waits, 1, 21);
     tcase_add_test(one, a_disk_that_becomes_slow_is_not_counted_on);
     tcase_add_test(one, a_read_there_does_not_wait_for_it);
     tcase_add_test(one, who_catches_up_does_not_wait);

@@ -1,0 +1,119 @@
+/* wide.c - see wide.h. */
+#include "wide.h"
+
+#include "node_private.h"
+
+enum {
+    PAUSE_FACTOR = 3,
+    BUSY_PAUSE_FACTOR = 30,
+    BUSY_PAUSE_MS_MAX = 2000, /* well below a request's default timeout */
+};
+
+static struct list_query query_of(const struct kv_op *op)
+{
+    struct list_query query = { .limit = (uint32_t)least(op->number, PAGE_KEYS_MAX),
+                                .end = op->end, .keys_only = op->keys_only };
+    *(op->ranged ? &query.start : &query.prefix) = op->key;
+    return query;
+}
+
+static bool returns_values(const struct kv_op *op)
+{
+    return op->type == KV_GET || op->type == KV_LIST || op->keep_value ||
+           (op->type == KV_RANGE && op->number > 0);
+}
+
+static bool names_one_key(const struct kv_op *op)
+{
+    return !op->ranged && !kv_op_has_prefix(op);
+}
+
+/* True: its prefix or range has `*left` keys, or more.  Else their number is taken off. */
+static bool has_many(struct statemachine *sm, const struct kv_op *op, uint64_t *left)
+{
+    struct kv_count count;
+    const struct list_query query = query_of(op);
+    kv_count_begin(&count, &query);
+    if (statemachine_read_begin(sm) != OK)
+        return true;
+    enum err err = statemachine_count(sm, &count, *left);
+    statemachine_read_end(sm);
+    *left -= count.keys;
+    return err != OK || !count.complete;
+}
+
+static void add_size(void *bytes, const struct kv_item *item)
+{
+    *(size_t *)bytes += kv_items_size(item);
+}
+
+/* Bytes that a get or a list would return in the current state. */
+static size_t returned_by(struct statemachine *sm, const struct kv_op *op)
+{
+    struct list_query query = query_of(op);
+    struct list_result list;
+    struct kv_item item;
+    size_t bytes = 0;
+    if (names_one_key(op))
+        return statemachine_get(sm, op->key, &item) == OK ? item.value.size : 0;
+    bool read = statemachine_list(sm, &query, add_size, &bytes, &list) == OK;
+    return read && (!list.more || list.count == query.limit)
+               ? bytes
+               : WIDE_BYTES + 1; /* or it was much work */
+}
+
+/* True: its gets and lists return more than WIDE_BYTES, by what the keys hold now, or what the
+ * batch itself may set before. */
+static bool returns_much(struct statemachine *sm, const struct command *batch)
+{
+    size_t bytes = 0, largest = 0, all = 0;
+    if (statemachine_read_begin(sm) != OK)
+        return true;
+    for (uint32_t i = batch->n_if; i < batch->n && bytes <= WIDE_BYTES; i++) {
+        const struct kv_op *op = &batch->ops[i];
+        all += op->value.size;
+        if (op->value.size > largest)
+            largest = op->value.size;
+        if (!returns_values(op))
+            continue;
+        size_t now = returned_by(sm, op), set = names_one_key(op) ? largest : all;
+        bytes += now > set ? now : set;
+    }
+    statemachine_read_end(sm);
+    return bytes > WIDE_BYTES;
+}
+
+bool wide_command(struct statemachine *sm, const struct command *batch)
+{
+    uint64_t left = WIDE_KEYS;
+    bool returns = false;
+    for (uint32_t i = 0; i < batch->n; i++) {
+        const struct kv_op *op = &batch->ops[i];
+        returns |= returns_values(op);
+        if (!names_one_key(op) && op->type != KV_LIST && has_many(sm, op, &left))
+            return true;
+    }
+    return returns && returns_much(sm, batch);
+}
+
+uint32_t wide_answer_bytes(struct statemachine *sm, const struct command *batch)
+{
+    for (uint32_t i = 0; batch->once.key.size > 0 && i < batch->n; i++)
+        if (batch->ops[i].type == KV_GET || batch->ops[i].type == KV_LIST)
+            return returns_much(sm, batch) ? BATCH_RESULT_MAX : WIDE_BYTES;
+    return 0;
+}
+
+void wide_pause_begin(struct wide_pause *pause, uint64_t total_ms, uint64_t apply_us,
+                      uint64_t now_ms)
+{
+    pause->length_ms = PAUSE_FACTOR * total_ms;
+    pause->until_ms = now_ms + pause->length_ms;
+    pause->latest_ms = now_ms + least(BUSY_PAUSE_FACTOR * apply_us / 1000, BUSY_PAUSE_MS_MAX);
+}
+
+void wide_pause_extend(struct wide_pause *pause, uint64_t now_ms)
+{
+    if (pause->until_ms < pause->latest_ms)
+        pause->until_ms = least(now_ms + pause->length_ms, pause->latest_ms);
+}

@@ -1,0 +1,130 @@
+/* test_node_batching.c - when the leader proposes writes: batches and wide writes, in virtual time. */
+#include "src/node/batching.h"
+#include "src/node/wide.h"
+#include "tests/support/cluster.h"
+
+#include <check.h>
+#include <stdlib.h>
+
+enum { CLIENTS = 8, DISK_MS = 8 };
+
+static struct cluster *cluster_with_slow_disks(void)
+{
+    struct cluster *cluster = cluster_new(&(struct cluster_options){
+        .n = 3, .seed = 5, .delay_min_ms = 1, .delay_max_ms = 1, .disk_min_ms = DISK_MS, .disk_max_ms = DISK_MS });
+    ck_assert_int_ge(cluster_await_leader(cluster), 0);
+    cluster_run(cluster, 300);
+    return cluster;
+}
+
+/* The mean latency of clients that start at different times, and write again once they are answered. */
+static double latency_ms(struct cluster *cluster, uint32_t clients)
+{
+    enum { RUN_MS = 3000 };
+    static struct client_op ops[CLIENTS];
+    uint32_t leader = (uint32_t)cluster_leader(cluster), writes = 0;
+    for (uint32_t ms = 0; ms < RUN_MS; ms++) {
+        for (uint32_t i = 0; i < clients && i <= ms; i++) {
+            if (i < ms && !ops[i].done)
+                continue;
+            ck_assert_int_eq(ops[i].err, OK);
+            client_put(cluster, leader, &ops[i], "k", "v", 1000);
+            writes++;
+        }
+        cluster_run(cluster, 1);
+    }
+    for (uint32_t i = 0; i < clients; i++)
+        client_wait(&ops[i]);
+    return (double)RUN_MS * clients / writes;
+}
+
+START_TEST(returning_clients_share_one_commit)
+{
+    struct cluster *cluster = cluster_with_slow_disks();
+    double alone = latency_ms(cluster, 1);
+    ck_assert_double_lt(alone, 1.5 * DISK_MS);
+    ck_assert_double_lt(latency_ms(cluster, CLIENTS), 1.1 * alone);
+    cluster_free(cluster);
+}
+END_TEST
+
+START_TEST(clients_that_do_not_return_cost_one_short_wait)
+{
+    struct cluster *cluster = cluster_with_slow_disks();
+    struct client_op op;
+    latency_ms(cluster, CLIENTS);
+    uint64_t began = cluster_now(cluster);
+    client_put(cluster, (uint32_t)cluster_leader(cluster), &op, "k", "v", 1000);
+    client_wait(&op);
+    ck_assert_int_eq(op.err, OK);
+    ck_assert_uint_le(cluster_now(cluster) - began, 2 * DISK_MS + 4);
+    cluster_free(cluster);
+}
+END_TEST
+
+/* Writes arrive at random, whatever became of earlier ones.  Returns their mean latency. */
+static double independent_latency_us(unsigned gap_us, bool may_wait)
+{
+    enum { COMMIT_US = 1000, STEP_US = 10 };
+    struct batching batching = { 0 };
+    uint64_t ready = 0, logging = 0, done_us = 0, writes = 0, total_us = 0;
+    unsigned seed = 1;
+    for (uint64_t now_us = 0; now_us < 20 * 1000 * 1000; now_us += STEP_US) {
+        if (now_us >= done_us)
+            logging = 0;
+        if ((unsigned)rand_r(&seed) % gap_us < STEP_US) {
+            writes++;
+            batching_arrived(&batching, ++ready + logging);
+        }
+        if (logging == 0 && ready > 0 && (!may_wait || batching_is_due(&batching, ready, COMMIT_US, now_us))) {
+            logging = ready;
+            ready = 0;
+            done_us = now_us + COMMIT_US;
+        }
+        total_us += (ready + logging) * STEP_US;
+    }
+    return (double)total_us / (double)writes;
+}
+
+START_TEST(independent_clients_are_hardly_delayed)
+{
+    for (unsigned gap_us = 20; gap_us < 20000; gap_us *= 2)
+        ck_assert_double_lt(independent_latency_us(gap_us, true), 1.02 * independent_latency_us(gap_us, false));
+}
+END_TEST
+
+/* With an ordinary write every `gap_ms`. */
+static uint64_t pause_ms(uint64_t total_ms, uint64_t apply_ms, uint64_t gap_ms)
+{
+    struct wide_pause pause = { 0 };
+    wide_pause_begin(&pause, total_ms, 1000 * apply_ms, 0);
+    for (uint64_t now_ms = gap_ms; now_ms < pause.until_ms; now_ms += gap_ms)
+        wide_pause_extend(&pause, now_ms);
+    return pause.until_ms;
+}
+
+START_TEST(ordinary_writes_extend_the_pause_after_a_wide_one_but_not_forever)
+{
+    ck_assert_uint_eq(pause_ms(50, 40, 1000), 150);
+    ck_assert_uint_eq(pause_ms(50, 40, 5), 1200);
+    ck_assert_uint_eq(pause_ms(500, 400, 5), 2000);
+    ck_assert_uint_eq(pause_ms(50, 1, 5), 150); /* a slow disk, not much work */
+}
+END_TEST
+
+int main(void)
+{
+    TCase *all = tcase_create("all");
+    tcase_set_timeout(all, 60);
+    tcase_add_test(all, returning_clients_share_one_commit);
+    tcase_add_test(all, clients_that_do_not_return_cost_one_short_wait);
+    tcase_add_test(all, independent_clients_are_hardly_delayed);
+    tcase_add_test(all, ordinary_writes_extend_the_pause_after_a_wide_one_but_not_forever);
+    Suite *suite = suite_create("batching");
+    suite_add_tcase(suite, all);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
