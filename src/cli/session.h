@@ -5,7 +5,7 @@
 
 #include <holdfast/connect.h>
 
-/* ---- flags.c */
+/* ---- client_flags.c */
 
 struct condition {
     bool given;
@@ -187,7 +187,7 @@ void client_cell(const struct cJSON *object, const char *name, char out[TABLE_CE
 void client_print_rows(const struct cJSON *rows, size_t columns, const char *const *headings,
                        const char *const *names);
 
-/* ---- words.c */
+/* ---- split_words.c */
 
 enum { WORDS_MAX = 2048 };
 

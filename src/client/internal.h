@@ -53,7 +53,7 @@ void buffer_percent(struct buffer *buffer, struct holdfast_bytes bytes, bool kee
 void buffer_json_bytes(struct buffer *buffer, const char *name, struct holdfast_bytes bytes);
 void buffer_base64(struct buffer *buffer, struct holdfast_bytes bytes);
 
-/* ---- result.c: a result and all memory that it points to */
+/* ---- result_memory.c: a result and all memory that it points to */
 
 struct result {
     struct holdfast_result public; /* first: it is what the caller holds */
@@ -130,7 +130,7 @@ uint32_t nodes_count(const struct nodes *nodes);
 /* False if the node has to be checked before it is sent a request. */
 bool nodes_is_ready(const struct nodes *nodes, const char *url, uint64_t now_ms);
 
-/* ---- transfer.c: one HTTP exchange with one node */
+/* ---- exchange.c: one HTTP exchange with one node */
 
 struct connection {
     CURL *curl;
@@ -150,7 +150,7 @@ struct request {
     bool any_node; /* a node without a leader serves it as well */
     bool is_stream; /* no retry once the response has started */
     const struct holdfast_sink *sink; /* takes the body of a 200; NULL: it is kept in memory */
-    const struct write_key *key;      /* set by call.c; or NULL */
+    const struct write_key *key;      /* set by retry.c; or NULL */
 };
 
 enum exchange_end {
@@ -246,7 +246,7 @@ void write_key_end(struct holdfast *db, struct write_key *key, struct holdfast_r
 
 uint64_t monotonic_ms(void);
 
-/* ---- call.c: runs a request to completion */
+/* ---- retry.c: runs a request to completion */
 
 /* Does the request and fills in what every answer has: error, outcome, message, json ...  Ends
  * with result->error OK only for a 2xx answer that is Holdfast's. */

@@ -4,7 +4,7 @@
 #include "reply.h"
 
 #include "connection.h"
-#include "gate.h"
+#include "intake.h"
 #include "evict.h"
 
 #include <holdfast/panic.h>
@@ -53,7 +53,7 @@ void reply_write(struct connection *connection, struct response *response, struc
 static void on_sent(struct evhttp_request *ev, void *connection)
 {
     (void)ev;
-    gate_next(connection);
+    intake_next(connection);
 }
 
 static void on_written(struct bufferevent *bev, void *arg)

@@ -1,7 +1,7 @@
 /* server.c - the HTTP server: creation, listening, and passing requests to the handler. */
 #include "accept.h"
 #include "connection.h"
-#include "gate.h"
+#include "intake.h"
 #include "h2.h"
 #include "listen.h"
 #include "refuse.h"
@@ -54,7 +54,7 @@ static struct bufferevent *on_accepted(struct event_base *base, void *server)
 {
     struct connection *connection = connection_new(server);
     (void)base;
-    gate_watch(connection);
+    intake_watch(connection);
     return connection->bev;
 }
 
@@ -134,7 +134,7 @@ static void start_listening(struct http_server *server, const struct listeners *
     server->port = listeners->port;
 }
 
-/* The gate enforces the limits; evhttp's own are a little higher, as a second line of defence. */
+/* The intake enforces the limits; evhttp's own are a little higher, as a second line of defence. */
 static void set_up_evhttp(struct http_server *server)
 {
     server->evhttp = evhttp_new(server->base);

@@ -1,6 +1,6 @@
 /* server_state.h - the HTTP server and its connections, as the files of this folder see them.
  *
- * A request's path: bufferevent input -> gate.c (evhttp sees only validated input) -> evhttp's
+ * A request's path: bufferevent input -> intake.c (evhttp sees only validated input) -> evhttp's
  * parser -> server.c -> the handler -> reply.c, stream.c or tunnel.c.  Files further down that path
  * use those further up; below all of them are connection.c and accept.c. */
 #ifndef HTTP_SERVER_STATE_H

@@ -81,7 +81,7 @@ static void look_at_output(struct connection *connection)
 static void look_at_handled(struct connection *connection, uint64_t passed_ms)
 {
     struct http_server *server = connection->server;
-    /* No request: evhttp does not consider it complete, though the gate does.  Otherwise the
+    /* No request: evhttp does not consider it complete, though the intake does.  Otherwise the
      * handler has its own deadline. */
     if (connection->request == NULL) {
         if (passed_ms > server->config.headers_timeout_ms)

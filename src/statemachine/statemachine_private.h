@@ -134,7 +134,7 @@ MUST_CHECK enum err view_look(struct statemachine *sm, const struct pending_node
                               const struct pending *target, struct pending_node **here,
                               struct row *out);
 
-/* ---- walk.c: many keys through all layers, in order, tombstones left out */
+/* ---- merged_walk.c: many keys through all layers, in order, tombstones left out */
 
 enum { WORK_BYTES = 4096 }; /* a row of this many bytes is as much work as a key */
 

@@ -1,9 +1,9 @@
 /* directory.c - the data directory: found or made, checked to be ours, locked for life. */
 #include "birth.h"
 #include "files.h"
-#include "identity.h"
 #include "lmdb_env.h"
 #include "meta.h"
+#include "owner.h"
 #include "rows.h"
 #include "snapshot_check.h"
 #include "step.h"
@@ -229,7 +229,7 @@ static enum err settle(const char *path, struct identity *identity, bool *create
     if (err != OK)
         return err;
     if (found.log) {
-        err = identity_compare_log(path, identity, message);
+        err = owner_compare_log(path, identity, message);
         return err == OK ? swap_settle(path, found.state, identity, message) : err;
     }
     random_bytes(identity->incarnation, INCARNATION_SIZE);
@@ -272,9 +272,9 @@ enum err data_directory_open(const char *path, struct identity *identity,
     if (err == OK)
         err = settle(path, identity, &dir->created, message);
     if (err == OK)
-        err = identity_compare_log(path, identity, message);
+        err = owner_compare_log(path, identity, message);
     if (err == OK)
-        err = identity_compare_state(path, identity, message);
+        err = owner_compare_state(path, identity, message);
     if (err != OK) {
         data_directory_close(dir);
         return err;

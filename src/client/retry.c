@@ -1,4 +1,4 @@
-/* call.c - tries a request on node after node until it completes.
+/* retry.c - tries a request on node after node until it completes.
  *
  * The central rule: a write that may have been applied is not sent again,
  * unless it has an idempotency key.

@@ -1,4 +1,4 @@
-/* context.c - the header `traceparent` of W3C Trace Context: version-trace-span-flags, in
+/* traceparent.c - the header `traceparent` of W3C Trace Context: version-trace-span-flags, in
  * lower-case hexadecimal digits. */
 #include <holdfast/trace.h>
 

@@ -1,4 +1,4 @@
-/* command.c - what all commands do with their command line. */
+/* command_line.c - what all commands do with their command line. */
 #include <holdfast/command.h>
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* words.c - splits a line of the shell or of a batch into words. */
+/* split_words.c - splits a line of the shell or of a batch into words. */
 #include "session.h"
 
 #include <holdfast/values.h>

@@ -1,4 +1,4 @@
-/* gate.c - see gate.h.
+/* intake.c - see intake.h.
  *
  * An evbuffer callback runs for new bytes before evhttp's own read callback.  Valid input stays
  * where it is, so a good request costs one scan and no copy.  An incomplete head is hidden in
@@ -6,7 +6,7 @@
  *
  * While a request is handled or answered nothing is read, so pipelined input is limited by the read
  * watermark and the kernel's buffers. */
-#include "gate.h"
+#include "intake.h"
 
 #include "connection.h"
 #include "refuse.h"
@@ -62,7 +62,7 @@ static bool count_body(struct connection *connection, size_t added)
 }
 
 /* The last `added` bytes of the input belong to a body. */
-static void gate_body(struct connection *connection, size_t added)
+static void intake_body(struct connection *connection, size_t added)
 {
     struct evbuffer *input = bufferevent_get_input(connection->bev);
     struct refusal refusal;
@@ -133,10 +133,10 @@ static void head_passed(struct connection *connection, size_t size)
                                           : head->content_length);
     connection_set_phase(connection, PHASE_BODY);
     if (rest > 0)
-        gate_body(connection, rest);
+        intake_body(connection, rest);
 }
 
-static void gate_head(struct connection *connection)
+static void intake_head(struct connection *connection)
 {
     struct evbuffer *input = bufferevent_get_input(connection->bev);
     const struct http_config *config = &connection->server->config;
@@ -179,10 +179,10 @@ static void judge(struct connection *connection, size_t added)
     switch (connection->phase) {
     case PHASE_IDLE:
     case PHASE_HEAD:
-        gate_head(connection);
+        intake_head(connection);
         break;
     case PHASE_BODY:
-        gate_body(connection, added);
+        intake_body(connection, added);
         break;
     case PHASE_HANDLING:
     case PHASE_WRITING:
@@ -214,7 +214,7 @@ static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *info
     judge(connection, info->n_added);
 }
 
-void gate_watch(struct connection *connection)
+void intake_watch(struct connection *connection)
 {
     connection->input_watch =
         evbuffer_add_cb(bufferevent_get_input(connection->bev), on_input, connection);
@@ -222,7 +222,7 @@ void gate_watch(struct connection *connection)
         panic(EXIT_STATUS_IO, "out of memory");
 }
 
-void gate_next(struct connection *connection)
+void intake_next(struct connection *connection)
 {
     connection_release(connection);
     if (connection->wide)

@@ -1,4 +1,4 @@
-/* result.c - a result owns everything it points to, in chunks freed together. */
+/* result_memory.c - a result owns everything it points to, in chunks freed together. */
 #include "internal.h"
 
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-/* read.c - what clients read: one key, or a page of keys in order. */
+/* lookup.c - what clients read: one key, or a page of keys in order. */
 #include "statemachine_private.h"
 
 enum err statemachine_read_begin(struct statemachine *sm)

@@ -1,4 +1,4 @@
-/* words.c - the name of a missing permission, for error messages. */
+/* missing_permission.c - the name of a missing permission, for error messages. */
 #include <holdfast/auth.h>
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* transfer.c - one HTTP exchange with one node, and exactly how far it got.
+/* exchange.c - one HTTP exchange with one node, and exactly how far it got.
  *
  * libcurl automatically retries a request, even a write, when a reused connection breaks
  * before the answer.  For a store that is forbidden: the first copy may have been applied.  So

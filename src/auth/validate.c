@@ -1,4 +1,4 @@
-/* names.c - validation of roles and tokens, and the names of the areas. */
+/* validate.c - validation of roles and tokens, and the names of the areas. */
 #include <holdfast/auth.h>
 #include <holdfast/panic.h>
 

@@ -1,4 +1,4 @@
-/* flags.c - the flags of the commands that speak to a cluster. */
+/* client_flags.c - the flags of the commands that speak to a cluster. */
 #include "session.h"
 
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* lease.c - leases and locks that a thread renews.
+/* leases.c - leases and locks that a thread renews.
  *
  * A lease is valid for its time to live from the moment when the last answered renewal was *sent*.
  * It is renewed four times in that time.  It counts as lost when only a quarter is left, so that

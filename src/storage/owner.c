@@ -1,6 +1,6 @@
-/* identity.c - a node's files are its memory of votes given: another node, or the same node
+/* owner.c - a node's files are its memory of votes given: another node, or the same node
  * in another cluster, must never speak from them. */
-#include "identity.h"
+#include "owner.h"
 #include "lmdb_env.h"
 #include "meta.h"
 #include "rows.h"
@@ -93,7 +93,7 @@ enum err data_directory_identity(const char *path, struct identity *out, char *m
     return OK;
 }
 
-enum err identity_compare_log(const char *path, struct identity *identity, char *message)
+enum err owner_compare_log(const char *path, struct identity *identity, char *message)
 {
     struct meta_put ours[IDENTITY_ROWS], found[IDENTITY_ROWS + 1];
     meta_of_identity(identity, ours);
@@ -119,7 +119,7 @@ enum err identity_compare_log(const char *path, struct identity *identity, char 
     return err;
 }
 
-enum err identity_compare_state(const char *path, const struct identity *identity, char *message)
+enum err owner_compare_state(const char *path, const struct identity *identity, char *message)
 {
     struct meta_put state[3], cluster;
     char incarnation[INCARNATION_TEXT];

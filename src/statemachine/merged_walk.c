@@ -1,4 +1,4 @@
-/* walk.c - the merge of all layers into one ordered walk, in either direction.
+/* merged_walk.c - the merge of all layers into one ordered walk, in either direction.
  *
  * Each layer is positioned at its next key.  The least of them (the greatest, backward) is the
  * current one; among equals the newest layer's counts, and all of them advance together. */
