@@ -6,6 +6,7 @@ import tempfile
 import unittest
 
 import circles
+import file_names
 import includes
 import names
 import purity
@@ -211,6 +212,22 @@ class Names(unittest.TestCase):
         found = names.check([one, other])
         self.assertEqual(len(found), 1, found)
         self.assertIn("`twice` is defined in one.a and other.a", found[0])
+
+
+class FileNames(unittest.TestCase):
+    @staticmethod
+    def complaints(*paths):
+        tree = Tree(**{f"src/{path}": "" for path in paths})
+        return file_names.check(tree.top)[0]
+
+    def test_a_repeated_name_is_found(self):
+        found = self.complaints("gate/gate.c", "http/gate.c", "http/guard.c")
+        self.assertEqual(len(found), 1, found)
+        self.assertIn("gate.c is in gate and http", found[0])
+
+    def test_a_concept_may_repeat_only_in_its_listed_layers(self):
+        self.assertEqual(self.complaints("api/rest/leases.c", "node/leases.c"), [])
+        self.assertEqual(len(self.complaints("raft/leases.c", "node/leases.c")), 1)
 
 
 if __name__ == "__main__":
