@@ -11,7 +11,7 @@
 static enum err open_fronts(struct api *api, char *message)
 {
     unsigned threads = api->config.http_threads;
-    bool good = threads == 0 || inbox_init(&api->inbox, api->base);
+    bool good = threads == 0 || task_inbox_init(&api->inbox, api->base);
     enum err err = OK;
     for (unsigned i = 0; i <= threads && good && err == OK; i++) {
         struct front *front = &api->fronts[api->n_fronts++];
@@ -97,7 +97,7 @@ void api_detach(struct api *api)
     for (unsigned i = 0; i < api->n_fronts; i++)
         front_join(&api->fronts[i]);
     if (api->inbox.event != NULL)
-        inbox_run(&api->inbox); /* tasks still queued for the node */
+        task_inbox_run(&api->inbox); /* tasks still queued for the node */
     api->detached = true;
 }
 
@@ -109,7 +109,7 @@ void api_free(struct api *api)
         api_detach(api);
     for (unsigned i = 0; i < api->n_fronts; i++)
         front_fini(&api->fronts[i]);
-    inbox_fini(&api->inbox);
+    task_inbox_fini(&api->inbox);
     free(api->fronts);
     free(api);
 }

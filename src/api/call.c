@@ -79,11 +79,11 @@ static void arrive(struct task *task)
     call->next(call);
 }
 
-static void go(struct call *call, struct outbox *outbox, void (*next)(struct call *))
+static void go(struct call *call, struct task_outbox *outbox, void (*next)(struct call *))
 {
     call->next = next;
     call->task.run = arrive;
-    outbox_put(outbox, &call->task);
+    task_outbox_put(outbox, &call->task);
 }
 
 void call_to_loop(struct call *call, struct front *front, void (*next)(struct call *))

@@ -193,7 +193,7 @@ static void run_end(struct task *task)
 void front_stop(struct front *front)
 {
     if (front->worker)
-        outbox_put(&front->from_loop, &front->stop);
+        task_outbox_put(&front->from_loop, &front->stop);
     else
         stop(front);
 }
@@ -201,11 +201,11 @@ void front_stop(struct front *front)
 void front_join(struct front *front)
 {
     if (front->running) {
-        outbox_put(&front->from_loop, &front->end);
-        outbox_flush(&front->from_loop); /* after all earlier tasks */
+        task_outbox_put(&front->from_loop, &front->end);
+        task_outbox_flush(&front->from_loop); /* after all earlier tasks */
         pthread_join(front->thread, NULL);
         front->running = false;
-        outbox_flush(&front->to_loop);
+        task_outbox_flush(&front->to_loop);
     }
     front->worker = false;
     backup_cut(front);
@@ -228,10 +228,10 @@ static bool init_worker(struct front *front)
     front->base = event_base_new();
     if (front->base == NULL || event_base_priority_init(front->base, PRIORITIES) != 0)
         return false;
-    outbox_init(&front->to_loop, front->base, &front->api->inbox);
-    outbox_init(&front->from_loop, front->api->base, &front->inbox);
+    task_outbox_init(&front->to_loop, front->base, &front->api->inbox);
+    task_outbox_init(&front->from_loop, front->api->base, &front->inbox);
     front->refresh = event_new(front->base, -1, EV_PERSIST, on_refresh, front);
-    return inbox_init(&front->inbox, front->base) && front->refresh != NULL &&
+    return task_inbox_init(&front->inbox, front->base) && front->refresh != NULL &&
            event_add(front->refresh, &interval) == 0;
 }
 
@@ -259,9 +259,9 @@ void front_fini(struct front *front)
     http_server_free(front->http);
     http_server_free(front->probes);
     if (front->base != front->api->base) {
-        outbox_fini(&front->from_loop);
-        outbox_fini(&front->to_loop);
-        inbox_fini(&front->inbox);
+        task_outbox_fini(&front->from_loop);
+        task_outbox_fini(&front->to_loop);
+        task_inbox_fini(&front->inbox);
         if (front->refresh != NULL)
             event_free(front->refresh);
         if (front->base != NULL)

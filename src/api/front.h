@@ -55,9 +55,9 @@ struct front {
     /* of a worker */
     pthread_t thread;
     bool running;
-    struct inbox inbox;
-    struct outbox to_loop;
-    struct outbox from_loop; /* the loop's end: to `inbox` */
+    struct task_inbox inbox;
+    struct task_outbox to_loop;
+    struct task_outbox from_loop; /* the loop's end: to `inbox` */
     struct task stop, end;
     struct event *refresh;   /* a timer, for `node` */
 
@@ -91,7 +91,7 @@ struct api {
     size_t n_routes;
     struct front *fronts;     /* [0] on the node's loop, which also serves the raft port */
     unsigned n_fronts;
-    struct inbox inbox;       /* what workers send to the node's loop */
+    struct task_inbox inbox;  /* what workers send to the node's loop */
 };
 
 /* On `base`, or with a thread of its own if that is NULL; does not listen or run yet.  False: out

@@ -14,7 +14,7 @@ struct job {
 
 struct hasher {
     pthread_t thread;
-    struct inbox done;
+    struct task_inbox done;
     unsigned n_jobs; /* the loop's */
     pthread_mutex_t mutex; /* for the rest */
     pthread_cond_t wake;
@@ -45,14 +45,14 @@ static void *run(void *arg)
     for (struct job *job; (job = take(hasher, &stopping)) != NULL;) {
         if (!stopping && !job->call->op.hurried)
             job->err = job->work(job->call);
-        inbox_put(&hasher->done, &job->task);
+        task_inbox_put(&hasher->done, &job->task);
     }
     return NULL;
 }
 
 static void hasher_free(struct hasher *hasher)
 {
-    inbox_fini(&hasher->done);
+    task_inbox_fini(&hasher->done);
     pthread_cond_destroy(&hasher->wake);
     pthread_mutex_destroy(&hasher->mutex);
     free(hasher);
@@ -64,7 +64,8 @@ static struct hasher *hasher_new(struct event_base *base)
     pthread_mutex_init(&hasher->mutex, NULL);
     pthread_cond_init(&hasher->wake, NULL);
     STAILQ_INIT(&hasher->waiting);
-    if (inbox_init(&hasher->done, base) && thread_start(&hasher->thread, "hasher", run, hasher))
+    if (task_inbox_init(&hasher->done, base) &&
+        thread_start(&hasher->thread, "hasher", run, hasher))
         return hasher;
     hasher_free(hasher);
     return NULL;
@@ -81,7 +82,7 @@ void hasher_stop(struct api *api)
     pthread_cond_signal(&hasher->wake);
     pthread_mutex_unlock(&hasher->mutex);
     pthread_join(hasher->thread, NULL);
-    inbox_run(&hasher->done);
+    task_inbox_run(&hasher->done);
     hasher_free(hasher);
     api->hasher = NULL;
 }

@@ -16,7 +16,7 @@ static void check_eventfd(int result)
         panic(EXIT_STATUS_IO, "the eventfd of an inbox failed: %s", strerror(errno));
 }
 
-void inbox_run(struct inbox *inbox)
+void task_inbox_run(struct task_inbox *inbox)
 {
     struct task_queue tasks = STAILQ_HEAD_INITIALIZER(tasks);
     struct task *task;
@@ -34,7 +34,7 @@ void inbox_run(struct inbox *inbox)
 static void on_inbox(int fd, short what, void *inbox)
 {
     (void)fd, (void)what;
-    inbox_run(inbox);
+    task_inbox_run(inbox);
 }
 
 /* An event that runs after the socket events of the same poll. */
@@ -48,7 +48,7 @@ static struct event *last_event(struct event_base *base, int fd, short what,
     return event;
 }
 
-bool inbox_init(struct inbox *inbox, struct event_base *base)
+bool task_inbox_init(struct task_inbox *inbox, struct event_base *base)
 {
     pthread_mutex_init(&inbox->mutex, NULL);
     STAILQ_INIT(&inbox->tasks);
@@ -59,7 +59,7 @@ bool inbox_init(struct inbox *inbox, struct event_base *base)
     return event_add(inbox->event, NULL) == 0;
 }
 
-void inbox_fini(struct inbox *inbox)
+void task_inbox_fini(struct task_inbox *inbox)
 {
     if (inbox->event == NULL)
         return;
@@ -71,32 +71,32 @@ void inbox_fini(struct inbox *inbox)
 static void on_flush(int fd, short what, void *arg)
 {
     (void)fd, (void)what;
-    outbox_flush(arg);
+    task_outbox_flush(arg);
 }
 
-void outbox_init(struct outbox *outbox, struct event_base *base, struct inbox *to)
+void task_outbox_init(struct task_outbox *outbox, struct event_base *base, struct task_inbox *to)
 {
     outbox->to = to;
     STAILQ_INIT(&outbox->tasks);
     outbox->flush = last_event(base, -1, 0, on_flush, outbox);
 }
 
-void outbox_fini(struct outbox *outbox)
+void task_outbox_fini(struct task_outbox *outbox)
 {
     if (outbox->flush != NULL)
         event_free(outbox->flush);
 }
 
-void outbox_put(struct outbox *outbox, struct task *task)
+void task_outbox_put(struct task_outbox *outbox, struct task *task)
 {
     if (STAILQ_EMPTY(&outbox->tasks))
         event_active(outbox->flush, EV_TIMEOUT, 0);
     STAILQ_INSERT_TAIL(&outbox->tasks, task, next);
 }
 
-void outbox_flush(struct outbox *outbox)
+void task_outbox_flush(struct task_outbox *outbox)
 {
-    struct inbox *inbox = outbox->to;
+    struct task_inbox *inbox = outbox->to;
     if (STAILQ_EMPTY(&outbox->tasks))
         return;
     pthread_mutex_lock(&inbox->mutex);
@@ -107,9 +107,9 @@ void outbox_flush(struct outbox *outbox)
         check_eventfd(eventfd_write(inbox->fd, 1));
 }
 
-void inbox_put(struct inbox *inbox, struct task *task)
+void task_inbox_put(struct task_inbox *inbox, struct task *task)
 {
-    struct outbox one = { .to = inbox, .tasks = STAILQ_HEAD_INITIALIZER(one.tasks) };
+    struct task_outbox one = { .to = inbox, .tasks = STAILQ_HEAD_INITIALIZER(one.tasks) };
     STAILQ_INSERT_TAIL(&one.tasks, task, next);
-    outbox_flush(&one);
+    task_outbox_flush(&one);
 }

@@ -19,28 +19,32 @@ struct task {
 };
 STAILQ_HEAD(task_queue, task);
 
-struct inbox {
+struct task_inbox {
     pthread_mutex_t mutex;
     struct task_queue tasks; /* under the mutex */
     int fd;                  /* an eventfd: tasks are waiting */
     struct event *event;     /* NULL: never initialised */
 };
 
-struct outbox {
-    struct inbox *to;
+struct task_outbox {
+    struct task_inbox *to;
     struct task_queue tasks;
     struct event *flush; /* activated by hand: the end of the turn */
 };
 
 /* On the thread that runs `base`, or before it runs.  False: eventfd failed. */
-bool inbox_init(struct inbox *inbox, struct event_base *base);
-void inbox_put(struct inbox *inbox, struct task *task); /* from a thread without an event loop */
-void inbox_run(struct inbox *inbox);  /* the queued tasks, without waiting for the loop */
-void inbox_fini(struct inbox *inbox); /* drops the remaining tasks */
+bool task_inbox_init(struct task_inbox *inbox, struct event_base *base);
+/* For a thread without an event loop. */
+void task_inbox_put(struct task_inbox *inbox, struct task *task);
+/* Runs the queued tasks, without waiting for the loop. */
+void task_inbox_run(struct task_inbox *inbox);
+/* Drops the remaining tasks. */
+void task_inbox_fini(struct task_inbox *inbox);
 
-void outbox_init(struct outbox *outbox, struct event_base *base, struct inbox *to);
-void outbox_fini(struct outbox *outbox);
-void outbox_put(struct outbox *outbox, struct task *task);
-void outbox_flush(struct outbox *outbox); /* without waiting for the end of the turn */
+void task_outbox_init(struct task_outbox *outbox, struct event_base *base, struct task_inbox *to);
+void task_outbox_fini(struct task_outbox *outbox);
+void task_outbox_put(struct task_outbox *outbox, struct task *task);
+/* Hands the tasks over without waiting for the end of the turn. */
+void task_outbox_flush(struct task_outbox *outbox);
 
 #endif

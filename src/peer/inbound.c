@@ -162,7 +162,7 @@ static bool is_named(const struct peer_table *peers, struct http_request *reques
     uint16_t port;
     if (envelope_decode(blob_slice(body), &envelope, &trouble) != OK)
         return true; /* it will be refused */
-    const struct peer *peer = peer_table_find(peers, envelope.from);
+    const struct peer_links *peer = peer_table_find(peers, envelope.from);
     if (peer != NULL && !http_request_names_host(request, peer->address.host))
         return false;
     return sender->raft_addr[0] == '\0' ||
@@ -191,7 +191,7 @@ static void open_stream(struct side *side, struct http_request *request,
 
 /* ---- requests */
 
-static void accept_body(struct side *side, struct peer *peer, struct http_request *request,
+static void accept_body(struct side *side, struct peer_links *peer, struct http_request *request,
                         const struct sender *sender)
 {
     static const struct http_header level = { LEVEL_HEADER, LEVEL_TEXT };
@@ -234,7 +234,7 @@ void inbound_request(struct side *side, const struct peer_table *peers,
     }
     enum verdict verdict = body_take(side, body, &sender, &from, why);
     sender.expected = from; /* of all that follows on this connection */
-    struct peer *peer = peer_table_find(peers, from);
+    struct peer_links *peer = peer_table_find(peers, from);
     if (verdict == VERDICT_REFUSED)
         http_reply(request, 409, "text/plain", NULL, 0, slice_text(why));
     else if (verdict == VERDICT_LATER)

@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-struct peer *peer_table_find(const struct peer_table *peers, raft_id id)
+struct peer_links *peer_table_find(const struct peer_table *peers, raft_id id)
 {
     for (uint32_t i = 0; i < peers->n; i++)
         if (peers->at[i]->address.id == id)
@@ -18,10 +18,10 @@ struct peer *peer_table_find(const struct peer_table *peers, raft_id id)
     return NULL;
 }
 
-static struct peer *add(struct peer_table *peers, struct side *side, raft_id id)
+static struct peer_links *add(struct peer_table *peers, struct side *side, raft_id id)
 {
     ASSERT(peers->n < PEER_TABLE_MAX);
-    struct peer *peer = memory_new(sizeof *peer);
+    struct peer_links *peer = memory_new(sizeof *peer);
     peer->address.id = id;
     for (int i = 0; i < LANES; i++)
         link_init(&peer->links[i], side, &peer->address, (enum lane)i);
@@ -31,7 +31,7 @@ static struct peer *add(struct peer_table *peers, struct side *side, raft_id id)
 
 void peer_table_set(struct peer_table *peers, struct side *side, raft_id id, const char *text)
 {
-    struct peer *peer = peer_table_find(peers, id);
+    struct peer_links *peer = peer_table_find(peers, id);
     char why[HTTP_MESSAGE_MAX], host[sizeof peer->address.host];
     uint16_t port;
     ASSERT(id != side->config.self);
@@ -53,7 +53,7 @@ void peer_table_set(struct peer_table *peers, struct side *side, raft_id id, con
 void peer_table_forget(struct peer_table *peers, raft_id id)
 {
     for (uint32_t i = 0; i < peers->n; i++) {
-        struct peer *peer = peers->at[i];
+        struct peer_links *peer = peers->at[i];
         if (peer->address.id != id)
             continue;
         peers->at[i] = peers->at[--peers->n];
@@ -63,7 +63,7 @@ void peer_table_forget(struct peer_table *peers, raft_id id)
     }
 }
 
-static void peer_free(struct peer *peer)
+static void peer_free(struct peer_links *peer)
 {
     for (int lane = 0; lane < LANES; lane++)
         link_fini(&peer->links[lane]);
@@ -73,7 +73,7 @@ static void peer_free(struct peer *peer)
 void peer_table_free_gone(struct peer_table *peers)
 {
     while (peers->gone != NULL) {
-        struct peer *peer = peers->gone;
+        struct peer_links *peer = peers->gone;
         peers->gone = peer->next_gone;
         peer_free(peer);
     }

@@ -4,10 +4,10 @@
 
 #include "link.h"
 
-struct peer {
+struct peer_links {
     struct address address;
     struct link links[LANES];
-    struct peer *next_gone;
+    struct peer_links *next_gone;
 };
 
 /* Members, and as many that were members until lately or are not in the configuration yet. */
@@ -15,11 +15,11 @@ enum { PEER_TABLE_MAX = 2 * MEMBERS_MAX };
 
 struct peer_table {
     uint32_t n;
-    struct peer *at[PEER_TABLE_MAX];
-    struct peer *gone; /* forgotten, to be freed at the end of the turn */
+    struct peer_links *at[PEER_TABLE_MAX];
+    struct peer_links *gone; /* forgotten, to be freed at the end of the turn */
 };
 
-struct peer *peer_table_find(const struct peer_table *peers, raft_id id); /* NULL: unknown */
+struct peer_links *peer_table_find(const struct peer_table *peers, raft_id id); /* NULL: unknown */
 /* Adds a peer or changes its address (host:port). */
 void peer_table_set(struct peer_table *peers, struct side *side, raft_id id, const char *address);
 /* Its links live until peer_table_free_gone: this may be a callback of one of them. */

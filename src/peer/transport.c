@@ -60,7 +60,7 @@ static void send_frame(struct network *network, raft_id to, enum lane lane, bool
                        struct blob *frame)
 {
     struct transport *transport = transport_of(network);
-    struct peer *peer = peer_table_find(&transport->peers, to);
+    struct peer_links *peer = peer_table_find(&transport->peers, to);
     if (peer != NULL && frame->size <= PEER_BODY_MAX - ENVELOPE_SIZE) {
         link_push(&peer->links[lane], frame, answer);
         return;
@@ -80,7 +80,7 @@ static void flush_now(struct network *network)
 
 static void linger(struct network *network, raft_id to, uint32_t ms)
 {
-    struct peer *peer = peer_table_find(&transport_of(network)->peers, to);
+    struct peer_links *peer = peer_table_find(&transport_of(network)->peers, to);
     if (peer != NULL)
         link_linger(&peer->links[LANE_BULK], ms);
 }

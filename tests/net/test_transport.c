@@ -53,7 +53,7 @@ START_TEST(both_ends_of_a_link_have_the_highest_priority)
     uint32_t n = 0;
     say(&nodes[0], &nodes[1], LANE_BULK, false, "?question");
     WAIT(nodes[0].answers, 1);
-    struct peer *peer = peer_table_find(&nodes[0].transport->peers, nodes[1].id);
+    struct peer_links *peer = peer_table_find(&nodes[0].transport->peers, nodes[1].id);
     ck_assert_int_eq(bufferevent_get_priority(peer->links[LANE_BULK].bev), 0);
     TAILQ_FOREACH (taken, &nodes[1].transport->server->connections, entry) {
         ck_assert_int_eq(bufferevent_get_priority(taken->bev), 0);
