@@ -1,5 +1,6 @@
 /* address.c - reads host:port, and says which machines can reach it. */
 #include <holdfast/address.h>
+#include <holdfast/blob.h>
 
 #include <netdb.h>
 #include <netinet/in.h>
@@ -16,15 +17,9 @@ static bool refuse(char *why, const char *address, const char *what)
 
 static bool parse_port(const char *text, bool zero, uint16_t *port)
 {
-    unsigned long value = 0;
-    size_t digits = strlen(text);
-    if (digits == 0 || digits > 5)
+    uint64_t value;
+    if (strlen(text) > 5 || !slice_number(slice_text(text), &value))
         return false;
-    for (; *text != '\0'; text++) {
-        if (*text < '0' || *text > '9')
-            return false;
-        value = value * 10 + (unsigned long)(*text - '0');
-    }
     if (value > 65535 || (value == 0 && !zero))
         return false;
     *port = (uint16_t)value;

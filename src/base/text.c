@@ -72,18 +72,8 @@ void text_span(uint64_t us, char out[TEXT_SPAN_MAX])
 
 bool text_read_number(struct slice text, uint64_t *out)
 {
-    const unsigned char *at = text.data;
-    uint64_t number = 0;
-    if (text.size == 0 || (text.size > 1 && at[0] == '0'))
-        return false;
-    for (size_t i = 0; i < text.size; i++) {
-        unsigned digit = (unsigned)at[i] - '0';
-        if (digit > 9 || number > (UINT64_MAX - digit) / 10)
-            return false;
-        number = number * 10 + digit;
-    }
-    *out = number;
-    return true;
+    bool leading_zero = text.size > 1 && *(const char *)text.data == '0';
+    return !leading_zero && slice_number(text, out);
 }
 
 bool text_read_id(struct slice text, uint64_t *out)

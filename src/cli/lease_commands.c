@@ -1,6 +1,8 @@
 /* lease_commands.c - holdfast lease: grant, keep alive, revoke and list. */
 #include "session.h"
 
+#include <holdfast/text.h>
+
 #include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -50,7 +52,8 @@ static void print_leases(const struct client_flags *flags, const struct holdfast
 
 static bool is_id(const char *text)
 {
-    return strlen(text) == 16 && strspn(text, "0123456789abcdef") == 16;
+    uint64_t id;
+    return text_read_id(slice_text(text), &id);
 }
 
 static struct holdfast_result *grant(struct session *session, const struct holdfast_call *call,

@@ -198,18 +198,11 @@ static struct slice trim(struct slice text)
 static bool judge_length(struct slice value, struct seen *seen, struct head *head,
                          struct refusal *refusal)
 {
-    const char *at = value.data;
     if (seen->length)
         return refusal_bad(refusal, "Content-Length is given twice");
     seen->length = true;
-    if (value.size == 0 || value.size > CONTENT_LENGTH_DIGITS_MAX)
+    if (value.size > CONTENT_LENGTH_DIGITS_MAX || !slice_number(value, &head->content_length))
         return refusal_bad(refusal, "Content-Length is not a number of bytes");
-    head->content_length = 0;
-    for (size_t i = 0; i < value.size; i++) {
-        if (at[i] < '0' || at[i] > '9')
-            return refusal_bad(refusal, "Content-Length is not a number of bytes");
-        head->content_length = head->content_length * 10 + (uint64_t)(at[i] - '0');
-    }
     head->has_body = head->has_body || head->content_length > 0;
     return true;
 }

@@ -10,6 +10,7 @@
 #include <holdfast/clock.h>
 #include <holdfast/json.h>
 #include <holdfast/panic.h>
+#include <holdfast/text.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>
@@ -48,8 +49,7 @@ static void write_question(struct json *json, const struct process *process)
 bool server_read_id(const cJSON *object, const char *name, uint64_t *out)
 {
     const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(object, name));
-    return text != NULL && strlen(text) == 16 && strspn(text, "0123456789abcdef") == 16 &&
-           sscanf(text, "%" SCNx64, out) == 1;
+    return text != NULL && text_read_id(slice_text(text), out);
 }
 
 static bool read_member(const cJSON *json, struct node_peer *out)

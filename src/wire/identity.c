@@ -97,13 +97,8 @@ bool address_valid(struct slice address)
         return false;
 
     size_t digits = address.size - colon;
-    uint32_t port = 0;
-    if (digits == 0 || digits > 5)
+    uint64_t port;
+    if (digits > 5 || !slice_number(slice_of(bytes + colon, digits), &port))
         return false;
-    for (size_t i = colon; i < address.size; i++) {
-        if (!is_digit(bytes[i]))
-            return false;
-        port = port * 10 + (uint32_t)(bytes[i] - '0');
-    }
     return port <= UINT16_MAX && host_valid(bytes, colon - 1);
 }

@@ -8,6 +8,7 @@
 #include "json_in.h"
 
 #include <holdfast/address.h>
+#include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -35,14 +36,7 @@ static struct member_change *change_of(struct call *call)
 
 static bool parse_id(struct slice text, raft_id *out)
 {
-    char digits[17];
-    if (text.size != 16)
-        return false;
-    memcpy(digits, text.data, 16);
-    digits[16] = '\0';
-    int used = 0;
-    return strspn(digits, "0123456789abcdef") == 16 &&
-           sscanf(digits, "%" SCNx64 "%n", out, &used) == 1 && used == 16 && *out != 0;
+    return text_read_id(text, out) && *out != 0;
 }
 
 /* By name, by id, or by raft address; an id may be that of a member that has left. */
