@@ -66,6 +66,19 @@ static inline void little_endian_put(void *out, uint64_t number, size_t size)
     memcpy(out, &number, size);
 }
 
+static inline uint64_t big_endian_get(const void *bytes, size_t size)
+{
+    uint64_t number = 0;
+    memcpy((char *)&number + sizeof number - size, bytes, size);
+    return be64toh(number);
+}
+
+static inline void big_endian_put(void *out, uint64_t number, size_t size)
+{
+    number = htobe64(number);
+    memcpy(out, (char *)&number + sizeof number - size, size);
+}
+
 /* Bytewise order, with a prefix sorting first: LMDB's default key order. */
 int slice_compare(struct slice a, struct slice b);
 bool slice_equal(struct slice a, struct slice b);

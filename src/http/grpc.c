@@ -180,8 +180,7 @@ unsigned char *grpc_send(struct grpc_stream *stream, size_t size)
         panic(EXIT_STATUS_IO, "out of memory");
     unsigned char *prefix = space.iov_base;
     prefix[0] = 0;
-    for (int i = 0; i < 4; i++)
-        prefix[1 + i] = (unsigned char)(size >> (8 * (3 - i)));
+    big_endian_put(prefix + 1, size, PREFIX_SIZE - 1);
     space.iov_len = PREFIX_SIZE + size;
     evbuffer_commit_space(stream->output, &space, 1);
     stream->behind = stream->behind || evbuffer_get_length(stream->output) > BEHIND;
@@ -266,11 +265,9 @@ void grpc_on_data(struct grpc_stream *stream, struct slice bytes)
 static bool peek(struct grpc_stream *stream, struct slice *message)
 {
     const unsigned char *prefix = evbuffer_pullup(stream->input, PREFIX_SIZE);
-    size_t size = 0;
     if (prefix == NULL || stream->ended || stream->closed)
         return false;
-    for (int i = 1; i < PREFIX_SIZE; i++)
-        size = size << 8 | prefix[i];
+    size_t size = big_endian_get(prefix + 1, PREFIX_SIZE - 1);
     if (prefix[0] != 0)
         grpc_refuse(stream, GRPC_UNIMPLEMENTED, "compressed messages are not supported");
     else if (size > server_of(stream)->config.body_max)

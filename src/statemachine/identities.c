@@ -43,12 +43,6 @@ enum { AUTH_KEY_MAX = 1 + IDENTITY_NAME_MAX };
 
 /* ---- rows */
 
-static void write_number(unsigned char *out, uint64_t number)
-{
-    for (int i = 0; i < 8; i++)
-        out[i] = (unsigned char)(number >> (8 * (7 - i)));
-}
-
 static struct slice role_key(struct slice name, unsigned char out[AUTH_KEY_MAX])
 {
     out[0] = KEY_ROLE;
@@ -59,7 +53,7 @@ static struct slice role_key(struct slice name, unsigned char out[AUTH_KEY_MAX])
 static struct slice token_key(uint64_t id, unsigned char out[AUTH_KEY_MAX])
 {
     out[0] = KEY_TOKEN;
-    write_number(out + 1, id);
+    big_endian_put(out + 1, id, 8);
     return slice_of(out, 9);
 }
 
@@ -68,7 +62,7 @@ static uint64_t clock_item(const struct identities *all)
     unsigned char value[8];
     if (all->clock_ms == 0)
         return 0;
-    write_number(value, all->clock_ms);
+    big_endian_put(value, all->clock_ms, 8);
     return digest_item(TABLE_AUTH, slice_of("c", 1), slice_of(value, sizeof value));
 }
 
@@ -89,8 +83,8 @@ static void delete_row(struct statemachine *sm, struct slice key, const struct b
 void identities_save_clock(struct statemachine *sm)
 {
     if (sm->identities->clock_ms != 0)
-        write_number(pending_put(&sm->open, TABLE_AUTH, slice_of("c", 1), 8),
-                     sm->identities->clock_ms);
+        big_endian_put(pending_put(&sm->open, TABLE_AUTH, slice_of("c", 1), 8),
+                       sm->identities->clock_ms, 8);
 }
 
 uint64_t identities_sum(const struct statemachine *sm)
@@ -655,11 +649,9 @@ void auth_list_clear(struct auth_list *list)
 
 static bool load_clock(struct identities *all, struct slice key, struct slice value)
 {
-    const unsigned char *bytes = value.data;
     if (key.size != 1 || value.size != 8)
         return false;
-    for (int i = 0; i < 8; i++)
-        all->clock_ms = all->clock_ms << 8 | bytes[i];
+    all->clock_ms = big_endian_get(value.data, 8);
     return true;
 }
 

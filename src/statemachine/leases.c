@@ -73,8 +73,7 @@ RB_GENERATE_INTERNAL(due_entries, entry, by_due, compare_due, OWN)
 static struct slice row_key(uint64_t id, struct slice key, unsigned char out[ROW_KEY_MAX])
 {
     out[0] = LEASE_ROW;
-    for (int i = 0; i < 8; i++)
-        out[1 + i] = (unsigned char)(id >> (8 * (7 - i)));
+    big_endian_put(out + 1, id, 8);
     if (key.size > 0)
         memcpy(out + LEASE_KEY_SIZE, key.data, key.size);
     return slice_of(out, LEASE_KEY_SIZE + key.size);
@@ -390,11 +389,9 @@ bool leases_load(struct statemachine *sm, struct slice key, struct slice value)
 {
     const unsigned char *bytes = key.data;
     struct command command;
-    uint64_t id = 0;
     if (key.size < LEASE_KEY_SIZE || key.size > ROW_KEY_MAX)
         return false;
-    for (int i = 0; i < 8; i++)
-        id = id << 8 | bytes[1 + i];
+    uint64_t id = big_endian_get(bytes + 1, 8);
     struct entry *entry = find(sm, id);
     if (key.size > LEASE_KEY_SIZE)
         return entry != NULL && value.size == 0 && entry->lease.n_keys < LEASE_KEYS_MAX &&

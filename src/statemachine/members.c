@@ -8,8 +8,7 @@ enum { MEMBER_KEY_SIZE = 8 };
 
 static void member_key(raft_id id, unsigned char out[MEMBER_KEY_SIZE])
 {
-    for (int i = 0; i < MEMBER_KEY_SIZE; i++)
-        out[i] = (unsigned char)(id >> (8 * (MEMBER_KEY_SIZE - 1 - i)));
+    big_endian_put(out, id, MEMBER_KEY_SIZE);
 }
 
 /* The member's index, or its insertion point. */

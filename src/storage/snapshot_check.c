@@ -16,8 +16,7 @@
 uint64_t snapshot_digest(uint64_t sum, uint64_t revision, uint64_t keys)
 {
     unsigned char bytes[8];
-    for (unsigned i = 0; i < sizeof bytes; i++)
-        bytes[i] = (unsigned char)(keys >> (8 * i));
+    little_endian_put(bytes, keys, sizeof bytes);
     return sum + checksum(revision, slice_of(bytes, sizeof bytes));
 }
 

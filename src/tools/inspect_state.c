@@ -28,9 +28,7 @@ static void write_bound_key(FILE *out, struct json *json, struct slice row_key)
 {
     const unsigned char *bytes = row_key.data;
     struct slice key = slice_of(bytes + LEASE_KEY_SIZE, row_key.size - LEASE_KEY_SIZE);
-    uint64_t id = 0;
-    for (int i = 1; i < LEASE_KEY_SIZE; i++)
-        id = id << 8 | bytes[i];
+    uint64_t id = big_endian_get(bytes + 1, 8);
     if (json != NULL) {
         json_id(json, "lease", id);
         json_bytes(json, "key", key);
@@ -84,12 +82,8 @@ static void write_member_json(struct json *json, const struct member_info *membe
 /* Eight bytes, big-endian. */
 static void write_clock(FILE *out, struct json *json, struct slice content)
 {
-    const unsigned char *bytes = content.data;
     char time[TEXT_TIME_MAX];
-    uint64_t clock_ms = 0;
-    for (size_t i = 0; i < content.size; i++)
-        clock_ms = clock_ms << 8 | bytes[i];
-    text_time(clock_ms, time);
+    text_time(big_endian_get(content.data, 8), time);
     if (json != NULL)
         json_text(json, "clock", time);
     else

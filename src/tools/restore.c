@@ -95,8 +95,7 @@ static int examine(const char *file, struct finding *out)
 static uint64_t new_cluster(uint64_t of_members, uint64_t of_file)
 {
     unsigned char bytes[8];
-    for (unsigned i = 0; i < sizeof bytes; i++)
-        bytes[i] = (unsigned char)(of_members >> (8 * i));
+    little_endian_put(bytes, of_members, sizeof bytes);
     uint64_t cluster = checksum(of_file, slice_of(bytes, sizeof bytes));
     return cluster != 0 ? cluster : 1;
 }

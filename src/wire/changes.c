@@ -47,20 +47,18 @@ void changes_free(struct change_list *list)
 
 void changes_write_key(struct change_position at, unsigned char out[CHANGES_KEY_SIZE])
 {
-    for (int i = 0; i < 8; i++)
-        out[i] = (unsigned char)(at.revision >> (8 * (7 - i)));
-    for (int i = 0; i < 4; i++)
-        out[8 + i] = (unsigned char)(at.part >> (8 * (3 - i)));
+    big_endian_put(out, at.revision, 8);
+    big_endian_put(out + 8, at.part, 4);
 }
 
 static struct change_position read_key(struct reader *reader)
 {
     const unsigned char *key = read_bytes(reader, CHANGES_KEY_SIZE);
     struct change_position at = { 0, 0 };
-    for (int i = 0; i < 8 && key != NULL; i++)
-        at.revision = at.revision << 8 | key[i];
-    for (int i = 8; i < CHANGES_KEY_SIZE && key != NULL; i++)
-        at.part = at.part << 8 | key[i];
+    if (key != NULL) {
+        at.revision = big_endian_get(key, 8);
+        at.part = (uint32_t)big_endian_get(key + 8, 4);
+    }
     return at;
 }
 

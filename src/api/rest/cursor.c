@@ -8,20 +8,6 @@
 
 enum { CURSOR_VERSION = 2, CURSOR_HEAD = 1 + 8 + 8, CURSOR_OVERHEAD = CURSOR_HEAD + 8 };
 
-static void put_u64(unsigned char *out, uint64_t value)
-{
-    for (unsigned i = 0; i < 8; i++)
-        out[i] = (unsigned char)(value >> (8 * i));
-}
-
-static uint64_t get_u64(const unsigned char *in)
-{
-    uint64_t value = 0;
-    for (unsigned i = 0; i < 8; i++)
-        value |= (uint64_t)in[i] << (8 * i);
-    return value;
-}
-
 uint64_t cursor_digest(uint64_t cluster, const struct list_query *query)
 {
     const struct slice parts[] = { query->prefix, query->start, query->end };
@@ -40,11 +26,11 @@ size_t cursor_encode(uint64_t digest, uint64_t revision, struct slice last_key,
 
     ASSERT(last_key.size > 0 && last_key.size <= KEY_SIZE_MAX);
     bytes[0] = CURSOR_VERSION;
-    put_u64(bytes + 1, digest);
-    put_u64(bytes + 1 + 8, revision);
+    little_endian_put(bytes + 1, digest, 8);
+    little_endian_put(bytes + 1 + 8, revision, 8);
     memcpy(bytes + size, last_key.data, last_key.size);
     size += last_key.size;
-    put_u64(bytes + size, checksum(CURSOR_VERSION, slice_of(bytes, size)));
+    little_endian_put(bytes + size, checksum(CURSOR_VERSION, slice_of(bytes, size)), 8);
     return base64_encode(BASE64_URL, slice_of(bytes, size + 8), out);
 }
 
@@ -56,17 +42,18 @@ bool cursor_decode(uint64_t digest, struct slice text, unsigned char *key, struc
 
     if (text.size > CURSOR_TEXT_MAX || !base64_decode(BASE64_URL, text, bytes, &size) ||
         size <= CURSOR_OVERHEAD || size > CURSOR_BYTES_MAX || bytes[0] != CURSOR_VERSION ||
-        get_u64(bytes + size - 8) != checksum(CURSOR_VERSION, slice_of(bytes, size - 8)))
+        little_endian_get(bytes + size - 8, 8) !=
+            checksum(CURSOR_VERSION, slice_of(bytes, size - 8)))
         return problem_set(
             problem, ERR_BAD_REQUEST,
             "pass the previous page's \"cursor\" unchanged, or omit it to start over",
             "parameter \"cursor\" is not a valid cursor for this store");
-    if (get_u64(bytes + 1) != digest)
+    if (little_endian_get(bytes + 1, 8) != digest)
         return problem_set(
             problem, ERR_BAD_REQUEST,
             "use the same prefix, start, end and order as the request that returned the cursor",
             "parameter \"cursor\" belongs to another list");
-    *revision = get_u64(bytes + 1 + 8);
+    *revision = little_endian_get(bytes + 1 + 8, 8);
     memcpy(key, bytes + CURSOR_HEAD, size - CURSOR_OVERHEAD);
     *after = slice_of(key, size - CURSOR_OVERHEAD);
     return true;

@@ -39,17 +39,6 @@ static struct snapshot_memory *self(struct snapshot_store *store)
 
 /* ---- tables as bytes */
 
-static void put32(unsigned char *out, size_t number)
-{
-    for (unsigned i = 0; i < 4; i++)
-        out[i] = (unsigned char)(number >> (8 * i));
-}
-
-static size_t get32(const unsigned char *in)
-{
-    return in[0] | (size_t)in[1] << 8 | (size_t)in[2] << 16 | (size_t)in[3] << 24;
-}
-
 static struct blob *encode(struct memory_table tables[STATE_TABLES])
 {
     size_t size = 0;
@@ -63,8 +52,8 @@ static struct blob *encode(struct memory_table tables[STATE_TABLES])
         for (struct memory_row *row = memory_table_first(&tables[i]); row != NULL;
              row = memory_table_next(row)) {
             at[0] = (unsigned char)i;
-            put32(at + 1, row->key.size);
-            put32(at + 5, row->stored_size);
+            little_endian_put(at + 1, row->key.size, 4);
+            little_endian_put(at + 5, row->stored_size, 4);
             memcpy(at + ROW_HEAD, row->key.data, row->key.size);
             memcpy(at + ROW_HEAD + row->key.size, row->stored, row->stored_size);
             at += ROW_HEAD + row->key.size + row->stored_size;
@@ -82,7 +71,7 @@ static bool decode(struct slice bytes, struct memory_table tables[STATE_TABLES])
     while (rest > 0) {
         if (rest < ROW_HEAD || at[0] >= STATE_TABLES)
             return false;
-        size_t key = get32(at + 1), stored = get32(at + 5);
+        size_t key = little_endian_get(at + 1, 4), stored = little_endian_get(at + 5, 4);
         if (key == 0 || key > KEY_SIZE_MAX || rest - ROW_HEAD < key ||
             rest - ROW_HEAD - key < stored)
             return false;
