@@ -6,6 +6,8 @@
  * trouble is. */
 #include "json_check.h"
 
+#include <holdfast/hex.h>
+
 #include <stdint.h>
 #include <unistr.h>
 
@@ -81,13 +83,10 @@ static int32_t hex4(struct scan *s)
     if (s->end - s->at < 4)
         return -1;
     for (unsigned i = 0; i < 4; i++) {
-        unsigned char c = s->at[i];
-        if (c >= '0' && c <= '9')
-            value = value * 16 + (c - '0');
-        else if ((c | 0x20) >= 'a' && (c | 0x20) <= 'f')
-            value = value * 16 + ((c | 0x20) - 'a' + 10);
-        else
+        int digit = hex_digit_value(s->at[i]);
+        if (digit < 0)
             return -1;
+        value = value * 16 + digit;
     }
     s->at += 4;
     return value;

@@ -1,5 +1,6 @@
 /* sums.c - see sums.h. */
 #include <holdfast/blob.h>
+#include <holdfast/hex.h>
 #include <holdfast/panic.h>
 #include <holdfast/sums.h>
 
@@ -64,8 +65,7 @@ void sums_sha256(const struct sums *sums, char out[SHA256_TEXT_MAX])
 {
     unsigned char digest[SHA256_SIZE];
     sums_sha256_bytes(sums, digest);
-    for (size_t i = 0; i < sizeof digest; i++)
-        snprintf(out + 2 * i, 3, "%02x", digest[i]);
+    hex_encode(slice_of(digest, sizeof digest), out);
 }
 
 int sums_sync_directory(const char *file)

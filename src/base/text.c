@@ -1,4 +1,5 @@
 /* text.c - see text.h. */
+#include <holdfast/hex.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>
@@ -78,18 +79,10 @@ bool text_read_number(struct slice text, uint64_t *out)
 
 bool text_read_id(struct slice text, uint64_t *out)
 {
-    static const char digits[] = "0123456789abcdef";
-    const char *at = text.data;
-    uint64_t number = 0;
-    if (text.size != 16)
+    unsigned char bytes[8];
+    if (!hex_decode(text, bytes, sizeof bytes))
         return false;
-    for (size_t i = 0; i < text.size; i++) {
-        const char *digit = memchr(digits, at[i], 16);
-        if (digit == NULL)
-            return false;
-        number = number << 4 | (uint64_t)(digit - digits);
-    }
-    *out = number;
+    *out = big_endian_get(bytes, sizeof bytes);
     return true;
 }
 

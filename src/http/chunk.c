@@ -4,14 +4,14 @@
  * the line end after a chunk, and lets trailers join the headers.  It sees only the part of a
  * chunked body that was validated here. */
 #include "guard.h"
-#include <holdfast/percent.h>
+#include <holdfast/hex.h>
 
 enum { SIZE_DIGITS_MAX = 8 };
 
 static bool take_size_byte(struct chunk_scanner *scanner, unsigned char c, size_t body_max,
                            struct refusal *refusal)
 {
-    int digit = percent_hex_value(c);
+    int digit = hex_digit_value(c);
     if (c == '\r' && scanner->digits > 0) {
         scanner->state = CHUNK_SIZE_LF;
         return true;

@@ -4,30 +4,22 @@
 #include "log_writer.h"
 #include "peers.h"
 
+#include <holdfast/hex.h>
+
 #include <sha256.h>
-#include <stdio.h>
 
 static const char ROW[] = "receipts";
-
-static bool key_of_text(const char *text, unsigned char key[RECEIPT_KEY_SIZE])
-{
-    bool valid = strlen(text) == 2 * RECEIPT_KEY_SIZE;
-    for (size_t i = 0; i < RECEIPT_KEY_SIZE && valid; i++)
-        valid = sscanf(text + 2 * i, "%2hhx", &key[i]) == 1;
-    return valid;
-}
 
 /* The key is stored before the first receipt is sent, so a copy of the directory includes it. */
 void receipt_load(struct node *node)
 {
     char text[META_TEXT_MAX];
     if (node->log->ops->meta_get(node->log, ROW, text) == OK &&
-        key_of_text(text, node->receipts.key)) {
+        hex_decode(slice_text(text), node->receipts.key, RECEIPT_KEY_SIZE)) {
         node->receipts.ready = true;
         return;
     }
-    for (size_t i = 0; i < RECEIPT_KEY_SIZE; i++)
-        snprintf(text + 2 * i, 3, "%02x", node->config.secret[i]);
+    hex_encode(slice_of(node->config.secret, RECEIPT_KEY_SIZE), text);
     log_writer_save_row(node, ROW, text);
 }
 
@@ -35,7 +27,7 @@ void receipt_saved(struct node *node, const struct log_job *job)
 {
     const char *text = log_writer_saved_row(job, ROW);
     if (text != NULL)
-        node->receipts.ready = key_of_text(text, node->receipts.key);
+        node->receipts.ready = hex_decode(slice_text(text), node->receipts.key, RECEIPT_KEY_SIZE);
 }
 
 static uint64_t proof(const struct node *node, raft_term term, raft_index index)

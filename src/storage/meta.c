@@ -1,6 +1,7 @@
 /* meta.c - numbers and identities as text, and back. */
 #include "meta.h"
 
+#include <holdfast/hex.h>
 #include <holdfast/panic.h>
 
 #include <inttypes.h>
@@ -30,8 +31,7 @@ static void put_id(struct meta_put *row, const char *key, uint64_t id)
 
 void meta_incarnation_text(const unsigned char in[INCARNATION_SIZE], char out[INCARNATION_TEXT])
 {
-    for (size_t i = 0; i < INCARNATION_SIZE; i++)
-        snprintf(out + 2 * i, 3, "%02x", in[i]);
+    hex_encode(slice_of(in, INCARNATION_SIZE), out);
 }
 
 void meta_of_cluster(uint64_t cluster, struct meta_put *row)
@@ -71,24 +71,7 @@ void meta_of_base(raft_index base, raft_term base_term, struct meta_put rows[BAS
     put_decimal(&rows[1], "base_term", base_term);
 }
 
-static int digit_value(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    if (c >= 'a' && c <= 'f')
-        return c - 'a' + 10;
-    return -1;
-}
-
 bool meta_parse_incarnation(const char *text, unsigned char out[INCARNATION_SIZE])
 {
-    if (strlen(text) != INCARNATION_TEXT - 1)
-        return false;
-    for (size_t i = 0; i < INCARNATION_SIZE; i++) {
-        int high = digit_value(text[2 * i]), low = digit_value(text[2 * i + 1]);
-        if (high < 0 || low < 0)
-            return false;
-        out[i] = (unsigned char)(high * 16 + low);
-    }
-    return true;
+    return hex_decode(slice_text(text), out, INCARNATION_SIZE);
 }

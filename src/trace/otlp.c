@@ -1,6 +1,8 @@
 /* otlp.c - see otlp.h. */
 #include "otlp.h"
 
+#include <holdfast/hex.h>
+
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -9,8 +11,7 @@ enum { KIND_INTERNAL = 1, KIND_SERVER = 2, STATUS_ERROR = 2 }; /* of the protoco
 static void write_id(struct json *out, const char *name, const unsigned char *id, size_t size)
 {
     char text[33];
-    for (size_t i = 0; i < size; i++)
-        snprintf(text + 2 * i, 3, "%02x", id[i]);
+    hex_encode(slice_of(id, size), text);
     json_text(out, name, text);
 }
 

@@ -1,5 +1,6 @@
 /* traceparent.c - the header `traceparent` of W3C Trace Context: version-trace-span-flags, in
  * lower-case hexadecimal digits. */
+#include <holdfast/hex.h>
 #include <holdfast/trace.h>
 
 #include <stdio.h>
@@ -7,18 +8,8 @@
 
 static bool read_hex(const char *text, unsigned char *out, size_t size)
 {
-    static const char digits[] = "0123456789abcdef";
-    unsigned char any = 0;
-    for (size_t i = 0; i < size; i++) {
-        const char *high = text[2 * i] != '\0' ? strchr(digits, text[2 * i]) : NULL;
-        const char *low =
-            high != NULL && text[2 * i + 1] != '\0' ? strchr(digits, text[2 * i + 1]) : NULL;
-        if (low == NULL)
-            return false;
-        out[i] = (unsigned char)((high - digits) << 4 | (low - digits));
-        any |= out[i];
-    }
-    return any != 0 || size == 1; /* ids of zeros are invalid */
+    bool zero_id = size > 1 && strspn(text, "0") >= 2 * size; /* ids of zeros are invalid */
+    return hex_decode(slice_of(text, 2 * size), out, size) && !zero_id;
 }
 
 bool trace_parse(const char *header, struct trace_context *out)
@@ -39,11 +30,8 @@ bool trace_parse(const char *header, struct trace_context *out)
 
 void trace_format(const struct trace_context *context, char out[TRACE_PARENT_SIZE + 1])
 {
-    char *at = out + sprintf(out, "00-");
-    for (int i = 0; i < 16; i++)
-        at += sprintf(at, "%02x", context->trace[i]);
-    *at++ = '-';
-    for (int i = 0; i < 8; i++)
-        at += sprintf(at, "%02x", context->span[i]);
-    sprintf(at, "-0%d", context->sampled);
+    char trace[2 * sizeof context->trace + 1], span[2 * sizeof context->span + 1];
+    hex_encode(slice_of(context->trace, sizeof context->trace), trace);
+    hex_encode(slice_of(context->span, sizeof context->span), span);
+    snprintf(out, TRACE_PARENT_SIZE + 1, "00-%s-%s-0%d", trace, span, context->sampled);
 }
