@@ -1,8 +1,9 @@
-/* descriptors.h - how the file descriptors of the process are divided. */
+/* descriptors.h - how the file descriptors of the process are divided, and writing to them. */
 #ifndef HOLDFAST_DESCRIPTORS_H
 #define HOLDFAST_DESCRIPTORS_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 enum {
@@ -29,5 +30,9 @@ uint64_t descriptors_limit(void);
 /* Grows the kernel's descriptor table to n entries now.  Once there are threads, each growth stalls
  * the accepting thread for tens of milliseconds. */
 void descriptors_reserve(uint64_t n);
+
+/* Continues after short writes and signals.  Returns the number of bytes written; if that is less
+ * than `size`, errno says why. */
+size_t descriptors_write_all(int fd, const void *data, size_t size);
 
 #endif

@@ -2,6 +2,7 @@
  * cannot take those that the node needs to reach its peers and its disk. */
 #include <holdfast/descriptors.h>
 
+#include <errno.h>
 #include <fcntl.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -48,4 +49,20 @@ void descriptors_reserve(uint64_t n)
     int highest = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, (int)n);
     if (highest >= 0) /* else it grows when it must */
         close(highest);
+}
+
+size_t descriptors_write_all(int fd, const void *data, size_t size)
+{
+    size_t written = 0;
+    while (written < size) {
+        ssize_t n = write(fd, (const char *)data + written, size - written);
+        if (n < 0 && errno == EINTR)
+            continue;
+        if (n == 0)
+            errno = EIO;
+        if (n <= 0)
+            break;
+        written += (size_t)n;
+    }
+    return written;
 }

@@ -1,4 +1,5 @@
 /* secret_file.c - see secret_file.h. */
+#include <holdfast/descriptors.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/values.h>
 
@@ -71,20 +72,6 @@ bool secret_file_read(const char *path, size_t max, char *out, size_t *size, cha
     return fine;
 }
 
-static bool write_all(int fd, const char *data, size_t size)
-{
-    while (size > 0) {
-        ssize_t written = write(fd, data, size);
-        if (written < 0 && errno == EINTR)
-            continue;
-        if (written < 0)
-            return false;
-        data += written;
-        size -= (size_t)written;
-    }
-    return true;
-}
-
 /* Makes the new directory entry durable, if the file system supports it. */
 static void flush_folder(const char *path)
 {
@@ -108,7 +95,8 @@ bool file_write_whole(const char *path, const void *data, size_t size, unsigned 
     int fd = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return reject(why, "cannot create %s: %s", draft, strerror(errno));
-    bool fine = write_all(fd, data, size) && fchmod(fd, mode) == 0 && fsync(fd) == 0;
+    bool fine =
+        descriptors_write_all(fd, data, size) == size && fchmod(fd, mode) == 0 && fsync(fd) == 0;
     int error = errno;
     close(fd);
     /* link() refuses an existing name, rename() replaces it. */

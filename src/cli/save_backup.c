@@ -5,6 +5,7 @@
 #include "session.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/descriptors.h>
 #include <holdfast/json.h>
 #include <holdfast/panic.h>
 #include <holdfast/sums.h>
@@ -72,18 +73,10 @@ static bool on_begin(void *arg, const struct holdfast_snapshot *snapshot)
 static bool on_data(void *arg, const void *data, size_t size)
 {
     struct target *target = arg;
-    const char *at = data;
     sums_add(target->sums, data, size);
-    for (size_t left = size; left > 0;) {
-        ssize_t n = write(target->fd, at, left);
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0) {
-            target->code = errno;
-            return false;
-        }
-        at += n;
-        left -= (size_t)n;
+    if (descriptors_write_all(target->fd, data, size) != size) {
+        target->code = errno;
+        return false;
     }
     target->written += size;
     show(target, false);

@@ -6,6 +6,7 @@
 #include "audit.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/descriptors.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 #include <holdfast/thread.h>
@@ -62,28 +63,15 @@ static void reopen(struct audit *audit)
     audit->torn = false;
 }
 
-static bool write_all(int fd, const unsigned char *bytes, size_t size, size_t *written)
-{
-    for (*written = 0; *written < size;) {
-        ssize_t n = write(fd, bytes + *written, size - *written);
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n <= 0)
-            return false;
-        *written += (size_t)n;
-    }
-    return true;
-}
-
 /* Returns the number of lines not written completely. */
 static uint64_t write_queue(struct audit *audit, const struct queue *queue)
 {
-    size_t written;
     uint64_t lost = 0;
-    if (audit->torn && !write_all(audit->fd, (const unsigned char *)"\n", 1, &written))
+    if (audit->torn && descriptors_write_all(audit->fd, "\n", 1) != 1)
         return queue->lines;
     audit->torn = false;
-    if (write_all(audit->fd, queue->bytes, queue->size, &written))
+    size_t written = descriptors_write_all(audit->fd, queue->bytes, queue->size);
+    if (written == queue->size)
         return 0;
     audit->torn = written > 0 && queue->bytes[written - 1] != '\n';
     for (size_t i = written; i < queue->size; i++)
