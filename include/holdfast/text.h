@@ -37,4 +37,7 @@ bool text_read_id(struct slice text, uint64_t *out);
  * bytes. */
 size_t text_distance(struct slice a, struct slice b);
 
+/* strcmp for qsort, where each element is an array of char. */
+int text_compare(const void *a, const void *b);
+
 #endif

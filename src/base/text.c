@@ -112,3 +112,8 @@ size_t text_distance(struct slice a, struct slice b)
     }
     return rows[a.size % 3][b.size];
 }
+
+int text_compare(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}

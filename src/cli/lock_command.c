@@ -6,6 +6,8 @@
 #include "descendants.h"
 #include "session.h"
 
+#include <holdfast/clock.h>
+
 #include <cjson/cJSON.h>
 #include <errno.h>
 #include <signal.h>
@@ -35,13 +37,6 @@ struct lock {
     bool interrupted; /* by a signal */
     sigset_t signals;
 };
-
-static uint64_t now_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_BOOTTIME, &now); /* also runs while the machine is suspended */
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
 
 /* ---- the lock */
 
@@ -148,11 +143,11 @@ static void end_descendants(struct lock *lock)
     int status;
     if (lock->kill_ms == 0) {
         uint64_t left_ms = holdfast_lease_left_ms(lock->lease);
-        lock->kill_ms = now_ms() + (left_ms < REVOKED_MS ? left_ms : REVOKED_MS);
+        lock->kill_ms = clock_boot_ms() + (left_ms < REVOKED_MS ? left_ms : REVOKED_MS);
         descendants_signal(SIGTERM, 0);
     }
     for (int kills = 0; kills < REVOKED_MS / REST_MS;) {
-        bool late = now_ms() + REST_MS >= lock->kill_ms;
+        bool late = clock_boot_ms() + REST_MS >= lock->kill_ms;
         has_ended(lock, &status);
         if (descendants_signal(late ? SIGKILL : 0, 0) == 0)
             return;
@@ -166,7 +161,7 @@ static uint64_t enforce(struct lock *lock)
 {
     if (!lock->lost)
         return LOOK_MS;
-    uint64_t now = now_ms();
+    uint64_t now = clock_boot_ms();
     if (lock->kill_ms == 0) {
         lock->kill_ms = now + (lock->revoked ? REVOKED_MS : holdfast_lease_left_ms(lock->lease));
         fprintf(stderr, "holdfast: the lock cannot be renewed%s\n",

@@ -87,7 +87,7 @@ static enum err judge_lease(struct node *node, const struct auth_rights *rights,
     return OK;
 }
 
-static enum err judge(struct node *node, struct op *op)
+enum err access_check(struct node *node, struct op *op)
 {
     struct auth_identity identity;
     struct who *who = &op->who;
@@ -121,11 +121,6 @@ static enum err judge(struct node *node, struct op *op)
     if (err != OK)
         op->why = op->why_room;
     return err;
-}
-
-enum err access_read(struct node *node, struct op *op)
-{
-    return judge(node, op);
 }
 
 /* ---- writes */
@@ -174,7 +169,7 @@ static enum err tie(struct op *op, uint64_t token)
 static enum err judge_write(struct node *node, struct op *op)
 {
     bool judged = op->who.kind != WHO_ANYONE && !is_vouched(op);
-    enum err err = judge(node, op);
+    enum err err = access_check(node, op);
     if (err == OK && (judged || is_new(op->command)) && statemachine_level(node->sm) < LEVEL_AUTH)
         err = too_early(node, op);
     if (err == OK && is_vouched(op) && statemachine_level(node->sm) >= LEVEL_AUTH)
@@ -233,7 +228,7 @@ enum access access_submit(struct node *node, struct op *op)
     if (kind == WHO_NOBODY && needs_identity(op))
         return refuse(op, ERR_UNAUTHENTICATED);
     bool writes = op->type == OP_WRITE && (kind != WHO_ANYONE || is_new(op->command));
-    enum err err = writes ? judge_write(node, op) : judge(node, op);
+    enum err err = writes ? judge_write(node, op) : access_check(node, op);
     /* Where there are users, auth may just have been enabled. */
     bool may_change = kind == WHO_ANYONE ? statemachine_has_identities(node->sm) : !is_vouched(op);
     if (err == OK)
@@ -245,6 +240,6 @@ enum access access_submit(struct node *node, struct op *op)
 
 bool access_admit(struct node *node, struct op *op)
 {
-    op->err = op->type == OP_WRITE ? judge_write(node, op) : judge(node, op);
+    op->err = op->type == OP_WRITE ? judge_write(node, op) : access_check(node, op);
     return op->err == OK;
 }

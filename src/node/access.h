@@ -18,8 +18,8 @@ enum access {
 enum access access_submit(struct node *node, struct op *op);
 /* False: op->err says why. */
 bool access_admit(struct node *node, struct op *op);
-/* Checks against the state about to be read.  OK, ERR_UNAUTHENTICATED, ERR_FORBIDDEN. */
-enum err access_read(struct node *node, struct op *op);
+/* Checks against the current state.  OK, ERR_UNAUTHENTICATED, ERR_FORBIDDEN. */
+enum err access_check(struct node *node, struct op *op);
 /* A write was refused when it was applied: sets op->why. */
 void access_explain(struct op *op, uint32_t failed_op);
 

@@ -4,6 +4,15 @@
 
 #include "node_private.h"
 
+#include <stdlib.h>
+
+/* The `done` callback of a write that the node itself submits: frees the op and its command. */
+static inline void own_write_done(struct op *op)
+{
+    blob_unref(op->command);
+    free(op);
+}
+
 /* ---- writes.c: gathered and proposed by the leader, or sent to it */
 
 void writes_start(struct node *node);

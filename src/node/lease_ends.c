@@ -1,27 +1,22 @@
 /* lease_ends.c - the leader proposes the end of leases that have expired. */
 #include "clients.h"
 
-#include <stdlib.h>
-
 enum {
     ENDED_PER_TURN = 256,
     SET_PER_TURN = 4096,
     END_AGAIN_MS = 1000, /* the proposal may have failed */
 };
 
-static void ended(struct op *op)
-{
-    blob_unref(op->command);
-    free(op);
-}
-
 static void end(struct node *node, struct lease *lease, uint64_t now_ms)
 {
     struct op *op = memory_new(sizeof *op);
     struct blob *plain = command_encode_expiry(&lease->info);
-    *op = (struct op){ .type = OP_WRITE, .deadline_ms = now_ms + END_AGAIN_MS, .local_only = true,
+    *op = (struct op){ .type = OP_WRITE,
+                       .deadline_ms = now_ms + END_AGAIN_MS,
+                       .local_only = true,
                        .only_term = node->term,
-                       .command = command_encode_as_user(0, 0, blob_slice(plain)), .done = ended };
+                       .command = command_encode_as_user(0, 0, blob_slice(plain)),
+                       .done = own_write_done };
     blob_unref(plain);
     node->stats.leases_expired += lease->ending != node->term;
     lease->ending = node->term;

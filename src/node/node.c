@@ -356,12 +356,6 @@ static bool announced(struct node *node)
     return false;
 }
 
-static void own_write_done(struct op *op)
-{
-    blob_unref(op->command);
-    free(op);
-}
-
 static void announce(struct node *node, uint64_t now_ms)
 {
     if (now_ms < node->turns.announce_ms || node->leader == 0 || node->stopping)

@@ -172,7 +172,7 @@ static void serve(struct node *node, struct op *op)
         node->reads->n_behind++;
         return;
     }
-    enum err err = access_read(node, op);
+    enum err err = access_check(node, op);
     if (err != OK) {
         done(node, op, err, 0);
         return;

@@ -115,7 +115,7 @@ static void done(struct node *node, struct kv_watch *watch, enum err err)
 {
     struct op *op = watch->op;
     if (err == OK)
-        err = access_read(node, op);
+        err = access_check(node, op);
     if (err != OK)
         watch_clear(watch);
     TAILQ_REMOVE(&node->watches->ops, op, link);
@@ -299,7 +299,7 @@ static void look_at(struct node *node, struct op *op, uint64_t now_ms, bool judg
 {
     bool hurried = atomic_load_explicit(&op->hurried, memory_order_relaxed);
     /* auth_version does not cover root tokens. */
-    enum err err = judge || op->who.kind == WHO_ROOT ? access_read(node, op) : OK;
+    enum err err = judge || op->who.kind == WHO_ROOT ? access_check(node, op) : OK;
     if (err != OK)
         expire(node, op->watch, err);
     else if (node->stopping || now_ms == UINT64_MAX)

@@ -6,6 +6,7 @@
 
 #include <holdfast/address.h>
 #include <holdfast/panic.h>
+#include <holdfast/text.h>
 
 #include <arpa/inet.h>
 #include <arpa/nameser.h>
@@ -123,11 +124,6 @@ static void use_server(struct lookup *lookup, const char *server)
     lookup->resolver.options |= RES_NORELOAD;
 }
 
-static int by_text(const void *a, const void *b)
-{
-    return strcmp(a, b);
-}
-
 bool discover_look_up(const struct discover_source *source, const char *server,
                       struct contacts *out, char *why)
 {
@@ -148,6 +144,6 @@ bool discover_look_up(const struct discover_source *source, const char *server,
                     : add_addresses(lookup, source->name, source->port, UINT32_MAX, out);
     res_nclose(&lookup->resolver);
     free(lookup);
-    qsort(out->at, out->n, sizeof out->at[0], by_text);
+    qsort(out->at, out->n, sizeof out->at[0], text_compare);
     return good;
 }

@@ -26,6 +26,7 @@
  * for, and two DNS names, or two views of one, without a common node form two clusters. */
 #include "discover.h"
 
+#include <holdfast/text.h>
 #include <holdfast/wire.h>
 
 #include <stdio.h>
@@ -33,11 +34,6 @@
 #include <string.h>
 
 /* ---- sets */
-
-static int by_text(const void *a, const void *b)
-{
-    return strcmp(a, b);
-}
 
 static bool has(const struct address_list *set, const char *address)
 {
@@ -194,7 +190,7 @@ static bool all_wait(const struct discovery *discovery, const struct round *roun
         snprintf(why, WHY_MAX,
                  "found %u addresses, but none belongs to this node (raft-addr %s)",
                  round->seen.n, discovery->raft_addr);
-    qsort(out->at, out->n, sizeof out->at[0], by_text);
+    qsort(out->at, out->n, sizeof out->at[0], text_compare);
     return self;
 }
 

@@ -111,18 +111,11 @@ static enum err foreign(const char *path, const char *name, char *message)
                         path, name);
 }
 
-static bool has_data_file(const char *path, const char *name)
-{
-    char file[ENV_PATH_MAX];
-    return snprintf(file, sizeof file, "%s/%s/data.mdb", path, name) < (int)sizeof file &&
-           access(file, F_OK) == 0;
-}
-
 /* Before anything is touched: could this be a directory of ours, or become one? */
 static enum err check_contents(const char *path, const struct contents *found, char *message)
 {
     bool swapping = found->old_state && found->incoming; /* between the two renames */
-    bool ours = found->log && (found->state || swapping) && has_data_file(path, "log");
+    bool ours = found->log && (found->state || swapping) && files_has_environment(path, "log");
     if (ours)
         return OK; /* more files than ours do no harm */
     if (found->lock && found->log != found->state && !found->creating)

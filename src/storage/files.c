@@ -149,3 +149,10 @@ int files_checksum(int fd, uint64_t *size, uint64_t *sum)
     free(piece);
     return code;
 }
+
+bool files_has_environment(const char *path, const char *name)
+{
+    char file[ENV_PATH_MAX];
+    return snprintf(file, sizeof file, "%s/%s/data.mdb", path, name) < (int)sizeof file &&
+           access(file, F_OK) == 0;
+}

@@ -34,4 +34,7 @@ int files_read(int fd, void *out, size_t size, uint64_t offset, size_t *got);
 /* XXH3 (seed 0) and size of the whole file. */
 int files_checksum(int fd, uint64_t *size, uint64_t *sum);
 
+/* Whether "<path>/<name>" holds an LMDB data file. */
+bool files_has_environment(const char *path, const char *name);
+
 #endif

@@ -210,14 +210,6 @@ static enum err begin(struct log_lmdb *log)
     return lmdb_err(code);
 }
 
-static raft_index index_of(MDB_val key)
-{
-    raft_index index = 0;
-    if (key.mv_size == sizeof index)
-        memcpy(&index, key.mv_data, sizeof index);
-    return index;
-}
-
 static enum err decode(const struct log_lmdb *log, raft_index index, MDB_val value,
                        struct record *record)
 {
@@ -236,7 +228,7 @@ static enum err read_from(struct log_lmdb *log, raft_index first, log_read_fn *f
         return lmdb_err(code);
     for (raft_index index = first; code == 0; index++) {
         struct record record;
-        if (index_of(key) != index) /* a hole */
+        if (index_of_key(key) != index) /* a hole */
             return ERR_CORRUPT;
         enum err err = decode(log, index, value, &record);
         if (err != OK)
@@ -314,9 +306,9 @@ static enum err find_bounds(struct log_lmdb *log, raft_index base, raft_index *f
     *last = base;
     int code = mdb_cursor_get(log->cursor, &key, &value, MDB_FIRST);
     if (code == 0) {
-        *first = index_of(key);
+        *first = index_of_key(key);
         code = mdb_cursor_get(log->cursor, &key, &value, MDB_LAST);
-        *last = index_of(key);
+        *last = index_of_key(key);
     }
     if (code == MDB_NOTFOUND) /* empty */
         code = 0;

@@ -133,21 +133,13 @@ void look_end(struct look *look)
     look->txn = NULL;
 }
 
-static raft_index index_of(MDB_val key)
-{
-    raft_index index = 0;
-    if (key.mv_size == sizeof index)
-        memcpy(&index, key.mv_data, sizeof index);
-    return index;
-}
-
 enum { LOG_DATABASE = 1 };
 
 /* A page that is damaged may lead anywhere, also in a circle. */
 static bool rises(const struct look *look, MDB_dbi dbi, MDB_val before, MDB_val key)
 {
     if (look->which == LOOK_LOG && dbi == look->dbis[LOG_DATABASE])
-        return index_of(key) > index_of(before);
+        return index_of_key(key) > index_of_key(before);
     return slice_compare(slice_of_val(key), slice_of_val(before)) > 0;
 }
 
@@ -228,7 +220,7 @@ struct entries_visit {
 static bool visit_entry(void *arg, MDB_val key, MDB_val value)
 {
     struct entries_visit *visit = arg;
-    struct look_entry entry = { .index = index_of(key), .bytes = slice_of_val(value) };
+    struct look_entry entry = { .index = index_of_key(key), .bytes = slice_of_val(value) };
     entry.err = record_decode(entry.index, entry.bytes, &entry.record);
     return visit->fn(visit->arg, &entry);
 }
@@ -251,11 +243,11 @@ enum err look_bounds(struct look *look, raft_index *first, raft_index *last, uin
         return lmdb_err(code);
     code = mdb_cursor_get(cursor, &key, &value, MDB_FIRST);
     if (code == 0) {
-        *first = index_of(key);
+        *first = index_of_key(key);
         code = mdb_cursor_get(cursor, &key, &value, MDB_LAST);
     }
     if (code == 0) {
-        *last = index_of(key);
+        *last = index_of_key(key);
         code = mdb_stat(look->txn, look->dbis[LOG_DATABASE], &stat);
     }
     if (code == 0)

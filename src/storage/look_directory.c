@@ -16,13 +16,6 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-static bool has_data(const char *path, const char *name)
-{
-    char file[ENV_PATH_MAX];
-    return snprintf(file, sizeof file, "%s/%s/data.mdb", path, name) < (int)sizeof file &&
-           access(file, F_OK) == 0;
-}
-
 static bool has_files(const char *path, const char *name)
 {
     char full[ENV_PATH_MAX];
@@ -41,9 +34,9 @@ static void note(struct look_directory *out, const char *path, const char *name)
     if (strcmp(name, "LOCK") == 0)
         out->lock = true;
     else if (strcmp(name, "log") == 0)
-        out->log = has_data(path, name);
+        out->log = files_has_environment(path, name);
     else if (strcmp(name, STATE_DIRECTORY) == 0)
-        out->state = has_data(path, name);
+        out->state = files_has_environment(path, name);
     else if (strcmp(name, BIRTH_DIRECTORY) == 0)
         out->creating = true;
     else if (strcmp(name, OLD_STATE_DIRECTORY) == 0)

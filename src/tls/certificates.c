@@ -11,11 +11,6 @@
 #include <stdlib.h>
 #include <time.h>
 
-static bool is_set(const char *path)
-{
-    return path != NULL && path[0] != '\0';
-}
-
 /* ---- reading the files */
 
 /* OpenSSL would ask on the terminal. */
@@ -96,7 +91,7 @@ static bool use_others(SSL_CTX *context, const struct tls_files *files, bool ser
             return tls_reject(why, "cannot read the CA's certificate", files->ca);
         SSL_CTX_set_client_CA_list(context, names);
     }
-    if (is_set(files->crl)) {
+    if (path_is_set(files->crl)) {
         X509_LOOKUP *lookup = X509_STORE_add_lookup(store, X509_LOOKUP_file());
         if (lookup == NULL || (X509_load_crl_file(lookup, files->crl, X509_FILETYPE_PEM) <= 0 &&
                                X509_load_crl_file(lookup, files->crl, X509_FILETYPE_ASN1) <= 0))
@@ -131,7 +126,7 @@ SSL_CTX *certificates_context(const struct tls_files *files, bool server, char *
     if (context == NULL)
         return NULL;
     if (use_own(context, files, why) && may_serve(context, files, why) &&
-        (!is_set(files->ca) || use_others(context, files, server, why)) &&
+        (!path_is_set(files->ca) || use_others(context, files, server, why)) &&
         SSL_CTX_set_session_id_context(context, name, sizeof name - 1) == 1)
         return context;
     SSL_CTX_free(context);

@@ -9,11 +9,6 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-static bool is_set(const char *path)
-{
-    return path != NULL && path[0] != '\0';
-}
-
 /* ---- the files */
 
 static void look_at_files(const struct tls *tls, struct stamps *out)
@@ -23,7 +18,7 @@ static void look_at_files(const struct tls *tls, struct stamps *out)
     struct stat status;
     memset(out, 0, sizeof *out);
     for (int i = 0; i < FILES; i++) {
-        if (!is_set(paths[i]) || stat(paths[i], &status) != 0)
+        if (!path_is_set(paths[i]) || stat(paths[i], &status) != 0)
             continue;
         out->at[i][0] = (uint64_t)status.st_ino;
         out->at[i][1] = (uint64_t)status.st_size;
@@ -35,13 +30,13 @@ static void look_at_files(const struct tls *tls, struct stamps *out)
 
 static SSL_CTX *make_context(const struct tls_files *files, bool server, char *why)
 {
-    return is_set(files->cluster_key) ? cluster_key_context(files->cluster_key, server, why)
-                                      : certificates_context(files, server, why);
+    return path_is_set(files->cluster_key) ? cluster_key_context(files->cluster_key, server, why)
+                                           : certificates_context(files, server, why);
 }
 
 static bool read_files(struct tls *tls, char *why)
 {
-    bool both = tls->files.both || is_set(tls->files.cluster_key);
+    bool both = tls->files.both || path_is_set(tls->files.cluster_key);
     SSL_CTX *server = make_context(&tls->files, true, why), *client = NULL;
     if (server != NULL && both)
         client = make_context(&tls->files, false, why);
@@ -78,17 +73,17 @@ enum tls_reload tls_reload(struct tls *tls, bool now, char *why)
 
 static char *copy_path(const char *path)
 {
-    return is_set(path) ? memory_strdup(path) : NULL;
+    return path_is_set(path) ? memory_strdup(path) : NULL;
 }
 
 /* Files that must be given together. */
 static bool check_files(const struct tls_files *files, char *why)
 {
-    if (is_set(files->cluster_key))
+    if (path_is_set(files->cluster_key))
         return true;
-    if (!is_set(files->certificate) || !is_set(files->key))
+    if (!path_is_set(files->certificate) || !path_is_set(files->key))
         return reject(why, "a certificate and its key must be given together");
-    if (!is_set(files->ca) && (files->both || files->required || is_set(files->crl)))
+    if (!path_is_set(files->ca) && (files->both || files->required || path_is_set(files->crl)))
         return reject(why, "cannot verify peer certificates without a CA certificate");
     return true;
 }

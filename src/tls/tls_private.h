@@ -12,6 +12,12 @@ bool tls_reject(char *why, const char *begin, const char *path);
 /* Setup shared by certificates and cluster keys.  NULL with a sentence in `why`. */
 SSL_CTX *context_new(bool server, bool old_clients, char *why);
 
+/* The path of a file that is not configured is NULL or empty. */
+static inline bool path_is_set(const char *path)
+{
+    return path != NULL && path[0] != '\0';
+}
+
 /* ---- certificates.c */
 
 SSL_CTX *certificates_context(const struct tls_files *files, bool server, char *why);
