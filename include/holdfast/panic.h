@@ -6,6 +6,8 @@
 #ifndef HOLDFAST_PANIC_H
 #define HOLDFAST_PANIC_H
 
+#include <stdbool.h>
+
 /* The server's exit statuses; documented in holdfast-server(8).  Numbers as in sysexits.h. */
 enum exit_status {
     EXIT_STATUS_OK = 0,
@@ -27,5 +29,12 @@ _Noreturn void panic(enum exit_status status, const char *format, ...)
 
 #define ASSERT(condition) \
     ((condition) ? (void)0 : assert_failed(__FILE__, __LINE__, #condition))
+
+/* Panics unless a library call that fails only for lack of memory has succeeded. */
+static inline void require_memory(bool succeeded)
+{
+    if (!succeeded)
+        panic(EXIT_STATUS_IO, "out of memory");
+}
 
 #endif

@@ -42,9 +42,8 @@ static struct event *last_event(struct event_base *base, int fd, short what,
                                 event_callback_fn callback, void *arg)
 {
     struct event *event = event_new(base, fd, what, callback, arg);
-    if (event == NULL ||
-        event_priority_set(event, event_base_get_npriorities(base) - 1) != 0)
-        panic(EXIT_STATUS_IO, "out of memory for an event");
+    require_memory(event != NULL &&
+                   event_priority_set(event, event_base_get_npriorities(base) - 1) == 0);
     return event;
 }
 

@@ -7,8 +7,7 @@
 
 static void *or_die(void *memory)
 {
-    if (memory == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(memory != NULL);
     return memory;
 }
 

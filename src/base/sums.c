@@ -24,8 +24,7 @@ struct sums *sums_new(void)
 {
     struct sums *sums = memory_new(sizeof *sums);
     sums->xxh3 = XXH3_createState();
-    if (sums->xxh3 == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(sums->xxh3 != NULL);
     sums_reset(sums);
     return sums;
 }

@@ -87,8 +87,7 @@ struct connection *connection_new(struct http_server *server)
         connection->bev = tls_accept(server->config.tls, server->base);
     else
         connection->bev = bufferevent_socket_new(server->base, -1, 0);
-    if (connection->bev == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(connection->bev != NULL);
     if (connection->secure)
         connection->tls_version = tls_version(server->config.tls);
     size_t io = server->config.large_io ? IO_SIZE_LARGE : IO_SIZE;

@@ -87,8 +87,7 @@ bool http_feed_has_room(struct http_feed *feed, size_t size)
 
 static void add(struct evbuffer *out, const char *bytes, size_t size)
 {
-    if (evbuffer_add(out, bytes, size) != 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(evbuffer_add(out, bytes, size) == 0);
 }
 
 bool http_feed_send(struct http_feed *feed, struct blob *bytes)

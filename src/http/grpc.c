@@ -83,8 +83,7 @@ struct grpc_stream *grpc_stream_new(struct h2 *h2, int32_t id)
     stream->id = id;
     stream->input = evbuffer_new();
     stream->output = evbuffer_new();
-    if (stream->input == NULL || stream->output == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(stream->input != NULL && stream->output != NULL);
     stream->input_ms = server_of(stream)->now_ms;
     TAILQ_INSERT_TAIL(&h2->streams, stream, link);
     return stream;
@@ -176,8 +175,8 @@ unsigned char *grpc_send(struct grpc_stream *stream, size_t size)
     if ((stream->responding || size > STREAM_COST / 4) && !has_room(stream, size))
         return NULL;
     write_on(stream);
-    if (evbuffer_reserve_space(stream->output, (ev_ssize_t)(PREFIX_SIZE + size), &space, 1) != 1)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(
+        evbuffer_reserve_space(stream->output, (ev_ssize_t)(PREFIX_SIZE + size), &space, 1) == 1);
     unsigned char *prefix = space.iov_base;
     prefix[0] = 0;
     big_endian_put(prefix + 1, size, PREFIX_SIZE - 1);
@@ -256,8 +255,7 @@ void grpc_on_data(struct grpc_stream *stream, struct slice bytes)
     }
     if (waiting == 0)
         stream->input_ms = server_of(stream)->now_ms;
-    if (evbuffer_add(stream->input, bytes.data, bytes.size) != 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(evbuffer_add(stream->input, bytes.data, bytes.size) == 0);
     grpc_set_due(stream);
 }
 
@@ -275,8 +273,7 @@ static bool peek(struct grpc_stream *stream, struct slice *message)
     if (stream->ended || evbuffer_get_length(stream->input) < PREFIX_SIZE + size)
         return false;
     prefix = evbuffer_pullup(stream->input, (ev_ssize_t)(PREFIX_SIZE + size));
-    if (prefix == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(prefix != NULL);
     *message = slice_of(prefix + PREFIX_SIZE, size);
     return true;
 }

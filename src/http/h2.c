@@ -117,8 +117,7 @@ void h2_flush(struct connection *connection)
         return;
     while (evbuffer_get_length(out) < OUTPUT_MAX &&
            (size = nghttp2_session_mem_send(h2->session, &bytes)) != 0)
-        if (size < 0 || evbuffer_add(out, bytes, (size_t)size) != 0)
-            panic(EXIT_STATUS_IO, "out of memory");
+        require_memory(size >= 0 && evbuffer_add(out, bytes, (size_t)size) == 0);
     if (evbuffer_get_length(out) == 0)
         return;
     connection->server->stats.bytes_out += evbuffer_get_length(out);
@@ -251,8 +250,8 @@ static void open_session(struct h2 *h2)
     };
     nghttp2_session_callbacks *callbacks;
     nghttp2_option *option;
-    if (nghttp2_session_callbacks_new(&callbacks) != 0 || nghttp2_option_new(&option) != 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(nghttp2_session_callbacks_new(&callbacks) == 0 &&
+                   nghttp2_option_new(&option) == 0);
     nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks, on_begin_headers);
     nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
@@ -262,11 +261,10 @@ static void open_session(struct h2 *h2)
     nghttp2_option_set_no_http_messaging(option, 1); /* see grpc.c */
     nghttp2_option_set_no_closed_streams(option, 1);
     nghttp2_option_set_stream_reset_rate_limit(option, RESETS_PER_S, RESETS_PER_S);
-    if (nghttp2_session_server_new2(&h2->session, callbacks, h2, option) != 0 ||
-        nghttp2_submit_settings(h2->session, 0, settings, sizeof settings / sizeof *settings) !=
-            0 ||
-        nghttp2_session_set_local_window_size(h2->session, 0, 0, WINDOW) != 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(nghttp2_session_server_new2(&h2->session, callbacks, h2, option) == 0 &&
+                   nghttp2_submit_settings(h2->session, 0, settings,
+                                           sizeof settings / sizeof *settings) == 0 &&
+                   nghttp2_session_set_local_window_size(h2->session, 0, 0, WINDOW) == 0);
     nghttp2_session_callbacks_del(callbacks);
     nghttp2_option_del(option);
 }
@@ -287,8 +285,7 @@ void h2_start(struct connection *connection)
     TAILQ_INIT(&h2->streams);
     TAILQ_INIT(&h2->due);
     h2->turn = event_new(server->base, -1, 0, on_turn, h2);
-    if (h2->turn == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(h2->turn != NULL);
     event_priority_set(h2->turn, server->priority);
     open_session(h2);
     connection->lost = on_lost;

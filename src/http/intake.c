@@ -22,8 +22,8 @@ enum { CHUNK_SLACK = 64 * 1024 }; /* framing of a chunked body */
 static void give_back(struct connection *connection, size_t size)
 {
     connection->editing = true;
-    if (evbuffer_prepend(bufferevent_get_input(connection->bev), connection->partial, size) != 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(
+        evbuffer_prepend(bufferevent_get_input(connection->bev), connection->partial, size) == 0);
     connection->editing = false;
     free(connection->partial);
     connection->partial = NULL;
@@ -218,8 +218,7 @@ void intake_watch(struct connection *connection)
 {
     connection->input_watch =
         evbuffer_add_cb(bufferevent_get_input(connection->bev), on_input, connection);
-    if (connection->input_watch == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(connection->input_watch != NULL);
 }
 
 void intake_next(struct connection *connection)

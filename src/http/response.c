@@ -108,15 +108,13 @@ void response_write(struct evbuffer *out, const char *date, const struct respons
         size += header_size("Content-Type", response->content_type);
     for (size_t i = 0; i < response->n_headers; i++)
         size += header_size(response->headers[i].name, response->headers[i].value);
-    if (evbuffer_reserve_space(out, (ev_ssize_t)size, &space, 1) != 1)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(evbuffer_reserve_space(out, (ev_ssize_t)size, &space, 1) == 1);
     char *end = put_head(space.iov_base, date, response);
     if (body.size > 0)
         memcpy(end, body.data, body.size);
     space.iov_len = (size_t)(end - (char *)space.iov_base) + body.size;
     ASSERT(space.iov_len <= size);
-    if (evbuffer_commit_space(out, &space, 1) != 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(evbuffer_commit_space(out, &space, 1) == 0);
 }
 
 /* Most responses fit into the socket's buffer.  Writing them here saves a loop turn and two changes
@@ -147,8 +145,7 @@ void http_add_blob(struct evbuffer *out, struct blob *blob)
     bool copy = blob->size <= COPY_MAX;
     int failed = copy ? evbuffer_add(out, blob->data, blob->size)
                       : evbuffer_add_reference(out, blob->data, blob->size, unref, blob);
-    if (failed != 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(failed == 0);
     if (copy)
         blob_unref(blob);
 }

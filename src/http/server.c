@@ -103,8 +103,7 @@ static void on_request(struct evhttp_request *ev, void *arg)
 static struct event *new_event(struct http_server *server, event_callback_fn callback)
 {
     struct event *event = event_new(server->base, -1, EV_PERSIST, callback, server);
-    if (event == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(event != NULL);
     /* The highest: adoption must precede the connection's own events. */
     event_priority_set(event, 0);
     return event;
@@ -125,8 +124,7 @@ static void start_listening(struct http_server *server, const struct listeners *
 {
     for (unsigned i = 0; i < listeners->n; i++) {
         server->sockets[i] = evhttp_accept_socket_with_handle(server->evhttp, listeners->fds[i]);
-        if (server->sockets[i] == NULL)
-            panic(EXIT_STATUS_IO, "out of memory");
+        require_memory(server->sockets[i] != NULL);
         evconnlistener_set_error_cb(evhttp_bound_socket_get_listener(server->sockets[i]),
                                     on_accept_error);
     }
@@ -138,8 +136,7 @@ static void start_listening(struct http_server *server, const struct listeners *
 static void set_up_evhttp(struct http_server *server)
 {
     server->evhttp = evhttp_new(server->base);
-    if (server->evhttp == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(server->evhttp != NULL);
     evhttp_set_max_headers_size(server->evhttp, (ev_ssize_t)server->config.headers_max + 1024);
     evhttp_set_max_body_size(server->evhttp, (ev_ssize_t)server->config.body_max + 1024);
     evhttp_set_allowed_methods(server->evhttp, UINT16_MAX); /* the handler answers 405 */
@@ -174,8 +171,7 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     sweep_tick(server);
     set_up_evhttp(server);
     server->draft = evbuffer_new();
-    if (server->draft == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(server->draft != NULL);
     start_listening(server, &listeners);
     uint32_t interval_ms = sweep_interval_ms(config);
     struct timeval interval = { interval_ms / 1000, interval_ms % 1000 * 1000 };

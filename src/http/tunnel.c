@@ -71,8 +71,7 @@ struct http_tunnel *http_reply_tunnel(struct http_request *request,
 void http_tunnel_write(struct http_tunnel *tunnel, struct slice bytes)
 {
     struct bufferevent *bev = tunnel->request->connection->bev;
-    if (evbuffer_add(bufferevent_get_output(bev), bytes.data, bytes.size) != 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(evbuffer_add(bufferevent_get_output(bev), bytes.data, bytes.size) == 0);
     http_write_now(bev);
 }
 

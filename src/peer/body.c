@@ -56,8 +56,7 @@ void body_write(struct side *side, raft_id to, struct frame_queue *queue, uint32
     size_t before = evbuffer_get_length(out);
     memcpy(envelope.incarnation, side->config.incarnation, INCARNATION_SIZE);
     envelope_encode(&envelope, head);
-    if (evbuffer_add(out, head, sizeof head) != 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(evbuffer_add(out, head, sizeof head) == 0);
     for (uint32_t i = 0; i < n_frames; i++)
         http_add_blob(out, frame_queue_pop(queue));
     side->stats.exchanges_out += n_frames > 0;

@@ -197,8 +197,7 @@ static void accept_body(struct side *side, struct peer_links *peer, struct http_
     static const struct http_header level = { LEVEL_HEADER, LEVEL_TEXT };
     const char *upgrade = http_request_header(request, "Upgrade");
     struct evbuffer *body = evbuffer_new();
-    if (body == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(body != NULL);
     body_write(side, peer->address.id, NULL, 0, body);
     struct slice envelope = slice_of(evbuffer_pullup(body, -1), ENVELOPE_SIZE);
     for (int i = 0; i < LANES; i++)

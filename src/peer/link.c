@@ -49,8 +49,7 @@ static void on_lingered(evutil_socket_t fd, short what, void *arg);
 static struct event *new_timer(struct link *link, event_callback_fn callback)
 {
     struct event *event = event_new(link->side->base, -1, 0, callback, link);
-    if (event == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(event != NULL);
     event_priority_set(event, 0);
     return event;
 }
@@ -159,8 +158,7 @@ static void lose(struct link *link)
 
 static void add(struct evbuffer *out, const void *data, size_t size)
 {
-    if (evbuffer_add(out, data, size) != 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(evbuffer_add(out, data, size) == 0);
 }
 
 /* The greeting has no frames; a body for the first release has. */
@@ -170,15 +168,15 @@ static void write_request(struct link *link, bool greeting)
     struct evbuffer *out = bufferevent_get_output(link->bev);
     uint32_t n = 0;
     size_t size = greeting ? ENVELOPE_SIZE : body_size(&link->queue, &n);
-    if (evbuffer_add_printf(out,
-                            "POST /raft/%s?answers HTTP/1.1\r\nHost: %s\r\n"
-                            "Content-Type: application/octet-stream\r\n"
-                            "Connection: Upgrade\r\nUpgrade: " STREAM_PROTOCOL
-                            "\r\n" RAFT_ADDR_HEADER ": %s\r\n" LEVEL_HEADER ": " LEVEL_TEXT "\r\n"
-                            "Content-Length: %zu\r\n\r\n",
-                            link->lane == LANE_CONTROL ? "control" : "bulk", link->to->text,
-                            side->raft_addr, size) < 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(evbuffer_add_printf(out,
+                                       "POST /raft/%s?answers HTTP/1.1\r\nHost: %s\r\n"
+                                       "Content-Type: application/octet-stream\r\n"
+                                       "Connection: Upgrade\r\nUpgrade: " STREAM_PROTOCOL
+                                       "\r\n" RAFT_ADDR_HEADER ": %s\r\n" LEVEL_HEADER
+                                       ": " LEVEL_TEXT "\r\n"
+                                       "Content-Length: %zu\r\n\r\n",
+                                       link->lane == LANE_CONTROL ? "control" : "bulk",
+                                       link->to->text, side->raft_addr, size) >= 0);
     body_write(side, link->to->id, &link->queue, n, out);
     enter(link, LINK_ASKING, side->config.answer_timeout_ms);
 }
@@ -415,8 +413,7 @@ static void connect_link(struct link *link)
 {
     struct side *side = link->side;
     link->bev = new_connection(link);
-    if (link->bev == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(link->bev != NULL);
     bufferevent_set_max_single_read(link->bev, IO_SIZE);
     bufferevent_set_max_single_write(link->bev, IO_SIZE);
     bufferevent_setcb(link->bev, on_read, on_written, on_event, link);

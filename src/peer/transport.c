@@ -110,8 +110,7 @@ static const struct network_ops ops = { .send = send_frame,
 static struct evdns_base *new_resolver(struct event_base *base)
 {
     struct evdns_base *dns = evdns_base_new(base, EVDNS_BASE_DISABLE_WHEN_INACTIVE);
-    if (dns == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(dns != NULL);
     /* A machine without either file still has numeric addresses. */
     (void)evdns_base_resolv_conf_parse(dns, DNS_OPTIONS_ALL, "/etc/resolv.conf");
     (void)evdns_base_load_hosts(dns, "/etc/hosts");
@@ -152,8 +151,7 @@ enum err transport_new(struct event_base *base, const struct transport_config *c
     http_server_hold(transport->server);
     side->dns = new_resolver(base);
     side->turn_end = event_new(base, -1, 0, on_turn_end, transport);
-    if (side->turn_end == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(side->turn_end != NULL);
     event_priority_set(side->turn_end, 0);
     *out = transport;
     return OK;

@@ -21,8 +21,7 @@ struct evhttp_connection *ask_connect(struct event_base *base, struct tls *tls, 
                     : NULL;
     struct evhttp_connection *connection =
         evhttp_connection_base_bufferevent_new(base, NULL, bev, host, port);
-    if (connection == NULL)
-        panic(EXIT_STATUS_IO, "out of memory for a connection");
+    require_memory(connection != NULL);
     return connection;
 }
 
@@ -66,8 +65,7 @@ void ask_post(struct tls *tls, unsigned key, const char *raft_addr, const char *
     struct waiting waiting = { .out = out };
     struct event_base *base = event_base_new();
     struct evhttp_request *request = evhttp_request_new(on_answer, &waiting);
-    if (base == NULL || request == NULL)
-        panic(EXIT_STATUS_IO, "out of memory for a connection");
+    require_memory(base != NULL && request != NULL);
     struct evhttp_connection *connection = ask_connect(base, tls, host, port, true, key);
     struct timeval time = { timeout_ms / 1000, timeout_ms % 1000 * 1000 };
     evhttp_connection_set_timeout_tv(connection, &time);

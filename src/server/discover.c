@@ -199,8 +199,7 @@ static void ask(struct seeker *seeker, const char *contact)
     /* DNS gives addresses, certificates have names: the answer says which one it should be. */
     asking->connection = ask_connect(seeker->base, seeker->tls, host, port, false, 0);
     struct evhttp_request *request = evhttp_request_new(on_answer, asking);
-    if (request == NULL)
-        panic(EXIT_STATUS_IO, "out of memory for a connection");
+    require_memory(request != NULL);
     struct timeval time = { ASK_TIMEOUT_MS / 1000, 0 };
     evhttp_connection_set_timeout_tv(asking->connection, &time);
     evhttp_connection_set_max_body_size(asking->connection, WHOIS_MAX);

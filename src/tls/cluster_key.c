@@ -50,8 +50,7 @@ static void make_places(void)
 {
     keys_place = SSL_CTX_get_ex_new_index(0, NULL, NULL, NULL, free_keys);
     name_place = SSL_get_ex_new_index(0, NULL, NULL, NULL, free_name);
-    if (keys_place < 0 || name_place < 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(keys_place >= 0 && name_place >= 0);
 }
 
 /* ---- the file */
@@ -163,8 +162,7 @@ SSL_CTX *cluster_key_context(const char *path, bool server, char *why)
 {
     pthread_once(&once, make_places);
     struct cluster_keys *keys = OPENSSL_zalloc(sizeof *keys);
-    if (keys == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(keys != NULL);
     SSL_CTX *context = read_keys(path, keys, why) ? context_new(server, false, why) : NULL;
     if (context == NULL || SSL_CTX_set_ex_data(context, keys_place, keys) != 1) {
         OPENSSL_clear_free(keys, sizeof *keys);

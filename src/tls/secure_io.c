@@ -31,8 +31,7 @@ static SSL *new_connection(struct tls *tls, bool server)
     SSL_CTX *context = server ? tls->server : tls->client;
     SSL *ssl = context != NULL ? SSL_new(context) : NULL;
     pthread_mutex_unlock(&tls->lock);
-    if (ssl == NULL)
-        panic(EXIT_STATUS_IO, "out of memory for a TLS connection");
+    require_memory(ssl != NULL);
     return ssl;
 }
 
@@ -41,8 +40,7 @@ static struct bufferevent *new_bufferevent(struct event_base *base, SSL *ssl, in
 {
     struct bufferevent *bev =
         bufferevent_openssl_socket_new(base, -1, ssl, state, options | BEV_OPT_CLOSE_ON_FREE);
-    if (bev == NULL)
-        panic(EXIT_STATUS_IO, "out of memory for a TLS connection");
+    require_memory(bev != NULL);
     bufferevent_openssl_set_allow_dirty_shutdown(bev, 1);
     return bev;
 }
@@ -66,8 +64,7 @@ struct bufferevent *tls_connect(struct tls *tls, struct event_base *base, const 
     int set = host == NULL  ? 1
               : is_ip(host) ? X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host)
                           : SSL_set1_host(ssl, host) && SSL_set_tlsext_host_name(ssl, host);
-    if (set != 1)
-        panic(EXIT_STATUS_IO, "out of memory for a TLS connection");
+    require_memory(set == 1);
     return new_bufferevent(base, ssl, options, BUFFEREVENT_SSL_CONNECTING);
 }
 
@@ -207,8 +204,7 @@ static void write_from(struct bufferevent *bev, struct evbuffer *bytes)
     if (size == 0 || size > WRITE_MAX || !SSL_is_init_finished(ssl))
         return;
     const unsigned char *data = evbuffer_pullup(bytes, -1);
-    if (data == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(data != NULL);
     ERR_clear_error();
     /* libevent retries a blocked or failed write from the same first byte, and then reports any
      * failure. */
@@ -227,8 +223,8 @@ void tls_write(struct bufferevent *bev, struct evbuffer *bytes)
     struct evbuffer *out = bufferevent_get_output(bev);
     if (evbuffer_get_length(out) == 0)
         write_from(bev, bytes);
-    if (evbuffer_get_length(bytes) > 0 && evbuffer_add_buffer(out, bytes) != 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    if (evbuffer_get_length(bytes) > 0)
+        require_memory(evbuffer_add_buffer(out, bytes) == 0);
 }
 
 void tls_read_on(struct bufferevent *bev)

@@ -12,8 +12,7 @@ enum { CONNECT_TIMEOUT_S = 10, TIMEOUT_S = 120 };
 static CURL *open_handle(const struct gateway *gateway)
 {
     CURL *curl = curl_easy_init();
-    if (curl == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(curl != NULL);
     curl_easy_setopt(curl, CURLOPT_PROXY, "");
     curl_easy_setopt(curl, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, (long)CONNECT_TIMEOUT_S);
@@ -75,8 +74,7 @@ cJSON *gateway_post(struct gateway *gateway, const char *path, struct slice body
     size_t size = 0;
     FILE *out = open_memstream(&text, &size);
     bool answered = out != NULL && exchange(gateway, path, body, out);
-    if (out == NULL || fclose(out) != 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(out != NULL && fclose(out) == 0);
     cJSON *response = answered ? parse(gateway, text) : NULL;
     free(text);
     return response;
@@ -84,8 +82,7 @@ cJSON *gateway_post(struct gateway *gateway, const char *path, struct slice body
 
 void gateway_authorize(struct gateway *gateway, const char *scheme, const char *token)
 {
-    if (asprintf(&gateway->authorization, "Authorization: %s%s", scheme, token) < 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(asprintf(&gateway->authorization, "Authorization: %s%s", scheme, token) >= 0);
 }
 
 void gateway_close(struct gateway *gateway)

@@ -50,8 +50,7 @@ static const char *post(const struct tracer *tracer, struct slice body, bool las
 {
     CURL *curl = curl_easy_init();
     struct curl_slist *headers = curl_slist_append(NULL, "Content-Type: application/json");
-    if (curl == NULL || headers == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(curl != NULL && headers != NULL);
     long status = 0;
     curl_easy_setopt(curl, CURLOPT_URL, tracer->url);
     curl_easy_setopt(curl, CURLOPT_POSTFIELDS, body.data);
@@ -130,8 +129,8 @@ struct tracer *tracer_new(const char *url, const char *node, uint32_t per_millio
     struct tracer *tracer = memory_new(sizeof *tracer);
     tracer->url = strdup(url);
     tracer->node = strdup(node);
-    if (tracer->url == NULL || tracer->node == NULL || curl_global_init(CURL_GLOBAL_DEFAULT) != 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(tracer->url != NULL && tracer->node != NULL &&
+                   curl_global_init(CURL_GLOBAL_DEFAULT) == 0);
     tracer->per_million = per_million;
     pthread_mutex_init(&tracer->mutex, NULL);
     pthread_cond_init(&tracer->wake, NULL);

@@ -253,8 +253,7 @@ void stream_open(struct call *call, const struct stream_events *events)
     struct rpc_stream *stream = rpc->stream = arena_take(&rpc->arena, sizeof *stream);
     *stream = (struct rpc_stream){ .events = events, .leader_ms = call_now_ms(call),
                                    .turn = evtimer_new(front->base, on_turn, call) };
-    if (stream->turn == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(stream->turn != NULL);
     event_priority_set(stream->turn, event_base_get_npriorities(front->base) - 1);
     TAILQ_INIT(&stream->children);
     rpc->on_failure = close_soon;

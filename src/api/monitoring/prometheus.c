@@ -274,8 +274,7 @@ static void reply(struct call *call)
     char *text = NULL;
     size_t size = 0;
     FILE *out = open_memstream(&text, &size);
-    if (out == NULL)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(out != NULL);
     put_status(out, api, gathered);
     put_members(out, gathered);
     put_vitals(out, &gathered->cluster);
@@ -283,8 +282,7 @@ static void reply(struct call *call)
     put_messages(out, &gathered->node);
     put_requests(out, api, gathered);
     put_process(out, api);
-    if (fclose(out) != 0)
-        panic(EXIT_STATUS_IO, "out of memory");
+    require_memory(fclose(out) == 0);
     call_reply(call, 200, "text/plain; version=0.0.4; charset=utf-8", slice_of(text, size));
     free(text);
 }
