@@ -1,6 +1,7 @@
 /* lease_commands.c - holdfast lease: grant, keep alive, revoke and list. */
 #include "session.h"
 
+#include <holdfast/json.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>
@@ -59,13 +60,13 @@ static bool is_id(const char *text)
 static struct holdfast_result *grant(struct session *session, const struct holdfast_call *call,
                                      const char *ttl)
 {
-    cJSON *body = cJSON_CreateObject();
-    cJSON_AddStringToObject(body, "ttl", ttl);
-    char *text = cJSON_PrintUnformatted(body);
-    struct holdfast_result *result =
-        holdfast_request(session->db, "POST", "/leases", holdfast_text(text), call);
-    cJSON_free(text);
-    cJSON_Delete(body);
+    struct json body;
+    json_init_object(&body);
+    json_text(&body, "ttl", ttl);
+    json_close(&body, '}');
+    struct holdfast_result *result = holdfast_request(session->db, "POST", "/leases",
+                                                      holdfast_bytes(body.data, body.size), call);
+    json_fini(&body);
     return result;
 }
 
