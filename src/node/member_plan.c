@@ -18,6 +18,15 @@ enum {
     LEARNER_PATIENCE_MS = 10 * 60 * 1000, /* one that never connected is dropped after this */
 };
 
+struct planner {
+    uint64_t next_ms, handover_ms;
+};
+
+void plan_start(struct node *node)
+{
+    node->planner = memory_new(sizeof *node->planner);
+}
+
 static enum err because(struct plan *plan, enum err err, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
@@ -423,18 +432,18 @@ static bool gives_way(struct node *node, const struct plan *plan, uint64_t now_m
 {
     if (!plan_removes_self(node, plan))
         return false;
-    if (now_ms < node->plan.handover_ms)
+    if (now_ms < node->planner->handover_ms)
         return true;
-    node->plan.handover_ms = now_ms + 2 * (uint64_t)node->config.election_max_ms;
+    node->planner->handover_ms = now_ms + 2 * (uint64_t)node->config.election_max_ms;
     return core_hand_over(node, 0);
 }
 
 void plan_run(struct node *node, uint64_t now_ms)
 {
     static struct plan plan;
-    if (node->role != RAFT_LEADER || now_ms < node->plan.next_ms || node->stopping)
+    if (node->role != RAFT_LEADER || now_ms < node->planner->next_ms || node->stopping)
         return;
-    node->plan.next_ms = now_ms + node->config.heartbeat_ms;
+    node->planner->next_ms = now_ms + node->config.heartbeat_ms;
     if (!plan_may_begin(node))
         return;
     bool any = false;
@@ -462,10 +471,10 @@ uint64_t plan_deadline(const struct node *node)
     if (node->role != RAFT_LEADER || node->stopping)
         return UINT64_MAX;
     if (members->level < LEVEL_NOW)
-        return node->plan.next_ms;
+        return node->planner->next_ms;
     for (uint32_t i = 0; i < members->n; i++)
         if (!members->at[i].voter)
-            return node->plan.next_ms;
+            return node->planner->next_ms;
     return UINT64_MAX;
 }
 

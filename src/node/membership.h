@@ -21,6 +21,7 @@ struct plan {
     char why[CHANGE_WHY_MAX + 1]; /* the reason if the change is refused */
 };
 
+void plan_start(struct node *node);
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change);
 /* ERR_QUORUM_AT_RISK unless majorities of the new and the current voters responded since then. */
 enum err plan_check_quorum(const struct node *node, struct plan *plan, uint64_t since_ms);

@@ -33,6 +33,14 @@ enum {
     GREET_MS = 1000,          /* how often a node without a vote looks for the leader */
 };
 
+struct turns {
+    uint64_t sweep_ms, announce_ms, greet_ms;
+    uint64_t clock_ms; /* no attempt to move the state's clock before this */
+    uint64_t stop_ms;  /* the shutdown deadline */
+    bool out_of_time;  /* it has passed, and all pending ops were completed */
+    bool handed_over;
+};
+
 /* ---- events */
 
 static const char REMOVED_ROW[] = "removed";
@@ -201,7 +209,7 @@ static void start_raft(struct node *node, const struct log_boot *log)
         .base_term = log->base_term,
         .last_index = log->last,
         .commit = statemachine_applied(node->sm),
-        .promised_ms = promise_load(node),
+        .promised_ms = promise_longest_ms(node),
         .runs = log->runs,
         .n_runs = log->n_runs,
     };
@@ -214,8 +222,13 @@ static void start_raft(struct node *node, const struct log_boot *log)
 
 static void start_modules(struct node *node, const struct log_boot *log)
 {
+    node->turns = memory_new(sizeof *node->turns);
     log_writer_start(node, log);
     outbox_start(node);
+    stamp_start(node);
+    promise_start(node);
+    receipt_start(node);
+    plan_start(node);
     start_raft(node, log);
     space_start(node);
     probes_start(node);
@@ -358,11 +371,11 @@ static bool announced(struct node *node)
 
 static void announce(struct node *node, uint64_t now_ms)
 {
-    if (now_ms < node->turns.announce_ms || node->leader == 0 || node->stopping)
+    if (now_ms < node->turns->announce_ms || node->leader == 0 || node->stopping)
         return;
-    node->turns.announce_ms = now_ms + ANNOUNCE_RETRY_MS;
+    node->turns->announce_ms = now_ms + ANNOUNCE_RETRY_MS;
     if (announced(node)) {
-        node->turns.announce_ms = UINT64_MAX;
+        node->turns->announce_ms = UINT64_MAX;
         return;
     }
     const struct identity *own = &node->config.identity;
@@ -387,14 +400,14 @@ static uint64_t clock_deadline(const struct node *node)
     uint64_t stamp_ms = stamp_now(node);
     if (stamp_ms < expiry_ms) /* the clock may be set meanwhile */
         return node_now(node) + least(expiry_ms - stamp_ms, CLOCK_LOOK_MS);
-    return node->turns.clock_ms;
+    return node->turns->clock_ms;
 }
 
 static void move_clock(struct node *node, uint64_t now_ms)
 {
     if (now_ms < clock_deadline(node))
         return;
-    node->turns.clock_ms = now_ms + CLOCK_RETRY_MS;
+    node->turns->clock_ms = now_ms + CLOCK_RETRY_MS;
     struct op *op = memory_new(sizeof *op);
     *op = (struct op){ .type = OP_WRITE, .deadline_ms = now_ms + CLOCK_RETRY_MS, .local_only = true,
                        .command = command_encode_time(), .done = own_write_done };
@@ -405,10 +418,10 @@ static void move_clock(struct node *node, uint64_t now_ms)
  * from the answer that it was removed. */
 static void look_for_leader(struct node *node, uint64_t now_ms)
 {
-    if (node->leader != 0 || now_ms < node->turns.greet_ms || node->stopping ||
+    if (node->leader != 0 || now_ms < node->turns->greet_ms || node->stopping ||
         configs_is_voter(node, node->config.identity.id))
         return;
-    node->turns.greet_ms = now_ms + GREET_MS;
+    node->turns->greet_ms = now_ms + GREET_MS;
     peers_greet_all(node);
 }
 
@@ -425,7 +438,7 @@ static void end_requests(struct node *node, uint64_t now_ms)
 
 static void sweep(struct node *node, uint64_t now_ms)
 {
-    node->turns.sweep_ms = now_ms + SWEEP_MS;
+    node->turns->sweep_ms = now_ms + SWEEP_MS;
     end_requests(node, now_ms);
     peers_sweep(node, now_ms);
     promise_sweep(node, now_ms);
@@ -433,15 +446,15 @@ static void sweep(struct node *node, uint64_t now_ms)
 
 static void stop(struct node *node, uint64_t now_ms)
 {
-    if (!node->stopping || node->turns.out_of_time)
+    if (!node->stopping || node->turns->out_of_time)
         return;
-    if (now_ms >= node->turns.stop_ms) {
-        node->turns.out_of_time = true;
+    if (now_ms >= node->turns->stop_ms) {
+        node->turns->out_of_time = true;
         end_requests(node, UINT64_MAX);
         serve_refuse_waiting(node);
-    } else if (!node->turns.handed_over && node->role == RAFT_LEADER && !configs_single(node) &&
+    } else if (!node->turns->handed_over && node->role == RAFT_LEADER && !configs_single(node) &&
                writes_are_proposed(node)) {
-        node->turns.handed_over = true;
+        node->turns->handed_over = true;
         core_hand_over(node, 0);
     }
 }
@@ -472,7 +485,7 @@ void node_run(struct node *node)
     reads_count(node);
     if (node->host.read_later == NULL)
         node_read_large(node);
-    if (now_ms >= node->turns.sweep_ms)
+    if (now_ms >= node->turns->sweep_ms)
         sweep(node, now_ms);
     watches_sweep(node, now_ms);
     space_run(node);
@@ -515,13 +528,13 @@ uint64_t node_deadline(const struct node *node)
     due = least(due, least(watches_deadline(node), leases_deadline(node)));
     due = least(due, least(probes_deadline(node), writes_deadline(node)));
     if (has_requests(node))
-        due = least(due, node->turns.sweep_ms);
+        due = least(due, node->turns->sweep_ms);
     if (node->stopping) /* it does not announce itself any more */
-        return node->turns.out_of_time ? due : least(due, node->turns.stop_ms);
+        return node->turns->out_of_time ? due : least(due, node->turns->stop_ms);
     if (node->leader != 0)
-        return least(due, node->turns.announce_ms);
+        return least(due, node->turns->announce_ms);
     return configs_is_voter(node, node->config.identity.id) ? due
-                                                            : least(due, node->turns.greet_ms);
+                                                            : least(due, node->turns->greet_ms);
 }
 
 /* ---- completions */
@@ -570,7 +583,7 @@ void node_on_storage(struct node *node)
 void node_stop(struct node *node, uint32_t timeout_ms)
 {
     node->stopping = true;
-    node->turns.stop_ms = node_now(node) + timeout_ms;
+    node->turns->stop_ms = node_now(node) + timeout_ms;
     node_wake(node);
 }
 
@@ -578,7 +591,7 @@ bool node_stopped(const struct node *node)
 {
     if (!node->stopping)
         return false;
-    if (node_now(node) >= node->turns.stop_ms)
+    if (node_now(node) >= node->turns->stop_ms)
         return true;
     bool leads = node->role == RAFT_LEADER && !configs_single(node);
     return !leads && !has_requests(node) &&
@@ -598,9 +611,10 @@ void node_free(struct node *node)
     log_writer_stop(node);
     configs_fini(node);
     statemachine_free(node->sm);
-    void *rest[] = { node->peers,   node->raft,   node->core,       node->outbox,
-                     node->space,   node->probes, node->compaction, node->applying,
-                     node->digests, node->writes, node->reads,      node->leases };
+    void *rest[] = { node->peers,   node->raft,       node->core,     node->outbox,  node->space,
+                     node->probes,  node->compaction, node->applying, node->digests, node->writes,
+                     node->reads,   node->leases,     node->stamp,    node->promise, node->receipts,
+                     node->planner, node->turns };
     for (size_t i = 0; i < sizeof rest / sizeof rest[0]; i++)
         free(rest[i]);
     free(node);

@@ -38,11 +38,6 @@ struct node {
     struct statemachine *sm;
     struct raft *raft;
 
-    struct stamp { /* stamp.c's */
-        raft_term term; /* of the leadership that it is for */
-        uint64_t offset_ms, adjusted_ms;
-    } stamp;
-
     /* the Raft core's state after the last step */
     raft_term term;
     raft_id leader, vote;
@@ -99,26 +94,11 @@ struct node {
     struct reads *reads;
     struct watches *watches;
     struct lease_times *leases;
-
-    struct {                 /* promise.c */
-        uint64_t born_ms;
-        uint32_t longest_ms; /* by a row of the log; no longer promise may leave */
-        bool saving;
-    } promise;
-    struct {                 /* receipt.c */
-        unsigned char key[RECEIPT_KEY_SIZE];
-        bool ready;          /* it is durable */
-    } receipts;
-    struct {                 /* member_plan.c */
-        uint64_t next_ms, handover_ms;
-    } plan;
-    struct {                 /* node.c */
-        uint64_t sweep_ms, announce_ms, greet_ms;
-        uint64_t clock_ms;   /* no attempt to move the state's clock before this */
-        uint64_t stop_ms;    /* the shutdown deadline */
-        bool out_of_time;    /* it has passed, and all pending ops were completed */
-        bool handed_over;
-    } turns;
+    struct stamp *stamp;
+    struct promise *promise;
+    struct receipts *receipts;
+    struct planner *planner;
+    struct turns *turns;
 
     struct node_stats stats;
 };

@@ -5,6 +5,7 @@
 #include "log_writer.h"
 #include "pace.h"
 #include "peers.h"
+#include "promise.h"
 #include "receipt.h"
 
 enum {
@@ -113,8 +114,8 @@ static void adapt_to_peer(struct node *node, struct raft_msg *msg)
     if (msg->type == RAFT_HEARTBEAT_REPLY && !understood)
         msg->heartbeat_reply.question = msg->heartbeat_reply.promise_ms = 0;
     if (msg->type == RAFT_HEARTBEAT_REPLY &&
-        msg->heartbeat_reply.promise_ms > node->promise.longest_ms)
-        msg->heartbeat_reply.promise_ms = node->promise.longest_ms;
+        msg->heartbeat_reply.promise_ms > promise_longest_ms(node))
+        msg->heartbeat_reply.promise_ms = promise_longest_ms(node);
 }
 
 static void send_now(struct node *node, const struct raft_msg *msg)

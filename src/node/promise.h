@@ -5,7 +5,9 @@
 
 #include "node_private.h"
 
-raft_msec promise_load(struct node *node); /* the longest that an earlier life may have made */
+void promise_start(struct node *node);
+/* The longest promise that this node may send, or may have sent before it restarted. */
+uint32_t promise_longest_ms(const struct node *node);
 void promise_sweep(struct node *node, uint64_t now_ms);
 void promise_saved(struct node *node, const struct log_job *job);
 

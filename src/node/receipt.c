@@ -10,13 +10,23 @@
 
 static const char ROW[] = "receipts";
 
+struct receipts {
+    unsigned char key[RECEIPT_KEY_SIZE];
+    bool ready; /* the key is durable */
+};
+
+void receipt_start(struct node *node)
+{
+    node->receipts = memory_new(sizeof *node->receipts);
+}
+
 /* The key is stored before the first receipt is sent, so a copy of the directory includes it. */
 void receipt_load(struct node *node)
 {
     char text[META_TEXT_MAX];
     if (node->log->ops->meta_get(node->log, ROW, text) == OK &&
-        hex_decode(slice_text(text), node->receipts.key, RECEIPT_KEY_SIZE)) {
-        node->receipts.ready = true;
+        hex_decode(slice_text(text), node->receipts->key, RECEIPT_KEY_SIZE)) {
+        node->receipts->ready = true;
         return;
     }
     hex_encode(slice_of(node->config.secret, RECEIPT_KEY_SIZE), text);
@@ -27,7 +37,7 @@ void receipt_saved(struct node *node, const struct log_job *job)
 {
     const char *text = log_writer_saved_row(job, ROW);
     if (text != NULL)
-        node->receipts.ready = hex_decode(slice_text(text), node->receipts.key, RECEIPT_KEY_SIZE);
+        node->receipts->ready = hex_decode(slice_text(text), node->receipts->key, RECEIPT_KEY_SIZE);
 }
 
 static uint64_t proof(const struct node *node, raft_term term, raft_index index)
@@ -36,7 +46,7 @@ static uint64_t proof(const struct node *node, raft_term term, raft_index index)
     uint64_t numbers[2] = { term, index }, out;
     SHA256_CTX sha256;
     SHA256_Init(&sha256);
-    SHA256_Update(&sha256, node->receipts.key, RECEIPT_KEY_SIZE);
+    SHA256_Update(&sha256, node->receipts->key, RECEIPT_KEY_SIZE);
     SHA256_Update(&sha256, (const unsigned char *)numbers, sizeof numbers);
     SHA256_Final(digest, &sha256);
     memcpy(&out, digest, sizeof out);
@@ -46,7 +56,7 @@ static uint64_t proof(const struct node *node, raft_term term, raft_index index)
 void receipt_send(struct node *node, const struct raft_msg *reply)
 {
     const struct peer *leader = peers_find(node, reply->to);
-    if (!node->receipts.ready || !reply->append_reply.ok || reply->append_reply.match == 0 ||
+    if (!node->receipts->ready || !reply->append_reply.ok || reply->append_reply.match == 0 ||
         leader == NULL || leader->level <= LEVEL_FIRST)
         return;
     struct frame frame = { .type = FRAME_ACKNOWLEDGED };
@@ -58,6 +68,6 @@ void receipt_send(struct node *node, const struct raft_msg *reply)
 
 bool receipt_is_own(const struct node *node, const struct frame *frame)
 {
-    return node->receipts.ready &&
+    return node->receipts->ready &&
            frame->request == proof(node, frame->acknowledged.term, frame->acknowledged.index);
 }

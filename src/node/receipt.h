@@ -8,6 +8,7 @@
 
 #include "node_private.h"
 
+void receipt_start(struct node *node);
 void receipt_load(struct node *node);
 void receipt_saved(struct node *node, const struct log_job *job);
 /* Sends the receipt for an outgoing acknowledgement. */

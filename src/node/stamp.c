@@ -7,10 +7,20 @@
 
 enum { SLOWNESS = 10, ADJUST_MS = 1000 };
 
+struct stamp {
+    raft_term term; /* of the leadership that it is for */
+    uint64_t offset_ms, adjusted_ms;
+};
+
+void stamp_start(struct node *node)
+{
+    node->stamp = memory_new(sizeof *node->stamp);
+}
+
 /* How far the wall clock is ahead of the monotonic one; modulo 2^64. */
 static uint64_t offset_at(const struct node *node, uint64_t now_ms)
 {
-    const struct stamp *stamp = &node->stamp;
+    const struct stamp *stamp = node->stamp;
     uint64_t offset = node->host.wall_ms(node->host.arg) - now_ms;
     if (stamp->term != node->term)
         return offset;
@@ -27,7 +37,7 @@ uint64_t stamp_now(const struct node *node)
 
 uint64_t stamp_take(struct node *node)
 {
-    struct stamp *stamp = &node->stamp;
+    struct stamp *stamp = node->stamp;
     uint64_t now_ms = node_now(node), offset = offset_at(node, now_ms);
     if (stamp->term != node->term || now_ms - stamp->adjusted_ms >= ADJUST_MS)
         *stamp = (struct stamp){ node->term, offset, now_ms };

@@ -4,6 +4,7 @@
 
 #include "node_private.h"
 
+void stamp_start(struct node *node);
 uint64_t stamp_take(struct node *node);
 uint64_t stamp_now(const struct node *node); /* what stamp_take would say */
 
