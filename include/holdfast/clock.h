@@ -1,5 +1,5 @@
-/* clock.h - clocks and random numbers.  Only src/server and the writer threads read a clock; other
- * modules are given the time. */
+/* clock.h - clocks and random numbers.  src/raft, src/statemachine and src/node do not use them:
+ * they are given the time and a seed, so that tests can replay a run. */
 #ifndef HOLDFAST_CLOCK_H
 #define HOLDFAST_CLOCK_H
 

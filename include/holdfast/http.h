@@ -32,8 +32,9 @@ enum http_method {
 
 struct http_config {
     const char *address;              /* host:port; host may be a name, an IPv4 address or [IPv6] */
-    const struct http_server *beside; /* if not NULL, listens on this server's port instead of
-                                         `address`; the kernel distributes the connections */
+    /* If not NULL, listens on that server's port instead of `address`; the kernel distributes the
+     * connections. */
+    const struct http_server *port_owner;
     size_t headers_max, body_max;     /* bytes */
     uint32_t connections_max; /* at this limit idle connections are closed, or accepting pauses */
     uint32_t still_ms;        /* a connection idle for this long may be closed at a limit */

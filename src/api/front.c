@@ -101,11 +101,11 @@ static enum err listen_with(struct front *front, const struct http_config *http,
     return err;
 }
 
-enum err front_listen(struct front *front, const struct front *beside, char *message)
+enum err front_listen(struct front *front, const struct front *port_owner, char *message)
 {
     struct http_config http = listen_config(front);
     http.address = front->api->config.listen;
-    http.beside = beside != NULL ? beside->http : NULL;
+    http.port_owner = port_owner != NULL ? port_owner->http : NULL;
     http.tls = front->api->config.tls;
     http.grpc_too_large = ETCD_TOO_LARGE_TEXT;
     return listen_with(front, &http, on_request, &front->http, message);

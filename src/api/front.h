@@ -97,8 +97,9 @@ struct api {
 /* On `base`, or with a thread of its own if that is NULL; does not listen or run yet.  False: out
  * of system resources. */
 bool front_init(struct front *front, struct api *api, struct event_base *base);
-/* Listens: at the server's address, or where `beside` does (NULL: none). */
-MUST_CHECK enum err front_listen(struct front *front, const struct front *beside, char *message);
+/* Listens: at the server's address, or where `port_owner` does (NULL: none). */
+MUST_CHECK enum err front_listen(struct front *front, const struct front *port_owner,
+                                 char *message);
 /* Also listens for probes, without TLS. */
 MUST_CHECK enum err front_listen_probes(struct front *front, char *message);
 bool front_start(struct front *front); /* a worker's thread.  False: it could not be created */

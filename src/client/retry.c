@@ -163,8 +163,12 @@ static enum verdict judge_answer(struct call *call, const char *node, struct exc
     r->revision = exchange->revision;
     if (exchange->status == 307 || exchange->status == 308) {
         r->outcome = HOLDFAST_NOT_APPLIED;
-        result_error(result, HOLDFAST_NO_LEADER, "%s redirects to %s, which gave no answer", node,
-                     exchange->location[0] == '\0' ? "nowhere" : exchange->location);
+        if (exchange->location[0] == '\0')
+            result_error(result, HOLDFAST_NO_LEADER, "%s sent a redirect without a usable Location",
+                         node);
+        else
+            result_error(result, HOLDFAST_NO_LEADER, "%s redirects to %s, which gave no answer",
+                         node, exchange->location);
         if (call->next[0] != '\0' && call->redirects++ >= REDIRECTS_MAX)
             call->next[0] = '\0';
         return CALL_TRY_NEXT;

@@ -133,7 +133,7 @@ enum err address_listen(const char *address, struct listeners *out, char *messag
 
 /* The first socket was bound exclusively and made shareable only afterwards, so a second process
  * started by mistake still finds the address in use. */
-static int listen_beside(int other)
+static int listen_shared(int other)
 {
     struct sockaddr_storage address = { 0 };
     socklen_t size = sizeof address;
@@ -144,12 +144,12 @@ static int listen_beside(int other)
     return listen_on(&address, size, true);
 }
 
-enum err address_listen_beside(const struct listeners *others, struct listeners *out, char *message)
+enum err address_listen_shared(const struct listeners *others, struct listeners *out, char *message)
 {
     out->n = 0;
     out->port = others->port;
     for (unsigned i = 0; i < others->n; i++) {
-        int fd = listen_beside(others->fds[i]);
+        int fd = listen_shared(others->fds[i]);
         if (fd < 0) {
             snprintf(message, HTTP_MESSAGE_MAX, "cannot add a listener on port %u: %s",
                      others->port, strerror(errno));

@@ -20,7 +20,7 @@ struct listeners {
 MUST_CHECK enum err address_listen(const char *address, struct listeners *out, char *message);
 /* Listens on the same addresses as existing sockets of this process; the kernel distributes the
  * connections.  Other processes remain locked out. */
-MUST_CHECK enum err address_listen_beside(const struct listeners *others, struct listeners *out,
+MUST_CHECK enum err address_listen_shared(const struct listeners *others, struct listeners *out,
                                           char *message);
 
 #endif

@@ -112,12 +112,13 @@ static struct event *new_event(struct http_server *server, event_callback_fn cal
 static enum err listen_as_asked(const struct http_config *config, struct listeners *out,
                                 char *message)
 {
-    if (config->beside == NULL)
+    if (config->port_owner == NULL)
         return address_listen(config->address, out, message);
-    struct listeners others = { .n = config->beside->n_sockets, .port = config->beside->port };
+    struct listeners others = { .n = config->port_owner->n_sockets,
+                                .port = config->port_owner->port };
     for (unsigned i = 0; i < others.n; i++)
-        others.fds[i] = (int)evhttp_bound_socket_get_fd(config->beside->sockets[i]);
-    return address_listen_beside(&others, out, message);
+        others.fds[i] = (int)evhttp_bound_socket_get_fd(config->port_owner->sockets[i]);
+    return address_listen_shared(&others, out, message);
 }
 
 static void start_listening(struct http_server *server, const struct listeners *listeners)
@@ -159,7 +160,7 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     server->base = base;
     server->config = *config;
     server->config.address = NULL;
-    server->config.beside = NULL;
+    server->config.port_owner = NULL;
     server->priority = config->priority < priorities ? config->priority : priorities - 1;
     server->handler = handler;
     server->error_body = error_body;

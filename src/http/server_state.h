@@ -76,7 +76,7 @@ struct http_server {
     struct http_server *next; /* of all servers, to be found by a listener */
     struct event_base *base;
     struct evhttp *evhttp;
-    struct http_config config; /* without `address` and `beside` */
+    struct http_config config; /* without `address` and `port_owner` */
     int priority;
     http_handler_fn *handler;
     http_error_body_fn *error_body;

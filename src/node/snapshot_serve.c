@@ -1,6 +1,6 @@
 /* snapshot_serve.c - makes copies of the state and hands them out part by part.
  *
- * A copy has takers: followers and backups.  A follower needs a state that the leader's log
+ * A copy has receivers: followers and backups.  A follower needs a state that the leader's log
  * continues from; a backup needs all that was applied when it was asked for.  One copy can serve
  * several. The snapshot store's thread does the work on files.  Transfers to followers are
  * rate-limited, so that clients hardly notice, and a follower that is silent for too long loses its
@@ -16,11 +16,11 @@
 
 enum {
     FOLLOWERS_MAX = SNAPSHOT_FILES_MAX - BACKUPS_MAX, /* at a time; others must retry later */
-    TAKERS_MAX = FOLLOWERS_MAX + BACKUPS_MAX, /* followers' slots come first */
+    RECEIVERS_MAX = FOLLOWERS_MAX + BACKUPS_MAX,      /* followers' slots come first */
     FOLLOWER_PARTS_MAX = 16, /* outstanding per follower; more are ignored and must be retried */
     PARTS_MAX = FOLLOWERS_MAX * FOLLOWER_PARTS_MAX + 2 * BACKUPS_MAX,
-    BURST_US = 125 * 1000,   /* burst window of the rate limit */
-    IDLE_TIMEOUTS = 20,      /* election timeouts without a request: the follower is gone */
+    BURST_US = 125 * 1000, /* burst window of the rate limit */
+    IDLE_TIMEOUTS = 20,    /* election timeouts without a request: the follower is gone */
     SLOW_BYTES_PER_MS = 1024 * 1024 / 1000, /* a backup that is read at a lower rate, on average, */
     SLOW_AFTER_MS = 10 * 1000,              /* for this long gives way to another */
     COPY_PAUSE = 3, /* pause between copies for followers, as a multiple of the last one's time */
@@ -35,8 +35,8 @@ struct copy {
     struct snapshot_job job;  /* COPY or DROP */
 };
 
-struct taker {
-    uint64_t number; /* 0: free slot.  Never reused, so late parts cannot reach the next taker */
+struct receiver {
+    uint64_t number; /* 0: free slot.  Never reused, so late parts cannot reach the next receiver */
     raft_id follower;         /* 0: it is a backup */
     struct op *op;            /* a backup's, until it is completed */
     struct copy *copy; /* NULL: a backup waiting for a flush or a copy slot */
@@ -47,10 +47,10 @@ struct taker {
     uint64_t read;            /* by the backup's client, in bytes */
 };
 
-/* Of a copy, asked for by a taker. */
+/* Of a copy, asked for by a receiver. */
 struct part {
     enum { PART_NONE, PART_WAITING, PART_READING } state;
-    struct taker *taker;      /* if it still has... */
+    struct receiver *receiver; /* if it still has... */
     uint64_t number;          /* ...this number */
     uint64_t request;
     struct snapshot_job job;
@@ -58,7 +58,7 @@ struct part {
 
 struct server {
     struct copy copies[SNAPSHOT_FILES_MAX];
-    struct taker takers[TAKERS_MAX];
+    struct receiver receivers[RECEIVERS_MAX];
     struct part parts[PARTS_MAX];
     uint32_t turn;            /* the part that is looked at first */
     uint64_t next_us; /* earliest time to read a follower's next part; up to BURST_US in the past */
@@ -86,17 +86,17 @@ static void say_later(struct node *node, raft_id to, uint64_t request, uint32_t 
     peers_send(node, to, LANE_CONTROL, true, &frame);
 }
 
-static void say_opened(struct node *node, const struct taker *taker)
+static void say_opened(struct node *node, const struct receiver *receiver)
 {
-    const struct copy *copy = taker->copy;
-    struct frame frame = { .type = FRAME_SNAPSHOT_OPEN_REPLY, .request = taker->request };
+    const struct copy *copy = receiver->copy;
+    struct frame frame = { .type = FRAME_SNAPSHOT_OPEN_REPLY, .request = receiver->request };
     frame.snapshot_open_reply.file = copy->file;
     frame.snapshot_open_reply.info = copy->info;
     if (copy->configuration != NULL)
         frame.snapshot_open_reply.configuration = blob_slice(copy->configuration);
-    peers_send(node, taker->follower, LANE_CONTROL, true, &frame);
+    peers_send(node, receiver->follower, LANE_CONTROL, true, &frame);
     log_info("sending a snapshot", "to=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64,
-             taker->follower, copy->info.index, copy->info.size);
+             receiver->follower, copy->info.index, copy->info.size);
 }
 
 static void say_gone(struct node *node, raft_id to, uint64_t request, uint64_t file)
@@ -106,23 +106,23 @@ static void say_gone(struct node *node, raft_id to, uint64_t request, uint64_t f
     peers_send(node, to, LANE_BULK, false, &frame);
 }
 
-/* ---- takers */
+/* ---- receivers */
 
 /* follower 0: a free slot. */
-static struct taker *find_follower(struct server *s, raft_id follower)
+static struct receiver *find_follower(struct server *s, raft_id follower)
 {
     for (int i = 0; i < FOLLOWERS_MAX; i++)
-        if (s->takers[i].follower == follower)
-            return &s->takers[i];
+        if (s->receivers[i].follower == follower)
+            return &s->receivers[i];
     return NULL;
 }
 
 /* number 0: a free slot. */
-static struct taker *find_backup(struct server *s, uint64_t number)
+static struct receiver *find_backup(struct server *s, uint64_t number)
 {
-    for (int i = FOLLOWERS_MAX; i < TAKERS_MAX; i++)
-        if (s->takers[i].number == number)
-            return &s->takers[i];
+    for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX; i++)
+        if (s->receivers[i].number == number)
+            return &s->receivers[i];
     return NULL;
 }
 
@@ -130,8 +130,8 @@ static struct taker *find_backup(struct server *s, uint64_t number)
 
 static bool is_used(const struct server *s, const struct copy *copy)
 {
-    for (int i = 0; i < TAKERS_MAX; i++)
-        if (s->takers[i].number != 0 && s->takers[i].copy == copy)
+    for (int i = 0; i < RECEIVERS_MAX; i++)
+        if (s->receivers[i].number != 0 && s->receivers[i].copy == copy)
             return true;
     for (int i = 0; i < PARTS_MAX; i++)
         if (s->parts[i].state != PART_NONE && s->parts[i].job.file == copy->file)
@@ -148,10 +148,10 @@ static void drop_if_unused(struct node *node, struct copy *copy)
     node->snapshots->ops->submit(node->snapshots, &copy->job);
 }
 
-static void drop_backup(struct node *node, struct taker *taker)
+static void drop_backup(struct node *node, struct receiver *receiver)
 {
-    struct copy *copy = taker->copy;
-    *taker = (struct taker){ 0 };
+    struct copy *copy = receiver->copy;
+    *receiver = (struct receiver){ 0 };
     if (copy == NULL)
         return;
     copy->used_ms = 0; /* if a part is still being read, the next sweep drops the copy */
@@ -165,29 +165,29 @@ static void complete(struct node *node, struct op *op, enum err err)
 }
 
 /* Completes the backup's op.  An error also ends the backup. */
-static void end_backup(struct node *node, struct taker *taker, enum err err)
+static void end_backup(struct node *node, struct receiver *receiver, enum err err)
 {
-    struct op *op = taker->op;
-    taker->op = NULL;
+    struct op *op = receiver->op;
+    receiver->op = NULL;
     if (err != OK)
-        drop_backup(node, taker);
+        drop_backup(node, receiver);
     if (op != NULL)
         complete(node, op, err);
 }
 
 /* Its copy is ready. */
-static void open_copy(struct node *node, struct taker *taker)
+static void open_copy(struct node *node, struct receiver *receiver)
 {
-    taker->opening = false;
-    taker->copy->used_ms = taker->heard_ms = taker->begun_ms = node_now(node);
-    if (taker->follower != 0) {
-        say_opened(node, taker);
+    receiver->opening = false;
+    receiver->copy->used_ms = receiver->heard_ms = receiver->begun_ms = node_now(node);
+    if (receiver->follower != 0) {
+        say_opened(node, receiver);
         return;
     }
-    taker->op->copy = taker->number;
-    taker->op->snapshot = taker->copy->info;
+    receiver->op->copy = receiver->number;
+    receiver->op->snapshot = receiver->copy->info;
     node->stats.backups++;
-    end_backup(node, taker, OK);
+    end_backup(node, receiver, OK);
 }
 
 static void make(struct node *node, struct copy *copy)
@@ -199,32 +199,32 @@ static void make(struct node *node, struct copy *copy)
 }
 
 /* A follower can use a copy as long as the log continues from its index. */
-static bool suits(const struct node *node, const struct copy *copy, const struct taker *taker)
+static bool suits(const struct node *node, const struct copy *copy, const struct receiver *receiver)
 {
     bool ready = copy->state == COPY_READY;
     if (copy->damaged || (!ready && copy->state != COPY_MAKING))
         return false;
-    if (taker->follower == 0)
-        return copy->info.index >= taker->applied;
+    if (receiver->follower == 0)
+        return copy->info.index >= receiver->applied;
     return !ready || (copy->info.index + 1 >= raft_first_index(node->raft) &&
-                      copy->info.index > taker->applied);
+                      copy->info.index > receiver->applied);
 }
 
-/* The state store holds what the taker needs. */
-static bool is_written(const struct node *node, const struct taker *taker)
+/* The state store holds what the receiver needs. */
+static bool is_written(const struct node *node, const struct receiver *receiver)
 {
     raft_index durable = statemachine_durable(node->sm);
-    if (taker->follower != 0)
+    if (receiver->follower != 0)
         return durable > 0; /* else it holds the first configuration alone */
-    return durable >= taker->applied && (durable > 0 || !statemachine_unsaved(node->sm));
+    return durable >= receiver->applied && (durable > 0 || !statemachine_unsaved(node->sm));
 }
 
 /* Picks a ready copy or one in progress, or starts a new one.  False: not possible now. */
-static bool choose_copy(struct node *node, struct taker *taker)
+static bool choose_copy(struct node *node, struct receiver *receiver)
 {
     struct copy *copies = node->server->copies, *chosen = NULL, *place = NULL;
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++) {
-        if (suits(node, &copies[i], taker) && (chosen == NULL || copies[i].state == COPY_READY))
+        if (suits(node, &copies[i], receiver) && (chosen == NULL || copies[i].state == COPY_READY))
             chosen = &copies[i];
         if (copies[i].state == COPY_NONE)
             place = &copies[i];
@@ -232,15 +232,15 @@ static bool choose_copy(struct node *node, struct taker *taker)
     if (chosen == NULL) {
         for (int i = 0; i < SNAPSHOT_FILES_MAX; i++)
             drop_if_unused(node, &copies[i]); /* frees a slot for the next request */
-        bool paused = taker->follower != 0 && node_now(node) < node->server->next_copy_ms;
-        if (place == NULL || paused || !is_written(node, taker) || node->installing)
+        bool paused = receiver->follower != 0 && node_now(node) < node->server->next_copy_ms;
+        if (place == NULL || paused || !is_written(node, receiver) || node->installing)
             return false;
         make(node, place);
         chosen = place;
     }
-    taker->copy = chosen;
+    receiver->copy = chosen;
     if (chosen->state == COPY_READY)
-        open_copy(node, taker);
+        open_copy(node, receiver);
     return true;
 }
 
@@ -251,26 +251,26 @@ void serve_on_open(struct node *node, raft_id from, const struct frame *frame)
     struct server *s = node->server;
     if (node->snapshots == NULL || node->stopping || node_is_doubted(node))
         return;
-    struct taker *taker = find_follower(s, from);
-    if (taker != NULL && taker->opening) { /* asks again while its copy is being made */
-        taker->request = frame->request;
+    struct receiver *receiver = find_follower(s, from);
+    if (receiver != NULL && receiver->opening) { /* asks again while its copy is being made */
+        receiver->request = frame->request;
         return;
     }
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++)
         if (s->copies[i].state == COPY_READY && frame->snapshot_open.damaged != 0 &&
             s->copies[i].info.checksum == frame->snapshot_open.damaged)
             s->copies[i].damaged = true;
-    if (taker == NULL)
-        taker = find_follower(s, 0);
-    if (taker != NULL) {
-        *taker = (struct taker){ .number = ++node->next_request,
-                                  .follower = from,
-                                  .opening = true,
-                                  .request = frame->request,
-                                  .applied = frame->snapshot_open.applied };
-        if (choose_copy(node, taker))
+    if (receiver == NULL)
+        receiver = find_follower(s, 0);
+    if (receiver != NULL) {
+        *receiver = (struct receiver){ .number = ++node->next_request,
+                                       .follower = from,
+                                       .opening = true,
+                                       .request = frame->request,
+                                       .applied = frame->snapshot_open.applied };
+        if (choose_copy(node, receiver))
             return;
-        *taker = (struct taker){ 0 };
+        *receiver = (struct receiver){ 0 };
     }
     say_later(node, from, frame->request, SNAPSHOT_LATER_MS);
 }
@@ -283,36 +283,36 @@ static struct part *free_part(struct server *s)
     return NULL;
 }
 
-static void ask(struct part *part, struct taker *taker, uint64_t request, uint64_t offset,
+static void ask(struct part *part, struct receiver *receiver, uint64_t request, uint64_t offset,
                 size_t size)
 {
-    uint64_t left = taker->copy->info.size - offset;
+    uint64_t left = receiver->copy->info.size - offset;
     *part = (struct part){
-        .state = PART_WAITING, .taker = taker, .number = taker->number, .request = request
+        .state = PART_WAITING, .receiver = receiver, .number = receiver->number, .request = request
     };
     part->job = (struct snapshot_job){ .type = SNAPSHOT_READ,
-                                        .file = taker->copy->file,
-                                        .offset = offset,
-                                        .size = least(size, left),
-                                        .user = part };
+                                       .file = receiver->copy->file,
+                                       .offset = offset,
+                                       .size = least(size, left),
+                                       .user = part };
 }
 
 void serve_on_read(struct node *node, raft_id from, const struct frame *frame)
 {
     struct server *s = node->server;
-    struct taker *taker = find_follower(s, from);
+    struct receiver *receiver = find_follower(s, from);
     uint64_t file = frame->snapshot_read.file, offset = frame->snapshot_read.offset;
-    if (taker == NULL || taker->number == 0 || taker->opening || taker->copy->file != file ||
-        offset >= taker->copy->info.size) {
+    if (receiver == NULL || receiver->number == 0 || receiver->opening ||
+        receiver->copy->file != file || offset >= receiver->copy->info.size) {
         if (node->snapshots != NULL)
             say_gone(node, from, frame->request, file);
         return;
     }
-    taker->heard_ms = taker->copy->used_ms = node_now(node);
+    receiver->heard_ms = receiver->copy->used_ms = node_now(node);
     uint32_t n = 0;
     for (int i = 0; i < PARTS_MAX; i++) {
         const struct part *part = &s->parts[i];
-        if (part->state == PART_NONE || part->number != taker->number)
+        if (part->state == PART_NONE || part->number != receiver->number)
             continue;
         if (part->state == PART_WAITING && part->job.offset == offset)
             return;
@@ -321,30 +321,30 @@ void serve_on_read(struct node *node, raft_id from, const struct frame *frame)
     struct part *part = free_part(s);
     if (n == FOLLOWER_PARTS_MAX || part == NULL)
         return;
-    ask(part, taker, frame->request, offset, frame->snapshot_read.size);
+    ask(part, receiver, frame->request, offset, frame->snapshot_read.size);
     node_wake(node);
 }
 
 /* Evicts a slow backup, because another client needs its slot. */
 static void end_slow_backup(struct node *node)
 {
-    for (int i = FOLLOWERS_MAX; i < TAKERS_MAX; i++) {
-        struct taker *taker = &node->server->takers[i];
-        uint64_t ms = node_now(node) - taker->begun_ms;
-        if (taker->number == 0 || taker->opening || ms < SLOW_AFTER_MS ||
-            taker->read / ms >= SLOW_BYTES_PER_MS)
+    for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX; i++) {
+        struct receiver *receiver = &node->server->receivers[i];
+        uint64_t ms = node_now(node) - receiver->begun_ms;
+        if (receiver->number == 0 || receiver->opening || ms < SLOW_AFTER_MS ||
+            receiver->read / ms >= SLOW_BYTES_PER_MS)
             continue;
         log_warn("dropped a slow backup client to make room for another",
-                 "bytes=%" PRIu64 " of=%" PRIu64 " ms=%" PRIu64, taker->read,
-                 taker->copy->info.size, ms);
-        end_backup(node, taker, ERR_OVERLOADED);
+                 "bytes=%" PRIu64 " of=%" PRIu64 " ms=%" PRIu64, receiver->read,
+                 receiver->copy->info.size, ms);
+        end_backup(node, receiver, ERR_OVERLOADED);
         return;
     }
 }
 
 static void begin_backup(struct node *node, struct op *op)
 {
-    struct taker *place = find_backup(node->server, 0);
+    struct receiver *place = find_backup(node->server, 0);
     if (node->stopping) {
         complete(node, op, ERR_SHUTTING_DOWN);
     } else if (node_is_doubted(node)) {
@@ -353,8 +353,10 @@ static void begin_backup(struct node *node, struct op *op)
         end_slow_backup(node);
         complete(node, op, ERR_OVERLOADED);
     } else {
-        *place = (struct taker){ .number = ++node->next_request, .op = op, .opening = true,
-                                 .applied = statemachine_applied(node->sm) };
+        *place = (struct receiver){ .number = ++node->next_request,
+                                    .op = op,
+                                    .opening = true,
+                                    .applied = statemachine_applied(node->sm) };
         node_wake(node);
     }
 }
@@ -368,10 +370,10 @@ static void read_parts(struct node *node)
     uint64_t rate = node->config.snapshot_rate, now_us = 1000 * node_now(node);
     for (uint32_t i = 0, first = s->turn; i < PARTS_MAX; i++) {
         struct part *part = &s->parts[(first + i) % PARTS_MAX];
-        bool limited = rate > 0 && part->state == PART_WAITING && part->taker->follower != 0;
+        bool limited = rate > 0 && part->state == PART_WAITING && part->receiver->follower != 0;
         if (part->state != PART_WAITING || (limited && s->next_us > now_us))
             continue;
-        if (part->taker->number != part->number) { /* it is gone */
+        if (part->receiver->number != part->number) { /* it is gone */
             part->state = PART_NONE;
             continue;
         }
@@ -388,33 +390,33 @@ static void read_parts(struct node *node)
 
 void serve_backup(struct node *node, struct op *op)
 {
-    struct taker *taker = op->type != OP_COPY ? find_backup(node->server, op->copy) : NULL;
+    struct receiver *receiver = op->type != OP_COPY ? find_backup(node->server, op->copy) : NULL;
     struct part *part = free_part(node->server);
     ASSERT(op->type == OP_COPY || op->copy != 0);
     if (op->type == OP_COPY) {
         begin_backup(node, op);
     } else if (op->type == OP_COPY_DROP) {
-        if (taker != NULL) /* a read in flight ends with this error */
-            end_backup(node, taker, ERR_SHUTTING_DOWN);
+        if (receiver != NULL) /* a read in flight ends with this error */
+            end_backup(node, receiver, ERR_SHUTTING_DOWN);
         complete(node, op, OK);
-    } else if (taker == NULL || part == NULL) {
+    } else if (receiver == NULL || part == NULL) {
         complete(node, op, node->stopping ? ERR_SHUTTING_DOWN : ERR_OVERLOADED);
     } else {
-        ASSERT(taker->op == NULL);
-        taker->op = op;
-        ask(part, taker, 0, op->offset, op->size);
+        ASSERT(receiver->op == NULL);
+        receiver->op = op;
+        ask(part, receiver, 0, op->offset, op->size);
         read_parts(node);
     }
 }
 
-static void send_part(struct node *node, struct taker *taker, uint64_t request,
+static void send_part(struct node *node, struct receiver *receiver, uint64_t request,
                       const struct snapshot_job *job)
 {
-    const struct snapshot_info *info = &taker->copy->info;
+    const struct snapshot_info *info = &receiver->copy->info;
     if (job->err != OK) {
         log_warn("a snapshot cannot be read", "err=%s", err_name(job->err));
-        taker->copy->damaged = true;
-        say_gone(node, taker->follower, request, job->file);
+        receiver->copy->damaged = true;
+        say_gone(node, receiver->follower, request, job->file);
         return;
     }
     struct frame frame = { .type = FRAME_SNAPSHOT_PART, .request = request };
@@ -422,31 +424,31 @@ static void send_part(struct node *node, struct taker *taker, uint64_t request,
     frame.snapshot_part.offset = job->offset;
     frame.snapshot_part.total = info->size;
     frame.snapshot_part.bytes = blob_slice(job->bytes);
-    peers_send(node, taker->follower, LANE_BULK, false, &frame);
+    peers_send(node, receiver->follower, LANE_BULK, false, &frame);
     node->stats.snapshot_parts_out++;
     node->stats.snapshot_bytes_out += job->size;
-    if (job->offset + job->size < info->size || taker->whole)
+    if (job->offset + job->size < info->size || receiver->whole)
         return;
-    taker->whole = true;
+    receiver->whole = true;
     node->stats.snapshots_sent++;
     log_info("sent a snapshot", "to=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64,
-             taker->follower, info->index, info->size, node_now(node) - taker->begun_ms);
+             receiver->follower, info->index, info->size, node_now(node) - receiver->begun_ms);
 }
 
 static void on_read(struct node *node, struct part *part)
 {
-    struct taker *taker = part->taker;
+    struct receiver *receiver = part->receiver;
     struct blob *bytes = part->job.bytes;
     part->state = PART_NONE;
-    if (taker->number != part->number) { /* it is gone */
+    if (receiver->number != part->number) { /* it is gone */
         blob_unref(bytes);
-    } else if (taker->follower == 0) {
+    } else if (receiver->follower == 0) {
         node->stats.backup_bytes += bytes != NULL ? bytes->size : 0;
-        taker->read += bytes != NULL ? bytes->size : 0;
-        taker->op->bytes = bytes;
-        end_backup(node, taker, part->job.err);
+        receiver->read += bytes != NULL ? bytes->size : 0;
+        receiver->op->bytes = bytes;
+        end_backup(node, receiver, part->job.err);
     } else {
-        send_part(node, taker, part->request, &part->job);
+        send_part(node, receiver, part->request, &part->job);
         blob_unref(bytes);
     }
 }
@@ -493,20 +495,20 @@ static void on_copied(struct node *node, struct copy *copy)
     node->stats.snapshot_copies += err == OK;
     if (err != OK && err != ERR_NO_SPACE)
         log_warn("the state could not be copied", "err=%s", err_name(err));
-    for (int i = 0; i < TAKERS_MAX; i++) {
-        struct taker *taker = &node->server->takers[i];
-        if (taker->number == 0 || taker->copy != copy)
+    for (int i = 0; i < RECEIVERS_MAX; i++) {
+        struct receiver *receiver = &node->server->receivers[i];
+        if (receiver->number == 0 || receiver->copy != copy)
             continue;
-        if (taker->follower != 0)
+        if (receiver->follower != 0)
             note_for_follower(node, err);
-        if (err == OK && (taker->follower == 0 || !copy->damaged)) {
-            open_copy(node, taker);
-        } else if (taker->follower == 0) {
-            end_backup(node, taker, err);
+        if (err == OK && (receiver->follower == 0 || !copy->damaged)) {
+            open_copy(node, receiver);
+        } else if (receiver->follower == 0) {
+            end_backup(node, receiver, err);
         } else {
-            say_later(node, taker->follower, taker->request,
+            say_later(node, receiver->follower, receiver->request,
                       err == ERR_NO_SPACE ? SNAPSHOT_NO_ROOM_MS : SNAPSHOT_LATER_MS);
-            *taker = (struct taker){ 0 };
+            *receiver = (struct receiver){ 0 };
         }
     }
 }
@@ -529,21 +531,22 @@ void serve_done(struct node *node, struct snapshot_job *job)
 
 /* It has caught up, was removed (then it must not keep a slot for the whole timeout), or is
  * silent. */
-static bool is_gone(const struct node *node, const struct taker *taker, uint64_t now)
+static bool is_gone(const struct node *node, const struct receiver *receiver, uint64_t now)
 {
     struct raft_progress progress;
-    return now >= taker->heard_ms + idle_ms(node) ||
-           (core_progress(node, taker->follower, &progress) &&
-            progress.match >= taker->copy->info.index) ||
-           configuration_place(configs_current(node), taker->follower) < 0;
+    return now >= receiver->heard_ms + idle_ms(node) ||
+           (core_progress(node, receiver->follower, &progress) &&
+            progress.match >= receiver->copy->info.index) ||
+           configuration_place(configs_current(node), receiver->follower) < 0;
 }
 
 static void sweep(struct node *node, uint64_t now)
 {
     struct server *s = node->server;
     for (int i = 0; i < FOLLOWERS_MAX; i++)
-        if (s->takers[i].number != 0 && !s->takers[i].opening && is_gone(node, &s->takers[i], now))
-            s->takers[i] = (struct taker){ 0 };
+        if (s->receivers[i].number != 0 && !s->receivers[i].opening &&
+            is_gone(node, &s->receivers[i], now))
+            s->receivers[i] = (struct receiver){ 0 };
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++)
         if (s->copies[i].damaged || now >= s->copies[i].used_ms + idle_ms(node))
             drop_if_unused(node, &s->copies[i]);
@@ -561,9 +564,9 @@ void serve_run(struct node *node)
 {
     struct server *s = node->server;
     uint64_t now = node_now(node);
-    for (int i = FOLLOWERS_MAX; i < TAKERS_MAX; i++)
-        if (s->takers[i].opening && s->takers[i].copy == NULL)
-            choose_copy(node, &s->takers[i]);
+    for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX; i++)
+        if (s->receivers[i].opening && s->receivers[i].copy == NULL)
+            choose_copy(node, &s->receivers[i]);
     if (!has_copies(s))
         return;
     if (now >= s->sweep_ms) {
@@ -586,9 +589,9 @@ uint64_t serve_deadline(const struct node *node)
 
 bool serve_waits_for_flush(const struct node *node)
 {
-    for (int i = FOLLOWERS_MAX; i < TAKERS_MAX; i++) {
-        const struct taker *taker = &node->server->takers[i];
-        if (taker->opening && taker->copy == NULL && !is_written(node, taker))
+    for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX; i++) {
+        const struct receiver *receiver = &node->server->receivers[i];
+        if (receiver->opening && receiver->copy == NULL && !is_written(node, receiver))
             return true;
     }
     return false;
@@ -599,11 +602,11 @@ raft_index serve_oldest(const struct node *node, uint64_t *size)
     raft_index oldest = UINT64_MAX;
     *size = 0;
     for (int i = 0; i < FOLLOWERS_MAX; i++) {
-        const struct taker *taker = &node->server->takers[i];
-        if (taker->number == 0 || taker->copy->info.index >= oldest)
+        const struct receiver *receiver = &node->server->receivers[i];
+        if (receiver->number == 0 || receiver->copy->info.index >= oldest)
             continue;
-        oldest = taker->copy->info.index;
-        *size = taker->copy->info.size;
+        oldest = receiver->copy->info.index;
+        *size = receiver->copy->info.size;
     }
     return oldest;
 }
@@ -612,9 +615,9 @@ raft_index serve_oldest(const struct node *node, uint64_t *size)
 
 void serve_refuse_waiting(struct node *node)
 {
-    for (int i = FOLLOWERS_MAX; i < TAKERS_MAX; i++)
-        if (node->server->takers[i].op != NULL)
-            end_backup(node, &node->server->takers[i], ERR_SHUTTING_DOWN);
+    for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX; i++)
+        if (node->server->receivers[i].op != NULL)
+            end_backup(node, &node->server->receivers[i], ERR_SHUTTING_DOWN);
 }
 
 void serve_end(struct node *node)

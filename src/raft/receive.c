@@ -69,7 +69,7 @@ static bool body_is_well_formed(const struct raft_msg *msg, const struct raft_en
 }
 
 /* Only the leader of a term sends these. */
-static bool is_leaders_word(const struct raft_msg *msg)
+static bool is_leader_message(const struct raft_msg *msg)
 {
     return msg->type == RAFT_APPEND || msg->type == RAFT_HEARTBEAT ||
            msg->type == RAFT_TIMEOUT_NOW || msg->type == RAFT_SNAPSHOT;
@@ -114,7 +114,7 @@ static bool is_possible(const struct raft *r, const struct raft_msg *msg)
 {
     bool this_term = msg->term == r->term;
     /* A term has one leader (Election Safety, Figure 3). */
-    if (is_leaders_word(msg) && this_term && r->leader != 0 && r->leader != msg->from)
+    if (is_leader_message(msg) && this_term && r->leader != 0 && r->leader != msg->from)
         return false;
     if (msg->type == RAFT_APPEND_REPLY && this_term && r->role == RAFT_LEADER)
         return append_reply_is_possible(r, msg);
@@ -208,7 +208,7 @@ enum raft_status on_message(struct raft *r, const struct raft_msg *msg,
         return RAFT_OK;
     }
     if (!own_rule && msg->term > r->term &&
-        !follow_term(r, msg, is_leaders_word(msg) ? msg->from : 0))
+        !follow_term(r, msg, is_leader_message(msg) ? msg->from : 0))
         return RAFT_OK;
     handle(r, msg, entries);
     return RAFT_OK;

@@ -186,8 +186,9 @@ enum err snapshot_file_examine(const char *file, const uint64_t *cluster,
     memset(info, 0, sizeof *info);
     if (stat(file, &found) != 0)
         return storage_fail(message, errno == ENOENT ? ERR_NOT_FOUND : ERR_IO,
-                            "cannot read %.300s: %s; give the path of a snapshot", file,
-                            mdb_strerror(errno));
+                            "cannot read %.300s: %s; give the path of a snapshot, "
+                            "or make one with: holdfast backup FILE",
+                            file, mdb_strerror(errno));
     enum err err = found.st_size == 0
                        ? ERR_CORRUPT
                        : snapshot_open(file, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK, 0, &env);
@@ -203,12 +204,15 @@ enum err snapshot_file_examine(const char *file, const uint64_t *cluster,
     if (err == OK)
         err = sum_file(file, info);
     if (err != OK)
-        return storage_fail(message, err, "%.300s is not a complete, valid snapshot: %s; use "
-                                          "another one", file, err_text(err));
+        return storage_fail(message, err,
+                            "%.300s is not a complete, valid snapshot: %s; use "
+                            "another one, or make one with: holdfast backup FILE",
+                            file, err_text(err));
     if (cluster != NULL && rows.has_cluster && rows.cluster != *cluster)
         return storage_fail(message, ERR_FOREIGN,
                             "%.200s belongs to cluster %016" PRIx64 ", not %016" PRIx64 "; use "
-                            "another snapshot, or adopt it explicitly",
+                            "another snapshot, or start a new cluster from it with: "
+                            "holdfast restore FILE",
                             file, rows.cluster, *cluster);
     return OK;
 }

@@ -144,8 +144,8 @@ static bool is_in_place_of(const struct seen_cluster *cluster, const struct seen
            (is_its_address(node, member) || strcmp(node->id, member->id) == 0);
 }
 
-static const struct seen_node *begun_anew(const struct seen_cluster *cluster,
-                                          const struct seen_member *member)
+static const struct seen_node *find_replacement(const struct seen_cluster *cluster,
+                                                const struct seen_member *member)
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++)
         if (is_in_place_of(cluster, &cluster->nodes[i], member))
@@ -168,22 +168,23 @@ static const char *join_address(const struct seen_cluster *cluster,
 static void advise_return(const struct seen_cluster *cluster, const struct seen_member *gone,
                           char *out, size_t size)
 {
-    const struct seen_node *anew = begun_anew(cluster, gone);
-    if (is_unborn(cluster) && anew != NULL)
+    const struct seen_node *replacement = find_replacement(cluster, gone);
+    if (is_unborn(cluster) && replacement != NULL)
         snprintf(out, size, "stop it, move its data directory away, and %s",
-                 lacks_backup(cluster, anew->cluster)
+                 lacks_backup(cluster, replacement->cluster)
                      ? "restore the same backup there too: holdfast restore FILE, then its flags"
                      : "start all with the same set of raft addresses");
     else if (is_unborn(cluster))
         snprintf(out, size, "start it");
     else if (!cluster->from_leader) /* no member could be added */
         snprintf(out, size, "start it again with its own flags%s",
-                 anew ? " and its old --data-dir" : "");
+                 replacement ? " and its old --data-dir" : "");
     else
         snprintf(out, size,
                  "start it again with its own %s; if its data is lost for good, start it with an "
                  "empty --data-dir and --join=%s --replace=%s instead of --peers",
-                 anew ? "--data-dir" : "flags", join_address(cluster, gone), member_called(gone));
+                 replacement ? "--data-dir" : "flags", join_address(cluster, gone),
+                 member_called(gone));
 }
 
 static void judge_member(struct report *report, const struct seen_cluster *cluster,
@@ -200,7 +201,7 @@ static void judge_member(struct report *report, const struct seen_cluster *clust
                  name);
         warning(report, name, todo, "is a learner that %s",
                 cluster->from_leader ? "the leader cannot reach" : "does not answer");
-    } else if (node == NULL && begun_anew(cluster, member) != NULL)
+    } else if (node == NULL && find_replacement(cluster, member) != NULL)
         problem(report, name, todo,
                 "the node at %s belongs to another cluster: its --data-dir was empty, or is an "
                 "old one",

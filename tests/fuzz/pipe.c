@@ -33,7 +33,7 @@ enum err address_listen(const char *text, struct listeners *out, char *message)
     return OK;
 }
 
-enum err address_listen_beside(const struct listeners *others, struct listeners *out, char *message)
+enum err address_listen_shared(const struct listeners *others, struct listeners *out, char *message)
 {
     (void)others, (void)out, (void)message;
     FUZZ_MUST(false); /* one thread is enough here */

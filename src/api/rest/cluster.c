@@ -11,7 +11,7 @@ static void ask(struct call *call, enum op_type type, void (*finish)(struct call
 }
 
 /* The leader's reply.  NULL if it was unreachable; the response then uses the local view. */
-static const struct frame *leaders_word(const struct call *call)
+static const struct frame *leader_reply(const struct call *call)
 {
     return call->op.err == OK ? call->op.info : NULL;
 }
@@ -87,7 +87,7 @@ static void write_info_member(struct json *out, const struct node_member *member
 
 static void info_done(struct call *call)
 {
-    const struct frame *info = leaders_word(call);
+    const struct frame *info = leader_reply(call);
     const struct node_cluster *cluster = call->op.cluster;
     const struct node_status *status = &call->node;
     struct json out;
@@ -135,7 +135,7 @@ static void write_member(struct json *out, const struct node_member *member, raf
 
 static void members_done(struct call *call)
 {
-    const struct frame *info = leaders_word(call);
+    const struct frame *info = leader_reply(call);
     const struct node_cluster *cluster = call->op.cluster;
     struct json out;
     bool changing = false;
