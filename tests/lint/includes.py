@@ -19,7 +19,7 @@ import sources
 
 LIBC_PURE = {"limits.h", "stdalign.h", "stdarg.h", "stdbool.h", "stddef.h", "stdint.h", "string.h"}
 LIBC = LIBC_PURE | {
-    "arpa/inet.h", "arpa/nameser.h", "assert.h", "ctype.h", "dirent.h", "errno.h", "fcntl.h", "ftw.h", "getopt.h",
+    "arpa/inet.h", "arpa/nameser.h", "assert.h", "ctype.h", "dirent.h", "endian.h", "errno.h", "fcntl.h", "ftw.h", "getopt.h",
     "inttypes.h", "libgen.h", "malloc.h", "math.h", "netdb.h", "netinet/in.h", "netinet/tcp.h", "poll.h",
     "pthread.h", "pwd.h", "resolv.h", "setjmp.h", "signal.h", "spawn.h", "stdatomic.h", "stdio.h", "stdlib.h", "strings.h",
     "sys/epoll.h", "sys/eventfd.h", "sys/file.h", "sys/ioctl.h", "sys/mman.h", "sys/prctl.h",
