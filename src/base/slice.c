@@ -1,0 +1,54 @@
+/* slice.c - compares and parses borrowed bytes.  It calls no other module. */
+#include <holdfast/blob.h>
+
+int slice_compare(struct slice a, struct slice b)
+{
+    size_t common = a.size < b.size ? a.size : b.size;
+    int order = common > 0 ? memcmp(a.data, b.data, common) : 0;
+    if (order != 0)
+        return order;
+    return (a.size > b.size) - (a.size < b.size);
+}
+
+bool slice_equal(struct slice a, struct slice b)
+{
+    return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
+}
+
+bool slice_has_prefix(struct slice bytes, struct slice prefix)
+{
+    return bytes.size >= prefix.size &&
+           (prefix.size == 0 || memcmp(bytes.data, prefix.data, prefix.size) == 0);
+}
+
+bool slice_number(struct slice text, uint64_t *number)
+{
+    const unsigned char *digits = text.data;
+    uint64_t value = 0;
+
+    if (text.size == 0 || text.size > 20)
+        return false;
+    for (size_t i = 0; i < text.size; i++) {
+        if (digits[i] < '0' || digits[i] > '9')
+            return false;
+        uint64_t digit = (uint64_t)(digits[i] - '0');
+        if (value > (UINT64_MAX - digit) / 10)
+            return false;
+        value = value * 10 + digit;
+    }
+    *number = value;
+    return true;
+}
+
+struct slice slice_prefix_end(struct slice prefix, unsigned char *out)
+{
+    size_t size = prefix.size;
+    const unsigned char *bytes = prefix.data;
+    while (size > 0 && bytes[size - 1] == 0xff)
+        size--;
+    if (size == 0)
+        return slice_of(NULL, 0);
+    memcpy(out, bytes, size);
+    out[size - 1]++;
+    return slice_of(out, size);
+}
