@@ -5,14 +5,31 @@ enum {
     WAIT_US_MAX = 10 * 1000,
     RECENT_COMMITS = 4,  /* an older batch says nothing about the next one */
     BALANCE_COMMITS = 8, /* bounds the balance both ways, so that it follows a changing load */
-    RETRY_BATCHES = 128, /* this many batches pay for one wasted wait */
+    RETRY_BATCHES = 128, /* this many batches make up for wasting the time of one commit */
 };
 
-void batching_arrived(struct batching *batching, uint64_t unanswered)
+void batching_arrived(struct batching *batching, uint64_t in_flight)
 {
-    batching->arrived++;
+    uint64_t unanswered = ++batching->arrived + in_flight;
     if (unanswered > batching->expected)
         batching->expected = unanswered;
+}
+
+static uint64_t longest_wait_us(uint64_t commit_us)
+{
+    return commit_us < WAIT_US_MAX ? commit_us : WAIT_US_MAX;
+}
+
+bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_us)
+{
+    if (batching->arrived >= batching->expected)
+        return false;
+    bool recent = now_us - batching->batch_us < RECENT_COMMITS * commit_us;
+    if (recent && batching->until_us == 0 && batching->balance_us >= 0) {
+        batching->since_us = now_us;
+        batching->until_us = now_us + longest_wait_us(commit_us);
+    }
+    return now_us < batching->until_us;
 }
 
 /* A wait that succeeded saved the rest of a commit, for about half of the writes. */
@@ -24,26 +41,16 @@ static int64_t gain_us(const struct batching *batching, uint64_t now_us)
                                        : -(int64_t)(now_us - batching->since_us);
 }
 
-bool batching_is_due(struct batching *batching, uint64_t unanswered, uint64_t commit_us,
-                     uint64_t now_us)
+void batching_proposed(struct batching *batching, uint64_t in_flight, uint64_t commit_us,
+                       uint64_t now_us)
 {
-    uint64_t wait_us = commit_us < WAIT_US_MAX ? commit_us : WAIT_US_MAX;
-    bool complete = batching->arrived >= batching->expected;
-    bool recent = now_us - batching->batch_us < RECENT_COMMITS * commit_us;
-    if (!complete && recent && batching->until_us == 0 && batching->balance_us >= 0) {
-        batching->since_us = now_us;
-        batching->until_us = now_us + wait_us;
-    }
-    if (!complete && now_us < batching->until_us)
-        return false;
-
+    uint64_t wait_us = longest_wait_us(commit_us);
     int64_t bound = (int64_t)(BALANCE_COMMITS * wait_us);
     int64_t balance =
         batching->balance_us + gain_us(batching, now_us) + (int64_t)(wait_us / RETRY_BATCHES);
     *batching = (struct batching){
-        .expected = unanswered,
+        .expected = in_flight,
         .batch_us = now_us,
         .balance_us = balance > bound ? bound : balance < -bound ? -bound : balance,
     };
-    return true;
 }

@@ -15,17 +15,19 @@
 /* Starts zeroed. */
 struct batching {
     uint64_t arrived;  /* writes since the last batch */
-    uint64_t expected; /* the most that were unanswered at once, since then */
+    uint64_t expected; /* peak number of unanswered writes since then */
     uint64_t batch_us; /* when that batch was proposed */
     uint64_t since_us, until_us; /* the current wait; until_us 0: none */
     int64_t balance_us;
 };
 
-/* `unanswered`: all writes that the leader holds, proposed or not. */
-void batching_arrived(struct batching *batching, uint64_t unanswered);
-/* Call when the log is idle and writes are ready; `commit_us` is the usual time of a commit.
- * True: propose them now.  False: ask again after an arrival, or at `until_us`. */
-bool batching_is_due(struct batching *batching, uint64_t unanswered, uint64_t commit_us,
-                     uint64_t now_us);
+/* `in_flight`: entries that are proposed and not applied yet.  `commit_us`: the usual time of a
+ * commit. */
+void batching_arrived(struct batching *batching, uint64_t in_flight);
+/* Call when the log is idle and writes are ready.  True: a wait begins or continues; call again
+ * after an arrival, or at `until_us`.  A timer that fires late counts as wasted time. */
+bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_us);
+void batching_proposed(struct batching *batching, uint64_t in_flight, uint64_t commit_us,
+                       uint64_t now_us);
 
 #endif

@@ -6,7 +6,7 @@
 enum {
     PAUSE_FACTOR = 3,
     BUSY_PAUSE_FACTOR = 30,
-    BUSY_PAUSE_MS_MAX = 2000, /* well below a request's default timeout */
+    BUSY_WAIT_US_MAX = 1000 * 1000, /* well below a request's default timeout */
 };
 
 static struct list_query query_of(const struct kv_op *op)
@@ -83,7 +83,7 @@ static bool returns_much(struct statemachine *sm, const struct command *batch)
     return bytes > WIDE_BYTES;
 }
 
-bool wide_command(struct statemachine *sm, const struct command *batch)
+bool write_is_wide(struct statemachine *sm, const struct command *batch)
 {
     uint64_t left = WIDE_KEYS;
     bool returns = false;
@@ -104,16 +104,21 @@ uint32_t wide_answer_bytes(struct statemachine *sm, const struct command *batch)
     return 0;
 }
 
-void wide_pause_begin(struct wide_pause *pause, uint64_t total_ms, uint64_t apply_us,
-                      uint64_t now_ms)
+void wide_pause_begin(struct wide_pause *pause, const struct command_result *result,
+                      uint64_t proposed_us, uint64_t committed_us, uint64_t now_us)
 {
-    pause->length_ms = PAUSE_FACTOR * total_ms;
-    pause->until_ms = now_ms + pause->length_ms;
-    pause->latest_ms = now_ms + least(BUSY_PAUSE_FACTOR * apply_us / 1000, BUSY_PAUSE_MS_MAX);
+    /* Extensions between the parts of one request would add up to its timeout. */
+    bool continues =
+        result->n == 1 && result->results->type == KV_DELETE_RANGE && result->results->more;
+    pause->ended_us = now_us;
+    pause->base_us = PAUSE_FACTOR * (now_us - proposed_us);
+    pause->longest_us = continues ? 0 : BUSY_PAUSE_FACTOR * (now_us - committed_us);
 }
 
-void wide_pause_extend(struct wide_pause *pause, uint64_t now_ms)
+bool wide_pause_is_over(const struct wide_pause *pause, uint64_t submitted_us, uint64_t now_us)
 {
-    if (pause->until_ms < pause->latest_ms)
-        pause->until_ms = least(now_ms + pause->length_ms, pause->latest_ms);
+    uint64_t paused_us = now_us - pause->ended_us;
+    bool extended = now_us - pause->ordinary_us < pause->base_us &&
+                    paused_us < pause->longest_us && now_us - submitted_us < BUSY_WAIT_US_MAX;
+    return paused_us >= pause->base_us && !extended;
 }

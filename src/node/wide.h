@@ -14,20 +14,23 @@ enum {
     WIDE_BYTES = 64 * 1024, /* or one whose gets and lists return more */
 };
 
-/* Estimates, from the current state. */
-bool wide_command(struct statemachine *sm, const struct command *batch);
+/* Both judge by the current state. */
+bool write_is_wide(struct statemachine *sm, const struct command *batch);
 /* The room that its results need if they are stored with an idempotency key. */
 uint32_t wide_answer_bytes(struct statemachine *sm, const struct command *batch);
 
-/* The pause after a wide write.  Ordinary writes extend it, up to a bound.  Starts zeroed. */
+/* The pause after a wide write.  Ordinary writes extend it, but the extension holds no request for
+ * more than a second.  Starts zeroed. */
 struct wide_pause {
-    uint64_t until_ms;
-    uint64_t length_ms, latest_ms;
+    uint64_t ended_us;    /* the wide write */
+    uint64_t base_us;     /* the pause without extensions */
+    uint64_t longest_us;  /* and with them */
+    uint64_t ordinary_us; /* when ordinary writes were last proposed; set by the caller */
 };
 
-/* The write took `total_ms` from proposal to answer, `apply_us` of that after the commit. */
-void wide_pause_begin(struct wide_pause *pause, uint64_t total_ms, uint64_t apply_us,
-                      uint64_t now_ms);
-void wide_pause_extend(struct wide_pause *pause, uint64_t now_ms);
+void wide_pause_begin(struct wide_pause *pause, const struct command_result *result,
+                      uint64_t proposed_us, uint64_t committed_us, uint64_t now_us);
+/* For the next wide write, which was submitted at `submitted_us`. */
+bool wide_pause_is_over(const struct wide_pause *pause, uint64_t submitted_us, uint64_t now_us);
 
 #endif

@@ -21,9 +21,9 @@ struct writes {
     struct op_list gathering;   /* not yet proposed */
     struct batching batching;   /* when they will be */
     bool waits_for_more;
-    struct op_list wide;        /* as leader: the same, of wide ones */
+    struct op_list wide;        /* wide writes not yet proposed (leader only) */
     raft_index wide_index;      /* the last of them that was proposed */
-    uint64_t wide_since_ms;     /* when it was */
+    uint64_t wide_since_us;     /* when it was */
     struct wide_pause wide_pause;
     struct op_list proposed;    /* by index; in this leadership or in an earlier one */
     struct op_list keeping;     /* keepalives of leases: for the leader, not for the log */
@@ -59,6 +59,11 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
 }
 
 /* ---- submitting */
+
+static uint64_t in_flight(const struct node *node)
+{
+    return raft_last_index(node->raft) - statemachine_applied(node->sm);
+}
 
 /* Also true for revoking permissions, which must work when the storage is full. */
 static bool only_deletes(const struct command *command)
@@ -118,11 +123,11 @@ void writes_submit(struct node *node, struct op *op)
     struct writes *w = node->writes;
     if (keeps) {
         TAILQ_INSERT_TAIL(&w->keeping, op, link);
-    } else if (batch && wide_command(node->sm, &command)) {
+    } else if (batch && write_is_wide(node->sm, &command)) {
         TAILQ_INSERT_TAIL(&w->wide, op, link);
     } else {
         TAILQ_INSERT_TAIL(&w->gathering, op, link);
-        batching_arrived(&w->batching, node->n_writes);
+        batching_arrived(&w->batching, in_flight(node));
     }
     node_wake(node);
 }
@@ -133,7 +138,8 @@ static bool wide_is_due(const struct node *node)
 {
     const struct writes *w = node->writes;
     return !TAILQ_EMPTY(&w->wide) && statemachine_applied(node->sm) >= w->wide_index &&
-           (node->stopping || node_now(node) >= w->wide_pause.until_ms);
+           (node->stopping ||
+            wide_pause_is_over(&w->wide_pause, TAILQ_FIRST(&w->wide)->node_us, node_now_us(node)));
 }
 
 static uint32_t take_batch(struct op_list *from, uint32_t max, struct op_list *batch)
@@ -182,16 +188,17 @@ static void propose(struct node *node)
         TAILQ_CONCAT(from, &batch, link);
         return;
     }
+    uint64_t now_us = node_now_us(node);
+    batching_proposed(&w->batching, in_flight(node), log_writer_us(node), now_us);
     if (wide) {
         w->wide_index = index;
-        w->wide_since_ms = node_now(node);
+        w->wide_since_us = now_us;
     } else {
-        wide_pause_extend(&w->wide_pause, node_now(node));
+        w->wide_pause.ordinary_us = now_us;
     }
     node->stats.proposals += n;
     node->stats.proposal_batches++;
     histogram_add(&node->stats.batch_entries, n);
-    uint64_t now_us = node_now_us(node);
     for (struct op *op; (op = op_list_pop(&batch)) != NULL;) {
         op->queue_us = now_us - op->node_us;
         op->log_us = 0;
@@ -251,8 +258,7 @@ static bool batch_is_due(struct node *node)
         return false;
     if (node->n_writes > RAFT_BATCH_MAX || node->writes_bytes > SMALL_BATCH_BYTES)
         return true;
-    w->waits_for_more =
-        !batching_is_due(&w->batching, node->n_writes, log_writer_us(node), node_now_us(node));
+    w->waits_for_more = batching_wait(&w->batching, log_writer_us(node), node_now_us(node));
     return !w->waits_for_more;
 }
 
@@ -348,8 +354,8 @@ void writes_applied(struct node *node, const struct record *record,
     struct writes *w = node->writes;
     settle(node, record->index, record->term, result);
     if (w->wide_index == record->index) /* with the time that writing a large answer took */
-        wide_pause_begin(&w->wide_pause, node_now(node) - w->wide_since_ms,
-                         node_now_us(node) - node->committed_us, node_now(node));
+        wide_pause_begin(&w->wide_pause, result, w->wide_since_us, node->committed_us,
+                         node_now_us(node));
 }
 
 void writes_jumped(struct node *node, raft_index index)

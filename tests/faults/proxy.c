@@ -11,7 +11,7 @@
  *     count                answers with the bytes carried since the start
  *     record DIRECTORY     from now on what who connects says is also written there, each connection
  *                          to a file of its own, at most 4 MiB of it
- *     record               ends that, so that a busy disk cannot hold up the links
+ *     record               stops recording, so that a busy disk cannot hold up the links
  *
  * What is held back is not lost: as with TCP over a cut wire, it arrives after the healing, if
  * the connection still stands.  The end of standard input ends the program. */

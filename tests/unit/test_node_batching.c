@@ -74,9 +74,11 @@ static double independent_latency_us(unsigned gap_us, bool may_wait)
             logging = 0;
         if ((unsigned)rand_r(&seed) % gap_us < STEP_US) {
             writes++;
-            batching_arrived(&batching, ++ready + logging);
+            ready++;
+            batching_arrived(&batching, logging);
         }
-        if (logging == 0 && ready > 0 && (!may_wait || batching_is_due(&batching, ready, COMMIT_US, now_us))) {
+        if (logging == 0 && ready > 0 && (!may_wait || !batching_wait(&batching, COMMIT_US, now_us))) {
+            batching_proposed(&batching, ready, COMMIT_US, now_us);
             logging = ready;
             ready = 0;
             done_us = now_us + COMMIT_US;
@@ -93,22 +95,54 @@ START_TEST(independent_clients_are_hardly_delayed)
 }
 END_TEST
 
-/* With an ordinary write every `gap_ms`. */
-static uint64_t pause_ms(uint64_t total_ms, uint64_t apply_ms, uint64_t gap_ms)
+/* Batches of two clients, the second of which is `late_us` behind.  Returns how often the leader waits. */
+static unsigned waits(struct batching *batching, unsigned batches, uint64_t gap_us, uint64_t late_us)
 {
-    struct wide_pause pause = { 0 };
-    wide_pause_begin(&pause, total_ms, 1000 * apply_ms, 0);
-    for (uint64_t now_ms = gap_ms; now_ms < pause.until_ms; now_ms += gap_ms)
-        wide_pause_extend(&pause, now_ms);
-    return pause.until_ms;
+    unsigned n = 0;
+    while (batches-- > 0) {
+        uint64_t now_us = batching->batch_us + gap_us;
+        batching_arrived(batching, 0);
+        bool waited = batching_wait(batching, 1000, now_us);
+        batching_proposed(batching, 2, 1000, waited ? now_us + late_us : now_us);
+        n += waited;
+    }
+    return n;
 }
 
-START_TEST(ordinary_writes_extend_the_pause_after_a_wide_one_but_not_forever)
+START_TEST(waiting_follows_a_changing_load)
 {
-    ck_assert_uint_eq(pause_ms(50, 40, 1000), 150);
-    ck_assert_uint_eq(pause_ms(50, 40, 5), 1200);
-    ck_assert_uint_eq(pause_ms(500, 400, 5), 2000);
-    ck_assert_uint_eq(pause_ms(50, 1, 5), 150); /* a slow disk, not much work */
+    struct batching batching = { .expected = 2 };
+    ck_assert_uint_eq(waits(&batching, 10, 50000, 100), 0); /* too long after the last batch */
+    ck_assert_uint_eq(waits(&batching, 10, 1000, 100), 10);
+    ck_assert_uint_eq(waits(&batching, 2, 1000, 1000), 2); /* earlier gains pay for these */
+    ck_assert_uint_eq(waits(&batching, 10000, 1000, 100), 10000);
+    ck_assert_uint_lt(waits(&batching, 1000, 1000, 1000), 20);
+    ck_assert_uint_gt(waits(&batching, 1000, 1000, 100), 800);
+}
+END_TEST
+
+/* The next wide write is waiting already, and an ordinary one comes every `gap_ms`. */
+static uint64_t pause_ms(uint64_t total_ms, uint64_t apply_ms, uint64_t gap_ms, bool more)
+{
+    const struct kv_result deleted = { .type = KV_DELETE_RANGE, .more = more };
+    const uint64_t ended_us = 1000 * total_ms;
+    struct wide_pause pause = { 0 };
+    uint64_t ms = 0;
+    wide_pause_begin(&pause, &(struct command_result){ .n = 1, .results = &deleted }, 0,
+                     ended_us - 1000 * apply_ms, ended_us);
+    for (; !wide_pause_is_over(&pause, ended_us, ended_us + 1000 * ms); ms++)
+        if (ms % gap_ms == 0)
+            pause.ordinary_us = ended_us + 1000 * ms;
+    return ms;
+}
+
+START_TEST(ordinary_writes_extend_the_pause_after_a_wide_one_within_bounds)
+{
+    ck_assert_uint_eq(pause_ms(50, 20, 1000, false), 150);
+    ck_assert_uint_eq(pause_ms(50, 20, 5, false), 600);
+    ck_assert_uint_eq(pause_ms(100, 90, 5, false), 1000);
+    ck_assert_uint_eq(pause_ms(50, 20, 5, true), 150);
+    ck_assert_uint_eq(pause_ms(50, 1, 5, false), 150); /* a slow disk, not much work */
 }
 END_TEST
 
@@ -119,7 +153,8 @@ int main(void)
     tcase_add_test(all, returning_clients_share_one_commit);
     tcase_add_test(all, clients_that_do_not_return_cost_one_short_wait);
     tcase_add_test(all, independent_clients_are_hardly_delayed);
-    tcase_add_test(all, ordinary_writes_extend_the_pause_after_a_wide_one_but_not_forever);
+    tcase_add_test(all, waiting_follows_a_changing_load);
+    tcase_add_test(all, ordinary_writes_extend_the_pause_after_a_wide_one_within_bounds);
     Suite *suite = suite_create("batching");
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);

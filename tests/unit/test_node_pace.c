@@ -91,7 +91,7 @@ START_TEST(what_waits_leaves_together)
 }
 END_TEST
 
-/* The first wait is only the rest of an interval, which may be too short to show who is faster. */
+/* The first wait is only the rest of an interval, which may be too short to show which follower is faster. */
 START_TEST(a_silent_follower_costs_at_most_two_waits)
 {
     struct cluster *cluster = paced_cluster(3, (uint64_t)_i);
