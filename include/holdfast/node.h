@@ -61,7 +61,7 @@ struct op;
 /* Callbacks that the runner provides. */
 struct node_host {
     uint64_t (*now_ms)(void *arg);      /* monotonic */
-    uint64_t (*now_us)(void *arg);      /* monotonic, for statistics only */
+    uint64_t (*now_us)(void *arg);      /* the same clock */
     uint64_t (*wall_ms)(void *arg);     /* for time stamps only: of entries, of the status */
     void (*wake)(void *arg);            /* call node_run at the end of this loop turn */
     void (*read_later)(void *arg);      /* call node_read_large once, after the next poll's socket

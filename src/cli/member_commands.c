@@ -140,7 +140,7 @@ static int about(struct session *session, const struct client_flags *flags, cons
 {
     char path[1024], done[300];
     path_of(path, sizeof path, member, promote ? "/promote" : "", flags->force);
-    snprintf(done, sizeof done, promote ? "%.200s is a voter" : "%.200s is removed", member);
+    snprintf(done, sizeof done, promote ? "%.200s is a voter" : "%.200s was removed", member);
     return request(session, flags, promote ? "POST" : "DELETE", path, NULL, done);
 }
 

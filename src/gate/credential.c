@@ -153,6 +153,9 @@ static bool read_basic(struct slice text, struct credential *out, char *why)
                       "curl -u NAME:TOKEN");
     memcpy(out->name, bytes, name);
     out->name[name] = '\0';
+    if (size - name - 1 < CREDENTIAL_SECRET_MIN)
+        return reject(why, "this is too short for a token; to get a token for a password, use "
+                           "POST /v3/auth/authenticate");
     return read_secret((const char *)bytes + name + 1, size - name - 1, out, why);
 }
 

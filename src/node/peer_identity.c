@@ -111,8 +111,8 @@ static enum verdict refuse_cluster(struct node *node, const struct envelope *env
     if (has_another_disk(node, envelope->from, 0, life_of_incarnation(envelope->incarnation)) ||
         (!configs_unborn(node) && is_voters_address(node, envelope->raft_addr))) {
         snprintf(why, REFUSAL_MAX,
-                 "%s: this node is a member of the cluster %016" PRIx64 ", which knows it with "
-                 "another data directory; it must not start a new cluster",
+                 "%s: the cluster %016" PRIx64 " still lists this node as a member; that is "
+                 "expected only after holdfast recover or restore",
                  KNOWN, own->cluster);
         return VERDICT_REFUSED;
     }

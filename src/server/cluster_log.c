@@ -63,7 +63,7 @@ static void log_former(struct process *process, raft_id peer)
             continue;
         char *command = server_command_again(process, members[i].raft_addr, NULL);
         log_error("this node still belongs to the old cluster, which another member left with "
-                  "holdfast recover; to move it to the new one, stop it and run the command",
+                  "holdfast recover; to move it to the new one, stop it and run this",
                   "command=\"%s\"", command);
         free(command);
         process->former_logged_ms = now;

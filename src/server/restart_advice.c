@@ -109,7 +109,7 @@ void server_tell_alone(const struct process *process)
     log_warn(
         "this node ignores --join and --peers: it is the only member of its own cluster; to add "
         "the others to it, start them with --join instead of --peers; to join them and discard "
-        "its data, stop it and run the command",
+        "its data, stop it and run this",
         "others=\"--join=%s\" command=\"%s\"", identity->raft_addr, command);
     free(command);
 }
@@ -120,7 +120,7 @@ void server_refused(const struct process *process, const char *why)
         process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
     char *command = server_command_again(process, by, process->options.id);
     log_error(
-        "to rejoin the cluster and fetch all data from the other members, run the command",
+        "to rejoin the cluster and fetch all data from the other members, run this",
         "command=\"%s\"", command);
     panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", why);
 }

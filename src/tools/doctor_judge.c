@@ -169,11 +169,14 @@ static void advise_return(const struct seen_cluster *cluster, const struct seen_
                           char *out, size_t size)
 {
     const struct seen_node *replacement = find_replacement(cluster, gone);
-    if (is_unborn(cluster) && replacement != NULL)
-        snprintf(out, size, "stop it, move its data directory away, and %s",
-                 lacks_backup(cluster, replacement->cluster)
-                     ? "restore the same backup there too: holdfast restore FILE, then its flags"
-                     : "start all with the same set of raft addresses");
+    if (is_unborn(cluster) && replacement != NULL && lacks_backup(cluster, replacement->cluster))
+        snprintf(out, size,
+                 "stop it, move its data directory away, and restore the same backup there too: "
+                 "holdfast restore FILE, then its flags");
+    else if (is_unborn(cluster) && replacement != NULL)
+        snprintf(out, size,
+                 "compare their --peers, and start all with the same set of raft addresses; if it "
+                 "has data of an earlier cluster, move its data directory away first");
     else if (is_unborn(cluster))
         snprintf(out, size, "start it");
     else if (!cluster->from_leader) /* no member could be added */
@@ -202,10 +205,8 @@ static void judge_member(struct report *report, const struct seen_cluster *clust
         warning(report, name, todo, "is a learner that %s",
                 cluster->from_leader ? "the leader cannot reach" : "does not answer");
     } else if (node == NULL && find_replacement(cluster, member) != NULL)
-        problem(report, name, todo,
-                "the node at %s belongs to another cluster: its --data-dir was empty, or is an "
-                "old one",
-                at);
+        problem(report, name, todo, "the node at %s belongs to another cluster%s", at,
+                is_unborn(cluster) ? "" : ": its --data-dir was empty, or is an old one");
     else if (node == NULL && !heard)
         problem(report, name, todo, "does not answer at %s%s", at,
                 cluster->from_leader ? ", and the leader cannot reach it" : "");

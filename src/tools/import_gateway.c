@@ -60,8 +60,8 @@ static cJSON *parse(struct gateway *gateway, const char *text)
     if (message != NULL)
         reject(gateway->why, "%.300s", message);
     else if (gateway->status == 404)
-        reject(gateway->why, "it has no JSON gateway; etcd 3.4 or later has one, with "
-                             "--enable-grpc-gateway");
+        reject(gateway->why, "it has no JSON gateway; use the client port, usually 2379, of etcd "
+                             "3.4 or later with --enable-grpc-gateway");
     else
         reject(gateway->why, "unexpected response with status %ld: %.300s", gateway->status, text);
     cJSON_Delete(response);

@@ -57,6 +57,18 @@ static int check_sum(const char *file)
                : fail(file, "is damaged: it does not match its .sha256 file");
 }
 
+static bool is_from_etcd(const char *file)
+{
+    enum { MAGIC_AT = 16, MAGIC_SIZE = 4 }; /* in a file of bbolt, etcd's database */
+    unsigned char magic[MAGIC_SIZE];
+    int fd = open(file, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool whole = pread(fd, magic, MAGIC_SIZE, MAGIC_AT) == MAGIC_SIZE;
+    close(fd);
+    return whole && little_endian_get(magic, MAGIC_SIZE) == 0xED0CDAED;
+}
+
 struct finding {
     enum err err;
     struct snapshot_info info;
@@ -147,6 +159,9 @@ static int run(struct options *options, struct node_config *config, const char *
     int status = check_options(options);
     if (status == EXIT_STATUS_OK && !server_first_members(options, config, why))
         status = usage_error("%s", why);
+    if (status == EXIT_STATUS_OK && is_from_etcd(file))
+        status = usage_error("%s is a snapshot of etcd; restore it with etcdctl, start etcd, and "
+                             "copy its data: holdfast etcd-import http://localhost:2379", file);
     if (status == EXIT_STATUS_OK)
         status = access(file, R_OK) == 0
                      ? check_sum(file)

@@ -40,6 +40,12 @@ class Import(unittest.TestCase):
         for text in texts:
             self.assertIn(text, ran.stdout + ran.stderr)
 
+    def test_restore_recognizes_a_snapshot_of_etcd(self):
+        etcd, _ = self.start_etcd()
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        etcd("snapshot", "save", f"{folder}/etcd.db")
+        self.check(holdfast("restore", f"{folder}/etcd.db", f"--data-dir={folder}/data"), 2, "etcd-import")
+
     def test_keys_order_and_leases_arrive_although_the_leader_dies(self):
         etcd, channel = self.start_etcd()
         for lease in -5, 7, (1 << 62) + 1:

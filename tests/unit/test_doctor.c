@@ -242,7 +242,7 @@ START_TEST(a_backup_has_to_be_restored_on_all)
     other = cluster;
     strcpy(other.id, cluster.nodes[1].cluster);
     ck_assert(doctor_prefers(&cluster, &other) && !doctor_prefers(&other, &cluster));
-    expect(3, 0, "problem  n3: the node at h:8003 belongs to another cluster: its --data-dir was empty, or is an old one; "
+    expect(3, 0, "problem  n3: the node at h:8003 belongs to another cluster; "
                  "stop it, move its data directory away, and restore the same backup there too");
 }
 END_TEST

@@ -124,7 +124,7 @@ END_TEST
 /* The next wide write is waiting already, and an ordinary one comes every `gap_ms`. */
 static uint64_t pause_ms(uint64_t total_ms, uint64_t apply_ms, uint64_t gap_ms, bool more)
 {
-    const struct kv_result deleted = { .type = KV_DELETE_RANGE, .more = more };
+    struct kv_result deleted = { .type = KV_DELETE_RANGE, .more = more };
     const uint64_t ended_us = 1000 * total_ms;
     struct wide_pause pause = { 0 };
     uint64_t ms = 0;

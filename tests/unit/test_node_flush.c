@@ -19,7 +19,7 @@ static void submit(struct cluster *cluster, const struct kv_op *ops, uint32_t n,
                    uint32_t *count)
 {
     struct op *op = malloc(sizeof *op);
-    *op = (struct op){ .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + 1000, .done = done, .user = count };
+    *op = (struct op){ .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + 5000, .done = done, .user = count };
     if (command_needs_txn(ops, n)) {
         uint32_t n_if = ops[0].type >= KV_COMPARE;
         op->command = blob_new(command_txn_size(ops, n));
@@ -176,6 +176,39 @@ START_TEST(wide_deletes_take_turns_with_other_writes)
 }
 END_TEST
 
+/* How long so many wide deletes take.  Time passes while the node works. */
+static uint64_t wide_deletes_ms(uint32_t n, bool others_write)
+{
+    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 1, .seed = 3, .disk_min_ms = 1,
+                                                                     .disk_max_ms = 1, .slow_turns = 20 });
+    const struct kv_op ops[] = {
+        { .type = KV_DELETE_PREFIX, .key = slice_text("0") },
+        { .type = KV_DELETE, .key = slice_text("0"), .condition = CONDITION_EXISTS },
+    };
+    uint32_t next = 0, failed = 0;
+    ck_assert_int_eq(cluster_await_leader(cluster), 0);
+    while (next < 90000)
+        set_keys(cluster, &next, 1000);
+    uint64_t began = cluster_now(cluster);
+    for (uint32_t i = 0; i < n; i++)
+        submit(cluster, ops, 2, refused, &failed);
+    while (failed < n) {
+        if (others_write)
+            set_keys(cluster, &next, 1);
+        cluster_run(cluster, 1);
+    }
+    uint64_t took = cluster_now(cluster) - began;
+    cluster_free(cluster);
+    return took;
+}
+
+START_TEST(other_writes_delay_wide_deletes_but_the_delays_do_not_add_up)
+{
+    ck_assert_uint_gt(wide_deletes_ms(3, true), 2 * wide_deletes_ms(3, false));
+    ck_assert_uint_lt(wide_deletes_ms(20, true), wide_deletes_ms(20, false) + 1500);
+}
+END_TEST
+
 /* A set that is submitted behind them is not applied behind them. */
 START_TEST(gets_of_large_values_in_batches_take_turns_with_other_writes)
 {
@@ -239,6 +272,7 @@ int main(void)
     tcase_add_test(one, who_has_nothing_to_do_does_not_wait_for_the_interval);
     tcase_add_test(one, a_count_over_many_keys_lets_others_go_first);
     tcase_add_test(one, wide_deletes_take_turns_with_other_writes);
+    tcase_add_test(one, other_writes_delay_wide_deletes_but_the_delays_do_not_add_up);
     tcase_add_test(one, gets_of_large_values_in_batches_take_turns_with_other_writes);
     tcase_add_test(one, transactions_over_many_keys_take_turns_with_other_writes);
     Suite *suite = suite_create("node flush");
