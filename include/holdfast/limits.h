@@ -50,6 +50,8 @@ enum {
     ADDRESS_MAX = 261,                        /* host:port as text: 255 + 1 + 5 */
     PROPOSALS_MAX = 16 * 1024,                /* writes waiting to commit, by number */
     PROPOSALS_BYTES_MAX = 64 * 1024 * 1024,   /* the same, by size */
+    WIDE_WRITES_MAX = 1024,                   /* of these, expensive ones of each kind */
+    WIDE_WRITES_BYTES_MAX = 16 * 1024 * 1024,
     LOG_KEEP_BYTES_MAX = 256 * 1024 * 1024,   /* of entries kept for slow followers */
     SNAPSHOT_PART_MAX = 1024 * 1024,          /* of a snapshot, in one frame */
     SNAPSHOT_LATER_MS = 500,                  /* a follower's retry delay */

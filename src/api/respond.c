@@ -291,7 +291,8 @@ static const char *default_hint(enum err err, enum outcome outcome)
     case ERR_TOO_STALE:
         return "increase max_stale, ask another node, or use consistency=linearizable";
     case ERR_NO_SPACE:
-        return "free disk space, or increase the map sizes; reads still work";
+        return "free disk space, or increase the map sizes; holdfast doctor shows which nodes lack "
+               "room, and their logs say why; reads still work";
     case ERR_SHUTTING_DOWN:
         return "ask another node";
     case ERR_STATE_DIFFERS:

@@ -4,6 +4,7 @@
 #include "node_private.h"
 
 enum {
+    READS_PER_UPDATE = 3, /* of a value: compare it, then replace it or else return it */
     PAUSE_FACTOR = 3,
     BUSY_PAUSE_FACTOR = 30,
     BUSY_WAIT_US_MAX = 1000 * 1000, /* well below a request's default timeout */
@@ -28,18 +29,46 @@ static bool names_one_key(const struct kv_op *op)
     return !op->ranged && !kv_op_has_prefix(op);
 }
 
-/* True: its prefix or range has `*left` keys, or more.  Else their number is taken off. */
-static bool has_many(struct statemachine *sm, const struct kv_op *op, uint64_t *left)
+/* Such a command cannot fail, so it reads a large value only once, when it replaces it. */
+static bool only_replaces(const struct command *batch)
 {
-    struct kv_count count;
-    const struct list_query query = query_of(op);
-    kv_count_begin(&count, &query);
+    for (uint32_t i = 0; i < batch->n; i++) {
+        const struct kv_op *op = &batch->ops[i];
+        if ((op->type != KV_SET && op->type != KV_DELETE) || op->condition != CONDITION_NONE ||
+            op->lease != 0 || op->keep_value)
+            return false;
+    }
+    return true;
+}
+
+static bool value_fits(struct statemachine *sm, struct slice key, uint64_t *bytes)
+{
+    struct kv_item item;
+    size_t size = statemachine_get(sm, key, &item) == OK ? item.value.size : 0;
+    if (size > *bytes)
+        return false;
+    *bytes -= size;
+    return true;
+}
+
+/* Reading a key verifies the checksum of its whole value.  Lists read only what they return. */
+static bool reads_much(struct statemachine *sm, const struct command *batch)
+{
+    uint64_t keys = WIDE_KEYS, bytes = WIDE_READ_BYTES;
+    bool fits = true;
+    for (uint32_t i = 0; i < batch->n; i++)
+        bytes += READS_PER_UPDATE * batch->ops[i].value.size;
     if (statemachine_read_begin(sm) != OK)
         return true;
-    enum err err = statemachine_count(sm, &count, *left);
+    for (uint32_t i = 0; i < batch->n && fits; i++) {
+        const struct kv_op *op = &batch->ops[i];
+        const struct list_query query = query_of(op);
+        if (op->type != KV_SKIP && op->type != KV_LIST)
+            fits = names_one_key(op) ? value_fits(sm, op->key, &bytes)
+                                     : statemachine_fits(sm, &query, &keys, &bytes);
+    }
     statemachine_read_end(sm);
-    *left -= count.keys;
-    return err != OK || !count.complete;
+    return !fits;
 }
 
 static void add_size(void *bytes, const struct kv_item *item)
@@ -83,17 +112,16 @@ static bool returns_much(struct statemachine *sm, const struct command *batch)
     return bytes > WIDE_BYTES;
 }
 
-bool write_is_wide(struct statemachine *sm, const struct command *batch)
+enum width width_of(struct statemachine *sm, const struct command *batch)
 {
-    uint64_t left = WIDE_KEYS;
-    bool returns = false;
-    for (uint32_t i = 0; i < batch->n; i++) {
-        const struct kv_op *op = &batch->ops[i];
-        returns |= returns_values(op);
-        if (!names_one_key(op) && op->type != KV_LIST && has_many(sm, op, &left))
-            return true;
-    }
-    return returns && returns_much(sm, batch);
+    if (only_replaces(batch))
+        return NOT_WIDE;
+    if (reads_much(sm, batch))
+        return WIDE_IN_READS;
+    for (uint32_t i = 0; i < batch->n; i++)
+        if (returns_values(&batch->ops[i]))
+            return returns_much(sm, batch) ? WIDE_IN_RESULTS : NOT_WIDE;
+    return NOT_WIDE;
 }
 
 uint32_t wide_answer_bytes(struct statemachine *sm, const struct command *batch)

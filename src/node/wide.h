@@ -9,13 +9,17 @@
 
 #include <holdfast/statemachine.h>
 
-enum {
-    WIDE_KEYS = 1000,       /* a write that deletes more by prefix, or compares them, is wide, */
-    WIDE_BYTES = 64 * 1024, /* or one whose gets and lists return more */
+enum { WIDE_KEYS = 1000, WIDE_READ_BYTES = 1024 * 1024, WIDE_BYTES = 64 * 1024 };
+
+/* Each kind has its own queue, because the first can take a thousand times as long. */
+enum width {
+    WIDE_IN_READS,   /* it reads more than WIDE_KEYS in ranges, or WIDE_READ_BYTES of values */
+    WIDE_IN_RESULTS, /* its gets and lists return more than WIDE_BYTES */
+    NOT_WIDE,
 };
 
 /* Both judge by the current state. */
-bool write_is_wide(struct statemachine *sm, const struct command *batch);
+enum width width_of(struct statemachine *sm, const struct command *batch);
 /* The room that its results need if they are stored with an idempotency key. */
 uint32_t wide_answer_bytes(struct statemachine *sm, const struct command *batch);
 

@@ -14,29 +14,36 @@
 #include "space.h"
 #include "wide.h"
 
-enum { SMALL_BATCH_BYTES = 128 * 1024 }; /* up to here, a commit's time hardly grows with size */
+enum {
+    SMALL_BATCH_BYTES = 128 * 1024, /* up to here, a commit's time hardly grows with its size */
+    ADMISSIONS_PER_TURN = 64,       /* each may read from the state */
+};
+
+/* The queues of writes that are neither proposed nor forwarded.  The leader admits each write to
+ * the queue of its `enum width`; the last two hold the rest. */
+enum { GATHERING = NOT_WIDE, NOT_ADMITTED, KEEPALIVES, QUEUES };
 
 /* op->node_a, op->node_b: index and term, once proposed; leader and request, once forwarded. */
 struct writes {
-    struct op_list gathering;   /* not yet proposed */
-    struct batching batching;   /* when they will be */
+    struct op_list queues[QUEUES];
+    struct batching batching;
     bool waits_for_more;
-    struct op_list wide;        /* wide writes not yet proposed (leader only) */
-    raft_index wide_index;      /* the last of them that was proposed */
-    uint64_t wide_since_us;     /* when it was */
-    struct wide_pause wide_pause;
-    struct op_list proposed;    /* by index; in this leadership or in an earlier one */
-    struct op_list keeping;     /* keepalives of leases: for the leader, not for the log */
-    struct op_list forwarded;   /* sent to the leader, not answered yet */
+    struct last_wide {
+        raft_index index;
+        uint64_t proposed_us;
+        struct wide_pause pause;
+    } wide[NOT_WIDE];
+    struct op_list proposed;  /* by index; in this leadership or in an earlier one */
+    struct op_list forwarded; /* sent to the leader, not answered yet */
+    uint64_t give_up_ms;      /* on those that were sent to an earlier leader */
 };
 
 void writes_start(struct node *node)
 {
     struct writes *w = node->writes = memory_new(sizeof *w);
-    TAILQ_INIT(&w->gathering);
-    TAILQ_INIT(&w->wide);
+    for (int i = 0; i < QUEUES; i++)
+        TAILQ_INIT(&w->queues[i]);
     TAILQ_INIT(&w->proposed);
-    TAILQ_INIT(&w->keeping);
     TAILQ_INIT(&w->forwarded);
 }
 
@@ -93,26 +100,57 @@ static enum err check(const struct node *node, const struct op *op)
     return op->local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
 }
 
-void writes_submit(struct node *node, struct op *op)
+/* Wide writes leave their queue slowly, and must not take the room of all others. */
+static bool is_full(const struct op_list *wide)
+{
+    const struct op *op;
+    size_t n = 0, bytes = 0;
+    TAILQ_FOREACH (op, wide, link) {
+        n++;
+        bytes += op->command->size;
+    }
+    return n >= WIDE_WRITES_MAX || bytes >= WIDE_WRITES_BYTES_MAX;
+}
+
+/* Every write passes here before it is proposed, also one that arrived under another leader. */
+static void admit(struct node *node, struct op *op)
 {
     static struct kv_op steps[BATCH_OPS_MAX];
+    struct writes *w = node->writes;
     struct command command;
-    bool batch = false, keeps = leases_is_kept(op);
+    bool known = command_decode(blob_slice(op->command), steps, &command) == OK;
+    bool batch = known && command_has_ops(&command);
+    enum width width = batch ? width_of(node->sm, &command) : NOT_WIDE;
+    node->answers_bytes -= op->node_answer_bytes;
+    op->node_answer_bytes = batch ? wide_answer_bytes(node->sm, &command) : 0;
+    node->answers_bytes += op->node_answer_bytes;
+    enum space_for space =
+        space_for_write(node, op->command->size + least(op->node_answer_bytes, WIDE_BYTES));
+    if (space == SPACE_FOR_NONE ||
+        (space == SPACE_FOR_DELETES && !(known && only_deletes(&command)))) {
+        done(node, op, ERR_NO_SPACE, OUTCOME_NOT_APPLIED);
+    } else if (width != NOT_WIDE && is_full(&w->queues[width])) {
+        done(node, op, ERR_OVERLOADED, OUTCOME_NOT_APPLIED);
+    } else {
+        TAILQ_INSERT_TAIL(&w->queues[width], op, link);
+        if (width == NOT_WIDE)
+            batching_arrived(&w->batching, in_flight(node));
+    }
+}
+
+/* For a later turn, which forwards or admits it. */
+static void defer(struct node *node, struct op *op)
+{
+    struct op_list *queue = &node->writes->queues[leases_is_kept(op) ? KEEPALIVES : NOT_ADMITTED];
+    TAILQ_INSERT_TAIL(queue, op, link);
+}
+
+void writes_submit(struct node *node, struct op *op)
+{
+    enum err err = check(node, op);
     op->result = NULL;
     op->node_resent = false;
     op->node_answer_bytes = 0;
-    enum err err = check(node, op);
-    if (err == OK && node->role == RAFT_LEADER && !keeps) {
-        bool known = command_decode(blob_slice(op->command), steps, &command) == OK;
-        batch = known && command_has_ops(&command);
-        op->node_answer_bytes = batch ? wide_answer_bytes(node->sm, &command) : 0;
-        node->answers_bytes += op->node_answer_bytes;
-        enum space_for space =
-            space_for_write(node, op->command->size + least(op->node_answer_bytes, WIDE_BYTES));
-        if (space == SPACE_FOR_NONE ||
-            (space == SPACE_FOR_DELETES && !(known && only_deletes(&command))))
-            err = ERR_NO_SPACE;
-    }
     node->n_writes++;
     node->writes_bytes += op->command->size;
     if (err != OK) {
@@ -120,27 +158,14 @@ void writes_submit(struct node *node, struct op *op)
         return;
     }
     op->node_us = node_now_us(node);
-    struct writes *w = node->writes;
-    if (keeps) {
-        TAILQ_INSERT_TAIL(&w->keeping, op, link);
-    } else if (batch && write_is_wide(node->sm, &command)) {
-        TAILQ_INSERT_TAIL(&w->wide, op, link);
-    } else {
-        TAILQ_INSERT_TAIL(&w->gathering, op, link);
-        batching_arrived(&w->batching, in_flight(node));
-    }
+    if (node->role == RAFT_LEADER && !leases_is_kept(op))
+        admit(node, op);
+    else
+        defer(node, op);
     node_wake(node);
 }
 
 /* ---- proposing */
-
-static bool wide_is_due(const struct node *node)
-{
-    const struct writes *w = node->writes;
-    return !TAILQ_EMPTY(&w->wide) && statemachine_applied(node->sm) >= w->wide_index &&
-           (node->stopping ||
-            wide_pause_is_over(&w->wide_pause, TAILQ_FIRST(&w->wide)->node_us, node_now_us(node)));
-}
 
 static uint32_t take_batch(struct op_list *from, uint32_t max, struct op_list *batch)
 {
@@ -171,14 +196,13 @@ static void insert_proposed(struct op_list *list, struct op *op)
         TAILQ_INSERT_HEAD(list, op, link);
 }
 
-static void propose(struct node *node)
+static void propose(struct node *node, enum width width)
 {
     static enum raft_kind kinds[RAFT_BATCH_MAX];
     struct writes *w = node->writes;
     struct op_list batch;
-    bool wide = wide_is_due(node);
-    struct op_list *from = wide ? &w->wide : &w->gathering;
-    uint32_t n = take_batch(from, wide ? 1 : RAFT_BATCH_MAX, &batch);
+    struct op_list *from = &w->queues[width];
+    uint32_t n = take_batch(from, width == NOT_WIDE ? RAFT_BATCH_MAX : 1, &batch);
     for (uint32_t i = 0; i < n; i++)
         kinds[i] = RAFT_DATA;
     raft_index index = raft_last_index(node->raft) + 1;
@@ -190,11 +214,12 @@ static void propose(struct node *node)
     }
     uint64_t now_us = node_now_us(node);
     batching_proposed(&w->batching, in_flight(node), log_writer_us(node), now_us);
-    if (wide) {
-        w->wide_index = index;
-        w->wide_since_us = now_us;
+    if (width == NOT_WIDE) {
+        for (int i = 0; i < NOT_WIDE; i++)
+            w->wide[i].pause.ordinary_us = now_us;
     } else {
-        w->wide_pause.ordinary_us = now_us;
+        w->wide[width].index = index;
+        w->wide[width].proposed_us = now_us;
     }
     node->stats.proposals += n;
     node->stats.proposal_batches++;
@@ -239,22 +264,25 @@ void writes_logged(struct node *node)
 /* This node leads: it answers keepalives itself. */
 static void keep_leases(struct node *node)
 {
-    for (struct op *op; (op = op_list_pop(&node->writes->keeping)) != NULL;) {
+    for (struct op *op; (op = op_list_pop(&node->writes->queues[KEEPALIVES])) != NULL;) {
         node->n_writes--;
         node->writes_bytes -= op->command->size;
         leases_keep(node, op);
     }
 }
 
-/* Group commit: while the log writes, proposals gather, and the next batch takes them all. */
+static bool wide_is_due(const struct node *node, enum width width)
+{
+    const struct last_wide *last = &node->writes->wide[width];
+    const struct op *next = TAILQ_FIRST(&node->writes->queues[width]);
+    return next != NULL && statemachine_applied(node->sm) >= last->index &&
+           wide_pause_is_over(&last->pause, next->node_us, node_now_us(node));
+}
+
 static bool batch_is_due(struct node *node)
 {
     struct writes *w = node->writes;
-    if (node->n_log_writes > 0 || statemachine_unsaved_bytes(node->sm) >= node->config.cache_bytes)
-        return false;
-    if (wide_is_due(node))
-        return true;
-    if (TAILQ_EMPTY(&w->gathering))
+    if (TAILQ_EMPTY(&w->queues[GATHERING]))
         return false;
     if (node->n_writes > RAFT_BATCH_MAX || node->writes_bytes > SMALL_BATCH_BYTES)
         return true;
@@ -268,14 +296,39 @@ uint64_t writes_deadline(const struct node *node)
     return w->waits_for_more ? w->batching.until_us / 1000 + 1 : UINT64_MAX;
 }
 
+static void refuse_queue(struct node *node, int queue, enum err err)
+{
+    for (struct op *op; (op = op_list_pop(&node->writes->queues[queue])) != NULL;)
+        done(node, op, err, OUTCOME_NOT_APPLIED);
+}
+
+static void lead(struct node *node)
+{
+    struct op_list *waiting = &node->writes->queues[NOT_ADMITTED];
+    keep_leases(node);
+    for (int i = 0; i < ADMISSIONS_PER_TURN && !TAILQ_EMPTY(waiting); i++)
+        admit(node, op_list_pop(waiting));
+    if (!TAILQ_EMPTY(waiting))
+        node_wake(node);
+    for (int i = 0; i < NOT_WIDE && node->stopping; i++) /* they would delay the handover */
+        refuse_queue(node, i, ERR_SHUTTING_DOWN);
+    /* Group commit: while the log writes, proposals gather, and the next batch takes them all. */
+    if (node->n_log_writes > 0 || statemachine_unsaved_bytes(node->sm) >= node->config.cache_bytes)
+        return;
+    if (wide_is_due(node, WIDE_IN_READS))
+        propose(node, WIDE_IN_READS);
+    else if (wide_is_due(node, WIDE_IN_RESULTS))
+        propose(node, WIDE_IN_RESULTS);
+    else if (batch_is_due(node))
+        propose(node, NOT_WIDE);
+}
+
 void writes_run(struct node *node)
 {
     struct writes *w = node->writes;
     w->waits_for_more = false;
     if (node->role == RAFT_LEADER) {
-        keep_leases(node);
-        if (batch_is_due(node))
-            propose(node);
+        lead(node);
         return;
     }
     const struct peer *leader = peers_find(node, node->leader);
@@ -285,9 +338,8 @@ void writes_run(struct node *node)
         return;
     struct op_list batch;
     TAILQ_INIT(&batch);
-    TAILQ_CONCAT(&batch, &w->gathering, link);
-    TAILQ_CONCAT(&batch, &w->wide, link);
-    TAILQ_CONCAT(&batch, &w->keeping, link);
+    for (int i = 0; i < QUEUES; i++)
+        TAILQ_CONCAT(&batch, &w->queues[i], link);
     for (struct op *op; (op = op_list_pop(&batch)) != NULL;) {
         if (op->local_only)
             done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
@@ -298,7 +350,8 @@ void writes_run(struct node *node)
 
 bool writes_are_proposed(const struct node *node)
 {
-    return TAILQ_EMPTY(&node->writes->gathering) && TAILQ_EMPTY(&node->writes->wide);
+    const struct op_list *queues = node->writes->queues;
+    return TAILQ_EMPTY(&queues[GATHERING]) && TAILQ_EMPTY(&queues[NOT_ADMITTED]);
 }
 
 /* ---- the end of a write */
@@ -310,8 +363,7 @@ static void retry(struct node *node, struct op *op)
     if (node->stopping || node->removed || op->local_only)
         done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
     else
-        TAILQ_INSERT_TAIL(leases_is_kept(op) ? &node->writes->keeping : &node->writes->gathering,
-                          op, link);
+        defer(node, op);
 }
 
 static void answer(struct node *node, struct op *op, const struct command_result *result)
@@ -353,9 +405,10 @@ void writes_applied(struct node *node, const struct record *record,
 {
     struct writes *w = node->writes;
     settle(node, record->index, record->term, result);
-    if (w->wide_index == record->index) /* with the time that writing a large answer took */
-        wide_pause_begin(&w->wide_pause, result, w->wide_since_us, node->committed_us,
-                         node_now_us(node));
+    for (int i = 0; i < NOT_WIDE; i++) /* with the time that writing a large answer took */
+        if (w->wide[i].index == record->index)
+            wide_pause_begin(&w->wide[i].pause, result, w->wide[i].proposed_us, node->committed_us,
+                             node_now_us(node));
 }
 
 void writes_jumped(struct node *node, raft_index index)
@@ -393,7 +446,7 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
     struct op *op = take_forwarded(node, from, frame->request);
     if (op == NULL)
         return;
-    if (err == ERR_NO_LEADER && outcome == OUTCOME_NOT_APPLIED) {
+    if ((err == ERR_NO_LEADER || err == ERR_SHUTTING_DOWN) && outcome == OUTCOME_NOT_APPLIED) {
         retry(node, op);
         return;
     }
@@ -412,36 +465,34 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
 /* A write with an idempotency key is sent again to the next leader.  Its client sent it once, and
  * may acknowledge the key as soon as it has the answer.  So the first copy must not enter the log
  * after the second: a leader proposes a forwarded copy in the term that it names, or never. */
+static bool is_outdated(const struct node *node, const struct op *op)
+{
+    return (op->only_term != 0 && op->only_term != node->term) ||
+           (op->local_only && command_is_repeatable(blob_slice(op->command)));
+}
+
 static void resend_repeatable(struct node *node)
 {
     struct writes *w = node->writes;
-    struct op_list *waiting[] = { &w->gathering, &w->wide };
     struct op *op, *next;
-    for (size_t i = 0; i < 2; i++)
-        TAILQ_FOREACH_SAFE (op, waiting[i], link, next) {
-            if (!op->local_only || !command_is_repeatable(blob_slice(op->command)))
-                continue;
-            TAILQ_REMOVE(waiting[i], op, link);
-            done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
-        }
     TAILQ_FOREACH_SAFE (op, &w->forwarded, link, next) {
         if (node->leader == 0 || op->node_a == node->leader ||
             !command_is_repeatable(blob_slice(op->command)))
             continue;
         TAILQ_REMOVE(&w->forwarded, op, link);
-        TAILQ_INSERT_TAIL(&w->gathering, op, link);
+        defer(node, op);
         op->node_resent = true;
         node_wake(node);
     }
 }
 
-static void drop_outdated(struct node *node)
+static void drop_outdated(struct node *node, struct op_list *queue)
 {
     struct op *op, *next;
-    TAILQ_FOREACH_SAFE (op, &node->writes->gathering, link, next) {
-        if (op->only_term == 0 || op->only_term == node->term)
+    TAILQ_FOREACH_SAFE (op, queue, link, next) {
+        if (!is_outdated(node, op))
             continue;
-        TAILQ_REMOVE(&node->writes->gathering, op, link);
+        TAILQ_REMOVE(queue, op, link);
         done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
     }
 }
@@ -449,14 +500,12 @@ static void drop_outdated(struct node *node)
 /* The old leader may still answer for a moment, but not later. */
 void writes_new_leader(struct node *node)
 {
-    node->writes->wide_index = 0;
-    drop_outdated(node);
+    for (int i = 0; i < NOT_WIDE; i++)
+        node->writes->wide[i].index = 0;
+    for (int i = 0; i < KEEPALIVES; i++)
+        drop_outdated(node, &node->writes->queues[i]);
     resend_repeatable(node);
-    uint64_t soon = node_now(node) + node->config.election_min_ms;
-    struct op *op;
-    TAILQ_FOREACH (op, &node->writes->forwarded, link)
-        if (op->node_a != node->leader && node->leader != 0)
-            op->deadline_ms = least(op->deadline_ms, soon);
+    node->writes->give_up_ms = node_now(node) + node->config.election_min_ms;
 }
 
 /* ---- giving up */
@@ -479,18 +528,18 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
 void writes_sweep(struct node *node, uint64_t now_ms)
 {
     struct writes *w = node->writes;
-    expire(node, &w->gathering, now_ms, OUTCOME_NOT_APPLIED);
-    expire(node, &w->wide, now_ms, OUTCOME_NOT_APPLIED);
-    expire(node, &w->keeping, now_ms, OUTCOME_NOT_APPLIED);
+    struct op *op;
+    TAILQ_FOREACH (op, &w->forwarded, link)
+        if (now_ms >= w->give_up_ms && node->leader != 0 && op->node_a != node->leader)
+            op->deadline_ms = 0;
+    for (int i = 0; i < QUEUES; i++)
+        expire(node, &w->queues[i], now_ms, OUTCOME_NOT_APPLIED);
     expire(node, &w->proposed, now_ms, OUTCOME_UNKNOWN);
     expire(node, &w->forwarded, now_ms, OUTCOME_UNKNOWN);
 }
 
 void writes_refuse_all(struct node *node, enum err err)
 {
-    struct writes *w = node->writes;
-    struct op *op;
-    while ((op = op_list_pop(&w->gathering)) != NULL || (op = op_list_pop(&w->wide)) != NULL ||
-           (op = op_list_pop(&w->keeping)) != NULL)
-        done(node, op, err, OUTCOME_NOT_APPLIED);
+    for (int i = 0; i < QUEUES; i++)
+        refuse_queue(node, i, err);
 }

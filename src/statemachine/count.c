@@ -64,6 +64,23 @@ enum err statemachine_count(struct statemachine *sm, struct kv_count *count, uin
     return err;
 }
 
+bool statemachine_fits(struct statemachine *sm, const struct list_query *query, uint64_t *keys,
+                       uint64_t *bytes)
+{
+    unsigned char room[KEY_SIZE_MAX];
+    struct range range = range_of(query, room);
+    struct walk walk;
+    range.work = *keys;
+    enum err err = walk_open(&walk, sm, &range);
+    while (err == OK && !walk.ended && walk.row.value.size <= *bytes) {
+        *bytes -= walk.row.value.size;
+        err = walk_next(&walk);
+    }
+    *keys = walk.range.work;
+    walk_close(&walk);
+    return err == OK && walk.ended && !walk.paused;
+}
+
 /* ---- while entries are applied */
 
 void statemachine_follow(struct statemachine *sm, struct kv_count *count)

@@ -83,6 +83,17 @@ def repeated_deletes(node, n, _keys):
     return repeating(node, n, lambda connection, _: connection.request("POST", "/batch", body))
 
 
+def comparisons(node, n, _keys):
+    """A small transaction that reads a large value a thousand times, and returns nothing."""
+    tests = [{"key": f"compared/{i % 2}", "exists": True} for i in range(1000)]
+    body = json.dumps({"if": tests, "then": []})
+
+    def compare(connection, number):
+        if not connection.request("POST", "/txn", body).json().get("succeeded", True) and number < 2:
+            connection.request("PUT", f"/kv/compared/{number}?raw", bytes(1_000_000))
+    return repeating(node, n, compare)
+
+
 def large_reads(node, n, _keys):
     return greedy.readers(node, n)
 
@@ -105,6 +116,7 @@ ATTACKS = {
     "deletes by prefix": (deletes, 1),
     "failing deletes by prefix": (failing_deletes, 8),
     "repeated deletes by prefix": (repeated_deletes, 8),
+    "comparisons on large values": (comparisons, 32),
     "readers of 1 MiB": (large_reads, 400),
     "clients that do not read": (unread, 2000),
     "batches of large reads": (large_batches, 1000),

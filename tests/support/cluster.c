@@ -584,7 +584,8 @@ bool cluster_step(struct cluster *cluster, uint64_t until_ms)
     turn_all(cluster);
     uint64_t next = next_event(cluster);
     if (next > until_ms) {
-        cluster->now_ms = until_ms;
+        if (until_ms > cluster->now_ms) /* slow turns may have passed it */
+            cluster->now_ms = until_ms;
         return false;
     }
     if (next > cluster->now_ms)

@@ -176,22 +176,122 @@ START_TEST(wide_deletes_take_turns_with_other_writes)
 }
 END_TEST
 
+static const struct kv_op failing_delete[] = {
+    { .type = KV_DELETE_PREFIX, .key = { "0", 1 } },
+    { .type = KV_DELETE, .key = { "0", 1 }, .condition = CONDITION_EXISTS },
+};
+
+static uint32_t outcomes[ERR_COUNT];
+
+static void count_outcome(struct op *op)
+{
+    outcomes[op->err]++;
+    blob_unref(op->command);
+    free(op);
+}
+
+static void transfer(struct cluster *cluster, uint32_t to)
+{
+    struct client_op op;
+    client_transfer(cluster, (uint32_t)cluster_await_leader(cluster), &op, cluster_id(cluster, to), 2000);
+    client_wait(&op);
+    ck_assert_int_eq(cluster_await_leader(cluster), (int)to);
+}
+
+/* Node 0 follows node 1, and forwards so many wide deletes. */
+static struct cluster *cluster_with_wide_deletes(uint32_t n)
+{
+    struct cluster *cluster = cluster_new(&(struct cluster_options){
+        .n = 3, .seed = 3, .delay_min_ms = 1, .delay_max_ms = 1, .disk_min_ms = 1, .disk_max_ms = 1 });
+    uint32_t next = 0;
+    cluster_run(cluster, 2000);
+    transfer(cluster, 1);
+    set_keys(cluster, &next, 2000);
+    memset(outcomes, 0, sizeof outcomes);
+    for (uint32_t i = 0; i < n; i++)
+        submit(cluster, failing_delete, 2, count_outcome, NULL);
+    cluster_run(cluster, 5);
+    return cluster;
+}
+
+START_TEST(a_new_leader_spaces_out_the_wide_writes_that_it_had_forwarded)
+{
+    struct cluster *cluster = cluster_with_wide_deletes(100);
+    transfer(cluster, 0);
+    cluster_run(cluster, 100);
+    ck_assert_uint_lt(outcomes[ERR_CONDITION_FAILED], 20);
+    cluster_run(cluster, 4000);
+    ck_assert_uint_eq(outcomes[ERR_CONDITION_FAILED], 100);
+    cluster_free(cluster);
+}
+END_TEST
+
+START_TEST(a_stopping_leader_leaves_wide_writes_to_its_successor)
+{
+    struct cluster *cluster = cluster_with_wide_deletes(100);
+    node_stop(cluster_node(cluster, 1), 5000);
+    cluster_run(cluster, 50);
+    ck_assert_int_ne(cluster_leader(cluster), 1);
+    cluster_run(cluster, 4000);
+    ck_assert_uint_eq(outcomes[ERR_CONDITION_FAILED], 100);
+    cluster_free(cluster);
+}
+END_TEST
+
+START_TEST(a_flood_of_wide_deletes_leaves_room_for_other_writes)
+{
+    static char value[100 * 1000];
+    const struct kv_op large[] = { { .type = KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) },
+                                   { .type = KV_GET, .key = slice_text("k") } };
+    struct cluster *cluster = flushed_node();
+    uint32_t next = 0, answers = 0;
+    set_keys(cluster, &next, 2000);
+    memset(outcomes, 0, sizeof outcomes);
+    for (uint32_t i = 0; i < WIDE_WRITES_MAX + 10; i++)
+        submit(cluster, failing_delete, 2, count_outcome, NULL);
+    ck_assert_uint_eq(outcomes[ERR_OVERLOADED], 10);
+    submit(cluster, large, 2, written, &answers);
+    set_keys(cluster, &next, 1);
+    ck_assert_uint_eq(answers, 1);
+    cluster_free(cluster);
+}
+END_TEST
+
+START_TEST(comparisons_on_a_large_value_take_turns_with_other_writes)
+{
+    static char value[600 * 1000];
+    const struct kv_op set = { .type = KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) };
+    const struct kv_op ops[] = {
+        { .type = _i ? KV_COMPARE_PREFIX : KV_COMPARE, .key = set.key, .aspect = ASPECT_VERSION,
+          .relation = RELATION_EQ, .number = 1 },
+        { .type = KV_DELETE, .key = set.key, .condition = CONDITION_REVISION },
+    };
+    struct cluster *cluster = flushed_node();
+    uint32_t next = 0, stored = 0, failed = 0;
+    submit(cluster, &set, 1, written, &stored);
+    cluster_run(cluster, SOON_MS);
+    for (int i = 0; i < 5; i++)
+        submit(cluster, ops, 2, refused, &failed);
+    set_keys(cluster, &next, 1);
+    ck_assert_uint_le(failed, 1);
+    cluster_run(cluster, 1000);
+    ck_assert_uint_eq(failed, 5);
+    cluster_free(cluster);
+}
+END_TEST
+
 /* How long so many wide deletes take.  Time passes while the node works. */
 static uint64_t wide_deletes_ms(uint32_t n, bool others_write)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 1, .seed = 3, .disk_min_ms = 1,
                                                                      .disk_max_ms = 1, .slow_turns = 20 });
-    const struct kv_op ops[] = {
-        { .type = KV_DELETE_PREFIX, .key = slice_text("0") },
-        { .type = KV_DELETE, .key = slice_text("0"), .condition = CONDITION_EXISTS },
-    };
     uint32_t next = 0, failed = 0;
     ck_assert_int_eq(cluster_await_leader(cluster), 0);
     while (next < 90000)
         set_keys(cluster, &next, 1000);
     uint64_t began = cluster_now(cluster);
     for (uint32_t i = 0; i < n; i++)
-        submit(cluster, ops, 2, refused, &failed);
+        submit(cluster, failing_delete, 2, refused, &failed);
     while (failed < n) {
         if (others_write)
             set_keys(cluster, &next, 1);
@@ -257,7 +357,7 @@ START_TEST(transactions_over_many_keys_take_turns_with_other_writes)
     submit(cluster, &few, 1, written, &quick); /* though there are many keys */
     while (quick == 0)
         ck_assert(cluster_step(cluster, cluster_now(cluster) + 1000));
-    ck_assert_uint_le(answers, 1);
+    ck_assert_uint_le(answers, 2); /* one of each kind */
     while (answers < 2 * EACH)
         ck_assert(cluster_step(cluster, cluster_now(cluster) + 1000));
     cluster_free(cluster);
@@ -273,6 +373,10 @@ int main(void)
     tcase_add_test(one, a_count_over_many_keys_lets_others_go_first);
     tcase_add_test(one, wide_deletes_take_turns_with_other_writes);
     tcase_add_test(one, other_writes_delay_wide_deletes_but_the_delays_do_not_add_up);
+    tcase_add_test(one, a_new_leader_spaces_out_the_wide_writes_that_it_had_forwarded);
+    tcase_add_test(one, a_stopping_leader_leaves_wide_writes_to_its_successor);
+    tcase_add_test(one, a_flood_of_wide_deletes_leaves_room_for_other_writes);
+    tcase_add_loop_test(one, comparisons_on_a_large_value_take_turns_with_other_writes, 0, 2);
     tcase_add_test(one, gets_of_large_values_in_batches_take_turns_with_other_writes);
     tcase_add_test(one, transactions_over_many_keys_take_turns_with_other_writes);
     Suite *suite = suite_create("node flush");
