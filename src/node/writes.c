@@ -28,7 +28,7 @@ struct writes {
     struct op_list queues[QUEUES];
     struct batching batching;
     bool waits_for_more;
-    struct last_wide {
+    struct { /* the last write of each kind */
         raft_index index;
         uint64_t proposed_us;
         struct wide_pause pause;
@@ -273,10 +273,14 @@ static void keep_leases(struct node *node)
 
 static bool wide_is_due(const struct node *node, enum width width)
 {
-    const struct last_wide *last = &node->writes->wide[width];
-    const struct op *next = TAILQ_FIRST(&node->writes->queues[width]);
-    return next != NULL && statemachine_applied(node->sm) >= last->index &&
-           wide_pause_is_over(&last->pause, next->node_us, node_now_us(node));
+    const struct writes *w = node->writes;
+    const struct op *next = TAILQ_FIRST(&w->queues[width]);
+    if (next == NULL)
+        return false;
+    for (int i = 0; i < NOT_WIDE; i++) /* or its pause would include the time of the other kind */
+        if (statemachine_applied(node->sm) < w->wide[i].index)
+            return false;
+    return wide_pause_is_over(&w->wide[width].pause, next->node_us, node_now_us(node));
 }
 
 static bool batch_is_due(struct node *node)
