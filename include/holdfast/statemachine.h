@@ -158,10 +158,11 @@ bool kv_count_same(const struct kv_count *a, const struct kv_count *b); /* the s
  * the current state if it took one call, or was followed from the start. */
 MUST_CHECK enum err statemachine_count(struct statemachine *sm, struct kv_count *count,
                                        uint64_t work);
-/* Takes the keys and values of the query's range off these budgets, between read_begin and
- * read_end.  False: they do not suffice, or the store failed. */
-bool statemachine_fits(struct statemachine *sm, const struct list_query *query, uint64_t *keys,
-                       uint64_t *bytes);
+/* A read_begin for estimates: values are not verified, and only their sizes may be used. */
+MUST_CHECK enum err statemachine_estimate_begin(struct statemachine *sm);
+/* Takes what a walk over the query's range reads off these budgets, down to 0.  *keys > 0. */
+void statemachine_estimate(struct statemachine *sm, const struct list_query *query, uint64_t *keys,
+                           uint64_t *bytes);
 /* Restarts this count and adjusts it for each entry applied from now on.  Replaces the previously
  * followed count.  NULL: follow none.  Borrowed. */
 void statemachine_follow(struct statemachine *sm, struct kv_count *count);

@@ -188,6 +188,7 @@ struct state_store_ops {
 
 struct state_store {
     const struct state_store_ops *ops;
+    bool estimating; /* set by the reader: only sizes matter, so checksums may be skipped */
 };
 
 /* ---- snapshots: copies of the state as files, made and checked by a thread of their own

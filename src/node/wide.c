@@ -41,34 +41,31 @@ static bool only_replaces(const struct command *batch)
     return true;
 }
 
-static bool value_fits(struct statemachine *sm, struct slice key, uint64_t *bytes)
+static size_t value_size(struct statemachine *sm, struct slice key)
 {
     struct kv_item item;
-    size_t size = statemachine_get(sm, key, &item) == OK ? item.value.size : 0;
-    if (size > *bytes)
-        return false;
-    *bytes -= size;
-    return true;
+    return statemachine_get(sm, key, &item) == OK ? item.value.size : 0;
 }
 
-/* Reading a key verifies the checksum of its whole value.  Lists read only what they return. */
+/* Applying verifies the checksum of a whole value, even if it only needs the key's version. */
 static bool reads_much(struct statemachine *sm, const struct command *batch)
 {
     uint64_t keys = WIDE_KEYS, bytes = WIDE_READ_BYTES;
-    bool fits = true;
     for (uint32_t i = 0; i < batch->n; i++)
         bytes += READS_PER_UPDATE * batch->ops[i].value.size;
-    if (statemachine_read_begin(sm) != OK)
+    if (statemachine_estimate_begin(sm) != OK)
         return true;
-    for (uint32_t i = 0; i < batch->n && fits; i++) {
+    for (uint32_t i = 0; i < batch->n && keys > 0 && bytes > 0; i++) {
         const struct kv_op *op = &batch->ops[i];
         const struct list_query query = query_of(op);
-        if (op->type != KV_SKIP && op->type != KV_LIST)
-            fits = names_one_key(op) ? value_fits(sm, op->key, &bytes)
-                                     : statemachine_fits(sm, &query, &keys, &bytes);
+        uint64_t first = 1; /* the rest of a list counts as its result */
+        if (!names_one_key(op))
+            statemachine_estimate(sm, &query, op->type == KV_LIST ? &first : &keys, &bytes);
+        else if (op->type != KV_SKIP)
+            bytes -= least(bytes, value_size(sm, op->key));
     }
     statemachine_read_end(sm);
-    return !fits;
+    return keys == 0 || bytes == 0;
 }
 
 static void add_size(void *bytes, const struct kv_item *item)
@@ -81,10 +78,9 @@ static size_t returned_by(struct statemachine *sm, const struct kv_op *op)
 {
     struct list_query query = query_of(op);
     struct list_result list;
-    struct kv_item item;
     size_t bytes = 0;
     if (names_one_key(op))
-        return statemachine_get(sm, op->key, &item) == OK ? item.value.size : 0;
+        return value_size(sm, op->key);
     bool read = statemachine_list(sm, &query, add_size, &bytes, &list) == OK;
     return read && (!list.more || list.count == query.limit)
                ? bytes
@@ -96,7 +92,7 @@ static size_t returned_by(struct statemachine *sm, const struct kv_op *op)
 static bool returns_much(struct statemachine *sm, const struct command *batch)
 {
     size_t bytes = 0, largest = 0, all = 0;
-    if (statemachine_read_begin(sm) != OK)
+    if (statemachine_estimate_begin(sm) != OK)
         return true;
     for (uint32_t i = batch->n_if; i < batch->n && bytes <= WIDE_BYTES; i++) {
         const struct kv_op *op = &batch->ops[i];

@@ -36,6 +36,7 @@ struct writes {
     struct op_list proposed;  /* by index; in this leadership or in an earlier one */
     struct op_list forwarded; /* sent to the leader, not answered yet */
     uint64_t give_up_ms;      /* on those that were sent to an earlier leader */
+    uint64_t hold_ms;         /* the leader is stopping: nothing is forwarded before this */
 };
 
 void writes_start(struct node *node)
@@ -124,8 +125,10 @@ static void admit(struct node *node, struct op *op)
     node->answers_bytes -= op->node_answer_bytes;
     op->node_answer_bytes = batch ? wide_answer_bytes(node->sm, &command) : 0;
     node->answers_bytes += op->node_answer_bytes;
+    node->writes_bytes -= op->command->size; /* space_for_write adds it */
     enum space_for space =
         space_for_write(node, op->command->size + least(op->node_answer_bytes, WIDE_BYTES));
+    node->writes_bytes += op->command->size;
     if (space == SPACE_FOR_NONE ||
         (space == SPACE_FOR_DELETES && !(known && only_deletes(&command)))) {
         done(node, op, ERR_NO_SPACE, OUTCOME_NOT_APPLIED);
@@ -213,8 +216,8 @@ static void propose(struct node *node, enum width width)
         return;
     }
     uint64_t now_us = node_now_us(node);
-    batching_proposed(&w->batching, in_flight(node), log_writer_us(node), now_us);
     if (width == NOT_WIDE) {
+        batching_proposed(&w->batching, in_flight(node), log_writer_us(node), now_us);
         for (int i = 0; i < NOT_WIDE; i++)
             w->wide[i].pause.ordinary_us = now_us;
     } else {
@@ -336,8 +339,8 @@ void writes_run(struct node *node)
         return;
     }
     const struct peer *leader = peers_find(node, node->leader);
-    if (leader == NULL || leader->silent) /* a dead leader's successor will be known soon */
-        return;
+    if (leader == NULL || leader->silent || node_now(node) < w->hold_ms)
+        return; /* its successor will be known soon */
     if (configs_is_leaving(node)) /* the leader ignores it; soon it knows that it is removed */
         return;
     struct op_list batch;
@@ -450,6 +453,8 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
     struct op *op = take_forwarded(node, from, frame->request);
     if (op == NULL)
         return;
+    if (err == ERR_SHUTTING_DOWN && from == node->leader)
+        node->writes->hold_ms = node_now(node) + node->config.election_min_ms;
     if ((err == ERR_NO_LEADER || err == ERR_SHUTTING_DOWN) && outcome == OUTCOME_NOT_APPLIED) {
         retry(node, op);
         return;
@@ -509,6 +514,7 @@ void writes_new_leader(struct node *node)
     for (int i = 0; i < KEEPALIVES; i++)
         drop_outdated(node, &node->writes->queues[i]);
     resend_repeatable(node);
+    node->writes->hold_ms = 0;
     node->writes->give_up_ms = node_now(node) + node->config.election_min_ms;
 }
 

@@ -64,21 +64,21 @@ enum err statemachine_count(struct statemachine *sm, struct kv_count *count, uin
     return err;
 }
 
-bool statemachine_fits(struct statemachine *sm, const struct list_query *query, uint64_t *keys,
-                       uint64_t *bytes)
+void statemachine_estimate(struct statemachine *sm, const struct list_query *query, uint64_t *keys,
+                           uint64_t *bytes)
 {
     unsigned char room[KEY_SIZE_MAX];
     struct range range = range_of(query, room);
     struct walk walk;
+    uint64_t values = 0;
     range.work = *keys;
     enum err err = walk_open(&walk, sm, &range);
-    while (err == OK && !walk.ended && walk.row.value.size <= *bytes) {
-        *bytes -= walk.row.value.size;
-        err = walk_next(&walk);
-    }
+    for (; err == OK && !walk.ended; err = walk_next(&walk))
+        values += walk.row.value.size;
+    uint64_t read = values > walk.store_bytes ? values : walk.store_bytes;
     *keys = walk.range.work;
+    *bytes -= read < *bytes ? read : *bytes;
     walk_close(&walk);
-    return err == OK && walk.ended && !walk.paused;
 }
 
 /* ---- while entries are applied */

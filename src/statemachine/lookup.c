@@ -9,8 +9,16 @@ enum err statemachine_read_begin(struct statemachine *sm)
     return err;
 }
 
+enum err statemachine_estimate_begin(struct statemachine *sm)
+{
+    enum err err = statemachine_read_begin(sm);
+    sm->store->estimating = err == OK;
+    return err;
+}
+
 void statemachine_read_end(struct statemachine *sm)
 {
+    sm->store->estimating = false;
     ASSERT(sm->reading);
     sm->reading = false;
     sm->past = NULL;

@@ -23,6 +23,7 @@ static struct slice lesser_bound(struct slice a, struct slice b)
 static enum err take_store(struct walk *walk, enum err err)
 {
     walk->store_has = err == OK;
+    walk->store_bytes += walk->store_has ? walk->store_row.size : 0;
     return err == ERR_NOT_FOUND ? OK : err;
 }
 

@@ -161,6 +161,7 @@ struct walk {
     struct state_cursor *cursor;
     bool store_has;                      /* store_key and store_row are the store's next */
     struct slice store_key, store_row;
+    uint64_t store_bytes;                /* read so far, also hidden rows and one past the end */
     bool ended;
     bool paused;                         /* out of budget; another walk can resume after `passed` */
     struct slice key;                    /* the current one, unless ended */

@@ -250,6 +250,10 @@ static void print_key(struct slice key, char *out, size_t room)
 static enum err load(struct state_lmdb *state, enum state_table table, struct slice key,
                      struct slice stored, struct slice *value)
 {
+    if (state->base.estimating && stored.size >= value_overhead(table)) {
+        *value = slice_of(stored.data, stored.size - value_overhead(table));
+        return OK;
+    }
     enum err err = value_load(table, key, stored, value);
     if (err == OK)
         return OK;

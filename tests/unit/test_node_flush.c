@@ -280,6 +280,27 @@ START_TEST(comparisons_on_a_large_value_take_turns_with_other_writes)
 }
 END_TEST
 
+/* A walk verifies the row after its range, too. */
+START_TEST(empty_ranges_before_a_large_value_take_turns_with_other_writes)
+{
+    static char value[600 * 1000];
+    const struct kv_op set = { .type = KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) };
+    const struct kv_op ops[] = { { .type = KV_DELETE_PREFIX, .key = slice_text("a") },
+                                 { .type = KV_LIST, .key = slice_text("b"), .number = 1 } };
+    struct cluster *cluster = flushed_node();
+    uint32_t next = 0, stored = 0, answers = 0;
+    submit(cluster, &set, 1, written, &stored);
+    cluster_run(cluster, FLUSH_MS);
+    for (int i = 0; i < 5; i++)
+        submit(cluster, ops, 2, written, &answers);
+    set_keys(cluster, &next, 1);
+    ck_assert_uint_le(answers, 1);
+    cluster_run(cluster, 1000);
+    ck_assert_uint_eq(answers, 5);
+    cluster_free(cluster);
+}
+END_TEST
+
 /* How long so many wide deletes take.  Time passes while the node works. */
 static uint64_t wide_deletes_ms(uint32_t n, bool others_write)
 {
@@ -377,6 +398,7 @@ int main(void)
     tcase_add_test(one, a_stopping_leader_leaves_wide_writes_to_its_successor);
     tcase_add_test(one, a_flood_of_wide_deletes_leaves_room_for_other_writes);
     tcase_add_loop_test(one, comparisons_on_a_large_value_take_turns_with_other_writes, 0, 2);
+    tcase_add_test(one, empty_ranges_before_a_large_value_take_turns_with_other_writes);
     tcase_add_test(one, gets_of_large_values_in_batches_take_turns_with_other_writes);
     tcase_add_test(one, transactions_over_many_keys_take_turns_with_other_writes);
     Suite *suite = suite_create("node flush");

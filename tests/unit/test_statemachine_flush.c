@@ -347,7 +347,7 @@ static int failures_until_success(enum err (*action)(struct statemachine **), st
 
 static enum err act_new(struct statemachine **sm)
 {
-    static struct state_store failing = { &failing_ops };
+    static struct state_store failing = { .ops = &failing_ops };
     return statemachine_new(&failing, sm);
 }
 
