@@ -468,6 +468,8 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
             outcome = OUTCOME_UNKNOWN;
         }
     }
+    if (err != OK && outcome == OUTCOME_APPLIED) /* only a faulty leader says both */
+        outcome = OUTCOME_UNKNOWN;
     done(node, op, err, outcome);
 }
 
