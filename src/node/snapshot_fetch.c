@@ -103,12 +103,13 @@ static void rest(struct node *node)
     fetch->next_ms = node_now(node) + fetch->rest_ms;
 }
 
-/* Any member's snapshot will do if the leader's log continues from it. */
+/* Any member's snapshot will do if the leader's log continues from it.  The leader has a turn of
+ * its own, because this node's configuration may be too old to list it. */
 static raft_id choose_sender(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;
-    uint32_t turn = node->fetch->turn;
-    raft_id id = turn > 0 && members->n > 0 ? members->at[turn % members->n].id : node->leader;
+    uint32_t turn = node->fetch->turn % (members->n + 1);
+    raft_id id = turn > 0 ? members->at[turn - 1].id : node->leader;
     return id != node->config.identity.id ? id : node->leader;
 }
 

@@ -459,6 +459,17 @@ static void send_away(struct real_world *w)
     }
 }
 
+/* Without the quorum check, which only tests turn off, a deposed leader whose followers have all left
+ * never steps down, and refuses pre-votes for ever. */
+static void restart_stale_leaders(struct real_world *w)
+{
+    if (w->options.check_quorum || !w->options.pre_vote || w->options.churn == 0)
+        return;
+    for (uint32_t i = 0; i < w->options.n; i++)
+        if (real_is_up(w, i) && w->node[i].node->role == RAFT_LEADER && w->node[i].node->term < w->led)
+            real_crash(w, i, 0, 0);
+}
+
 static void heal(struct real_world *w)
 {
     w->healed = true;
@@ -471,6 +482,7 @@ static void heal(struct real_world *w)
         if (!w->node[i].gone)
             real_restart(w, i);
     send_away(w);
+    restart_stale_leaders(w);
     real_snapshot_heal(w);
     for (uint32_t i = 0; i < w->options.n; i++) {
         struct real_node *m = &w->node[i];
@@ -545,6 +557,12 @@ static void must_converge(struct real_world *w, const char *when)
     while (!converged(w)) {
         MUST(w->now_us < end, "I13: not converged %s", when);
         happen(w);
+        /* A leader may record a learner's disk after that was lost, and then rightly refuses it. */
+        for (uint32_t i = 0; i < w->options.n; i++)
+            if (w->node[i].replaced && is_well(w, i) && real_is_missed(w, i)) {
+                w->node[i].sick = w->node[i].gone = true;
+                real_crash(w, i, 0, 0);
+            }
     }
 }
 
