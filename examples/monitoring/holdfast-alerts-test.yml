@@ -11,7 +11,8 @@ tests:
       - { series: 'holdfast_quota_bytes{job="holdfast",instance="a"}', values: "0x28" }
       - { series: 'holdfast_state_used_bytes{job="holdfast",instance="a"}', values: "900x28" }
       - { series: 'holdfast_state_pinned_bytes{job="holdfast",instance="a"}', values: "0x28" }
-      - { series: 'holdfast_state_map_bytes{job="holdfast",instance="a"}', values: "1000x28" }
+      - { series: 'holdfast_state_map_bytes{job="holdfast",instance="a"}', values: "1e12x28" }
+      - { series: 'holdfast_state_free_bytes{job="holdfast",instance="a"}', values: "100x28" }
     alert_rule_test:
       - { eval_time: 1m, alertname: HoldfastNoLeader, exp_alerts: [] }
       - eval_time: 4m

@@ -38,7 +38,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is {{ $value | humanize }} entries behind the leader."
       - alert: HoldfastStorageFilling
-        expr: (holdfast_state_used_bytes + holdfast_state_pinned_bytes) / holdfast_state_map_bytes > 0.8
+        expr: (holdfast_state_used_bytes + holdfast_state_pinned_bytes)
+          / (holdfast_state_used_bytes + holdfast_state_pinned_bytes + holdfast_state_free_bytes) > 0.8
           or holdfast_state_used_bytes / (holdfast_quota_bytes > 0) > 0.8
         for: 5m
         labels: { severity: warning }

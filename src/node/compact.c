@@ -15,8 +15,8 @@
 
 enum {
     STEP_ENTRIES = 512, /* dropped in one write of the log */
-    KEEP_MAP_PART = 4,  /* what is kept takes at most this part of the log's map */
-    TIGHT_MAP_PART = 8, /* with less of the map left, nothing is kept */
+    KEEP_PART = 4,      /* what is kept takes at most this part of the log's capacity */
+    TIGHT_PART = 8,     /* with less than this part of it free, nothing is kept */
     FETCH_KEEPS = 4,    /* multiplies the bytes kept while a snapshot is being fetched */
     GOAL_STEP_PART = 10, /* the goal moves by a tenth of what is kept, */
     GOAL_STEP_MAX = 10000, /* at most by this many entries */
@@ -37,10 +37,16 @@ void compact_start(struct node *node, raft_index base)
     *node->compaction = (struct compaction){ .goal = base, .base = base };
 }
 
+/* How large the log can become: its map or its disk, whichever is smaller. */
+static uint64_t capacity(const struct space_look *look)
+{
+    return look->log_used_bytes + look->log_free_bytes;
+}
+
 bool compact_is_urgent(const struct node *node)
 {
     const struct space_look *look = space_last_look(node);
-    return look->log_free_bytes < look->needed_bytes + look->log_map_bytes / TIGHT_MAP_PART;
+    return look->log_free_bytes < look->needed_bytes + capacity(look) / TIGHT_PART;
 }
 
 static raft_index behind(raft_index index, uint64_t entries)
@@ -76,7 +82,7 @@ static void move_goal(struct node *node)
 
     uint64_t entries = raft_last_index(node->raft) - c->base;
     uint64_t entry_bytes = entries < ENTRIES_FOR_A_MEAN ? 0 : look->log_used_bytes / entries;
-    uint64_t keep_bytes = least(node->config.log_keep_bytes, look->log_map_bytes / KEEP_MAP_PART);
+    uint64_t keep_bytes = least(node->config.log_keep_bytes, capacity(look) / KEEP_PART);
     uint64_t keep = node->config.log_keep, step = 1;
     raft_index goal = durable;
     if (!compact_is_urgent(node)) {

@@ -218,7 +218,6 @@ static void check(struct node *node)
     space->look = (struct space_look){
         .at_ms = node_now(node),
         .exhausted = log.room.last_bytes <= need || state.room.last_bytes <= flush,
-        .log_map_bytes = log.map_bytes,
         .log_used_bytes = log.used_bytes,
         .log_free_bytes = log.room.bytes + log.room.pinned_bytes,
         .needed_bytes = need,

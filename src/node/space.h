@@ -9,7 +9,7 @@
 struct space_look {
     uint64_t at_ms;
     bool exhausted;        /* nothing more enters the log */
-    uint64_t log_map_bytes, log_used_bytes, log_free_bytes;
+    uint64_t log_used_bytes, log_free_bytes; /* free: within both the map and the disk */
     uint64_t needed_bytes; /* for writes in flight */
 };
 

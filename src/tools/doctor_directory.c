@@ -63,7 +63,7 @@ static void check_disk(struct patient *patient)
     if (found->disk_free_bytes < least)
         problem(patient->report, "disk", "free some disk space",
                 "%s of %s are free: writes are refused, or will be soon", room, all);
-    else if (found->disk_free_bytes < little)
+    else if (found->disk_free_bytes < little && found->disk_free_bytes < found->disk_bytes / 4)
         warning(patient->report, "disk", "free some disk space", "only %s of %s are free", room,
                 all);
     else

@@ -3,8 +3,12 @@ state holds, and both environments use their pages again.
 
 HOLDFAST_OVERWRITE_SECONDS: how long (8; 600 in the long form).
 HOLDFAST_STEPS: how often it looks meanwhile (8; 10)."""
+import contextlib
 import json
+import os
 import random
+import shutil
+import subprocess
 import threading
 import time
 import unittest
@@ -72,6 +76,26 @@ class Compaction(unittest.TestCase):
                     status = node.status()
                     return status and status["log_last_index"] - status["log_first_index"] <= 4000
                 wait_for(f"the log of {node.name} keeps little more than it shall", trimmed)
+
+    def test_a_small_disk_keeps_the_log_until_it_is_nearly_full(self):
+        cluster = Cluster(1, "--flush-interval=200ms", environment=CALM)
+        disk = os.path.dirname(cluster.nodes[0].data)
+        os.mkdir(disk)
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256m,mode=700", "none", disk],
+                          stderr=subprocess.DEVNULL, check=False).returncode != 0:
+            cluster.close()
+            self.skipTest("a small disk cannot be mounted: needs root")
+        with cluster, contextlib.ExitStack() as cleanup:
+            cleanup.callback(subprocess.run, ["umount", "-l", disk], check=True)
+            node = cluster.wait_ready()
+            for _ in range(32):
+                self.assertEqual(node.put("key", bytes(1 << 20)).status, 200)
+            wait_for("the state is flushed", lambda: (s := node.status())["durable_index"] == s["log_last_index"])
+            self.assertEqual(node.status()["log_first_index"], 1)
+
+            with open(os.path.join(disk, "other"), "wb") as other: # leaves the reserve of 16 MiB, and 2 more
+                os.posix_fallocate(other.fileno(), 0, shutil.disk_usage(disk).free - (18 << 20))
+            wait_for("the log is dropped", lambda: (s := node.status())["log_first_index"] > s["log_last_index"] - 8)
 
 
 if __name__ == "__main__":
