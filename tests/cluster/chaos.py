@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """chaos: real nodes, real disks, real clients, and everything that one machine can do to them.
 
-    chaos.py [--nodes 3|5] [--seconds N] [--seed N] [--faults NAME,...] [--namespaces]
+    chaos.py [--nodes 3|5] [--seconds N] [--seed N] [--faults NAME,...] [--options NAME,...] [--namespaces]
 
 Eight clients write down all that they ask and are told.  Faults come alone and mixed.  At the end
 all nodes must have converged to the same content, and holdfast-linear must find the history
-linearizable.  Meanwhile clients watch, see chaos_watchers.py.  A run in which too little happened fails: see `Run.gates`.  The seed is printed;
+linearizable.  Meanwhile clients watch (chaos_watchers.py), and no node's revision may go backwards
+(chaos_revisions.py).  The seed also chooses the nodes' options (chaos_options.py).  A run in which too little happened fails: see `Run.gates`.  The seed is printed;
 after a failure all logs and the history are kept and named."""
 import argparse
 import bisect
@@ -23,9 +24,11 @@ import chaos_disk as disk
 import chaos_faults
 import chaos_members
 import chaos_namespaces
+import chaos_options
 import chaos_wipes
 from chaos_clients import Crowd
 from chaos_cluster import ChaosCluster, Proxy, seeded
+from chaos_revisions import Revisions
 from chaos_watchers import Watchers
 from cluster import PATIENCE, SEED, wait_for
 
@@ -165,18 +168,19 @@ class Run:
         cluster = self.cluster
         if self.wipes_disks():
             chaos_wipes.wipe_at_first_start(self)
-        cluster.wait_ready(60)
+        chaos_options.admit_clients(cluster, cluster.wait_ready(60))
         for node in cluster.nodes:
             node.faults.set(disk.UNDO, 1)
             node.faults.set(disk.LIE, int(self.lying))
         if self.storm:
             chaos_members.write_ballast(cluster.wait_leader())
-        with Watchers(cluster, WATCHERS, self.seed) as watchers:
+        with Watchers(cluster, WATCHERS, self.seed) as watchers, Revisions(cluster) as revisions:
             if not self.play_with(cluster):
                 return False
             self.last_write()
             watchers.catch_up()
-        self.problems += watchers.problems[:5]
+        self.problems += watchers.problems[:5] + revisions.problems[:5]
+        self.count("revisions observed", revisions.observed)
         self.say(f"{len(watchers.truth)} revisions came to {WATCHERS} watchers, who hopped "
                  f"{sum(watcher.hops for watcher in watchers.all)} times")
         self.converge()
@@ -351,6 +355,7 @@ class Run:
             (self.serves(), "most requests are answered after healing"),
             (outcomes["unknown"] + outcomes["failed"] > 0, "some requests meet a fault"),
             (outcomes["condition"] > 0, "some conditions fail"),
+            (self.marks["revisions observed"] > 100, "the nodes report their revisions"),
             (counters["flushes"] > 100, "the disks are ours"),
             (self.cluster.network.kind != "proxy" or counters["connections led through the proxy"] > 0,
              "the network is ours"),
@@ -382,23 +387,23 @@ def is_storm(kinds, seed):
     return rng.choice((50, 100, 300)) if len(kinds) < len(ALL) or rng.random() < 0.8 else 0
 
 
-def play(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Proxy):
+def play(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Proxy, options=None):
     """What was wrong."""
     log_keep = is_storm(kinds, seed)
     if not log_keep:
         kinds = tuple(kind for kind in kinds if kind not in chaos_members.SNAPSHOTS)
     places = nodes + 2 if any(kind in chaos_members.MEMBERS + chaos_wipes.WIPES for kind in kinds) else nodes
-    threads = seeded(seed, "threads").choice((0, 0, 2))
+    options = chaos_options.draw(seed) if options is None else options
     print(f"chaos: {nodes} nodes, {seconds} s, seed {seed}, network: {network.kind}, log-keep: {log_keep}, "
-          f"http-threads: {threads}", flush=True)
-    return play_on(cluster_for(nodes, places, log_keep, network, threads),
-                   lambda cluster: Run(cluster, seconds, seed, kinds, log_keep > 0, lying), keep)
+          f"options: {','.join(options) or 'none'}", flush=True)
+    cluster = cluster_for(nodes, places, log_keep, network)
+    with chaos_options.applied(cluster, options):
+        return play_on(cluster, lambda cluster: Run(cluster, seconds, seed, kinds, log_keep > 0, lying), keep)
 
 
-def cluster_for(nodes, places, log_keep, network=Proxy, threads=0):
+def cluster_for(nodes, places, log_keep, network=Proxy):
     flags = (f"--log-keep={log_keep}", *chaos_members.STORM) if log_keep else ()
-    return ChaosCluster(nodes, "--log-level=info", f"--http-threads={threads}", *flags, network=network,
-                        places=places)
+    return ChaosCluster(nodes, "--log-level=info", *flags, network=network, places=places)
 
 
 def play_on(cluster, new_run, keep=True):
@@ -436,6 +441,8 @@ def main():
     parser.add_argument("--seconds", type=int, default=30)
     parser.add_argument("--seed", type=int, default=SEED)
     parser.add_argument("--faults", default="", help="only these, by their names")
+    parser.add_argument("--options", type=chaos_options.named,
+                        help=f"instead of random ones: none, or some of {','.join(chaos_options.ALL)}")
     parser.add_argument("--lying-disks", action="store_true",
                         help="flushes do nothing: with 'power of all' the run must fail")
     parser.add_argument("--namespaces", action="store_true",
@@ -447,7 +454,7 @@ def main():
             print(f"SKIPPED: no network namespaces here: {why_not}")
             return 77
     problems = play(options.nodes, options.seconds, options.seed, named(options.faults),
-                    lying=options.lying_disks,
+                    lying=options.lying_disks, options=options.options,
                     network=chaos_namespaces.Namespaces if options.namespaces else Proxy)
     return 1 if problems else 0
 

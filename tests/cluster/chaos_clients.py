@@ -25,8 +25,9 @@ class NotSent(Exception):
 class Wire:
     """One keep-alive connection."""
 
-    def __init__(self, address):
-        self.address, self.socket, self.rest = address, None, b""
+    def __init__(self, node):
+        self.address, self.socket, self.rest = (node.host, node.http_port), None, b""
+        self.tls, self.headers = node.cluster.tls, node.cluster.client_headers
 
     def close(self):
         if self.socket is not None:
@@ -37,6 +38,8 @@ class Wire:
         try:
             self.socket = socket.create_connection(self.address, max(0.001, deadline - time.monotonic()))
             self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if self.tls is not None:
+                self.socket = self.tls.wrap_socket(self.socket, server_hostname=self.address[0])
         except OSError as error:
             self.socket = None
             raise NotSent(str(error)) from error
@@ -47,6 +50,7 @@ class Wire:
         if self.socket is None:
             self.connect(deadline)
         head = f"{method} {target} HTTP/1.1\r\nHost: x\r\n"
+        head += "".join(f"{name}: {value}\r\n" for name, value in self.headers.items())
         if body is not None:
             head += f"Content-Length: {len(body)}\r\n"
         try:
@@ -106,12 +110,13 @@ class Shared:
 
 
 class Client(threading.Thread):
+    wire_class = Wire
+
     def __init__(self, shared, nodes, number, seed, pause_s):
         super().__init__(daemon=True)
         self.shared, self.number, self.pause_s = shared, number, pause_s
         self.rng = seeded(seed, "client", number)
-        self.addresses = [(node.host, node.http_port) for node in nodes]
-        self.wires = [Wire(address) for address in self.addresses]
+        self.wires = [self.wire_class(node) for node in nodes]
         self.revisions = {} # what was last seen of a key
         self.writes = 0
         self.path = f"{shared.directory}/history.{number}.jsonl"
@@ -332,11 +337,12 @@ class GrpcWire(Wire):
         if self.socket is not None and self.socket.going_away:
             self.close()
         try:
-            self.socket = self.socket or grpc_client.Channel(self.address, timeout_s / PATIENCE)
+            self.socket = self.socket or grpc_client.Channel(self.address, timeout_s / PATIENCE, tls=self.tls)
         except OSError as error:
             raise NotSent(str(error)) from error
         try:
-            return 200, json.dumps(self.socket.call(body[0], **body[1]), default=bytes.decode)
+            answer = self.socket.open(body[0], **self.headers).send(**body[1]).end().receive()
+            return 200, json.dumps(answer, default=bytes.decode)
         except grpc_client.Status as status:
             code, text = status.args
             outcome = "not_applied" if method == "GET" or text.endswith(self.NOT_APPLIED) else "unknown"
@@ -347,9 +353,7 @@ class GrpcWire(Wire):
 
 
 class GrpcClient(Client):
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.wires = [GrpcWire(address) for address in self.addresses]
+    wire_class = GrpcWire
 
     def one(self):
         kind = self.rng.choice(("get", "get", "get", "set", "set", "cas", "delete"))

@@ -7,11 +7,10 @@ import threading
 
 import chaos_disk
 from chaos_disk import Faults
-from cluster import Cluster, Connection, Node
+from cluster import Cluster, Node
 
 
 class ChaosNode(Node):
-    host = "127.0.0.1"
     number = 0
     expected_status = None # with which it may end of itself
     faults = None
@@ -29,9 +28,6 @@ class ChaosNode(Node):
         self.line = [f"--id={self.name}", f"--raft-addr={self.raft_addr}", f"--http-addr={self.http_addr}",
                      f"--data-dir={os.path.join(self.cluster.directory, 'data')}", "--insecure", *how]
         return self.start()
-
-    def connect(self, timeout=10.0):
-        return Connection(self.http_port, timeout, self.host)
 
     def environment(self):
         return self.faults.environment(self.routes)
@@ -92,6 +88,7 @@ class ChaosCluster(Cluster):
     its own; `nodes` are those that are to be members now, the first n to begin with; `leaving`
     those that shall not be any more, but may still run.  These two are replaced, never changed."""
     node_class = ChaosNode
+    client_headers = {} # of the clients that load it: a token, if they need one
 
     def __init__(self, n, *extra, network=Proxy, places=0, **more):
         super().__init__(max(n, places), *extra, **more)

@@ -32,7 +32,7 @@ class Watcher(threading.Thread):
 
     def follow(self, node):
         until = time.monotonic() + self.rng.uniform(0, HOP_S)
-        with Watch(node, from_revision=self.next, heartbeat="200ms", timeout=3) as watch:
+        with Watch(node, self.crowd.cluster.client_headers, from_revision=self.next, heartbeat="200ms", timeout=3) as watch:
             if watch.status == 410:
                 self.crowd.compacted += 1
                 self.next = json.loads(watch.response.read())["error"]["oldest_revision"]
@@ -80,6 +80,7 @@ class Watchers:
 
     def catch_up(self):
         """All that was written comes to all of them."""
-        revision = self.cluster.wait_leader().status()["revision"]
+        revision = wait_for("the leader reports its revision",
+                            lambda: (self.cluster.wait_leader().status() or {}).get("revision"))
         wait_for("the watchers have seen everything",
                  lambda: self.problems or all(watcher.next > revision for watcher in self.all), 60)

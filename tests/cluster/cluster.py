@@ -110,8 +110,10 @@ class Answer:
 class Connection:
     """One keep-alive connection to a node's client port."""
 
-    def __init__(self, port, timeout=10.0, host="127.0.0.1"):
-        self.http = http.client.HTTPConnection(host, port, timeout=timeout * PATIENCE)
+    def __init__(self, port, timeout=10.0, host="127.0.0.1", tls=None):
+        """`tls`: an ssl.SSLContext, for https."""
+        self.http = (http.client.HTTPSConnection(host, port, timeout=timeout * PATIENCE, context=tls) if tls else
+                     http.client.HTTPConnection(host, port, timeout=timeout * PATIENCE))
 
     def request(self, method, path, body=None, headers=None):
         self.http.request(method, path, body=body, headers=headers or {})
@@ -132,6 +134,7 @@ class Process(subprocess.Popen):
 
 
 class Node:
+    host = "127.0.0.1"
     inside = () # runs a command in the node's network namespace
 
     def __init__(self, cluster, name, http_port, raft_port):
@@ -196,7 +199,7 @@ class Node:
     # ---- requests, each on a connection of its own
 
     def connect(self, timeout=10.0):
-        return Connection(self.http_port, timeout)
+        return Connection(self.http_port, timeout, self.host, self.cluster.tls)
 
     def request(self, method, path, body=None, headers=None, timeout=10.0):
         connection = self.connect(timeout)
@@ -234,6 +237,7 @@ class Node:
 
 class Cluster:
     token = None # shown with every request that has no credential of its own
+    tls = None   # the clients' ssl.SSLContext, if the nodes speak https
 
     def __init__(self, n, *extra, wrapper=(), keep=False, environment=None):
         self.directory = tempfile.mkdtemp(prefix="holdfast-test-")
@@ -326,7 +330,8 @@ class Cluster:
             term = leader.status()
             for node in self.running():
                 status = node.status()
-                if not status or not term or status["term"] != term["term"] or not status["leader"]:
+                if not status or not term or status["term"] != term["term"] or not status["leader"] or \
+                        status.get("catching_up"):
                     return None
             try:
                 answer = leader.put("ready", b"", timeout=2.0)
@@ -346,7 +351,7 @@ class Cluster:
             if not all(said):
                 return False
             newest = max(status["commit_index"] for status in said)
-            return all(status["applied_index"] >= newest for status in said)
+            return all(status["applied_index"] >= newest and not status.get("catching_up") for status in said)
         wait_for("every node has applied what is committed", applied, seconds)
 
 

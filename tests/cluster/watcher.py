@@ -3,15 +3,13 @@ import json
 import socket
 import urllib.parse
 
-from cluster import Connection
-
 
 class Watch:
     """with Watch(node, prefix="a/") as watch: watch.next()"""
 
     def __init__(self, node, headers=None, timeout=10.0, **parameters):
         query = urllib.parse.urlencode({name: value for name, value in parameters.items() if value is not None})
-        self.connection = Connection(node.http_port, timeout)
+        self.connection = node.connect(timeout)
         http = self.connection.http
         http.connect()
         http.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
