@@ -29,6 +29,7 @@ void json_close(struct json *json, char bracket);                  /* '}' or ']'
 void json_end(struct json *json);
 
 void json_u64(struct json *json, const char *name, uint64_t number);
+void json_u64_or_null(struct json *json, const char *name, bool known, uint64_t number);
 void json_bool(struct json *json, const char *name, bool value);
 void json_null(struct json *json, const char *name);
 /* A number as C writes it. */

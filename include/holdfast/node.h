@@ -136,7 +136,12 @@ enum op_type {
     OP_COPY_DROP, /* release the copy; completed at once */
 };
 
-enum consistency { CONSISTENCY_LINEARIZABLE, CONSISTENCY_LEASE, CONSISTENCY_STALE };
+enum consistency {
+    CONSISTENCY_LINEARIZABLE,
+    CONSISTENCY_LEASE,
+    CONSISTENCY_STALE,        /* the local state, even one older than before a restart */
+    CONSISTENCY_SERIALIZABLE, /* stale, but linearizable while the node is `catching_up` */
+};
 
 struct node_status; /* below, as are the next two */
 struct node_cluster;
@@ -316,6 +321,8 @@ struct node_status {
     raft_term term;
     raft_index commit, applied, first, last, durable; /* durable: applied and in the state store */
     uint64_t revision, keys;
+    bool catching_up;   /* since its start.  Its state may be older than one that it has shown, so
+                         * clients see it only with CONSISTENCY_STALE */
     uint64_t compacted; /* statemachine_compacted */
     uint64_t digest; /* of the state after the applied entry */
     enum state_doubt doubt;

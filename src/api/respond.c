@@ -66,7 +66,7 @@ static void count(struct call *call, int status)
 
 static const char *consistency_name(enum consistency consistency)
 {
-    static const char *const names[] = { "linearizable", "lease", "stale" };
+    static const char *const names[] = { "linearizable", "lease", "stale", "serializable" };
     return names[consistency];
 }
 
@@ -96,7 +96,8 @@ void reply_common_headers(const struct front *front, const struct node_status *s
         stpcpy(stpcpy(h->leader, encryption_scheme(front->api)), status->leader_http);
         add(h, "Holdfast-Leader", h->leader);
     }
-    add(h, "Holdfast-Revision", digits_of(status->revision, h->revision));
+    if (!status->catching_up)
+        add(h, "Holdfast-Revision", digits_of(status->revision, h->revision));
     add(h, "Holdfast-Term", digits_of(status->term, h->term));
 }
 

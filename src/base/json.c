@@ -106,6 +106,14 @@ void json_print_line(struct json *json, FILE *out)
     json->size = 0;
 }
 
+void json_u64_or_null(struct json *json, const char *name, bool known, uint64_t number)
+{
+    if (known)
+        json_u64(json, name, number);
+    else
+        json_null(json, name);
+}
+
 void json_digits(struct json *json, const char *name, struct slice digits)
 {
     begin_value(json, name, "");

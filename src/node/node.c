@@ -321,10 +321,16 @@ enum err node_new(const struct node_config *config, const struct node_host *host
 
 void node_submit(struct node *node, struct op *op)
 {
+    bool catching_up = node_is_catching_up(node);
     op->node_keeps = 0;
+    if (op->consistency == CONSISTENCY_SERIALIZABLE)
+        op->consistency = catching_up ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
     if (op->at_leader && status_leads_elsewhere(node, op))
         return;
     enum access access = access_submit(node, op);
+    if (access == ACCESS_GRANTED && op->type == OP_WATCH && catching_up &&
+        op->consistency != CONSISTENCY_STALE)
+        access = ACCESS_LATER;
     if (access == ACCESS_GRANTED) {
         carry_out(node, op);
         return;

@@ -43,6 +43,8 @@ struct node {
     raft_id leader, vote;
     enum raft_role role;
     raft_index commit;
+    raft_index catch_up_index; /* first commit index that a quorum confirmed since startup;
+                                * UINT64_MAX: none yet */
     raft_term born_term;       /* the term at startup */
 
     /* the log's state (log_writer.c) */
@@ -122,6 +124,13 @@ static inline uint64_t node_now_us(const struct node *node)
 static inline void node_wake(const struct node *node)
 {
     node->host.wake(node->host.arg);
+}
+
+/* A crash loses the applied state that was not flushed, and even entries that were applied before
+ * they were durable here.  Only a quorum can say how far this node may have been. */
+static inline bool node_is_catching_up(const struct node *node)
+{
+    return statemachine_applied(node->sm) < node->catch_up_index;
 }
 
 /* The state differs from the others', or may: no client may see it. */

@@ -49,6 +49,7 @@ struct reads {
 void reads_start(struct node *node)
 {
     struct reads *r = node->reads = memory_new(sizeof *r);
+    node->catch_up_index = UINT64_MAX;
     TAILQ_INIT(&r->asking);
     TAILQ_INIT(&r->applying);
     TAILQ_INIT(&r->behind);
@@ -342,11 +343,19 @@ static void ask_later(struct node *node, struct round *round)
     node->reads->ask_ms = node_now(node) + ASK_AGAIN_MS;
 }
 
+/* A node that has just started needs one index for itself (node_is_catching_up). */
+static bool wants_round(const struct node *node)
+{
+    const struct reads *r = node->reads;
+    return !TAILQ_EMPTY(&r->asking) || r->ask_fresh ||
+           (node->catch_up_index == UINT64_MAX && !r->rounds[0].active);
+}
+
 void reads_run(struct node *node)
 {
     bool leader = node->role == RAFT_LEADER;
-    if ((TAILQ_EMPTY(&node->reads->asking) && !node->reads->ask_fresh) ||
-        (!leader && node->leader == 0) || (!leader && node->leader == node->config.identity.id) ||
+    if (!wants_round(node) || (!leader && node->leader == 0) ||
+        (!leader && node->leader == node->config.identity.id) ||
         (!leader && node_now(node) < node->reads->ask_ms))
         return;
     struct round *round = free_round(node);
@@ -392,6 +401,7 @@ void reads_answered(struct node *node, uint64_t tag, bool ok, raft_index index)
         ask_later(node, round);
         return;
     }
+    node->catch_up_index = least(node->catch_up_index, index);
     reads_note_fresh(node, round->begun_ms, index);
     round->active = false;
     struct op_list ready;

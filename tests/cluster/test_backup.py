@@ -90,7 +90,8 @@ class Backups(unittest.TestCase):
             # Alone a node elects nobody: its state is what the file holds.
             first = cluster.nodes[0].start()
             status = wait_for("the node answers", first.status)
-            self.assertEqual((status["digest"], status["revision"], status["keys"], status["applied_index"]),
+            counted = first.request("GET", "/kv?count_only&consistency=stale").json()
+            self.assertEqual((status["digest"], counted["revision"], counted["count"], status["applied_index"]),
                              (told["digest"], told["revision"], told["keys"], told["index"]))
             for node in cluster.nodes[1:]:
                 node.start()

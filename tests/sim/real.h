@@ -66,6 +66,7 @@ struct real_node {
 
     /* ghosts: over all lives, but for the first two */
     raft_index commit, applied;
+    raft_index shown; /* the latest entry that clients could see */
     raft_term disk_term;
     raft_id disk_vote;
     enum raft_role role;

@@ -177,7 +177,8 @@ function showFigures(status, stats) {
     return n > 0 ? `${((after.total - earlier.total) / n / 1000).toFixed(2)} ms` : "–";
   };
   const figures = {
-    "Name": status.name, "Role": status.state, "Keys": status.keys.toLocaleString("en"), "Revision": status.revision,
+    "Name": status.name, "Role": status.state, "Keys": status.keys?.toLocaleString("en") ?? "–",
+    "Revision": status.revision ?? "catching up",
     "Requests a second": elapsed ? Math.round((answered - before.answered) / elapsed) : "–",
     "Mean read": latency("read"), "Mean write": latency("write"),
     "Connections": stats.connections.open, "State": bytes(stats.state.used_bytes), "Log": bytes(stats.log.used_bytes),

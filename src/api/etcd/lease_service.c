@@ -61,7 +61,7 @@ struct renewal {
 /* A lease that is gone has no time to live. */
 static void send_renewal(struct call *call, int64_t id, uint64_t ttl_ms)
 {
-    Etcd__Header header = rpc_header(call, call_node(call)->revision);
+    Etcd__Header header = rpc_header(call, rpc_revision(call_node(call)));
     Etcd__LeaseResponse response = ETCD__LEASE_RESPONSE__INIT;
     response.header = &header;
     response.id = id;

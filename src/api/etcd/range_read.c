@@ -221,7 +221,7 @@ static void check_revision(struct call *call)
     uint64_t revision = (uint64_t)call->rpc->read->request->revision;
     if (rpc_failed(call, 0))
         return;
-    if (revision > call->node.revision && call->parameters.consistency == CONSISTENCY_STALE &&
+    if (revision > call->node.revision && call->op.consistency == CONSISTENCY_STALE &&
         call->node.leader != 0) { /* perhaps this node only lags */
         call->parameters.consistency = CONSISTENCY_LINEARIZABLE;
         call_submit(call, OP_READ, check_revision);
@@ -248,7 +248,7 @@ void range_read(struct call *call, const Etcd__RangeRequest *request, range_done
     rpc->read->done = done;
     call->op.need.identity = true;
     if (request->serializable) {
-        call->parameters.consistency = CONSISTENCY_STALE;
+        call->parameters.consistency = CONSISTENCY_SERIALIZABLE;
         /* A member of etcd answers a write after it has applied it; our followers answer
          * earlier. */
         if (call_node(call)->leader != 0)

@@ -40,6 +40,11 @@ static void free_rpc(struct call *call)
 
 /* ---- answers */
 
+uint64_t rpc_revision(const struct node_status *status)
+{
+    return status->catching_up ? 0 : status->revision;
+}
+
 Etcd__Header rpc_header(struct call *call, uint64_t revision)
 {
     Etcd__Header header = ETCD__HEADER__INIT;
@@ -109,7 +114,7 @@ static uint64_t revision_seen(struct call *call)
 {
     const struct op *op = &call->op;
     bool wrote = op->type == OP_WRITE && op->result != NULL;
-    return wrote ? op->result->revision : call_node(call)->revision;
+    return wrote ? op->result->revision : rpc_revision(call_node(call));
 }
 
 void rpc_reply(struct call *call, void *response)
@@ -141,6 +146,13 @@ void rpc_reply_done(struct call *call)
 }
 
 /* ---- operations */
+
+void rpc_read_available(struct call *call, void (*finish)(struct call *))
+{
+    bool has_leader = call_front_node(call->front)->leader != 0;
+    call->parameters.consistency = has_leader ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_SERIALIZABLE;
+    call_submit(call, OP_READ, finish);
+}
 
 bool rpc_failed(struct call *call, uint32_t n_results)
 {

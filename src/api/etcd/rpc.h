@@ -53,6 +53,12 @@ void rpc_drop_results(struct call *call); /* also releases everything */
  * has fewer than `n_results`, which only a broken leader can cause. */
 bool rpc_failed(struct call *call, uint32_t n_results);
 
+/* A read that is linearizable if there is a leader.  Otherwise it is served from the local state,
+ * as in etcd. */
+void rpc_read_available(struct call *call, void (*finish)(struct call *));
+
+/* For a header that reports no result: the node's revision, or 0 while it is catching up. */
+uint64_t rpc_revision(const struct node_status *status);
 Etcd__Header rpc_header(struct call *call, uint64_t revision);
 /* If the response has no header, it gets one with the revision that the last operation saw. */
 void rpc_reply(struct call *call, void *response);

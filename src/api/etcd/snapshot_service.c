@@ -98,5 +98,5 @@ static void readable(struct call *call)
 /* As in etcd, a node without a leader gives what it has: that is when a backup is needed most. */
 void etcd_snapshot(struct call *call)
 {
-    call_submit(call, call_node(call)->leader != 0 ? OP_READ : OP_STATUS, readable);
+    rpc_read_available(call, readable);
 }

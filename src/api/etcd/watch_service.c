@@ -126,7 +126,7 @@ static void cancel(struct watcher *watcher, Etcd__WatchResponse response)
 {
     response.canceled = true;
     response.watch_id = response.created ? NO_WATCHER : watcher->id;
-    respond(watcher->stream, call_front_node(watcher->call->front)->revision, response);
+    respond(watcher->stream, rpc_revision(call_front_node(watcher->call->front)), response);
     drop(watcher);
 }
 
@@ -300,14 +300,6 @@ static void look(struct call *call)
     call_submit(call, OP_WATCH, looked);
 }
 
-/* As in etcd, a node without a leader serves watches from what it has. */
-static void read_revision(struct call *call, void (*finish)(struct call *))
-{
-    bool has_leader = call_front_node(call->front)->leader != 0;
-    call->parameters.consistency = has_leader ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
-    call_submit(call, OP_READ, finish);
-}
-
 static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *request)
 {
     struct arena arena = { 0 };
@@ -352,7 +344,7 @@ static void create(struct call *call, const Etcd__WatchCreate *request)
     struct watching *watching = call->rpc->state;
     const char *why = why_refused(watching, request);
     if (why != NULL) {
-        respond(call, call_front_node(call->front)->revision,
+        respond(call, rpc_revision(call_front_node(call->front)),
                 (Etcd__WatchResponse){ .watch_id = NO_WATCHER, .created = true, .canceled = true,
                                        .cancel_reason = field_of_text(why) });
         return;
@@ -364,21 +356,37 @@ static void create(struct call *call, const Etcd__WatchCreate *request)
     RB_INSERT(watcher_tree, &watching->all, watcher);
     watching->busy = true;
     if (rpc_reserve(call, watcher->cost))
-        read_revision(watcher->call, look);
+        rpc_read_available(watcher->call, look);
     else
         fail(watcher, ERR_OVERLOADED, true);
 }
 
 /* ---- progress */
 
+static bool any_starts_after(struct watching *watching, uint64_t revision)
+{
+    struct watcher *watcher;
+    RB_FOREACH (watcher, watcher_tree, &watching->all)
+        if (watcher->future > revision)
+            return true;
+    return false;
+}
+
+/* Clients resume after the revision of a progress response.  So, as in etcd, there is no response
+ * while this node is behind the start of a watcher. */
 static void begin_progress(struct call *call)
 {
     struct watching *watching = call->rpc->state;
     struct watcher *watcher;
     if (rpc_failed(call, 0))
         return;
-    watching->progress =
-        call->node.revision > watching->sent ? call->node.revision : watching->sent;
+    uint64_t revision = call->node.revision > watching->sent ? call->node.revision : watching->sent;
+    if (any_starts_after(watching, revision + 1)) {
+        watching->busy = false;
+        stream_wake(call);
+        return;
+    }
+    watching->progress = revision;
     RB_FOREACH (watcher, watcher_tree, &watching->all) {
         if (watcher->next > watching->progress)
             continue;
@@ -413,7 +421,7 @@ static void serve(struct call *call, const Etcd__WatchRequest *request)
             cancel(watcher, (Etcd__WatchResponse){ 0 });
     } else if (request->progress_request != NULL) {
         watching->busy = true;
-        read_revision(call, begin_progress);
+        rpc_read_available(call, begin_progress);
     }
 }
 

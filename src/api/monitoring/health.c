@@ -98,8 +98,10 @@ static void readyz_done(struct call *call)
              status->disk_stalled ? "disk stalled" : "disk ok");
     add_line(lines, sizeof lines, !status->stopping,
              status->stopping ? "node stopping" : "node ok");
-    add_line(lines, sizeof lines, agreed, agreed ? "state ok" : "state differs");
-    reply_lines(call, leader && !status->disk_stalled && !status->stopping && agreed, lines);
+    bool current = agreed && !status->catching_up;
+    add_line(lines, sizeof lines, current,
+             current ? "state ok" : agreed ? "state catching up" : "state differs");
+    reply_lines(call, leader && !status->disk_stalled && !status->stopping && current, lines);
 }
 
 void health_readyz(struct call *call)

@@ -119,13 +119,13 @@ static void status_done(struct call *call)
     json_u64(&out, "durable_index", status->durable);
     json_u64(&out, "log_first_index", status->first);
     json_u64(&out, "log_last_index", status->last);
-    json_u64(&out, "revision", status->revision);
-    json_u64(&out, "keys", status->keys);
+    json_bool(&out, "catching_up", status->catching_up);
+    json_u64_or_null(&out, "revision", !status->catching_up, status->revision);
+    json_u64_or_null(&out, "keys", !status->catching_up, status->keys);
     json_id(&out, "digest", status->digest);
-    if (status->leader == 0 || status->leader_silence_ms == UINT64_MAX)
-        json_null(&out, "leader_silence_ms");
-    else
-        json_u64(&out, "leader_silence_ms", status->leader_silence_ms);
+    json_u64_or_null(&out, "leader_silence_ms",
+                     status->leader != 0 && status->leader_silence_ms != UINT64_MAX,
+                     status->leader_silence_ms);
     json_u64(&out, "heartbeat_ms", status->heartbeat_ms);
     json_u64(&out, "log_write_us", status->log_write_us);
     json_u64(&out, "majority_round_trip_us", status->majority_round_trip_us);

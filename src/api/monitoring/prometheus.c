@@ -158,6 +158,14 @@ static void put_status(FILE *out, const struct api *api, const struct gathered *
           "Entries that the leader has committed and this node has not applied.");
     fprintf(out, "holdfast_lag_entries %" PRIu64 "\n",
             status->leader_commit > status->applied ? status->leader_commit - status->applied : 0);
+    begin(out, "catching_up", "gauge", "1 until this node has caught up after its start.");
+    fprintf(out, "holdfast_catching_up %d\n", status->catching_up);
+    if (!status->catching_up) {
+        begin(out, "revision", "gauge", "Revision of the store.");
+        fprintf(out, "holdfast_revision %" PRIu64 "\n", status->revision);
+        begin(out, "keys", "gauge", "Number of keys.");
+        fprintf(out, "holdfast_keys %" PRIu64 "\n", status->keys);
+    }
     begin(out, "alarm", "gauge", "1 while this node raises the alarm.");
     alarms_of(api, status, raised);
     for (int i = 0; i < ALARMS; i++)

@@ -24,21 +24,13 @@ static const struct info_member *said_of(const struct frame *info, raft_id id)
     return NULL;
 }
 
-static void write_number(struct json *out, const char *name, bool known, uint64_t number)
-{
-    if (known)
-        json_u64(out, name, number);
-    else
-        json_null(out, name);
-}
-
 static void write_progress(struct json *out, const struct frame *info,
                            const struct info_member *said)
 {
     bool lags = said != NULL && info->info_reply.last > said->match;
-    write_number(out, "lag", said != NULL, lags ? info->info_reply.last - said->match : 0);
-    write_number(out, "last_contact_ms", said != NULL && said->silence_ms != UINT64_MAX,
-                 said != NULL ? said->silence_ms : 0);
+    json_u64_or_null(out, "lag", said != NULL, lags ? info->info_reply.last - said->match : 0);
+    json_u64_or_null(out, "last_contact_ms", said != NULL && said->silence_ms != UINT64_MAX,
+                     said != NULL ? said->silence_ms : 0);
 }
 
 /* ---- /cluster/info */
@@ -78,7 +70,7 @@ static void write_info_member(struct json *out, const struct node_member *member
                      member->id == status->leader ? "leader"
                      : voter                      ? "voter"
                                                   : "learner");
-    write_number(out, "match_index", said != NULL, said != NULL ? said->match : 0);
+    json_u64_or_null(out, "match_index", said != NULL, said != NULL ? said->match : 0);
     write_progress(out, info, said);
     json_bool(out, "self", member->id == status->id);
     write_vitals(out, member);
@@ -97,8 +89,9 @@ static void info_done(struct call *call)
     info_write_leader(&out, call->front->api, status, cluster);
     json_u64(&out, "term", status->term);
     json_u64(&out, "commit_index", info != NULL ? info->info_reply.commit : status->commit);
-    write_number(&out, "log_last_index", info != NULL, info != NULL ? info->info_reply.last : 0);
-    json_u64(&out, "revision", status->revision);
+    json_u64_or_null(&out, "log_last_index", info != NULL,
+                     info != NULL ? info->info_reply.last : 0);
+    json_u64_or_null(&out, "revision", !status->catching_up, status->revision);
     json_bool(&out, "from_leader", info != NULL);
     json_open(&out, "members", '[');
     for (uint32_t i = 0; i < cluster->n; i++)
