@@ -52,6 +52,14 @@ static inline struct slice blob_slice(const struct blob *blob)
     return (struct slice){ blob->data, blob->size };
 }
 
+/* Returns the end of the copy.  Unlike memcpy, it accepts an empty slice without data. */
+static inline void *slice_copy(void *out, struct slice bytes)
+{
+    if (bytes.size == 0)
+        return out;
+    return (char *)memcpy(out, bytes.data, bytes.size) + bytes.size;
+}
+
 /* Numbers of up to 8 bytes, at any alignment. */
 static inline uint64_t little_endian_get(const void *bytes, size_t size)
 {

@@ -39,6 +39,7 @@ enum {
     LEASED_KEYS_MAX = 1024 * 1024,            /* across all leases */
     LEASED_KEY_SIZE_MAX = 500,                /* of a key that is bound to a lease */
     LOCK_NAME_MAX = 256,
+    LOCK_VALUE_MAX = VALUE_SIZE_MAX / 2,      /* one command may hold it twice */
     LEASE_TTL_MIN_MS = 1000,
     LEASE_TTL_MAX_MS = 14 * 24 * 3600 * 1000, /* 14 days */
     IDEMPOTENCY_KEY_MAX = 64,

@@ -204,7 +204,8 @@ struct op {
     bool at_leader;                /* do nothing if another node leads and clients can reach it: see
                                     * `elsewhere` */
     struct blob *command;          /* WRITE: an encoded command, owned by the op.  The node wraps it
-                                    * with the identity: see command_unwrap */
+                                    * with the identity: see command_unwrap.  NULL, from an encoder
+                                    * that rejected its input: ERR_TOO_LARGE */
     struct slice trace;            /* WRITE: empty, or FORWARD_TRACE_SIZE bytes for the leader */
     raft_term only_term;           /* WRITE: dropped unless proposed in this term; 0: any */
     bool local_only;               /* WRITE: do not forward; ERR_NO_LEADER on a follower */

@@ -167,7 +167,11 @@ struct member_info {
     struct slice http_addr;
 };
 
-/* Exact size of the encoded batch.  Do not encode a batch above COMMAND_SIZE_MAX. */
+/* Commands are made of client input, so their encoders do not assert: given something that the
+ * decoder would reject, they return NULL, or size 0.  node_submit refuses a write without a
+ * command. The exceptions take no client input: command_encode_announce and command_encode_as*. */
+
+/* Exact size of the encoded batch. */
 size_t command_batch_size(const struct kv_op *ops, uint32_t n);
 /* Appends to `out`, which has room for the exact size. Returns bytes written. */
 size_t command_encode_batch(const struct kv_op *ops, uint32_t n, unsigned char *out);
@@ -178,6 +182,10 @@ size_t command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_the
                           unsigned char *out);
 /* Whether these operations need a COMMAND_TXN instead of a COMMAND_BATCH. */
 bool command_needs_txn(const struct kv_op *ops, uint32_t n);
+/* The same two in new blobs.  A batch becomes a transaction if it needs to. */
+struct blob *command_new_batch(const struct kv_op *ops, uint32_t n);
+struct blob *command_new_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
+                             uint32_t n_else);
 /* 0..BATCH_OPS_MAX operations.  The node refuses a result that is above COMMAND_SIZE_MAX. */
 struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
 struct blob *command_encode_compact(uint64_t revision);

@@ -176,6 +176,18 @@ static void submit(struct call *call)
     node_submit(call->front->api->node, &call->op);
 }
 
+/* The results of a call's previous op point into memory that is gone by the end of the next. */
+static void drop_results(struct op *op)
+{
+    blob_unref(op->bytes);
+    op->bytes = NULL;
+    op->item = (struct kv_item) { 0 };
+    op->result = NULL;
+    op->info = NULL;
+    op->why = NULL;
+    op->configuration = NULL;
+}
+
 /* `parameters` apply to this op only. */
 static void submit_with(struct call *call, enum op_type type, const struct parameters *parameters,
                         void (*finish)(struct call *))
@@ -185,6 +197,7 @@ static void submit_with(struct call *call, enum op_type type, const struct param
     bool reads = type == OP_READ || type == OP_GET || type == OP_LIST;
     bool changes = type == OP_WRITE || type == OP_CHANGE || type == OP_TRANSFER;
 
+    drop_results(op);
     op->type = type;
     call->finish = finish;
     call->submitted = true;
@@ -204,7 +217,8 @@ static void submit_with(struct call *call, enum op_type type, const struct param
 void call_submit(struct call *call, enum op_type type, void (*finish)(struct call *))
 {
     call->is_read = call->is_read || type == OP_READ || type == OP_GET || type == OP_LIST;
-    if (type == OP_WRITE && once_is_given(&call->once) && !call->once_sent) {
+    if (type == OP_WRITE && call->op.command != NULL && once_is_given(&call->once) &&
+        !call->once_sent) {
         struct blob *plain = call->op.command;
         call->op.command = command_encode_once(&call->once, blob_slice(plain));
         call->once_sent = true;
@@ -216,8 +230,6 @@ void call_submit(struct call *call, enum op_type type, void (*finish)(struct cal
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *))
 {
     blob_unref(call->op.command);
-    blob_unref(call->op.bytes);
-    call->op.bytes = NULL;
     call->op.command = command;
     call_submit(call, OP_WRITE, finish);
 }
@@ -237,10 +249,7 @@ void call_submit_check(struct call *call, enum op_type type, void (*finish)(stru
 
 void call_submit_again(struct call *call)
 {
-    if (call->op.type == OP_WRITE) { /* see keep_result */
-        blob_unref(call->op.bytes);
-        call->op.bytes = NULL;
-    }
+    drop_results(&call->op);
     call->submitted = true;
     call_to_loop(call, call->front, submit);
 }

@@ -105,8 +105,8 @@ struct http_request *call_take_request(struct call *call);
 /* Frees it, now or when its op is completed. */
 void call_end(struct call *call);
 /* Submits call->op, whose other members are set, with the deadline and the consistency that the
- * request's parameters ask for; results stay valid as long as the call.  On a worker's front the op
- * and its completion cross threads, batched per loop turn. */
+ * request's parameters ask for; results are valid until `finish` returns or submits the next op.
+ * On a worker's front the op and its completion cross threads, batched per loop turn. */
 void call_submit(struct call *call, enum op_type type, void (*finish)(struct call *));
 /* Before the handler: linearizable and by this node, whatever the parameters ask for. */
 void call_submit_check(struct call *call, enum op_type type, void (*finish)(struct call *));
@@ -116,7 +116,8 @@ void call_submit_again(struct call *call);
 void call_read_auth(struct call *call, bool own, void (*finish)(struct call *));
 /* Caps the timeout at one second, for probes and for queries that can do without the leader. */
 void call_limit_timeout(struct call *call);
-/* Submits a write, and takes the reference.  A call may write several times. */
+/* Submits a write, and takes the reference.  A call may write several times.  NULL, from an encoder
+ * that rejected its input, fails with ERR_TOO_LARGE. */
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *));
 uint64_t call_now_ms(const struct call *call);
 /* Run `next` on the node's thread when called on `front`'s, and vice versa. */

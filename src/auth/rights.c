@@ -57,8 +57,7 @@ static void end_of(const struct auth_permission *permission, struct reach *out)
     }
     if (permission->scope == SCOPE_RANGE) {
         out->size = permission->end.size;
-        if (out->size > 0)
-            memcpy(out->key, permission->end.data, out->size);
+        slice_copy(out->key, permission->end);
         return;
     }
     memcpy(out->key, permission->key.data, permission->key.size);

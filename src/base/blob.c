@@ -23,8 +23,7 @@ struct blob *blob_new(size_t size)
 struct blob *blob_copy(struct slice bytes)
 {
     struct blob *blob = blob_new(bytes.size);
-    if (bytes.size > 0)
-        memcpy(blob->data, bytes.data, bytes.size);
+    slice_copy(blob->data, bytes);
     return blob;
 }
 

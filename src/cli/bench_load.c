@@ -66,7 +66,7 @@ uint64_t bench_batch_max(const struct bench *bench)
 static struct holdfast_bytes make_key(struct bench *bench, uint64_t number, bool write,
                                       char out[BENCH_KEY_MAX])
 {
-    memcpy(out, bench->prefix.data, bench->prefix.size);
+    slice_copy(out, slice_of(bench->prefix.data, bench->prefix.size));
     snprintf(out + bench->prefix.size, BENCH_KEY_DIGITS + 1, "%08u",
              (unsigned)(number % 100000000));
     if (write)

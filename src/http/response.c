@@ -110,8 +110,7 @@ void response_write(struct evbuffer *out, const char *date, const struct respons
         size += header_size(response->headers[i].name, response->headers[i].value);
     require_memory(evbuffer_reserve_space(out, (ev_ssize_t)size, &space, 1) == 1);
     char *end = put_head(space.iov_base, date, response);
-    if (body.size > 0)
-        memcpy(end, body.data, body.size);
+    slice_copy(end, body);
     space.iov_len = (size_t)(end - (char *)space.iov_base) + body.size;
     ASSERT(space.iov_len <= size);
     require_memory(evbuffer_commit_space(out, &space, 1) == 0);

@@ -229,8 +229,7 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
     if (err == OK && configuration_decode(frame->change_reply.configuration, &configuration) != OK)
         err = ERR_INTERNAL;
     char why[CHANGE_WHY_MAX + 1] = "";
-    if (frame->change_reply.why.size > 0)
-        memcpy(why, frame->change_reply.why.data, frame->change_reply.why.size);
+    slice_copy(why, frame->change_reply.why);
     op->configuration = &configuration;
     end(node, op, err, outcome, why);
 }

@@ -327,6 +327,13 @@ void node_submit(struct node *node, struct op *op)
         op->consistency = catching_up ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
     if (op->at_leader && status_leads_elsewhere(node, op))
         return;
+    if (op->type == OP_WRITE && op->command == NULL) {
+        op->err = ERR_TOO_LARGE;
+        op->outcome = OUTCOME_NOT_APPLIED;
+        op->result = NULL;
+        status_complete(node, op);
+        return;
+    }
     enum access access = access_submit(node, op);
     if (access == ACCESS_GRANTED && op->type == OP_WATCH && catching_up &&
         op->consistency != CONSISTENCY_STALE)

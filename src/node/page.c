@@ -20,8 +20,7 @@ void kv_page_add(void *arg, const struct kv_item *item)
     unsigned char *to = page->bytes + page->size;
     memcpy(to, item, sizeof *item);
     memcpy(to + sizeof *item, item->key.data, item->key.size);
-    if (item->value.size > 0)
-        memcpy(to + sizeof *item + item->key.size, item->value.data, item->value.size);
+    slice_copy(to + sizeof *item + item->key.size, item->value);
     page->size += size;
 }
 

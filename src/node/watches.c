@@ -64,10 +64,8 @@ static struct topic *topic_of(struct watches *all, const struct kv_watch *watch)
         return topic;
     topic = memory_new(sizeof *topic + lower.size + upper.size);
     TAILQ_INIT(&topic->watches);
-    if (lower.size > 0)
-        memcpy(topic->bytes, lower.data, lower.size);
-    if (upper.size > 0)
-        memcpy(topic->bytes + lower.size, upper.data, upper.size);
+    slice_copy(topic->bytes, lower);
+    slice_copy(topic->bytes + lower.size, upper);
     topic->range.lower = slice_of(topic->bytes, lower.size);
     topic->range.upper = slice_of(topic->bytes + lower.size, upper.size);
     ranges_insert(&all->quiet, &topic->range);

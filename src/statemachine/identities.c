@@ -325,6 +325,7 @@ static enum err edit_token(struct statemachine *sm, struct token *token,
     if (err != OK)
         return err;
     struct blob *row = command_encode_token(&edited);
+    ASSERT(row != NULL); /* a valid edit keeps it valid */
     sm->sum -= digest_item(TABLE_AUTH, token_key(edited.id, key), blob_slice(token->row));
     blob_unref(token->row);
     token->row = row;
@@ -456,6 +457,7 @@ static enum err edit_role(struct statemachine *sm, const struct auth_edit *edit,
     if (err != OK)
         return err;
     struct blob *row = command_encode_role(&role);
+    ASSERT(row != NULL);
     err = set_role(sm, blob_slice(row), result);
     blob_unref(row);
     return err;

@@ -74,8 +74,7 @@ static struct slice row_key(uint64_t id, struct slice key, unsigned char out[ROW
 {
     out[0] = LEASE_ROW;
     big_endian_put(out + 1, id, 8);
-    if (key.size > 0)
-        memcpy(out + LEASE_KEY_SIZE, key.data, key.size);
+    slice_copy(out + LEASE_KEY_SIZE, key);
     return slice_of(out, LEASE_KEY_SIZE + key.size);
 }
 
@@ -83,8 +82,7 @@ static void put_row(struct statemachine *sm, struct slice key, struct slice valu
 {
     sm->sum += digest_item(TABLE_AUTH, key, value);
     unsigned char *place = pending_put(&sm->open, TABLE_AUTH, key, value.size);
-    if (value.size > 0)
-        memcpy(place, value.data, value.size);
+    slice_copy(place, value);
 }
 
 static void delete_row(struct statemachine *sm, struct slice key, struct slice value)

@@ -12,8 +12,7 @@ void row_encode(const struct row *row, unsigned char *out)
     little_endian_put(out + 16, row->lease != 0 ? row->version | HAS_LEASE : row->version, 8);
     if (row->lease != 0)
         little_endian_put(out + ROW_HEADER_SIZE, row->lease, 8);
-    if (row->value.size > 0)
-        memcpy(out + row_header_size(row), row->value.data, row->value.size);
+    slice_copy(out + row_header_size(row), row->value);
 }
 
 uint64_t digest_item(enum state_table table, struct slice key, struct slice value)

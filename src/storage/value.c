@@ -17,8 +17,7 @@ static uint64_t value_checksum(enum state_table table, struct slice key, struct 
 void value_store(enum state_table table, struct slice key, struct slice content,
                  unsigned char *out)
 {
-    if (content.size > 0)
-        memcpy(out, content.data, content.size);
+    slice_copy(out, content);
     if (table == TABLE_META)
         return;
     little_endian_put(out + content.size, value_checksum(table, key, content), VALUE_CHECKSUM_SIZE);

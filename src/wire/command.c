@@ -132,14 +132,16 @@ size_t command_batch_size(const struct kv_op *ops, uint32_t n)
 size_t command_encode_batch(const struct kv_op *ops, uint32_t n, unsigned char *out)
 {
     size_t size = command_batch_size(ops, n);
-    ASSERT(n > 0 && n <= BATCH_OPS_MAX && size <= COMMAND_SIZE_MAX);
+    if (n == 0 || n > BATCH_OPS_MAX || size > COMMAND_SIZE_MAX)
+        return 0;
 
     struct writer writer = writer_of(out, size);
     write_u8(&writer, COMMAND_BATCH);
     write_zeros(&writer, 3);
     write_u32(&writer, n);
     for (uint32_t i = 0; i < n; i++) {
-        ASSERT(op_valid(&ops[i], KV_GET));
+        if (!op_valid(&ops[i], KV_GET))
+            return 0;
         write_op(&writer, &ops[i]);
     }
     ASSERT(writer.left == 0);
@@ -187,9 +189,8 @@ size_t command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_the
 {
     uint32_t n = n_if + n_then + n_else;
     size_t size = command_txn_size(ops, n);
-    ASSERT(n_if <= BATCH_OPS_MAX && n_then <= BATCH_OPS_MAX && n_else <= BATCH_OPS_MAX &&
-           n <= BATCH_OPS_MAX);
-    ASSERT(size <= COMMAND_SIZE_MAX);
+    if ((uint64_t)n_if + n_then + n_else > BATCH_OPS_MAX || size > COMMAND_SIZE_MAX)
+        return 0;
 
     struct writer writer = writer_of(out, size);
     write_u8(&writer, COMMAND_TXN);
@@ -198,7 +199,8 @@ size_t command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_the
     write_u16(&writer, (uint16_t)n_then);
     write_u16(&writer, (uint16_t)n_else);
     for (uint32_t i = 0; i < n; i++) {
-        ASSERT(txn_op_valid(&ops[i], i < n_if));
+        if (!txn_op_valid(&ops[i], i < n_if))
+            return 0;
         write_op(&writer, &ops[i]);
     }
     ASSERT(writer.left == 0);
@@ -221,6 +223,31 @@ static enum err decode_txn(struct reader *reader, struct kv_op *ops, struct comm
         .type = COMMAND_TXN, .n = n, .n_if = n_if, .n_then = n_then, .ops = ops
     };
     return OK;
+}
+
+/* ---- both, in new blobs */
+
+static struct blob *if_encoded(struct blob *blob, size_t encoded_size)
+{
+    if (encoded_size > 0)
+        return blob;
+    blob_unref(blob);
+    return NULL;
+}
+
+struct blob *command_new_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
+                             uint32_t n_else)
+{
+    struct blob *blob = blob_new(command_txn_size(ops, n_if + n_then + n_else));
+    return if_encoded(blob, command_encode_txn(ops, n_if, n_then, n_else, blob->data));
+}
+
+struct blob *command_new_batch(const struct kv_op *ops, uint32_t n)
+{
+    if (command_needs_txn(ops, n))
+        return command_new_txn(ops, 0, n, 0);
+    struct blob *blob = blob_new(command_batch_size(ops, n));
+    return if_encoded(blob, command_encode_batch(ops, n, blob->data));
 }
 
 /* ---- announcements */

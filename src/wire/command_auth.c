@@ -50,7 +50,8 @@ static void read_permission(struct reader *reader, struct auth_permission *out)
 struct blob *command_encode_role(const struct auth_role *role)
 {
     size_t size = ROLE_HEADER_SIZE + role->name.size;
-    ASSERT(auth_role_valid(role));
+    if (!auth_role_valid(role))
+        return NULL;
     for (uint32_t i = 0; i < role->n; i++)
         size += permission_size(&role->permissions[i]);
 
@@ -88,7 +89,8 @@ struct blob *command_encode_token(const struct auth_token *token)
 {
     struct slice salt = slice_of(token->salt, token->generation != 0 ? sizeof token->salt : 0);
     size_t size = TOKEN_HEADER_SIZE + token->name.size + salt.size;
-    ASSERT(auth_token_valid(token));
+    if (!auth_token_valid(token))
+        return NULL;
     for (uint32_t i = 0; i < token->n_roles; i++)
         size += 1 + token->roles[i].size;
 
@@ -144,7 +146,8 @@ bool token_decode(struct slice bytes, struct auth_token *out)
 struct blob *command_encode_edit(const struct auth_edit *edit)
 {
     size_t size = EDIT_HEADER_SIZE + edit->user.size + edit->role.size;
-    ASSERT(auth_edit_valid(edit));
+    if (!auth_edit_valid(edit))
+        return NULL;
     if (auth_edit_has_permission(edit->kind))
         size += permission_size(&edit->permission);
     if (edit->kind == EDIT_SET_PASSWORD)
@@ -192,7 +195,8 @@ bool edit_decode(struct slice bytes, struct auth_edit *out)
 
 static struct blob *encode_delete(enum command_type type, struct slice name)
 {
-    ASSERT(name.size > 0 && name.size <= IDENTITY_NAME_MAX);
+    if (name.size == 0 || name.size > IDENTITY_NAME_MAX)
+        return NULL;
     struct blob *blob = blob_new(DELETE_HEADER_SIZE + name.size);
     struct writer writer = writer_of(blob->data, blob->size);
     write_u8(&writer, (uint8_t)type);

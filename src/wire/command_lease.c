@@ -8,8 +8,9 @@ enum { HEADER_SIZE = 16, SET_SIZE = HEADER_SIZE + 16, FLAG_SINGLE = 1, FLAG_LOOK
 static struct blob *encode(enum command_type type, bool flag, uint64_t id, size_t size,
                            struct writer *rest)
 {
+    if (id == 0)
+        return NULL;
     struct blob *blob = blob_new(size);
-    ASSERT(id != 0);
     *rest = writer_of(blob->data, size);
     write_u8(rest, (uint8_t)type);
     write_u8(rest, flag);
@@ -22,8 +23,9 @@ struct blob *command_encode_lease(const struct lease_info *lease)
 {
     struct writer writer;
     size_t size = SET_SIZE + (lease->granted != 0 ? 8u : 0);
+    if (lease->id == 0 || !lease_ttl_valid(lease->ttl_ms))
+        return NULL;
     struct blob *blob = encode(COMMAND_SET_LEASE, lease->single, lease->id, size, &writer);
-    ASSERT(lease_ttl_valid(lease->ttl_ms));
     write_u64(&writer, lease->ttl_ms);
     write_u64(&writer, lease->owner);
     if (lease->granted != 0)
@@ -40,7 +42,7 @@ struct blob *command_encode_end_lease(uint64_t id)
 struct blob *command_encode_expiry(const struct lease_info *lease)
 {
     struct writer writer;
-    if (lease->granted == 0)
+    if (lease->granted == 0 || lease->id == 0)
         return command_encode_end_lease(lease->id);
     struct blob *blob = encode(COMMAND_END_LEASE, false, lease->id, HEADER_SIZE + 8, &writer);
     write_u64(&writer, lease->granted);

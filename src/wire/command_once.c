@@ -41,7 +41,8 @@ static bool once_valid(const struct once *once)
 
 struct blob *command_encode_once(const struct once *once, struct slice command)
 {
-    ASSERT(once_valid(once));
+    if (!once_valid(once))
+        return NULL;
     size_t size = ONCE_HEADER_SIZE + once->key.size + once->done.size + command.size;
     struct blob *blob = blob_new(size);
     struct writer writer = writer_of(blob->data, size);

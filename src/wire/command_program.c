@@ -93,18 +93,20 @@ static bool read_op(struct reader *reader, struct kv_op *op)
 struct blob *command_encode_program(const struct kv_op *ops, uint32_t n)
 {
     size_t size = HEADER_SIZE;
-    ASSERT(n <= BATCH_OPS_MAX);
-    for (uint32_t i = 0; i < n; i++)
+    if (n > BATCH_OPS_MAX)
+        return NULL;
+    for (uint32_t i = 0; i < n; i++) {
+        if (!op_valid(&ops[i], n - i - 1))
+            return NULL;
         size += OP_SIZE + ops[i].key.size + ops[i].end.size + ops[i].value.size;
+    }
     struct blob *blob = blob_new(size);
     struct writer writer = writer_of(blob->data, size);
     write_u8(&writer, COMMAND_PROGRAM);
     write_zeros(&writer, 1);
     write_u16(&writer, (uint16_t)n);
-    for (uint32_t i = 0; i < n; i++) {
-        ASSERT(op_valid(&ops[i], n - i - 1));
+    for (uint32_t i = 0; i < n; i++)
         write_op(&writer, &ops[i]);
-    }
     return blob;
 }
 

@@ -130,8 +130,7 @@ static inline void write_zeros(struct writer *writer, size_t size)
 static inline void write_slice(struct writer *writer, struct slice bytes)
 {
     ASSERT(writer->left >= bytes.size);
-    if (bytes.size > 0)
-        memcpy(writer->at, bytes.data, bytes.size);
+    slice_copy(writer->at, bytes);
     writer->at += bytes.size;
     writer->left -= bytes.size;
 }

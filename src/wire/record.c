@@ -32,8 +32,7 @@ struct blob *record_encode(const struct record *record)
 {
     struct blob *blob = blob_new(RECORD_HEADER_SIZE + record->payload.size);
     record_encode_header(record, blob->data);
-    if (record->payload.size > 0)
-        memcpy(blob->data + RECORD_HEADER_SIZE, record->payload.data, record->payload.size);
+    slice_copy(blob->data + RECORD_HEADER_SIZE, record->payload);
     return blob;
 }
 

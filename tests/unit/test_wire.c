@@ -159,6 +159,54 @@ START_TEST(a_key_of_512_bytes_is_refused_by_the_decoder)
 }
 END_TEST
 
+static void expect_encoded(struct blob *command, bool wanted)
+{
+    struct command back;
+    ck_assert_int_eq(command != NULL, wanted);
+    if (wanted)
+        ck_assert_int_eq(command_decode(blob_slice(command), ops_out, &back), OK);
+    blob_unref(command);
+}
+
+START_TEST(encoders_reject_invalid_input_without_asserting)
+{
+    static char bytes[VALUE_SIZE_MAX + 1];
+    static struct kv_op ops[BATCH_OPS_MAX + 1];
+    const struct {
+        size_t key, value;
+        uint32_t n;
+        bool valid;
+    } cases[] = {
+        { KEY_SIZE_MAX, VALUE_SIZE_MAX, 1, true },
+        { 1, 0, BATCH_OPS_MAX, true },
+        { 0, 0, 1, false },
+        { KEY_SIZE_MAX + 1, 0, 1, false },
+        { 1, VALUE_SIZE_MAX + 1, 1, false },
+        { 1, 0, BATCH_OPS_MAX + 1, false },
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        for (uint32_t j = 0; j < cases[i].n; j++)
+            ops[j] = (struct kv_op) { .type = KV_SET,
+                                      .key = slice_of(bytes, cases[i].key),
+                                      .value = slice_of(bytes, cases[i].value) };
+        expect_encoded(command_new_batch(ops, cases[i].n), cases[i].valid);
+        expect_encoded(command_new_txn(ops, 0, 0, cases[i].n), cases[i].valid);
+        expect_encoded(command_encode_program(ops, cases[i].n), cases[i].valid);
+    }
+    ops[0].value = ops[1].value = slice_of(bytes, VALUE_SIZE_MAX); /* together too large */
+    expect_encoded(command_new_batch(ops, 2), false);
+    expect_encoded(command_new_txn(ops, 0, 1, 1), false);
+    expect_encoded(command_encode_lease(&(struct lease_info) { .id = 1 }), false);
+    expect_encoded(command_encode_end_lease(0), false);
+    expect_encoded(command_encode_keep_lease(0, false), false);
+    expect_encoded(command_encode_role(&(struct auth_role) { 0 }), false);
+    expect_encoded(command_encode_token(&(struct auth_token) { 0 }), false);
+    expect_encoded(command_encode_edit(&(struct auth_edit) { 0 }), false);
+    expect_encoded(command_encode_delete_role(slice_of(bytes, IDENTITY_NAME_MAX + 1)), false);
+    expect_encoded(command_encode_once(&(struct once) { 0 }, slice_of(bytes, 8)), false);
+}
+END_TEST
+
 START_TEST(transactions_come_back)
 {
     struct kv_op ops[SAMPLE_TXN];
@@ -525,6 +573,7 @@ int main(void)
     tcase_add_test(tcase, batches_come_back);
     tcase_add_test(tcase, the_largest_batches_come_back);
     tcase_add_test(tcase, what_is_no_batch_is_refused);
+    tcase_add_test(tcase, encoders_reject_invalid_input_without_asserting);
     tcase_add_test(tcase, a_key_of_512_bytes_is_refused_by_the_decoder);
     tcase_add_test(tcase, transactions_come_back);
     tcase_add_test(tcase, what_is_no_transaction_is_refused);

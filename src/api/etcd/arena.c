@@ -28,8 +28,7 @@ void *arena_take(struct arena *arena, size_t size)
 void *arena_copy(struct arena *arena, struct slice bytes)
 {
     char *copy = arena_take(arena, bytes.size + 1);
-    if (bytes.size > 0)
-        memcpy(copy, bytes.data, bytes.size);
+    slice_copy(copy, bytes);
     copy[bytes.size] = '\0';
     return copy;
 }

@@ -36,7 +36,7 @@ static ProtobufCBinaryData name_with(struct call *call, ProtobufCBinaryData name
 static struct queue *open_queue(struct call *call)
 {
     const Etcd__LockRequest *request = call->rpc->request;
-    if (request->name.len > NAME_MAX_SIZE || request->value.len > VALUE_SIZE_MAX / 2) {
+    if (request->name.len > NAME_MAX_SIZE || request->value.len > LOCK_VALUE_MAX) {
         rpc_fail(call, ETCD_TOO_LARGE);
         return NULL;
     }

@@ -197,8 +197,6 @@ static void fetch(struct call *call)
 {
     struct range_read *read = call->rpc->read;
     struct kv_op op = range_op(&call->rpc->arena, read->request);
-    blob_unref(call->op.bytes);
-    call->op.bytes = NULL;
     if (!op.ranged) {
         call->op.key = op.key;
         call_submit(call, OP_GET, got);

@@ -312,7 +312,7 @@ static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *r
     watcher->stream = call;
     watcher->call = child;
     watcher->cost = size + sizeof *child;
-    memcpy(mempcpy(watcher->bounds, lower.data, lower.size), upper.data, upper.size);
+    slice_copy(slice_copy(watcher->bounds, lower), upper);
     watcher->watch.lower = slice_of(watcher->bounds, lower.size);
     /* The range of a single key is [key, key + NUL). */
     watcher->watch.upper = slice_of(watcher->bounds + lower.size, upper.size + !range.ranged);

@@ -81,10 +81,7 @@ static void ask_for_time(struct call *call)
     call->room = kept = memory_new(sizeof *kept + op->item.value.size);
     *kept = (struct kept){ op->item, op->who, op->who_name };
     kept->item.value = slice_of(kept->value, op->item.value.size);
-    if (op->item.value.size > 0)
-        memcpy(kept->value, op->item.value.data, op->item.value.size);
-    blob_unref(op->bytes);
-    op->bytes = NULL;
+    slice_copy(kept->value, op->item.value);
     op->who = (struct who){ .kind = WHO_NODE }; /* read access to the key covers its TTL */
     op->command = command_encode_keep_lease(op->item.lease, true);
     call_limit_timeout(call);

@@ -105,14 +105,7 @@ void kv_get(struct call *call)
 void kv_submit_write(struct call *call, const struct kv_op *ops, uint32_t n,
                      void (*finish)(struct call *))
 {
-    if (command_needs_txn(ops, n)) {
-        call->op.command = blob_new(command_txn_size(ops, n));
-        command_encode_txn(ops, 0, n, 0, call->op.command->data);
-    } else {
-        call->op.command = blob_new(command_batch_size(ops, n));
-        command_encode_batch(ops, n, call->op.command->data);
-    }
-    call_submit(call, OP_WRITE, finish);
+    call_write(call, command_new_batch(ops, n), finish);
 }
 
 static void put_done(struct call *call)

@@ -85,8 +85,6 @@ static void looked(struct call *call)
     }
     uint64_t *left_ms = call->room = memory_new(sizeof *left_ms);
     *left_ms = call->op.result->results[0].revision;
-    blob_unref(call->op.bytes);
-    call->op.bytes = NULL;
     call->op.leases = memory_new(sizeof *call->op.leases);
     call->op.leases->id = command.lease.id;
     call_submit(call, OP_READ, shown);

@@ -70,8 +70,7 @@ static struct locking *locking_new(struct call *call, struct slice name, struct 
     char *at = locking->text;
     memcpy(at, "locks/", 6);
     memcpy(at + 6, name.data, name.size);
-    if (value.size > 0)
-        memcpy(at + own + 1, value.data, value.size);
+    slice_copy(at + own + 1, value);
     locking->held = slice_of(at, held);
     locking->queue = slice_of(at, held + 1); /* with the NUL */
     locking->own = slice_of(at, own);
@@ -141,8 +140,6 @@ static void refuse(struct call *call)
 static void read_holder(struct call *call, void (*finish)(struct call *))
 {
     const struct locking *locking = call->room;
-    blob_unref(call->op.bytes);
-    call->op.bytes = NULL;
     call->op.key = locking->held;
     call_submit(call, OP_GET, finish);
 }
@@ -230,9 +227,7 @@ static void try(struct call *call)
     if (locking->leaves)
         ops[4] = ops[3];
     uint32_t n = queues || locking->leaves ? 5 : 4;
-    struct blob *txn = blob_new(command_txn_size(ops, n));
-    command_encode_txn(ops, 2, 2, n - 4, txn->data);
-    call_write(call, txn, tried);
+    call_write(call, command_new_txn(ops, 2, 2, n - 4), tried);
 }
 
 /* ---- waiting */
@@ -430,6 +425,11 @@ void lock_take(struct call *call)
     if (!read_name(call, &name))
         return;
     if (body.size > 0 && !json_read_value(body, &tree, &value, &problem)) {
+        call_fail(call, &problem);
+    } else if (value.size > LOCK_VALUE_MAX) {
+        problem_set(&problem, ERR_TOO_LARGE, "store it in a key of its own",
+                    "the value has %zu bytes; at most %d are allowed for a lock", value.size,
+                    LOCK_VALUE_MAX);
         call_fail(call, &problem);
     } else {
         struct locking *locking = locking_new(call, name, value);

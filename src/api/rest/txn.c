@@ -58,9 +58,7 @@ void txn_post(struct call *call)
         snprintf(problem.hint, sizeof problem.hint, "%s", example);
     if (good) {
         call->is_txn = true;
-        call->op.command = blob_new(size);
-        command_encode_txn(txn.ops, txn.n_if, txn.n_then, txn.n_else, call->op.command->data);
-        call_submit(call, OP_WRITE, txn_done);
+        call_write(call, command_new_txn(txn.ops, txn.n_if, txn.n_then, txn.n_else), txn_done);
     } else {
         call_fail(call, &problem);
     }

@@ -317,8 +317,7 @@ static void set_range(struct call *call)
         list_query_range(&query, room, &lower, &upper);
     struct watching *watching = call->room =
         memory_new(sizeof *watching + lower.size + upper.size + is_key);
-    if (lower.size > 0)
-        memcpy(watching->bounds, lower.data, lower.size);
+    slice_copy(watching->bounds, lower);
     if (upper.size > 0) /* a single key's upper bound is the key plus a zero byte */
         memcpy(watching->bounds + lower.size, upper.data, upper.size);
     watching->watch.lower = slice_of(watching->bounds, lower.size);
