@@ -172,6 +172,16 @@ static enum flags_end find_config(int argc, char **argv, struct options *out, ch
     return end;
 }
 
+/* join overrides the other ways to enter a cluster if they come from a weaker source, so that a new
+ * node can use the configuration file of the first ones. */
+static void unset_bootstrap(struct options *out)
+{
+    out->peers.n = 0;
+    out->discover.kind = DISCOVER_NOT;
+    out->expect = 0;
+    out->dns_server[0] = '\0';
+}
+
 enum flags_end options_load(int *argc, char **argv, struct options *out, char *why)
 {
     char config[OPTION_PATH_MAX];
@@ -180,11 +190,18 @@ enum flags_end options_load(int *argc, char **argv, struct options *out, char *w
     if (end != FLAGS_READ)
         return end;
     memcpy(config, out->config, sizeof config);
+    bool flag_joins = out->join.n > 0;
+    const char *join_variable = getenv("HOLDFAST_JOIN");
     memset(out, 0, sizeof *out);
     flags_set_defaults(options_table, 0, out);
-    if ((config[0] != '\0' && !options_load_file(config, out, why)) ||
-        !set_from_environment(out, why))
+    if (config[0] != '\0' && !options_load_file(config, out, why))
         return FLAGS_WRONG;
+    if (join_variable != NULL && is_set(join_variable))
+        unset_bootstrap(out);
+    if (!set_from_environment(out, why))
+        return FLAGS_WRONG;
+    if (flag_joins)
+        unset_bootstrap(out);
     end = flags_read(options_table, 0, argc, argv, out, why);
     memcpy(out->config, config, sizeof config);
     return end != FLAGS_READ || check_together(out, why) ? end : FLAGS_WRONG;

@@ -56,7 +56,6 @@ char *server_command_again(const struct process *process, const char *join, cons
 {
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], *text = NULL;
     size_t size;
-    bool begins = false;
     FILE *out = open_memstream(&text, &size);
     if (out == NULL)
         abort();
@@ -71,7 +70,6 @@ char *server_command_again(const struct process *process, const char *join, cons
         if (flag == NULL) /* -- */
             continue;
         bool apart = flag->argument != NULL && value == NULL; /* the next word is its value */
-        begins = begins || strcmp(flag->name, "peers") == 0;
         if ((flag->groups & OPTION_ENTERS) == 0) {
             print_word(out, process->argv[i]);
             if (apart)
@@ -79,8 +77,6 @@ char *server_command_again(const struct process *process, const char *join, cons
         }
         i += apart;
     }
-    if (process->options.peers.n > 0 && !begins) /* from the environment or a file */
-        fputs(" --peers=", out);
     fputs(" --join=", out);
     if (join != NULL)
         fputs(join, out);

@@ -30,11 +30,14 @@ class SecureCluster(unittest.TestCase):
     def setUp(self):
         self.dir = tempfile.mkdtemp(prefix="holdfast-test-")
         self.addCleanup(shutil.rmtree, self.dir)
+        # In memory: other tests keep the disk busy, and doctor would report it as slow.
+        if subprocess.call(["mount", "-t", "tmpfs", "-o", "size=16g", "none", self.dir]) == 0:
+            self.addCleanup(subprocess.call, ["umount", "--lazy", self.dir])
         os.symlink(os.path.abspath(PROGRAM), f"{self.dir}/holdfast")
         ip("link add machines type bridge")
         ip("addr add 10.0.0.254/24 dev machines")
         ip("link set machines up")
-        self.machines = [self.machine(n) for n in (1, 2, 3)]
+        self.machines = [self.machine(n) for n in (1, 2, 3, 4)]
 
     def stop(self, process, number=signal.SIGKILL):
         if process.poll() is None:
@@ -63,8 +66,8 @@ class SecureCluster(unittest.TestCase):
         self.assertEqual(ran.returncode, expect, f"{script}\n{ran.stdout}{ran.stderr}")
         return ran.stdout + (ran.stderr if expect else "")
 
-    def start_nodes(self, lines):
-        for n, (line, inside) in enumerate(zip(lines.strip().splitlines(), self.machines)):
+    def start_nodes(self, lines, first=0):
+        for n, (line, inside) in enumerate(zip(lines.strip().splitlines(), self.machines[first:]), first):
             with open(f"{self.dir}/node{n + 1}.log", "w", encoding="utf-8") as log:
                 node = subprocess.Popen([*inside, *line.split()], cwd=self.dir, stdout=log, stderr=log,
                                         env={"PATH": os.environ["PATH"]})
@@ -103,7 +106,7 @@ class SecureCluster(unittest.TestCase):
             sender.join()
 
     def test_the_readme_works_and_nothing_is_in_plain_text(self):
-        secrets, configuration, nodes, client = readme_blocks()
+        secrets, configuration, nodes, client, joining = readme_blocks()
         end = self.listen()
         self.paste(secrets + configuration)
         self.start_nodes(nodes)
@@ -128,6 +131,12 @@ class SecureCluster(unittest.TestCase):
                               ("echo get app/greeting | ./holdfast shell", "hello"),
                               (f"HOLDFAST_TOKEN=$(cat root.token) {example} $HOLDFAST_ENDPOINTS", "deleted 2 keys")):
             self.assertIn(says, self.paste(export + command))
+        certificate, fourth = joining.splitlines()
+        self.paste(certificate)
+        self.start_nodes(fourth, first=3)
+        wait_for("the fourth node serves", lambda: subprocess.run(
+            ["bash", "-c", export + "./holdfast get app/greeting --endpoints=https://10.0.0.4"], cwd=self.dir,
+            capture_output=True, check=False).stdout == b"hello\n", 60, 0.2)
         seen = end()
         tokens = self.paste("cat root.token billing.token").split()
         for text in (VALUE, "secret-key", "app/greeting", "hello", "Authorization", "billing", "HTTP/1.1", *tokens):
@@ -160,7 +169,7 @@ class SecureCluster(unittest.TestCase):
 
 if __name__ == "__main__":
     if shutil.which("tcpdump") is None:
-        print("SKIPPED: there is no tcpdump")
+        print("SKIPPED: tcpdump is not installed")
         raise SystemExit(77)
     WHY_NOT = chaos_namespaces.enter()
     if WHY_NOT:

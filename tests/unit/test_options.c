@@ -228,6 +228,24 @@ START_TEST(flags_go_before_the_environment_that_before_the_file)
 }
 END_TEST
 
+START_TEST(join_overrides_peers_and_discover_of_a_weaker_source)
+{
+    with_config(_i == 0 ? "peers = a:1, b:1\n"
+                        : "discover = dns:a:1\nexpect = 3\ndns-server = 10.0.0.1:53\n");
+    setenv("HOLDFAST_CONFIG", config_path, 1);
+    ck_assert_msg(load("--join=a:1", "--replace=b", NULL), "%s", why);
+    ck_assert(options.join.n == 1 && options.peers.n == 0 && options.expect == 0);
+    ck_refused("only one of them", "--join=a:1", "--peers=b:1", NULL);
+    setenv("HOLDFAST_JOIN", "a:1", 1);
+    ck_assert_msg(load(NULL), "%s", why);
+    ck_assert(options.join.n == 1 && options.peers.n == 0 && options.expect == 0);
+    ck_refused("only one of them", "--peers=b:1", NULL);
+    setenv("HOLDFAST_PEERS", "b:1", 1);
+    ck_refused("only one of them", NULL);
+    ck_assert_msg(load("--join=c:1", NULL), "%s", why);
+}
+END_TEST
+
 START_TEST(a_configuration_file_may_have_comments_and_blanks)
 {
     with_config("# a node\n\n  id=n#1.x   # not a name\n");
@@ -313,6 +331,7 @@ int main(void)
     tcase_add_test(tests, durations_and_sizes);
     tcase_add_test(tests, units_of_sizes_mean_the_same_however_written);
     tcase_add_test(tests, flags_go_before_the_environment_that_before_the_file);
+    tcase_add_loop_test(tests, join_overrides_peers_and_discover_of_a_weaker_source, 0, 2);
     tcase_add_test(tests, a_configuration_file_may_have_comments_and_blanks);
     tcase_add_test(tests, a_wrong_line_of_the_file_is_named);
     tcase_add_test(tests, flags_and_arguments_may_be_mixed);
