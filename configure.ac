@@ -24,6 +24,8 @@ AC_ARG_ENABLE([coverage],
   [AS_HELP_STRING([--enable-coverage], [count the lines that the tests run (gcov)])])
 AC_ARG_ENABLE([hardening],
   [AS_HELP_STRING([--disable-hardening], [leave out the hardening flags])])
+AC_ARG_ENABLE([libevent-check],
+  [AS_HELP_STRING([--disable-libevent-check], [accept a libevent without the security fixes of 2026])])
 
 HOLDFAST_CFLAGS="-Wall -Wextra -Wno-format-zero-length"
 HOLDFAST_LDFLAGS=
@@ -92,8 +94,15 @@ PKG_CHECK_MODULES([OPENSSL], [openssl >= 3.0], [],
   [AC_MSG_ERROR([OpenSSL 3.0 or newer is needed (Debian: libssl-dev)])])
 PKG_CHECK_MODULES([GRPC], [libnghttp2 >= 1.52 libprotobuf-c >= 1.4], [],
   [AC_MSG_ERROR([nghttp2 and protobuf-c are needed (Debian: libnghttp2-dev libprotobuf-c-dev)])])
-AC_CHECK_PROGS([PROTOC_C], [protoc-c])
-AS_IF([test -z "$PROTOC_C"], [AC_MSG_ERROR([protoc-c is needed (Debian: protobuf-c-compiler)])])
+# Since protobuf-c 1.5 there may be only a plugin for protoc.
+AC_CHECK_PROGS([PROTOC_C], [protoc-c protoc])
+AC_MSG_CHECKING([whether the protobuf compiler generates C])
+echo 'syntax = "proto3";' >conftest.proto
+AS_IF([test -n "$PROTOC_C" && $PROTOC_C --c_out=. conftest.proto >&AS_MESSAGE_LOG_FD 2>&1],
+  [AC_MSG_RESULT([yes])],
+  [AC_MSG_RESULT([no])
+   AC_MSG_ERROR([protoc-c, or protoc with the plugin protoc-gen-c, is needed (Debian: protobuf-c-compiler)])])
+rm -f conftest.proto conftest.pb-c.c conftest.pb-c.h
 PKG_CHECK_MODULES([CHECK], [check >= 0.15], [have_check=yes], [have_check=no])
 AM_CONDITIONAL([HAVE_CHECK], [test "x$have_check" = xyes])
 
@@ -126,7 +135,11 @@ int main(void) { return evhttp_check_transfer_encoding_(); }
 #endif
 ]])], [AC_MSG_RESULT([yes])],
   [AC_MSG_RESULT([no])
-   AC_MSG_ERROR([this libevent lacks the security fixes of 2026: update it (Debian 12: libevent-dev 2.1.12-stable-8+deb12u1 or newer)])])
+   AS_IF([test "x$enable_libevent_check" = xno],
+     [AC_MSG_WARN([this libevent may lack the security fixes of 2026: do not expose this build to untrusted clients])],
+     [AC_MSG_ERROR([this libevent lacks the security fixes of 2026: update it (Debian 12: libevent-dev 2.1.12-stable-8+deb12u1 or newer).
+If it has them in another form, or all clients are trusted: ./configure --disable-libevent-check,
+or for the scripts: export HOLDFAST_CONFIGURE_FLAGS=--disable-libevent-check])])])
 CFLAGS=$save_CFLAGS LIBS=$save_LIBS
 
 AC_SEARCH_LIBS([pthread_create], [pthread])
