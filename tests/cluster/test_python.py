@@ -3,10 +3,11 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import glob
 import os
+import re
 import shutil
 import subprocess
-import sys
 import tempfile
 import unittest
 
@@ -16,6 +17,7 @@ from cluster import (PATIENCE, PROGRAM, PYTHON_CLIENT, TOP, Cluster, SharedClust
 
 op = holdfast.op
 LONG = 120 * PATIENCE
+WHEELS = "/usr/share/python-wheels"
 
 
 class Requests(SharedCluster):
@@ -198,24 +200,25 @@ class Security(unittest.TestCase):
 
 
 class Package(unittest.TestCase):
-    def test_pip_installs_it(self):
-        pythons = [python for python in (sys.executable, "/usr/bin/python3") if shutil.which(python)
-                   and subprocess.call([python, "-c", "import setuptools, wheel, pip"],
-                                       stderr=subprocess.DEVNULL) == 0]
-        if not pythons:
-            self.skipTest("needs python3-pip")
+    @unittest.skipUnless(glob.glob(f"{WHEELS}/wheel-*") and glob.glob(f"{WHEELS}/pip-*"),
+                         "python3-venv or python3-wheel-whl is not installed")
+    def test_the_documented_command_installs_it(self):
+        with open(f"{PYTHON_CLIENT}/README.md", encoding="utf-8") as file:
+            command, = re.findall(r"(?m)^    (.*pip install.*)$", file.read())
+        # Debian's Python, with Debian's build tools in place of the network.
+        clean = {"PATH": "/usr/bin:/bin", "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": WHEELS}
         with tempfile.TemporaryDirectory() as folder:
-            shutil.copytree(PYTHON_CLIENT, f"{folder}/source")
+            shutil.copytree(PYTHON_CLIENT, f"{folder}/clients/python")
             subprocess.run(["chmod", "-R", "u+w", folder], check=True)
-            subprocess.run([pythons[0], "-m", "pip", "install", "-q", "--no-index", "--target=site",
-                            "--no-build-isolation", "./source"], cwd=folder, check=True)
-            subprocess.run([pythons[0], "-ESc", "import holdfast; holdfast.Client()"],
-                           cwd=f"{folder}/site", check=True)
-            self.assertTrue(os.path.exists(f"{folder}/site/holdfast/py.typed"))
+            subprocess.run(command, shell=True, cwd=folder, env=clean, check=True)
+            subprocess.run([".venv/bin/python", "-Ic", "import holdfast; holdfast.Client()"],
+                           cwd=folder, check=True)
+            site, = glob.glob(f"{folder}/.venv/lib/*/site-packages")
+            self.assertTrue(os.path.exists(f"{site}/holdfast/py.typed"))
             version = subprocess.check_output([PROGRAM, "--version"], text=True).split()[1]
-            self.assertIn(f"holdfast-{version}.dist-info", os.listdir(f"{folder}/site"))
+            self.assertIn(f"holdfast-{version}.dist-info", os.listdir(site))
 
-    @unittest.skipUnless(shutil.which("mypy"), "needs mypy")
+    @unittest.skipUnless(shutil.which("mypy"), "mypy is not installed")
     def test_types(self):
         subprocess.run(["mypy", "--strict", f"--cache-dir={os.devnull}", "clients/python/holdfast",
                         "examples/python"], cwd=TOP, check=True)
