@@ -6,6 +6,22 @@
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 jobs=$(nproc 2>/dev/null || echo 2)
 
+# The flags of every script are removed from its arguments here.
+common_usage='Missing Debian packages are listed first, and installed if you agree; no service is enabled. Without a
+terminal nothing is asked: root goes ahead, and other users need --yes.
+  --yes         do not ask
+  --no-install  install nothing: the dependencies are provided in another way
+HOLDFAST_CONFIGURE_FLAGS holds more flags for ./configure.'
+agreed=no install=yes arguments=()
+for argument in "$@"; do
+    case $argument in
+    --yes) agreed=yes ;;
+    --no-install) install=no ;;
+    *) arguments+=("$argument") ;;
+    esac
+done
+set -- ${arguments[@]+"${arguments[@]}"}
+
 say() {
     printf '== %s\n' "$*"
 }
@@ -15,6 +31,19 @@ die() {
     exit 1
 }
 
+# confirm ACTION: returns only if the user agrees.  Root without a terminal is a container or a
+# build machine, where nobody could answer.
+confirm() {
+    local answer
+    [ "$agreed" = no ] || return 0
+    if [ -t 0 ]; then
+        read -r -p "May this script $1? [y/N] " answer || answer=no
+        [[ $answer == [yY]* ]] || die "stopped; see ${0##*/} --help for the alternatives"
+    elif [ "$(id -u)" != 0 ]; then
+        die "there is no terminal to ask on. To $1, run this again with --yes"
+    fi
+}
+
 # Runs a command as root.
 as_root() {
     if [ "$(id -u)" = 0 ]; then
@@ -22,47 +51,26 @@ as_root() {
     elif command -v sudo >/dev/null; then
         sudo "$@"
     else
-        die "this needs root: run as root or install sudo: $*"
+        echo "this needs root: run it as root, or install sudo" >&2
+        return 1
     fi
 }
 
-# The packages of scripts/packages, without those of unused variants ($@: the variants wanted).
-wanted_packages() {
-    local name flag wanted
-    while read -r name _ flag; do
-        case $name in '' | '#'*) continue ;; esac
-        if [ -z "$flag" ]; then
-            printf '%s\n' "$name"
-            continue
-        fi
-        for wanted in "$@"; do
-            [ "$flag" != "$wanted" ] || printf '%s\n' "$name"
-        done
-    done <"$top/scripts/packages"
-}
+# shellcheck source=scripts/packages.sh
+. "$top/scripts/packages.sh"
 
-# Installs what is missing, and only that; says so.  Arguments: the variants asked for.
-install_packages() {
-    command -v dpkg-query >/dev/null ||
-        { say "not a Debian system: assuming that the packages of scripts/packages are there"; return; }
-    local name missing=()
-    while read -r name; do
-        dpkg-query -W -f='${db:Status-Status}\n' "$name" 2>/dev/null | grep -qx installed ||
-            missing+=("$name")
-    done < <(wanted_packages "$@")
-    [ ${#missing[@]} -gt 0 ] || return 0
-    say "installing ${missing[*]}"
-    as_root apt-get -q -y update >/dev/null || say "apt-get update failed; trying the cached lists"
-    as_root env DEBIAN_FRONTEND=noninteractive apt-get -q -y install --no-install-recommends \
-        "${missing[@]}" >/dev/null ||
-        die "apt-get could not install: ${missing[*]}"
-}
-
-# configure_in FOLDER ARGUMENTS...: makes ./configure if need be and runs it in FOLDER, unless
-# the same was done there before.
+# configure_in NAME ARGUMENTS...: makes ./configure if need be and runs it in the folder NAME at the
+# top of the tree, unless the same was done there before.
 configure_in() {
-    local folder=$1
+    local name=$1 folder=$top/$1 more
     shift
+    read -r -a more <<<"${HOLDFAST_CONFIGURE_FLAGS-}"
+    set -- "$@" ${more[@]+"${more[@]}"}
+    if [ -f "$top/config.status" ]; then
+        say "the source folder holds a build of its own, whose objects make would use in $name"
+        confirm "remove that build with \`make distclean\`"
+        make -C "$top" -s distclean >/dev/null || die "make distclean failed"
+    fi
     if [ ! -x "$top/configure" ] || [ "$top/configure.ac" -nt "$top/configure" ] ||
         [ "$top/Makefile.am" -nt "$top/Makefile.in" ]; then
         say "generating ./configure"
@@ -73,8 +81,9 @@ configure_in() {
     local stamp="$folder/configured-with" asked="${CC:-cc} $*"
     if [ ! -f "$stamp" ] || [ "$(cat "$stamp")" != "$asked" ] ||
         [ "$top/configure" -nt "$folder/config.status" ]; then
-        say "configuring in ${folder#"$top"/}"
-        (cd "$folder" && "$top/configure" --quiet --enable-silent-rules "$@") || return 1
+        say "configuring in $name"
+        # By a relative path: make cannot handle a space in the path of the sources.
+        (cd "$folder" && ../configure --quiet --enable-silent-rules "$@") || return 1
         printf '%s\n' "$asked" >"$stamp"
     fi
 }

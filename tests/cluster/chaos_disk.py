@@ -41,7 +41,10 @@ class Faults:
     def environment(self, routes=None):
         # A sanitizer wants to be the first library; it need not be.
         asan = os.environ.get("ASAN_OPTIONS", "")
-        said = {"LD_PRELOAD": FAULTS, "HOLDFAST_FAULTS": self.path,
+        # LD_PRELOAD splits at spaces, which the folder's path may contain.
+        folder, name = os.path.split(os.path.abspath(FAULTS))
+        libraries = ":".join(filter(None, [folder, os.environ.get("LD_LIBRARY_PATH")]))
+        said = {"LD_PRELOAD": name, "LD_LIBRARY_PATH": libraries, "HOLDFAST_FAULTS": self.path,
                 "HOLDFAST_FAULTS_UNDO": self.folder,
                 "ASAN_OPTIONS": (asan + ":" if asan else "") + "verify_asan_link_order=0"}
         if routes:

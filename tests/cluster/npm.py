@@ -21,6 +21,6 @@ def package(name, version):
                                 "--fetch-retries=0", f"--prefix={prefix}", f"{name}@{version}"],
                                capture_output=True, timeout=60, check=True)
             except (OSError, subprocess.SubprocessError):
-                raise unittest.SkipTest(f"npm cannot install {name}") from None
+                raise unittest.SkipTest(f"{name} is not installed: npm cannot fetch it") from None
             stamp.write("yes\n")
     return os.path.join(prefix, "node_modules", name)

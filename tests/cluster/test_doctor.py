@@ -83,7 +83,7 @@ class Directory(unittest.TestCase):
         flip(os.path.join(self.path, "state", "data.mdb"), b"value-0007")
         self.expect_problem("state", 'key "key7" does not match its checksum')
 
-    @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils are not installed")
+    @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
     def test_rows_that_contradict_what_is_there(self):
         for environment, key, value, about, words in (
                 ("state", "digest", "0000000000000001", "state", ("0000000000000001", "data has changed")),
@@ -100,7 +100,7 @@ class Directory(unittest.TestCase):
                 self.set_row(environment, key, value)
                 self.expect_problem(about, *words)
 
-    @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils are not installed")
+    @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
     def test_a_log_that_begins_behind_the_state(self):
         self.set_row("log", "base_index", "5000")
         self.expect_problem("log", "begins after entry 5000", "entries are missing between them")

@@ -62,7 +62,7 @@ class Auth(unittest.TestCase):
     def channel(self, node):
         return self.enterContext(contextlib.closing(Channel(("127.0.0.1", node.http_port), 120)))
 
-    @unittest.skipUnless(shutil.which("etcd") and shutil.which("etcdctl"), "needs etcd and etcdctl")
+    @unittest.skipUnless(shutil.which("etcd") and shutil.which("etcdctl"), "etcd or etcdctl is not installed")
     def test_etcdctl_prints_the_same_as_with_etcd(self):
         cluster = self.enterContext(Cluster(1))
         url, peer = (f"http://127.0.0.1:{cluster.ports.take()}" for _ in range(2))

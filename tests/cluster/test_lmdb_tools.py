@@ -7,7 +7,7 @@ import unittest
 from cluster import CALM, PROGRAM, Cluster, SharedCluster, main, wait_for
 
 
-@unittest.skipUnless(shutil.which("mdb_stat"), "lmdb-utils are not installed")
+@unittest.skipUnless(shutil.which("mdb_stat"), "lmdb-utils is not installed")
 class LmdbTools(SharedCluster):
     NODES = 1
 
@@ -40,7 +40,7 @@ class LmdbTools(SharedCluster):
 OCTETS = {"Content-Type": "application/octet-stream"}
 
 
-@unittest.skipUnless(shutil.which("mdb_dump"), "lmdb-utils are not installed")
+@unittest.skipUnless(shutil.which("mdb_dump"), "lmdb-utils is not installed")
 class Readers(unittest.TestCase):
     """Who reads a running node's files keeps their free pages.  64 MiB are the least that a map has."""
 

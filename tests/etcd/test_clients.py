@@ -24,7 +24,7 @@ class Clients(unittest.TestCase):
         """With a node on etcd's port, where they expect it."""
         need(PYTHON, "curl")
         if subprocess.run([PYTHON, "-c", f"import {modules[0]}"], check=False).returncode != 0:
-            self.skipTest(f"{modules[0]} cannot be imported")
+            self.skipTest(f"{modules[0]} is not installed")
         script = '{ "$0" --listen-client-urls=http://127.0.0.1:2379 & } | grep -q published && "$@"'
         environment = {**os.environ, "HOLDFAST": os.path.abspath(PROGRAM), "no_proxy": "*",
                        "NODE_LOG": "node.log", "TOOZ_TEST_URL": "etcd3+http://127.0.0.1:2379"}

@@ -8,6 +8,7 @@ import unittest
 import circles
 import file_names
 import includes
+import listed
 import names
 import purity
 import size
@@ -228,6 +229,15 @@ class FileNames(unittest.TestCase):
     def test_a_concept_may_repeat_only_in_its_listed_layers(self):
         self.assertEqual(self.complaints("api/rest/leases.c", "node/leases.c"), [])
         self.assertEqual(len(self.complaints("raft/leases.c", "node/leases.c")), 1)
+
+
+class Listed(unittest.TestCase):
+    def test_a_test_in_no_list_or_in_two_is_found(self):
+        tree = Tree(**{f"tests/{path}": "" for path in ("unit/test_a.c", "cluster/deep/test_b.py", "cluster/helper.py")})
+        both = ["tests/unit/test_a", "tests/cluster/deep/test_b.py"]
+        self.assertEqual(listed.check(tree.top, both), ([], 2))
+        self.assertIn("test_b.py is listed 0 times", listed.check(tree.top, both[:1])[0][0])
+        self.assertIn("test_a.c is listed 2 times", listed.check(tree.top, both + both[:1])[0][0])
 
 
 if __name__ == "__main__":

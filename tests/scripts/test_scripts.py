@@ -1,0 +1,89 @@
+#!/usr/bin/env python3
+"""What the scripts do before they build: ask, refuse services, and cope with the user's tree."""
+import os
+import pty
+import shutil
+import subprocess
+import tempfile
+import unittest
+
+TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+NOBODY = 65534
+
+
+class InACopy(unittest.TestCase):
+    def setUp(self):
+        folder = tempfile.mkdtemp(prefix="holdfast-test-")
+        self.addCleanup(shutil.rmtree, folder)
+        os.chmod(folder, 0o755)
+        self.top = f"{folder}/a path with spaces"
+
+    def copy(self, *names):
+        os.makedirs(self.top)
+        subprocess.run(["cp", "-R", *names, self.top], cwd=TOP, check=True)
+        subprocess.run(["chmod", "-R", "u+w,a+rX", self.top], check=True)
+
+    def shell(self, command, *flags, status=0, stdin=subprocess.DEVNULL, **options):
+        """The output of a command that runs with scripts/lib.sh, as in a script with these flags."""
+        clean = {name: value for name, value in os.environ.items() if name in ("PATH", "HOME")}
+        ran = subprocess.run(["bash", "-euc", f". scripts/lib.sh; {command}", "script", *flags],
+                             cwd=self.top, env=clean, stdin=stdin, stdout=subprocess.PIPE,
+                             stderr=subprocess.STDOUT, text=True, timeout=1800, check=False, **options)
+        self.assertEqual(ran.returncode, status, ran.stdout)
+        return ran.stdout
+
+
+class Packages(InACopy):
+    def setUp(self):
+        super().setUp()
+        self.copy("scripts")
+        self.user = {"user": NOBODY} if os.geteuid() == 0 else {}
+
+    def test_on_a_terminal_only_yes_agrees(self):
+        for answer, status in (b"y\n", 0), (b"n\n", 1), (b"\n", 1):
+            keyboard, terminal = pty.openpty()
+            self.addCleanup(os.close, keyboard)
+            self.addCleanup(os.close, terminal)
+            os.write(keyboard, answer)
+            self.assertIn("install them?", self.shell("confirm 'install them'", stdin=terminal, status=status))
+
+    def test_without_a_terminal_a_user_needs_the_flag(self):
+        self.assertIn("--yes", self.shell("confirm 'install them'", status=1, **self.user))
+        self.assertEqual(self.shell('confirm x; echo "$@"', "a", "--yes", "b", **self.user), "a b\n")
+
+    @unittest.skipUnless(shutil.which("apt-get"), "only for Debian")
+    def test_nothing_is_asked_if_nothing_is_missing(self):
+        with open(f"{self.top}/scripts/packages", "w", encoding="utf-8") as file:
+            file.write("a,b install bash (>= 4), dpkg\nb unpack bash bin/bash\nc install missing\n")
+        self.assertEqual(self.shell("provide b", **self.user), "")
+
+    @unittest.skipUnless(shutil.which("dpkg-deb"), "only for Debian")
+    def test_packages_that_enable_a_service_are_found(self):
+        os.mkdir(f"{self.top}/archives")
+        for name, postinst in {"a-library": "ldconfig", "a-unit": "deb-systemd-helper enable 'a.service'",
+                               "an-init-script": "update-rc.d a defaults >/dev/null"}.items():
+            self.shell(f"""mkdir -p -m 755 {name}/DEBIAN; cd {name}/DEBIAN
+                printf 'Package: {name}\\nVersion: 1\\nArchitecture: all\\n' >control
+                echo "{postinst}" >postinst; chmod 755 postinst
+                dpkg-deb --build .. ../../archives/{name}_1_all.deb""")
+        self.assertEqual(sorted(self.shell("apt=.; packages_with_services").split()),
+                         ["a-unit", "an-init-script"])
+
+
+class Building(InACopy):
+    def test_the_scripts_work_after_a_build_by_hand(self):
+        self.copy("autogen.sh", "configure.ac", "Makefile.am", "include", "scripts", "src", "tests")
+        self.shell("./autogen.sh && ./configure --disable-hardening CFLAGS=-O0")
+        self.shell("scripts/demo --tour")
+        self.assertTrue(os.path.exists(f"{self.top}/holdfast"))
+
+        # libevent_core lacks the function by which configure recognizes the fixes of 2.1.12.
+        if subprocess.call(["pkg-config", "--exact-version=2.1.12-stable", "libevent"]) == 0:
+            unfixed = "configure_in build EVENT_LIBS=-levent_core"
+            self.assertIn("--disable-libevent-check", self.shell(unfixed, "--yes", status=1))
+            self.assertIn("WARNING", self.shell(f"HOLDFAST_CONFIGURE_FLAGS=--disable-libevent-check {unfixed}"))
+        self.shell("configure_in build && make -C build libraft.a", "--yes")
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
