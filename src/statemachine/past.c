@@ -55,11 +55,16 @@ static bool is_below(struct slice key, struct slice upper)
     return upper.size == 0 || slice_compare(key, upper) < 0;
 }
 
+static struct pending_node *end_row(struct past *past, bool highest)
+{
+    return highest ? past->rows.last
+                   : pending_seek(&past->rows, TABLE_KV, slice_of(NULL, 0), false);
+}
+
 /* The far end; `cut` is set. */
 static struct pending_node *last_row(struct past *past)
 {
-    return past->backward ? pending_seek(&past->rows, TABLE_KV, slice_of(NULL, 0), false)
-                          : past->rows.last;
+    return end_row(past, !past->backward);
 }
 
 static bool holds(struct past *past, struct slice key)
@@ -114,6 +119,19 @@ static void clear(struct past *past)
     past->cut = false;
 }
 
+/* Drops what lies before the start of a read.  Otherwise those rows could fill the table, and
+ * truncating it would drop the keys that the read is about. */
+static void start_at(struct past *past, struct slice lower, struct slice upper)
+{
+    copy(past->backward ? &past->upper : &past->lower, past->backward ? upper : lower);
+    while (past->rows.n > 0) {
+        struct pending_node *first = end_row(past, past->backward);
+        if (holds(past, pending_key(first)))
+            break;
+        pending_remove(&past->rows, first);
+    }
+}
+
 struct past *statemachine_past_take(struct statemachine *sm, uint64_t revision, struct slice lower,
                                     struct slice upper, bool backward)
 {
@@ -139,6 +157,7 @@ struct past *statemachine_past_take(struct statemachine *sm, uint64_t revision, 
         copy(&oldest->upper, upper);
         oldest->next = (struct change_position){ revision + 1, 0 };
     }
+    start_at(oldest, lower, upper);
     oldest->held = true;
     oldest->used = ++sm->pasts_taken;
     return oldest;
