@@ -73,6 +73,8 @@ void reads_answered(struct node *node, uint64_t tag, bool ok, raft_index index);
 /* The same, from the leader's reply. */
 void reads_on_reply(struct node *node, raft_id from, const struct frame *frame);
 void reads_applied(struct node *node); /* the applied index or the revision has grown */
+/* Call before the state machine is replaced: unfinished reads start again in the new one. */
+void reads_release_state(struct node *node);
 void reads_new_leader(struct node *node);
 void reads_peer_lost(struct node *node, raft_id peer);
 

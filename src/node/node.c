@@ -96,6 +96,7 @@ static void on_installed(void *arg)
 {
     struct node *node = arg;
     uint64_t revision = statemachine_revision(node->sm);
+    reads_release_state(node);
     fetch_installed(node);
     configs_installed(node);
     check_removed(node);

@@ -441,6 +441,17 @@ void reads_applied(struct node *node)
     }
 }
 
+/* A count needs nothing here: reads_count restarts one that the state machine does not follow. */
+void reads_release_state(struct node *node)
+{
+    struct op *op;
+    TAILQ_FOREACH(op, &node->reads->large, link)
+    {
+        statemachine_past_release(op->past);
+        op->past = NULL;
+    }
+}
+
 /* Requests to the old leader are sent to the new one. */
 void reads_new_leader(struct node *node)
 {

@@ -184,6 +184,9 @@ void history_prepare(struct statemachine *sm)
 
 void history_seal(struct history *history, struct state_job *job)
 {
+    history->sealed = memory_new_array(history->n_open + 1, sizeof *history->sealed);
+    for (uint32_t i = 0; i < history->n_open; i++)
+        history->sealed[i] = blob_ref(history_get(history, history->n - 1 - i)->bytes);
     for (uint32_t i = history->n - history->n_open; i < history->n; i++) {
         struct slice bytes = blob_slice(history_get(history, i)->bytes);
         job->changes[job->n++] =
@@ -202,13 +205,21 @@ void history_seal(struct history *history, struct state_job *job)
     history->open_bytes = 0;
 }
 
+static void release_sealed(struct history *history)
+{
+    while (history->n_sealed > 0)
+        blob_unref(history->sealed[--history->n_sealed]);
+    free(history->sealed);
+    history->sealed = NULL;
+    history->sealed_bytes = 0;
+}
+
 void history_flushed(struct history *history, const struct state_job *job)
 {
     history->excess = job->trim.most > 0 && job->trim.done == job->trim.most;
     if (!history->excess)
         history->trimmed = history->trimming;
-    history->n_sealed = 0;
-    history->sealed_bytes = 0;
+    release_sealed(history);
     make_room(history);
 }
 
@@ -283,6 +294,7 @@ enum err history_load(struct statemachine *sm)
 
 void history_fini(struct history *history)
 {
+    release_sealed(history);
     while (history->n > 0)
         drop_first(history);
     free(history->parts);

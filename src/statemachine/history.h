@@ -28,6 +28,7 @@ struct history {
     uint32_t begin, n, capacity;
     uint32_t n_open, n_sealed;      /* the last n_open wait for a batch, the n_sealed before them
                                      * are in one */
+    struct blob **sealed;           /* the batch's own references: the ring may drop its parts */
     size_t bytes, open_bytes, sealed_bytes;
     unsigned char trim_key[CHANGES_KEY_SIZE];
 };

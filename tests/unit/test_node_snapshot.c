@@ -1,6 +1,7 @@
 /* test_node_snapshot.c - a log that begins later, and followers that get the state whole: several
  * real nodes with memory disks, a network and a clock that the test owns. */
 #include "tests/support/cluster.h"
+#include "src/storage/memory/memory_disk.h"
 
 #include <holdfast/log.h>
 
@@ -299,6 +300,107 @@ START_TEST(the_old_state_serves_until_the_new_one_is_there)
 }
 END_TEST
 
+/* ---- reads that take several turns */
+
+enum { BATCH = 1000, GROUPS = 6, BATCHES = 72, READERS = 3 };
+
+static void note_done(struct op *op)
+{
+    *(bool *)op->user = true;
+}
+
+/* Sets the keys of group `number % GROUPS` to this number. */
+static void must_write_batch(struct cluster *cluster, uint32_t node, uint32_t number)
+{
+    static struct kv_op sets[BATCH];
+    static char keys[BATCH][16];
+    char value[16];
+    bool done = false;
+    snprintf(value, sizeof value, "%u", number);
+    for (uint32_t i = 0; i < BATCH; i++) {
+        snprintf(keys[i], sizeof keys[i], "b%u/%u", number % GROUPS, i);
+        sets[i] = (struct kv_op){ .type = KV_SET, .key = slice_text(keys[i]), .value = slice_text(value) };
+    }
+    struct op op = { .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + 15000, .done = note_done,
+                     .user = &done, .command = blob_new(command_batch_size(sets, BATCH)) };
+    command_encode_batch(sets, BATCH, op.command->data);
+    node_submit(cluster_node(cluster, node), &op);
+    while (!done)
+        cluster_step(cluster, cluster_now(cluster) + 1);
+    ck_assert_int_eq(op.err, OK);
+    blob_unref(op.command);
+}
+
+struct reader {
+    struct op op;
+    struct kv_count count;
+    bool done;
+};
+
+/* Counts all groups if `revision` is 0; else reads a key of group 0 at that revision. */
+static void begin_read(struct cluster *cluster, uint32_t node, struct reader *reader, uint64_t revision)
+{
+    reader->done = false;
+    reader->op = (struct op){ .type = revision != 0 ? OP_GET : OP_READ, .key = slice_text("b0/7"),
+                              .revision = revision, .count = revision != 0 ? NULL : &reader->count,
+                              .consistency = CONSISTENCY_STALE, .max_stale_ms = UINT64_MAX,
+                              .deadline_ms = cluster_now(cluster) + 60000, .done = note_done,
+                              .user = &reader->done };
+    kv_count_begin(&reader->count, &(struct list_query){ .prefix = slice_text("b") });
+    node_submit(cluster_node(cluster, node), &reader->op);
+}
+
+static void check_read(struct reader *reader)
+{
+    char value[24];
+    ck_assert(reader->done);
+    ck_assert_msg(reader->op.err == OK, "a read failed: %s", err_name(reader->op.err));
+    if (reader->op.revision == 0) {
+        ck_assert_uint_eq(reader->count.keys, GROUPS * BATCH);
+        return;
+    }
+    snprintf(value, sizeof value, "%d", (int)(reader->op.revision - 2) / GROUPS * GROUPS);
+    ck_assert(slice_equal(reader->op.item.value, slice_text(value)));
+    blob_unref(reader->op.bytes);
+}
+
+START_TEST(counts_and_reads_of_the_past_survive_an_installation)
+{
+    struct cluster_options options = { .n = 3, .seed = 5, .delay_min_ms = 1, .delay_max_ms = 2,
+                                       .disk_min_ms = 1, .disk_max_ms = 3, .log_keep = KEEP,
+                                       .history_bytes = 64 * 1024 * 1024 };
+    struct cluster *cluster = cluster_new(&options);
+    static struct reader readers[READERS];
+    uint32_t lame, leader = must_lead(cluster), reads = 0;
+    for (uint32_t i = 0; i < BATCHES; i++)
+        must_write_batch(cluster, leader, i);
+    leader = leave_behind(cluster, &lame, 0, 200);
+    cluster_restart(cluster, lame);
+    cluster_hold_disk(cluster, lame, true);
+    struct memory_disk *disk = cluster_disk(cluster, lame);
+    while (stats_of(cluster, lame).snapshots_installed == 0) {
+        cluster_run(cluster, 5);
+        if (memory_disk_unwritten(disk, false) > 0)
+            memory_disk_write(disk, false);
+        if (memory_disk_unwritten_snapshot(disk) > 0)
+            memory_disk_write_snapshot(disk);
+        if (memory_disk_unwritten(disk, true) == 0)
+            continue;
+        /* Each write to the state completes after the first turn of the reads. */
+        for (uint32_t i = 0; i < READERS; i++)
+            begin_read(cluster, lame, &readers[i], i == 0 ? 0 : 2 + reads++);
+        node_run(cluster_node(cluster, lame));
+        ck_assert(!readers[0].done && !readers[1].done);
+        memory_disk_write(disk, true);
+        cluster_run(cluster, 5);
+        for (uint32_t i = 0; i < READERS; i++)
+            check_read(&readers[i]);
+    }
+    ck_assert_uint_gt(reads, 0);
+    cluster_free(cluster);
+}
+END_TEST
+
 /* ---- trouble on the way */
 
 /* B53, B55: the receiver dies at every moment between its start and the end of the install. */
@@ -549,6 +651,7 @@ int main(void)
     tcase_add_test(tcase, a_member_that_has_seen_nothing_but_the_birth_comes_up_by_snapshot);
     tcase_add_test(tcase, there_is_no_gap_between_entries_and_snapshot);
     tcase_add_test(tcase, the_old_state_serves_until_the_new_one_is_there);
+    tcase_add_test(tcase, counts_and_reads_of_the_past_survive_an_installation);
     tcase_add_test(tcase, a_receiver_that_dies_at_any_moment_has_one_state_or_the_other);
     tcase_add_test(tcase, a_transfer_goes_on_where_it_was_cut);
     tcase_add_test(tcase, when_the_sender_dies_another_one_sends);

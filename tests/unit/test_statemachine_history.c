@@ -131,6 +131,31 @@ START_TEST(without_room_in_the_store_only_memory_has_them)
 }
 END_TEST
 
+/* More changes follow than memory keeps, while the disk has not yet read the batch. */
+START_TEST(a_flush_in_flight_survives_switching_the_history_off)
+{
+    struct machine m;
+    char *large = memory_new(VALUE_SIZE_MAX + 1);
+    raft_index applied;
+    machine_init(&m);
+    write_more(&m, 100);
+    struct state_job *job = statemachine_seal(m.sm, &applied);
+    statemachine_keep_history(m.sm, 0, 1);
+    write_more(&m, 100);
+    memset(large, 'x', VALUE_SIZE_MAX);
+    for (int i = 0; i < RECENT_BYTES_MAX / VALUE_SIZE_MAX + 2; i++)
+        set(&m, "large", large);
+    write_more(&m, 100);
+    m.store->ops->submit(m.store, job);
+    machine_drain(&m);
+    machine_crash(&m, 0);
+    ck_assert_uint_eq(statemachine_revision(m.sm), 101);
+    expect(&m, 2);
+    free(large);
+    machine_fini(&m);
+}
+END_TEST
+
 START_TEST(a_history_with_a_gap_begins_anew)
 {
     struct machine m;
@@ -154,6 +179,7 @@ int main(void)
         all_changes_are_there_over_flush_crash_and_restart,
         the_oldest_go_by_size_and_by_age,
         without_room_in_the_store_only_memory_has_them,
+        a_flush_in_flight_survives_switching_the_history_off,
         a_history_with_a_gap_begins_anew,
     };
     return run_tests("history", tests, sizeof tests / sizeof tests[0], 60);
