@@ -4,6 +4,7 @@ import concurrent.futures
 import json
 import os
 import subprocess
+import time
 import unittest
 
 from cluster import CALM, PATIENCE, PROGRAM, Cluster, SharedCluster, main, wait_for
@@ -63,6 +64,22 @@ class Repetitions(SharedCluster):
         self.everywhere(201, "PUT", "/auth/roles/r",
                         {"permissions": [{"prefix": "", "access": "read"}]})
         self.everywhere(200, "DELETE", "/auth/roles/r")
+
+    def test_a_retry_gets_the_time_that_it_is_promised(self):
+        nodes = self.cluster.nodes
+        for request, ended in ((("POST", "/leases", {"ttl": "1h"}, "grant"), "no_such_lease"),
+                               (("POST", "/locks/time?ttl=1h", None, "lock"), "locked")):
+            lease = ask(nodes[0], *request).json()["lease"]
+
+            def left_ms(lease=lease):
+                return ask(nodes[0], "GET", f"/leases/{lease}").json()["left_ms"]
+            wait_for("the lease has aged", lambda: left_ms() < 3599_300)
+            sent = time.monotonic()
+            again = ask(nodes[1], *request).json()
+            self.assertEqual(again["lease"], lease)
+            self.assertGreaterEqual(left_ms() + (time.monotonic() - sent) * 1000, again["ttl_ms"])
+            ask(nodes[0], "DELETE", f"/leases/{lease}")
+            self.assertEqual(ask(nodes[2], *request).code(), ended)
 
     def test_another_request_with_the_same_key(self):
         node, one = self.cluster.nodes[1], {"value": "1"}

@@ -128,20 +128,35 @@ void lease_delete(struct call *call)
 
 /* ---- granting and renewing */
 
+static void reply_promise(struct call *call, int status, uint64_t id, uint64_t ttl_ms)
+{
+    struct json out;
+    json_init_object(&out);
+    json_id(&out, "lease", id);
+    json_u64(&out, "ttl_ms", ttl_ms);
+    call_reply_object(call, status, &out);
+}
+
+/* After a grant or a keepalive.  The stored answer of a grant is old, and its ttl_ms would count
+ * from this request: so a retry renews the lease first. */
 static void promised(struct call *call)
 {
     struct command command;
-    struct json out;
     if (call->op.err != OK ||
         command_decode(blob_slice(call->op.command), call->front->ops, &command) != OK) {
+        /* The grant was applied, whatever became of the renewal. */
+        if (call->replayed && call->op.result == NULL && call->op.err != ERR_NO_LEASE)
+            call->op.outcome = OUTCOME_UNKNOWN;
         call_fail_op(call);
         return;
     }
-    bool made = command.type == COMMAND_SET_LEASE;
-    json_init_object(&out);
-    json_id(&out, "lease", made ? call->op.result->results[0].revision : command.lease.id);
-    json_u64(&out, "ttl_ms", made ? command.lease.ttl_ms : call->op.result->results[0].version);
-    call_reply_object(call, made ? 201 : 200, &out);
+    const struct kv_result result = call->op.result->results[0];
+    if (command.type == COMMAND_KEEP_LEASE)
+        reply_promise(call, call->replayed ? 201 : 200, command.lease.id, result.version);
+    else if (call->replayed)
+        call_write(call, command_encode_keep_lease(result.revision, false), promised);
+    else
+        reply_promise(call, 201, result.revision, command.lease.ttl_ms);
 }
 
 void lease_post(struct call *call)
