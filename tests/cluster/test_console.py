@@ -98,6 +98,51 @@ class Console(unittest.TestCase):
                 self.assertEqual(browser.barriers(), [])
 
     @staticmethod
+    def open_key(browser, key):
+        browser.write(browser.find("#find-key"), key + "\ue007")  # Enter
+        wait_for("the editor opens", lambda: browser.text("#editor"))
+
+    def save(self, browser, key, old="", new=""):
+        self.open_key(browser, key)
+        browser.run("const e = document.getElementById('editor-value');"
+                    "e.value = e.value.replace(arguments[0], arguments[1])", old, new)
+        browser.click(browser.find("#editor-save"))
+        wait_for("the editor closes", lambda: browser.text("#editor") is None)
+
+    def test_saving_changes_only_what_was_edited(self):
+        with Cluster(1, environment=CALM) as cluster, Browser() as browser:
+            node = cluster.wait_ready()
+            browser.open(f"http://{node.http_addr}/ui")
+            for value in ("one\r\ntwo\r\n", "one\rtwo", "\n\na\r\ntwo\r\n\r\nb\rc\n\n", "\ufefftwo ü😀\t",
+                          "two" + "x" * (1024 * 1024 - 3)):
+                with self.subTest(value[:30]):
+                    node.put("text", value.encode())
+                    self.save(browser, "text", "two", "2")
+                    self.assertEqual(node.get("text").body, value.replace("two", "2").encode())
+            node.put("text", "a\r\nb")
+            self.save(browser, "text", "b", "b\nc\n")
+            self.assertEqual(node.get("text").body, b"a\r\nb\r\nc\r\n")
+
+            lease = node.request("POST", "/leases", '{"ttl":"1h"}').json()["lease"]
+            for key, query in ("timed", "ttl=1h"), ("leased", "lease=" + lease):
+                node.request("PUT", f"/kv/{key}?raw&{query}", "old")
+                before = node.get(key, "").json()
+                self.save(browser, key, "old", "new")
+                after = node.get(key, "").json()
+                self.assertEqual(after["value"], "new")
+                self.assertLessEqual(after["ttl_ms"], before["ttl_ms"])
+            self.assertEqual(node.request("GET", f"/leases/{lease}").json()["keys"], ["leased"])
+
+            self.open_key(browser, "leased")
+            node.request("DELETE", f"/leases/{lease}")
+            browser.click(browser.find("#editor-save"))
+            wait_for("an expired key is not revived", lambda: "changed meanwhile" in browser.text("#editor-error"))
+            browser.click(browser.find_text("#editor button", "Close"))
+            node.put("binary", b"\xff\0")
+            self.open_key(browser, "binary")
+            self.assertIsNone(browser.text("#editor-save"))
+
+    @staticmethod
     def is_ready(node):
         try:
             return node.request("GET", "/readyz").status == 200
@@ -121,6 +166,10 @@ class Console(unittest.TestCase):
                 wait_for("the console shows the leader", lambda: "leads 3 members" in (browser.text("#summary") or ""))
                 wait_for("and the keys", lambda: "No keys" in browser.text("#keys"))
                 self.assertIsNone(browser.text("#sign-in"))
+                root = {"Authorization": "Bearer " + secret}
+                node.request("PUT", "/kv/guarded?raw", "old", root)
+                self.save(browser, "guarded", "old", "new")
+                self.assertEqual(node.request("GET", "/kv/guarded?raw", None, root).body, b"new")
 
     def test_large_folders_open_at_once(self):
         with Cluster(3, environment=CALM) as cluster, Browser(width=420, dark=True) as browser:

@@ -1,4 +1,4 @@
-// The console: it uses the REST interface of the node that served it, and nothing else.
+// The console: it uses the HTTP interface of the node that served it, and nothing else.
 "use strict";
 
 const $ = id => document.getElementById(id);
@@ -35,7 +35,8 @@ async function request(method, path, options = {}) {
   const text = await answer.text();
   let error = { message: text || `status ${answer.status}` };
   try {
-    error = JSON.parse(text).error ?? error;
+      const said = JSON.parse(text); // under /v3, `error` is a string
+      error = said.error?.message ? said.error : { message : said.message ?? error.message };
   } catch { /* not ours: a proxy's page */ }
   throw new Failure(answer.status, error);
 }
@@ -242,7 +243,8 @@ async function refresh() {
 // Keys are bytes.  In this page a key is a string with one character for each byte, so that order, prefixes and
 // percent-encoding are exact; it is decoded only to be shown.
 
-const toBytes = text => String.fromCharCode(...new TextEncoder().encode(text));
+const toBytes = text =>
+    Array.from(new TextEncoder().encode(text), byte => String.fromCharCode(byte)).join("");
 const fromBase64 = text => atob(text);
 const encode = key => Array.from(key, c => /[A-Za-z0-9_.~-]/.test(c) ? c : "%" + c.charCodeAt(0).toString(16).padStart(2, "0")).join("");
 const keyOf = item => item.key_b64 != null ? fromBase64(item.key_b64) : toBytes(item.key);
@@ -313,7 +315,7 @@ function openFolder(prefix) {
   return showMore();
 }
 
-let edited = null; // { key, revision }, or null for a new key
+let edited = null; // { key, revision, value }, or null for a new key
 
 async function edit(key) {
   edited = null;
@@ -329,12 +331,15 @@ async function edit(key) {
   if (key !== null) {
     try {
       const item = await get(`kv?key=${encode(key)}`);
-      edited = { key, revision: item.revision };
+      edited = { key, revision : item.revision, value : item.value };
       const binary = item.value_b64 != null;
       $("editor-value").value = binary ? item.value_b64 : item.value;
       $("editor-value").readOnly = $("editor-save").hidden = binary;
-      $("editor-note").textContent = `Revision ${item.revision}, version ${item.version}.` +
-        (binary ? " The value is not text; it is shown in base64." : "");
+      $("editor-note").textContent =
+          `Revision ${item.revision}, version ${item.version}.` +
+          (item.ttl_ms != null ? ` Expires in ${span(item.ttl_ms)}; saving does not change that.`
+                               : "") +
+          (binary ? " The value is not text; it is shown in base64." : "");
     } catch (failure) {
       ask(failure.message);
       return;
@@ -344,17 +349,55 @@ async function edit(key) {
   $(key === null ? "editor-key" : "editor-value").focus();
 }
 
-// Writes only if nobody else has changed the key since it was read.
-async function finish(method, body) {
-  const key = edited ? edited.key : toBytes($("editor-key").value);
-  try {
-    await request(method, `kv?key=${encode(key)}${method === "PUT" ? "&raw" : ""}&if_revision=${edited ? edited.revision : 0}`, { body });
-    $("editor").close();
-    openFolder(folder);
-  } catch (failure) {
-    $("editor-error").textContent = failure.code !== "condition_failed" ? failure.message
-      : edited ? "The key was changed meanwhile: close this window and open it again." : "This key exists already: open it instead.";
-  }
+// A textarea turns every line end into "\n".  This gives each unchanged line its own end back, and
+// the others the end of the line before them.
+function withLineEnds(text, original)
+{
+    const ends = new Map(), parts = original.split(/(\r\n|\r|\n)/);
+    for (let i = parts.length - 3; i >= 0; i -= 2) {
+        if (!ends.has(parts[i]))
+            ends.set(parts[i], []);
+        ends.get(parts[i]).push(parts[i + 1]);
+    }
+    const lines = text.split("\n"), last = lines.pop();
+    let end = parts[1] ?? "\n";
+    return lines.map(line => line + (end = ends.get(line)?.pop() ?? end)).join("") + last;
+}
+
+// A PUT would make an expiring key permanent; a transaction of etcd's API can keep its lease.
+async function replaceValue()
+{
+    const key = btoa(edited.key),
+          value = btoa(toBytes(withLineEnds($("editor-value").value, edited.value)));
+    const answer = await request("POST", "v3/kv/txn", {
+        body : JSON.stringify({
+            compare : [ { key, target : "MOD", result : "EQUAL", mod_revision : edited.revision } ],
+            success : [ { request_put : { key, value, ignore_lease : true } } ]
+        })
+    });
+    if (!(await answer.json()).succeeded)
+        throw new Failure(412, { code : "condition_failed" });
+}
+
+const createKey = () =>
+    request("PUT", `kv?key=${encode(toBytes($("editor-key").value))}&raw&if_revision=0`,
+            { body : $("editor-value").value });
+const deleteKey = () =>
+    request("DELETE", `kv?key=${encode(edited.key)}&if_revision=${edited.revision}`);
+
+// Each of these writes fails if another client has changed the key since it was read.
+async function finish(write)
+{
+    try {
+        await write();
+        $("editor").close();
+        openFolder(folder);
+    } catch (failure) {
+        $("editor-error").textContent =
+            failure.code !== "condition_failed" ? failure.message
+            : edited ? "The key was changed meanwhile: close this window and open it again."
+                     : "This key exists already: open it instead.";
+    }
 }
 
 // ---- the start
@@ -362,8 +405,8 @@ async function finish(method, body) {
 $("sign-in").onclick = signIn;
 $("more").onclick = showMore;
 $("new-key").onclick = () => edit(null);
-$("editor-save").onclick = () => finish("PUT", $("editor-value").value);
-$("editor-delete").onclick = () => finish("DELETE");
+$("editor-save").onclick = () => finish(edited ? replaceValue : createKey);
+$("editor-delete").onclick = () => finish(deleteKey);
 $("find").onsubmit = event => {
   event.preventDefault();
   const key = toBytes($("find-key").value);
