@@ -94,10 +94,12 @@ enum holdfast_error {
     HOLDFAST_UNAUTHENTICATED, /* 401: no valid token or client certificate */
     HOLDFAST_FORBIDDEN,       /* 403: the identity may not do this; the message names what is
                                * missing */
-    HOLDFAST_UNTRUSTED, /* the node's certificate is not accepted, or ours is not, or only one
-                         * speaks TLS */
+    HOLDFAST_UNTRUSTED,       /* the node's certificate is not accepted, or ours is not, or only one
+                               * speaks TLS */
     /* history */
     HOLDFAST_COMPACTED, /* 410: the changes of that revision are no longer retained */
+    /* the caller */
+    HOLDFAST_CANCELLED, /* by `holdfast_lease_options.cancelled` */
 };
 
 /* How a call ended.  For reads: applied when answered, else not applied. */
@@ -434,10 +436,13 @@ struct holdfast_lease_options {
      * not close the lease.  May be NULL. */
     void (*lost)(void *arg, bool revoked);
     void *arg;
+    /* lock: polled on the calling thread, about once a second and after a signal.  True: leave the
+     * queue, and return CANCELLED.  It must stay true.  May be NULL. */
+    bool (*cancelled)(void *arg);
 };
 #define HOLDFAST_LEASE_OPTIONS_INIT                                                                \
     {                                                                                              \
-        sizeof(struct holdfast_lease_options), 0, 0, { NULL, 0 }, NULL, NULL                       \
+        sizeof(struct holdfast_lease_options), 0, 0, { NULL, 0 }, NULL, NULL, NULL                 \
     }
 #define HOLDFAST_WAIT_FOREVER UINT64_MAX
 

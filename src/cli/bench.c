@@ -4,6 +4,7 @@
  * interrupt stops only the current phase: the result is printed and the keys are
  * deleted.  A second interrupt ends the process. */
 #include "bench.h"
+#include "interrupt.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
@@ -25,12 +26,12 @@ static size_t farewell_size;
 
 static void on_interrupt(int number)
 {
-    if (!atomic_exchange(&interrupted, true))
+    /* A closed terminal may send SIGHUP twice. */
+    if (!atomic_exchange(&interrupted, true) || number == SIGHUP)
         return;
     ssize_t written = write(STDERR_FILENO, farewell, farewell_size);
     (void)written;
-    signal(number, SIG_DFL);
-    raise(number);
+    interrupt_exit(number);
 }
 
 /* ---- on a terminal */
@@ -229,7 +230,6 @@ int client_bench(struct session *session, const struct client_flags *flags, int 
     struct bench bench = { .plan = flags->bench,
                            .call = client_call(flags),
                            .forced = flags->force };
-    struct sigaction action = { .sa_handler = on_interrupt }, before[2];
     (void)argc, (void)argv;
     if (!client_key(flags->prefix, flags->percent, &bench.prefix))
         return COMMAND_USAGE;
@@ -247,11 +247,9 @@ int client_bench(struct session *session, const struct client_flags *flags, int 
     bench_print_left(out, &bench);
     fclose(out);
     atomic_store(&interrupted, false);
-    sigaction(SIGINT, &action, &before[0]);
-    sigaction(SIGTERM, &action, &before[1]);
+    interrupt_catch(on_interrupt);
     status = run(&bench, session, flags);
-    sigaction(SIGINT, &before[0], NULL);
-    sigaction(SIGTERM, &before[1], NULL);
+    interrupt_restore();
     free(farewell);
     free(bench.written);
     free(value);

@@ -1,5 +1,6 @@
 /* demo.c - `holdfast demo`: a cluster on this machine in one command. */
 #include "demo.h"
+#include "interrupt.h"
 
 #include "commands.h"
 #include "playground.h"
@@ -188,8 +189,7 @@ int demo_command(int argc, char **argv)
     /* Taken by sigwait alone; the children get their own mask back. */
     sigset_t watched;
     sigemptyset(&watched);
-    sigaddset(&watched, SIGINT);
-    sigaddset(&watched, SIGTERM);
+    interrupt_add_signals(&watched);
     sigaddset(&watched, SIGCHLD);
     sigprocmask(SIG_BLOCK, &watched, NULL);
 

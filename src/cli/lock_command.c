@@ -4,6 +4,7 @@
  * libholdfast renews the lock.  If that fails, the command is asked to exit when a quarter of the
  * time to live is left, and killed before another client can acquire the lock. */
 #include "descendants.h"
+#include "interrupt.h"
 #include "session.h"
 
 #include <holdfast/clock.h>
@@ -35,10 +36,26 @@ struct lock {
     uint64_t kill_ms; /* 0: it was not asked to exit */
     bool ended;       /* the child; its descendants may still run */
     bool interrupted; /* by a signal */
-    sigset_t signals;
+    sigset_t signals, mask_before;
 };
 
 /* ---- the lock */
+
+static volatile sig_atomic_t cancelled_by; /* a signal that came before the lock was held */
+
+/* A second interrupt does not wait for the cluster.  A closed terminal may send SIGHUP twice. */
+static void on_interrupt(int number)
+{
+    if (cancelled_by != 0 && number != SIGHUP)
+        interrupt_exit(number);
+    cancelled_by = number;
+}
+
+static bool is_cancelled(void *arg)
+{
+    (void)arg;
+    return cancelled_by != 0;
+}
 
 /* On the library's thread. */
 static void on_lost(void *arg, bool revoked)
@@ -65,7 +82,8 @@ static int fail_held(struct session *session, const struct client_flags *flags,
     return client_fail_with(session, flags, result, hint);
 }
 
-/* COMMAND_OK, or the exit status after a message. */
+/* COMMAND_OK, or the exit status after a message.  Blocks the signals that hold() waits for; an
+ * interrupt before that ends the process. */
 static int take(struct lock *lock, struct session *session, const struct client_flags *flags,
                 const char *name)
 {
@@ -78,8 +96,16 @@ static int take(struct lock *lock, struct session *session, const struct client_
     options.value = holdfast_text(flags->value != NULL ? flags->value : own);
     options.lost = on_lost;
     options.arg = lock;
+    options.cancelled = is_cancelled;
+    interrupt_catch(on_interrupt);
     struct holdfast_result *result =
         holdfast_lock(session->db, holdfast_text(name), &options, &lock->lease);
+    sigprocmask(SIG_BLOCK, &lock->signals, &lock->mask_before);
+    interrupt_restore();
+    if (cancelled_by != 0) {
+        holdfast_result_free(holdfast_lease_close(lock->lease));
+        interrupt_exit(cancelled_by);
+    }
     if (result->error == HOLDFAST_CONDITION_FAILED)
         return fail_held(session, flags, result);
     if (result->error != HOLDFAST_OK)
@@ -94,15 +120,13 @@ static int take(struct lock *lock, struct session *session, const struct client_
 
 static bool start(struct lock *lock, char **argv)
 {
-    sigset_t before;
     pid_t parent = getpid();
-    sigprocmask(SIG_BLOCK, &lock->signals, &before);
     if (argv[0] == NULL)
         return true;
     descendants_adopt();
     lock->child = fork();
     if (lock->child == 0) {
-        sigprocmask(SIG_SETMASK, &before, NULL);
+        sigprocmask(SIG_SETMASK, &lock->mask_before, NULL);
         signal(SIGPIPE, SIG_DFL);
         prctl(PR_SET_PDEATHSIG, SIGKILL); /* without this process nobody renews the lock */
         if (getppid() != parent)
@@ -209,18 +233,19 @@ static int hold(struct lock *lock)
 
 int client_lock(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
-    static const int passed[] = { SIGCHLD, SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2 };
+    static const int passed[] = { SIGCHLD, SIGQUIT, SIGUSR1, SIGUSR2 };
     struct lock lock = { 0 };
     if (session->in_shell)
         return usage_error("lock is not available in the shell");
     if (argv[0][0] == '\0' || strlen(argv[0]) > 256)
         return usage_error("a lock name must be 1 to 256 bytes");
-    int status = take(&lock, session, flags, argv[0]);
-    if (status != COMMAND_OK)
-        return status;
     sigemptyset(&lock.signals);
     for (size_t i = 0; i < sizeof passed / sizeof passed[0]; i++)
         sigaddset(&lock.signals, passed[i]);
+    interrupt_add_signals(&lock.signals);
+    int status = take(&lock, session, flags, argv[0]);
+    if (status != COMMAND_OK)
+        return status;
     if (argc == 1) {
         printf("%s\n", lock.token);
         fflush(stdout);

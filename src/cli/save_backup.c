@@ -2,6 +2,7 @@
  *
  * The file appears under its name only when it is complete, verified and flushed.  Its SHA-256 goes
  * into a second file. */
+#include "interrupt.h"
 #include "session.h"
 
 #include <holdfast/clock.h>
@@ -84,6 +85,15 @@ static bool on_data(void *arg, const void *data, size_t size)
 }
 
 /* ---- the file */
+
+static const char *unfinished; /* the file that is being written */
+
+/* The node drops its copy when the connection closes. */
+static void on_interrupt(int number)
+{
+    (void)unlink(unfinished);
+    interrupt_exit(number);
+}
 
 static int refuse_file(const char *what, const char *file, int code)
 {
@@ -201,25 +211,34 @@ static int fetch(struct session *session, const struct client_flags *flags, stru
                        target->code);
 }
 
+static int save(struct session *session, const struct client_flags *flags, struct target *target)
+{
+    char sha256[SHA256_TEXT_MAX];
+    target->sums = sums_new();
+    int status = fetch(session, flags, target);
+    sums_sha256(target->sums, sha256);
+    if (status == COMMAND_OK && target->file != NULL)
+        status = settle(target, sha256);
+    if (status == COMMAND_OK)
+        report(target, flags, sha256);
+    else if (target->file != NULL)
+        (void)unlink(target->part);
+    if (target->file != NULL)
+        close(target->fd);
+    sums_free(target->sums);
+    return status;
+}
+
 int client_backup(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
     (void)argc;
     struct target target = { .fd = -1, .show = isatty(STDERR_FILENO) && !flags->json };
-    char sha256[SHA256_TEXT_MAX];
+    unfinished = target.part;
+    interrupt_catch(on_interrupt);
     int status = open_target(&target, argv[0], flags->force);
-    if (status != COMMAND_OK)
-        return status;
-    target.sums = sums_new();
-    status = fetch(session, flags, &target);
-    sums_sha256(target.sums, sha256);
-    if (status == COMMAND_OK && target.file != NULL)
-        status = settle(&target, sha256);
     if (status == COMMAND_OK)
-        report(&target, flags, sha256);
-    else if (target.file != NULL)
-        (void)unlink(target.part);
-    if (target.file != NULL)
-        close(target.fd);
-    sums_free(target.sums);
+        status = save(session, flags, &target);
+    interrupt_restore();
+    unfinished = NULL;
     return status;
 }

@@ -26,6 +26,12 @@ static int on_send(void *arg, char *remote_ip, char *local_ip, int remote_port, 
     return sending->times++ == 0 ? CURL_PREREQFUNC_OK : CURL_PREREQFUNC_ABORT;
 }
 
+static int on_progress(void *request, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
+{
+    (void)a, (void)b, (void)c, (void)d;
+    return request_is_cancelled(request);
+}
+
 /* Only a 200 goes to the sink; errors are read as usual. */
 static bool is_for_sink(const struct sending *sending)
 {
@@ -193,6 +199,11 @@ static bool set_options(CURL *curl, const struct request *request, const char *u
     curl_easy_setopt(curl, CURLOPT_HEADERDATA, sending);
     curl_easy_setopt(curl, CURLOPT_PREREQFUNCTION, on_send);
     curl_easy_setopt(curl, CURLOPT_PREREQDATA, sending);
+    if (request->cancel != NULL) {
+        curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
+        curl_easy_setopt(curl, CURLOPT_XFERINFODATA, request);
+        curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+    }
     if (request->has_body) {
         curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)request->body.size);
         curl_easy_setopt(curl, CURLOPT_POSTFIELDS,

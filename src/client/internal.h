@@ -137,6 +137,13 @@ struct connection {
     struct connection *next;
 };
 
+/* For a write that waits, and that the caller may cancel. */
+struct cancel {
+    bool (*wanted)(void *arg);
+    void *arg;
+    const char *target; /* a copy of the request with this target withdraws it */
+};
+
 struct request {
     const char *method;
     const char *target; /* path and query, encoded */
@@ -151,7 +158,13 @@ struct request {
     bool is_stream; /* no retry once the response has started */
     const struct holdfast_sink *sink; /* takes the body of a 200; NULL: it is kept in memory */
     const struct write_key *key;      /* set by retry.c; or NULL */
+    const struct cancel *cancel;      /* or NULL */
 };
+
+static inline bool request_is_cancelled(const struct request *request)
+{
+    return request->cancel != NULL && request->cancel->wanted(request->cancel->arg);
+}
 
 enum exchange_end {
     EXCHANGE_ANSWERED,

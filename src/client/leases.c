@@ -207,24 +207,61 @@ static struct holdfast_result *ask_for_lock(struct holdfast_lease *lease,
                                             struct holdfast_bytes name, uint64_t wait_ms)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
-    struct buffer path = { 0 }, body = { 0 };
-    struct holdfast_result *r = result_no_memory(HOLDFAST_NOT_APPLIED);
+    struct buffer at_once = { 0 }, waiting = { 0 }, body = { 0 };
     struct holdfast_bytes value = lease->options.value;
-    buffer_text(&path, "/locks/");
-    buffer_percent(&path, name, false);
-    buffer_format(&path, "?ttl=%" PRIu64 "ms", lease->options.ttl_ms);
+    struct result *result = result_new();
+    if (result == NULL)
+        return result_no_memory(HOLDFAST_NOT_APPLIED);
+    buffer_text(&at_once, "/locks/");
+    buffer_percent(&at_once, name, false);
+    buffer_format(&at_once, "?ttl=%" PRIu64 "ms", lease->options.ttl_ms);
+    buffer_add(&waiting, at_once.data, at_once.size);
     if (wait_ms >= WAIT_MIN_MS)
-        buffer_format(&path, "&wait=%" PRIu64 "ms", wait_ms);
+        buffer_format(&waiting, "&wait=%" PRIu64 "ms", wait_ms);
     buffer_json_bytes(&body, "value", value.size > 0 ? value : holdfast_text(""));
     buffer_text(&body, "}");
     call.timeout_ms = (uint32_t)least(wait_ms + lease->db->timeout_ms, UINT32_MAX);
-    if (!path.failed && !body.failed) {
+    result->failed = at_once.failed || waiting.failed || body.failed;
+    if (!result->failed) {
         body.data[0] = '{'; /* in place of the comma before a member */
-        r = holdfast_request(lease->db, "POST", path.data, holdfast_text(body.data), &call);
+        const struct cancel cancel = { lease->options.cancelled, lease->options.arg, at_once.data };
+        const struct request request = { .method = "POST",
+                                         .target = waiting.data,
+                                         .content_type = "application/json",
+                                         .body = holdfast_text(body.data),
+                                         .has_body = true,
+                                         .is_write = true,
+                                         .takes_timeout = true,
+                                         .wants_leader = true,
+                                         .cancel = cancel.wanted != NULL ? &cancel : NULL };
+        call_run(lease->db, &request, &call, result);
     }
-    buffer_free(&path);
+    buffer_free(&at_once);
+    buffer_free(&waiting);
     buffer_free(&body);
-    return r;
+    return result_give(result);
+}
+
+/* Frees the lease. */
+static struct holdfast_result *revoke_lease(struct holdfast_lease *lease)
+{
+    char path[ID_SIZE + 16];
+    struct holdfast *db = lease->db;
+    snprintf(path, sizeof(path), "/leases/%s", lease->id);
+    lease_free(lease);
+    return holdfast_request(db, "DELETE", path, holdfast_bytes(NULL, 0), NULL);
+}
+
+/* Takes the lease and the answer to its request, which may have got the lock meanwhile. */
+static struct holdfast_result *cancel_lock(struct holdfast_lease *lease,
+                                           struct holdfast_result *answer)
+{
+    if (answer->error == HOLDFAST_OK && read_grant(lease, answer))
+        holdfast_result_free(revoke_lease(lease));
+    else
+        lease_free(lease);
+    holdfast_result_free(answer);
+    return fail(HOLDFAST_CANCELLED, "the request for the lock was cancelled");
 }
 
 struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes name,
@@ -238,6 +275,8 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
     uint64_t begun_ms = monotonic_ms(), wait_ms = lease->options.wait_ms, left_ms = wait_ms;
     for (;;) {
         struct holdfast_result *r = ask_for_lock(lease, name, least(left_ms, WAIT_MAX_MS));
+        if (lease->options.cancelled != NULL && lease->options.cancelled(lease->options.arg))
+            return cancel_lock(lease, r);
         left_ms = wait_ms - least(wait_ms, monotonic_ms() - begun_ms);
         bool later = r->error == HOLDFAST_CONDITION_FAILED || r->error == HOLDFAST_TIMEOUT;
         if (!later || left_ms < WAIT_MIN_MS)
@@ -248,7 +287,6 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
 
 struct holdfast_result *holdfast_lease_close(struct holdfast_lease *lease)
 {
-    char path[ID_SIZE + 16];
     if (lease == NULL)
         return fail(HOLDFAST_BAD_ARGUMENT, "there is no lease to close");
     if (pthread_equal(pthread_self(), lease->thread))
@@ -258,10 +296,7 @@ struct holdfast_result *holdfast_lease_close(struct holdfast_lease *lease)
     pthread_cond_signal(&lease->closed);
     pthread_mutex_unlock(&lease->lock);
     pthread_join(lease->thread, NULL);
-    snprintf(path, sizeof(path), "/leases/%s", lease->id);
-    struct holdfast *db = lease->db;
-    lease_free(lease);
-    return holdfast_request(db, "DELETE", path, holdfast_bytes(NULL, 0), NULL);
+    return revoke_lease(lease);
 }
 
 const char *holdfast_lease_id(const struct holdfast_lease *lease)

@@ -187,6 +187,8 @@ const char *holdfast_error_name(enum holdfast_error error)
         return "untrusted";
     case HOLDFAST_COMPACTED:
         return "compacted";
+    case HOLDFAST_CANCELLED:
+        return "cancelled";
     }
     return "unheard_of";
 }

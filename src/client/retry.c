@@ -375,7 +375,7 @@ static bool in_time(const struct call *call, uint64_t now)
 static void run(struct call *call)
 {
     char node[HOLDFAST_URL_MAX];
-    while (choose(call, node)) {
+    while (!request_is_cancelled(call->request) && choose(call, node)) {
         uint64_t now = monotonic_ms();
         if (!in_time(call, now))
             break;
@@ -470,6 +470,24 @@ static bool call_init(struct call *call, const struct holdfast_call *asked,
     return call->connection != NULL;
 }
 
+/* A copy of a cancelled request may still be waiting at a node.  The result is that of the copy
+ * that withdraws it. */
+static void withdraw(struct call *call)
+{
+    struct request request = *call->request;
+    request.target = request.cancel->target;
+    request.cancel = NULL;
+    struct call last = { .db = call->db,
+                         .request = &request,
+                         .result = call->result,
+                         .connection = call->connection,
+                         .key = call->key,
+                         .deadline_ms = monotonic_ms() + call->db->timeout_ms };
+    last.last_resort_ms = last.deadline_ms - call->db->timeout_ms / 4;
+    run(&last);
+    explicit_bzero(last.key.token, sizeof(last.key.token));
+}
+
 void call_run(struct holdfast *db, const struct request *request, const struct holdfast_call *asked,
               struct result *result)
 {
@@ -480,6 +498,8 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
     if (call.only == NULL)
         ask_members(db, call.connection, call.deadline_ms);
     run(&call);
+    if (call.key.in_doubt && result->public.error != HOLDFAST_OK && request_is_cancelled(request))
+        withdraw(&call);
     write_key_end(db, &call.key, &result->public);
     connection_give(db, call.connection);
     if (result->public.error == HOLDFAST_OK) {

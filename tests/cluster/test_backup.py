@@ -6,6 +6,7 @@ import os
 import random
 import re
 import shutil
+import signal
 import subprocess
 import threading
 import time
@@ -265,6 +266,20 @@ class Backups(unittest.TestCase):
             wait_for("the copy is removed", lambda: os.listdir(folder) == [])
             wait_for("the next may be taken",
                      lambda: leader.request("GET", "/snapshot", timeout=60).status == 200)
+
+    def test_an_interrupt_leaves_no_file(self):
+        with Cluster(1, environment=CALM) as cluster:
+            node = cluster.wait_ready()
+            file = os.path.join(cluster.directory, "backup.mdb")
+            for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
+                node.pause()
+                with subprocess.Popen([PROGRAM, "backup", file, f"--endpoints={node.http_addr}",
+                                       "--timeout=60s"]) as process:
+                    wait_for("the file is begun", lambda: os.path.exists(file + ".part"))
+                    process.send_signal(number)
+                self.assertEqual(process.returncode, -number)
+                self.assertFalse(os.path.exists(file + ".part"))
+                node.resume()
 
     def test_the_node_dies_meanwhile(self):
         """The file does not appear; a cluster's other node gives it."""

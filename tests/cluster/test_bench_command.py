@@ -246,7 +246,7 @@ class Loads(SharedCluster, Sums):
         process.send_signal(number)
 
     def test_an_interrupt_ends_the_load_not_what_follows(self):
-        for number in (signal.SIGINT, signal.SIGTERM):
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             process = begin(self, self.cluster, "--seconds=600", "--output=json")
             self.interrupt(process, number)
             out, err = process.communicate(timeout=30 * PATIENCE)

@@ -43,8 +43,8 @@ class Demo:
         if words not in self.said:
             raise AssertionError(f"the demo ended; it said:\n{self.said}")
 
-    def interrupt(self):
-        self.process.send_signal(signal.SIGINT)
+    def interrupt(self, number=signal.SIGINT):
+        self.process.send_signal(number)
         status = self.process.wait(30 * PATIENCE)
         self.reader.join()
         return status
@@ -157,7 +157,7 @@ class DemoTest(unittest.TestCase):
         self.addCleanup(shutil.rmtree, folder, ignore_errors=True)
         with Demo("--dir", folder, "--nodes=1") as demo:
             http("PUT", demo.nodes()["node1"][0] + "/kv/hello", b'{"value":"world"}')
-            self.assertEqual(demo.interrupt(), 0)
+            self.assertEqual(demo.interrupt(signal.SIGHUP), 0)
             self.assertIn(f"kept in {folder}", demo.said)
         with Demo("--dir", folder, "--nodes=1") as demo:
             self.assertTrue(self.reads(demo.nodes()["node1"][0]), "it is still there")

@@ -77,6 +77,39 @@ class Locks(SharedCluster):
         release(node, "long", holder)
         self.assertEqual(waiters[1].http.getresponse().status, 200)
 
+    def queue_up(self, node, name, value, queue):
+        """A connection that waits, with its value as idempotency key."""
+        waiter = node.connect(60)
+        self.addCleanup(waiter.close)
+        waiter.http.request("POST", f"/locks/{name}?ttl=5m&wait=5m", json.dumps({"value": value}), {"Idempotency-Key": value})
+        wait_for("it waits", lambda: self.waiters(name) == queue)
+        return waiter
+
+    def test_a_waiter_that_hangs_up_keeps_its_place_only_if_it_retries(self):
+        nodes = self.cluster.nodes
+        holder = take(nodes[0], "retry", "first", ttl="5m")
+        broken = self.queue_up(nodes[0], "retry", "back", ["back"])
+        gone = self.queue_up(nodes[0], "retry", "gone", ["back", "gone"])
+        again = self.queue_up(nodes[1], "retry", "back", ["back", "gone"])
+        broken.close()
+        gone.close()
+        wait_for("one has left the queue", lambda: self.waiters("retry") == ["back"])
+        release(nodes[0], "retry", holder)
+        self.assertEqual(again.http.getresponse().status, 200)
+
+    def test_a_copy_without_wait_withdraws_a_request(self):
+        nodes = self.cluster.nodes
+        holder = take(nodes[0], "withdraw", "first", ttl="5m")
+        self.queue_up(nodes[0], "withdraw", "early", ["early"])
+        late = self.queue_up(nodes[0], "withdraw", "late", ["early", "late"])
+
+        def withdraw(value):
+            return nodes[1].request("POST", "/locks/withdraw?ttl=5m", json.dumps({"value": value}), {"Idempotency-Key": value})
+        self.assertEqual(withdraw("early").code(), "locked")
+        self.assertEqual(self.waiters("withdraw"), ["late"])
+        release(nodes[0], "withdraw", holder)
+        self.assertEqual(json.load(late.http.getresponse()), withdraw("late").json())
+
     def test_a_holder_that_is_gone_loses_the_lock(self):
         nodes = self.cluster.nodes
         begun = time.monotonic()
@@ -117,6 +150,32 @@ class Locks(SharedCluster):
             self.assertEqual(done.returncode, 1, done)
         self.assertIn('the holder is "other"', done.stderr)
         release(self.cluster.nodes[0], "run", answer)
+
+    def test_an_interrupted_command_gives_up_its_place_or_the_lock(self):
+        for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
+            holder = self.start_command("lock", "interrupt", "--ttl=5m")
+            holder.stdout.readline()
+            waiter = self.start_command("lock", "interrupt", "--ttl=5m", "--", "echo", "ran")
+            wait_for("it waits", lambda: self.waiters("interrupt"))
+            waiter.send_signal(number)
+            self.assertEqual((waiter.wait(20 * PATIENCE), waiter.stdout.read()), (-number, ""))
+            self.assertEqual(self.waiters("interrupt"), [])
+            holder.send_signal(number)
+            self.assertEqual(holder.wait(20 * PATIENCE), 0)
+            self.assertFalse(self.held("interrupt"))
+
+    def test_a_lock_that_is_granted_during_the_interrupt_is_released(self):
+        node = self.cluster.nodes[0]
+        holder = take(node, "crossed", "first", ttl="5m")
+        waiter = self.start_command("lock", "crossed", "--ttl=5m", "--", "echo", "ran")
+        wait_for("it waits", lambda: self.waiters("crossed"))
+        waiter.send_signal(signal.SIGSTOP)
+        release(node, "crossed", holder)
+        wait_for("it has the lock", lambda: self.held("crossed"))
+        waiter.terminate()
+        waiter.send_signal(signal.SIGCONT)
+        self.assertEqual((waiter.wait(20 * PATIENCE), waiter.stdout.read()), (-signal.SIGTERM, ""))
+        self.assertFalse(self.held("crossed"))
 
     def test_the_command_gets_its_arguments(self):
         done = self.run_command("lock", "words", "--", "echo", "a", "-mode=b", "c")

@@ -7,6 +7,7 @@ import glob
 import os
 import re
 import shutil
+import signal
 import subprocess
 import tempfile
 import unittest
@@ -98,6 +99,30 @@ class Requests(SharedCluster):
             with contextlib.suppress(holdfast.Error):
                 self.db.request("DELETE", f"/leases/{lock.id}")
             self.assertTrue(lock.wait_lost(LONG))
+
+    def test_an_interrupted_waiter_leaves_the_queue(self):
+        def waiters():
+            return self.db.request("GET", "/locks/left")["waiters"]
+
+        def interrupt():
+            wait_for("it waits", waiters, 120)
+            os.kill(os.getpid(), signal.SIGUSR1)
+
+        async def cancel():
+            async with self.cluster.client(kind=holdfast.AsyncClient) as db:
+                task = asyncio.create_task(db.lock("left", ttl=600).acquire())
+                await asyncio.to_thread(wait_for, "it waits", waiters, 120)
+                task.cancel()
+                with self.assertRaises(asyncio.CancelledError):
+                    await task
+
+        self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, signal.default_int_handler))
+        with self.db.lock("left", ttl=600), concurrent.futures.ThreadPoolExecutor() as pool:
+            pool.submit(interrupt)
+            self.assertRaises(KeyboardInterrupt, self.db.lock("left", ttl=600).acquire)
+            self.assertEqual(waiters(), [])
+            asyncio.run(cancel())
+            self.assertEqual(waiters(), [])
 
     def test_asyncio(self):
         async def increment(db):

@@ -41,6 +41,7 @@ class Request:
     streams: bool = False
     wait: float = 0.0  # the node may hold the response back for so long
     timeout: float | None = None
+    sent_key: str | None = None  # the Idempotency-Key, once `send` has chosen it
 
     def encode(self, headers: dict[str, str]) -> bytes:
         query = urllib.parse.urlencode({
@@ -98,6 +99,7 @@ class Caller:
 
     async def send(self, request: Request) -> Response:
         headers = self._headers | (self._key_headers(request) if request.keyed else {})
+        request.sent_key = headers.get("Idempotency-Key")
         timeout = self.timeout if request.timeout is None else request.timeout
         deadline = now() + request.wait + timeout
         patience, pause, in_doubt = min(_ATTEMPT_S, timeout / 3), _PAUSE_MIN_S, False

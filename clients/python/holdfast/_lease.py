@@ -5,6 +5,7 @@ client counts from that moment, so it gives a lease up before the cluster ends i
 """
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import math
 from typing import TypeVar
@@ -16,6 +17,7 @@ from ._values import Data, duration, member
 
 _RENEWALS = 3  # in each time to live
 _WAIT_MIN_S, _WAIT_MAX_S = 0.1, 600.0  # of one request for a lock
+_INTERRUPTS = KeyboardInterrupt, SystemExit, asyncio.CancelledError
 Self = TypeVar("Self", bound="AsyncLease")
 
 
@@ -67,8 +69,13 @@ class AsyncLease:
             self._renewed = now()
             with contextlib.suppress(LeaseLost):  # it ended before the response arrived
                 lease = await self._obtain(begun)
-                if now() > self._renewed + self.ttl / _RENEWALS:
-                    await self._renew(lease, self._caller.timeout)
+                try:
+                    if now() > self._renewed + self.ttl / _RENEWALS:
+                        await self._renew(lease, self._caller.timeout)
+                except _INTERRUPTS:
+                    with contextlib.suppress(Error):
+                        await self._revoke(lease)
+                    raise
                 self.id = lease
         self._caller.io.spawn(self._keep())
 
@@ -79,8 +86,11 @@ class AsyncLease:
         self._released = True
         self._ended.set()
         with contextlib.suppress(LeaseLost, Unavailable):
-            await self._caller.call(Request("DELETE", f"/leases/{self.id}",
-                                            timeout=min(self.ttl, self._caller.timeout)))
+            await self._revoke(self.id)
+
+    async def _revoke(self, lease: str) -> None:
+        await self._caller.call(Request("DELETE", f"/leases/{lease}",
+                                        timeout=min(self.ttl, self._caller.timeout)))
 
     async def _obtain(self, begun: float) -> str:
         request = Request("POST", "/leases", body={"ttl": duration(self.ttl)}, keyed=True)
@@ -115,12 +125,24 @@ class AsyncLock(AsyncLease):
             left = begun + self._wait - now()
             wait = min(max(left, _WAIT_MIN_S), _WAIT_MAX_S) if left > 0 else 0
             query = {"ttl": duration(self.ttl), "wait": duration(wait or None)}
+            request = Request("POST", "/" + self.key, query, self._body, keyed=True, wait=wait)
             try:
-                answer = await self._caller.call(
-                    Request("POST", "/" + self.key, query, self._body, keyed=True, wait=wait))
+                answer = await self._caller.call(request)
+            except _INTERRUPTS:
+                await self._withdraw(request.sent_key)
+                raise
             except (Locked, Unavailable) as error:
                 if now() >= begun + self._wait or error.code == "tls":
                     raise
             else:
                 self.token = answer["token"]
                 return str(answer["lease"])
+
+    async def _withdraw(self, key: str | None) -> None:
+        """A copy of the request that does not wait leaves the queue, or gets the lock."""
+        if key is None:
+            return
+        request = Request("POST", "/" + self.key, {"ttl": duration(self.ttl)}, self._body,
+                          keyed=True, key=key, timeout=min(self.ttl, self._caller.timeout))
+        with contextlib.suppress(Error):
+            await self._revoke((await self._caller.call(request))["lease"])

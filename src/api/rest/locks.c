@@ -8,7 +8,8 @@
  *
  * An idempotency key goes with the grant of the lease.  So all copies of a request share the lease
  * and the place in the queue.  They may run at the same time: each checks whether another has taken
- * the lock, and none ends the lease while the lock is bound to it. */
+ * the lock, and none ends the lease while the lock is bound to it.  A copy that does not wait
+ * withdraws the request. */
 #include "../handlers.h"
 #include "json_in.h"
 
@@ -22,13 +23,15 @@
 enum {
     LOCK_TTL_MS = 15 * 1000,
     LEASE_TEXT = 16,
-    RENEWALS = 3, /* in each time to live */
+    RENEWALS = 3,        /* in each time to live */
+    RECONNECT_MS = 1000, /* for a client with an idempotency key, before it loses its place */
 };
 
 struct locking {
     uint64_t lease, ttl_ms;
     uint64_t until_ms;      /* to wait */
     uint64_t place;         /* the revision at which this client queued up; 0: it did not */
+    uint64_t written;       /* the revision at which this copy wrote the waiter's key */
     bool waited, leaves;
     struct slice held, queue, own; /* keys: the lock, the waiters' prefix, this waiter */
     struct slice value;
@@ -199,8 +202,10 @@ static void tried(struct call *call)
         call_write(call, command_encode_end_unused_lease(locking->lease), given_up);
         return;
     }
-    if (locking->place == 0)
+    if (locking->place == 0) {
         locking->place = result->results[0].create_revision;
+        locking->written = result->results[0].revision;
+    }
     locking->waited = true;
     look_ahead(call);
 }
@@ -241,9 +246,66 @@ static void leave(struct call *call)
     try(call);
 }
 
+/* Watches the key, whose range is [key, key + NUL). */
+static void set_ahead(struct locking *locking, struct slice key)
+{
+    *(char *)mempcpy(locking->ahead, key.data, key.size) = '\0';
+    locking->watch.lower = slice_of(locking->ahead, key.size);
+    locking->watch.upper = slice_of(locking->ahead, key.size + 1);
+}
+
+static void disconnected(struct call *call)
+{
+    call_fail_err(call, ERR_OVERLOADED, "this connection is needed for other clients");
+}
+
+static bool stops_waiting(struct call *call);
+
+/* If a later copy of the request has written the waiter's key again, the key stays.  The lease is
+ * left to expire, since such a copy may hold the lock with it. */
+static void drop_waiter(struct call *call)
+{
+    struct locking *locking = call->room;
+    if (call->op.hurried && stops_waiting(call)) /* the connection was closed only now */
+        return;
+    const struct kv_op drop = { .type = KV_DELETE,
+                                .key = locking->own,
+                                .condition = CONDITION_REVISION,
+                                .revision = locking->written };
+    struct blob *batch = blob_new(command_batch_size(&drop, 1));
+    command_encode_batch(&drop, 1, batch->data);
+    call->parameters.timeout_ms = (uint32_t)locking->ttl_ms;
+    call_write(call, batch, disconnected);
+}
+
+/* After each step of waiting.  True: the client is gone, or its connection is needed, and the call
+ * is being ended.  With an idempotency key the client may come back. */
+static bool stops_waiting(struct call *call)
+{
+    struct locking *locking = call->room;
+    if (!call->op.hurried && !call->hung_up)
+        return false;
+    call->op.hurried = false;
+    watch_clear(&locking->watch);
+    if (call->once.key.size == 0) {
+        call_write(call, command_encode_end_lease(locking->lease), given_up);
+    } else if (call->hung_up) {
+        locking->watch = (struct kv_watch) { .revision = locking->written + 1 };
+        set_ahead(locking, locking->own);
+        call->op.watch = &locking->watch;
+        call->parameters.timeout_ms = RECONNECT_MS;
+        call_submit(call, OP_WATCH, drop_waiter);
+    } else {
+        disconnected(call);
+    }
+    return true;
+}
+
 static void renewed(struct call *call)
 {
     struct locking *locking = call->room;
+    if (stops_waiting(call))
+        return;
     bool changed = locking->watch.n > 0 || locking->watch.revision == 0;
     watch_clear(&locking->watch);
     if (call->op.err != OK)
@@ -256,25 +318,11 @@ static void renewed(struct call *call)
         wait(call);
 }
 
-/* The client is gone, or its connection is needed.  With an idempotency key it may come back, so
- * it keeps its place until the lease expires. */
-static void stop_waiting(struct call *call)
-{
-    const struct locking *locking = call->room;
-    call->op.hurried = false;
-    if (call->once.key.size > 0)
-        call_fail_err(call, ERR_OVERLOADED, "this connection is needed for other clients");
-    else
-        call_write(call, command_encode_end_lease(locking->lease), given_up);
-}
-
 static void woken(struct call *call)
 {
     struct locking *locking = call->room;
-    if (call->op.hurried) {
-        stop_waiting(call);
+    if (stops_waiting(call))
         return;
-    }
     if (call->op.err == ERR_COMPACTED)
         locking->watch.revision = 0;
     else if (call_op_failed(call))
@@ -295,7 +343,7 @@ static void wait(struct call *call)
 
 static void wait_unless_settled(struct call *call)
 {
-    if (!is_settled(call))
+    if (!stops_waiting(call) && !is_settled(call))
         wait(call);
 }
 
@@ -307,14 +355,6 @@ static void begin_waiting(struct call *call)
         wait(call);
 }
 
-/* Watches the key, whose range is [key, key + NUL). */
-static void set_ahead(struct locking *locking, struct slice key)
-{
-    *(char *)mempcpy(locking->ahead, key.data, key.size) = '\0';
-    locking->watch.lower = slice_of(locking->ahead, key.size);
-    locking->watch.upper = slice_of(locking->ahead, key.size + 1);
-}
-
 /* Finds the waiter that queued up last before this one, or else the holder.  The watch begins at
  * the first page's revision, so it also sees what changes while the others are read. */
 static void looked(struct call *call)
@@ -322,7 +362,7 @@ static void looked(struct call *call)
     struct locking *locking = call->room;
     struct kv_page *page = &locking->page;
     struct kv_item item;
-    if (call_op_failed(call))
+    if (stops_waiting(call) || call_op_failed(call))
         return;
     if (locking->watch.revision == 0)
         locking->watch.revision = call->op.seen_revision + 1;
