@@ -97,7 +97,8 @@ static bool use_others(SSL_CTX *context, const struct tls_files *files, bool ser
                                X509_load_crl_file(lookup, files->crl, X509_FILETYPE_ASN1) <= 0))
             return tls_reject(why, "cannot read the certificate revocation list", files->crl);
         ERR_clear_error(); /* of the first format */
-        X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK);
+        /* Revoking an intermediate CA revokes all that it has issued. */
+        X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
     }
     /* Between nodes both sides are servers: a client-only certificate cannot join a cluster. */
     if (files->both && SSL_CTX_set_purpose(context, X509_PURPOSE_SSL_SERVER) != 1)

@@ -71,6 +71,13 @@ int cert_revoke(const struct cert_asked *asked, const char *name)
         X509_free(certificate);
         return usage_error("%s", why);
     }
+    if (X509_verify(certificate, X509_get0_pubkey(authority.certificate)) != 1) {
+        X509_free(certificate);
+        cert_close_authority(&authority);
+        return usage_error("another authority has issued %s, so %s cannot revoke it; revoke it "
+                           "there, or revoke that authority if it is an intermediate one",
+                           crt, crl);
+    }
     ASN1_TIME *now = X509_gmtime_adj(NULL, 0);
     X509_CRL *list = read_list(crl);
     if (list == NULL)

@@ -152,6 +152,13 @@ class Certificates(Files):
         with self.assertRaises(OSError):
             self.connect(self.serve("node1", revoked="ca.crl"), "stolen")
 
+    def test_a_certificate_of_another_authority_cannot_be_revoked(self):
+        """The list would have no effect on it."""
+        self.run_command("cert", "init", "other")
+        self.run_command("cert", "issue", "--dir=other", "foreign")
+        os.rename(os.path.join(self.dir, "other/foreign.crt"), os.path.join(self.dir, "foreign.crt"))
+        self.assertIn("another authority has issued", self.run_command("cert", "revoke", "foreign", expect=2))
+
     def test_an_authority_in_another_directory(self):
         self.assertIn("--dir=other", self.run_command("cert", "init", "other"))
         self.run_command("cert", "issue", "--dir=other", "node1")

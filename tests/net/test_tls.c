@@ -267,6 +267,71 @@ START_TEST(a_revoked_certificate_loses_its_open_connections)
 }
 END_TEST
 
+static void check_revoked_intermediate(bool peers)
+{
+    certificate_make_intermediate(dir, "team", "ca");
+    certificate_make_intermediate(dir, "stolen", "ca");
+    certificate_make(dir, "bob", "team", NULL, 50);
+    certificate_make(dir, "thief", "stolen", NULL, 50);
+    certificate_make(dir, "nobody", "ca", NULL, 50);
+    certificate_revoke(dir, "nobody", "ca");
+    struct tls_files files = identity("node", "ca.crt");
+    files.crl = path("ca.crl");
+    files.both = peers;
+    open_server(&files);
+    struct tls_files bob = identity("bob", "ca.crt"), thief = identity("thief", "ca.crt");
+    struct client open;
+    client_open(&open, &thief, 0);
+    ck_assert_str_eq(client_ask(&open), "thief");
+    certificate_revoke(dir, "stolen", "ca");
+    ck_assert_int_eq(tls_reload(tls, true, why), TLS_RELOADED);
+    tool_turn(base, 200);
+    ck_assert(open.ended);
+    client_close(&open);
+    check_answer(&thief, "");
+    check_answer(&bob, "bob");
+}
+
+START_TEST(clients_below_a_revoked_intermediate_are_refused)
+{
+    check_revoked_intermediate(false);
+}
+END_TEST
+
+START_TEST(peers_below_a_revoked_intermediate_are_refused)
+{
+    check_revoked_intermediate(true);
+}
+END_TEST
+
+START_TEST(a_node_does_not_dial_a_peer_below_a_revoked_intermediate)
+{
+    certificate_make_intermediate(dir, "stolen", "ca");
+    certificate_make(dir, "thief", "stolen", "127.0.0.1", 50);
+    certificate_revoke(dir, "stolen", "ca");
+    struct tls_files files = identity("thief", "ca.crt"), alice = identity("alice", "ca.crt");
+    open_server(&files);
+    check_answer(&alice, "alice");
+    alice.crl = path("ca.crl");
+    check_answer(&alice, "");
+}
+END_TEST
+
+START_TEST(an_intermediate_revokes_by_its_own_list)
+{
+    certificate_make_intermediate(dir, "team", "ca");
+    certificate_make(dir, "bob", "team", NULL, 50);
+    certificate_make(dir, "thief", "team", NULL, 50);
+    certificate_revoke(dir, "thief", "team");
+    struct tls_files files = identity("node", "ca.crt");
+    files.crl = path("team.crl");
+    open_server(&files);
+    struct tls_files bob = identity("bob", "ca.crt"), thief = identity("thief", "ca.crt");
+    check_answer(&bob, "bob");
+    check_answer(&thief, "");
+}
+END_TEST
+
 START_TEST(bad_files_leave_the_old_ones_in_use)
 {
     struct tls_files files = identity("node", "ca.crt"), alice = identity("alice", "ca.crt");
@@ -428,6 +493,10 @@ int main(void)
         a_second_ca_needs_no_list_of_revoked_certificates,
         clients_refuse_a_server_with_another_name_or_ca,
         a_revoked_certificate_loses_its_open_connections,
+        clients_below_a_revoked_intermediate_are_refused,
+        peers_below_a_revoked_intermediate_are_refused,
+        a_node_does_not_dial_a_peer_below_a_revoked_intermediate,
+        an_intermediate_revokes_by_its_own_list,
         bad_files_leave_the_old_ones_in_use,
         files_that_cannot_work_are_explained,
         both_sides_must_know_a_key,

@@ -48,12 +48,12 @@ static void add(X509 *certificate, int kind, const char *value)
     X509_EXTENSION_free(extension);
 }
 
-void certificate_make(const char *dir, const char *name, const char *issuer, const char *host,
-                      int days)
+static void make(const char *dir, const char *name, const char *issuer, const char *host, int days,
+                 bool is_ca)
 {
     static long number;
     char names[300];
-    bool is_ca = strcmp(name, issuer) == 0;
+    bool is_root = strcmp(name, issuer) == 0;
     EVP_PKEY *key = EVP_EC_gen("P-256");
     X509 *certificate = X509_new();
     FILE *file = open_file(dir, name, "key", "w");
@@ -66,8 +66,8 @@ void certificate_make(const char *dir, const char *name, const char *issuer, con
     X509_set_pubkey(certificate, key);
     X509_NAME_add_entry_by_txt(X509_get_subject_name(certificate), "CN", MBSTRING_UTF8,
                                (const unsigned char *)name, -1, -1, 0);
-    X509 *ca = is_ca ? certificate : read_certificate(dir, issuer);
-    EVP_PKEY *ca_key = is_ca ? key : read_key(dir, issuer);
+    X509 *ca = is_root ? certificate : read_certificate(dir, issuer);
+    EVP_PKEY *ca_key = is_root ? key : read_key(dir, issuer);
     X509_set_issuer_name(certificate, X509_get_subject_name(ca));
     add(certificate, NID_basic_constraints, is_ca ? "critical,CA:TRUE" : "critical,CA:FALSE");
     if (!is_ca)
@@ -79,13 +79,26 @@ void certificate_make(const char *dir, const char *name, const char *issuer, con
     ck_assert_int_gt(X509_sign(certificate, ca_key, EVP_sha256()), 0);
     file = open_file(dir, name, "crt", "w");
     ck_assert_int_eq(PEM_write_X509(file, certificate), 1);
+    if (X509_self_signed(ca, 0) != 1)
+        ck_assert_int_eq(PEM_write_X509(file, ca), 1);
     fclose(file);
-    if (!is_ca) {
+    if (!is_root) {
         X509_free(ca);
         EVP_PKEY_free(ca_key);
     }
     X509_free(certificate);
     EVP_PKEY_free(key);
+}
+
+void certificate_make(const char *dir, const char *name, const char *issuer, const char *host,
+                      int days)
+{
+    make(dir, name, issuer, host, days, strcmp(name, issuer) == 0);
+}
+
+void certificate_make_intermediate(const char *dir, const char *name, const char *issuer)
+{
+    make(dir, name, issuer, NULL, 100, true);
 }
 
 void certificate_revoke(const char *dir, const char *name, const char *issuer)

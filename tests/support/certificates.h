@@ -6,6 +6,8 @@
  * `host` may be NULL.  The certificate expires in so many days, which may be negative. */
 void certificate_make(const char *dir, const char *name, const char *issuer, const char *host,
                       int days);
+/* A CA below `issuer`.  The files of the certificates that it issues include its own. */
+void certificate_make_intermediate(const char *dir, const char *name, const char *issuer);
 /* DIR/ISSUER.crl, a list with one revoked certificate. */
 void certificate_revoke(const char *dir, const char *name, const char *issuer);
 
