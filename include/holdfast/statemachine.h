@@ -235,6 +235,8 @@ bool statemachine_has_identities(const struct statemachine *sm); /* there are an
 bool statemachine_auth_enabled(const struct statemachine *sm);   /* by EDIT_ENABLE */
 /* The command's credential is still valid, or it needs none. */
 bool statemachine_admits(const struct statemachine *sm, const struct command *command);
+/* The same, and its roles allow every operation of this batch.  Reads no keys. */
+bool statemachine_permits(const struct statemachine *sm, const struct command *command);
 
 /* Each role and token as the command that made it: role_decode, token_decode (wire.h). */
 struct auth_list {

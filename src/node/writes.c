@@ -120,7 +120,8 @@ static void admit(struct node *node, struct op *op)
     struct writes *w = node->writes;
     struct command command;
     bool known = command_decode(blob_slice(op->command), steps, &command) == OK;
-    bool batch = known && command_has_ops(&command);
+    /* The queue of a forbidden batch must not reveal what its keys hold.  Applying refuses it. */
+    bool batch = known && command_has_ops(&command) && statemachine_permits(node->sm, &command);
     enum width width = batch ? width_of(node->sm, &command) : NOT_WIDE;
     node->answers_bytes -= op->node_answer_bytes;
     op->node_answer_bytes = batch ? wide_answer_bytes(node->sm, &command) : 0;

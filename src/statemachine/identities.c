@@ -588,6 +588,14 @@ static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
                                 : auth_may_key(rights, access, op->key);
 }
 
+bool statemachine_permits(const struct statemachine *sm, const struct command *command)
+{
+    const struct record now = { .time_ms = sm->identities->clock_ms };
+    uint32_t failed_op;
+    return statemachine_admits(sm, command) &&
+           (command->as == 0 || identities_judge(sm, &now, command, &failed_op) == OK);
+}
+
 enum err identities_judge(const struct statemachine *sm, const struct record *entry,
                           const struct command *command, uint32_t *failed_op)
 {

@@ -156,7 +156,7 @@ CASES = [
     ("MemberList", ANY, {}), ("Status", ANY, {}), ("Alarm", ANY, {}), ("Snapshot", {"backup"}, {}),
     *((name, {"members"}, {}) for name in
       ("MemberAdd", "MemberRemove", "MemberUpdate", "MemberPromote", "MoveLeader")),
-    ("Defragment", {"operate"}, {}), ("Hash", {"operate"}, {}), ("HashKV", (), {}),
+    ("Defragment", {"operate"}, {}), ("Hash", {"backup"}, {}), ("HashKV", (), {}),
     ("UserAdd", {"auth"}, {"name": b"new", "options": {"no_password": True}}),
     ("UserGet", {"auth", "reader"}, {"name": b"reader"}), ("UserGet", {"auth"}, UNKNOWN),
     ("RoleGet", {"auth", "reader"}, {"role": b"reader"}), ("RoleGet", {"auth"}, {"role": b"no"}),

@@ -43,7 +43,7 @@ static const struct method methods[] = {
     METHOD(MAINTENANCE "Status", "/maintenance/status", empty, status, OTHER, IDENTITY),
     METHOD(MAINTENANCE "Alarm", "/maintenance/alarm", alarm_request, alarm, OTHER, IDENTITY),
     METHOD(MAINTENANCE "Defragment", "/maintenance/defragment", empty, defragment, OTHER, OPERATE),
-    METHOD(MAINTENANCE "Hash", "/maintenance/hash", empty, hash, OTHER, OPERATE),
+    METHOD(MAINTENANCE "Hash", "/maintenance/hash", empty, hash, OTHER, BACKUP),
     METHOD(MAINTENANCE "HashKV", "/maintenance/hashkv", hash_request, hash_keys, OTHER, OPERATE),
     METHOD(MAINTENANCE "Snapshot", "/maintenance/snapshot", empty, snapshot, OTHER, BACKUP),
     METHOD("grpc.health.v1.Health/Check", "", health_request, health, OTHER, PROBE),

@@ -122,7 +122,8 @@ static void status_done(struct call *call)
     json_bool(&out, "catching_up", status->catching_up);
     json_u64_or_null(&out, "revision", !status->catching_up, status->revision);
     json_u64_or_null(&out, "keys", !status->catching_up, status->keys);
-    json_id(&out, "digest", status->digest);
+    if (call->op.err == OK)
+        json_id(&out, "digest", status->digest);
     json_u64_or_null(&out, "leader_silence_ms",
                      status->leader != 0 && status->leader_silence_ms != UINT64_MAX,
                      status->leader_silence_ms);
@@ -147,8 +148,14 @@ static void status_done(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
+/* The digest confirms guesses of any part of the state, so it needs the permission to read all of
+ * it.  Admission has verified the identity; a denied operation still returns the status. */
 void info_status(struct call *call)
 {
+    if (call->op.who.kind == WHO_TOKEN || call->op.who.kind == WHO_CERTIFICATE) {
+        call->op.need.areas = AREA_BACKUP;
+        call->refused = NULL;
+    }
     call->op.cluster = call->room = memory_new(sizeof *call->op.cluster);
     call_submit(call, OP_STATUS, status_done);
 }

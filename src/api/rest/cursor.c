@@ -1,5 +1,5 @@
-/* cursor.c - the bytes of a cursor.  Its checksum is no secret: a forged cursor can only name a key
- * to continue after, which `start` can do as well. */
+/* cursor.c - the bytes of a cursor.  Its checksum is no secret, so a decoded cursor is
+ * client input like any other. */
 #include "cursor.h"
 
 #include <holdfast/base64.h>

@@ -49,6 +49,20 @@ static void list_done(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
+/* Anyone can forge a cursor, and permissions are checked for the query's range only. */
+static bool check_cursor(const struct list_query *query, struct problem *problem)
+{
+    unsigned char buf[KEY_SIZE_MAX];
+    struct slice lower, upper;
+    list_query_range(query, buf, &lower, &upper);
+    if (slice_compare(query->after, lower) >= 0 &&
+        (upper.size == 0 || slice_compare(query->after, upper) < 0))
+        return true;
+    return problem_set(problem, ERR_BAD_REQUEST,
+                       "pass the previous page's \"cursor\" unchanged, or omit it to start over",
+                       "parameter \"cursor\" is outside the range of this list");
+}
+
 static void get_page(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
@@ -68,8 +82,9 @@ static void get_page(struct call *call)
     call->op.revision = parameters->revision;
     list->digest = cursor_digest(call->front->api->identity.cluster, query);
     if ((parameters->given & PARAM_CURSOR) != 0 &&
-        !cursor_decode(list->digest, parameters->cursor, list->after, &query->after,
-                       &call->op.revision, &problem)) {
+        (!cursor_decode(list->digest, parameters->cursor, list->after, &query->after,
+                        &call->op.revision, &problem) ||
+         !check_cursor(query, &problem))) {
         call_fail(call, &problem);
         return;
     }
