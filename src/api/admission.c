@@ -5,6 +5,7 @@
  * routes, otherwise in a preceding operation.  On the raft port the transport has authenticated the
  * sender as a member of the cluster, or as a node that holds its key and may join; nothing in a
  * client's request can claim that. */
+#include "audit_line.h"
 #include "call.h"
 
 #include <holdfast/gate.h>
@@ -117,6 +118,11 @@ static bool retry_with_credential(struct call *call)
 static void refused(struct call *call)
 {
     struct problem problem;
+    if (call->http == NULL) { /* a stream: its handler reports the error */
+        audit_stream_refusal(call);
+        call->finish(call);
+        return;
+    }
     if (retry_with_credential(call))
         return;
     if (call->op.err == ERR_FORBIDDEN || is_stranger(call))

@@ -1,16 +1,22 @@
-/* audit_line.c - one JSON object for each change and each refusal: time, identity, address, action
- * and status.
+/* audit_line.c - one JSON object for each write, administrative request and refusal: time,
+ * identity, address, action, what the request names, and status.
  *
- * Never a value, a body or a header, nor the query as a whole: they may hold secrets.  Unauthorized
- * clients must not fill the disk, so the keys of refused requests are truncated, and refusals above
- * a rate limit are only counted. */
+ * Never a value or a header, nor the body or the query as a whole: they may hold secrets.
+ * Unauthorized clients must not fill the disk, so the keys of refused requests are truncated, and
+ * refusals above a rate limit are only counted. */
 #include "audit_line.h"
 
-#include "rest/batch_in.h"
 #include "call.h"
+#include "rest/batch_in.h"
+#include "rest/json_in.h"
+#include "rest/role_json.h"
 
 #include <holdfast/gate.h>
 #include <holdfast/text.h>
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+#include <time.h>
 
 enum { CUT_SIZE = 128, CUT_OPERATIONS = 8 }; /* for refused requests */
 
@@ -19,13 +25,22 @@ static bool is_refusal(int status)
     return status == 401 || status == 403 || status == 429;
 }
 
+static bool is_administrative(const struct route *route)
+{
+    return route->needs == NEEDS_MEMBERS || route->needs == NEEDS_BACKUP ||
+           route->needs == NEEDS_AUTH || route->needs == NEEDS_OPERATE;
+}
+
 static bool matters(const struct call *call, int status)
 {
+    const struct route *route = call->route;
     if (status == 401 || status == 403 || call->is_over_limit)
         return true;
-    return call->route != NULL && call->route->class != CLASS_READ &&
-           (call->route->methods & (HTTP_GET | HTTP_HEAD)) == 0;
+    return route != NULL &&
+           (route->class == CLASS_WRITE || route->class == CLASS_BATCH || is_administrative(route));
 }
+
+/* ---- members of a line */
 
 static void write_who(struct json *out, const struct op *op)
 {
@@ -47,81 +62,197 @@ static void write_who(struct json *out, const struct op *op)
         json_id(out, "token", op->who.id);
 }
 
-static void write_bytes(struct json *out, const char *name, struct slice bytes, bool refused)
+void audit_bytes(struct audit_line *line, const char *name, struct slice bytes)
 {
-    size_t size = bytes.size;
-    if (refused && size > CUT_SIZE)
-        for (size = CUT_SIZE;
-             size > CUT_SIZE - 4 && (((const unsigned char *)bytes.data)[size] & 0xc0) == 0x80;)
+    size_t size = bytes.size, max = line->refused ? CUT_SIZE : KEY_SIZE_MAX;
+    if (size > max)
+        for (size = max;
+             size > max - 4 && (((const unsigned char *)bytes.data)[size] & 0xc0) == 0x80;)
             size--; /* not within a character */
-    json_bytes(out, name, slice_of(bytes.data, size));
-    if (size < bytes.size)
-        json_bool(out, "cut", true);
+    json_bytes(&line->json, name, slice_of(bytes.data, size));
+    line->cut = line->cut || size < bytes.size;
 }
 
-static void write_operation(struct json *out, const struct kv_op *op, bool refused)
+void audit_lease(struct audit_line *line, uint64_t lease)
 {
-    json_text(out, "type", op->ranged ? "delete_range" : batch_type_name(op->type));
-    write_bytes(out, op->ranged ? "start" : batch_key_member(op->type), op->key, refused);
-    if (op->ranged)
-        write_bytes(out, "end", op->end, refused);
+    if (lease == 0 || line->has_lease)
+        return;
+    json_id(&line->json, "lease", lease);
+    line->has_lease = true;
 }
 
-/* Lists the writes of a batch or transaction; for an applied transaction, only the branch taken. */
-static void write_operations(struct json *out, struct call *call, bool refused)
+static void write_range(struct audit_line *line, struct slice start, struct slice end)
+{
+    audit_bytes(line, "start", start);
+    audit_bytes(line, "end", end);
+}
+
+/* ---- from the command */
+
+static void write_operation(struct audit_line *line, const struct kv_op *op)
+{
+    const char *type = !kv_op_writes(op) ? "read"
+                       : op->ranged      ? "delete_range"
+                                         : batch_type_name(op->type);
+    json_open(&line->json, NULL, '{');
+    json_text(&line->json, "type", type);
+    if (op->ranged)
+        write_range(line, op->key, op->end);
+    else
+        audit_bytes(line, kv_op_has_prefix(op) ? "prefix" : "key", op->key);
+    if (op->lease != 0)
+        json_id(&line->json, "lease", op->lease);
+    json_close(&line->json, '}');
+}
+
+/* Lists the writes of a batch or transaction; for an applied transaction, only the branch taken.
+ * A refused one lists its reads, too. */
+static void write_operations(struct audit_line *line, const struct op *op,
+                             const struct command *command)
+{
+    bool has_result = op->type == OP_WRITE && op->err == OK && op->result != NULL;
+    bool applied = command->type == COMMAND_TXN && has_result;
+    uint32_t else_at = command->n_if + command->n_then;
+    uint32_t first = applied && op->result->otherwise ? else_at : 0;
+    uint32_t end = applied && !op->result->otherwise ? else_at : command->n;
+    if (line->refused && end - first > CUT_OPERATIONS) {
+        end = first + CUT_OPERATIONS;
+        line->cut = true;
+    }
+    json_open(&line->json, "operations", '[');
+    for (uint32_t i = first; i < end; i++) {
+        const struct kv_op *step = &command->ops[i];
+        bool skipped = command->type == COMMAND_PROGRAM && has_result && i < op->result->n &&
+                       op->result->results[i].type == KV_SKIP;
+        if (!skipped && step->type != KV_SKIP && (line->refused || kv_op_writes(step)))
+            write_operation(line, step);
+    }
+    json_close(&line->json, ']');
+}
+
+/* What a new role or token may do. */
+static void write_grants(struct json *out, const struct command *command)
+{
+    struct auth_role role;
+    struct auth_token token;
+    if (command->type == COMMAND_SET_ROLE && role_decode(command->subject, &role)) {
+        json_open(out, "permissions", '[');
+        role_write_permissions(out, &role);
+        json_close(out, ']');
+    } else if (command->type == COMMAND_SET_TOKEN && token_decode(command->subject, &token)) {
+        json_open(out, "roles", '[');
+        for (uint32_t i = 0; i < token.n_roles; i++)
+            json_string(out, NULL, token.roles[i]);
+        json_close(out, ']');
+    }
+}
+
+static void write_command(struct audit_line *line, struct call *call)
+{
+    struct command command;
+    if (call->op.command == NULL ||
+        command_decode(blob_slice(call->op.command), call->front->ops, &command) != OK)
+        return;
+    bool is_batch = call->route->class == CLASS_BATCH;
+    if (command.type == COMMAND_END_LEASE || command.type == COMMAND_KEEP_LEASE ||
+        (command.type == COMMAND_SET_LEASE && !call->replayed)) /* a retry draws an unused id */
+        audit_lease(line, command.lease.id);
+    if (!line->refused)
+        write_grants(&line->json, &command);
+    if (!command_has_ops(&command))
+        return;
+    for (uint32_t i = 0; !is_batch && i < command.n; i++)
+        if (command.ops[i].ttl_ms == 0)
+            audit_lease(line, command.ops[i].lease);
+    if (is_batch || call->rpc != NULL)
+        write_operations(line, &call->op, &command);
+}
+
+/* ---- from a REST request: it may have been refused before its handler has read anything */
+
+/* Under the name that the route gives it: {key}, {lease}, {lock}, {member} or {role}. */
+static void write_path(struct audit_line *line, const struct route *route, struct slice path)
+{
+    size_t skip = strlen(route->path);
+    struct slice rest = slice_of((const char *)path.data + skip, path.size - skip);
+    const char *open = strchr(route->shown, '{'), *close = strchr(route->shown, '}');
+    const char *slash = close[1] == '/' ? memrchr(rest.data, '/', rest.size) : NULL;
+    char name[16];
+    snprintf(name, sizeof name, "%.*s", (int)(close - open - 1), open + 1);
+    if (slash != NULL) {
+        size_t size = (size_t)(slash - (const char *)rest.data);
+        audit_bytes(line, "verb", slice_of(slash + 1, rest.size - size - 1));
+        rest.size = size;
+    }
+    /* "token" is the caller's. */
+    audit_bytes(line, strcmp(name, "token") == 0 ? "name" : name, rest);
+    line->has_lease = strcmp(name, "lease") == 0;
+}
+
+static void write_body(struct audit_line *line, struct slice body)
+{
+    static const char *const names[] = { "name", "id", "raft_addr", "replace", "to" };
+    struct problem problem;
+    cJSON *tree = body.size > 0 ? json_parse(body, &problem) : NULL;
+    for (size_t i = 0; cJSON_IsObject(tree) && i < sizeof names / sizeof names[0]; i++) {
+        const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(tree, names[i]));
+        if (text != NULL)
+            audit_bytes(line, names[i], slice_text(text));
+    }
+    json_free(tree);
+}
+
+static void write_request(struct audit_line *line, struct call *call)
+{
+    static const struct {
+        uint32_t bit;
+        const char *name;
+    } names[] = { { PARAM_KEY, "key" },
+                  { PARAM_PREFIX, "prefix" },
+                  { PARAM_START, "start" },
+                  { PARAM_END, "end" },
+                  { PARAM_LEASE, "lease" } };
+    const struct route *route = call->route;
+    struct slice value;
+    if (route->prefix)
+        write_path(line, route, http_request_path(call->http));
+    /* Others are ignored, so that a client cannot override a member of the line. */
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if ((route->parameters & names[i].bit) == 0 ||
+            !http_request_query(call->http, names[i].name, &value))
+            continue;
+        audit_bytes(line, names[i].name, value);
+        line->has_lease = line->has_lease || names[i].bit == PARAM_LEASE;
+    }
+    if (route->methods == HTTP_POST && is_administrative(route))
+        write_body(line, http_request_body(call->http));
+}
+
+/* ---- lines */
+
+static void write_subject(struct audit_line *line, struct call *call)
 {
     const struct op *op = &call->op;
-    struct command command;
-    if (command_decode(blob_slice(op->command), call->front->ops, &command) != OK ||
-        !command_has_ops(&command))
+    if (call->route == NULL) {
+        audit_bytes(line, "path", http_request_path(call->http));
         return;
-    bool applied = command.type == COMMAND_TXN && op->err == OK && op->result != NULL;
-    uint32_t else_at = command.n_if + command.n_then;
-    uint32_t first = applied && op->result->otherwise ? else_at : command.n_if;
-    uint32_t end = applied && !op->result->otherwise ? else_at : command.n;
-    bool cut = refused && end - first > CUT_OPERATIONS;
-    end = cut ? first + CUT_OPERATIONS : end;
-    json_open(out, "operations", '[');
-    for (uint32_t i = first; i < end; i++) {
-        bool skipped = command.type == COMMAND_PROGRAM && op->err == OK && op->result != NULL &&
-                       i < op->result->n && op->result->results[i].type == KV_SKIP;
-        if (skipped || !kv_op_writes(&command.ops[i]))
-            continue;
-        json_open(out, NULL, '{');
-        write_operation(out, &command.ops[i], refused);
-        json_close(out, '}');
     }
-    json_close(out, ']');
-    if (cut)
-        json_bool(out, "cut", true);
+    if (call->http == NULL && op->type == OP_WATCH)
+        write_range(line, op->watch->lower, op->watch->upper);
+    else if (call->dialect != NULL)
+        call->dialect->describe(call, line);
+    else if (call->http != NULL)
+        write_request(line, call);
+    write_command(line, call);
 }
 
-/* From the request itself: it may have been refused before anything was read from it. */
-static void write_subject(struct json *out, struct call *call, bool refused)
-{
-    const struct route *route = call->route;
-    struct slice path = http_request_path(call->http), value;
-    size_t own = route != NULL ? strlen(route->path) : 0;
-    if (route == NULL)
-        write_bytes(out, "path", path, refused);
-    else if (route->prefix)
-        write_bytes(out, route->needs == NEEDS_KEYS ? "key" : "name",
-                    slice_of((const char *)path.data + own, path.size - own), refused);
-    if (http_request_query(call->http, "key", &value))
-        write_bytes(out, "key", value, refused);
-    if (http_request_query(call->http, "prefix", &value))
-        write_bytes(out, "prefix", value, refused);
-    if (call->about[0] != '\0')
-        json_text(out, "name", call->about);
-    if (route != NULL && (route->class == CLASS_BATCH || call->rpc != NULL) &&
-        call->op.command != NULL)
-        write_operations(out, call, refused);
-}
-
-static void begin(struct json *out, struct call *call)
+/* The node's cached status may be old on an idle thread or a stream, so this reads the clock. */
+static void begin(struct json *out, const struct call *call)
 {
     char time[TEXT_TIME_MAX];
-    text_time(call_node(call)->wall_ms, time);
+    struct timespec now;
+    timespec_get(&now, TIME_UTC);
+    text_time((uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000, time);
     json_init_object(out);
     json_text(out, "time", time);
     json_text(out, "node", call->front->api->identity.name);
@@ -135,35 +266,35 @@ static void end(struct json *out, struct gate *gate)
     json_fini(out);
 }
 
-static void write_line(struct call *call, int status, const char *address)
+static void write_line(struct call *call, int status)
 {
-    struct json out;
-    begin(&out, call);
-    write_who(&out, &call->op);
-    json_text(&out, "address", address);
-    json_text(&out, "action", call->route != NULL ? call->route->shown : "none");
-    write_subject(&out, call, is_refusal(status));
-    json_u64(&out, "status", (uint64_t)status);
-    end(&out, call->front->api->config.gate);
+    struct audit_line line = { .refused = is_refusal(status) };
+    struct json *out = &line.json;
+    begin(out, call);
+    write_who(out, &call->op);
+    json_text(out, "address", call->address);
+    json_text(out, "action", call->route != NULL ? call->route->shown : "none");
+    write_subject(&line, call);
+    if (call->op.err == ERR_FORBIDDEN && call->op.why != NULL)
+        json_text(out, "needs", call->op.why);
+    if (call->replayed)
+        json_bool(out, "replayed", true);
+    if (line.cut)
+        json_bool(out, "cut", true);
+    json_u64(out, "status", (uint64_t)status);
+    end(out, call->front->api->config.gate);
 }
 
-void audit_answer(struct call *call, int status)
+static void record(struct call *call, int status)
 {
-    const struct api_config *config = &call->front->api->config;
-    struct gate *gate = config->gate;
-    char address[HTTP_PEER_MAX];
+    struct gate *gate = call->front->api->config.gate;
+    uint64_t now_ms = call_now_ms(call);
     struct json out;
 
-    if (call->dialect != NULL && call->op.who.kind == WHO_NOBODY && status != 429)
-        status = 401; /* etcd has other statuses for unauthenticated clients */
-    if (gate == NULL || !gate_has_audit(gate) || !matters(call, status))
-        return;
-    uint64_t now_ms = config->now_ms(config->arg);
-    http_request_peer(call->http, address);
     if (!is_refusal(status) ||
         (!call->is_over_limit &&
-         gate_may_audit(gate, gate_sender(gate, &call->op.who, address), now_ms)))
-        write_line(call, status, address);
+         gate_may_audit(gate, gate_sender(gate, &call->op.who, call->address), now_ms)))
+        write_line(call, status);
     else
         gate_leave_out(gate);
     uint64_t left_out = gate_left_out(gate, now_ms);
@@ -172,4 +303,27 @@ void audit_answer(struct call *call, int status)
     begin(&out, call);
     json_u64(&out, "refusals_left_out", left_out);
     end(&out, gate);
+}
+
+static bool has_log(const struct call *call)
+{
+    const struct gate *gate = call->front->api->config.gate;
+    return gate != NULL && gate_has_audit(gate);
+}
+
+void audit_answer(struct call *call, int status)
+{
+    if (!has_log(call))
+        return;
+    if (call->dialect != NULL && call->op.who.kind == WHO_NOBODY && status != 200 && status != 429)
+        status = 401; /* etcd has other statuses for unauthenticated clients */
+    http_request_peer(call->http, call->address);
+    if (matters(call, status))
+        record(call, status);
+}
+
+void audit_stream_refusal(struct call *call)
+{
+    if (has_log(call))
+        record(call, err_http_status(call->op.err));
 }

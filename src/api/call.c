@@ -128,7 +128,7 @@ static void arrived(struct call *call)
     if (call->op.who.kind == WHO_TOKEN)
         learn(call);
     bool may = call->op.err != ERR_UNAUTHENTICATED && call->op.err != ERR_FORBIDDEN;
-    if (may || call->refused == NULL || call->http == NULL)
+    if (may || call->refused == NULL)
         call->finish(call);
     else
         call->refused(call);

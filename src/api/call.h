@@ -40,6 +40,7 @@ struct route {
     enum route_needs needs;
 };
 
+struct audit_line;
 struct failure;
 
 /* For non-REST calls. */
@@ -47,6 +48,7 @@ struct dialect {
     void (*fail)(struct call *call, const struct failure *failure); /* replaces call_fail_with */
     void (*free)(struct call *call);                                /* on any thread */
     const char *(*credential)(const struct call *call);             /* perhaps bare; or NULL */
+    void (*describe)(struct call *call, struct audit_line *line);   /* what the request names */
 };
 
 struct call {
@@ -78,7 +80,7 @@ struct call {
     uint64_t sender;                   /* the rate-limit key, if `is_metered` */
     bool is_metered;
     bool is_over_limit;                /* refused by a rate limit */
-    char about[IDENTITY_NAME_MAX + 1]; /* for the audit log, what the path does not say; or "" */
+    char address[HTTP_PEER_MAX];       /* the client's, once answered, if there is an audit log */
     struct trace_context trace;        /* its span here; zeros: it has none */
     unsigned char trace_parent[8];
     struct task task;                  /* to another thread: */

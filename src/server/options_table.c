@@ -189,7 +189,7 @@ const struct flag options_table[] = {
       flag_true, AT(open_discovery), .fallback = "false" },
     { "root-token-file", "FILE", "tokens with full access, one per line", read_path,
       AT(root_token_file) },
-    { "audit-log", "FILE", "log each change and each refused request as a line of JSON", read_path,
+    { "audit-log", "FILE", "log writes, admin requests and refusals as lines of JSON", read_path,
       AT(audit_log) },
     { "request-rate", "N", "maximum requests per second across all clients; 0: unlimited",
       flag_count, AT(request_rate), .fallback = "0", .max = 1000ULL * 1000 * 1000,

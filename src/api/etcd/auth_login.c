@@ -14,6 +14,7 @@
 struct login {
     struct who claimed;     /* by the password, if it has the form of a token */
     struct auth_token user; /* zeros: there is none */
+    char name[IDENTITY_NAME_MAX + 1]; /* "" if it is invalid */
     uint64_t guesser;
     char derived[TOKEN_TEXT_SIZE + 1];
     char *token;
@@ -77,7 +78,7 @@ static void checked(struct call *call)
 static bool is_root(const struct call *call)
 {
     const struct login *login = call->rpc->state;
-    return login->claimed.kind == WHO_ROOT && auth_name_is_root(slice_text(call->about));
+    return login->claimed.kind == WHO_ROOT && auth_name_is_root(slice_text(login->name));
 }
 
 static void looked_up(struct call *call)
@@ -104,6 +105,7 @@ static void looked_up(struct call *call)
 
 static void look_up(struct call *call)
 {
+    const struct login *login = call->rpc->state;
     if (++call->front->api->logins > LOGINS_MAX) {
         call->front->api->logins--;
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
@@ -112,7 +114,7 @@ static void look_up(struct call *call)
     call->op.who.kind = WHO_NODE;
     call->op.auth = memory_new(sizeof *call->op.auth);
     call->op.auth->own = true;
-    call->op.auth->user = slice_text(call->about);
+    call->op.auth->user = slice_text(login->name);
     call_submit_check(call, OP_READ, looked_up);
 }
 
@@ -128,9 +130,9 @@ void etcd_login(struct call *call)
         return;
     }
     if (auth_name_storable(slice_text(request->name)))
-        snprintf(call->about, sizeof call->about, "%s", request->name);
+        snprintf(login->name, sizeof login->name, "%s", request->name);
     http_request_peer(call->http, address);
-    login->guesser = gate_guesser(gate, address, slice_text(call->about));
+    login->guesser = gate_guesser(gate, address, slice_text(login->name));
     bool is_token = admission_read_token(call, request->password, &login->claimed, why);
     if (is_root(call) && call_needs_identity(call)) /* also without a quorum */
         confirm(call, request->password);

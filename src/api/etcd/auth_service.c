@@ -4,8 +4,6 @@
 #include "../hasher.h"
 #include "services.h"
 
-#include <stdio.h>
-
 #define INVALID ETCD_ERROR(INVALID_ARGUMENT, "invalid auth management")
 
 static const struct rpc_error bad_name = {
@@ -14,13 +12,11 @@ static const struct rpc_error bad_name = {
     "hexadecimal digits"
 };
 
-/* Notes the name for the audit log.  False: none can be stored, and the call has ended. */
-static bool take_name(struct call *call, const char *name, struct rpc_error otherwise)
+/* False: the name cannot be stored, and the call has ended. */
+static bool check_name(struct call *call, const char *name, struct rpc_error otherwise)
 {
     bool valid = auth_name_storable(slice_text(name));
-    if (valid)
-        snprintf(call->about, sizeof call->about, "%s", name);
-    else
+    if (!valid)
         rpc_fail(call, otherwise);
     return valid;
 }
@@ -115,7 +111,7 @@ void etcd_user_add(struct call *call)
 {
     const Etcd__NameRequest *request = call->rpc->request;
     struct auth_token *user = rpc_state(call, sizeof *user);
-    if (!take_name(call, request->name, request->name[0] == '\0' ? ETCD_NO_USER : bad_name))
+    if (!check_name(call, request->name, request->name[0] == '\0' ? ETCD_NO_USER : bad_name))
         return;
     user->id = gate_new_id();
     user->name = slice_text(request->name);
@@ -144,14 +140,14 @@ void etcd_password(struct call *call)
     const Etcd__NameRequest *request = call->rpc->request;
     struct auth_token *user = rpc_state(call, sizeof *user);
     user->name = slice_text(request->name);
-    if (take_name(call, request->name, error_of(ERR_NO_TOKEN, NULL)))
+    if (check_name(call, request->name, error_of(ERR_NO_TOKEN, NULL)))
         hash_password(call, set_password);
 }
 
 void etcd_user_delete(struct call *call)
 {
     const Etcd__NameRequest *request = call->rpc->request;
-    if (take_name(call, request->name, error_of(ERR_NO_TOKEN, NULL)))
+    if (check_name(call, request->name, error_of(ERR_NO_TOKEN, NULL)))
         call_write(call, command_encode_delete_token(slice_text(request->name)), changed);
 }
 
@@ -160,8 +156,8 @@ static void edit_roles(struct call *call, enum auth_edit_kind kind, const char *
 {
     const struct auth_edit edit = { .kind = kind, .user = slice_text(user),
                                     .role = slice_text(role) };
-    if (take_name(call, role, error_of(ERR_NO_ROLE, NULL)) &&
-        take_name(call, user, error_of(ERR_NO_TOKEN, NULL)))
+    if (check_name(call, role, error_of(ERR_NO_ROLE, NULL)) &&
+        check_name(call, user, error_of(ERR_NO_TOKEN, NULL)))
         submit(call, edit);
 }
 
@@ -184,14 +180,14 @@ void etcd_role_add(struct call *call)
     const Etcd__NameRequest *request = call->rpc->request;
     const struct auth_edit add = { .kind = EDIT_ADD_ROLE, .role = slice_text(request->name) };
     const struct rpc_error empty = ETCD_ERROR(INVALID_ARGUMENT, "role name is empty");
-    if (take_name(call, request->name, request->name[0] == '\0' ? empty : bad_name))
+    if (check_name(call, request->name, request->name[0] == '\0' ? empty : bad_name))
         submit(call, add);
 }
 
 void etcd_role_delete(struct call *call)
 {
     const Etcd__RoleRequest *request = call->rpc->request;
-    if (take_name(call, request->role, error_of(ERR_NO_ROLE, NULL)))
+    if (check_name(call, request->role, error_of(ERR_NO_ROLE, NULL)))
         call_write(call, command_encode_delete_role(slice_text(request->role)), changed);
 }
 
@@ -210,7 +206,7 @@ static void edit_permissions(struct call *call, enum auth_edit_kind kind, const 
     if (!slice_equal(slice_of_field(given->range_end), slice_of("", 1))) /* a NUL: no bound */
         edit.permission.end = slice_of_field(given->range_end);
     auth_simplify(&edit.permission);
-    if (take_name(call, role, error_of(ERR_NO_ROLE, NULL)))
+    if (check_name(call, role, error_of(ERR_NO_ROLE, NULL)))
         submit(call, edit);
 }
 

@@ -1,6 +1,8 @@
 /* rpc.c - see rpc.h. */
 #include "rpc.h"
 
+#include "audit_fields.h"
+
 #include <stdlib.h>
 
 /* ---- memory */
@@ -174,9 +176,22 @@ bool rpc_failed(struct call *call, uint32_t n_results)
 
 /* ---- the request */
 
+/* A request that admission has refused is not decoded yet. */
+static void describe(struct call *call, struct audit_line *line)
+{
+    struct rpc *rpc = call->rpc;
+    struct problem problem;
+    if (rpc->request == NULL && line->refused) {
+        rpc->json = rpc->grpc == NULL ? http_request_body(call->http) : slice_of("", 0);
+        rpc->request = rpc_decode(call, &rpc->arena, &problem);
+    }
+    if (rpc->request != NULL)
+        audit_fields(line, rpc->method->route.shown, rpc->request);
+}
+
 void rpc_begin(struct call *call, const struct method *method)
 {
-    static const struct dialect etcd = { fail_with, free_rpc, credential_of };
+    static const struct dialect etcd = { fail_with, free_rpc, credential_of, describe };
     call->rpc = memory_new(sizeof *call->rpc);
     call->rpc->method = method;
     call->rpc->grpc = grpc_stream_of(call->http);

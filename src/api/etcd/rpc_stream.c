@@ -42,6 +42,9 @@ struct call *stream_child(struct call *call, size_t room_size)
     child->op.who = call->op.who;
     child->op.need = call->op.need;
     child->parameters = call->parameters;
+    child->route = call->route;
+    child->refused = call->refused;
+    memcpy(child->address, call->address, sizeof child->address);
     child->room = memory_new(room_size);
     TAILQ_INSERT_TAIL(&call->rpc->stream->children, child, link);
     return child;

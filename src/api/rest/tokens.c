@@ -94,7 +94,6 @@ void tokens_post(struct call *call)
             memset(token.digest, 0, sizeof token.digest);
         if (ttl_ms > 0)
             token.expires_ms = call_node(call)->clock_ms + ttl_ms;
-        memcpy(call->about, token.name.data, token.name.size);
         call->op.command = command_encode_token(&token);
         call_submit(call, OP_WRITE, created);
     } else {
