@@ -5,7 +5,6 @@
 #include "src/client/internal.h"
 #include "src/api/rest/batch_in.h"
 #include "src/api/rest/json_in.h"
-#include "src/api/rest/quick.h"
 #include "src/api/rest/txn_in.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -116,14 +115,14 @@ static void check_written_anew(const struct kv_op *ops, uint32_t n)
     buffer_free(&text);
 }
 
-static void check_quick(struct slice body, const struct kv_op *ops, uint32_t n)
+static void check_plain(struct slice body, const struct kv_op *ops, uint32_t n)
 {
-    static struct kv_op quick[BATCH_OPS_MAX];
-    uint32_t n_quick;
-    if (!quick_batch(body, quick, &n_quick))
+    static struct kv_op plain[BATCH_OPS_MAX];
+    uint32_t n_plain;
+    if (!batch_read_plain(body, plain, &n_plain))
         return;
-    FUZZ_MUST(n_quick == n);
-    check_same(ops, quick, n);
+    FUZZ_MUST(n_plain == n);
+    check_same(ops, plain, n);
 }
 
 static void fuzz_batch(struct slice body)
@@ -140,10 +139,10 @@ static void fuzz_batch(struct slice body)
         }
         check_command(ops, n);
         check_written_anew(ops, n);
-        check_quick(body, ops, n);
+        check_plain(body, ops, n);
     } else {
         check_problem(&problem);
-        FUZZ_MUST(!quick_batch(body, ops, &n));
+        FUZZ_MUST(!batch_read_plain(body, ops, &n));
     }
     json_free(tree);
 }

@@ -1,5 +1,5 @@
 /* rest_server.c - see rest_server.h. */
-#include "src/api/json_check.h"
+#include "src/api/json_scan.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/pipe.h"
 #include "tests/fuzz/rest_server.h"
@@ -217,7 +217,7 @@ static void check_header_lines(const char *head)
 static void check_json(int status, struct slice body)
 {
     struct problem problem;
-    FUZZ_MUST(json_check(body, &problem));
+    FUZZ_MUST(json_scan_body(body, &problem));
     cJSON *json = cJSON_ParseWithLength(body.data, body.size);
     FUZZ_MUST(cJSON_IsObject(json));
     const cJSON *error = cJSON_GetObjectItem(json, "error");

@@ -1,11 +1,12 @@
 /* test_server_json.c - JSON in and out: exact, strict, and the same by the short way and the long.
  */
 #include <holdfast/base64.h>
-#include "src/api/json_check.h"
+#include "src/api/json_scan.h"
 #include "src/api/rest/json_in.h"
 #include <holdfast/json.h>
 
 #include <check.h>
+#include <cjson/cJSON.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -158,7 +159,7 @@ END_TEST
 static bool is_json(struct slice body)
 {
     struct problem problem;
-    return json_check(body, &problem);
+    return json_scan_body(body, &problem);
 }
 
 /* clang-format off */
@@ -202,7 +203,7 @@ START_TEST(each_byte_in_a_string_is_judged)
                                            "{\"\xff\":1}",     "\xff" };
     for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++) {
         struct problem problem;
-        ck_assert(!json_check(slice_text(invalid[i]), &problem));
+        ck_assert(!json_scan_body(slice_text(invalid[i]), &problem));
         ck_assert_int_eq(problem.err, ERR_BAD_REQUEST);
         ck_assert_ptr_nonnull(strstr(problem.message, "UTF-8"));
     }
@@ -212,7 +213,7 @@ END_TEST
 START_TEST(an_escaped_nul_is_refused_with_a_way_out)
 {
     struct problem problem;
-    ck_assert(!json_check(slice_text("{\"value\":\"a\\u0000b\"}"), &problem));
+    ck_assert(!json_scan_body(slice_text("{\"value\":\"a\\u0000b\"}"), &problem));
     ck_assert_ptr_nonnull(strstr(problem.message, "NUL"));
     ck_assert_ptr_nonnull(strstr(problem.message, "byte 11"));
     ck_assert_ptr_nonnull(strstr(problem.hint, "value_b64"));
@@ -226,7 +227,7 @@ START_TEST(depth_and_number_of_values_have_a_bound)
     memset(nested, '[', JSON_DEPTH_MAX + 1);
     memset(nested + JSON_DEPTH_MAX + 1, ']', JSON_DEPTH_MAX + 1);
     ck_assert(is_json(slice_of(nested + 1, 2 * JSON_DEPTH_MAX)));
-    ck_assert(!json_check(slice_of(nested, sizeof nested), &problem));
+    ck_assert(!json_scan_body(slice_of(nested, sizeof nested), &problem));
     ck_assert_ptr_nonnull(strstr(problem.message, "16 levels"));
 
     size_t size = 1024 * 1024; /* a million brackets neither crash nor take long */
@@ -236,9 +237,31 @@ START_TEST(depth_and_number_of_values_have_a_bound)
     many[0] = '[';
     for (size_t i = 1; i + 1 < size; i += 2)
         memcpy(many + i, "0,", 2);
-    ck_assert(!json_check(slice_of(many, size), &problem));
+    ck_assert(!json_scan_body(slice_of(many, size), &problem));
     ck_assert_int_eq(problem.err, ERR_TOO_LARGE);
     free(many);
+}
+END_TEST
+
+START_TEST(a_stream_is_parsed_value_by_value_with_exact_numbers)
+{
+    struct problem problem;
+    struct slice text = slice_text(" {\"a\":[9223372036854775807,-1.5e+3,\"7 }\\\"\"]}\n{} 0 {\"a\":01}");
+    static const char *const expected[] = { "{\"a\":[\"9223372036854775807\",\"-1.5e+3\",\"7 }\\\"\"]}",
+                                            "{}", "\"0\"" };
+    for (size_t i = 0; i < sizeof expected / sizeof expected[0]; i++) {
+        cJSON *tree = json_scan_next(&text, &problem);
+        ck_assert_ptr_nonnull(tree);
+        char *printed = cJSON_PrintUnformatted(tree);
+        ck_assert_str_eq(printed, expected[i]);
+        free(printed);
+        cJSON_Delete(tree);
+    }
+    ck_assert_ptr_null(json_scan_next(&text, &problem));
+    ck_assert_ptr_nonnull(strstr(problem.message, "leading zero"));
+    text = slice_text("{\"a\":\"\xc3\"}");
+    ck_assert_ptr_null(json_scan_next(&text, &problem));
+    ck_assert_ptr_nonnull(strstr(problem.message, "UTF-8"));
 }
 END_TEST
 
@@ -452,6 +475,7 @@ int main(void)
     tcase_add_test(tcase, each_byte_in_a_string_is_judged);
     tcase_add_test(tcase, an_escaped_nul_is_refused_with_a_way_out);
     tcase_add_test(tcase, depth_and_number_of_values_have_a_bound);
+    tcase_add_test(tcase, a_stream_is_parsed_value_by_value_with_exact_numbers);
     tcase_add_test(tcase, members_are_known_single_and_of_their_type);
     tcase_add_test(tcase, a_flood_of_members_ends_at_the_first_strange_one);
     tcase_add_test(tcase, both_ways_to_a_value_agree);

@@ -2,7 +2,7 @@
  *
  * 64-bit integers are strings, bytes are base64, enums are names, and zero values are left out.
  * Input may also have bare numbers and names in camel case; unknown members are ignored. */
-#include "../json_check.h"
+#include "../json_scan.h"
 #include "message.h"
 
 #include <holdfast/base64.h>
@@ -213,63 +213,15 @@ static void *read_message(struct arena *arena, const ProtobufCMessageDescriptor 
     return message;
 }
 
-/* The size of the string, number or single character that `text` begins with. */
-static size_t token_size(const char *text, size_t left)
-{
-    size_t size = 1;
-    if (*text == '"') {
-        while (size < left && text[size] != '"')
-            size += text[size] == '\\' ? 2 : 1;
-        return size < left ? size + 1 : left;
-    }
-    if (*text == '-' || isdigit((unsigned char)*text))
-        while (size < left && memchr("0123456789+-.eE", text[size], 15) != NULL)
-            size++;
-    return size;
-}
-
-static struct slice take_object(struct slice *rest)
-{
-    const char *text = rest->data;
-    size_t size = 0;
-    for (int depth = 0; size < rest->size;) {
-        char c = text[size];
-        size += token_size(text + size, rest->size - size);
-        depth += (c == '{') - (c == '}');
-        if (c == '}' && depth == 0)
-            break;
-    }
-    while (size < rest->size && isspace((unsigned char)text[size]))
-        size++;
-    *rest = slice_of(text + size, rest->size - size);
-    return slice_of(text, size);
-}
-
-/* cJSON would round numbers above 2^53, so all numbers are put in quotes first. */
-static cJSON *parse_exactly(struct slice json)
-{
-    const char *text = json.data;
-    char *quoted = memory_grow(NULL, 3, json.size), *out = quoted;
-    for (size_t at = 0, size; at < json.size; at += size) {
-        size_t quotes = text[at] == '-' || isdigit((unsigned char)text[at]);
-        size = token_size(text + at, json.size - at);
-        out = mempcpy(mempcpy(mempcpy(out, "\"", quotes), text + at, size), "\"", quotes);
-    }
-    cJSON *root = cJSON_ParseWithLength(quoted, (size_t)(out - quoted));
-    free(quoted);
-    return root;
-}
-
 void *message_read_json(struct arena *arena, const ProtobufCMessageDescriptor *type,
                         struct slice *text, struct problem *problem)
 {
     void *message = NULL;
     if (text->size == 0)
         return message_new(arena, type);
-    struct slice json = take_object(text);
-    if (!json_check(json, problem))
+    cJSON *root = json_scan_next(text, problem);
+    if (root == NULL)
         return NULL;
-    cJSON *root = parse_exactly(json);
     if (cJSON_IsObject(root))
         message = read_message(arena, type, root, problem);
     else

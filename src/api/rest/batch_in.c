@@ -2,9 +2,9 @@
  * their valid values. */
 #include "batch_in.h"
 
-#include "json_in.h"
+#include "../json_scan.h"
 #include "../parameters.h"
-#include "quick.h"
+#include "json_in.h"
 
 #include <holdfast/limits.h>
 
@@ -227,11 +227,51 @@ bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct
                                  "the batch is empty; it must have at least one operation");
 }
 
+/* ---- the fast path */
+
+static bool scan_operation(struct json_scan *s, struct kv_op *op)
+{
+    struct slice name, type = { NULL, 0 }, key = type, value = type;
+    if (!json_scan_char(s, '{'))
+        return false;
+    do {
+        if (!json_scan_plain(s, &name) || !json_scan_char(s, ':'))
+            return false;
+        struct slice *member = slice_equal(name, slice_text("key"))     ? &key
+                               : slice_equal(name, slice_text("value")) ? &value
+                               : slice_equal(name, slice_text("type"))  ? &type
+                                                                        : NULL;
+        if (member == NULL || member->data != NULL || !json_scan_plain(s, member))
+            return false;
+    } while (json_scan_char(s, ','));
+    if (!json_scan_char(s, '}') || key.size == 0 || key.size > KEY_SIZE_MAX ||
+        value.size > VALUE_SIZE_MAX)
+        return false;
+    *op = (struct kv_op){ .type = KV_SET, .key = key, .value = value };
+    if (value.data != NULL)
+        return slice_equal(type, slice_text("set")) || slice_equal(type, slice_text("put"));
+    op->type = slice_equal(type, slice_text("get")) ? KV_GET : KV_DELETE;
+    return op->type == KV_GET || slice_equal(type, slice_text("delete"));
+}
+
+bool batch_read_plain(struct slice body, struct kv_op *ops, uint32_t *n)
+{
+    struct json_scan s = json_scan_of(body);
+    *n = 0;
+    if (!json_scan_char(&s, '{') || !json_scan_name(&s, "operations") || !json_scan_char(&s, '['))
+        return false;
+    do {
+        if (*n == BATCH_OPS_MAX || !scan_operation(&s, &ops[(*n)++]))
+            return false;
+    } while (json_scan_char(&s, ','));
+    return json_scan_char(&s, ']') && json_scan_char(&s, '}') && json_scan_at_end(&s);
+}
+
 bool batch_read_body(struct slice body, struct cJSON **tree, struct kv_op *ops, uint32_t *n,
                      struct problem *problem)
 {
     *tree = NULL;
-    if (quick_batch(body, ops, n))
+    if (batch_read_plain(body, ops, n))
         return true;
     *tree = json_parse(body, problem);
     return *tree != NULL && batch_read(*tree, ops, n, problem);

@@ -12,8 +12,12 @@ struct cJSON;
  * which is to be read once.  What is accepted is within limits.h. */
 bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct problem *problem);
 
-/* The same for a whole body.  Bytes are borrowed from the body or from `*tree`, which may be NULL
- * and which the caller frees afterwards. */
+/* The fast path, without a tree: sets, gets and deletes without escapes, conditions or base64.
+ * False only means that it does not apply.  Bytes are borrowed from the body. */
+bool batch_read_plain(struct slice body, struct kv_op *ops, uint32_t *n);
+
+/* Reads a whole body, by either path.  Bytes are borrowed from the body or from `*tree`, which may
+ * be NULL and which the caller frees afterwards. */
 bool batch_read_body(struct slice body, struct cJSON **tree, struct kv_op *ops, uint32_t *n,
                      struct problem *problem);
 

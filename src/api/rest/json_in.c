@@ -1,11 +1,10 @@
-/* json_in.c - from a body to members.  json_check.c validates the bytes, cJSON builds the tree, and
+/* json_in.c - from a body to members.  json_scan.c validates the bytes, cJSON builds the tree, and
  * here the members are checked against the caller's specs. */
 #include "json_in.h"
 
-#include <holdfast/base64.h>
-#include "../json_check.h"
-#include "quick.h"
+#include "../json_scan.h"
 
+#include <holdfast/base64.h>
 #include <holdfast/panic.h>
 
 #include <cjson/cJSON.h>
@@ -26,7 +25,7 @@ static const char *type_of(const cJSON *node)
 
 struct cJSON *json_parse(struct slice body, struct problem *problem)
 {
-    if (!json_check(body, problem))
+    if (!json_scan_body(body, problem))
         return NULL;
     const char *end = NULL;
     cJSON *tree = cJSON_ParseWithLengthOpts(body.data, body.size, &end, false);
@@ -191,19 +190,10 @@ const struct cJSON *json_next(const struct cJSON *element)
     return element->next;
 }
 
-static size_t skip_space(struct slice body, size_t at)
-{
-    const unsigned char *bytes = body.data;
-    while (at < body.size &&
-           (bytes[at] == ' ' || bytes[at] == '\n' || bytes[at] == '\r' || bytes[at] == '\t'))
-        at++;
-    return at;
-}
-
 bool json_looks_like_object(struct slice body)
 {
-    size_t at = skip_space(body, 0);
-    return at < body.size && ((const unsigned char *)body.data)[at] == '{';
+    struct json_scan s = json_scan_of(body);
+    return json_scan_char(&s, '{');
 }
 
 bool json_read_value_slowly(struct slice body, struct cJSON **tree, struct slice *value,
@@ -232,8 +222,11 @@ bool json_read_value_slowly(struct slice body, struct cJSON **tree, struct slice
 bool json_read_value(struct slice body, struct cJSON **tree, struct slice *value,
                      struct problem *problem)
 {
+    struct json_scan s = json_scan_of(body);
     *tree = NULL;
-    if (quick_value(body, value))
+    /* The fast path: exactly {"value":"..."}, without escapes. */
+    if (json_scan_char(&s, '{') && json_scan_name(&s, "value") && json_scan_plain(&s, value) &&
+        json_scan_char(&s, '}') && json_scan_at_end(&s))
         return true;
     return json_read_value_slowly(body, tree, value, problem);
 }

@@ -1,7 +1,6 @@
-/* test_server_quick.c - batches read the quick way say what they say the slow way. */
+/* test_server_plain_batch.c - the fast path for batches agrees with the general parser. */
 #include "src/api/rest/batch_in.h"
 #include "src/api/rest/json_in.h"
-#include "src/api/rest/quick.h"
 
 #include <holdfast/limits.h>
 
@@ -9,24 +8,24 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static struct kv_op quick[BATCH_OPS_MAX], slow[BATCH_OPS_MAX];
+static struct kv_op fast[BATCH_OPS_MAX], slow[BATCH_OPS_MAX];
 
-/* True: the quick way took it, and so did the slow one, with the same operations. */
+/* True: the fast path accepted it, and so did the general parser, with the same operations. */
 static bool agrees(struct slice body)
 {
-    uint32_t n_quick, n_slow = 0;
+    uint32_t n_fast, n_slow = 0;
     struct problem problem;
-    if (!quick_batch(body, quick, &n_quick))
+    if (!batch_read_plain(body, fast, &n_fast))
         return false;
     struct cJSON *tree = json_parse(body, &problem);
     ck_assert_msg(tree != NULL && batch_read(tree, slow, &n_slow, &problem),
-                  "only the quick way takes %.*s", (int)body.size, (const char *)body.data);
-    ck_assert_uint_eq(n_quick, n_slow);
+                  "only the fast path accepts %.*s", (int)body.size, (const char *)body.data);
+    ck_assert_uint_eq(n_fast, n_slow);
     for (uint32_t i = 0; i < n_slow; i++) {
-        ck_assert_int_eq(quick[i].type, slow[i].type);
-        ck_assert_int_eq(quick[i].condition, slow[i].condition);
-        ck_assert(slice_equal(quick[i].key, slow[i].key));
-        ck_assert(slice_equal(quick[i].value, slow[i].value));
+        ck_assert_int_eq(fast[i].type, slow[i].type);
+        ck_assert_int_eq(fast[i].condition, slow[i].condition);
+        ck_assert(slice_equal(fast[i].key, slow[i].key));
+        ck_assert(slice_equal(fast[i].value, slow[i].value));
     }
     json_free(tree);
     return true;
@@ -69,8 +68,7 @@ START_TEST(all_else_is_left_to_the_general_reader)
     };
     for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++)
         ck_assert_msg(!agrees_text(bodies[i]), "taken: %s", bodies[i]);
-    struct slice value;
-    ck_assert(!agrees((struct slice){ NULL, 0 }) && !quick_value((struct slice){ NULL, 0 }, &value));
+    ck_assert(!agrees((struct slice){ NULL, 0 }) && !json_looks_like_object((struct slice){ NULL, 0 }));
 }
 END_TEST
 
@@ -125,7 +123,7 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("quick");
+    Suite *suite = suite_create("fast");
     TCase *tcase = tcase_create("batches");
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, plain_batches_are_taken);

@@ -1,0 +1,275 @@
+/* json_scan.c - splits JSON bodies into tokens, and validates them before cJSON parses them.
+ *
+ * cJSON alone accepts control characters in strings, numbers like "01", any byte up to 32 as white
+ * space, a byte order mark, invalid UTF-8 and a thousand levels of nesting, and cuts a string at an
+ * escaped NUL.  The validator rejects all of that and names the offending byte.  The fast paths for
+ * PUT and batches use the same tokens, so they cannot accept what the validator rejects. */
+#include "json_scan.h"
+
+#include <holdfast/hex.h>
+#include <holdfast/json.h>
+#include <holdfast/panic.h>
+
+#include <cjson/cJSON.h>
+#include <stdlib.h>
+#include <unistr.h>
+
+/* ---- tokens */
+
+/* Advances to a quote, a backslash, a control character or the end.  Returns the skipped bytes from
+ * the first that is not ASCII. */
+static struct slice skip_unescaped(struct json_scan *s)
+{
+    const unsigned char *first = s->at + json_plain_prefix(s->at, (size_t)(s->end - s->at));
+    s->at = first;
+    while (s->at < s->end && *s->at >= 0x20 && *s->at != '"' && *s->at != '\\')
+        s->at++;
+    return slice_of(first, (size_t)(s->at - first));
+}
+
+bool json_scan_plain(struct json_scan *s, struct slice *out)
+{
+    if (!json_scan_char(s, '"'))
+        return false;
+    const unsigned char *first = s->at;
+    struct slice rest = skip_unescaped(s);
+    if (s->at == s->end || *s->at != '"' || (rest.size > 0 && u8_check(rest.data, rest.size)))
+        return false;
+    *out = slice_of(first, (size_t)(s->at++ - first));
+    return true;
+}
+
+/* ---- the validator */
+
+struct validator {
+    struct json_scan in;
+    const unsigned char *begin;
+    unsigned depth, values;
+    struct problem *problem;
+    char *copy;                  /* if set, receives the input with its numbers in quotes ... */
+    const unsigned char *copied; /* ... and has it up to here */
+};
+
+static bool not_json(struct validator *v, const char *what)
+{
+    return problem_set(v->problem, ERR_BAD_REQUEST, "", "the body is not JSON: %s at byte %zu",
+                       what, (size_t)(v->in.at - v->begin));
+}
+
+/* Consumes `c` if it is the very next byte. */
+static bool take(struct validator *v, char c)
+{
+    bool found = v->in.at < v->in.end && *v->in.at == c;
+    v->in.at += found;
+    return found;
+}
+
+static void copy_with_quote(struct validator *v)
+{
+    if (v->copy == NULL)
+        return;
+    v->copy = mempcpy(v->copy, v->copied, (size_t)(v->in.at - v->copied));
+    *v->copy++ = '"';
+    v->copied = v->in.at;
+}
+
+static bool scan_word(struct validator *v, const char *word)
+{
+    size_t length = strlen(word);
+    if ((size_t)(v->in.end - v->in.at) < length || memcmp(v->in.at, word, length) != 0)
+        return not_json(v, "an unknown literal");
+    v->in.at += length;
+    return true;
+}
+
+static bool scan_digits(struct validator *v)
+{
+    const unsigned char *first = v->in.at;
+    while (v->in.at < v->in.end && *v->in.at >= '0' && *v->in.at <= '9')
+        v->in.at++;
+    return v->in.at > first || not_json(v, "a digit is missing");
+}
+
+static bool scan_number(struct validator *v)
+{
+    copy_with_quote(v);
+    take(v, '-');
+    if (take(v, '0')) {
+        if (v->in.at < v->in.end && *v->in.at >= '0' && *v->in.at <= '9')
+            return not_json(v, "a number with a leading zero");
+    } else if (!scan_digits(v)) {
+        return false;
+    }
+    if (take(v, '.') && !scan_digits(v))
+        return false;
+    if (take(v, 'e') || take(v, 'E')) {
+        if (!take(v, '+'))
+            take(v, '-');
+        if (!scan_digits(v))
+            return false;
+    }
+    copy_with_quote(v);
+    return true;
+}
+
+/* Four hexadecimal digits; -1 if they are not there. */
+static int32_t hex4(struct validator *v)
+{
+    int32_t value = 0;
+    if (v->in.end - v->in.at < 4)
+        return -1;
+    for (unsigned i = 0; i < 4; i++) {
+        int digit = hex_digit_value(v->in.at[i]);
+        if (digit < 0)
+            return -1;
+        value = value * 16 + digit;
+    }
+    v->in.at += 4;
+    return value;
+}
+
+/* After "\u". */
+static bool scan_unicode_escape(struct validator *v)
+{
+    int32_t unit = hex4(v);
+    if (unit < 0)
+        return not_json(v, "a \\u escape without four hexadecimal digits");
+    if (unit == 0)
+        return problem_set(
+            v->problem, ERR_BAD_REQUEST,
+            "send data with NUL bytes in base64, and append _b64 to the member's name "
+            "(\"value_b64\" for \"value\")",
+            "JSON strings must not contain NUL (\\u0000 at byte %zu)",
+            (size_t)(v->in.at - v->begin) - 6);
+    if (unit >= 0xdc00 && unit <= 0xdfff)
+        return not_json(v, "an unpaired surrogate");
+    if (unit >= 0xd800 && unit <= 0xdbff) {
+        unit = take(v, '\\') && take(v, 'u') ? hex4(v) : -1;
+        if (unit < 0xdc00 || unit > 0xdfff)
+            return not_json(v, "an unpaired surrogate");
+    }
+    return true;
+}
+
+static bool scan_string(struct validator *v)
+{
+    v->in.at++; /* the quote */
+    for (skip_unescaped(&v->in); !take(v, '"'); skip_unescaped(&v->in)) {
+        if (v->in.at < v->in.end && !take(v, '\\'))
+            return not_json(v, "a control character inside a string");
+        if (v->in.at == v->in.end)
+            return not_json(v, "an unterminated string");
+        if (take(v, 'u')) {
+            if (!scan_unicode_escape(v))
+                return false;
+        } else if (memchr("\"\\/bfnrt", *v->in.at, 8) != NULL) {
+            v->in.at++;
+        } else {
+            return not_json(v, "an unknown escape");
+        }
+    }
+    return true;
+}
+
+static bool scan_value(struct validator *v);
+
+static bool scan_name(struct validator *v)
+{
+    if (json_scan_at_end(&v->in) || *v->in.at != '"')
+        return not_json(v, "expected a member name in double quotes");
+    return scan_string(v) && (json_scan_char(&v->in, ':') || not_json(v, "a colon is missing"));
+}
+
+static bool scan_items(struct validator *v, bool object)
+{
+    char close = object ? '}' : ']';
+
+    if (++v->depth > JSON_DEPTH_MAX)
+        return problem_set(v->problem, ERR_BAD_REQUEST, "",
+                           "the body is nested deeper than %d levels", JSON_DEPTH_MAX);
+    v->in.at++; /* the bracket */
+    for (bool first = true; !json_scan_char(&v->in, close); first = false) {
+        if (!first && !json_scan_char(&v->in, ','))
+            return not_json(v, object ? "a comma or } is missing" : "a comma or ] is missing");
+        if ((object && !scan_name(v)) || !scan_value(v))
+            return false;
+    }
+    v->depth--;
+    return true;
+}
+
+static bool scan_value(struct validator *v)
+{
+    if (++v->values > JSON_VALUES_MAX)
+        return problem_set(v->problem, ERR_TOO_LARGE, "",
+                           "the body contains more than %d JSON values", JSON_VALUES_MAX);
+    if (json_scan_at_end(&v->in))
+        return not_json(v, "a value is missing");
+    switch (*v->in.at) {
+    case '{':
+        return scan_items(v, true);
+    case '[':
+        return scan_items(v, false);
+    case '"':
+        return scan_string(v);
+    case 't':
+        return scan_word(v, "true");
+    case 'f':
+        return scan_word(v, "false");
+    case 'n':
+        return scan_word(v, "null");
+    default:
+        if (*v->in.at == '-' || (*v->in.at >= '0' && *v->in.at <= '9'))
+            return scan_number(v);
+        return not_json(v, "an unexpected character");
+    }
+}
+
+static struct validator validator_of(struct slice text, struct problem *problem)
+{
+    struct json_scan in = json_scan_of(text);
+    return (struct validator) { .in = in, .begin = in.at, .copied = in.at, .problem = problem };
+}
+
+static bool check_utf8(struct slice text, struct problem *problem)
+{
+    const unsigned char *begin = text.data, *invalid = u8_check(begin, text.size);
+    return invalid == NULL ||
+           problem_set(problem, ERR_BAD_REQUEST,
+                       "send binary data in base64 as \"value_b64\", or raw with "
+                       "Content-Type: application/octet-stream",
+                       "the body is not valid UTF-8 at byte %zu", (size_t)(invalid - begin));
+}
+
+bool json_scan_body(struct slice body, struct problem *problem)
+{
+    struct validator v = validator_of(body, problem);
+    if (body.size == 0)
+        return problem_set(problem, ERR_BAD_REQUEST, "", "the body is empty; it must be JSON");
+    return check_utf8(body, problem) && scan_value(&v) &&
+           (json_scan_at_end(&v.in) || not_json(&v, "trailing data after the value"));
+}
+
+struct cJSON *json_scan_next(struct slice *text, struct problem *problem)
+{
+    struct validator v = validator_of(*text, problem);
+    if (!scan_value(&v))
+        return NULL;
+    struct slice value = slice_of(v.begin, (size_t)(v.in.at - v.begin));
+    if (!check_utf8(value, problem))
+        return NULL;
+    json_scan_at_end(&v.in);
+    *text = slice_of(v.in.at, (size_t)(v.in.end - v.in.at));
+
+    /* A second pass makes the copy, now that its size is known. */
+    char *copy = memory_grow(NULL, 1, value.size + 2 * (size_t)v.values);
+    v = validator_of(value, problem);
+    v.copy = copy;
+    scan_value(&v);
+    char *end = mempcpy(v.copy, v.copied, (size_t)(v.in.end - v.copied));
+    cJSON *tree = cJSON_ParseWithLength(copy, (size_t)(end - copy));
+    free(copy);
+    if (tree == NULL)
+        problem_set(problem, ERR_BAD_REQUEST, "", "the body is not JSON");
+    return tree;
+}
