@@ -1,19 +1,18 @@
 /* discover.c - a node without a data directory finds the others by name.  In rounds it looks up the
  * name, asks every address, and answers the same question itself, until discover_judge.c decides to
  * begin or to join a cluster.  Nothing is written and nothing else is served meanwhile. */
-#include "ask.h"
 #include "discover.h"
 #include "process.h"
 
 #include <holdfast/address.h>
 #include <holdfast/clock.h>
+#include <holdfast/http_client.h>
 #include <holdfast/json.h>
 #include <holdfast/panic.h>
+#include <holdfast/tls.h>
 
 #include <cjson/cJSON.h>
-#include <event2/buffer.h>
 #include <event2/event.h>
-#include <event2/http.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -33,7 +32,6 @@ enum {
 struct asking {
     struct seeker *seeker;
     struct answer *answer;
-    struct evhttp_connection *connection;
 };
 
 struct seeker {
@@ -135,10 +133,9 @@ static bool read_set(const cJSON *json, const char *name, struct address_list *o
     return good;
 }
 
-static void read_answer(const struct discovery *discovery, const char *text, size_t size,
-                        struct answer *out)
+static void read_answer(const struct discovery *discovery, struct slice text, struct answer *out)
 {
-    cJSON *json = cJSON_ParseWithLength(text, size);
+    cJSON *json = cJSON_ParseWithLength(text.data, text.size);
     const cJSON *expect = cJSON_GetObjectItemCaseSensitive(json, "expect"), *item;
     if (!read_address(cJSON_GetObjectItemCaseSensitive(json, "raft_addr"), out->raft_addr)) {
         cJSON_Delete(json);
@@ -163,50 +160,48 @@ static void read_answer(const struct discovery *discovery, const char *text, siz
     cJSON_Delete(json);
 }
 
-static void on_answer(struct evhttp_request *request, void *arg)
+static void on_answer(void *arg, const struct http_client_response *response)
 {
     struct asking *asking = arg;
+    struct answer *answer = asking->answer;
+    char host[256], why[ADDRESS_WHY_MAX];
+    uint16_t port;
     asking->seeker->n_pending--;
-    if (request == NULL || evhttp_request_get_response_code(request) != 200)
-        return;
-    struct evbuffer *body = evhttp_request_get_input_buffer(request);
-    size_t size = evbuffer_get_length(body);
-    if (size > 0 && size <= WHOIS_MAX)
-        read_answer(&asking->seeker->discovery, (const char *)evbuffer_pullup(body, -1), size,
-                    asking->answer);
-    if (asking->answer->kind != ANSWER_NONE &&
-        !ask_is_to(asking->connection, asking->answer->raft_addr)) {
+    if (response->status == 200)
+        read_answer(&asking->seeker->discovery, blob_slice(response->body), answer);
+    if (answer->kind != ANSWER_NONE &&
+        !(address_parse(answer->raft_addr, false, host, &port, why) &&
+          tls_names_host(response->connection, host))) {
         log_warn("a node's certificate does not name the host of its raft address",
-                 "asked=%s raft_addr=%s", asking->answer->contact, asking->answer->raft_addr);
-        asking->answer->kind = ANSWER_NONE;
+                 "asked=%s raft_addr=%s", answer->contact, answer->raft_addr);
+        answer->kind = ANSWER_NONE;
     }
 }
 
 static void ask(struct seeker *seeker, const char *contact)
 {
     struct round *round = &seeker->round;
-    char host[256], message[HTTP_MESSAGE_MAX];
-    uint16_t port;
+    struct http_client_request request = {
+        .address = contact,
+        .tls = seeker->tls,
+        .any_host = true, /* DNS gives addresses, certificates have names: the answer says which */
+        .method = "GET",
+        .path = "/raft/whois",
+        .headers = "",
+        .response_max = WHOIS_MAX,
+        .connect_timeout_ms = ASK_TIMEOUT_MS,
+        .response_timeout_ms = ASK_TIMEOUT_MS,
+    };
     for (uint32_t i = 0; i < round->n; i++)
         if (strcmp(round->answers[i].contact, contact) == 0)
             return;
-    if (round->n == ANSWERS_MAX || !address_parse(contact, false, host, &port, message))
+    if (round->n == ANSWERS_MAX)
         return;
     struct asking *asking = &seeker->askings[round->n];
-    struct answer *answer = &round->answers[round->n++];
-    snprintf(answer->contact, sizeof answer->contact, "%s", contact);
-    *asking = (struct asking) { .seeker = seeker, .answer = answer };
-    /* DNS gives addresses, certificates have names: the answer says which one it should be. */
-    asking->connection = ask_connect(seeker->base, seeker->tls, host, port, false, 0);
-    struct evhttp_request *request = evhttp_request_new(on_answer, asking);
-    require_memory(request != NULL);
-    struct timeval time = { ASK_TIMEOUT_MS / 1000, 0 };
-    evhttp_connection_set_timeout_tv(asking->connection, &time);
-    evhttp_connection_set_max_body_size(asking->connection, WHOIS_MAX);
-    evhttp_add_header(evhttp_request_get_output_headers(request), "Host", contact);
+    *asking = (struct asking) { .seeker = seeker, .answer = &round->answers[round->n++] };
+    snprintf(asking->answer->contact, sizeof asking->answer->contact, "%s", contact);
     seeker->n_pending++;
-    if (evhttp_make_request(asking->connection, request, EVHTTP_REQ_GET, "/raft/whois") != 0)
-        seeker->n_pending--;
+    http_client_start(seeker->base, &request, on_answer, asking);
 }
 
 /* ---- a lookup, on its own thread so that requests are answered meanwhile */
@@ -253,16 +248,12 @@ static void run_round(struct seeker *seeker, const struct contacts *seen)
     const struct contacts *known = &seeker->discovery.known;
     memset(round, 0, sizeof *round);
     round->seen = *seen;
-    seeker->n_pending = 0;
     for (uint32_t i = 0; i < seen->n; i++)
         ask(seeker, seen->at[i]);
     for (uint32_t i = 0; i < known->n; i++)
         ask(seeker, known->at[i]);
-    uint64_t deadline_ms = clock_monotonic_ms() + ASK_TIMEOUT_MS;
-    while (seeker->n_pending > 0 && clock_monotonic_ms() < deadline_ms)
+    while (seeker->n_pending > 0)
         turn(seeker, LOOK_MS);
-    for (uint32_t i = 0; i < round->n; i++)
-        evhttp_connection_free(seeker->askings[i].connection);
 }
 
 /* Logs a new reason at once, an old one every ten seconds.  Returns true if it is new. */

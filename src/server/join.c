@@ -3,22 +3,24 @@
  *
  * The request can be repeated.  A node that crashes between the answer and its first start asks
  * again from the same raft address with a new id, and replaces the member that never started. */
-#include "ask.h"
 #include "process.h"
 
 #include <holdfast/address.h>
 #include <holdfast/clock.h>
+#include <holdfast/http_client.h>
 #include <holdfast/json.h>
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>
+#include <event2/event.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
 enum { ASK_TIMEOUT_MS = 5000, AGAIN_MS = 500, LOG_AGAIN_MS = 10 * 1000, UNKNOWN_MAX = 20 };
+enum { ANSWER_MAX = 1024 * 1024 };
 
 static const char JOINED[] = "joined "; /* begins the members row of a node that joined */
 
@@ -103,9 +105,10 @@ static void copy_text(const cJSON *object, const char *name, char *out, size_t s
     snprintf(out, size, "%s", text != NULL ? text : "");
 }
 
-static void read_refusal(const struct ask_answer *answer, struct refusal *out)
+static void read_refusal(const struct http_client_response *answer, struct refusal *out)
 {
-    cJSON *json = answer->text != NULL ? cJSON_ParseWithLength(answer->text, answer->size) : NULL;
+    struct slice text = answer->body != NULL ? blob_slice(answer->body) : slice_text("");
+    cJSON *json = cJSON_ParseWithLength(text.data, text.size);
     const cJSON *error = cJSON_GetObjectItemCaseSensitive(json, "error");
     copy_text(error, "code", out->code, sizeof out->code);
     copy_text(error, "message", out->message, sizeof out->message);
@@ -143,6 +146,37 @@ static void log_waiting(const struct refusal *refusal, const char *asked, uint64
                 : "are these raft addresses, is a node listening there, is there a leader");
 }
 
+static void on_response(void *arg, const struct http_client_response *response)
+{
+    struct http_client_response *out = arg;
+    *out = *response;
+    if (out->body != NULL)
+        blob_ref(out->body);
+}
+
+/* Waits for the response, whose body the caller releases.  Nothing else runs yet. */
+static void post(struct tls *tls, unsigned key, const char *address, struct slice question,
+                 struct http_client_response *out)
+{
+    struct http_client_request request = {
+        .address = address,
+        .tls = tls,
+        .key = key,
+        .method = "POST",
+        .path = "/cluster/members",
+        .headers = "Content-Type: application/json\r\n",
+        .body = question,
+        .response_max = ANSWER_MAX,
+        .connect_timeout_ms = ASK_TIMEOUT_MS,
+        .response_timeout_ms = ASK_TIMEOUT_MS,
+    };
+    struct event_base *base = event_base_new();
+    require_memory(base != NULL);
+    http_client_start(base, &request, on_response, out);
+    event_base_dispatch(base);
+    event_base_free(base);
+}
+
 enum joining { JOINING_ON, JOINING_DONE, JOINING_REFUSED };
 
 static enum joining ask_member(struct process *process, unsigned key, const char *address,
@@ -150,10 +184,9 @@ static enum joining ask_member(struct process *process, unsigned key, const char
                                char *why)
 {
     enum joining result = JOINING_ON;
-    struct ask_answer answer;
-    ask_post(process->peer_tls, key, address, "/cluster/members", question, ASK_TIMEOUT_MS,
-             &answer);
-    if (answer.status == 200 && read_answer(process, slice_of(answer.text, answer.size))) {
+    struct http_client_response answer;
+    post(process->peer_tls, key, address, question, &answer);
+    if (answer.status == 200 && read_answer(process, blob_slice(answer.body))) {
         result = JOINING_DONE;
     } else if (answer.status == 200) {
         snprintf(why, WHY_MAX, "the response from %.200s is not from a Holdfast node", address);
@@ -172,7 +205,7 @@ static enum joining ask_member(struct process *process, unsigned key, const char
             result = JOINING_REFUSED;
         }
     }
-    free(answer.text);
+    blob_unref(answer.body);
     return result;
 }
 

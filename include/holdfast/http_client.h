@@ -1,0 +1,53 @@
+/* http_client.h - one request to another node, on a connection of its own. */
+#ifndef HOLDFAST_HTTP_CLIENT_H
+#define HOLDFAST_HTTP_CLIENT_H
+
+#include <holdfast/blob.h>
+
+struct bufferevent;
+struct evdns_base;
+struct event_base;
+struct tls;
+
+struct http_client_request {
+    const char *address;    /* host:port */
+    struct evdns_base *dns; /* NULL: looking up a name blocks */
+    struct tls *tls;        /* NULL: plain HTTP */
+    unsigned key;           /* as for tls_connect */
+    bool any_host;          /* the caller checks the certificate, with tls_names_host */
+    const char *method, *path;
+    const char *headers; /* lines that end in CRLF, or "" */
+    struct slice body;
+    size_t response_max; /* bytes of the body */
+    size_t upgrade_size; /* bytes of the new protocol to await after status 101, as its body */
+    uint32_t connect_timeout_ms, response_timeout_ms; /* the first includes DNS and TLS */
+};
+
+enum http_client_failure {
+    HTTP_CLIENT_OK,
+    HTTP_CLIENT_RESOLVE,
+    HTTP_CLIENT_CONNECT,
+    HTTP_CLIENT_HANDSHAKE, /* TLS's was not completed */
+    HTTP_CLIENT_UNTRUSTED, /* one side rejected the other's certificate or key */
+    HTTP_CLIENT_RESPONSE,  /* none, or an invalid one */
+};
+
+/* Valid during the callback.  After a failure only the first two members are set. */
+struct http_client_response {
+    enum http_client_failure failure;
+    char why[256]; /* the step that failed, and the reason */
+    int status;
+    struct blob *body;
+    struct bufferevent *connection; /* with status 101 the callback owns it */
+};
+
+typedef void http_client_fn(void *arg, const struct http_client_response *response);
+
+/* Calls `done` once, from the loop; the client is freed then.  Copies what it needs. */
+struct http_client *http_client_start(struct event_base *base,
+                                      const struct http_client_request *request,
+                                      http_client_fn *done, void *arg);
+/* Frees a client that has not called back yet.  NULL is fine. */
+void http_client_cancel(struct http_client *client);
+
+#endif

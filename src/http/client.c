@@ -1,0 +1,193 @@
+/* client.c - the HTTP client for all requests between nodes: discovery, joining, and the greeting
+ * that opens a peer link.  It resolves, connects, shakes hands, sends one request and reads the
+ * response, or reports the step that failed.
+ *
+ * evhttp's client cannot give up its connection after an upgrade, and has one timeout for all
+ * steps.  Only nodes are at the other end, so a body is expected to have a Content-Length. */
+#include <holdfast/http_client.h>
+
+#include <holdfast/address.h>
+#include <holdfast/http.h>
+#include <holdfast/panic.h>
+#include <holdfast/tls.h>
+
+#include <errno.h>
+#include <event2/buffer.h>
+#include <event2/bufferevent.h>
+#include <event2/event.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { HEAD_MAX = 8 * 1024 };
+
+struct http_client {
+    struct bufferevent *bev;
+    struct evbuffer *request; /* until it is connected */
+    struct event *timer;
+    size_t response_max, upgrade_size;
+    uint32_t response_timeout_ms;
+    http_client_fn *done;
+    void *arg;
+};
+
+void http_client_cancel(struct http_client *client)
+{
+    if (client == NULL)
+        return;
+    if (client->bev != NULL) {
+        tls_say_end(client->bev);
+        bufferevent_free(client->bev);
+    }
+    evbuffer_free(client->request);
+    event_free(client->timer);
+    free(client);
+}
+
+static void set_timer(struct http_client *client, uint32_t ms)
+{
+    event_add(client->timer, &(struct timeval) { ms / 1000, ms % 1000 * 1000 });
+}
+
+static enum http_client_failure current_step(const struct http_client *client, bool timed_out)
+{
+    struct bufferevent *bev = client->bev;
+    if (evbuffer_get_length(client->request) == 0)
+        return HTTP_CLIENT_RESPONSE;
+    if (bufferevent_socket_get_dns_error(bev) != 0 || (timed_out && bufferevent_getfd(bev) < 0))
+        return HTTP_CLIENT_RESOLVE;
+    return tls_is_secure(bev) && tls_written(bev) > 0 ? HTTP_CLIENT_HANDSHAKE : HTTP_CLIENT_CONNECT;
+}
+
+/* `reason` is NULL for a timeout. */
+static void fail(struct http_client *client, const char *reason)
+{
+    static const char *const steps[] = { [HTTP_CLIENT_RESOLVE] = "cannot resolve the name",
+                                         [HTTP_CLIENT_CONNECT] = "cannot connect",
+                                         [HTTP_CLIENT_HANDSHAKE] = "no TLS handshake",
+                                         [HTTP_CLIENT_RESPONSE] = "no response" };
+    struct http_client_response response = { .failure = HTTP_CLIENT_UNTRUSTED };
+    tls_why_failed(client->bev, response.why, sizeof response.why);
+    if (response.why[0] == '\0') {
+        response.failure = current_step(client, reason == NULL);
+        snprintf(response.why, sizeof response.why, "%s: %s", steps[response.failure],
+                 reason != NULL ? reason : "timed out");
+    }
+    client->done(client->arg, &response);
+    http_client_cancel(client);
+}
+
+static void succeed(struct http_client *client, int status, size_t size)
+{
+    struct http_client_response response = { .status = status,
+                                             .body = blob_new(size),
+                                             .connection = client->bev };
+    evbuffer_remove(bufferevent_get_input(client->bev), response.body->data, size);
+    if (status == 101)
+        client->bev = NULL;
+    client->done(client->arg, &response);
+    blob_unref(response.body);
+    http_client_cancel(client);
+}
+
+static void on_read(struct bufferevent *bev, void *arg)
+{
+    static const char length_header[] = "\r\nContent-Length:";
+    struct http_client *client = arg;
+    struct evbuffer *in = bufferevent_get_input(bev);
+    char head[HEAD_MAX + 1] = "";
+    int status = 0;
+    evbuffer_copyout(in, head, HEAD_MAX);
+    char *end = strstr(head, "\r\n\r\n");
+    if (end == NULL && evbuffer_get_length(in) < HEAD_MAX)
+        return;
+    if (end == NULL || sscanf(head, "HTTP/1.%*1d %3d", &status) != 1 || status < 100 ||
+        (status == 101 && client->upgrade_size == 0)) {
+        fail(client, "the other side is not a Holdfast node");
+        return;
+    }
+    *end = '\0';
+    const char *length = strcasestr(head, length_header);
+    size_t head_size = (size_t)(end - head) + 4, size = 0;
+    if (status == 101)
+        size = client->upgrade_size;
+    else if (length != NULL)
+        size = strtoul(length + strlen(length_header), NULL, 10);
+    if (size > client->response_max) {
+        fail(client, "the body is too large");
+    } else if (evbuffer_get_length(in) >= head_size + size) {
+        evbuffer_drain(in, head_size);
+        succeed(client, status, size);
+    }
+}
+
+static void on_connected(struct http_client *client)
+{
+    struct bufferevent *bev = client->bev;
+    /* Without it a second small write waits 40 ms for a delayed acknowledgement. */
+    (void)setsockopt(bufferevent_getfd(bev), IPPROTO_TCP, TCP_NODELAY, &(int) { 1 }, sizeof(int));
+    bufferevent_priority_set(bev, 0); /* a new descriptor has reset it */
+    bufferevent_disable(bev, EV_WRITE);
+    bufferevent_enable(bev, EV_READ);
+    require_memory(bufferevent_write_buffer(bev, client->request) == 0);
+    set_timer(client, client->response_timeout_ms);
+    http_write_now(bev);
+}
+
+static void on_event(struct bufferevent *bev, short what, void *arg)
+{
+    int error = errno, dns_error = bufferevent_socket_get_dns_error(bev);
+    if (what & BEV_EVENT_CONNECTED)
+        on_connected(arg);
+    else if (dns_error != 0)
+        fail(arg, evutil_gai_strerror(dns_error));
+    else
+        fail(arg, (what & BEV_EVENT_EOF) || error == 0 ? "connection closed" : strerror(error));
+}
+
+static void on_timer(evutil_socket_t fd, short what, void *arg)
+{
+    (void)fd;
+    fail(arg, what == EV_TIMEOUT ? NULL : "invalid address");
+}
+
+struct http_client *http_client_start(struct event_base *base,
+                                      const struct http_client_request *request,
+                                      http_client_fn *done, void *arg)
+{
+    char host[256] = "-", why[ADDRESS_WHY_MAX];
+    uint16_t port;
+    bool valid = address_parse(request->address, false, host, &port, why);
+    int options = BEV_OPT_CLOSE_ON_FREE | BEV_OPT_DEFER_CALLBACKS;
+    struct http_client *client = memory_new(sizeof *client);
+    *client = (struct http_client) {
+        .bev = request->tls == NULL
+                   ? bufferevent_socket_new(base, -1, options)
+                   : tls_connect(request->tls, base, request->any_host ? NULL : host, request->key,
+                                 options),
+        .request = evbuffer_new(),
+        .timer = evtimer_new(base, on_timer, client),
+        .response_max = request->response_max,
+        .upgrade_size = request->upgrade_size,
+        .response_timeout_ms = request->response_timeout_ms,
+        .done = done,
+        .arg = arg,
+    };
+    require_memory(
+        client->bev != NULL && client->request != NULL && client->timer != NULL &&
+        evbuffer_add_printf(client->request,
+                            "%s %s HTTP/1.1\r\nHost: %s\r\n%sContent-Length: %zu\r\n\r\n",
+                            request->method, request->path, request->address, request->headers,
+                            request->body.size) > 0 &&
+        evbuffer_add(client->request, request->body.data, request->body.size) == 0);
+    event_priority_set(client->timer, 0);
+    bufferevent_setcb(client->bev, on_read, NULL, on_event, client);
+    if (valid &&
+        bufferevent_socket_connect_hostname(client->bev, request->dns, AF_UNSPEC, host, port) == 0)
+        set_timer(client, request->connect_timeout_ms);
+    else
+        event_active(client->timer, EV_READ, 0);
+    return client;
+}

@@ -1,0 +1,178 @@
+/* test_http_client.c - the client for requests between nodes, against a socket that replies with
+ * given bytes, one at a time. */
+#include <holdfast/http_client.h>
+
+#include <arpa/inet.h>
+#include <check.h>
+#include <event2/bufferevent.h>
+#include <event2/dns.h>
+#include <event2/event.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum { BODY_MAX = 5, HEAD_MAX = 8192, PATIENT_MS = 20000 };
+
+static struct event_base *base;
+static int listener;
+static char address[64], received[256], body[BODY_MAX + 1];
+static struct http_client_request request;
+static struct http_client_response result;
+static unsigned calls;
+
+static void set_up(void)
+{
+    struct sockaddr_in at = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+    base = event_base_new();
+    listener = socket(AF_INET, SOCK_STREAM, 0);
+    ck_assert(bind(listener, (struct sockaddr *)&at, sizeof at) == 0 &&
+              getsockname(listener, (struct sockaddr *)&at, &(socklen_t){ sizeof at }) == 0);
+    snprintf(address, sizeof address, "127.0.0.1:%u", ntohs(at.sin_port));
+    request = (struct http_client_request){ .address = address, .method = "POST", .path = "/p",
+                                            .headers = "A: b\r\n", .body = slice_text("hi"),
+                                            .response_max = BODY_MAX,
+                                            .connect_timeout_ms = PATIENT_MS,
+                                            .response_timeout_ms = PATIENT_MS };
+}
+
+static void tear_down(void)
+{
+    close(listener);
+    event_base_free(base);
+}
+
+static void on_done(void *arg, const struct http_client_response *response)
+{
+    (void)arg;
+    calls++;
+    result = *response;
+    if (response->body != NULL)
+        snprintf(body, sizeof body, "%.*s", (int)response->body->size, response->body->data);
+}
+
+/* The server sends `reply` and closes. */
+static void exchange(const char *reply)
+{
+    calls = 0;
+    ck_assert_int_eq(listen(listener, 1), 0);
+    http_client_start(base, &request, on_done, NULL);
+    int fd = accept(listener, NULL, NULL);
+    ssize_t n;
+    while ((n = recv(fd, received, sizeof received - 1, MSG_DONTWAIT)) <= 0)
+        event_base_loop(base, EVLOOP_NONBLOCK);
+    received[n] = '\0';
+    for (; *reply != '\0' && send(fd, reply, 1, MSG_NOSIGNAL) == 1; reply++)
+        event_base_loop(base, EVLOOP_NONBLOCK);
+    close(fd);
+    while (calls == 0)
+        event_base_loop(base, EVLOOP_ONCE);
+    ck_assert_uint_eq(calls, 1);
+}
+
+static void expect_failure(enum http_client_failure failure, const char *why)
+{
+    calls = 0;
+    http_client_start(base, &request, on_done, NULL);
+    ck_assert_uint_eq(calls, 0); /* only from the loop */
+    while (calls == 0)
+        event_base_loop(base, EVLOOP_ONCE);
+    ck_assert_str_eq(result.why, why);
+    ck_assert_int_eq(result.failure, failure);
+}
+
+START_TEST(a_response_is_read_up_to_its_length)
+{
+    char expected[256];
+    exchange("HTTP/1.1 409 Conflict\r\ncontent-length: 5\r\n\r\nhello");
+    snprintf(expected, sizeof expected,
+             "POST /p HTTP/1.1\r\nHost: %s\r\nA: b\r\nContent-Length: 2\r\n\r\nhi", address);
+    ck_assert_str_eq(received, expected);
+    ck_assert(result.failure == HTTP_CLIENT_OK && result.status == 409);
+    ck_assert_str_eq(body, "hello");
+}
+END_TEST
+
+START_TEST(an_upgrade_hands_over_the_connection)
+{
+    request.upgrade_size = 3;
+    exchange("HTTP/1.1 101 Switching Protocols\r\n\r\nabc");
+    ck_assert_int_eq(result.status, 101);
+    ck_assert_str_eq(body, "abc");
+    ck_assert_int_ge(bufferevent_getfd(result.connection), 0);
+    bufferevent_free(result.connection);
+}
+END_TEST
+
+START_TEST(invalid_responses_fail)
+{
+    static const char *const replies[] = {
+        "", "HTTP/1.1 200 OK\r\n", "SSH-2.0\r\n\r\n", "HTTP/1.1 -20 OK\r\n\r\n",
+        "HTTP/1.1 101 Unrequested\r\n\r\n", "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhell",
+        "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nhello!", "HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\n",
+    };
+    for (size_t i = 0; i < sizeof replies / sizeof replies[0]; i++) {
+        exchange(replies[i]);
+        ck_assert_msg(result.failure == HTTP_CLIENT_RESPONSE && result.status == 0, "%s", replies[i]);
+    }
+}
+END_TEST
+
+START_TEST(headers_have_a_limit)
+{
+    char reply[HEAD_MAX + 2];
+    for (int size = HEAD_MAX; size <= HEAD_MAX + 1; size++) {
+        snprintf(reply, sizeof reply, "HTTP/1.1 200 OK\r\nA: %0*d\r\n\r\n", size - 24, 0);
+        ck_assert_int_eq((int)strlen(reply), size);
+        exchange(reply);
+        ck_assert_int_eq(result.status, size <= HEAD_MAX ? 200 : 0);
+    }
+}
+END_TEST
+
+START_TEST(the_failed_step_is_named)
+{
+    expect_failure(HTTP_CLIENT_CONNECT, "cannot connect: Connection refused");
+    ck_assert_int_eq(listen(listener, 1), 0);
+    request.response_timeout_ms = 20;
+    expect_failure(HTTP_CLIENT_RESPONSE, "no response: timed out");
+    request.address = "no port";
+    expect_failure(HTTP_CLIENT_CONNECT, "cannot connect: invalid address");
+
+    request.dns = evdns_base_new(base, 0);
+    ck_assert_int_eq(evdns_base_nameserver_ip_add(request.dns, address), 0); /* no UDP there */
+    request.address = "node.invalid:1";
+    request.connect_timeout_ms = 20;
+    expect_failure(HTTP_CLIENT_RESOLVE, "cannot resolve the name: timed out");
+    event_base_loop(base, EVLOOP_NONBLOCK); /* completes the cancelled lookup */
+    evdns_base_free(request.dns, 1);
+}
+END_TEST
+
+START_TEST(a_cancelled_request_does_not_call_back)
+{
+    calls = 0;
+    http_client_cancel(http_client_start(base, &request, on_done, NULL));
+    event_base_dispatch(base);
+    ck_assert_uint_eq(calls, 0);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("http_client");
+    TCase *tcase = tcase_create("client");
+    tcase_set_timeout(tcase, 60);
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_add_test(tcase, a_response_is_read_up_to_its_length);
+    tcase_add_test(tcase, an_upgrade_hands_over_the_connection);
+    tcase_add_test(tcase, invalid_responses_fail);
+    tcase_add_test(tcase, headers_have_a_limit);
+    tcase_add_test(tcase, the_failed_step_is_named);
+    tcase_add_test(tcase, a_cancelled_request_does_not_call_back);
+    suite_add_tcase(suite, tcase);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_NORMAL);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
