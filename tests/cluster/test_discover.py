@@ -17,7 +17,7 @@ class Finder(Node):
 
     def __init__(self, cluster, name, host, dns, *extra, place=None, port=None, expect=3):
         super().__init__(cluster, name, cluster.ports.take(), port or cluster.raft_port)
-        self.host, self.raft_addr = host, f"{host}:{self.raft_port}"
+        self.raft_host, self.raft_addr = host, f"{host}:{self.raft_port}"
         self.words = [f"--id={name}", f"--raft-addr={self.raft_addr}", f"--http-addr={self.http_addr}",
                       f"--discover={place or f'dns:{NAME}:{cluster.raft_port}'}", dns.flag,
                       *([f"--expect={expect}"] if expect else []),
@@ -28,7 +28,7 @@ class Finder(Node):
         return self.words
 
     def whois(self):
-        connection = http.client.HTTPConnection(self.host, self.raft_port, timeout=3 * PATIENCE)
+        connection = http.client.HTTPConnection(self.raft_host, self.raft_port, timeout=3 * PATIENCE)
         try:
             connection.request("GET", "/raft/whois")
             return json.loads(connection.getresponse().read())
