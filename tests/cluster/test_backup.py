@@ -341,7 +341,7 @@ class LostMajority(unittest.TestCase):
             self.assertIn(f"problem  {ghost.name}: still belongs to the old cluster", found)
             self.assertIn("2 of 2 voters", found)
             ghost.stop()
-            ghost.launch(["sh", "-c", told[1].replace("&& holdfast", f"&& exec {PROGRAM}")])
+            ghost.launch(["sh", "-c", told[1].replace("&& holdfast", f"&& exec '{PROGRAM}'")])
             wait_for("it is a voter", lambda: (members(cluster) or {}).get(ghost.name) == "voter", 60)
 
 

@@ -26,7 +26,7 @@ def come_back(node):
         return
     command = re.findall(r'command="([^"]*)"', node.log())[-1]
     assert command.startswith("mv ")
-    node.launch(["sh", "-c", command.replace("&& holdfast", f"&& exec {PROGRAM}")])
+    node.launch(["sh", "-c", command.replace("&& holdfast", f"&& exec '{PROGRAM}'")])
 
 
 def wait_voters(node, n):

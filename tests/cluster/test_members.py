@@ -162,7 +162,7 @@ class Members(unittest.TestCase):
             self.assertIn("removed", again.stderr)
             # The command that it names makes it a member again.
             line = again.stderr.split("become a member again: ")[1].strip()
-            leader.launch(["sh", "-c", line.replace("&& holdfast", f"&& exec {PROGRAM}")])
+            leader.launch(["sh", "-c", line.replace("&& holdfast", f"&& exec '{PROGRAM}'")])
             cluster.nodes = [*remaining[1:], leader]
             wait_members(cluster, [node.name for node in cluster.nodes])
 
@@ -201,7 +201,7 @@ class Members(unittest.TestCase):
             second.start(f"--join={cluster.nodes[0].raft_addr}")
             line = wait_for("it says what to do", lambda: re.search('command="(.*)"', second.log()))[1]
             second.stop()
-            second.launch(["sh", "-c", line.replace("&& holdfast", f"&& exec {PROGRAM}")])
+            second.launch(["sh", "-c", line.replace("&& holdfast", f"&& exec '{PROGRAM}'")])
             cluster.nodes.append(second)
             wait_members(cluster, ["node1", "node2"])
 

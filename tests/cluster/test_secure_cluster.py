@@ -129,7 +129,7 @@ class SecureCluster(unittest.TestCase):
         for command, says in (("./holdfast status", "leader"), ("./holdfast doctor", "nothing is wrong"),
                               ("./holdfast bench --requests=100 --clients=4", "0 failed"),
                               ("echo get app/greeting | ./holdfast shell", "hello"),
-                              (f"HOLDFAST_TOKEN=$(cat root.token) {example} $HOLDFAST_ENDPOINTS", "deleted 2 keys")):
+                              (f"HOLDFAST_TOKEN=$(cat root.token) '{example}' $HOLDFAST_ENDPOINTS", "deleted 2 keys")):
             self.assertIn(says, self.paste(export + command))
         certificate, fourth = joining.splitlines()
         self.paste(certificate)

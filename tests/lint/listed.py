@@ -5,7 +5,7 @@ import re
 
 import sources
 
-TEST_FILE = re.compile(r"/test_\w+\.(c|py|sh|bash)$|/fuzz_\w+\.c$|^tests/lint/\w+\.(py|sh)$")
+TEST_FILE = re.compile(r"/test_\w+\.(c|py|sh|bash)$|/fuzz_\w+\.c$|/check_\w+\.sh$|^tests/lint/\w+\.(py|sh)$")
 NO_TESTS = {"tests/lint/sources.py"}
 
 

@@ -162,14 +162,12 @@ START_TEST(what_the_state_machine_refuses_names_the_operation)
 }
 END_TEST
 
-static uint64_t time_left(void)
+static void time_out(void)
 {
     ck_assert_uint_eq(node->n_kept, 1);
-    uint64_t left = node->kept[0]->deadline_ms - node->now_ms;
     node->err = ERR_TIMEOUT;
     fake_node_finish(node);
     rest_end(&rest);
-    return left;
 }
 
 static bool submitted(void *arg)
@@ -190,11 +188,14 @@ START_TEST(every_request_has_a_deadline)
     };
     node->keep = true;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        uint64_t sent_ms = clock_monotonic_ms();
         rest_begin(&rest, "GET", rows[i].target, NULL, nothing());
         rest_until(&rest, submitted, NULL);
-        uint64_t left = time_left();
-        ck_assert_msg(left <= rows[i].ms && left + 100 > rows[i].ms, "%s: %llu", rows[i].target,
-                      (unsigned long long)left);
+        uint64_t counted_from_ms = node->kept[0]->deadline_ms - rows[i].ms;
+        ck_assert_msg(sent_ms <= counted_from_ms && counted_from_ms <= node->now_ms,
+                      "%s: the deadline is %lld ms after the request", rows[i].target,
+                      (long long)(node->kept[0]->deadline_ms - sent_ms));
+        time_out();
     }
 }
 END_TEST
@@ -210,7 +211,7 @@ START_TEST(options_reach_the_node)
     ck_assert_int_eq(op->consistency, CONSISTENCY_STALE);
     ck_assert_uint_eq(op->max_stale_ms, 250);
     ck_assert_uint_eq(op->min_revision, 12);
-    time_left();
+    time_out();
     rest_begin(&rest, "PUT", "/kv/a?if_revision=9", NULL, slice_text(put_body));
     rest_until(&rest, submitted, NULL);
     op = node->kept[0];
@@ -225,7 +226,7 @@ START_TEST(options_reach_the_node)
     ck_assert_uint_eq(ops[0].revision, 9);
     ck_assert(slice_equal(ops[0].key, slice_text("a")) &&
               slice_equal(ops[0].value, slice_text("1")));
-    time_left();
+    time_out();
 }
 END_TEST
 

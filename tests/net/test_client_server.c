@@ -391,8 +391,8 @@ START_TEST(the_example_runs)
 {
     char command[1024], text[1024] = "";
     const char *top = getenv("top_builddir");
-    snprintf(command, sizeof command, "%s/examples/holdfast-example %s", top == NULL ? "." : top,
-             url);
+    snprintf(command, sizeof command, "'%s/examples/holdfast-example' %s",
+             top == NULL ? "." : top, url);
     FILE *output = popen(command, "re");
     ck_assert_ptr_nonnull(output);
     ck_assert_uint_gt(fread(text, 1, sizeof text - 1, output), 0);

@@ -2,7 +2,7 @@
 # Simulated clusters: seeds of both tiers, the same seed twice, the planted bugs.
 #
 # HOLDFAST_SEEDS: how many of each tier; HOLDFAST_JOBS: processes; HOLDFAST_MUTANTS: --all for the
-# slow ones, too.
+# slow ones, too, or none.
 set -eu
 sim=$top_builddir/tests/sim/holdfast-sim
 slow=no seeds=2000
@@ -32,7 +32,7 @@ for tier in 1 2; do
     done
 done
 
-if [ $slow = no ]; then
+if [ $slow = no ] && [ "${HOLDFAST_MUTANTS:-}" != none ]; then
     # shellcheck disable=SC2086
     "$sim" --mutants ${HOLDFAST_MUTANTS:-} --jobs "$jobs"
 fi
