@@ -57,8 +57,11 @@ include tests/include.am
 # ---- documentation
 dist_man_MANS = man/holdfast.1 man/holdfast-api.7 man/holdfast-metrics.7 man/holdfast-server.8 man/holdfast.conf.5 man/libholdfast.3
 dist_bashcompletion_DATA = completion/holdfast
-dist_doc_DATA = README.md NEWS docs/ARCHITECTURE.md docs/DIGESTS.md docs/ETCD.md docs/MEMBERSHIP.md docs/OPERATIONS.md docs/PERFORMANCE.md \
-	docs/PROTOCOL.md docs/RAFT.md docs/SECURITY.md docs/STORAGE.md docs/TESTING.md docs/console.png docs/playground.png
+# With their folders, so that the links between the pages work.
+nobase_dist_doc_DATA = README.md HACKING.md NEWS docs/console.png docs/playground.png \
+	docs/ETCD.md docs/OPERATIONS.md docs/PERFORMANCE.md docs/SECURITY.md \
+	docs/ARCHITECTURE.md docs/internals/DIGESTS.md docs/internals/MEMBERSHIP.md \
+	docs/internals/PROTOCOL.md docs/internals/RAFT.md docs/internals/STORAGE.md docs/internals/TESTING.md
 exampledir = $(docdir)/examples
 dist_example_DATA = examples/holdfast-example.c
 pythonexampledir = $(exampledir)/python
@@ -67,7 +70,7 @@ dist_pythonexample_DATA = examples/python/configuration.py examples/python/elect
 EXTRA_DIST += clients/python/README.md clients/python/pyproject.toml \
 	clients/python/holdfast/py.typed $(wildcard $(srcdir)/clients/python/holdfast/*.py)
 
-EXTRA_DIST += autogen.sh HACKING.md .clang-format .ci/run scripts/bench scripts/check scripts/demo scripts/fuzz \
+EXTRA_DIST += autogen.sh .clang-format .ci/run scripts/bench scripts/check scripts/demo scripts/fuzz \
 	scripts/lib.sh scripts/packages scripts/packages.sh tests/sim/mutants.txt \
 	$(wildcard $(srcdir)/src/*/.may_include) $(wildcard $(srcdir)/tests/*/*.[psl][yhu]*) \
 	$(wildcard $(srcdir)/tests/script/*.script) tests/cluster/test_completion.bash tests/fuzz/corpus debian \

@@ -177,9 +177,9 @@ struct state_store_ops {
                      struct slice *value);
 
     /* Replaces the whole state by the received snapshot that SNAPSHOT_VERIFY has accepted, on the
-     * writer thread, crash-safe (docs/STORAGE.md).  No job may be in flight or submitted until the
-     * completion comes through drain; reads see the old state before, the new one after. The log's
-     * meta row `install` must already be durable: "<index> <term>". */
+     * writer thread, crash-safe (docs/internals/STORAGE.md).  No job may be in flight or submitted
+     * until the completion comes through drain; reads see the old state before, the new one after.
+     * The log's meta row `install` must already be durable: "<index> <term>". */
     void (*install)(struct state_store *, state_installed_fn *done, void *arg);
 
     void (*stats)(struct state_store *, struct state_stats *out);

@@ -3,7 +3,7 @@
  * Pure: no I/O, no clock.  All numbers are little-endian and fixed in size.  Every decoder takes
  * hostile bytes: it returns false (or ERR_*) and never reads past `size`; what it accepts is within
  * limits.h, so callers need not check again.  Decoded slices are borrowed from the input. The byte
- * layouts are in docs/PROTOCOL.md and docs/STORAGE.md. */
+ * layouts are in docs/internals/PROTOCOL.md and docs/internals/STORAGE.md. */
 #ifndef HOLDFAST_WIRE_H
 #define HOLDFAST_WIRE_H
 

@@ -14,7 +14,7 @@
  *   core.h        steps the Raft core and carries out its updates
  *   outbox.h, pace.h, log_writer.h, configs.h, peers.h
  *
- * Numbers such as (B37) and (I9) refer to the lists in docs/TESTING.md. */
+ * Numbers such as (B37) and (I9) refer to the lists in docs/internals/TESTING.md. */
 #ifndef NODE_NODE_PRIVATE_H
 #define NODE_NODE_PRIVATE_H
 

@@ -1,5 +1,5 @@
-/* promise.h - how long this node promises to leaders to vote for no other node (docs/RAFT.md,
- * "Leases"). */
+/* promise.h - how long this node promises to leaders to vote for no other node
+ * (docs/internals/RAFT.md, "Leases"). */
 #ifndef NODE_PROMISE_H
 #define NODE_PROMISE_H
 

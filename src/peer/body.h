@@ -1,6 +1,6 @@
 /* body.h - bodies between nodes, and what all connections to and from peers share.
  *
- * A body is an envelope and frames (docs/PROTOCOL.md). */
+ * A body is an envelope and frames (docs/internals/PROTOCOL.md). */
 #ifndef PEER_BODY_H
 #define PEER_BODY_H
 

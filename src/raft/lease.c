@@ -6,7 +6,8 @@
  * heartbeat arrives; the leader counts it from when the heartbeat was sent, so it always ends
  * first on the leader.
  *
- * docs/RAFT.md, "Leases", says why a lease of a majority is enough while configurations change. */
+ * docs/internals/RAFT.md, "Leases", says why a lease of a majority is enough while configurations
+ * change. */
 #include "raft_state.h"
 
 /* ---- a leader */

@@ -1,4 +1,4 @@
-/* changes.c - lists of changes to bytes and back (docs/STORAGE.md, "The history").
+/* changes.c - lists of changes to bytes and back (docs/internals/STORAGE.md, "The history").
  *
  * Derivable fields are omitted: a created key has version 1, a replaced one its old version plus
  * 1. */

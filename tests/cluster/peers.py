@@ -1,4 +1,4 @@
-"""What nodes say to each other: recorded, taken apart, signed anew.  docs/PROTOCOL.md has the format."""
+"""What nodes say to each other: recorded, taken apart, signed anew.  docs/internals/PROTOCOL.md has the format."""
 import ctypes
 import ctypes.util
 import os

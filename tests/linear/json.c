@@ -1,4 +1,5 @@
-/* json.c - histories as JSON lines, in and out; the form is described in docs/TESTING.md. */
+/* json.c - histories as JSON lines, in and out; the form is described in docs/internals/TESTING.md.
+ */
 #include "tests/linear/linear.h"
 
 #include <holdfast/blob.h>

@@ -87,8 +87,8 @@ enum linear_verdict {
 /* On LINEAR_BAD writes the smallest offending piece to `report`, if that is not NULL. */
 enum linear_verdict linear_check(const struct linear_history *history, FILE *report);
 
-/* Reads JSON lines (docs/TESTING.md) and adds them.  False: `message` (256 bytes) says what is
- * wrong in which line. */
+/* Reads JSON lines (docs/internals/TESTING.md) and adds them.  False: `message` (256 bytes) says
+ * what is wrong in which line. */
 bool linear_read(struct linear_history *history, FILE *in, char *message);
 /* Writes them in the same form. */
 void linear_write(const struct linear_history *history, FILE *out);

@@ -13,8 +13,9 @@ static raft_life second_life(raft_id id)
     return id + CORE_NODES_MAX;
 }
 
-/* Of what is committed another copy is left, unless this node alone was asked.  A node that began its cluster
- * alone would do so again: what tells it that it did is lost with the disk (docs/RAFT.md). */
+/* Of what is committed another copy is left, unless this node alone was asked.  A node that began
+ * its cluster alone would do so again: what tells it that it did is lost with the disk
+ * (docs/internals/RAFT.md). */
 bool core_may_wipe(const struct core_world *w, uint32_t node)
 {
     if (!w->options.lives || w->wiped < w->n || core_voters(&w->members) == 1u << node)

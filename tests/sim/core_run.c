@@ -482,9 +482,10 @@ static uint64_t catch_up_us(const struct core_world *w)
     return (most - least) * CATCH_UP_US;
 }
 
-/* The limit that docs/RAFT.md tells ("Changes of the members"): a learner by its own log has entries
- * that no voter has, since a leader sent them and crashed before its own disk had them; it does not
- * stand.  Another's uncommitted configuration wants its vote, which it must not give. */
+/* The limit that docs/internals/RAFT.md tells ("Changes of the members"): a learner by its own log
+ * has entries that no voter has, since a leader sent them and crashed before its own disk had them;
+ * it does not stand.  Another's uncommitted configuration wants its vote, which it must not give.
+ */
 static bool waits_for_the_minority(const struct core_world *w)
 {
     for (uint32_t i = 0; i < w->n; i++) {

@@ -414,8 +414,8 @@ static void new_disk(struct real_world *w, uint32_t i)
     memory_disk_hold(m->disk, true);
 }
 
-/* As many as the data survives; while members change, one, and never the only voter.  A node that began its
- * cluster alone would do so again (docs/RAFT.md). */
+/* As many as the data survives; while members change, one, and never the only voter.  A node that
+ * began its cluster alone would do so again (docs/internals/RAFT.md). */
 bool real_may_wipe(const struct real_world *w, uint32_t i)
 {
     uint32_t sick = 1, voters = 0;
