@@ -32,7 +32,6 @@ enum err {
     ERR_NO_ROLE,
     ERR_NO_TOKEN,
     ERR_TOKEN_EXISTS,
-    ERR_OLDER_MEMBER,
     /* a lease does not exist, has expired, or belongs to another identity */
     ERR_NO_LEASE,
     ERR_HELD,        /* another client has the lock */

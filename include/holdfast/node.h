@@ -259,9 +259,7 @@ struct op {
     /* These live until done returns, or as long as `cluster`, if that is given. */
     const struct frame *info;      /* INFO, OK: info_reply */
     const char *why;               /* CHANGE, TRANSFER, not OK: a sentence, or NULL.  ERR_FORBIDDEN:
-                                    * the missing permission, as auth.h names it; ERR_OLDER_MEMBER:
-                                    * a sentence that names the member.  These two are stored in the
-                                    * op */
+                                    * the missing permission, as auth.h names it; in the op */
     const char *who_name;          /* the token's name, "root", or "" if unknown; stored in the
                                     * op */
     const struct configuration *configuration; /* CHANGE, OK: the resulting configuration */
@@ -303,7 +301,7 @@ struct op {
  * against the local state; to check against the latest, submit an OP_READ with that `need` first.
  *
  * An OP_WRITE with a command from wire.h (command_encode_role, ...) changes roles and tokens, even
- * with an open gate.  It fails with ERR_OLDER_MEMBER until all members support it. */
+ * with an open gate. */
 
 /* Auth is enabled in the applied state: WHO_ANYONE counts as WHO_NOBODY.  Any thread may ask. */
 bool node_auth_enabled(const struct node *node);
@@ -345,7 +343,7 @@ struct node_status {
     uint64_t quota;             /* 0: no quota */
     bool fetching;              /* a snapshot; progress is in the next two */
     uint64_t fetch_bytes, fetch_size;
-    uint32_t level;             /* what every member must understand (wire.h) */
+    uint16_t cluster_version;   /* of the current configuration (wire.h) */
     bool unborn;                /* the cluster begins once all of its first members have started */
     bool voter, learner;        /* in the active configuration; neither: not a member (yet) */
     raft_index leader_commit;   /* as last reported by the leader; 0: never */

@@ -24,7 +24,6 @@ typedef uint64_t raft_msec;   /* the caller's monotonic clock, milliseconds */
 typedef uint64_t raft_ticket; /* names one durable write, in order of issue; 0: none */
 
 enum {
-    RAFT_LEVEL_LIVES = 2,
     RAFT_MEMBERS_MAX = 16,    /* equals MEMBERS_MAX of limits.h */
     RAFT_BATCH_MAX = 1024,    /* entries in one event or one message */
     RAFT_RUNS_MAX = 4096,     /* terms that the trail can hold; beyond, it forgets the oldest */
@@ -58,8 +57,7 @@ struct raft_members {
     bool unborn;    /* the first members of a cluster that has no entry yet: each decision needs all
                      * of them.  The first leader's first entry is the same configuration, born,
                      * with the lives that voted for it */
-    uint32_t level; /* what every member understands (wire.h).  From RAFT_LEVEL_LIVES on each voter
-                     * of a cluster that is born has a life; it never falls */
+    uint16_t version; /* the cluster version (wire.h); the core only ensures that it never falls */
     struct raft_member {
         raft_id id;
         bool voter;     /* (joint: in the new configuration.)  false: a learner, which gets the log
@@ -104,8 +102,7 @@ struct raft_msg {
     raft_id from, to;  /* to == from: a message to itself; return it by RAFT_RECV once
                           `after` is durable */
     raft_term term;
-    raft_life life;    /* of `from`; the driver knows it from the envelope, as */
-    uint32_t level;    /* what `from` understands */
+    raft_life life;    /* of `from`; the driver knows it from the envelope */
     raft_ticket after; /* hold until this write is durable; 0: send now.  Not on the wire */
     union {
         struct { /* pre: asks without raising terms; term is then the term it would campaign in */
@@ -116,7 +113,7 @@ struct raft_msg {
         struct {
             bool pre, granted; /* a granted pre-vote echoes the requested term; a refusal carries
                                 * the voter's */
-            raft_life candidate; /* the life that asked; 0: an older release does not say */
+            raft_life candidate; /* the life that asked */
         } vote_reply;
         struct { /* entries prev+1 .. prev+n; the driver fetches and may split them */
             raft_index prev;
@@ -298,8 +295,7 @@ struct raft_boot {
 
 struct raft_config {
     raft_id self;
-    raft_life life;          /* 0 only where no configuration has lives */
-    uint32_t level;          /* what this server understands; 0: RAFT_LEVEL_LIVES */
+    raft_life life;          /* 0 only in tests where, as in the paper, no disk is lost */
     raft_msec election_min_ms, election_max_ms; /* randomised for each wait; bounds inclusive */
     raft_msec heartbeat_ms;
     uint32_t batch_entries;  /* maximum entries in one append, <= RAFT_BATCH_MAX */

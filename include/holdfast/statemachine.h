@@ -283,8 +283,6 @@ bool statemachine_owns_lease(const struct lease *lease, uint64_t token);
 /* False: none is known yet.  `index`: the entry that it came from; 0: it was there at the start. */
 bool statemachine_configuration(const struct statemachine *sm, struct configuration *out,
                                 raft_index *index);
-/* The level that all members support (wire.h).  Log entries must not need a higher one. */
-uint32_t statemachine_level(const struct statemachine *sm);
 /* Sets the initial configuration, which is the same on every node, including one that joins later
  * and replays the whole log.  It applies until an entry replaces it, and is kept for joining nodes
  * (row `first`).  Stored with the next batch.  ASSERT: no configuration is known yet. */

@@ -114,9 +114,8 @@ enum state_table {
     TABLE_META,    /* readable text: applied index and term, revision, ... */
     TABLE_KV,
     TABLE_MEMBERS, /* id (8 bytes, big-endian) -> what the member announced */
-    TABLE_AUTH,    /* roles, tokens and their expiry clock; absent in older stores and snapshots */
-    TABLE_HISTORY, /* revision (8 bytes, big-endian) and part (4) -> changes (changes.h); absent in
-                    * older stores */
+    TABLE_AUTH,    /* roles, tokens and their expiry clock */
+    TABLE_HISTORY, /* revision (8 bytes, big-endian) and part (4) -> changes (changes.h) */
     STATE_TABLES
 };
 
@@ -205,12 +204,9 @@ enum {
     CONFIGURATION_TEXT_MAX = 8 * 1024,
 };
 
-/* A state's `format` row: the word identifies our files, the number the layout.  A new state has
- * format 1, which every release reads.  It is upgraded once all members support a later one: 2 with
- * LEVEL 2, 3 with LEVEL_AUTH. */
-#define STATE_FORMAT_FIRST "holdfast-state 1"
-#define STATE_FORMAT_LIVES "holdfast-state 2"
-#define STATE_FORMAT "holdfast-state 3"
+/* Rows of a state's `meta`.  In `format` the word identifies our files, the number the layout. */
+#define STATE_FORMAT "holdfast-state " FORMAT_VERSION_TEXT
+#define META_CLUSTER_VERSION "cluster_version"
 
 enum snapshot_job_type {
     SNAPSHOT_COPY,   /* -> info, file (a number that names it until SNAPSHOT_DROP) */

@@ -13,6 +13,25 @@
 #include <holdfast/limits.h>
 #include <holdfast/raft.h>
 
+/* ---- versions
+ *
+ * The format version names the layout of all files and frames.  A program reads exactly one, and
+ * refuses data directories, backups and peers of any other.
+ *
+ * The cluster version allows additions within a format, by a rolling upgrade.  It is part of the
+ * configuration, and the leader raises it once every member has announced that it supports a
+ * higher one.  An addition is used only from then on, and older programs are refused. */
+
+#define FORMAT_VERSION 4
+#define FORMAT_VERSION_TEXT "4"
+/* How data gets from one format to another. */
+#define FORMAT_ADVICE \
+    "to move the data, keep the old nodes running, start a new cluster on empty data " \
+    "directories, and run: holdfast etcd-import OLD_HTTP_ADDR --endpoints=NEW_HTTP_ADDR"
+
+enum { CLUSTER_VERSION_FIRST = 1 };
+uint16_t cluster_version_supported(void); /* the highest that this program supports */
+
 /* ---- log records: the same bytes in the log store and in append frames */
 
 enum {
@@ -48,13 +67,13 @@ struct configuration {
     raft_id replaces[MEMBERS_MAX]; /* the member removed in the step that promotes it; 0: none */
 };
 
-/* What encoding asserts and decoding checks. */
+/* What encoding asserts and decoding checks.  Decoding also requires each voter's life. */
 bool configuration_valid(const struct configuration *configuration);
 
 struct blob *configuration_encode(const struct configuration *configuration);
 enum { CONFIGURATION_SIZE_MAX = 16 * 1024 };
 /* ERR_CORRUPT if malformed or invalid: no voter, too many voters, a duplicate id, contradictory
- * flags or an invalid address. */
+ * flags or an invalid address.  ERR_FOREIGN if its cluster version is not supported. */
 MUST_CHECK enum err configuration_decode(struct slice bytes, struct configuration *out);
 /* The member's index, or -1. */
 int configuration_place(const struct configuration *configuration, raft_id id);
@@ -64,16 +83,13 @@ int configuration_place(const struct configuration *configuration, raft_id id);
 enum command_type {
     COMMAND_BATCH = 1,    /* operations on keys, in order, all or nothing */
     COMMAND_ANNOUNCE = 2, /* a member publishes its name and addresses */
-    /* From LEVEL_AUTH on: */
     COMMAND_SET_ROLE = 3,
     COMMAND_DELETE_ROLE = 4,
     COMMAND_SET_TOKEN = 5,
     COMMAND_DELETE_TOKEN = 6,
     COMMAND_TIME = 7,     /* only advances the state's clock to the entry's time stamp */
     COMMAND_AS = 8,       /* an identity, then any command but 2, 7 and 8 */
-    /* From LEVEL_TXN on: */
     COMMAND_TXN = 9,      /* comparisons, and two lists of operations of which one is applied */
-    /* From LEVEL_LEASE on: */
     COMMAND_SET_LEASE = 10,
     COMMAND_END_LEASE = 11,  /* it has expired, or was revoked: its keys are deleted */
     COMMAND_KEEP_LEASE = 12, /* answered by the leader; never in the log */
@@ -361,21 +377,7 @@ MUST_CHECK enum err result_decode(struct slice bytes, struct kv_result *results,
 
 /* ---- peer messages: a POST body (or its response's) is an envelope and then frames */
 
-enum { INCARNATION_SIZE = 16, ENVELOPE_SIZE = 64, WIRE_VERSION = 1 };
-
-/* Feature levels.  Peers send their level in every exchange, so that two releases can share a
- * cluster.  A feature is sent only to peers that support it, and written to the log only once the
- * configuration says that every member does. */
-enum {
-    LEVEL_FIRST = 1,
-    LEVEL_AUTH = 3, /* roles, tokens, and commands carried out as an identity */
-    LEVEL_PROBES = 3,
-    LEVEL_TRACE = 3, /* forwarded writes carry their trace */
-    LEVEL_TXN = 3,  /* transactions */
-    LEVEL_LEASE = 3,
-    LEVEL_CANDIDATE = 4, /* a vote names the life that asked for it */
-    LEVEL_NOW = 4,
-};
+enum { INCARNATION_SIZE = 16, ENVELOPE_SIZE = 64 };
 
 /* Identifies sender and receiver; starts every body, in both directions. */
 struct envelope {
@@ -383,13 +385,13 @@ struct envelope {
     raft_id from, to;
     unsigned char incarnation[INCARNATION_SIZE]; /* of the sender's data directory */
     uint32_t n_frames;
+    uint16_t cluster_version; /* the highest that the sender supports */
     const char *raft_addr; /* the sender's advertised address, or NULL.  Not encoded here: the
                             * transport carries it separately */
-    uint32_t level;        /* the sender's.  Not encoded either; envelope_decode sets LEVEL_NOW */
 };
 
 void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE_SIZE]);
-/* ERR_BAD_REQUEST: not ours, or another wire version; `why` gets a static sentence. */
+/* ERR_BAD_REQUEST: not ours, or another format version; `why` gets a static sentence. */
 MUST_CHECK enum err envelope_decode(struct slice bytes, struct envelope *out, const char **why);
 
 enum frame_type {
@@ -411,8 +413,8 @@ enum frame_type {
     FRAME_DIGEST_REPLY = 15,
     FRAME_ACKNOWLEDGED = 16, /* a member's receipt for what it has acknowledged; a leader returns
                               * it.  `request` is the proof */
-    FRAME_ROOM = 17,         /* a member reports its free space to the leader; to level 2 only */
-    FRAME_PROBE = 18,        /* members measure each other; from LEVEL_PROBES on */
+    FRAME_ROOM = 17,         /* a member reports its free space to the leader */
+    FRAME_PROBE = 18,        /* members measure each other */
     FRAME_PROBE_REPLY = 19,
 };
 

@@ -273,8 +273,6 @@ static const char *default_hint(enum err err, enum outcome outcome)
         return "use a new key for each request; reuse a key only to retry the same request";
     case ERR_KEYS_FULL:
         return "acknowledge responses with Idempotency-Done, or shorten --idempotency-window";
-    case ERR_OLDER_MEMBER:
-        return "every member must run this release: upgrade or start that member, then try again";
     case ERR_NO_MEMBER:
         return "GET /cluster/members lists them";
     case ERR_QUORUM_AT_RISK:
@@ -540,8 +538,6 @@ void call_fail_op(struct call *call)
     problem_set(&problem, op->err, "", "%s", err_text(public_err(op->err)));
     if (op->err == ERR_CORRUPT || op->err == ERR_IO)
         problem_set(&problem, op->err, "", "the stored data could not be read");
-    if (op->err == ERR_OLDER_MEMBER && op->why != NULL)
-        problem_set(&problem, op->err, "", "%s", op->why);
     if (op->err == ERR_NO_SPACE)
         say_no_space(call, &problem);
     const struct api_config *config = &call->front->api->config;

@@ -43,8 +43,6 @@ static const struct {
     [ERR_KEYS_FULL] = { "too_many_idempotency_keys", "no more idempotency keys can be stored", 429,
                         true },
     [ERR_COMPACTED] = { "compacted", "the history does not go back that far", 410, false },
-    [ERR_OLDER_MEMBER] = { "older_member", "a member runs a version that does not support this yet",
-                           409, false },
     [ERR_OVERLOADED] = { "overloaded", "too many requests are waiting", 429, true },
     [ERR_NO_LEADER] = { "no_leader", "the cluster has no leader at the moment", 503, true },
     [ERR_TOO_STALE] = { "too_stale", "this node's data is older than requested", 503, true },

@@ -112,7 +112,6 @@ static const struct {
     { "no_such_lease", HOLDFAST_NOT_FOUND },
     { "locked", HOLDFAST_CONDITION_FAILED },
     { "token_exists", HOLDFAST_CONFLICT },
-    { "older_member", HOLDFAST_CONFLICT },
     { "idempotency_key_reused", HOLDFAST_BAD_REQUEST },
     { "too_many_idempotency_keys", HOLDFAST_OVERLOADED },
     { "compacted", HOLDFAST_COMPACTED },

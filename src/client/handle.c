@@ -88,7 +88,7 @@ enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_o
         return open_fail(db, HOLDFAST_NO_MEMORY, "out of memory", message);
     pthread_once(&curl_once, init_curl);
     db->timeout_ms = o.timeout_ms == 0 ? DEFAULT_TIMEOUT_MS : o.timeout_ms;
-    db->keyless_until_ms = o.flags & HOLDFAST_NO_IDEMPOTENCY_KEYS ? UINT64_MAX : 0;
+    db->keyless = (o.flags & HOLDFAST_NO_IDEMPOTENCY_KEYS) != 0;
     db->answer_max = o.answer_max == 0 ? (size_t)32 << 20 : o.answer_max;
     if (getrandom(&db->random, sizeof(db->random), GRND_NONBLOCK) != sizeof(db->random))
         db->random = monotonic_ms() ^ (uint64_t)(uintptr_t)db;

@@ -1,8 +1,5 @@
 /* idempotency.c - the key that makes it safe to send a write again.
  *
- * A key always goes with ?idempotency_window=.  An older node would ignore the header, but it
- * refuses the parameter.  So a copy whose answer was lost was never applied without its key.
- *
  * The library acknowledges its own keys with later writes, but only if every copy was answered: a
  * copy that is still in flight must find the key. */
 #include "internal.h"
@@ -15,7 +12,6 @@ enum {
      * never acknowledges. */
     WINDOW_SLACK_S = 5 * 60,
     WINDOW_FULL_S = 7 * 24 * 3600, /* the node's setting limits it */
-    UNSUPPORTED_MS = 2000,         /* send no keys for this long after seeing an older member */
 };
 
 static bool begins(const char *text, const char *prefix)
@@ -56,7 +52,7 @@ bool write_key_begin(struct holdfast *db, const struct request *request, const c
     pthread_mutex_lock(&db->lock);
     if (given != NULL)
         strcpy(out->key, given);
-    else if (monotonic_ms() >= db->keyless_until_ms)
+    else if (!db->keyless)
         draw_key(out->key);
     char *end = out->done;
     for (int i = 0; out->key[0] != '\0' && i < DONE_PER_WRITE && db->n_done > 0; i++)
@@ -66,14 +62,7 @@ bool write_key_begin(struct holdfast *db, const struct request *request, const c
     return true;
 }
 
-static bool is_unsupported(const struct holdfast_result *r)
-{
-    return strcmp(r->code, "older_member") == 0 ||
-           (r->http_status == 400 && strstr(r->message, "idempotency_window") != NULL);
-}
-
-enum write_key_next write_key_judge(struct holdfast *db, struct write_key *key,
-                                    const struct holdfast_result *r)
+enum write_key_next write_key_judge(struct write_key *key, const struct holdfast_result *r)
 {
     if (key->key[0] == '\0')
         return KEY_NO_OPINION;
@@ -83,13 +72,9 @@ enum write_key_next write_key_judge(struct holdfast *db, struct write_key *key,
         return r->error == HOLDFAST_TOO_LARGE ? KEY_NO_OPINION : KEY_SEND_AGAIN;
     }
     bool full = strcmp(r->code, "too_many_idempotency_keys") == 0;
-    if (!key->own || key->in_doubt || !(full || is_unsupported(r)))
+    if (!key->own || key->in_doubt || !full)
         return KEY_NO_OPINION;
     key->key[0] = '\0';
-    pthread_mutex_lock(&db->lock);
-    if (!full)
-        db->keyless_until_ms = monotonic_ms() + UNSUPPORTED_MS;
-    pthread_mutex_unlock(&db->lock);
     return KEY_SEND_WITHOUT;
 }
 
@@ -97,8 +82,7 @@ enum write_key_next write_key_judge(struct holdfast *db, struct write_key *key,
 static bool is_final(const struct holdfast_result *r)
 {
     return r->outcome == HOLDFAST_APPLIED || r->error == HOLDFAST_NOT_FOUND ||
-           r->error == HOLDFAST_CONDITION_FAILED ||
-           (r->error == HOLDFAST_CONFLICT && !is_unsupported(r));
+           r->error == HOLDFAST_CONDITION_FAILED || r->error == HOLDFAST_CONFLICT;
 }
 
 void write_key_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r)

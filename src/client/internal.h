@@ -208,10 +208,10 @@ struct holdfast {
     char token[TOKEN_MAX + 1]; /* "": none */
     char done[DONE_MAX][OWN_KEY_SIZE + 1];
     uint32_t n_done;
-    uint64_t keyless_until_ms; /* the library makes no idempotency keys before this */
 
     /* constant */
     uint32_t timeout_ms;
+    bool keyless; /* the library makes no idempotency keys */
     size_t answer_max;
     char *user_agent;
     char *cacert, *cert, *key; /* files; NULL: none */
@@ -250,8 +250,7 @@ bool write_key_begin(struct holdfast *db, const struct request *request, const c
                      uint32_t timeout_ms, struct write_key *out);
 /* After each attempt. */
 enum write_key_next { KEY_NO_OPINION, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
-enum write_key_next write_key_judge(struct holdfast *db, struct write_key *key,
-                                    const struct holdfast_result *r);
+enum write_key_next write_key_judge(struct write_key *key, const struct holdfast_result *r);
 /* Sets the outcome to reflect all attempts. */
 void write_key_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r);
 

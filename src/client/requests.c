@@ -477,7 +477,7 @@ struct holdfast_result *holdfast_request(struct holdfast *db, const char *method
     struct request request = { .method = method,
                                .content_type = json.data != NULL ? "application/json" : NULL,
                                .body = json,
-                               /* Content-Length: 0 without a body: older nodes require it */
+                               /* a POST always has a Content-Length */
                                .has_body = json.data != NULL || strcmp(method, "POST") == 0,
                                .is_write = true,
                                .takes_timeout = true,

@@ -284,7 +284,7 @@ static enum verdict try_node(struct call *call, const char *node, uint64_t now)
     enum verdict verdict = exchange.end == EXCHANGE_ANSWERED ? judge_answer(call, node, &exchange)
                                                              : judge_failure(call, node, &exchange);
     exchange_fini(&exchange);
-    enum write_key_next next = write_key_judge(db, &call->key, &call->result->public);
+    enum write_key_next next = write_key_judge(&call->key, &call->result->public);
     result_prefer_answer(call->result, &before);
     if (next == KEY_SEND_WITHOUT) {
         snprintf(call->next, sizeof(call->next), "%s", node);

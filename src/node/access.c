@@ -125,36 +125,6 @@ enum err access_check(struct node *node, struct op *op)
 
 /* ---- writes */
 
-/* Names the member that blocks a new feature.  Prefers one known to run an older release over one
- * that has not made contact yet. */
-static enum err too_early(struct node *node, struct op *op)
-{
-    const struct configuration *current = configs_current(node);
-    const char *silent = NULL, *old = NULL;
-    for (uint32_t i = 0; i < current->members.n; i++) {
-        const struct peer *peer = peers_find(node, current->members.at[i].id);
-        if (peer != NULL && peer->level < LEVEL_AUTH)
-            *(peer->level == 0 ? &silent : &old) = current->raft_addr[i];
-    }
-    if (old != NULL)
-        snprintf(op->why_room, sizeof op->why_room,
-                 "the member at %.120s runs an older release", old);
-    else if (silent != NULL)
-        snprintf(op->why_room, sizeof op->why_room,
-                 "the member at %.120s has not responded yet", silent);
-    else
-        snprintf(op->why_room, sizeof op->why_room,
-                 "the members are still negotiating supported features");
-    op->why = op->why_room;
-    return ERR_OLDER_MEMBER;
-}
-
-/* Whether the command was added after the first release. */
-static bool is_new(const struct blob *command)
-{
-    return command->size > 0 && command->data[0] >= COMMAND_SET_ROLE;
-}
-
 /* The command carries the identity from now on, also to the leader. */
 static enum err tie(struct op *op, uint64_t token)
 {
@@ -170,9 +140,7 @@ static enum err judge_write(struct node *node, struct op *op)
 {
     bool judged = op->who.kind != WHO_ANYONE && !is_vouched(op);
     enum err err = access_check(node, op);
-    if (err == OK && (judged || is_new(op->command)) && statemachine_level(node->sm) < LEVEL_AUTH)
-        err = too_early(node, op);
-    if (err == OK && is_vouched(op) && statemachine_level(node->sm) >= LEVEL_AUTH)
+    if (err == OK && is_vouched(op))
         return tie(op, 0);
     return err == OK && judged ? tie(op, op->who.id) : err;
 }
@@ -227,8 +195,7 @@ enum access access_submit(struct node *node, struct op *op)
         return ACCESS_GRANTED;
     if (kind == WHO_NOBODY && needs_identity(op))
         return refuse(op, ERR_UNAUTHENTICATED);
-    bool writes = op->type == OP_WRITE && (kind != WHO_ANYONE || is_new(op->command));
-    enum err err = writes ? judge_write(node, op) : access_check(node, op);
+    enum err err = op->type == OP_WRITE ? judge_write(node, op) : access_check(node, op);
     /* Where there are users, auth may just have been enabled. */
     bool may_change = kind == WHO_ANYONE ? statemachine_has_identities(node->sm) : !is_vouched(op);
     if (err == OK)

@@ -81,7 +81,6 @@ void reads_peer_lost(struct node *node, raft_id peer);
 /* The applied state holds all that was committed anywhere before `fresh_ms`, once `commit` is
  * applied. */
 void reads_note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit);
-void reads_ask_fresh(struct node *node); /* starts a read round without a client */
 
 /* ---- queries.c: reads the state */
 

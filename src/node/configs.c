@@ -150,7 +150,6 @@ void configs_truncate(struct node *node, raft_index first)
 void configs_applied(struct node *node, raft_index index)
 {
     uint32_t drop = 0;
-    node->configs->at[0].configuration.members.unborn = false;
     while (drop + 1 < node->configs->n && node->configs->at[drop + 1].index <= index)
         drop++;
     node->configs->n -= drop;
@@ -217,6 +216,7 @@ void configs_log(const struct node *node)
 struct collection {
     struct node *node;
     raft_index next;
+    bool unsupported; /* an entry raises the cluster version beyond this program */
 };
 
 static bool collect(void *arg, raft_index index, struct slice bytes)
@@ -224,9 +224,12 @@ static bool collect(void *arg, raft_index index, struct slice bytes)
     struct collection *collection = arg;
     struct record record;
     struct configuration configuration;
-    if (record_decode(index, bytes, &record) == OK && record.kind == RAFT_MEMBERS &&
-        configuration_decode(record.payload, &configuration) == OK)
-        append(collection->node, index, &configuration);
+    if (record_decode(index, bytes, &record) == OK && record.kind == RAFT_MEMBERS) {
+        enum err err = configuration_decode(record.payload, &configuration);
+        collection->unsupported = collection->unsupported || err == ERR_FOREIGN;
+        if (err == OK)
+            append(collection->node, index, &configuration);
+    }
     collection->next = index + 1;
     return true;
 }
@@ -236,6 +239,8 @@ static void told_configuration(const struct node_config *config, struct configur
     memset(out, 0, sizeof *out);
     out->members.n = config->n_members;
     out->members.unborn = config->begins;
+    /* A joining node learns the cluster version from the log. */
+    out->members.version = config->begins ? cluster_version_supported() : CLUSTER_VERSION_FIRST;
     for (uint32_t i = 0; i < config->n_members; i++) {
         out->members.at[i] = (struct raft_member){ .id = config->members[i].id,
                                                    .voter = !config->members[i].learner };
@@ -259,10 +264,17 @@ enum err configs_boot(struct node *node, raft_index first, raft_index last, char
         statemachine_bootstrap(node->sm, &base.configuration);
     }
     append(node, base.index, &base.configuration);
-    struct collection collection = { node, applied + 1 > first ? applied + 1 : first };
+    struct collection collection = { node, applied + 1 > first ? applied + 1 : first, false };
     enum err err = OK;
     if (collection.next <= last)
         err = node->log->ops->read(node->log, collection.next, collect, &collection);
+    if (collection.unsupported) {
+        snprintf(message, STORAGE_MESSAGE_MAX,
+                 "the log needs a higher cluster version than this program supports (%u); install "
+                 "the version that the other nodes run",
+                 cluster_version_supported());
+        return ERR_FOREIGN;
+    }
     if (err == OK)
         update_peers(node);
     else

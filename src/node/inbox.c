@@ -44,14 +44,11 @@ static int take_entries(const struct frame *frame, struct raft_entry *entries)
     return (int)i;
 }
 
-/* A first-release leader's heartbeats carry no freshness information, so use a read round. */
-static void note_fresh(struct node *node, raft_id leader)
+static void note_fresh(struct node *node)
 {
     raft_index commit;
     uint64_t now = node_now(node), fresh = raft_fresh(node->raft, now, &commit);
     reads_note_fresh(node, fresh, commit);
-    if (peers_find(node, leader)->level == LEVEL_FIRST)
-        reads_ask_fresh(node);
 }
 
 static void on_raft(struct node *node, const struct envelope *envelope, const struct frame *frame,
@@ -65,10 +62,7 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     static struct raft_entry entries[RAFT_BATCH_MAX];
     struct raft_event event = { .type = RAFT_RECV, .recv.msg = msg };
     struct source source = { 0 };
-    /* Record no life for a node whose release cannot read lives in the log. */
-    if (envelope->level >= RAFT_LEVEL_LIVES)
-        message.life = life_of_incarnation(envelope->incarnation);
-    message.level = envelope->level;
+    message.life = life_of_incarnation(envelope->incarnation);
     if (msg->type == RAFT_APPEND) {
         if (node->n_log_writes >= LOG_WRITES_MAX - ROOM_FOR_APPENDS)
             return; /* the disk is far behind; the leader will send it again */
@@ -99,7 +93,7 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
         return;
     node->leader_commit = msg->type == RAFT_HEARTBEAT ? msg->heartbeat.commit : msg->append.commit;
     node->leader_heard_ms = node_now(node);
-    note_fresh(node, from);
+    note_fresh(node);
 }
 
 /* A greeting is a FRAME_INFO that needs no reply. */

@@ -113,7 +113,7 @@ static void begin(const struct node *node, struct plan *plan)
     const struct configuration *from = configs_current(node);
     struct configuration *out = &plan->to;
     memset(plan, 0, sizeof *plan);
-    out->members.level = from->members.level;
+    out->members.version = from->members.version;
     for (uint32_t i = 0; i < from->members.n; i++) {
         if (from->members.at[i].leaving)
             continue;
@@ -404,20 +404,18 @@ static bool look_at_learner(struct node *node, uint32_t i, uint64_t now_ms,
     return false;
 }
 
-/* Raises the log's level to the highest that all members support. */
-static bool raise_level(struct node *node, struct configuration *wanted)
+/* Raises the cluster version to the highest that all members support. */
+static bool raise_version(const struct node *node, struct raft_members *wanted)
 {
-    const struct configuration *current = configs_current(node);
-    uint32_t level = LEVEL_NOW;
-    for (uint32_t i = 0; i < current->members.n; i++) {
-        raft_id id = current->members.at[i].id;
-        const struct peer *peer = peers_find(node, id);
-        if (id != node->config.identity.id)
-            level = (uint32_t)least(level, peer != NULL ? peer->level : 0);
+    uint16_t version = cluster_version_supported();
+    for (uint32_t i = 0; i < wanted->n; i++) {
+        const struct peer *peer = peers_find(node, wanted->at[i].id);
+        if (wanted->at[i].id != node->config.identity.id)
+            version = (uint16_t)least(version, peer != NULL ? peer->cluster_version : 0);
     }
-    if (level <= LEVEL_FIRST || level <= current->members.level)
+    if (version <= wanted->version)
         return false;
-    wanted->members.level = level;
+    wanted->version = version;
     return true;
 }
 
@@ -452,25 +450,23 @@ void plan_run(struct node *node, uint64_t now_ms)
     for (uint32_t i = 0; i < members->n; i++)
         if (!members->at[i].voter)
             any = look_at_learner(node, i, now_ms, &plan.to) || any;
-    /* Raise the level in a separate step: a voter that leaves in the same step may be dead, and its
-     * life was never recorded. */
-    any = any || raise_level(node, &plan.to);
+    any = any || raise_version(node, &plan.to.members);
     if (!any ||
         plan_check_quorum(node, &plan, ago(node, 3 * (uint64_t)node->config.heartbeat_ms)) != OK ||
         gives_way(node, &plan, now_ms))
         return;
     if (plan_propose(node, &plan) == RAFT_OK)
-        log_info("updating the membership", "voters=%u members=%u level=%" PRIu32,
-                 configs_voters(&plan.to), plan.to.members.n, plan.to.members.level);
+        log_info("updating the membership", "voters=%u members=%u cluster_version=%u",
+                 configs_voters(&plan.to), plan.to.members.n, plan.to.members.version);
 }
 
-/* Checks are needed only while there are learners, or nodes of an earlier release. */
+/* Checks are needed only while there are learners, or the cluster version can rise. */
 uint64_t plan_deadline(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;
     if (node->role != RAFT_LEADER || node->stopping)
         return UINT64_MAX;
-    if (members->level < LEVEL_NOW)
+    if (members->version < cluster_version_supported())
         return node->planner->next_ms;
     for (uint32_t i = 0; i < members->n; i++)
         if (!members->at[i].voter)

@@ -192,7 +192,6 @@ static void start_raft(struct node *node, const struct log_boot *log)
     struct raft_config raft_config = {
         .self = config->identity.id,
         .life = life_of_incarnation(config->identity.incarnation),
-        .level = LEVEL_NOW,
         .election_min_ms = config->election_min_ms,
         .election_max_ms = config->election_max_ms,
         .heartbeat_ms = config->heartbeat_ms,

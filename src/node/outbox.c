@@ -101,18 +101,9 @@ static void send_append(struct node *node, const struct raft_msg *msg)
 
 /* ---- any message */
 
-/* Sends newer fields only to peers that support them.  Caps a promise at the stored duration, which
- * a restart would honor. */
-static void adapt_to_peer(struct node *node, struct raft_msg *msg)
+/* Caps a promise at the stored duration, which a restart would honor. */
+static void cap_promise(struct node *node, struct raft_msg *msg)
 {
-    const struct peer *peer = peers_find(node, msg->to);
-    bool understood = peer != NULL && peer->level > LEVEL_FIRST;
-    if (msg->type == RAFT_VOTE_REPLY && (peer == NULL || peer->level < LEVEL_CANDIDATE))
-        msg->vote_reply.candidate = 0;
-    if (msg->type == RAFT_HEARTBEAT && !understood)
-        msg->heartbeat.answers = msg->heartbeat.behind_ms = 0;
-    if (msg->type == RAFT_HEARTBEAT_REPLY && !understood)
-        msg->heartbeat_reply.question = msg->heartbeat_reply.promise_ms = 0;
     if (msg->type == RAFT_HEARTBEAT_REPLY &&
         msg->heartbeat_reply.promise_ms > promise_longest_ms(node))
         msg->heartbeat_reply.promise_ms = promise_longest_ms(node);
@@ -133,7 +124,7 @@ static void send_now(struct node *node, const struct raft_msg *msg)
         return;
     }
     struct frame frame = { .type = FRAME_RAFT, .raft.msg = *msg };
-    adapt_to_peer(node, &frame.raft.msg);
+    cap_promise(node, &frame.raft.msg);
     /* A reply uses its request's lane, and releases the request that waits there. */
     enum lane lane = msg->type == RAFT_APPEND_REPLY ? LANE_BULK : LANE_CONTROL;
     peers_send(node, msg->to, lane, is_answer(msg->type), &frame);

@@ -55,13 +55,10 @@ static bool is_from_nothing(const struct node *node, uint64_t cluster)
 }
 
 /* The log records another data directory for it. */
-static bool has_another_disk(const struct node *node, raft_id id, raft_life first_seen,
-                             raft_life life)
+static bool has_another_disk(const struct node *node, const struct envelope *envelope)
 {
-    raft_life recorded = configs_life(node, id);
-    if (recorded == 0)
-        recorded = first_seen;
-    return recorded != 0 && recorded != life;
+    raft_life recorded = configs_life(node, envelope->from);
+    return recorded != 0 && recorded != life_of_incarnation(envelope->incarnation);
 }
 
 /* Whether another voter has this address.  A sender that claims this node's own address is
@@ -108,7 +105,7 @@ static enum verdict refuse_cluster(struct node *node, const struct envelope *env
     else if (is_lone_founder(node))
         meet(node, envelope);
     /* Also match by address: a member that was replaced there has a different id. */
-    if (has_another_disk(node, envelope->from, 0, life_of_incarnation(envelope->incarnation)) ||
+    if (has_another_disk(node, envelope) ||
         (!configs_unborn(node) && is_voters_address(node, envelope->raft_addr))) {
         snprintf(why, REFUSAL_MAX,
                  "%s: the cluster %016" PRIx64 " still lists this node as a member; that is "
@@ -165,6 +162,18 @@ static bool refuse_removed(struct node *node, const struct envelope *envelope, c
     return true;
 }
 
+/* An older program could not apply the log. */
+static bool refuse_outdated(const struct node *node, const struct envelope *envelope, char *why)
+{
+    uint16_t version = configs_current(node)->members.version;
+    if (envelope->cluster_version >= version)
+        return false;
+    snprintf(why, REFUSAL_MAX,
+             "the cluster version is %u, and the sender supports only %u: install the version that "
+             "node %s runs",
+             version, envelope->cluster_version, node->config.identity.name);
+    return true;
+}
 
 /* Whether `id` is this node's predecessor at the same address, which peers keep contacting for a
  * while.  Assumed true until this node sees its own membership. */
@@ -207,9 +216,10 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
         return envelope->raft_addr == NULL ? VERDICT_REFUSED : VERDICT_LATER;
     }
     peer->last_ms = node_now(node);
-    peer->level = envelope->level;
-    if (has_another_disk(node, peer->id, peer->first_seen,
-                         life_of_incarnation(envelope->incarnation))) {
+    peer->cluster_version = envelope->cluster_version;
+    if (refuse_outdated(node, envelope, why))
+        return VERDICT_REFUSED;
+    if (has_another_disk(node, envelope)) {
         snprintf(why, REFUSAL_MAX,
                  "%s: the cluster knows the node at %s with another data directory; with an empty "
                  "one it "

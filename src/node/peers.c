@@ -53,22 +53,6 @@ static bool make_room(struct node *node)
     return true;
 }
 
-/* Loads the incarnation that the first release recorded locally.  It applies until the log records
- * each member's data directory, which it cannot while first-release nodes remain. */
-static raft_life load_first_seen(struct node *node, raft_id id)
-{
-    char key[META_KEY_MAX], text[META_TEXT_MAX];
-    unsigned char incarnation[INCARNATION_SIZE];
-    snprintf(key, sizeof key, "peer.%016" PRIx64, id);
-    if (node->log->ops->meta_get(node->log, key, text) != OK ||
-        strlen(text) != 2 * INCARNATION_SIZE)
-        return 0;
-    for (size_t i = 0; i < INCARNATION_SIZE; i++)
-        if (sscanf(text + 2 * i, "%2hhx", &incarnation[i]) != 1)
-            return 0;
-    return life_of_incarnation(incarnation);
-}
-
 struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr)
 {
     if (node->peers == NULL)
@@ -76,9 +60,7 @@ struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr)
     if (!make_room(node))
         return NULL;
     struct peer *peer = &node->peers[node->n_peers++];
-    *peer = (struct peer){ .id = id,
-                            .last_ms = node_now(node),
-                            .first_seen = load_first_seen(node, id) };
+    *peer = (struct peer){ .id = id, .last_ms = node_now(node) };
     peers_set_address(node, peer, raft_addr);
     return peer;
 }

@@ -13,7 +13,7 @@ struct timings { /* the last samples; 0: none */
 struct peer {
     raft_id id;
     char raft_addr[ADDRESS_MAX + 1];
-    uint32_t level;             /* its last reported level; 0: no contact yet */
+    uint16_t cluster_version;   /* the highest that it supports; 0: no contact yet */
     bool member;                /* of a configuration that may be in use */
     bool silent;                /* its bulk lane failed, with no contact since */
     uint64_t heard_ms;          /* time of its last message; 0: never */
@@ -21,7 +21,6 @@ struct peer {
     uint64_t refusal_logged_ms;
     uint64_t refused_ms;        /* when it last refused this node as removed or replaced; 0:
                                  * never */
-    raft_life first_seen;       /* as the first release noted it; 0: it did not */
 
     /* peers.c: detects address changes and duplicate requests */
     bool moved;                 /* it has named another address than the configuration */

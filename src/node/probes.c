@@ -203,7 +203,7 @@ void probes_run(struct node *node, uint64_t now_ms)
     uint32_t every_ms = (uint32_t)least(illness_ms / ONSET_LOOKS, LOOK_MS);
     every_ms = every_ms > LOOK_LEAST_MS ? every_ms : LOOK_LEAST_MS;
     probes->look_ms = now_ms + every_ms;
-    if (self < 0 || current->members.level < LEVEL_PROBES)
+    if (self < 0)
         return;
     bool may_hand_over = node->role == RAFT_LEADER && !current->members.joint;
     examine(node, (uint32_t)self, now_ms);

@@ -43,7 +43,6 @@ struct reads {
     uint64_t fresh_ms;        /* it holds all that was committed anywhere before; 0: not known */
     uint64_t fresh_next_ms;   /* the same once fresh_next_commit is applied; 0: none */
     raft_index fresh_next_commit;
-    bool ask_fresh;
 };
 
 void reads_start(struct node *node)
@@ -94,12 +93,6 @@ void reads_note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit)
         node->reads->fresh_next_ms = fresh_ms;
         node->reads->fresh_next_commit = commit;
     }
-}
-
-void reads_ask_fresh(struct node *node)
-{
-    node->reads->ask_fresh = true;
-    node_wake(node);
 }
 
 static uint64_t staleness_of(struct node *node)
@@ -347,7 +340,7 @@ static void ask_later(struct node *node, struct round *round)
 static bool wants_round(const struct node *node)
 {
     const struct reads *r = node->reads;
-    return !TAILQ_EMPTY(&r->asking) || r->ask_fresh ||
+    return !TAILQ_EMPTY(&r->asking) ||
            (node->catch_up_index == UINT64_MAX && !r->rounds[0].active);
 }
 
@@ -363,7 +356,6 @@ void reads_run(struct node *node)
         return;
 
     uint64_t now = node_now(node);
-    node->reads->ask_fresh = false;
     round->active = true;
     round->tag = ++node->next_request;
     round->begun_ms = now;

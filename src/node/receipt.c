@@ -55,9 +55,7 @@ static uint64_t proof(const struct node *node, raft_term term, raft_index index)
 
 void receipt_send(struct node *node, const struct raft_msg *reply)
 {
-    const struct peer *leader = peers_find(node, reply->to);
-    if (!node->receipts->ready || !reply->append_reply.ok || reply->append_reply.match == 0 ||
-        leader == NULL || leader->level <= LEVEL_FIRST)
+    if (!node->receipts->ready || !reply->append_reply.ok || reply->append_reply.match == 0)
         return;
     struct frame frame = { .type = FRAME_ACKNOWLEDGED };
     frame.acknowledged.term = reply->term;

@@ -460,7 +460,7 @@ static bool take_configuration(struct node *node, struct copy *copy)
 {
     struct configuration configuration;
     raft_index index;
-    if (!statemachine_configuration(node->sm, &configuration, &index))
+    if (!statemachine_configuration(node->sm, &configuration, &index) || index == 0)
         return true;
     if (index > copy->info.index)
         return false;

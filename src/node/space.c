@@ -100,8 +100,7 @@ static void raise_alarm(struct node *node, const struct log_stats *log,
 
 static void tell_leader(struct node *node, uint64_t bytes)
 {
-    const struct peer *leader = peers_find(node, node->leader);
-    if (leader == NULL || leader->level < 2)
+    if (peers_find(node, node->leader) == NULL)
         return;
     struct frame frame = { .type = FRAME_ROOM };
     frame.room.bytes = bytes;
@@ -115,8 +114,8 @@ static bool answers(const struct node *node, const struct raft_progress *member)
            node_now(node) < member->last_contact + node->config.election_max_ms;
 }
 
-/* What was sent after its report may take its size twice there.  A node of the first release
- * reports nothing, and counts as one that has room. */
+/* What was sent after its report may take its size twice there.  A member that has not reported
+ * yet counts as one that has room. */
 static bool has_room(struct node *node, raft_id id)
 {
     const struct peer *peer = peers_find(node, id);

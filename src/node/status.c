@@ -73,7 +73,7 @@ void node_status(const struct node *node, struct node_status *out)
             node->leader_heard_ms == 0 ? UINT64_MAX : now_ms - node->leader_heard_ms;
     out->leader_commit = node->role == RAFT_LEADER ? node->commit : node->leader_commit;
     out->compacted = statemachine_compacted(node->sm);
-    out->level = configs_current(node)->members.level;
+    out->cluster_version = configs_current(node)->members.version;
     out->unborn = configs_unborn(node);
     out->voter = configs_is_voter(node, out->id);
     out->learner = !out->voter && configuration_place(configs_current(node), out->id) >= 0;

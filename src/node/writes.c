@@ -248,8 +248,7 @@ static void forward(struct node *node, struct op *op)
     struct frame frame = { .type = FRAME_FORWARD, .request = op->node_b };
     frame.forward.timeout_ms = op_time_left(op, node_now(node));
     frame.forward.term = node->term;
-    if (configs_current(node)->members.level >= LEVEL_TRACE)
-        frame.forward.trace = op->trace;
+    frame.forward.trace = op->trace;
     frame.forward.command = blob_slice(op->command);
     TAILQ_INSERT_TAIL(&node->writes->forwarded, op, link);
     node->stats.forwarded_out++;

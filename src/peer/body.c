@@ -25,13 +25,6 @@ bool log_due(uint64_t *last_ms)
     return true;
 }
 
-uint32_t level_of(const char *header)
-{
-    uint64_t level;
-    bool valid = header != NULL && slice_number(slice_text(header), &level);
-    return valid && level > LEVEL_FIRST && level <= UINT32_MAX ? (uint32_t)level : LEVEL_FIRST;
-}
-
 /* ---- writing */
 
 size_t body_size(const struct frame_queue *queue, uint32_t *n_frames)
@@ -49,9 +42,11 @@ size_t body_size(const struct frame_queue *queue, uint32_t *n_frames)
 void body_write(struct side *side, raft_id to, struct frame_queue *queue, uint32_t n_frames,
                 struct evbuffer *out)
 {
-    struct envelope envelope = {
-        .cluster = side->config.cluster, .from = side->config.self, .to = to, .n_frames = n_frames
-    };
+    struct envelope envelope = { .cluster = side->config.cluster,
+                                 .from = side->config.self,
+                                 .to = to,
+                                 .n_frames = n_frames,
+                                 .cluster_version = cluster_version_supported() };
     unsigned char head[ENVELOPE_SIZE];
     size_t before = evbuffer_get_length(out);
     memcpy(envelope.incarnation, side->config.incarnation, INCARNATION_SIZE);
@@ -78,7 +73,6 @@ static enum verdict judge(struct side *side, struct blob *body, const struct sen
         snprintf(why, REFUSAL_MAX, "the sender is not the expected node");
         return VERDICT_REFUSED;
     }
-    envelope->level = sender->level;
     envelope->raft_addr = sender->raft_addr[0] != '\0' ? sender->raft_addr : NULL;
     side->stats.exchanges_in += envelope->n_frames > 0;
     side->stats.frames_in += envelope->n_frames;

@@ -13,9 +13,6 @@
 #include <sys/queue.h>
 
 #define RAFT_ADDR_HEADER "Holdfast-Raft-Addr"
-#define LEVEL_HEADER "Holdfast-Level" /* of requests and responses */
-#define LEVEL_TEXT "4"
-_Static_assert(LEVEL_NOW == 4, "LEVEL_TEXT says so");
 #define STREAM_PROTOCOL "holdfast" /* in the Upgrade header of greetings */
 
 struct stream;
@@ -43,12 +40,8 @@ bool log_due(uint64_t *last_ms);
 /* The sender of a body, as far as its envelope does not say it. */
 struct sender {
     raft_id expected; /* 0: any node */
-    uint32_t level;
     char raft_addr[ADDRESS_MAX + 1]; /* "": unknown */
 };
-
-/* The value of LEVEL_HEADER as a number.  The first release sends none: NULL or "". */
-uint32_t level_of(const char *header);
 
 /* The size of a body with as many frames of the queue as fit, and their number. */
 size_t body_size(const struct frame_queue *queue, uint32_t *n_frames);

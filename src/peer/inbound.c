@@ -1,9 +1,9 @@
 /* inbound.c - see inbound.h.
  *
- * A peer greets this node with a request, and streams bodies once that is accepted.  Nodes of the
- * first release send each body as a request.  The response only says whether it was accepted: what
- * the node answers travels on its own connection to that peer, so it reaches the peer even if
- * another program replays the peer's requests. */
+ * A peer greets this node with a request, and streams bodies once that is accepted.  A plain POST
+ * may carry one body, too.  The response only says whether it was accepted: what the node answers
+ * travels on its own connection to that peer, so it reaches the peer even if another program
+ * replays the peer's requests. */
 #include "inbound.h"
 
 #include <holdfast/address.h>
@@ -174,15 +174,14 @@ static void open_stream(struct side *side, struct http_request *request,
                         const struct sender *sender, struct slice envelope)
 {
     static const struct http_header headers[] = { { "Connection", "Upgrade" },
-                                                  { "Upgrade", STREAM_PROTOCOL },
-                                                  { LEVEL_HEADER, LEVEL_TEXT } };
+                                                  { "Upgrade", STREAM_PROTOCOL } };
     make_room(side, sender->expected);
     struct stream *stream = memory_new(sizeof *stream);
     struct http_tunnel_events events = { on_input, on_lost, stream };
     stream->side = side;
     stream->sender = *sender;
     stream->tunnel =
-        http_reply_tunnel(request, headers, 3, envelope, SIZE_SIZE + PEER_BODY_MAX, &events);
+        http_reply_tunnel(request, headers, 2, envelope, SIZE_SIZE + PEER_BODY_MAX, &events);
     if (stream->tunnel == NULL)
         free(stream);
     else
@@ -194,7 +193,6 @@ static void open_stream(struct side *side, struct http_request *request,
 static void accept_body(struct side *side, struct peer_links *peer, struct http_request *request,
                         const struct sender *sender)
 {
-    static const struct http_header level = { LEVEL_HEADER, LEVEL_TEXT };
     const char *upgrade = http_request_header(request, "Upgrade");
     struct evbuffer *body = evbuffer_new();
     require_memory(body != NULL);
@@ -206,7 +204,7 @@ static void accept_body(struct side *side, struct peer_links *peer, struct http_
     if (upgrade != NULL && strcasecmp(upgrade, STREAM_PROTOCOL) == 0)
         open_stream(side, request, sender, envelope);
     else
-        http_reply(request, 200, octets, &level, 1, envelope);
+        http_reply(request, 200, octets, NULL, 0, envelope);
     evbuffer_free(body);
 }
 
@@ -218,7 +216,7 @@ void inbound_request(struct side *side, const struct peer_table *peers,
     char why[REFUSAL_MAX] = "";
     raft_id from;
     const char *raft_addr = http_request_header(request, RAFT_ADDR_HEADER);
-    struct sender sender = { .level = level_of(http_request_header(request, LEVEL_HEADER)) };
+    struct sender sender = { 0 };
     if (raft_addr != NULL && address_valid(slice_text(raft_addr)))
         snprintf(sender.raft_addr, sizeof sender.raft_addr, "%s", raft_addr);
     struct blob *body = http_request_body_blob(request);

@@ -6,10 +6,7 @@
  * ping; a peer that leaves several unanswered is given up.
  *
  * When certificates or keys have changed, the connection is replaced: it ends once all that was
- * written has reached the peer, and frames wait meanwhile.  So none is lost.
- *
- * A peer of the first release answers the greeting with 200.  Each body is then a request of its
- * own, and its response may hold frames. */
+ * written has reached the peer, and frames wait meanwhile.  So none is lost. */
 #include "link.h"
 
 #include <holdfast/http.h>
@@ -75,7 +72,6 @@ static void disconnect(struct link *link)
     }
     link->bev = NULL;
     link->state = LINK_CLOSED;
-    link->by_request = false;
     link->pings = 0;
     event_del(link->timer);
 }
@@ -121,8 +117,7 @@ static void give_back(struct link *link)
 
 static void fail(struct link *link)
 {
-    bool greeted =
-        link->state == LINK_OPEN || link->state == LINK_RENEWING || link->by_request;
+    bool greeted = link->state == LINK_OPEN || link->state == LINK_RENEWING;
     disconnect(link);
     enter(link, LINK_RESTING, link->rest_ms);
     link->rest_ms = link->rest_ms * 2 < REST_MAX_MS ? link->rest_ms * 2 : REST_MAX_MS;
@@ -161,23 +156,19 @@ static void add(struct evbuffer *out, const void *data, size_t size)
     require_memory(evbuffer_add(out, data, size) == 0);
 }
 
-/* The greeting has no frames; a body for the first release has. */
-static void write_request(struct link *link, bool greeting)
+static void write_greeting(struct link *link)
 {
     struct side *side = link->side;
     struct evbuffer *out = bufferevent_get_output(link->bev);
-    uint32_t n = 0;
-    size_t size = greeting ? ENVELOPE_SIZE : body_size(&link->queue, &n);
     require_memory(evbuffer_add_printf(out,
-                                       "POST /raft/%s?answers HTTP/1.1\r\nHost: %s\r\n"
+                                       "POST /raft/%s HTTP/1.1\r\nHost: %s\r\n"
                                        "Content-Type: application/octet-stream\r\n"
                                        "Connection: Upgrade\r\nUpgrade: " STREAM_PROTOCOL
-                                       "\r\n" RAFT_ADDR_HEADER ": %s\r\n" LEVEL_HEADER
-                                       ": " LEVEL_TEXT "\r\n"
-                                       "Content-Length: %zu\r\n\r\n",
+                                       "\r\n" RAFT_ADDR_HEADER ": %s\r\n"
+                                       "Content-Length: %d\r\n\r\n",
                                        link->lane == LANE_CONTROL ? "control" : "bulk",
-                                       link->to->text, side->raft_addr, size) >= 0);
-    body_write(side, link->to->id, &link->queue, n, out);
+                                       link->to->text, side->raft_addr, ENVELOPE_SIZE) >= 0);
+    body_write(side, link->to->id, NULL, 0, out);
     enter(link, LINK_ASKING, side->config.answer_timeout_ms);
 }
 
@@ -195,10 +186,7 @@ static void send_queued(struct link *link)
 {
     event_del(link->linger);
     link->urgent = link->overflowed = false;
-    if (link->by_request)
-        write_request(link, false);
-    else
-        write_bodies(link);
+    write_bodies(link);
     http_write_now(link->bev);
 }
 
@@ -242,7 +230,6 @@ static void on_written(struct bufferevent *bev, void *arg)
 
 struct response {
     int status;
-    uint32_t level;
     struct blob *body;
 };
 
@@ -280,7 +267,6 @@ static bool read_response(struct evbuffer *in, struct response *response)
     }
     if (evbuffer_get_length(in) < head_size + size)
         return false;
-    response->level = level_of(header_of(head, "\r\n" LEVEL_HEADER ": ", value));
     response->body = blob_new(size);
     evbuffer_drain(in, head_size);
     evbuffer_remove(in, response->body->data, size);
@@ -304,10 +290,10 @@ static void on_refused(struct link *link, const struct blob *body)
 
 static bool is_accepted(struct link *link, const struct response *response)
 {
-    struct sender sender = { .expected = link->to->id, .level = response->level };
+    struct sender sender = { .expected = link->to->id };
     raft_id from;
     char why[REFUSAL_MAX];
-    return (response->status == 101 || response->status == 200) &&
+    return response->status == 101 &&
            body_take(link->side, blob_ref(response->body), &sender, &from, why) != VERDICT_REFUSED;
 }
 
@@ -325,7 +311,6 @@ static void on_response(struct link *link, const struct response *response)
     if (link->state != LINK_ASKING)
         return; /* the node has changed the address meanwhile */
     if (accepted) {
-        link->by_request = response->status == 200;
         link->rest_ms = REST_MIN_MS;
         enter(link, LINK_OPEN, link->side->config.answer_timeout_ms / PINGS_MAX);
         side_wake(link->side);
@@ -358,7 +343,7 @@ static void on_connected(struct link *link)
     bufferevent_priority_set(link->bev, 0); /* a new descriptor has reset it */
     bufferevent_disable(link->bev, EV_WRITE);
     bufferevent_enable(link->bev, EV_READ);
-    write_request(link, true);
+    write_greeting(link);
     http_write_now(link->bev);
 }
 
@@ -436,7 +421,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         renew(link);
     } else if (link->state != LINK_OPEN || link->pings == PINGS_MAX) {
         lose(link);
-    } else if (!link->by_request) {
+    } else {
         ping(link);
     }
 }

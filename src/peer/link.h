@@ -12,7 +12,7 @@ struct bufferevent;
 enum link_state {
     LINK_CLOSED, /* no connection */
     LINK_CONNECTING,
-    LINK_ASKING, /* waits for a response: to the greeting, or to a body for the first release */
+    LINK_ASKING, /* waits for the response to its greeting */
     LINK_OPEN,   /* bodies may leave */
     LINK_RENEWING, /* all of them have left; the peer closes, and a new connection is made */
     LINK_RESTING /* after a failure */
@@ -30,7 +30,6 @@ struct link {
     unsigned tls_version; /* of the certificates or keys that the connection was made with */
     unsigned key;         /* the place of the cluster key */
     uint32_t ticks;       /* of the timer since it was opened */
-    bool by_request;     /* the peer is of the first release: each body is a request */
     struct frame_queue queue;
     struct event *linger; /* pending: the queue waits for more */
     uint32_t linger_ms;   /* 0: it never does */

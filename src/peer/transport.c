@@ -17,7 +17,7 @@ enum {
     SERVER_STILL_MS = 600, /* a peer that connects has something to say */
     SERVER_HEADERS_MAX = 8 * 1024,
     SERVER_HEADERS_TIMEOUT_MS = 5000,
-    SERVER_IDLE_TIMEOUT_MS = 600 * 1000, /* longer than that of peers of the first release */
+    SERVER_IDLE_TIMEOUT_MS = 600 * 1000,
 };
 
 static void on_request(void *arg, struct http_request *request)

@@ -11,7 +11,7 @@
 static void leave_joint(const struct raft_members *joint, struct raft_members *new)
 {
     memset(new, 0, sizeof *new);
-    new->level = joint->level;
+    new->version = joint->version;
     for (uint32_t i = 0; i < joint->n; i++) {
         if (joint->at[i].leaving)
             continue;
@@ -38,7 +38,7 @@ static bool members_differ(const struct raft_members *a, const struct raft_membe
         if (k == b->n || a->at[i].voter != b->at[k].voter)
             return true;
     }
-    return a->n != b->n || a->level != b->level;
+    return a->n != b->n || a->version != b->version;
 }
 
 /* C_old,new: the members of both, the old ones first.  False if there are too many. */
@@ -47,7 +47,7 @@ static bool enter_joint(const struct raft_members *old, const struct raft_member
 {
     memset(joint, 0, sizeof *joint);
     joint->joint = true;
-    joint->level = new->level;
+    joint->version = new->version;
     for (uint32_t i = 0; i < old->n; i++) {
         uint32_t k = members_find(new, old->at[i].id);
         joint->at[joint->n++] = (struct raft_member){ .id = old->at[i].id,
@@ -80,13 +80,13 @@ static raft_life life_of(const struct raft *r, raft_id id)
     return place < r->n_places ? r->progress[place].life : 0;
 }
 
-/* Fills in each member's life, from the level on that has them.  False: a voter has none yet. */
+/* Fills in each member's life.  False: a voter has none yet. */
 static bool add_lives(const struct raft *r, struct raft_members *members)
 {
     for (uint32_t i = 0; i < members->n; i++) {
         struct raft_member *member = &members->at[i];
-        member->life = members->level >= RAFT_LEVEL_LIVES ? life_of(r, member->id) : 0;
-        if (member->life == 0 && member->voter && members->level >= RAFT_LEVEL_LIVES)
+        member->life = life_of(r, member->id);
+        if (member->life == 0 && member->voter && r->config.life != 0)
             return false;
     }
     return true;
@@ -107,20 +107,13 @@ static void append_members(struct raft *r, const struct raft_members *members)
 }
 
 /* All first members have voted for this server, with empty logs, and their votes named their data
- * directories.  From this entry on only these directories count as the members, and the log may
- * hold what all of them understand. */
+ * directories.  From this entry on only these directories count as the members. */
 void change_begin_cluster(struct raft *r)
 {
     struct raft_members born = r->members;
     born.unborn = false;
-    born.level = r->config.level;
-    for (uint32_t i = 0; i < born.n; i++) {
+    for (uint32_t i = 0; i < born.n; i++)
         born.at[i].life = r->granted_life[i];
-        if (r->granted_level[i] < born.level)
-            born.level = r->granted_level[i];
-    }
-    if (born.level < RAFT_LEVEL_LIVES)
-        born.level = RAFT_LEVEL_LIVES;
     append_members(r, &born);
 }
 
@@ -140,18 +133,14 @@ enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
     if (r->role != RAFT_LEADER || r->transfer_to != 0)
         return RAFT_NOT_LEADER;
     struct raft_members new = *wanted, next;
-    bool complete = add_lives(r, &new);
-    if (new.joint || new.level < r->members.level || (complete && !members_are_valid(&new)))
+    if (new.joint || new.version < r->members.version || !members_are_valid(&new))
         return RAFT_INVALID;
-    if (is_busy(r) || !complete)
+    if (is_busy(r) || !add_lives(r, &new))
         return RAFT_BUSY;
     if (!members_differ(&r->members, &new) || !enter_joint(&r->members, &new, &next))
         return RAFT_INVALID;
-    if (!members_are_valid(&next)) /* a leaving voter has no life yet: it must leave before the
-                                    * level rises */
-        return RAFT_BUSY;
-    /* The same voters have the same majorities, so one entry is enough to change learners or
-     * lives. */
+    /* The same voters have the same majorities, so one entry is enough to change learners or the
+     * cluster version. */
     if (!voters_differ(&r->members, &new) && !voters_differ(&new, &r->members)) {
         struct raft_members joint = next;
         leave_joint(&joint, &next);

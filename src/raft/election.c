@@ -107,6 +107,7 @@ static void on_pre_vote(struct raft *r, const struct raft_msg *msg)
     reply->term = granted ? msg->term : r->term;
     reply->vote_reply.pre = true;
     reply->vote_reply.granted = granted;
+    reply->vote_reply.candidate = msg->life;
 }
 
 /* Figure 2, RequestVote RPC.  Whether the two are members of this server's configuration does not
@@ -141,7 +142,7 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
  * the log that it had then is no vote for the log that it has now (§5.4.1). */
 static bool is_for_other_life(const struct raft *r, const struct raft_msg *msg)
 {
-    return msg->vote_reply.candidate != 0 && msg->vote_reply.candidate != r->config.life;
+    return msg->vote_reply.candidate != r->config.life;
 }
 
 /* Counts a grant only in the role and the term that requested it: a late pre-vote is not a vote,
@@ -151,14 +152,12 @@ void on_vote_reply(struct raft *r, const struct raft_msg *msg)
     bool pre = msg->vote_reply.pre;
     bool asked = pre ? r->role == RAFT_PRECANDIDATE && msg->term == r->term + 1
                      : r->role == RAFT_CANDIDATE && msg->term == r->term;
-    bool nameless = members_unborn(r) && msg->life == 0; /* could not be recorded */
-    if (!asked || !msg->vote_reply.granted || nameless || is_for_other_life(r, msg)) {
+    if (!asked || !msg->vote_reply.granted || is_for_other_life(r, msg)) {
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
     }
     r->granted[raft_place(r, msg->from)] = true;
     r->granted_life[raft_place(r, msg->from)] = msg->life;
-    r->granted_level[raft_place(r, msg->from)] = msg->level;
     if (!granted_by_majority(r))
         return;
     if (pre) {

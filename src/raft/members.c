@@ -11,13 +11,10 @@
 static bool member_is_valid(const struct raft_members *m, uint32_t i)
 {
     const struct raft_member *member = &m->at[i];
-    bool votes = member->voter || member->old_voter;
     for (uint32_t k = 0; k < i; k++) {
         if (m->at[k].id == member->id)
             return false;
     }
-    if (votes && (member->life != 0) != (m->level >= RAFT_LEVEL_LIVES && !m->unborn))
-        return false;
     if (!m->joint)
         return member->id != 0 && !member->old_voter && !member->leaving;
     return member->id != 0 && !(member->leaving && member->voter);

@@ -74,7 +74,6 @@ struct raft_msg *raft_message(struct raft *r, enum raft_msg_type type, raft_id t
     *msg = (struct raft_msg){ .type = type,
                               .from = r->config.self,
                               .life = r->config.life,
-                              .level = r->config.level,
                               .to = to,
                               .term = r->term };
     return msg;

@@ -90,8 +90,7 @@ struct raft {
 
     /* (pre-)candidate: votes granted, by place */
     bool granted[PLACES_MAX];
-    raft_life granted_life[PLACES_MAX]; /* while unborn: the data directory that granted it, */
-    uint32_t granted_level[PLACES_MAX]; /* and what it understands */
+    raft_life granted_life[PLACES_MAX]; /* while unborn: the data directory that granted it */
 
     /* leader */
     struct progress progress[PLACES_MAX]; /* own place: match is what is durable here */

@@ -169,8 +169,7 @@ static int check_address(struct process *process)
     struct log_store *log = process->log;
     struct identity *identity = &process->config.identity;
     if (strcmp(process->stored_raft_addr, process->options.raft_addr) != 0) {
-        /* Older versions accepted 0.0.0.0, which identifies no node. */
-        if (!process->may_move && !address_is_any(process->stored_raft_addr))
+        if (!process->may_move)
             return refuse_move(process);
         struct log_job *job = log_job_new(0, 1);
         snprintf(job->meta[0].key, META_KEY_MAX, "raft_addr");

@@ -488,7 +488,6 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
     sm->applied = entry->index;
     sm->applied_term = entry->term;
     history_add(&sm->history, &sm->changes);
-    configuration_born(sm);
     identities_applied(sm, entry);
     if (!result->replayed)
         result->revision = sm->revision;

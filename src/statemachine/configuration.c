@@ -1,17 +1,17 @@
 /* configuration.c - the current and former members, as of the applied index.
  *
- * Kept as text in three rows of TABLE_META, so that a snapshot carries it and operators can read
+ * Kept as text in four rows of TABLE_META, so that a snapshot carries it and operators can read
  * it:
  *
- *     configuration   42 simple 2
+ *     configuration   42 simple
  *                     0123456789abcdef voter,life=5a0c6f1e2b3d4f59 localhost:9001
  *                     89abcdef01234567 learner,replaces=0123456789abcdef localhost:9004
+ *     cluster_version 1
  *     first           the same, for the initial configuration
  *     removed         76543210fedcba98 ...
  *
- * The first line gives the entry that it came from, whether it is joint (or unborn: before the
- * first entry), and what all members understand (wire.h); that is absent where some are of the
- * first release. */
+ * The first line gives the entry that it came from, and whether it is joint (or unborn: before the
+ * first entry).  The cluster version has its own row because it outlasts a restore. */
 #include "statemachine_private.h"
 
 #include <holdfast/text.h>
@@ -47,27 +47,19 @@ static void put_row(struct statemachine *sm, const char *row, raft_index index,
 {
     static char text[CONFIGURATION_TEXT_MAX];
     const struct raft_members *members = &configuration->members;
-    char level[16] = "";
-    if (members->level > 0)
-        snprintf(level, sizeof level, " %" PRIu32, members->level);
-    int size = snprintf(text, sizeof text, "%" PRIu64 " %s%s\n", index,
-                        members->joint ? "joint" : members->unborn ? "unborn" : "simple", level);
+    int size = snprintf(text, sizeof text, "%" PRIu64 " %s\n", index,
+                        members->joint ? "joint" : members->unborn ? "unborn" : "simple");
     for (uint32_t i = 0; i < members->n; i++)
         size += write_member(configuration, i, text + size, sizeof text - (size_t)size);
     ASSERT(size > 0 && (size_t)size < sizeof text);
     memcpy(pending_put(&sm->open, TABLE_META, slice_text(row), (size_t)size), text, (size_t)size);
 }
 
-/* Also raises the format, to lock out earlier releases: they would treat new log entries as corrupt
- * or invalid. */
 static void put_configuration(struct statemachine *sm)
 {
-    if (sm->configuration.members.level > 0 && !sm->configuration.members.unborn) {
-        bool auth = sm->configuration.members.level >= LEVEL_AUTH;
-        struct slice format = slice_text(auth ? STATE_FORMAT : STATE_FORMAT_LIVES);
-        memcpy(pending_put(&sm->open, TABLE_META, slice_text("format"), format.size), format.data,
-               format.size);
-    }
+    char text[8];
+    size_t size = (size_t)snprintf(text, sizeof text, "%u", sm->configuration.members.version);
+    memcpy(pending_put(&sm->open, TABLE_META, slice_text(META_CLUSTER_VERSION), size), text, size);
     put_row(sm, ROW, sm->configuration_index, &sm->configuration);
 }
 
@@ -121,21 +113,16 @@ static bool parse_roles(char *text, struct configuration *out, uint32_t i)
     return true;
 }
 
-static bool parse_configuration(struct slice text, raft_index *index, struct configuration *out)
+static bool parse_configuration(struct slice text, uint16_t version, raft_index *index,
+                                struct configuration *out)
 {
     const char *at = text.data, *stop = at + text.size;
     char number[24], kind[24], id[20], roles[96];
-    char *level;
     memset(out, 0, sizeof *out);
     if (text.size == 0 || !take(&at, stop, ' ', number, sizeof number) ||
         !take(&at, stop, '\n', kind, sizeof kind) || sscanf(number, "%" SCNu64, index) != 1)
         return false;
-    level = strchr(kind, ' ');
-    if (level != NULL) {
-        *level++ = '\0';
-        if (sscanf(level, "%" SCNu32, &out->members.level) != 1)
-            return false;
-    }
+    out->members.version = version;
     out->members.joint = strcmp(kind, "joint") == 0;
     out->members.unborn = strcmp(kind, "unborn") == 0;
     if (!out->members.joint && !out->members.unborn && strcmp(kind, "simple") != 0)
@@ -162,21 +149,34 @@ static bool parse_removed(struct statemachine *sm, struct slice text)
     return true;
 }
 
+/* 0: the row is absent, or not a version that this program supports. */
+static uint16_t load_version(struct statemachine *sm)
+{
+    struct slice text;
+    uint64_t version;
+    enum err err =
+        sm->store->ops->get(sm->store, TABLE_META, slice_text(META_CLUSTER_VERSION), &text);
+    bool valid = err == OK && text_read_number(text, &version);
+    return valid && version <= cluster_version_supported() ? (uint16_t)version : 0;
+}
+
 enum err configuration_load(struct statemachine *sm)
 {
     const struct state_store_ops *ops = sm->store->ops;
     struct slice text;
+    uint16_t version = load_version(sm);
     enum err err = ops->get(sm->store, TABLE_META, slice_text(ROW), &text);
     if (err == ERR_NOT_FOUND)
         return OK;
-    if (err == OK && !parse_configuration(text, &sm->configuration_index, &sm->configuration))
+    if (err == OK &&
+        !parse_configuration(text, version, &sm->configuration_index, &sm->configuration))
         err = ERR_CORRUPT;
     if (err != OK)
         return err;
     sm->configured = true;
     raft_index index;
     err = ops->get(sm->store, TABLE_META, slice_text(ROW_FIRST), &text);
-    sm->first_known = err == OK && parse_configuration(text, &index, &sm->first);
+    sm->first_known = err == OK && parse_configuration(text, version, &index, &sm->first);
     if (err != ERR_NOT_FOUND && !sm->first_known)
         return err == OK ? ERR_CORRUPT : err;
     err = ops->get(sm->store, TABLE_META, slice_text(ROW_REMOVED), &text);
@@ -225,14 +225,6 @@ enum err configuration_apply(struct statemachine *sm, raft_index index, struct s
     return OK;
 }
 
-void configuration_born(struct statemachine *sm)
-{
-    if (!sm->configuration.members.unborn)
-        return;
-    sm->configuration.members.unborn = false;
-    put_configuration(sm);
-}
-
 enum err configuration_move(struct statemachine *sm, raft_id id, struct slice raft_addr)
 {
     if (!sm->configured)
@@ -252,7 +244,6 @@ void statemachine_bootstrap(struct statemachine *sm, const struct configuration 
 {
     ASSERT(!sm->configured && configuration_valid(configuration));
     sm->configuration = sm->first = *configuration;
-    sm->first.members.unborn = false; /* the first release reads this row too */
     sm->configured = sm->bootstrapped = sm->first_known = true;
     /* A restored state still holds the announcements of its original cluster. */
     for (uint32_t i = sm->n_members; i-- > 0;)
@@ -272,11 +263,6 @@ bool statemachine_configuration(const struct statemachine *sm, struct configurat
     *out = sm->configuration;
     *index = sm->configuration_index;
     return true;
-}
-
-uint32_t statemachine_level(const struct statemachine *sm)
-{
-    return sm->configuration.members.unborn ? 0 : sm->configuration.members.level;
 }
 
 bool statemachine_first_configuration(const struct statemachine *sm, struct configuration *out)

@@ -3,8 +3,7 @@
  * Parts enter at the end, go to the store with the batch that has their entries, and stay in memory
  * afterwards while there is room.  So the store has every part that memory has dropped, and a
  * reader goes through the store first, then through memory.  The row `history` of TABLE_META says
- * which revisions the store has; if it does not end at the state's, a release without history has
- * written the state since, and the history is discarded. */
+ * which revisions the store has; if it does not end at the state's, the history is discarded. */
 #include "statemachine_private.h"
 
 #include <holdfast/limits.h>

@@ -26,32 +26,17 @@ static enum err get_text(struct statemachine *sm, const char *name, struct slice
 }
 
 /* Call after load_meta. */
-static enum err load_digest(struct statemachine *sm, bool *walk)
+static enum err load_digest(struct statemachine *sm)
 {
     struct slice text;
     uint64_t digest;
     enum err err = get_text(sm, "digest", &text);
-    *walk = err == ERR_NOT_FOUND && sm->applied > 0;
     if (err == ERR_NOT_FOUND)
-        return OK;
+        return sm->applied == 0 ? OK : ERR_CORRUPT;
     if (err == OK && !text_read_id(text, &digest))
         err = ERR_CORRUPT;
     if (err == OK)
         sm->sum = digest - digest_counts(sm->revision, sm->keys);
-    return err;
-}
-
-/* Call after the members are loaded. */
-static enum err make_digest(struct statemachine *sm)
-{
-    uint64_t keys;
-    enum err err = digest_walk(sm, &sm->sum, &keys);
-    if (err == OK && keys != sm->keys)
-        err = ERR_CORRUPT;
-    if (err == OK)
-        log_info("the state had no digest; computed it with a full scan",
-                 "applied=%" PRIu64 " keys=%" PRIu64 " digest=%016" PRIx64, sm->applied, keys,
-                 statemachine_digest(sm));
     return err;
 }
 
@@ -143,14 +128,13 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     pending_init(&sm->open);
     pending_init(&sm->sealed);
 
-    bool walk = false;
     enum err err = view_open_store(sm);
     if (err == OK)
         err = load_meta(sm);
     if (err == OK)
         err = history_load_compacted(sm);
     if (err == OK)
-        err = load_digest(sm, &walk);
+        err = load_digest(sm);
     if (err == OK)
         err = load_doubt(sm);
     if (err == OK)
@@ -163,8 +147,6 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
         err = identities_load(sm);
     if (err == OK)
         err = configuration_load(sm);
-    if (err == OK && walk)
-        err = make_digest(sm);
     view_close_store(sm);
     if (err != OK) {
         statemachine_free(sm);

@@ -286,8 +286,6 @@ void answers_applied(struct statemachine *sm, const struct record *entry,
 MUST_CHECK enum err configuration_load(struct statemachine *sm);
 /* ERR_BAD_REQUEST: the payload is invalid. */
 enum err configuration_apply(struct statemachine *sm, raft_index index, struct slice payload);
-/* Clears `unborn` after any entry: a first-release leader does not start with a configuration. */
-void configuration_born(struct statemachine *sm);
 /* Updates a member's address.  ERR_BAD_REQUEST: not a member. */
 enum err configuration_move(struct statemachine *sm, raft_id id, struct slice raft_addr);
 

@@ -8,6 +8,7 @@
 #include "lmdb_txn.h"
 #include "meta.h"
 #include "snapshot_check.h"
+#include "state_env.h"
 #include "step.h"
 #include "swap.h"
 
@@ -55,28 +56,20 @@ static void write_log(struct lmdb_txn *txn, const struct birth *birth)
 static const char *const of_members[] = { "configuration", "first", "removed",
                                           "doubt" };
 
-static bool has_row(const struct lmdb_txn *txn, MDB_dbi meta, const char *name)
-{
-    MDB_val key = val_of(slice_text(name)), value;
-    return txn->code == 0 && mdb_get(txn->txn, meta, &key, &value) == 0;
-}
-
 static void write_state(struct lmdb_txn *txn, const struct birth *birth)
 {
     struct meta_put rows[3];
     char incarnation[INCARNATION_TEXT];
     meta_incarnation_text(birth->identity->incarnation, incarnation);
-    meta_put_text(&rows[0], "format", STATE_FORMAT_FIRST);
+    meta_put_text(&rows[0], "format", STATE_FORMAT);
     meta_put_text(&rows[1], "incarnation", incarnation); /* ties it to its log */
     meta_of_cluster(birth->identity->cluster, &rows[2]);
     MDB_dbi meta = lmdb_txn_database(txn, "meta", MDB_CREATE);
-    bool has_format = has_row(txn, meta, "format"); /* a snapshot's, which it keeps */
-    put_rows(txn, meta, rows + has_format, 3 - has_format);
+    put_rows(txn, meta, rows, 3);
     for (unsigned i = 0; birth->adopt && i < sizeof of_members / sizeof *of_members; i++)
         lmdb_txn_delete(txn, meta, slice_text(of_members[i]));
-    lmdb_txn_database(txn, "kv", MDB_CREATE);
-    lmdb_txn_database(txn, "members", MDB_CREATE);
-    lmdb_txn_database(txn, "auth", MDB_CREATE);
+    for (unsigned i = 0; i < STATE_TABLES; i++)
+        lmdb_txn_database(txn, state_table_names[i], MDB_CREATE);
 }
 
 typedef void fill_fn(struct lmdb_txn *txn, const struct birth *birth);

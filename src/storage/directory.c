@@ -331,12 +331,15 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
 {
     struct contents found;
     struct birth birth = { .identity = identity, .snapshot = file, .adopt = adopt };
+    struct identity other;
     int fd = -1;
     enum err err = snapshot_file_examine(file, adopt ? NULL : &identity->cluster, info, message);
     if (err == OK)
         err = reach(path, &found, message);
     if (err == OK)
         err = check_contents(path, &found, message);
+    if (err == OK && found.log && data_directory_identity(path, &other, message) == ERR_FOREIGN)
+        err = ERR_FOREIGN; /* another format: not even its lock is touched */
     if (err == OK)
         err = check_access(path, message);
     if (err == OK)

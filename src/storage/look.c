@@ -1,4 +1,5 @@
 /* look.c - an environment opened for looking at it alone; see look.h. */
+#include "format.h"
 #include "lmdb_env.h"
 #include "meta.h"
 #include "snapshot_check.h"
@@ -18,19 +19,12 @@ struct look {
     char path[ENV_PATH_MAX];
     MDB_env *env;
     MDB_txn *txn; /* NULL outside of begin and end */
-    size_t n; /* databases that are there: a state of an earlier release has no TABLE_AUTH and
-               * TABLE_HISTORY */
+    size_t n;     /* databases to open: only `meta` until the format is known */
     MDB_dbi dbis[STATE_TABLES];
 };
 
 /* In the order of look_stats.entries. */
 static const char *const log_databases[] = { "meta", "log" };
-
-static size_t databases(const struct look *look, const char *const **names)
-{
-    *names = look->which == LOOK_LOG ? log_databases : state_table_names;
-    return look->which == LOOK_LOG ? 2 : STATE_TABLES;
-}
 
 /* ---- opening */
 
@@ -52,22 +46,23 @@ static enum err open_env(struct look *look, char *message)
 static enum err check_format(struct look *look, char *message)
 {
     const char *known = look->which == LOOK_LOG ? LOG_FORMAT : STATE_FORMAT;
-    char format[META_TEXT_MAX];
+    char format[META_TEXT_MAX], version[META_TEXT_MAX];
+    look->n = 1;
     enum err err = look_begin(look);
     if (err == ERR_NOT_FOUND)
         return storage_fail(message, ERR_FOREIGN,
                             "%.300s is an LMDB environment, but not Holdfast's", look->path);
     if (err != OK)
         return storage_fail(message, err, "cannot read %.300s: %s", look->path, err_text(err));
+    if (!look_row(look, META_CLUSTER_VERSION, version, sizeof version))
+        version[0] = '\0';
     if (!look_row(look, "format", format, sizeof format))
         err = storage_fail(message, ERR_FOREIGN,
                            "%.300s is an LMDB environment, but not Holdfast's", look->path);
-    else if (!meta_format_is_read(format, known))
-        err = storage_fail(message, ERR_FOREIGN,
-                           "%.200s is in format \"%.60s\", this program reads \"%s\"; use "
-                           "the version of the program that wrote it",
-                           look->path, format, known);
+    else
+        err = format_check(look->path, known, format, version, message);
     look_end(look);
+    look->n = look->which == LOOK_LOG ? 2 : STATE_TABLES;
     return err;
 }
 
@@ -105,8 +100,7 @@ void look_close(struct look *look)
 
 enum err look_begin(struct look *look)
 {
-    const char *const *names;
-    size_t n = databases(look, &names);
+    const char *const *names = look->which == LOOK_LOG ? log_databases : state_table_names;
     int code = mdb_txn_begin(look->env, NULL, MDB_RDONLY, &look->txn);
     if (code == MDB_MAP_RESIZED) { /* the node has a larger map since */
         code = mdb_env_set_mapsize(look->env, 0);
@@ -117,10 +111,8 @@ enum err look_begin(struct look *look)
         look->txn = NULL;
         return lmdb_err(code);
     }
-    for (look->n = 0; code == 0 && look->n < n; look->n += code == 0)
-        code = mdb_dbi_open(look->txn, names[look->n], 0, &look->dbis[look->n]);
-    if (code == MDB_NOTFOUND && look->n >= TABLE_AUTH)
-        code = 0;
+    for (size_t i = 0; code == 0 && i < look->n; i++)
+        code = mdb_dbi_open(look->txn, names[i], 0, &look->dbis[i]);
     if (code != 0)
         look_end(look);
     return lmdb_err(code);
@@ -281,7 +273,7 @@ enum err look_items(struct look *look, enum state_table table, struct slice firs
                     look_item_fn *fn, void *arg)
 {
     struct items_visit visit = { table, behind ? first : slice_of(NULL, 0), fn, arg };
-    return table < look->n ? visit_all(look, look->dbis[table], first, visit_item, &visit) : OK;
+    return visit_all(look, look->dbis[table], first, visit_item, &visit);
 }
 
 uint64_t look_digest(uint64_t sum, uint64_t revision, uint64_t keys)

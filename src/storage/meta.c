@@ -7,13 +7,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-bool meta_format_is_read(const char *found, const char *ours)
-{
-    return strcmp(found, ours) == 0 ||
-           (strcmp(ours, STATE_FORMAT) == 0 &&
-            (strcmp(found, STATE_FORMAT_FIRST) == 0 || strcmp(found, STATE_FORMAT_LIVES) == 0));
-}
-
 void meta_put_text(struct meta_put *row, const char *key, const char *text)
 {
     ASSERT(strlen(key) < META_KEY_MAX && strlen(text) < META_TEXT_MAX);

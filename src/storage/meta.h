@@ -5,10 +5,7 @@
 #include <holdfast/storage.h>
 
 /* The first word tells our files from others', the number tells layouts apart. */
-#define LOG_FORMAT "holdfast-log 1"
-
-/* Whether this program reads the format `found` where it writes `ours`. */
-bool meta_format_is_read(const char *found, const char *ours);
+#define LOG_FORMAT "holdfast-log " FORMAT_VERSION_TEXT
 
 /* Why the cluster's id is not that of its first configuration; absent: it is. */
 #define META_ORIGIN "origin"

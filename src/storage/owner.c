@@ -1,6 +1,7 @@
 /* owner.c - a node's files are its memory of votes given: another node, or the same node
  * in another cluster, must never speak from them. */
 #include "owner.h"
+#include "format.h"
 #include "lmdb_env.h"
 #include "meta.h"
 #include "rows.h"
@@ -10,16 +11,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-
-static enum err check_format(const char *path, const char *found, const char *known, char *message)
-{
-    if (meta_format_is_read(found, known))
-        return OK;
-    return storage_fail(message, ERR_FOREIGN,
-                        "the data directory %.200s is in format \"%.60s\", this program reads "
-                        "\"%s\"; use the version of the program that wrote it",
-                        path, found, known);
-}
 
 static enum err differs(const char *path, const char *found, const char *ours, const char *what,
                         const char *advice, char *message)
@@ -76,7 +67,7 @@ enum err data_directory_identity(const char *path, struct identity *out, char *m
     if (err == OK && rows[FORMAT].text[0] == '\0')
         err = rows_foreign(path, message);
     if (err == OK)
-        err = check_format(path, rows[FORMAT].text, LOG_FORMAT, message);
+        err = format_check(path, LOG_FORMAT, rows[FORMAT].text, "", message);
     if (err != OK)
         return err;
     if (!text_read_id(slice_text(rows[CLUSTER].text), &out->cluster) ||
@@ -104,7 +95,7 @@ enum err owner_compare_log(const char *path, struct identity *identity, char *me
     if (err == OK && found[FORMAT].text[0] == '\0')
         err = rows_foreign(path, message);
     if (err == OK)
-        err = check_format(path, found[FORMAT].text, LOG_FORMAT, message);
+        err = format_check(path, LOG_FORMAT, found[FORMAT].text, "", message);
     /* Restored or recovered: only the directory knows the cluster. */
     if (err == OK && found[IDENTITY_ROWS].text[0] != '\0' &&
         text_read_id(slice_text(found[CLUSTER].text), &identity->cluster))
@@ -121,18 +112,19 @@ enum err owner_compare_log(const char *path, struct identity *identity, char *me
 
 enum err owner_compare_state(const char *path, const struct identity *identity, char *message)
 {
-    struct meta_put state[3], cluster;
+    struct meta_put state[4], cluster;
     char incarnation[INCARNATION_TEXT];
     meta_incarnation_text(identity->incarnation, incarnation);
     meta_of_cluster(identity->cluster, &cluster);
     meta_put_text(&state[0], "format", "");
     meta_put_text(&state[1], "incarnation", "");
-    meta_put_text(&state[2], "cluster", cluster.text); /* older ones have none */
-    enum err err = rows_read(path, "state", state, 3, message);
+    meta_put_text(&state[2], "cluster", cluster.text); /* absent after a recovery */
+    meta_put_text(&state[3], META_CLUSTER_VERSION, "");
+    enum err err = rows_read(path, "state", state, 4, message);
     if (err == OK && state[0].text[0] == '\0')
         err = rows_foreign(path, message);
     if (err == OK)
-        err = check_format(path, state[0].text, STATE_FORMAT, message);
+        err = format_check(path, STATE_FORMAT, state[0].text, state[3].text, message);
     if (err == OK && (strcmp(state[1].text, incarnation) != 0 ||
                       strcmp(state[2].text, cluster.text) != 0))
         err = storage_fail(message, ERR_FOREIGN,

@@ -47,7 +47,7 @@ static uint64_t new_cluster(const struct recovery *recovery)
 
 static struct blob *make_record(const struct recovery *recovery)
 {
-    struct configuration alone = { .members = { .n = 1, .level = LEVEL_NOW } };
+    struct configuration alone = { .members = { .n = 1, .version = cluster_version_supported() } };
     alone.members.at[0] =
         (struct raft_member) { .id = recovery->identity.id,
                                .life = life_of_incarnation(recovery->identity.incarnation),

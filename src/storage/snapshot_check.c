@@ -1,6 +1,7 @@
 /* snapshot_check.c - see snapshot_check.h. */
 #include "snapshot_check.h"
 #include "files.h"
+#include "format.h"
 #include "meta.h"
 #include "state_env.h"
 #include "value.h"
@@ -58,11 +59,13 @@ static enum err get_number(MDB_txn *txn, MDB_dbi meta, const char *key, parse_fn
 
 static enum err rows_within(MDB_txn *txn, MDB_dbi meta, struct snapshot_rows *out)
 {
-    char format[META_TEXT_MAX];
+    char format[META_TEXT_MAX], version[META_TEXT_MAX] = "";
     struct snapshot_info *info = &out->info;
     *out = (struct snapshot_rows){ .info = { .revision = 1 } };
     enum err err = get_row(txn, meta, "format", format);
-    if (err == OK && !meta_format_is_read(format, STATE_FORMAT))
+    if (err == OK && get_row(txn, meta, META_CLUSTER_VERSION, version) == ERR_CORRUPT)
+        err = ERR_CORRUPT;
+    if (err == OK && format_check("the backup", STATE_FORMAT, format, version, out->refusal) != OK)
         err = ERR_CORRUPT;
     if (err == OK)
         err = get_number(txn, meta, "applied_index", text_read_number, &info->index, NULL);
@@ -101,8 +104,6 @@ static enum err walk_table(MDB_txn *txn, enum state_table table, uint64_t *sum, 
     MDB_cursor *cursor;
     MDB_val key, value;
     int code = mdb_dbi_open(txn, state_table_names[table], 0, &dbi);
-    if (code == MDB_NOTFOUND && table >= TABLE_AUTH)
-        return OK;
     if (code == 0)
         code = mdb_cursor_open(txn, dbi, &cursor);
     if (code != 0)
@@ -203,6 +204,8 @@ enum err snapshot_file_examine(const char *file, const uint64_t *cluster,
     }
     if (err == OK)
         err = sum_file(file, info);
+    if (rows.refusal[0] != '\0')
+        return storage_fail(message, ERR_FOREIGN, "%s", rows.refusal);
     if (err != OK)
         return storage_fail(message, err,
                             "%.300s is not a complete, valid snapshot: %s; use "

@@ -9,6 +9,7 @@ struct snapshot_rows {
     struct snapshot_info info; /* but size and checksum; an absent number is 0, of revision 1 */
     bool has_digest, has_cluster;
     uint64_t cluster;
+    char refusal[STORAGE_MESSAGE_MAX]; /* why its versions are not supported, or "" */
 };
 
 /* The state digest, from the `sum` of the values' checksums, the revision and the key count.  See

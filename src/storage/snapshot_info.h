@@ -4,7 +4,7 @@
 
 #include <holdfast/storage.h>
 
-#define SNAPSHOT_INFO_FORMAT "holdfast-snapshot 1"
+#define SNAPSHOT_INFO_FORMAT "holdfast-snapshot " FORMAT_VERSION_TEXT
 
 struct snapshot_progress {
     struct snapshot_info info;

@@ -32,8 +32,7 @@ enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,
     struct lmdb_txn txn;
     lmdb_txn_begin(&txn, lmdb);
     for (unsigned i = 0; i < STATE_TABLES; i++)
-        env->dbis[i] =
-            lmdb_txn_database(&txn, state_table_names[i], i >= TABLE_AUTH ? MDB_CREATE : 0);
+        env->dbis[i] = lmdb_txn_database(&txn, state_table_names[i], 0);
     put_cluster(&txn, env->dbis[TABLE_META], cluster);
     env->used_bytes = lmdb_txn_used_bytes(&txn, env->dbis, STATE_TABLES);
     int code = lmdb_txn_commit(&txn);

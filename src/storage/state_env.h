@@ -17,7 +17,7 @@ struct state_env {
 extern const char *const state_table_names[STATE_TABLES];
 
 /* The environment in directory `path`, with one reference.  `cluster` is written into its `meta` if
- * that row is missing, as in older stores. */
+ * that row is missing, as after a recovery. */
 MUST_CHECK enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,
                                    struct state_env **out, char *message);
 struct state_env *state_env_ref(struct state_env *env); /* returns its argument */

@@ -80,7 +80,7 @@ struct seen_node {
     char id[20], name[NODE_NAME_MAX + 1], cluster[20], recovered_from[20], state[16], leader[20],
         digest[20], version[32], alarms[128];
     uint64_t term, commit, applied;
-    uint64_t heartbeat_ms; /* UINT64_MAX: an older version, which does not report it */
+    uint64_t heartbeat_ms;
     uint64_t log_write_us; /* 0, UINT64_MAX: not known */
     double round_trip_us, clock_ahead_ms; /* compared with a majority, as it has measured */
     bool stopping, fetching;

@@ -9,8 +9,7 @@
 
 enum {
     HEARTBEATS_MISSED = 10,  /* a member silent for longer is unreachable, */
-    HEARD_LEAST_MS = 500,    /* but a busy machine may be this late, */
-    HEARD_UNKNOWN_MS = 3000, /* for old versions, which do not report their interval */
+    HEARD_LEAST_MS = 500,    /* but a busy machine may be this late */
     CLOCKS_APART_MS = 1000,
     LAG_MAX = 10 * 1000, /* entries */
     SLOW_DISK_US = 20 * 1000, /* a log write that takes longer, */
@@ -50,8 +49,6 @@ uint64_t doctor_heard_ms(const struct seen_cluster *cluster)
     uint64_t within_ms = HEARD_LEAST_MS;
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         const struct seen_node *node = &cluster->nodes[i];
-        if (node->answers && node->heartbeat_ms == UINT64_MAX)
-            return HEARD_UNKNOWN_MS;
         if (node->answers && HEARTBEATS_MISSED * node->heartbeat_ms > within_ms)
             within_ms = HEARTBEATS_MISSED * node->heartbeat_ms;
     }

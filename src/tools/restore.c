@@ -97,6 +97,8 @@ static int examine(const char *file, struct finding *out)
         return usage_error("cannot check %s: %s", file, strerror(errno));
     if (got != (ssize_t)sizeof *out || !WIFEXITED(status) || WEXITSTATUS(status) != 0)
         return fail(file, "is damaged: it cannot be read to its end");
+    if (out->err == ERR_FOREIGN)
+        return usage_error("%s", out->message);
     if (out->err != OK)
         return fail("", out->message);
     return EXIT_STATUS_OK;

@@ -33,7 +33,6 @@ static const struct {
     { ERR_UNAUTHENTICATED, 23 },
     { ERR_NO_ROLE, 24 },
     { ERR_NO_TOKEN, 25 },
-    { ERR_OLDER_MEMBER, 26 },
     { ERR_TOKEN_EXISTS, 27 },
     { ERR_NO_INTEGER, 28 },
     { ERR_OUT_OF_RANGE, 29 },

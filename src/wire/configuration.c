@@ -6,8 +6,7 @@
 
 enum {
     HEADER_SIZE = 8,
-    MEMBER_SIZE = 24, /* before the address */
-    LIFE_SIZE = 8,    /* after it, from RAFT_LEVEL_LIVES on */
+    MEMBER_SIZE = 32, /* without the address */
     FLAG_JOINT = 1 << 0,
     FLAG_VOTER = 1 << 0,
     FLAG_OLD_VOTER = 1 << 1,
@@ -26,11 +25,6 @@ static bool member_valid(const struct configuration *configuration, uint32_t i)
         return false;
     if (member->leaving && member->voter)
         return false;
-    bool has_life =
-        configuration->members.level >= RAFT_LEVEL_LIVES && !configuration->members.unborn;
-    if ((member->life != 0 && !has_life) ||
-        (member->life == 0 && has_life && (member->voter || member->old_voter)))
-        return false;
     /* Only a learner may have `stays` or `replaces`. */
     if (!learner && (configuration->stays[i] || configuration->replaces[i] != 0))
         return false;
@@ -46,7 +40,7 @@ bool configuration_valid(const struct configuration *configuration)
 {
     const struct raft_members *members = &configuration->members;
     uint32_t voters = 0, old_voters = 0;
-    if (members->n == 0 || members->n > MEMBERS_MAX)
+    if (members->n == 0 || members->n > MEMBERS_MAX || members->version < CLUSTER_VERSION_FIRST)
         return false;
     for (uint32_t i = 0; i < members->n; i++) {
         if (!member_valid(configuration, i))
@@ -61,17 +55,16 @@ bool configuration_valid(const struct configuration *configuration)
 struct blob *configuration_encode(const struct configuration *configuration)
 {
     const struct raft_members *members = &configuration->members;
-    bool lives = members->level >= RAFT_LEVEL_LIVES;
-    ASSERT(configuration_valid(configuration) && !members->unborn && members->level <= UINT8_MAX);
+    ASSERT(configuration_valid(configuration) && !members->unborn);
     size_t size = HEADER_SIZE;
     for (uint32_t i = 0; i < members->n; i++)
-        size += MEMBER_SIZE + strlen(configuration->raft_addr[i]) + (lives ? LIFE_SIZE : 0);
+        size += MEMBER_SIZE + strlen(configuration->raft_addr[i]);
 
     struct blob *blob = blob_new(size);
     struct writer writer = writer_of(blob->data, size);
     write_u8(&writer, members->joint ? FLAG_JOINT : 0);
-    write_u8(&writer, (uint8_t)members->level);
-    write_zeros(&writer, 2);
+    write_zeros(&writer, 1);
+    write_u16(&writer, members->version);
     write_u32(&writer, members->n);
     for (uint32_t i = 0; i < members->n; i++) {
         const struct raft_member *member = &members->at[i];
@@ -85,8 +78,7 @@ struct blob *configuration_encode(const struct configuration *configuration)
         write_zeros(&writer, 5);
         write_u16(&writer, (uint16_t)address.size);
         write_slice(&writer, address);
-        if (lives)
-            write_u64(&writer, member->life);
+        write_u64(&writer, member->life);
     }
     ASSERT(writer.left == 0);
     return blob;
@@ -106,13 +98,12 @@ static bool read_member(struct reader *reader, struct configuration *out, uint32
     if (reader->bad || memchr(address.data, '\0', size) != NULL)
         return false;
     memcpy(out->raft_addr[i], address.data, size);
-    if (out->members.level >= RAFT_LEVEL_LIVES)
-        member->life = read_u64(reader);
+    member->life = read_u64(reader);
     member->voter = flags & FLAG_VOTER;
     member->old_voter = flags & FLAG_OLD_VOTER;
     member->leaving = flags & FLAG_LEAVING;
     out->stays[i] = flags & FLAG_STAYS;
-    return true;
+    return member->life != 0 || !(member->voter || member->old_voter);
 }
 
 enum err configuration_decode(struct slice bytes, struct configuration *out)
@@ -120,15 +111,15 @@ enum err configuration_decode(struct slice bytes, struct configuration *out)
     struct reader reader = reader_of(bytes);
     memset(out, 0, sizeof *out);
     uint8_t flags = read_u8(&reader);
-    uint8_t level = read_u8(&reader);
-    read_zeros(&reader, 2);
+    read_zeros(&reader, 1);
+    out->members.version = read_u16(&reader);
     uint32_t n = read_u32(&reader);
-    if (reader.bad || (flags & ~FLAG_JOINT) != 0 || level == LEVEL_FIRST || level > LEVEL_NOW ||
-        n > MEMBERS_MAX)
+    if (out->members.version > cluster_version_supported())
+        return ERR_FOREIGN;
+    if (reader.bad || (flags & ~FLAG_JOINT) != 0 || n > MEMBERS_MAX)
         return ERR_CORRUPT;
     out->members.n = n;
     out->members.joint = flags & FLAG_JOINT;
-    out->members.level = level;
     for (uint32_t i = 0; i < n; i++)
         if (!read_member(&reader, out, i))
             return ERR_CORRUPT;

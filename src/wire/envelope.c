@@ -12,7 +12,8 @@ void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE
 {
     struct writer writer = writer_of(out, ENVELOPE_SIZE);
     write_slice(&writer, slice_of(magic, MAGIC_SIZE));
-    write_u32(&writer, WIRE_VERSION);
+    write_u16(&writer, FORMAT_VERSION);
+    write_u16(&writer, envelope->cluster_version);
     write_u32(&writer, envelope->n_frames);
     write_u64(&writer, envelope->cluster);
     write_u64(&writer, envelope->from);
@@ -30,9 +31,11 @@ static const char *envelope_trouble(struct slice bytes, struct envelope *out)
     struct reader reader = reader_of(slice_of(bytes.data, ENVELOPE_SIZE));
     if (memcmp(read_bytes(&reader, MAGIC_SIZE), magic, MAGIC_SIZE) != 0)
         return "the body does not begin with a Holdfast envelope";
-    if (read_u32(&reader) != WIRE_VERSION)
-        return "the sender speaks another version of the peer protocol; this node speaks version 1";
+    if (read_u16(&reader) != FORMAT_VERSION)
+        return "the sender has another format version than " FORMAT_VERSION_TEXT ", so the two "
+               "cannot share a cluster; " FORMAT_ADVICE;
 
+    out->cluster_version = read_u16(&reader);
     out->n_frames = read_u32(&reader);
     out->cluster = read_u64(&reader);
     out->from = read_u64(&reader);
@@ -51,8 +54,7 @@ static const char *envelope_trouble(struct slice bytes, struct envelope *out)
 
 enum err envelope_decode(struct slice bytes, struct envelope *out, const char **why)
 {
-    *out = (struct envelope){ .level = LEVEL_NOW };
+    *out = (struct envelope){ 0 };
     *why = envelope_trouble(bytes, out);
     return *why == NULL ? OK : ERR_BAD_REQUEST;
 }
-_Static_assert(WIRE_VERSION == 1, "the sentence above names the version");

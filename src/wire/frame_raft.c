@@ -9,10 +9,7 @@ enum {
     FLAG_PRE = 1 << 0,    /* vote, vote reply */
     FLAG_TRANSFER = 1 << 1, /* vote */
     FLAG_GRANTED = 1 << 1,  /* vote reply */
-    FLAG_CANDIDATE = 1 << 2, /* vote reply: the candidate's life follows (level 4) */
     FLAG_OK = 1 << 0,       /* append reply */
-    FLAG_LEASE = 1 << 0,    /* heartbeat, heartbeat reply: LEASE_SIZE bytes follow (level 2) */
-    LEASE_SIZE = 16,
 };
 
 static const struct {
@@ -21,11 +18,11 @@ static const struct {
     uint8_t known_flags;
 } kinds[RAFT_MSG_TYPES] = {
     [RAFT_VOTE] = { 1, 16, FLAG_PRE | FLAG_TRANSFER },
-    [RAFT_VOTE_REPLY] = { 2, 0, FLAG_PRE | FLAG_GRANTED | FLAG_CANDIDATE },
+    [RAFT_VOTE_REPLY] = { 2, 8, FLAG_PRE | FLAG_GRANTED },
     [RAFT_APPEND] = { 3, 32, 0 },
     [RAFT_APPEND_REPLY] = { 4, 24, FLAG_OK },
-    [RAFT_HEARTBEAT] = { 5, 24, FLAG_LEASE },
-    [RAFT_HEARTBEAT_REPLY] = { 6, 8, FLAG_LEASE },
+    [RAFT_HEARTBEAT] = { 5, 36, 0 },
+    [RAFT_HEARTBEAT_REPLY] = { 6, 20, 0 },
     [RAFT_TIMEOUT_NOW] = { 7, 0, 0 },
     [RAFT_SNAPSHOT] = { 8, 16, 0 },
 };
@@ -41,12 +38,9 @@ static bool code_to_type(uint8_t code, enum raft_msg_type *out)
     return false;
 }
 
-static size_t checked_size(enum raft_msg_type type, uint8_t flags)
+static size_t checked_size(enum raft_msg_type type)
 {
-    bool lease = (type == RAFT_HEARTBEAT || type == RAFT_HEARTBEAT_REPLY) && (flags & FLAG_LEASE);
-    bool candidate = type == RAFT_VOTE_REPLY && (flags & FLAG_CANDIDATE);
-    return MSG_HEADER_SIZE + (size_t)kinds[type].tail + (lease ? LEASE_SIZE : 0) +
-           (candidate ? sizeof(raft_life) : 0);
+    return MSG_HEADER_SIZE + (size_t)kinds[type].tail;
 }
 
 _Static_assert(FRAME_HEADER_SIZE + MSG_HEADER_SIZE + 32 <= FRAME_OVERHEAD_MAX,
@@ -67,16 +61,11 @@ size_t frame_raft_records_size(const struct frame *frame)
 static uint8_t flags_of(const struct raft_msg *msg)
 {
     int flags = 0;
-    if (msg->type == RAFT_HEARTBEAT)
-        flags = msg->heartbeat.answers != 0 ? FLAG_LEASE : 0;
-    else if (msg->type == RAFT_HEARTBEAT_REPLY)
-        flags = msg->heartbeat_reply.question != 0 ? FLAG_LEASE : 0;
-    else if (msg->type == RAFT_VOTE)
+    if (msg->type == RAFT_VOTE)
         flags = (msg->vote.pre ? FLAG_PRE : 0) | (msg->vote.transfer ? FLAG_TRANSFER : 0);
     else if (msg->type == RAFT_VOTE_REPLY)
         flags = (msg->vote_reply.pre ? FLAG_PRE : 0) |
-                (msg->vote_reply.granted ? FLAG_GRANTED : 0) |
-                (msg->vote_reply.candidate != 0 ? FLAG_CANDIDATE : 0);
+                (msg->vote_reply.granted ? FLAG_GRANTED : 0);
     else if (msg->type == RAFT_APPEND_REPLY)
         flags = msg->append_reply.ok ? FLAG_OK : 0;
     return (uint8_t)flags;
@@ -85,27 +74,7 @@ static uint8_t flags_of(const struct raft_msg *msg)
 size_t frame_raft_checked_size(const struct raft_msg *msg)
 {
     ASSERT((unsigned)msg->type < RAFT_MSG_TYPES);
-    return checked_size(msg->type, flags_of(msg));
-}
-
-/* A question or the number of the one that is answered, and a time. */
-static void write_lease(struct writer *writer, uint64_t question, uint32_t ms)
-{
-    if (question == 0)
-        return;
-    write_u64(writer, question);
-    write_u32(writer, ms);
-    write_zeros(writer, 4);
-}
-
-static void read_lease(struct reader *reader, uint8_t flags, uint64_t *question, uint32_t *ms)
-{
-    if (!(flags & FLAG_LEASE))
-        return;
-    *question = read_u64(reader);
-    *ms = read_u32(reader);
-    read_zeros(reader, 4);
-    reader->bad = reader->bad || *question == 0;
+    return checked_size(msg->type);
 }
 
 static void write_tail(struct writer *writer, const struct raft_msg *msg)
@@ -133,19 +102,20 @@ static void write_tail(struct writer *writer, const struct raft_msg *msg)
         write_u64(writer, msg->heartbeat.commit);
         write_u64(writer, msg->heartbeat.commit_term);
         write_u64(writer, msg->heartbeat.round);
-        write_lease(writer, msg->heartbeat.answers, msg->heartbeat.behind_ms);
+        write_u64(writer, msg->heartbeat.answers);
+        write_u32(writer, msg->heartbeat.behind_ms);
         return;
     case RAFT_HEARTBEAT_REPLY:
         write_u64(writer, msg->heartbeat_reply.round);
-        write_lease(writer, msg->heartbeat_reply.question, msg->heartbeat_reply.promise_ms);
+        write_u64(writer, msg->heartbeat_reply.question);
+        write_u32(writer, msg->heartbeat_reply.promise_ms);
         return;
     case RAFT_SNAPSHOT:
         write_u64(writer, msg->snapshot.base);
         write_u64(writer, msg->snapshot.base_term);
         return;
     case RAFT_VOTE_REPLY:
-        if (msg->vote_reply.candidate != 0)
-            write_u64(writer, msg->vote_reply.candidate);
+        write_u64(writer, msg->vote_reply.candidate);
         return;
     case RAFT_TIMEOUT_NOW:
     case RAFT_MSG_TYPES:
@@ -186,7 +156,7 @@ bool frame_raft_measure(struct slice body, size_t *checked)
     enum raft_msg_type type;
     if (!code_to_type(read_u8(&reader), &type))
         return false;
-    *checked = checked_size(type, read_u8(&reader));
+    *checked = checked_size(type);
     return *checked <= body.size;
 }
 
@@ -202,10 +172,7 @@ static void read_tail(struct reader *reader, uint8_t flags, struct raft_msg *msg
     case RAFT_VOTE_REPLY:
         msg->vote_reply.pre = (flags & FLAG_PRE) != 0;
         msg->vote_reply.granted = (flags & FLAG_GRANTED) != 0;
-        if (flags & FLAG_CANDIDATE) {
-            msg->vote_reply.candidate = read_u64(reader);
-            reader->bad = reader->bad || msg->vote_reply.candidate == 0;
-        }
+        msg->vote_reply.candidate = read_u64(reader);
         return;
     case RAFT_APPEND:
         msg->append.prev = read_u64(reader);
@@ -224,11 +191,13 @@ static void read_tail(struct reader *reader, uint8_t flags, struct raft_msg *msg
         msg->heartbeat.commit = read_u64(reader);
         msg->heartbeat.commit_term = read_u64(reader);
         msg->heartbeat.round = read_u64(reader);
-        read_lease(reader, flags, &msg->heartbeat.answers, &msg->heartbeat.behind_ms);
+        msg->heartbeat.answers = read_u64(reader);
+        msg->heartbeat.behind_ms = read_u32(reader);
         return;
     case RAFT_HEARTBEAT_REPLY:
         msg->heartbeat_reply.round = read_u64(reader);
-        read_lease(reader, flags, &msg->heartbeat_reply.question, &msg->heartbeat_reply.promise_ms);
+        msg->heartbeat_reply.question = read_u64(reader);
+        msg->heartbeat_reply.promise_ms = read_u32(reader);
         return;
     case RAFT_SNAPSHOT:
         msg->snapshot.base = read_u64(reader);

@@ -6,6 +6,7 @@ import random
 import struct
 
 ENVELOPE, FRAME_HEADER = 64, 24
+FORMAT_VERSION, CLUSTER_VERSION = 4, 1
 BODY_MAX = 8 * 1024 * 1024
 
 xxhash = ctypes.CDLL(ctypes.util.find_library("xxhash") or "libxxhash.so.0")
@@ -21,16 +22,23 @@ class Body:
     """An envelope and what follows it."""
 
     def __init__(self, data):
-        (self.magic, self.version, self.n_frames, self.cluster, self.sender, self.receiver,
-         self.incarnation) = struct.unpack_from("<8sIIQQQ16s", data)
+        (self.magic, self.format, self.supports, self.n_frames, self.cluster, self.sender, self.receiver,
+         self.incarnation) = struct.unpack_from("<8sHHIQQQ16s", data)
         self.frames = data[ENVELOPE:]
 
     def signed(self, **changes):
         """Its bytes, with other fields but a checksum that matches."""
         fields = {**vars(self), **changes}
-        head = struct.pack("<8sIIQQQ16s", *(fields[name] for name in (
-            "magic", "version", "n_frames", "cluster", "sender", "receiver", "incarnation")))
+        head = struct.pack("<8sHHIQQQ16s", *(fields[name] for name in (
+            "magic", "format", "supports", "n_frames", "cluster", "sender", "receiver", "incarnation")))
         return head + checksum(head) + fields["frames"]
+
+
+def envelope(cluster, sender, receiver, incarnation, format_version=FORMAT_VERSION):
+    """A body without frames."""
+    head = struct.pack("<8sHHIQQQ16s", b"HOLDFAST", format_version, CLUSTER_VERSION, 0, cluster, sender, receiver,
+                       incarnation)
+    return head + checksum(head)
 
 
 def exchange(path, body, length=None, headers=b""):
@@ -89,7 +97,8 @@ def damaged(bodies, rng):
         ("bytes behind the last frame", good + rng.randbytes(50)),
         ("a flipped bit", good[:at] + bytes([good[at] ^ 1 << rng.randrange(8)]) + good[at + 1:]),
         ("another magic", body.signed(magic=b"HOLDSLOW")),
-        ("another version", body.signed(version=2)),
+        ("another format version", body.signed(format=1)),
+        ("too low a cluster version", body.signed(supports=0)),
         ("another cluster", body.signed(cluster=body.cluster ^ 1)),
         ("another incarnation", body.signed(incarnation=rng.randbytes(16))),
         ("a stranger", body.signed(sender=rng.getrandbits(64))),

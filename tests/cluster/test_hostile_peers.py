@@ -99,7 +99,7 @@ class Peers(unittest.TestCase):
             until = time.monotonic() + SECONDS
             while time.monotonic() < until:
                 for name, body in damaged(self.bodies, rng):
-                    path = rng.choice((b"/raft/control", b"/raft/bulk", b"/raft/control?answers"))
+                    path = rng.choice((b"/raft/control", b"/raft/bulk"))
                     # With an address a node greets who is unknown to it; it must not greet itself.
                     address = b"Holdfast-Raft-Addr: 127.0.0.1:1\r\n" if name == "oneself" else b""
                     answers = talk(self.port, exchange(path, body, headers=address))

@@ -3,7 +3,6 @@
 import os
 import re
 import shutil
-import struct
 import subprocess
 import unittest
 
@@ -79,9 +78,9 @@ class LostDisk(unittest.TestCase):
     def calls_another_id(self, node, lost):
         """All with whom the wiped node began the cluster may have been replaced: it is told all the same."""
         cluster, first = (int(re.search(word + "=([0-9a-f]{16})", lost.log())[1], 16) for word in ("cluster", "id"))
-        head = struct.pack("<8sIIQQQ16s", b"HOLDFAST", 1, 0, cluster, first, 4711, b"a new directory ")
+        head = peers.envelope(cluster, first, 4711, b"a new directory ")
         connection = Connection(node.raft_port)
-        answer = connection.request("POST", "/raft/control", head + peers.checksum(head), {
+        answer = connection.request("POST", "/raft/control", head, {
             "Content-Type": "application/octet-stream", "Holdfast-Raft-Addr": lost.raft_addr})
         connection.close()
         self.assertEqual((answer.status, answer.body[:9]), (409, b"replaced:"), answer)

@@ -4,13 +4,12 @@ import os
 import re
 import socket
 import ssl
-import struct
 import subprocess
 import time
 import unittest
 
 from cluster import CALM, PATIENCE, PROGRAM, Cluster, Node, main, wait_for
-from peers import checksum, greeting
+from peers import FORMAT_VERSION, envelope, greeting
 
 TOP = os.environ.get("top_srcdir", os.path.join(os.path.dirname(__file__), "..", ".."))
 SECRET = "value-that-strangers-want"
@@ -139,13 +138,14 @@ class Table(unittest.TestCase):
         info = json.loads(self.run_command("info", "--output=json"))
         to, name = self.cluster.nodes[0], self.cluster.nodes[1].raft_addr
         ids = {member["raft_addr"]: int(member["id"], 16) for member in info["members"]}
-        head = struct.pack("<8sIIQQQ16s", b"HOLDFAST", 1, 0, int(info["cluster_id"], 16), ids[name], ids[to.raft_addr], bytes(16))
-        text = greeting(b"/raft/" + lane, head + checksum(head))
-        text = text.replace(b"Host: a\r\n", b"Host: a\r\nHoldfast-Raft-Addr: %s\r\nHoldfast-Level: 3\r\n" % name.encode())
+        head = envelope(int(info["cluster_id"], 16), ids[name], ids[to.raft_addr], bytes(16))
+        text = greeting(b"/raft/" + lane, head)
+        text = text.replace(b"Host: a\r\n", b"Host: a\r\nHoldfast-Raft-Addr: %s\r\n" % name.encode())
         return self.cell(*self.ask(to.raft_port, text, cert))
 
     def join_by_hand(self, cert):
-        body = json.dumps({"raft_addr": f"127.0.0.1:{self.cluster.ports.take()}"}).encode()
+        body = json.dumps({"raft_addr": f"127.0.0.1:{self.cluster.ports.take()}",
+                           "format_version": FORMAT_VERSION}).encode()
         text = http_request("POST", "/cluster/members", body, Content_Type="application/json")
         return self.cell(*self.ask(self.cluster.nodes[0].raft_port, text, cert))
 

@@ -18,17 +18,10 @@
 
 static void apply(struct blob *command)
 {
-    enum err err = ERR_OLDER_MEMBER; /* until the log says that every member supports it */
-    for (int i = 0; err == ERR_OLDER_MEMBER; i++) {
-        struct op op = { .type = OP_WRITE, .command = blob_ref(command) };
-        FUZZ_MUST(i < 1000);
-        rest_server_do(&op);
-        err = op.err;
-        blob_unref(op.command);
-        rest_server_turn();
-    }
-    FUZZ_MUST(err == OK);
-    blob_unref(command);
+    struct op op = { .type = OP_WRITE, .command = command };
+    rest_server_do(&op);
+    FUZZ_MUST(op.err == OK);
+    blob_unref(op.command);
 }
 
 static void make_identity(struct gate *gate)

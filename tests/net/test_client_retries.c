@@ -104,11 +104,8 @@ END_TEST
 #define REFUSAL(code, message)                                                                     \
     "{\"error\":{\"code\":\"" code "\",\"message\":\"" message "\",\"outcome\":\"not_applied\"}}"
 
-static const struct fake_step key_refusals[] = {
-    { .status = 400, .body = REFUSAL("bad_request", "no parameter idempotency_window here") },
-    { .status = 409, .body = REFUSAL("older_member", "") },
-    { .status = 429, .body = REFUSAL("too_many_idempotency_keys", "") },
-};
+static const struct fake_step key_refusal = { .status = 429,
+                                              .body = REFUSAL("too_many_idempotency_keys", "") };
 
 /* Of the ith request; "" if it has none.  Valid until the next call for that request. */
 static const char *sent(unsigned i, const char *header)
@@ -148,13 +145,13 @@ END_TEST
 START_TEST(a_refused_key_is_left_out_only_if_that_is_safe)
 {
     open_a(20000);
-    fake_add(a, key_refusals[_i]);
+    fake_add(a, key_refusal);
     expect_put("mine", HOLDFAST_NOT_APPLIED);
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
-    fake_add(a, key_refusals[_i]);
+    fake_add(a, key_refusal);
     expect_put(NULL, HOLDFAST_UNKNOWN);
     ck_assert_uint_eq(fake_count(a), 3);
-    fake_add(a, key_refusals[_i]);
+    fake_add(a, key_refusal);
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
     expect_put(NULL, HOLDFAST_UNKNOWN);
     ck_assert_uint_eq(fake_count(a), 5);
@@ -585,8 +582,7 @@ int main(void)
     tcase_add_test(retries, a_write_that_the_node_calls_unknown_is_not_repeated);
     tcase_add_loop_test(retries, a_write_answered_with_garbage_is_unknown, 0, 2 * COUNT(garbage));
     tcase_add_test(retries, a_key_is_acknowledged_only_if_no_copy_can_be_on_its_way);
-    tcase_add_loop_test(retries, a_refused_key_is_left_out_only_if_that_is_safe, 0,
-                        COUNT(key_refusals));
+    tcase_add_test(retries, a_refused_key_is_left_out_only_if_that_is_safe);
     tcase_add_test(retries, an_answer_beyond_the_limit_is_cut);
     tcase_add_test(retries, a_deadline_ends_the_tries);
     tcase_add_test(retries, an_overloaded_node_is_given_the_time_it_asks_for);

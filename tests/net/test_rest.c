@@ -15,8 +15,7 @@ static bool leads(void *arg)
     struct node_member members[MEMBERS_MAX];
     node_status(one_node_node(arg), &status);
     node_members(one_node_node(arg), members);
-    return status.role == RAFT_LEADER && status.applied == status.last && status.level >= LEVEL_TXN &&
-           members[0].name[0] != '\0';
+    return status.role == RAFT_LEADER && status.applied == status.last && members[0].name[0] != '\0';
 }
 
 static void set_up(void)

@@ -145,34 +145,29 @@ static void answer_request(int fd, const char *head)
     ck_assert(tool_send(base, fd, answer, (size_t)n + ENVELOPE_SIZE));
 }
 
-/* Takes a request that holds this text, and answers it as the first release does. */
-static void take_request(int fd, const char *text)
-{
-    char got[1024];
-    size_t n = 0;
-    for (int i = 0; i < 1000 && memmem(got, n, text, strlen(text)) == NULL; i++) {
-        ssize_t more = recv(fd, got + n, sizeof got - n, MSG_DONTWAIT);
-        n += more > 0 ? (size_t)more : 0;
-        tool_turn(base, 1);
-    }
-    ck_assert_msg(memmem(got, n, text, strlen(text)) != NULL, "\"%s\" did not come", text);
-    ck_assert_msg(memcmp(got, "POST /raft/bulk?answers HTTP/1.1\r\n", 34) == 0, "%.34s", got);
-    answer_request(fd, "HTTP/1.1 200 OK\r\nContent-Length: 64");
-}
-
-START_TEST(a_peer_of_the_first_release_gets_a_request_for_each_body)
+START_TEST(a_peer_that_does_not_open_a_stream_gets_no_frames)
 {
     uint16_t port;
     int listener = tool_listen(&port);
     introduce_at(&nodes[0], &nodes[1], "127.0.0.1", port);
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "first");
+    say(&nodes[0], &nodes[1], LANE_BULK, false, "kept");
     int fd = accept_one(listener);
-    take_request(fd, "HOLDFAST");
-    take_request(fd, "first");
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "second");
-    take_request(fd, "second");
+    answer_request(fd, "HTTP/1.1 200 OK\r\nContent-Length: 64");
+    WAIT(nodes[0].unsent, 1);
     close(fd);
     close(listener);
+}
+END_TEST
+
+START_TEST(frames_may_be_sent_as_a_plain_post)
+{
+    char got[2048];
+    int fd = say_by_hand("/raft/control", "?by post", &nodes[0], &nodes[1]);
+    tool_read(base, fd, got, sizeof got, "HOLDFAST", 3000, NULL);
+    ck_assert_ptr_nonnull(strstr(got, "HTTP/1.1 200 "));
+    ck_assert_str_eq(nodes[1].first, "?by post");
+    WAIT(nodes[0].answers, 1); /* on the receiver's own connection */
+    close(fd);
 }
 END_TEST
 
@@ -550,7 +545,8 @@ int main(void)
     tcase_add_test(tcase, answers_leave_at_once);
     tcase_add_test(tcase, a_full_queue_drops_its_oldest_and_says_so_once);
     tcase_add_test(tcase, a_queue_is_bounded_by_bytes_too);
-    tcase_add_test(tcase, a_peer_of_the_first_release_gets_a_request_for_each_body);
+    tcase_add_test(tcase, a_peer_that_does_not_open_a_stream_gets_no_frames);
+    tcase_add_test(tcase, frames_may_be_sent_as_a_plain_post);
     tcase_add_test(tcase, a_refusal_reaches_the_refused_with_its_sentence);
     tcase_add_test(tcase, what_a_peer_refused_unread_counts_as_unsent);
     tcase_add_test(tcase, a_node_that_says_later_is_asked_again);

@@ -14,7 +14,6 @@ static void begin(uint32_t voters)
 {
     bench_init(&b, voters, 0);
     b.members.unborn = true;
-    b.members.level = RAFT_LEVEL_LIVES;
     b.config.life = LIFE + BENCH_SELF;
     bench_boot(&b, 0, 0, 0, NO_TERMS);
 }
@@ -23,6 +22,7 @@ static void grant(raft_id from, raft_life life)
 {
     struct raft_msg msg = { .type = RAFT_VOTE_REPLY, .from = from, .life = life, .term = b.u.term };
     msg.vote_reply.granted = true;
+    msg.vote_reply.candidate = b.config.life;
     bench_recv(&b, msg, NO_TERMS);
 }
 
@@ -52,8 +52,6 @@ START_TEST(the_first_leader_needs_every_vote)
     bench_become_candidate(&b);
     bench_persist(&b);
     grant(2, LIFE + 2);
-    ck_assert_int_eq(b.u.role, RAFT_CANDIDATE);
-    grant(3, 0); /* cannot be recorded */
     ck_assert_int_eq(b.u.role, RAFT_CANDIDATE);
     grant(3, LIFE + 3);
     ck_assert_int_eq(b.u.role, RAFT_LEADER);
@@ -93,7 +91,6 @@ END_TEST
 START_TEST(who_has_lost_its_disk_never_stands)
 {
     bench_init(&b, 3, 0);
-    b.members.level = RAFT_LEVEL_LIVES;
     for (uint32_t i = 0; i < 3; i++)
         b.members.at[i].life = LIFE + i + 1;
     b.config.life = OTHER + BENCH_SELF;
@@ -160,22 +157,20 @@ START_TEST(a_voter_to_be_must_have_answered)
 }
 END_TEST
 
-/* After an upgrade: a voter that died before its data directory was recorded leaves. */
-START_TEST(the_level_does_not_rise_while_a_voter_without_a_life_leaves)
+START_TEST(the_cluster_version_rises_in_one_entry_and_never_falls)
 {
-    bench_init(&b, 3, 0);
-    b.config.life = LIFE + BENCH_SELF;
-    bench_boot(&b, 0, 0, 0, NO_TERMS);
-    bench_become_leader(&b);
-    bench_persist(&b);
+    lead();
     accept(2, LIFE + 2, 1);
     struct raft_members wanted = *raft_members(b.raft, NULL, NULL);
     struct raft_event event = { .type = RAFT_CHANGE, .change.members = &wanted };
-    wanted.n = 2;
-    wanted.level = RAFT_LEVEL_LIVES;
-    ck_assert_int_eq(bench_step(&b, event), RAFT_BUSY);
-    wanted.level = 0;
+    wanted.version = 2;
     ck_assert_int_eq(bench_step(&b, event), RAFT_OK);
+    ck_assert(!raft_members(b.raft, NULL, NULL)->joint);
+    ck_assert_uint_eq(raft_members(b.raft, NULL, NULL)->version, 2);
+    bench_persist(&b);
+    accept(2, LIFE + 2, 2);
+    wanted.version = 1;
+    ck_assert_int_eq(bench_step(&b, event), RAFT_INVALID);
     bench_fini(&b);
 }
 END_TEST
@@ -206,7 +201,7 @@ int main(void)
                                           before_the_birth_a_vote_is_given_once,
                                           a_vote_counts_only_for_the_life_that_asked,
                                           a_voter_to_be_must_have_answered,
-                                          the_level_does_not_rise_while_a_voter_without_a_life_leaves,
+                                          the_cluster_version_rises_in_one_entry_and_never_falls,
                                           a_learner_with_a_new_disk_begins_anew };
     return bench_main("raft, identity", tests, sizeof tests / sizeof tests[0]);
 }

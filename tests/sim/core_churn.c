@@ -123,7 +123,7 @@ struct core_entry core_config_entry(struct core_world *w, const struct core_node
 
 static bool are_equal(const struct raft_members *a, const struct raft_members *b)
 {
-    if (a->n != b->n || a->joint != b->joint || a->unborn != b->unborn || a->level != b->level)
+    if (a->n != b->n || a->joint != b->joint || a->unborn != b->unborn || a->version != b->version)
         return false;
     for (uint32_t i = 0; i < a->n; i++)
         if (a->at[i].id != b->at[i].id || a->at[i].voter != b->at[i].voter ||
@@ -181,7 +181,6 @@ enum { NOTHING, LEARNER, VOTER };
 static void set_state(const struct core_world *w, struct raft_members *m, const uint8_t *state)
 {
     memset(m, 0, sizeof *m);
-    m->level = w->members.level;
     for (uint32_t i = 0; i < w->n; i++)
         if (state[i] != NOTHING)
             m->at[m->n++] = (struct raft_member){ .id = i + 1, .voter = state[i] == VOTER };

@@ -84,7 +84,6 @@ static void start_nodes(struct core_world *w)
     w->marks[CORE_CHURN] += o->change > 0;
     w->members.n = o->voters + o->learners;
     w->members.unborn = o->lives;
-    w->members.level = o->lives ? RAFT_LEVEL_LIVES : 0;
     w->n = w->wiped = w->members.n + o->spares;
     TRACE("seed=%" PRIu64 " voters=%u learners=%u loss=%u duplicate=%u late=%u delay_us=%u disk_us=%u "
           "pre_vote=%d check_quorum=%d batch=%u window=%u heartbeat_ms=%u wild_clocks=%d",
@@ -99,7 +98,7 @@ static void start_nodes(struct core_world *w)
         if (i >= w->members.n && sim_below(r, 2) == 0)
             n->base_members.n = 0; /* one that was told nothing */
         config.self = n->id;
-        config.life = n->config.life;
+        config.life = o->lives ? n->config.life : 0;
         config.trace = n->config.trace;
         config.trace_arg = n->config.trace_arg;
         n->config = config;

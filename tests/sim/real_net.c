@@ -109,7 +109,8 @@ void real_net_end(struct real_world *w)
 static struct blob *make_body(struct real_world *w, struct real_node *m, uint32_t to, struct real_outgoing *out)
 {
     struct envelope envelope = { .cluster = m->identity.cluster, .from = m->identity.id,
-                                 .to = w->peers[to].id, .n_frames = out->n };
+                                 .to = w->peers[to].id, .n_frames = out->n,
+                                 .cluster_version = CLUSTER_VERSION_FIRST };
     memcpy(envelope.incarnation, m->identity.incarnation, INCARNATION_SIZE);
     size_t size = ENVELOPE_SIZE;
     for (uint32_t i = 0; i < out->n; i++)

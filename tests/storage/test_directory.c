@@ -269,7 +269,7 @@ START_TEST(only_the_owner_gets_in)
 {
     open_well();
     ck_assert_uint_eq(mode_of(path), 0700);
-    ck_assert_int_eq(chmod(path, 0750), 0); /* made by an older version, or opened for a group */
+    ck_assert_int_eq(chmod(path, 0750), 0); /* opened for a group */
     open_well();
     ck_assert_uint_eq(mode_of(path), 0750);
     ck_assert_int_eq(chmod(path, 0755), 0); /* made by hand before the first start */
@@ -372,8 +372,8 @@ static void put_raw(const char *environment, const char *key, const char *text)
 START_TEST(an_unknown_format_is_not_guessed_at)
 {
     open_well();
-    put_raw("state", "format", "holdfast-state 4");
-    expect_refused(ERR_FOREIGN, "\"holdfast-state 4\"");
+    put_raw("state", "format", "holdfast-state 5");
+    expect_refused(ERR_FOREIGN, "\"holdfast-state 5\"");
     put_raw("log", "format", "holdfast-log 2");
     expect_refused(ERR_FOREIGN, "\"holdfast-log 2\"");
 }

@@ -187,6 +187,7 @@ static struct blob *make_body(struct member *member, uint32_t to, struct outgoin
 {
     struct cluster *cluster = member->cluster;
     struct envelope envelope = { .cluster = member->identity.cluster,
+                                 .cluster_version = CLUSTER_VERSION_FIRST,
                                  .from = member->identity.id,
                                  .to = cluster->peers[to].id,
                                  .n_frames = out->n };
@@ -275,7 +276,7 @@ enum verdict cluster_say(struct cluster *cluster, uint32_t from, uint32_t to, st
                                  .to = cluster->peers[to].id,
                                  .n_frames = 1,
                                  .raft_addr = identity->raft_addr,
-                                 .level = LEVEL_NOW };
+                                 .cluster_version = CLUSTER_VERSION_FIRST };
     memcpy(envelope.incarnation, identity->incarnation, INCARNATION_SIZE);
     char why[REFUSAL_MAX] = "";
     enum verdict verdict = receiver->events.on_body(receiver->events.arg, &envelope, frame,

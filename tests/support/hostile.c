@@ -130,7 +130,7 @@ static struct blob *a_configuration(struct hostile *h)
         memset(&c, 0, sizeof c);
         c.members.n = 1 + (uint32_t)hostile_draw(h, MEMBERS_MAX);
         c.members.joint = one_in(h, 3);
-        c.members.level = one_in(h, 4) ? 0 : RAFT_LEVEL_LIVES;
+        c.members.version = one_in(h, 8) ? 2 : CLUSTER_VERSION_FIRST;
         for (uint32_t i = 0; i < c.members.n; i++) {
             struct raft_member *m = &c.members.at[i];
             bool known = i < h->n_ids && !one_in(h, 3);
@@ -139,7 +139,6 @@ static struct blob *a_configuration(struct hostile *h)
             m->old_voter = c.members.joint && i < VOTERS_MAX && one_in(h, 2);
             m->leaving = c.members.joint && !m->voter && one_in(h, 2);
             m->life = known && !one_in(h, 20) ? h->lives[i] : 1 + hostile_draw(h, 1000);
-            m->life = c.members.level == 0 ? 0 : m->life;
             c.stays[i] = !m->voter && !m->leaving && one_in(h, 4);
             c.replaces[i] = !m->voter && !m->leaving && one_in(h, 4) ? 7 : 0;
             snprintf(c.raft_addr[i], sizeof c.raft_addr[i], "127.0.0.1:%u", i);

@@ -160,9 +160,6 @@ START_TEST(silence_is_judged_by_the_heartbeat)
     ck_assert(!doctor_views_agree(&cluster));
     cluster.members[1].silence_ms = 10001;
     ck_assert(doctor_views_agree(&cluster));
-    cluster.nodes[0].heartbeat_ms = UINT64_MAX;
-    cluster.members[1].silence_ms = 2000;
-    ck_assert(!doctor_views_agree(&cluster));
 }
 END_TEST
 

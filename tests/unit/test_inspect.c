@@ -124,9 +124,9 @@ END_TEST
 
 START_TEST(members_are_told_with_what_is_to_become_of_them)
 {
-    struct configuration c = { .members = { .n = 3, .joint = true } };
-    const struct raft_member members[] = { { 1, true, true, false, 0 },
-                                           { 2, false, true, true, 0 },
+    struct configuration c = { .members = { .n = 3, .joint = true, .version = 1 } };
+    const struct raft_member members[] = { { 1, true, true, false, 11 },
+                                           { 2, false, true, true, 12 },
                                            { 3, false, false, false, 0 } };
     memcpy(c.members.at, members, sizeof members);
     for (unsigned i = 0; i < 3; i++)

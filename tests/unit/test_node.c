@@ -538,7 +538,8 @@ static void deliver_forward(struct cluster *cluster, uint32_t from, uint32_t to,
     frame.forward.command = slice_of(command, command_encode_batch(&kv, 1, command));
     struct blob *encoded = frame_encode(&frame);
     struct envelope envelope = { .cluster = sender->cluster, .from = sender->id,
-                                 .to = node_identity(cluster_node(cluster, to))->id, .n_frames = 1 };
+                                 .to = node_identity(cluster_node(cluster, to))->id, .n_frames = 1,
+                                 .cluster_version = CLUSTER_VERSION_FIRST };
     memcpy(envelope.incarnation, sender->incarnation, INCARNATION_SIZE);
     memcpy(bytes, encoded->data, encoded->size);
     struct blob *body = blob_copy(slice_of(bytes, encoded->size));

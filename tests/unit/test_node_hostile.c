@@ -138,9 +138,9 @@ END_TEST
 
 static struct blob *configuration_of(uint32_t first_id)
 {
-    struct configuration c = { .members = { .n = MEMBERS_MAX } };
+    struct configuration c = { .members = { .n = MEMBERS_MAX, .version = CLUSTER_VERSION_FIRST } };
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        c.members.at[i] = (struct raft_member){ .id = first_id + i, .voter = i < VOTERS_MAX };
+        c.members.at[i] = (struct raft_member){ .id = first_id + i, .voter = i < VOTERS_MAX, .life = 1 };
         snprintf(c.raft_addr[i], sizeof c.raft_addr[i], "nowhere.test:%u", i);
     }
     return configuration_encode(&c);

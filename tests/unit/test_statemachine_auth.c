@@ -197,7 +197,7 @@ START_TEST(there_are_limits_and_expired_tokens_make_room)
 }
 END_TEST
 
-/* Without a role or a token there is no clock, and the digest is that of earlier releases. */
+/* Without a role or a token there is no clock, and nothing enters the digest. */
 START_TEST(who_has_no_roles_has_no_clock)
 {
     struct machine m;

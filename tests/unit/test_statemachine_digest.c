@@ -203,22 +203,15 @@ START_TEST(a_store_that_changes_by_itself_is_found_by_walking)
 }
 END_TEST
 
-START_TEST(a_store_without_a_digest_is_walked_at_start)
+START_TEST(a_store_without_a_digest_is_corrupt)
 {
     struct machine m;
+    struct statemachine *sm;
     machine_init(&m);
     set(&m, "a", "1");
-    set(&m, "b", "2");
     machine_flush(&m);
-    uint64_t digest = digest_of(&m);
     write_behind_its_back(&m, TABLE_META, "digest", NULL, 0);
-    reboot(&m);
-    ck_assert_uint_eq(digest_of(&m), digest);
-    set(&m, "c", "3");
-    digest = digest_of(&m);
-    machine_flush(&m);
-    machine_crash(&m, 0);
-    ck_assert_uint_eq(digest_of(&m), digest);
+    ck_assert_int_eq(statemachine_new(m.store, &sm), ERR_CORRUPT);
     machine_fini(&m);
 }
 END_TEST
@@ -288,7 +281,7 @@ int main(void)
         members_count,
         it_goes_with_the_state_through_flush_crash_and_replay,
         a_store_that_changes_by_itself_is_found_by_walking,
-        a_store_without_a_digest_is_walked_at_start,
+        a_store_without_a_digest_is_corrupt,
         rows_that_make_no_sense_are_refused_at_start,
         a_doubt_is_kept_beside_the_state,
     };

@@ -162,7 +162,7 @@ START_TEST(a_history_with_a_gap_begins_anew)
     machine_init(&m);
     write_more(&m, 10);
     machine_flush(&m);
-    memory_table_set(m.disk, TABLE_META, slice_text("history"), slice_text("2 9")); /* as if an older program had written since */
+    memory_table_set(m.disk, TABLE_META, slice_text("history"), slice_text("2 9"));
     machine_crash(&m, 0);
     ck_assert_uint_eq(statemachine_first_change(m.sm), 12);
     write_more(&m, 10);

@@ -393,7 +393,7 @@ END_TEST
 static struct envelope sample_envelope(void)
 {
     struct envelope envelope = { .cluster = 0x1122334455667788, .from = 1, .to = UINT64_MAX,
-                                 .n_frames = 3 };
+                                 .n_frames = 3, .cluster_version = 2 };
     for (int i = 0; i < INCARNATION_SIZE; i++)
         envelope.incarnation[i] = (unsigned char)(0xf0 + i);
     return envelope;
@@ -411,6 +411,7 @@ START_TEST(envelopes_come_back)
     ck_assert_uint_eq(back.from, envelope.from);
     ck_assert_uint_eq(back.to, envelope.to);
     ck_assert_uint_eq(back.n_frames, envelope.n_frames);
+    ck_assert_uint_eq(back.cluster_version, envelope.cluster_version);
     ck_assert_mem_eq(back.incarnation, envelope.incarnation, INCARNATION_SIZE);
 }
 END_TEST
@@ -436,7 +437,7 @@ START_TEST(a_refused_envelope_is_told_why)
     for (size_t bit = 0; bit < 8 * ENVELOPE_SIZE; bit++) {
         bytes[bit / 8] ^= (unsigned char)(1u << (bit % 8));
         expect_refused(slice_of(bytes, sizeof bytes), bit < 64   ? "Holdfast envelope"
-                                                      : bit < 96 ? "another version"
+                                                      : bit < 80 ? "another format version"
                                                                  : "checksum");
         bytes[bit / 8] ^= (unsigned char)(1u << (bit % 8));
     }
@@ -554,8 +555,8 @@ START_TEST(the_formats_stay_as_they_are)
     struct envelope envelope = sample_envelope();
     envelope_encode(&envelope, bytes);
     expect_hex(slice_of(bytes, ENVELOPE_SIZE),
-               "484f4c4446415354010000000300000088776655443322110100000000000000ffffffffffffffff"
-               "f0f1f2f3f4f5f6f7f8f9fafbfcfdfeffd6d7637a058bdd30");
+               "484f4c4446415354040002000300000088776655443322110100000000000000ffffffffffffffff"
+               "f0f1f2f3f4f5f6f7f8f9fafbfcfdfefff80a2f93bd619f3e");
 
     ck_assert_uint_eq(id_of_address("localhost:9001"), UINT64_C(0x3aebbdfe4de41190));
     ck_assert_uint_eq(cluster_id_of((raft_id[]){ 1, 2, 3 }, 3),

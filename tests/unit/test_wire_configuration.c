@@ -6,12 +6,13 @@ static struct configuration sample(void)
 {
     struct configuration sample = { 0 };
     static const struct raft_member at[4] = {
-        { .id = 1, .voter = true, .old_voter = true },
-        { .id = 2, .old_voter = true, .leaving = true },
-        { .id = UINT64_MAX, .voter = true },
+        { .id = 1, .voter = true, .old_voter = true, .life = 11 },
+        { .id = 2, .old_voter = true, .leaving = true, .life = 12 },
+        { .id = UINT64_MAX, .voter = true, .life = 13 },
         { .id = 4 },
     };
     sample.members.n = 4;
+    sample.members.version = 1;
     sample.members.joint = true;
     memcpy(sample.members.at, at, sizeof at);
     for (uint32_t i = 0; i < 4; i++)
@@ -28,6 +29,7 @@ static void expect_same(const struct configuration *got, const struct configurat
     for (uint32_t i = 0; i < wanted->members.n; i++) {
         const struct raft_member *a = &got->members.at[i], *b = &wanted->members.at[i];
         ck_assert_uint_eq(a->id, b->id);
+        ck_assert_uint_eq(a->life, b->life);
         ck_assert_int_eq(a->voter, b->voter);
         ck_assert_int_eq(a->old_voter, b->old_voter);
         ck_assert_int_eq(a->leaving, b->leaving);
@@ -52,13 +54,13 @@ START_TEST(configurations_come_back)
 {
     struct configuration one = sample();
     expect_back(&one);
-    one = (struct configuration){ .members = { .n = 1, .at = { { .id = 1, .voter = true } } } };
+    one = (struct configuration){ .members = { .n = 1, .version = 1, .at = { one.members.at[2] } } };
     memset(one.raft_addr[0], 'a', ADDRESS_MAX);
     memcpy(one.raft_addr[0] + ADDRESS_MAX - 2, ":1", 2);
     expect_back(&one);
     one.members.n = MEMBERS_MAX; /* as many as there may be, as long as they may be */
     for (uint32_t i = 1; i < MEMBERS_MAX; i++) {
-        one.members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < VOTERS_MAX };
+        one.members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < VOTERS_MAX, .life = i };
         memcpy(one.raft_addr[i], one.raft_addr[0], sizeof one.raft_addr[0]);
     }
     expect_back(&one);
@@ -72,9 +74,9 @@ START_TEST(the_format_of_a_configuration_stays_as_it_is)
     configuration.members.joint = false;
     configuration.members.at[0].old_voter = false;
     struct blob *blob = configuration_encode(&configuration);
-    expect_hex(blob_slice(blob), "0000000001000000"
+    expect_hex(blob_slice(blob), "0000010001000000"
                                  "010000000000000000000000000000000100000000000a00"
-                                 "686f7374303a39303030");
+                                 "686f7374303a393030300b00000000000000");
     blob_unref(blob);
 }
 END_TEST
@@ -111,6 +113,7 @@ static void spoil(struct configuration *c, int how)
     case 10: c->stays[0] = true; break;                        /* a voter that stays a learner */
     case 11: c->replaces[3] = 4; break;                        /* itself */
     case 12: c->replaces[2] = 1; break;                        /* a voter has done it already */
+    case 13: c->members.version = 0; break;
     default:
         c->members.n = MEMBERS_MAX;
         for (uint32_t i = 4; i < MEMBERS_MAX; i++) {           /* eight voters */
@@ -120,7 +123,7 @@ static void spoil(struct configuration *c, int how)
     }
 }
 
-enum { WAYS = 14 };
+enum { WAYS = 15 };
 
 START_TEST(what_contradicts_itself_is_no_configuration)
 {
@@ -128,6 +131,30 @@ START_TEST(what_contradicts_itself_is_no_configuration)
         struct configuration spoilt = sample();
         spoil(&spoilt, how);
         ck_assert_msg(!configuration_valid(&spoilt), "way %d is taken for valid", how);
+    }
+}
+END_TEST
+
+static enum err decoding_of(const struct configuration *configuration)
+{
+    struct configuration back;
+    struct blob *blob = configuration_encode(configuration);
+    enum err err = configuration_decode(blob_slice(blob), &back);
+    blob_unref(blob);
+    return err;
+}
+
+START_TEST(an_entry_needs_a_supported_version_and_the_life_of_each_voter)
+{
+    struct configuration configuration = sample();
+    configuration.members.version = cluster_version_supported();
+    ck_assert_int_eq(decoding_of(&configuration), OK);
+    configuration.members.version++;
+    ck_assert_int_eq(decoding_of(&configuration), ERR_FOREIGN);
+    for (int i = 0; i < 3; i++) {
+        configuration = sample();
+        configuration.members.at[i].life = 0;
+        ck_assert_int_eq(decoding_of(&configuration), ERR_CORRUPT);
     }
 }
 END_TEST
@@ -238,7 +265,7 @@ int main(void)
         configurations_come_back, the_format_of_a_configuration_stays_as_it_is,
         a_members_record_comes_back, what_contradicts_itself_is_no_configuration,
         hostile_bytes_are_refused_or_canonical, changes_come_back,
-        the_answer_to_a_change_comes_back,
+        the_answer_to_a_change_comes_back, an_entry_needs_a_supported_version_and_the_life_of_each_voter,
     };
     Suite *suite = suite_create("configurations");
     TCase *tcase = tcase_create("configurations");

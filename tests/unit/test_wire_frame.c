@@ -340,42 +340,13 @@ END_TEST
 
 /* ---- known answers */
 
-/* From level 2 on: a question, its answer and a promise.  Without them a heartbeat is the old one. */
-START_TEST(heartbeats_may_speak_of_leases)
-{
-    struct samples samples;
-    samples_init(&samples);
-    struct frame sent[2] = { samples.frames[4], samples.frames[5] }, got;
-    sent[0].raft.msg.heartbeat.answers = 77;
-    sent[0].raft.msg.heartbeat.behind_ms = 40;
-    sent[1].raft.msg.heartbeat_reply.question = 78;
-    sent[1].raft.msg.heartbeat_reply.promise_ms = 150;
-    for (int i = 0; i < 2; i++) {
-        struct blob *blob = frame_encode(&sent[i]), *old = frame_encode(&samples.frames[4 + i]);
-        ck_assert_uint_eq(blob->size, old->size + 16);
-        struct slice rest = blob_slice(blob);
-        ck_assert_int_eq(frame_decode(&rest, &scratch, &got), OK);
-        if (i == 0) {
-            ck_assert_uint_eq(got.raft.msg.heartbeat.answers, 77);
-            ck_assert_uint_eq(got.raft.msg.heartbeat.behind_ms, 40);
-        } else {
-            ck_assert_uint_eq(got.raft.msg.heartbeat_reply.question, 78);
-            ck_assert_uint_eq(got.raft.msg.heartbeat_reply.promise_ms, 150);
-        }
-        blob_unref(blob);
-        blob_unref(old);
-    }
-    samples_fini(&samples);
-}
-END_TEST
-
 START_TEST(the_frames_stay_as_they_are)
 {
     static const char *const wanted[SAMPLE_FRAMES] = {
         "bbf7e7e582e2052a4800000001000000000000000000000001010000000000000100000000000000"
         "0200000000000000090000000000000064000000000000000700000000000000",
-        "02a8f7008dcecba23800000001000000000000000000000002020000000000000100000000000000"
-        "02000000000000000900000000000000",
+        "5e0f90d387d995614000000001000000000000000000000002020000000000000100000000000000"
+        "020000000000000009000000000000004c00000000000000",
         "806b6342486583d18401000001000000000000000000000003000000000000000100000000000000"
         "02000000000000000900000000000000640000000000000007000000000000006300000000000000"
         "030000000000000080000000070000000000000001000000000000000068e5cf8b010000dd588cf0"
@@ -388,10 +359,11 @@ START_TEST(the_frames_stay_as_they_are)
         "0000000000000003000400000000006170702f040001000000000061",
         "eca00ecc0b175a195000000001000000000000000000000004000000000000000100000000000000"
         "0200000000000000090000000000000064000000000000005a000000000000000600000000000000",
-        "339c9d338fef0b005000000001000000000000000000000005000000000000000100000000000000"
-        "02000000000000000900000000000000630000000000000007000000000000003930000000000000",
-        "45a83956334213dd4000000001000000000000000000000006000000000000000100000000000000"
-        "020000000000000009000000000000003930000000000000",
+        "65accc8682f646315c00000001000000000000000000000005000000000000000100000000000000"
+        "02000000000000000900000000000000630000000000000007000000000000003930000000000000"
+        "4d0000000000000028000000",
+        "35cde7e0d0d3af5e4c00000001000000000000000000000006000000000000000100000000000000"
+        "0200000000000000090000000000000039300000000000004e0000000000000096000000",
         "6ccebe8d7ea9db6d3800000001000000000000000000000007000000000000000100000000000000"
         "02000000000000000900000000000000",
         "032ee64190c000624800000001000000000000000000000008000000000000000100000000000000"
@@ -447,7 +419,6 @@ int main(void)
     tcase_add_test(tcase, an_append_holds_the_largest_batch);
     tcase_add_test(tcase, a_message_that_no_server_sends_is_refused);
     tcase_add_test(tcase, frames_come_off_the_front_one_by_one);
-    tcase_add_test(tcase, heartbeats_may_speak_of_leases);
     tcase_add_test(tcase, the_frames_stay_as_they_are);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

@@ -165,6 +165,7 @@ static inline void sample_raft_frames(struct samples *samples)
     frames[0].raft.msg.vote.pre = true;
     frames[1] = sample_msg(RAFT_VOTE_REPLY);
     frames[1].raft.msg.vote_reply.granted = true;
+    frames[1].raft.msg.vote_reply.candidate = 76;
     frames[2] = sample_msg(RAFT_APPEND);
     frames[2].raft.msg.append.prev = 100;
     frames[2].raft.msg.append.prev_term = 7;
@@ -179,8 +180,12 @@ static inline void sample_raft_frames(struct samples *samples)
     frames[4].raft.msg.heartbeat.commit = 99;
     frames[4].raft.msg.heartbeat.commit_term = 7;
     frames[4].raft.msg.heartbeat.round = 12345;
+    frames[4].raft.msg.heartbeat.answers = 77;
+    frames[4].raft.msg.heartbeat.behind_ms = 40;
     frames[5] = sample_msg(RAFT_HEARTBEAT_REPLY);
     frames[5].raft.msg.heartbeat_reply.round = 12345;
+    frames[5].raft.msg.heartbeat_reply.question = 78;
+    frames[5].raft.msg.heartbeat_reply.promise_ms = 150;
     frames[6] = sample_msg(RAFT_TIMEOUT_NOW);
     frames[7] = sample_msg(RAFT_SNAPSHOT);
     frames[7].raft.msg.snapshot.base = 100;

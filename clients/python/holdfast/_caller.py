@@ -72,13 +72,12 @@ def _visible(name: str, text: str) -> str:
 
 
 def _refuses_keys(error: Error) -> bool:
-    return (error.code in ("older_member", "too_many_idempotency_keys")
-            or (error.status == 400 and "idempotency_window" in error.message))
+    return error.code == "too_many_idempotency_keys"
 
 
 def _is_stored(error: Error) -> bool:
     """The answer is stored with the key, and so holds for all attempts."""
-    return error.status in (404, 409, 412) and not _refuses_keys(error)
+    return error.status in (404, 409, 412)
 
 
 class Caller:
@@ -105,7 +104,7 @@ class Caller:
         patience, pause, in_doubt = min(_ATTEMPT_S, timeout / 3), _PAUSE_MIN_S, False
         while True:
             node, begun = self.nodes.current, now()
-            if request.keyed:  # a node that would ignore the key refuses this parameter
+            if request.keyed:
                 window = request.wait + timeout + _WINDOW_SLACK_S
                 request.query["idempotency_window"] = duration(
                     _WINDOW_FULL_S if in_doubt or request.key else min(window, _WINDOW_FULL_S))
@@ -117,8 +116,6 @@ class Caller:
                     del request.query["idempotency_window"]
                     return await self.send(replace(request, keyed=False, once=True))
                 transient = isinstance(error, Unavailable)
-                if in_doubt and not transient and _refuses_keys(error):
-                    raise Unavailable(error.details | {"outcome": "unknown"}) from None
                 if transient:
                     self.nodes.failed(node)
                 if not transient or now() + pause >= deadline or (in_doubt and request.once):

@@ -26,8 +26,6 @@ struct rpc_error error_of(enum err err, const char *message)
         return ETCD_ERROR(FAILED_PRECONDITION, "user name already exists");
     case ERR_NO_LEASE:
         return ETCD_ERROR(NOT_FOUND, "requested lease not found");
-    case ERR_OLDER_MEMBER:
-        return ETCD_ERROR(UNAVAILABLE, "not capable");
     case ERR_OVERLOADED:
         return ETCD_ERROR(RESOURCE_EXHAUSTED, "too many requests");
     case ERR_NO_LEADER:

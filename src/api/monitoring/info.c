@@ -134,6 +134,7 @@ static void status_done(struct call *call)
     json_digits(&out, "clock_ahead_ms", slice_text(ahead));
     json_text(&out, "storage", api->config.storage);
     json_text(&out, "version", PACKAGE_VERSION);
+    json_u64(&out, "cluster_version", status->cluster_version);
     json_u64(&out, "uptime_ms",
                     api->config.now_ms(api->config.arg) - api->started_ms);
     json_u64(&out, "time_ms", status->wall_ms);

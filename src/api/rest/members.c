@@ -152,7 +152,7 @@ static void changed(struct call *call)
 }
 
 enum { BODY_ID, BODY_NAME, BODY_RAFT_ADDR, BODY_HTTP_ADDR, BODY_LEARNER, BODY_REPLACE, BODY_FORCE,
-       BODY_TO, BODY_MEMBERS };
+       BODY_TO, BODY_FORMAT_VERSION, BODY_CLUSTER_VERSION, BODY_MEMBERS };
 static const struct json_member_spec body_specs[BODY_MEMBERS] = {
     [BODY_ID] = { "id", JSON_STRING },
     [BODY_NAME] = { "name", JSON_STRING },
@@ -162,6 +162,8 @@ static const struct json_member_spec body_specs[BODY_MEMBERS] = {
     [BODY_REPLACE] = { "replace", JSON_STRING },
     [BODY_FORCE] = { "force", JSON_BOOL },
     [BODY_TO] = { "to", JSON_STRING },
+    [BODY_FORMAT_VERSION] = { "format_version", JSON_COUNT },
+    [BODY_CLUSTER_VERSION] = { "cluster_version", JSON_COUNT },
 };
 
 /* An empty body is equivalent to {}. */
@@ -263,16 +265,20 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
            name_is_free(cluster, values[BODY_NAME].text, change, problem);
 }
 
-/* A node of the first release is trying to join: it could not read a log that newer ones have
- * written. */
-static bool is_too_old(struct call *call, struct problem *problem)
+/* A joining node states its versions; an operator who adds a member need not know them. */
+static bool is_compatible(const struct call *call, const struct json_value *values,
+                          struct problem *problem)
 {
-    const char *agent = http_request_header(call->http, "User-Agent");
-    if (call->node.level <= LEVEL_FIRST || agent == NULL ||
-        strncmp(agent, "holdfast-join libholdfast/0.1.", 30) != 0)
-        return false;
-    return !problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
-                        "holdfast 0.1 cannot read this cluster's data");
+    const struct json_value *format = &values[BODY_FORMAT_VERSION];
+    const struct json_value *supported = &values[BODY_CLUSTER_VERSION];
+    if ((call->from_node || format->present) && format->count != FORMAT_VERSION)
+        return problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
+                           "members of this cluster need format_version %d", FORMAT_VERSION);
+    if (supported->present && supported->count < call->node.cluster_version)
+        return problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
+                           "the cluster version is %u, and the new member supports only %u",
+                           call->node.cluster_version, (unsigned)supported->count);
+    return true;
 }
 
 /* A joining node must present a certificate for the address that it requests. */
@@ -303,7 +309,8 @@ static void add(struct call *call)
     struct json_value values[BODY_MEMBERS];
     struct problem problem;
     struct cJSON *tree;
-    bool good = read_body(call, &tree, values, &problem) && !is_too_old(call, &problem) &&
+    bool good = read_body(call, &tree, values, &problem) &&
+                is_compatible(call, values, &problem) &&
                 read_add(call->op.cluster, values, change_of(call), &problem) &&
                 is_named(call, change_of(call), &problem);
     json_free(tree);

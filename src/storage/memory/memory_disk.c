@@ -223,7 +223,7 @@ struct memory_disk *memory_disk_new(const struct identity *identity)
         memory_meta_put(disk, &rows[i]);
     char incarnation[INCARNATION_TEXT];
     meta_incarnation_text(disk->identity.incarnation, incarnation);
-    memory_table_set(disk, TABLE_META, slice_text("format"), slice_text(STATE_FORMAT_FIRST));
+    memory_table_set(disk, TABLE_META, slice_text("format"), slice_text(STATE_FORMAT));
     memory_table_set(disk, TABLE_META, slice_text("incarnation"), slice_text(incarnation));
     struct meta_put cluster;
     meta_of_cluster(disk->identity.cluster, &cluster);
