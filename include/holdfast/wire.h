@@ -413,9 +413,8 @@ enum frame_type {
     FRAME_DIGEST_REPLY = 15,
     FRAME_ACKNOWLEDGED = 16, /* a member's receipt for what it has acknowledged; a leader returns
                               * it.  `request` is the proof */
-    FRAME_ROOM = 17,         /* a member reports its free space to the leader */
-    FRAME_PROBE = 18,        /* members measure each other */
-    FRAME_PROBE_REPLY = 19,
+    FRAME_REPORT = 17,       /* a member's periodic status report: free space and measurements */
+    FRAME_REPORT_REPLY = 18, /* unless `request` is 0; measures the round trip and the clock */
 };
 
 /* The outcome of a forwarded request, which the follower reports to its client. */
@@ -563,13 +562,13 @@ struct frame {
             raft_index index;
         } acknowledged;
         struct {
-            uint64_t bytes;   /* 0: it has no room for client writes */
-            raft_index index; /* last of its log: what follows must fit, too */
-        } room;
+            uint64_t free_bytes; /* 0: it has no space for client writes */
+            raft_index last;     /* of its log at that time: later entries must fit, too */
+            struct vitals vitals;
+        } report;
         struct {
             uint64_t wall_ms;
-            struct vitals vitals;
-        } probe_reply;
+        } report_reply;
     };
 };
 

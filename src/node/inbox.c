@@ -105,6 +105,12 @@ static void on_info(struct node *node, raft_id from, const struct frame *frame)
         info_on_request(node, from, frame);
 }
 
+static void on_report(struct node *node, raft_id from, const struct frame *frame)
+{
+    space_on_report(node, from, frame);
+    probes_on_report(node, from, frame);
+}
+
 static void (*const handlers[])(struct node *node, raft_id from, const struct frame *frame) = {
     [FRAME_FORWARD] = remote_on_write,
     [FRAME_FORWARD_REPLY] = writes_on_reply,
@@ -121,9 +127,8 @@ static void (*const handlers[])(struct node *node, raft_id from, const struct fr
     [FRAME_DIGEST] = digest_on_question,
     [FRAME_DIGEST_REPLY] = digest_on_reply,
     [FRAME_ACKNOWLEDGED] = lost_on_acknowledged,
-    [FRAME_ROOM] = space_on_room,
-    [FRAME_PROBE] = probes_on_probe,
-    [FRAME_PROBE_REPLY] = probes_on_reply,
+    [FRAME_REPORT] = on_report,
+    [FRAME_REPORT_REPLY] = probes_on_reply,
 };
 
 enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob *body,

@@ -57,7 +57,7 @@ struct peer {
         raft_index index;
     } room;
     struct {                    /* probes.c */
-        uint64_t sent_us, answered_us; /* when the last probe left, and the last answered one */
+        uint64_t sent_us, answered_us; /* when the last report left, and the last answered one */
         uint64_t valid_until_ms;       /* of the following */
         struct timings trips;
         struct vitals vitals;

@@ -6,6 +6,7 @@
 #include "core.h"
 #include "diagnosis.h"
 #include "peers.h"
+#include "space.h"
 
 #include <inttypes.h>
 
@@ -22,6 +23,7 @@ enum {
 struct probes {
     uint64_t look_ms, hand_over_ms; /* not before these */
     uint64_t started_us;
+    uint32_t space_changes; /* as last reported to the leader */
     struct timings disk;
     uint64_t log_writes, log_total_us; /* the statistics at the last check */
     uint32_t disk_idle_looks;
@@ -53,13 +55,15 @@ void probes_start(struct node *node)
     node->probes->started_us = node_now_us(node);
 }
 
-/* ---- frames; `request` is the time at which the probe was sent */
+/* ---- frames; `request` is the time at which the report was sent, or 0 if it needs no reply */
 
-void probes_on_probe(struct node *node, raft_id from, const struct frame *frame)
+void probes_on_report(struct node *node, raft_id from, const struct frame *frame)
 {
-    struct frame reply = { .type = FRAME_PROBE_REPLY, .request = frame->request };
-    reply.probe_reply.wall_ms = node->host.wall_ms(node->host.arg);
-    reply.probe_reply.vitals = node->probes->own;
+    peers_find(node, from)->probe.vitals = frame->report.vitals;
+    if (frame->request == 0)
+        return;
+    struct frame reply = { .type = FRAME_REPORT_REPLY, .request = frame->request };
+    reply.report_reply.wall_ms = node->host.wall_ms(node->host.arg);
     peers_send(node, from, LANE_CONTROL, true, &reply);
 }
 
@@ -84,21 +88,23 @@ void probes_on_reply(struct node *node, raft_id from, const struct frame *frame)
     add_sample(&peer->probe.trips, trip_us);
     peer->probe.answered_us = sent_us;
     peer->probe.valid_until_ms = node_now(node) + SILENT_MS;
-    peer->probe.vitals = frame->probe_reply.vitals;
     peer->probe.clock_ahead_ms =
-        clock_ahead_ms(frame->probe_reply.wall_ms, wall_ms, trip_us / 1000 + 1);
+        clock_ahead_ms(frame->report_reply.wall_ms, wall_ms, trip_us / 1000 + 1);
 }
 
-static void send_probes(struct node *node)
+static void send_report(struct node *node, raft_id to, bool measure)
 {
-    for (uint32_t i = 0; i < node->probes->all.n; i++) {
-        struct peer *peer = peers_find(node, node->probes->all.at[i].id);
-        if (peer == NULL)
-            continue;
-        peer->probe.sent_us = node_now_us(node);
-        struct frame frame = { .type = FRAME_PROBE, .request = peer->probe.sent_us };
-        peers_send(node, peer->id, LANE_CONTROL, false, &frame);
-    }
+    const struct space_look *space = space_last_look(node);
+    struct peer *peer = peers_find(node, to);
+    struct frame frame = { .type = FRAME_REPORT };
+    if (peer == NULL)
+        return;
+    if (measure)
+        frame.request = peer->probe.sent_us = node_now_us(node);
+    frame.report.free_bytes = space->free_bytes;
+    frame.report.last = space->last;
+    frame.report.vitals = node->probes->own;
+    peers_send(node, to, LANE_CONTROL, false, &frame);
 }
 
 /* ---- the periodic check */
@@ -194,29 +200,36 @@ void probes_run(struct node *node, uint64_t now_ms)
 {
     struct probes *probes = node->probes;
     uint32_t illness_ms = node->config.illness_ms;
-    if (illness_ms == 0 && probes->all.n > 0) /* switched off by a reload */
+    bool diagnoses = illness_ms > 0;
+    if (!diagnoses && probes->all.n > 0) /* switched off by a reload */
         *probes = (struct probes){ .started_us = node_now_us(node) };
+    if (probes->space_changes != space_last_look(node)->changes) {
+        probes->space_changes = space_last_look(node)->changes;
+        send_report(node, node->leader, false);
+    }
     if (now_ms < probes_deadline(node))
         return;
     const struct configuration *current = configs_current(node);
     int self = configuration_place(current, node->config.identity.id);
-    uint32_t every_ms = (uint32_t)least(illness_ms / ONSET_LOOKS, LOOK_MS);
+    uint32_t every_ms = diagnoses ? (uint32_t)least(illness_ms / ONSET_LOOKS, LOOK_MS) : LOOK_MS;
     every_ms = every_ms > LOOK_LEAST_MS ? every_ms : LOOK_LEAST_MS;
     probes->look_ms = now_ms + every_ms;
-    if (self < 0)
+    if (self < 0 || configs_unborn(node))
         return;
     bool may_hand_over = node->role == RAFT_LEADER && !current->members.joint;
-    examine(node, (uint32_t)self, now_ms);
-    judge(probes, illness_ms / every_ms > ONSET_LOOKS ? illness_ms / every_ms : ONSET_LOOKS);
-    send_probes(node);
+    if (diagnoses) {
+        examine(node, (uint32_t)self, now_ms);
+        judge(probes, illness_ms / every_ms > ONSET_LOOKS ? illness_ms / every_ms : ONSET_LOOKS);
+    }
+    for (uint32_t i = 0; i < current->members.n; i++)
+        send_report(node, current->members.at[i].id, diagnoses);
     if (may_hand_over && (probes->own.ill & probes->own.symptoms) && now_ms >= probes->hand_over_ms)
         hand_over(node, now_ms);
 }
 
 uint64_t probes_deadline(const struct node *node)
 {
-    bool off = node->config.illness_ms == 0 || node->stopping || node->removed;
-    return off ? UINT64_MAX : node->probes->look_ms;
+    return node->stopping || node->removed ? UINT64_MAX : node->probes->look_ms;
 }
 
 void probes_status(const struct node *node, struct node_status *out)

@@ -1,8 +1,9 @@
-/* probes.h - members measure each other: round trips, clocks and disks.
+/* probes.h - the status report that each member sends to every other one, once a second.
  *
- * Each member probes every other one, and the reply carries the other's own measurements.  So every
- * node knows the state of all links, and diagnoses itself (diagnosis.h).  An ill leader hands over
- * to a healthy voter.  Safety depends on none of this. */
+ * A report has the sender's free space (space.h) and its measurements of disk and links.  The reply
+ * measures the round trip and the clocks.  So every node knows the state of all links, and
+ * diagnoses itself (diagnosis.h).  An ill leader hands over to a healthy voter.  Safety depends on
+ * none of this. */
 #ifndef NODE_PROBES_H
 #define NODE_PROBES_H
 
@@ -11,7 +12,7 @@
 void probes_start(struct node *node);
 void probes_run(struct node *node, uint64_t now_ms);
 uint64_t probes_deadline(const struct node *node);
-void probes_on_probe(struct node *node, raft_id from, const struct frame *frame);
+void probes_on_report(struct node *node, raft_id from, const struct frame *frame);
 void probes_on_reply(struct node *node, raft_id from, const struct frame *frame);
 
 /* These fill in the results of the last check. */

@@ -98,16 +98,6 @@ static void raise_alarm(struct node *node, const struct log_stats *log,
 
 /* ---- the members: a write needs room at a majority */
 
-static void tell_leader(struct node *node, uint64_t bytes)
-{
-    if (peers_find(node, node->leader) == NULL)
-        return;
-    struct frame frame = { .type = FRAME_ROOM };
-    frame.room.bytes = bytes;
-    frame.room.index = raft_last_index(node->raft);
-    peers_send(node, node->leader, LANE_CONTROL, false, &frame);
-}
-
 static bool answers(const struct node *node, const struct raft_progress *member)
 {
     return member->last_contact != 0 &&
@@ -209,10 +199,10 @@ static void check(struct node *node)
     space->members_full = false;
     if (node->role == RAFT_LEADER)
         look_at_members(node);
-    else
-        tell_leader(node, space->full ? 0 : least(log.room.bytes - need, state.room.bytes - flush));
     raise_alarm(node, &log, &state, need);
     limit_history(node, &state);
+    bool changed = space->unchecked_bytes >= CHECK_BYTES ||
+                   space->full != (space->look.free_bytes == 0);
     space->unchecked_bytes = 0;
     space->look = (struct space_look){
         .at_ms = node_now(node),
@@ -220,6 +210,9 @@ static void check(struct node *node)
         .log_used_bytes = log.used_bytes,
         .log_free_bytes = log.room.bytes + log.room.pinned_bytes,
         .needed_bytes = need,
+        .free_bytes = space->full ? 0 : least(log.room.bytes - need, state.room.bytes - flush),
+        .last = raft_last_index(node->raft),
+        .changes = space->look.changes + changed,
     };
 }
 
@@ -259,13 +252,13 @@ bool space_takes(struct node *node, const struct record *records, const struct s
     return !data || !node->space->look.exhausted;
 }
 
-void space_on_room(struct node *node, raft_id from, const struct frame *frame)
+void space_on_report(struct node *node, raft_id from, const struct frame *frame)
 {
     struct peer *peer = peers_find(node, from);
     bool lacked = peer->room.known && peer->room.bytes == 0;
     peer->room.known = true;
-    peer->room.bytes = frame->room.bytes;
-    peer->room.index = frame->room.index;
+    peer->room.bytes = frame->report.free_bytes;
+    peer->room.index = frame->report.last;
     if (node->role == RAFT_LEADER && lacked != (peer->room.bytes == 0))
         check(node);
 }

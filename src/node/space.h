@@ -11,6 +11,9 @@ struct space_look {
     bool exhausted;        /* nothing more enters the log */
     uint64_t log_used_bytes, log_free_bytes; /* free: within both the map and the disk */
     uint64_t needed_bytes; /* for writes in flight */
+    uint64_t free_bytes;   /* for client writes; 0: they are refused */
+    raft_index last;       /* of the log */
+    uint32_t changes;      /* counts the checks whose result the leader needs at once */
 };
 
 void space_start(struct node *node);
@@ -23,7 +26,7 @@ enum space_for space_for_write(struct node *node, uint64_t bytes);
 /* False: these entries of a leader must not enter the log. */
 bool space_takes(struct node *node, const struct record *records, const struct slice *bytes,
                  uint32_t n);
-void space_on_room(struct node *node, raft_id from, const struct frame *frame);
+void space_on_report(struct node *node, raft_id from, const struct frame *frame);
 
 const struct space_look *space_last_look(const struct node *node);
 /* Whether to flush now, because a later flush would need too much memory or disk space. */

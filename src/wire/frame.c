@@ -20,14 +20,14 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_FORWARD_REPLY:
         return 8 + frame->forward_reply.result.size;
     case FRAME_READ_INDEX:
+    case FRAME_REPORT_REPLY:
         return 8;
     case FRAME_READ_INDEX_REPLY:
         return 16;
     case FRAME_INFO:
-    case FRAME_PROBE:
         return 0;
-    case FRAME_PROBE_REPLY:
-        return frame_probe_reply_size(frame);
+    case FRAME_REPORT:
+        return frame_report_size(frame);
     case FRAME_INFO_REPLY:
         return INFO_HEADER_SIZE + (size_t)frame->info_reply.n * INFO_MEMBER_SIZE;
     case FRAME_SNAPSHOT_OPEN:
@@ -43,7 +43,6 @@ static size_t checked_body_size(const struct frame *frame)
         return 40;
     case FRAME_DIGEST_REPLY:
     case FRAME_ACKNOWLEDGED:
-    case FRAME_ROOM:
         return 16;
     }
     ASSERT(frame->type == FRAME_RAFT); /* unknown frame type */
@@ -118,10 +117,9 @@ static void write_body(struct writer *writer, const struct frame *frame)
         write_u64(writer, frame->read_index_reply.ok ? frame->read_index_reply.index : 0);
         return;
     case FRAME_INFO:
-    case FRAME_PROBE:
         return;
-    case FRAME_PROBE_REPLY:
-        frame_probe_reply_write(writer, frame);
+    case FRAME_REPORT:
+        frame_report_write(writer, frame);
         return;
     case FRAME_INFO_REPLY:
         write_info_reply(writer, frame);
@@ -151,9 +149,8 @@ static void write_body(struct writer *writer, const struct frame *frame)
         write_u64(writer, frame->acknowledged.term);
         write_u64(writer, frame->acknowledged.index);
         return;
-    case FRAME_ROOM:
-        write_u64(writer, frame->room.bytes);
-        write_u64(writer, frame->room.index);
+    case FRAME_REPORT_REPLY:
+        write_u64(writer, frame->report_reply.wall_ms);
         return;
     }
 }
@@ -286,10 +283,9 @@ static bool read_body(struct reader *reader, struct frame_scratch *scratch, stru
     case FRAME_READ_INDEX_REPLY:
         return read_read_index_reply(reader, out);
     case FRAME_INFO:
-    case FRAME_PROBE:
         return true;
-    case FRAME_PROBE_REPLY:
-        return frame_probe_reply_read(reader, out);
+    case FRAME_REPORT:
+        return frame_report_read(reader, out);
     case FRAME_INFO_REPLY:
         return read_info_reply(reader, out);
     case FRAME_SNAPSHOT_OPEN:
@@ -309,9 +305,8 @@ static bool read_body(struct reader *reader, struct frame_scratch *scratch, stru
         out->acknowledged.term = read_u64(reader);
         out->acknowledged.index = read_u64(reader);
         return out->acknowledged.term > 0 && out->acknowledged.index > 0;
-    case FRAME_ROOM:
-        out->room.bytes = read_u64(reader);
-        out->room.index = read_u64(reader);
+    case FRAME_REPORT_REPLY:
+        out->report_reply.wall_ms = read_u64(reader);
         return true;
     }
     return false;

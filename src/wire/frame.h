@@ -38,8 +38,8 @@ void frame_change_reply_write(struct writer *writer, const struct frame *frame);
 bool frame_change_reply_read(struct reader *reader, struct frame *out);
 
 /* frame_probe.c */
-size_t frame_probe_reply_size(const struct frame *frame);
-void frame_probe_reply_write(struct writer *writer, const struct frame *frame);
-bool frame_probe_reply_read(struct reader *reader, struct frame *out);
+size_t frame_report_size(const struct frame *frame);
+void frame_report_write(struct writer *writer, const struct frame *frame);
+bool frame_report_read(struct reader *reader, struct frame *out);
 
 #endif

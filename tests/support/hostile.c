@@ -456,19 +456,19 @@ static void fill_other_small(struct hostile *h, struct frame *frame)
     } else if (frame->type == FRAME_ACKNOWLEDGED) {
         frame->acknowledged.term = a_term(h);
         frame->acknowledged.index = 1 + about(h, h->last) / 2;
-    } else if (frame->type == FRAME_ROOM) {
-        frame->room.bytes = about(h, 100000);
-        frame->room.index = about(h, h->last);
-    } else if (frame->type == FRAME_PROBE_REPLY) {
-        frame->probe_reply.wall_ms = about(h, 0);
-        frame->probe_reply.vitals.log_write_us = (uint32_t)about(h, 1000);
-        frame->probe_reply.vitals.n = (uint8_t)hostile_draw(h, MEMBERS_MAX + 1);
+    } else if (frame->type == FRAME_REPORT) {
+        frame->report.free_bytes = about(h, 100000);
+        frame->report.last = about(h, h->last);
+        frame->report.vitals.log_write_us = (uint32_t)about(h, 1000);
+        frame->report.vitals.n = (uint8_t)hostile_draw(h, MEMBERS_MAX + 1);
+    } else if (frame->type == FRAME_REPORT_REPLY) {
+        frame->report_reply.wall_ms = about(h, 0);
     }
 }
 
 static struct blob *made_up(struct hostile *h, raft_id to)
 {
-    enum frame_type type = (enum frame_type)(1 + hostile_draw(h, FRAME_PROBE_REPLY));
+    enum frame_type type = (enum frame_type)(1 + hostile_draw(h, FRAME_REPORT_REPLY));
     struct frame frame = { .type = type, .request = a_request(h) };
     switch (type) {
     case FRAME_RAFT:

@@ -1,18 +1,19 @@
-/* frame_probe.c - the reply to a probe: what a member has measured. */
+/* frame_report.c - a member's status report: its free space, and what it has measured. */
 #include "frame.h"
 
-enum { HEADER_SIZE = 16, LINK_SIZE = 12 };
+enum { HEADER_SIZE = 24, LINK_SIZE = 12 };
 
-size_t frame_probe_reply_size(const struct frame *frame)
+size_t frame_report_size(const struct frame *frame)
 {
-    return HEADER_SIZE + (size_t)frame->probe_reply.vitals.n * LINK_SIZE;
+    return HEADER_SIZE + (size_t)frame->report.vitals.n * LINK_SIZE;
 }
 
-void frame_probe_reply_write(struct writer *writer, const struct frame *frame)
+void frame_report_write(struct writer *writer, const struct frame *frame)
 {
-    const struct vitals *vitals = &frame->probe_reply.vitals;
+    const struct vitals *vitals = &frame->report.vitals;
     ASSERT(vitals->n <= MEMBERS_MAX);
-    write_u64(writer, frame->probe_reply.wall_ms);
+    write_u64(writer, frame->report.free_bytes);
+    write_u64(writer, frame->report.last);
     write_u32(writer, vitals->log_write_us);
     write_u8(writer, vitals->symptoms);
     write_u8(writer, vitals->ill);
@@ -24,10 +25,11 @@ void frame_probe_reply_write(struct writer *writer, const struct frame *frame)
     }
 }
 
-bool frame_probe_reply_read(struct reader *reader, struct frame *out)
+bool frame_report_read(struct reader *reader, struct frame *out)
 {
-    struct vitals *vitals = &out->probe_reply.vitals;
-    out->probe_reply.wall_ms = read_u64(reader);
+    struct vitals *vitals = &out->report.vitals;
+    out->report.free_bytes = read_u64(reader);
+    out->report.last = read_u64(reader);
     vitals->log_write_us = read_u32(reader);
     vitals->symptoms = read_u8(reader);
     vitals->ill = read_u8(reader);
