@@ -1,48 +1,50 @@
 #!/usr/bin/env python3
-"""A cluster of the first release is upgraded node by node while clients write.
-
-HOLDFAST_BEFORE names the old program; without it, it is built from the history of this repository.
-"""
+"""The two versions of wire.h.  The cluster version rises in a rolling upgrade to holdfast-newer, which is this
+program claiming to support version 2.  Data and peers of another format version are refused with a way across."""
 import contextlib
+import glob
+import json
 import os
+import re
 import shutil
 import subprocess
 import threading
 import unittest
 
-from cluster import PATIENCE, PROGRAM, Cluster, Node, holdfast, main, wait_for
+import peers
+from cluster import CALM, PATIENCE, PROGRAM, Cluster, Connection, Node, holdfast, main, wait_for
 
-BEFORE = "07064a5cc988b78df77cf1c734d349377829bf79" # the last commit of the first release
-TOP, BUILD = os.environ.get("top_srcdir", "."), os.environ.get("top_builddir", ".")
-
-
-def old_program():
-    """The path of the old program; skips the test where it cannot be had."""
-    given = os.environ.get("HOLDFAST_BEFORE")
-    folder = os.path.abspath(os.path.join(BUILD, "before-" + BEFORE[:12]))
-    program = os.path.join(folder, "holdfast")
-    if given or os.path.exists(program):
-        return given or program
-    archive = subprocess.run(["git", "-C", TOP, "archive", BEFORE], capture_output=True, check=False)
-    if archive.returncode != 0:
-        raise unittest.SkipTest("there is no git history here that holds the first release")
-    shutil.rmtree(folder, ignore_errors=True)
-    os.makedirs(folder)
-    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
-    for command in (["./autogen.sh"], ["./configure", "--quiet"], ["make", "-s", "-j2", "holdfast"]):
-        subprocess.run(command, cwd=folder, check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    return program
+NEWER = os.path.join(os.environ.get("top_builddir", "."), "tests", "cluster", "holdfast-newer")
+IMPORT = re.compile(r"run: holdfast (etcd-import \S+ \S+)")
 
 
-class FirstRelease(Cluster):
-    def __init__(self, program):
-        super().__init__(3)
-        self.program = program
+def run(*words, program=PROGRAM):
+    """Exit status and output."""
+    done = subprocess.run([program, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                          timeout=60 * PATIENCE, check=False)
+    return done.returncode, done.stdout
 
-    def start(self):
-        for node in self.nodes:
-            node.launch([self.program, "server", *node.flags()])
-        return self
+
+def start_newer(node):
+    node.launch([NEWER, "server", *node.flags()])
+
+
+def versions(cluster):
+    return {(node.status() or {}).get("cluster_version") for node in cluster.running()}
+
+
+def contents(folder):
+    """Every file but LMDB's table of readers."""
+    found = {}
+    for path in glob.glob(folder + "/**", recursive=True):
+        if os.path.isfile(path) and not path.endswith("lock.mdb"):
+            with open(path, "rb") as file:
+                found[path] = file.read()
+    return found
+
+
+def set_format(path, text, *flags):
+    subprocess.run(["mdb_load", *flags, "-T", "-s", "meta", path], input=f"format\n{text}\n", text=True, check=True)
 
 
 class Writer(threading.Thread):
@@ -52,122 +54,162 @@ class Writer(threading.Thread):
         super().__init__()
         self.cluster, self.written, self.ended = cluster, 0, False
 
+    def __enter__(self):
+        self.start()
+        return self
+
+    def __exit__(self, *_):
+        self.ended = True
+        self.join()
+
     def run(self):
-        while not self.ended:
-            node = self.cluster.nodes[self.written % len(self.cluster.nodes)]
-            with node.client(timeout=5) as db, contextlib.suppress(holdfast.Unavailable):
-                db.put(f"key{self.written}", "x")
-                self.written += 1
+        with self.cluster.client(timeout=5) as db:
+            while not self.ended:
+                with contextlib.suppress(holdfast.Unavailable):
+                    db.put(f"key{self.written}", "x")
+                    self.written += 1
 
     def wait_more(self, more=20):
         wanted = self.written + more
         wait_for("clients go on writing", lambda: self.written >= wanted)
 
 
-def set_role(node):
-    return node.request("PUT", "/auth/roles/app", b'{"permissions":[{"prefix":"app/","access":"read"}]}',
-                        {"Content-Type": "application/json"})
+class Versions(unittest.TestCase):
+    def refused_untouched(self, folder, advice, *words):
+        before = contents(folder)
+        status, output = run(*words)
+        self.assertNotEqual(status, 0, output)
+        self.assertRegex(output, advice)
+        self.assertTrue(contents(folder) == before, f"{words[0]} changed files")
+        return output
 
 
-class Upgrade(unittest.TestCase):
-    def test_node_by_node(self):
-        old = old_program()
-        with FirstRelease(old) as cluster:
+class ClusterVersion(Versions):
+    def test_it_rises_when_the_last_member_is_upgraded(self):
+        with Cluster(3, environment=CALM) as cluster:
             cluster.wait_ready()
-            writer = Writer(cluster)
-            writer.start()
-            try:
-                writer.wait_more()
-                for i, node in enumerate(cluster.nodes):
-                    if i > 0:
-                        self.too_early(cluster.nodes[0], cluster.nodes[i:])
+            last = cluster.nodes[-1]
+            with Writer(cluster) as writer:
+                for node in cluster.nodes:
                     self.assertEqual(node.stop(), 0)
-                    node.start()
+                    if node is last:  # a newer node leads now, and an absent member holds the version back, too
+                        shutil.copytree(node.data, node.data + ".before")
+                        self.wait_for_heartbeats(cluster.wait_ready())
+                    self.assertEqual(versions(cluster), {1})
+                    start_newer(node)
                     cluster.wait_ready()
                     writer.wait_more()
-                wait_for("roles can be made", lambda: set_role(cluster.nodes[0]).status == 201)
-                answer = cluster.nodes[0].request("POST", "/batch", b'{"operations":[{"type":"add","key":"n"}]}')
-                self.assertEqual(answer.status, 200, answer)
-            finally:
-                writer.ended = True
-                writer.join()
+                wait_for("the cluster version is 2", lambda: versions(cluster) == {2})
+                last.kill()  # the new version is in its log, but not yet in its state file
+                status, output = run("server", *last.flags())
+                self.assertNotEqual(status, 0)
+                self.assertRegex(output, "cluster version.*(install|use) the version")
+                start_newer(last)
+            cluster.wait_ready()
             cluster.wait_applied()
-            for node in cluster.nodes:
-                for i in range(writer.written):
-                    self.assertEqual(node.get(f"key{i}", "?raw&consistency=stale").status, 200)
-            self.no_way_back(cluster, old)
-            self.none_joins(cluster, old)
-            self.disks_are_known(cluster)
+            with last.client() as db:
+                self.assertGreaterEqual(db.count("key"), writer.written)
+            self.older_program_cannot_join(cluster)
+            self.older_peer_is_refused(last)
 
-    def too_early(self, new, old):
-        """An old member would apply such an entry as nothing."""
-        answer = set_role(new)
-        self.assertEqual((answer.status, answer.code()), (409, "older_member"))
-        self.assertTrue(any(node.raft_addr in repr(answer.json()) for node in old), answer)
-        for path, body in (("/txn", b'{"then":[{"type":"get","key":"a"}]}'),
-                           ("/batch", b'{"operations":[{"type":"add","key":"n"}]}')):
-            answer = new.request("POST", path, body)
-            self.assertEqual((answer.status, answer.code()), (409, "older_member"))
-        answer = new.request("PUT", "/kv/a?raw", b"1", {"Idempotency-Key": "early"})
-        self.assertEqual((answer.status, answer.code()), (409, "older_member"))
-        for node in (new, old[0]):  # the command line leaves its own key out, but not the user's
-            put = [PROGRAM, "put", "a", "1", f"--endpoints={node.url}", "--only-endpoints"]
-            wait_for("the command line writes", lambda put=put: subprocess.call(put) == 0)
-            self.assertNotEqual(subprocess.call([*put, "--idempotency-key=early"]), 0)
+    @staticmethod
+    def wait_for_heartbeats(leader):
+        """The leader considers raising the version once per heartbeat."""
+        status = leader.status()
+        wait_for("some heartbeats pass",
+                 lambda: leader.status()["uptime_ms"] > status["uptime_ms"] + 5 * status["heartbeat_ms"])
 
-    def no_way_back(self, cluster, old):
-        """The old program would take the new log for damaged; it says which program can read it."""
-        node = cluster.followers()[0]
-        self.assertEqual(node.stop(), 0)
-        node.launch([old, "server", *node.flags()])
-        self.assertNotEqual(node.process.wait(20 * PATIENCE), 0)
-        self.assertIn("use the version of the program that wrote it", node.log())
-        node.start()
-        cluster.wait_ready()
-
-    def none_joins(self, cluster, old):
+    def older_program_cannot_join(self, cluster):
         node = Node(cluster, "late", cluster.ports.take(), cluster.ports.take())
         words = [word for word in node.flags() if not word.startswith("--peers")]
-        node.launch([old, "server", *words, f"--join={cluster.nodes[0].raft_addr}"])
-        self.assertNotEqual(node.process.wait(20 * PATIENCE), 0)
-        self.assertIn("install the version that the other nodes run", node.log())
+        status, output = run("server", *words, f"--join={cluster.nodes[0].raft_addr}")
+        self.assertNotEqual(status, 0)
+        self.assertRegex(output, "the cluster version is 2.*install the version")
 
-    def disks_are_known(self, cluster):
-        """From the last upgrade on the log says whose disks count."""
-        node = cluster.followers()[0]
-        node.kill()
+    def older_peer_is_refused(self, node):
+        self.assertEqual(node.stop(), 0)
         shutil.rmtree(node.data)
+        os.rename(node.data + ".before", node.data)
         node.start()
-        self.assertEqual(node.process.wait(20 * PATIENCE), 77)
+        wait_for("the others refuse it", lambda: "supports only 1: install the version that node" in node.log())
+        self.assertIsNone(node.status()["leader"])
 
-    def test_a_first_member_was_of_the_first_release(self):
-        """It began the cluster, so no lives came with the first entry; they are recorded once it is upgraded."""
-        with Cluster(3) as cluster:
-            old, *others = cluster.nodes
-            old.kill()
-            shutil.rmtree(old.data, ignore_errors=True)
-            old.launch([old_program(), "server", *old.flags()])
-            wait_for("the old one leads", lambda: (old.status() or {}).get("state") == "leader")
-            self.assertEqual(old.stop(), 0)
-            old.start()
+    def test_a_member_can_go_back_until_then(self):
+        with Cluster(3, environment=CALM) as cluster:
             leader = cluster.wait_ready()
-            self.assertNotEqual(leader, old)
-            away = next(node for node in others if node is not leader)
-            wait_for("the log says whose disks count",
-                     lambda: "level=4" in "".join(node.log() for node in cluster.nodes))
-            cluster.wait_applied()
-            away.request("POST", "/cluster/leader", b'{"to":"%s"}' % leader.name.encode(),
-                         {"Content-Type": "application/json"})
-            self.assertTrue(leader.running())
-            away.kill()
-            self.assertEqual(leader.put("W", b"1").status, 200)
-            leader.kill()
-            old.kill()
-            shutil.rmtree(old.data)
-            old.start()
-            away.start()
-            self.assertEqual(old.process.wait(20), 77)
-            self.assertNotEqual(away.get("W", timeout=10).status, 404, "W was acknowledged")
+            node = cluster.followers()[0]
+            self.assertEqual(node.stop(), 0)
+            start_newer(node)
+            cluster.wait_ready()
+            leader.request("POST", "/cluster/leader", json.dumps({"to": node.name}))
+            wait_for("the newer node leads", lambda: cluster.leader() is node)
+            self.wait_for_heartbeats(node)
+            self.assertEqual(node.stop(), 0)
+            node.start()
+            cluster.wait_ready()
+            self.assertEqual(versions(cluster), {1})
+
+    def test_an_older_program_refuses_its_files(self):
+        with Cluster(0) as cluster:
+            node = Node(cluster, "one", cluster.ports.take(), cluster.ports.take())
+            cluster.nodes.append(node)
+            start_newer(node)
+            cluster.wait_ready()
+            self.assertEqual(versions(cluster), {2})
+            file = cluster.directory + "/backup.mdb"
+            self.assertEqual(run("backup", file, f"--endpoints={node.url}")[0], 0)
+            self.assertEqual(node.stop(), 0)
+            advice = "has cluster version 2, and this program supports only 1; use the version"
+            for words in (["server", *node.flags()], ["recover", "--yes", *node.flags()],
+                          ["doctor", f"--data-dir={node.data}"], ["restore", file, *node.flags()]):
+                self.refused_untouched(node.data + "/state", advice, *words)
+
+
+class FormatVersion(Versions):
+    @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
+    def test_older_files_are_refused_and_the_advice_works(self):
+        with Cluster(1) as old, Cluster(1) as new:
+            node = old.wait_ready()
+            node.put("kept", b"value")
+            good, file = old.directory + "/good.mdb", old.directory + "/data/old.mdb"
+            self.assertEqual(run("backup", good, f"--endpoints={node.url}")[0], 0)
+            self.assertEqual(node.stop(), 0)
+            shutil.copy(good, file)
+            shutil.copytree(node.data, node.data + ".good")
+            set_format(file, "holdfast-state 3", "-n")
+            set_format(node.data + "/log", "holdfast-log 1")
+            set_format(node.data + "/state", "holdfast-state 3")
+            for words in (["server", *node.flags()], ["recover", "--yes", *node.flags()],
+                          ["doctor", f"--data-dir={node.data}"], ["restore", good, *node.flags()],
+                          ["restore", file, "--id=other", f"--data-dir={old.directory}/data"]):
+                output = self.refused_untouched(old.directory + "/data", IMPORT, *words)
+            self.assertFalse(os.path.exists(old.directory + "/data/other"))
+
+            shutil.rmtree(node.data)
+            os.rename(node.data + ".good", node.data)
+            node.start()
+            command = IMPORT.search(output)[1].replace("OLD_HTTP_ADDR", old.wait_ready().http_addr)
+            status, output = run(*command.replace("NEW_HTTP_ADDR", new.wait_leader().http_addr).split())
+            self.assertEqual(status, 0, output)
+            self.assertEqual(new.nodes[0].get("kept").body, b"value")
+
+    def test_peers_of_another_format_are_refused(self):
+        with Cluster(1) as cluster:
+            node = cluster.wait_ready()
+            status = node.status()
+            for version in peers.FORMAT_VERSION - 1, peers.FORMAT_VERSION + 1:
+                body = peers.envelope(int(status["cluster_id"], 16), 4711, int(status["id"], 16), bytes(16), version)
+                with contextlib.closing(Connection(node.raft_port)) as connection:
+                    answer = connection.request("POST", "/raft/control", body,
+                                                {"Content-Type": "application/octet-stream"})
+                self.assertEqual(answer.status, 409)
+                self.assertRegex(answer.body.decode(), IMPORT)
+            for stated in {}, {"format_version": peers.FORMAT_VERSION + 1}:
+                with contextlib.closing(Connection(node.raft_port)) as connection:
+                    answer = connection.request("POST", "/cluster/members",
+                                                json.dumps({"raft_addr": "127.0.0.1:1", **stated}))
+                self.assertEqual(answer.status, 400)
+                self.assertIn(b"install the version that the other nodes run", answer.body)
 
 
 if __name__ == "__main__":
