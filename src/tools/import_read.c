@@ -112,23 +112,45 @@ static bool read_lease(struct gateway *etcd, struct import_data *data, int64_t i
     return true;
 }
 
-static bool read_leases(struct gateway *etcd, struct import_data *data)
+/* Collects the ids of the listed leases and of those that keys name, sorted and with duplicates.
+ * Holdfast as a source does not list the lease of a key that has its own time to live. */
+static bool list_leases(struct gateway *etcd, struct import_data *data)
 {
     cJSON *response = gateway_post(etcd, "lease/leases", slice_text("{}"));
     const cJSON *lease, *leases = cJSON_GetObjectItem(response, "leases");
+    if (response == NULL)
+        return false;
     size_t n = (size_t)cJSON_GetArraySize(leases);
-    bool good = response != NULL;
+    for (size_t i = 0; i < data->n_keys; i++)
+        n += data->keys[i].lease != 0;
     data->leases = memory_new_array(n + 1, sizeof *data->leases);
-    cJSON_ArrayForEach(lease, leases) {
-        good = good && read_lease(etcd, data, gateway_number(lease, "ID"));
-        import_progress("leases read", data->n_leases, n);
-    }
+    cJSON_ArrayForEach(lease, leases)
+        data->leases[data->n_leases++].id = gateway_number(lease, "ID");
+    for (size_t i = 0; i < data->n_keys; i++)
+        if (data->keys[i].lease != 0)
+            data->leases[data->n_leases++].id = data->keys[i].lease;
     cJSON_Delete(response);
     import_sort_leases(data);
-    return good;
+    return true;
+}
+
+/* Replaces the collected ids by their leases, in place. */
+static bool read_leases(struct gateway *etcd, struct import_data *data)
+{
+    size_t n = data->n_leases;
+    int64_t previous = 0;
+    data->n_leases = 0;
+    for (size_t i = 0; i < n; i++) {
+        int64_t id = data->leases[i].id;
+        if (id != previous && !read_lease(etcd, data, id))
+            return false;
+        previous = id;
+        import_progress("leases read", i + 1, n);
+    }
+    return true;
 }
 
 bool import_read(struct gateway *etcd, struct import_data *out)
 {
-    return read_keys(etcd, out) && read_leases(etcd, out);
+    return read_keys(etcd, out) && list_leases(etcd, out) && read_leases(etcd, out);
 }

@@ -171,6 +171,7 @@ class FormatVersion(Versions):
         with Cluster(1) as old, Cluster(1) as new:
             node = old.wait_ready()
             node.put("kept", b"value")
+            node.put("expires", b"later", "?ttl=1h")
             good, file = old.directory + "/good.mdb", old.directory + "/data/old.mdb"
             self.assertEqual(run("backup", good, f"--endpoints={node.url}")[0], 0)
             self.assertEqual(node.stop(), 0)
@@ -192,6 +193,8 @@ class FormatVersion(Versions):
             status, output = run(*command.replace("NEW_HTTP_ADDR", new.wait_leader().http_addr).split())
             self.assertEqual(status, 0, output)
             self.assertEqual(new.nodes[0].get("kept").body, b"value")
+            self.assertEqual(new.nodes[0].get("expires").body, b"later")
+            self.assertIn("ttl_ms", new.nodes[0].get("expires", "").json())
 
     def test_peers_of_another_format_are_refused(self):
         with Cluster(1) as cluster:
