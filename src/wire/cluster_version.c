@@ -1,4 +1,4 @@
-/* version.c - the highest cluster version that this program supports.
+/* cluster_version.c - the highest cluster version that this program supports.
  *
  * It has a file of its own so that the upgrade test gets a newer program by compiling one file. */
 #include <holdfast/wire.h>
