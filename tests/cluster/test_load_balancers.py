@@ -35,8 +35,11 @@ class Balancer:
         self.log = open(path + ".log", "wb")
         self.process = subprocess.Popen([*command, path], stdout=self.log, stderr=self.log, cwd=cluster.directory)
 
+    def connect(self, timeout=10.0):
+        return Connection(self.port, timeout)
+
     def request(self, method, path, body=None):
-        connection = Connection(self.port)
+        connection = self.connect()
         try:
             return connection.request(method, path, body)
         finally:
