@@ -115,6 +115,26 @@ class OneNode(WithChannels, SharedCluster):
         self.assert_ends(calls[2], 2, "session is expired")
         self.assertEqual(calls[3].receive()["key"], b"l/4")
 
+    def test_a_waiter_finds_the_holder_in_a_queue_longer_than_a_page(self):
+        channel = self.connect()
+        for lease in 1, 2, 3:
+            channel.call(g.GRANT, ID=0xA0 + lease, TTL=600)
+        holder = channel.call(g.LOCK, name=b"long", lease=0xA3)
+        first = channel.start(g.LOCK, name=b"long", lease=0xA1)
+        wait_for("one waits", lambda: channel.call(g.RANGE, **under(b"long"))["count"] == 2)
+        second = channel.start(g.LOCK, name=b"long", lease=0xA2)
+        wait_for("two wait", lambda: channel.call(g.RANGE, **under(b"long"))["count"] == 3)
+        # These are last in the queue, but fill the first page.
+        channel.call(g.TXN, success=[{"request_put": {"key": b"long/0%d" % i}} for i in range(1010)])
+        channel.call(g.REVOKE, ID=0xA1)
+        channel.call(g.PUT, key=b"long/0")
+        self.assertEqual(second.input, b"", "the lock is still held")
+        released = channel.call(g.UNLOCK, key=holder["key"])["header"]["revision"]
+        self.assert_ends(first, 2, "session is expired")
+        won = second.receive()
+        self.assertEqual(won["key"], b"long/a2")
+        self.assertGreaterEqual(won["header"]["revision"], released)
+
     def test_giving_up_spares_the_key_of_a_retry(self):
         channel = self.connect()
         holder, lease = channel.call(g.LOCK, name=b"r"), channel.call(g.GRANT, TTL=600)["ID"]

@@ -1,8 +1,8 @@
 /* lock_service.c - the Lock and Election services.
  *
  * Both follow the recipe of etcd's client library, so they exclude its users, too: each candidate
- * has the key NAME/LEASE, and the oldest key wins.  A candidate watches only the key before its
- * own. */
+ * has the key NAME/LEASE, and the oldest key wins.  lock_queue.h does the waiting. */
+#include "../lock_queue.h"
 #include "range_read.h"
 #include "rpc_stream.h"
 #include "services.h"
@@ -14,15 +14,12 @@ enum {
     DEFAULT_TTL_MS = 60 * 1000, /* of the lease for a candidate without one */
 };
 
-struct queue {
-    Etcd__RangeRequest candidates; /* the oldest one, unless changed */
+/* Of Leader and Observe. */
+struct observer {
+    Etcd__RangeRequest oldest; /* reads the oldest candidate */
     struct kv_watch watch;
-    bool is_election;
-    Etcd__LeaderKey own;
-    uint64_t written;   /* the revision at which this call wrote that key */
-    int64_t announced;  /* Observe: the mod_revision that was sent last */
-    bool observing;     /* Observe: an operation is in flight */
-    char key[KEY_SIZE_MAX + 1], watched[KEY_SIZE_MAX + 1];
+    int64_t announced; /* the mod_revision that was sent last */
+    bool busy;         /* an operation is in flight */
 };
 
 static ProtobufCBinaryData name_with(struct call *call, ProtobufCBinaryData name, char last)
@@ -32,56 +29,26 @@ static ProtobufCBinaryData name_with(struct call *call, ProtobufCBinaryData name
     return field_of(slice_of(bytes, name.len + 1));
 }
 
-/* NULL: the call has failed. */
-static struct queue *open_queue(struct call *call)
+/* False: the call has failed. */
+static bool check_request(struct call *call)
 {
     const Etcd__LockRequest *request = call->rpc->request;
-    if (request->name.len > NAME_MAX_SIZE || request->value.len > LOCK_VALUE_MAX) {
+    bool valid = request->name.len <= NAME_MAX_SIZE && request->value.len <= LOCK_VALUE_MAX;
+    if (!valid)
         rpc_fail(call, ETCD_TOO_LARGE);
-        return NULL;
-    }
-    struct queue *queue = rpc_state(call, sizeof *queue);
-    queue->candidates.key = name_with(call, request->name, '/');
-    queue->candidates.range_end = name_with(call, request->name, '/' + 1);
-    queue->candidates.sort_target = ETCD__RANGE_REQUEST__TARGET__CREATE;
-    queue->candidates.limit = 1;
-    call->op.watch = &queue->watch;
-    return queue;
+    return valid;
 }
 
-/* `finish` runs after a change, or after the usual timeout without one. */
-static void wait_for_change(struct call *call, const Etcd__RangeResponse *seen,
-                            void (*finish)(struct call *))
-{
-    call->op.watch->revision = (uint64_t)seen->header->revision + 1;
-    call->op.watch->part = 0;
-    rpc_drop_results(call);
-    call_submit(call, OP_WATCH, finish);
-}
-
-/* A program that does `op` if its key still has this revision. */
-static struct blob *guarded(struct kv_op op, enum kv_aspect aspect, uint64_t revision)
-{
-    const struct kv_op ops[] = {
-        { .type = KV_GUARD, .key = op.key, .aspect = aspect, .relation = RELATION_EQ,
-          .number = revision, .skip = 1 },
-        op,
-    };
-    return command_encode_program(ops, 2);
-}
-
-/* ---- waiting for one's turn */
+/* ---- Lock and Campaign */
 
 /* A candidate that gives up must not block those behind it for as long as its lease lives. */
 static void give_up(struct call *call, struct rpc_error error)
 {
-    struct queue *queue = call->rpc->state;
     if (!call->front->api->detached) {
-        const struct kv_op leave = { .type = KV_DELETE, .key = slice_of_field(queue->own.key) };
-        struct call *last = call_new(call->front, NULL);
-        last->op.who = call->op.who;
-        last->parameters = call->parameters;
-        call_write(last, guarded(leave, ASPECT_REVISION, queue->written), call_end);
+        struct call *cleanup = call_new(call->front, NULL);
+        cleanup->op.who = call->op.who;
+        cleanup->parameters = call->parameters;
+        call_write(cleanup, lock_queue_encode_dequeue(call->room), call_end);
     }
     call->rpc->on_failure = NULL;
     rpc_fail(call, error);
@@ -89,120 +56,93 @@ static void give_up(struct call *call, struct rpc_error error)
 
 static void reply_won(struct call *call)
 {
-    struct queue *queue = call->rpc->state;
+    const Etcd__LockRequest *request = call->rpc->request;
+    const struct lock_waiter *waiter = call->room;
     Etcd__CampaignResponse campaign = ETCD__CAMPAIGN_RESPONSE__INIT;
     Etcd__LockResponse lock = ETCD__LOCK_RESPONSE__INIT;
-    campaign.leader = &queue->own;
-    lock.key = queue->own.key;
-    rpc_reply(call, queue->is_election ? (void *)&campaign : &lock);
+    Etcd__LeaderKey leader = ETCD__LEADER_KEY__INIT;
+    leader.name = request->name;
+    leader.key = lock.key = field_of(waiter->key);
+    leader.rev = (int64_t)waiter->position;
+    leader.lease = (int64_t)waiter->lease;
+    campaign.leader = &leader;
+    rpc_reply(call, call->rpc->method->handle == etcd_campaign ? (void *)&campaign : &lock);
 }
 
-static void check_turn(struct call *call, Etcd__RangeResponse *seen);
-
-static void waited(struct call *call)
+static void on_waited(struct call *call, enum lock_wait_result result)
 {
-    const struct api_config *config = &call->front->api->config;
-    struct queue *queue = call->rpc->state;
-    bool changed = queue->watch.n > 0 || call->op.err == ERR_COMPACTED;
-    watch_clear(&queue->watch);
-    call->started_us = config->now_us(config->arg); /* waiting does not count as a slow request */
-    if (call->op.hurried)
-        rpc_fail(call, call->hung_up ? ETCD_CANCELLED : error_of(ERR_OVERLOADED, NULL));
-    else if (changed)
-        range_read(call, &queue->candidates, check_turn);
-    else if (!rpc_failed(call, 0))
-        call_submit(call, OP_WATCH, waited);
-}
-
-/* `seen` has the candidate's own key, and the one before it. */
-static void check_turn(struct call *call, Etcd__RangeResponse *seen)
-{
-    struct queue *queue = call->rpc->state;
-    if (call->hung_up) {
-        rpc_fail(call, ETCD_CANCELLED);
-    } else if (seen->n_kvs == 0 || seen->kvs[0]->create_revision != queue->own.rev) {
-        rpc_fail(call, (struct rpc_error){ GRPC_UNKNOWN, "mutex: session is expired" });
-    } else if (seen->n_kvs == 1) {
+    if (result == LOCK_FIRST)
         reply_won(call);
-    } else {
-        ProtobufCBinaryData before = seen->kvs[1]->key;
-        *(char *)mempcpy(queue->watched, before.data, before.len) = '\0';
-        queue->watch.lower = slice_of(queue->watched, before.len);
-        queue->watch.upper = slice_of(queue->watched, before.len + 1);
-        wait_for_change(call, seen, waited);
-    }
+    else if (result == LOCK_EVICTED)
+        rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "mutex: session is expired" });
+    else if (result == LOCK_CANCELLED)
+        rpc_fail(call, call->hung_up ? ETCD_CANCELLED : error_of(ERR_OVERLOADED, NULL));
+    else if (result == LOCK_TIMED_OUT) /* a candidate has no deadline */
+        rpc_fail(call, error_of(ERR_SHUTTING_DOWN, NULL));
+    else
+        call_fail_op(call);
 }
 
-static void enqueued(struct call *call)
+static void on_enqueued(struct call *call)
 {
-    struct queue *queue = call->rpc->state;
+    struct lock_waiter *waiter = call->room;
     if (rpc_failed(call, 1))
         return;
-    const struct kv_result own = call->op.result->results[0];
-    queue->written = own.revision;
-    if (own.created) /* else an earlier call made the key, and may hold the lock with it */
+    const struct kv_result *own = &call->op.result->results[0];
+    if (own->created) /* else an earlier call made the key, and may hold the lock with it */
         call->rpc->on_failure = give_up;
-    queue->own.rev = queue->candidates.max_create_revision = (int64_t)own.create_revision;
-    queue->candidates.sort_order = ETCD__RANGE_REQUEST__ORDER__DESCEND;
-    queue->candidates.keys_only = true;
-    queue->candidates.limit = 2;
-    range_read(call, &queue->candidates, check_turn);
+    waiter->position = own->create_revision;
+    waiter->written = own->revision;
+    lock_queue_wait(call);
 }
 
-/* A retry writes the key again.  It keeps its place, and the first attempt leaves it alone. */
 static void enqueue(struct call *call)
 {
     const Etcd__LockRequest *request = call->rpc->request;
-    struct queue *queue = call->rpc->state;
-    uint64_t lease = (uint64_t)queue->own.lease;
-    char *end = mempcpy(queue->key, queue->candidates.key.data, queue->candidates.key.len);
-    end +=
-        queue->own.lease < 0 ? sprintf(end, "-%" PRIx64, -lease) : sprintf(end, "%" PRIx64, lease);
-    struct slice key = slice_of(queue->key, (size_t)(end - queue->key));
-    const struct kv_op set = { .type = KV_SET, .key = key, .lease = lease,
-                               .value = slice_of_field(request->value) };
+    struct lock_waiter *waiter = call->room;
+    uint64_t lease = waiter->lease;
+    char *key = arena_take(&call->rpc->arena, KEY_SIZE_MAX + 1);
+    char *end = mempcpy(key, waiter->lower.data, waiter->lower.size);
+    end += (int64_t)lease < 0 ? sprintf(end, "-%" PRIx64, -lease) : sprintf(end, "%" PRIx64, lease);
+    waiter->key = slice_of(key, (size_t)(end - key));
+    const struct kv_op set = {
+        .type = KV_SET, .key = waiter->key, .lease = lease, .value = slice_of_field(request->value)
+    };
     /* The read checks the permission that waiting will need. */
-    const struct kv_op ops[] = { set, { .type = KV_RANGE, .key = key } };
-    queue->own.key = field_of(key);
-    call_write(call, command_encode_program(ops, 2), enqueued);
+    const struct kv_op ops[] = { set, { .type = KV_RANGE, .key = waiter->key } };
+    call_write(call, command_encode_program(ops, 2), on_enqueued);
 }
 
-static void granted(struct call *call)
+static void on_lease_granted(struct call *call)
 {
     if (!rpc_failed(call, 0))
         enqueue(call);
 }
 
-static void apply_for(struct call *call, bool is_election)
+void etcd_lock(struct call *call)
 {
     const Etcd__LockRequest *request = call->rpc->request;
-    struct queue *queue = open_queue(call);
-    if (queue == NULL)
+    if (!check_request(call))
         return;
-    queue->is_election = is_election;
-    etcd__leader_key__init(&queue->own);
-    queue->own.name = request->name;
-    queue->own.lease = request->lease;
+    struct lock_waiter *waiter = call->room = memory_new(sizeof *waiter);
+    waiter->lower = slice_of_field(name_with(call, request->name, '/'));
+    waiter->upper = slice_of_field(name_with(call, request->name, '/' + 1));
+    waiter->lease = request->lease != 0 ? (uint64_t)request->lease : gate_new_id();
+    waiter->done = on_waited;
     if (request->lease != 0) {
         enqueue(call);
         return;
     }
-    const struct lease_info lease = { .id = gate_new_id(), .ttl_ms = DEFAULT_TTL_MS };
-    queue->own.lease = (int64_t)lease.id;
-    call_write(call, command_encode_lease(&lease), granted);
-}
-
-void etcd_lock(struct call *call)
-{
-    apply_for(call, false);
+    const struct lease_info lease = { .id = waiter->lease, .ttl_ms = DEFAULT_TTL_MS };
+    call_write(call, command_encode_lease(&lease), on_lease_granted);
 }
 
 void etcd_campaign(struct call *call)
 {
-    apply_for(call, true);
+    etcd_lock(call); /* only the response differs */
 }
 
-/* ---- what the winner does */
+/* ---- Unlock, Proclaim and Resign */
 
 /* False: the call has failed. */
 static bool check_key(struct call *call, ProtobufCBinaryData key, size_t value_size)
@@ -225,15 +165,21 @@ static void write_as_leader(struct call *call, enum kv_op_type type, void (*fini
 {
     const Etcd__ProclaimRequest *request = call->rpc->request;
     if (request->leader == NULL) {
-        rpc_fail(call, (struct rpc_error){ GRPC_UNKNOWN, "\"leader\" field must be provided" });
+        rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "\"leader\" field must be provided" });
         return;
     }
-    const struct kv_op op = { .type = type, .value = slice_of_field(request->value),
-                              .key = slice_of_field(request->leader->key),
-                              .keep_lease = type == KV_SET };
-    if (check_key(call, request->leader->key, op.value.size))
-        call_write(call, guarded(op, ASPECT_CREATE_REVISION, (uint64_t)request->leader->rev),
-                   finish);
+    struct slice key = slice_of_field(request->leader->key), value = slice_of_field(request->value);
+    const struct kv_op ops[] = {
+        { .type = KV_GUARD,
+          .key = key,
+          .aspect = ASPECT_CREATE_REVISION,
+          .relation = RELATION_EQ,
+          .number = (uint64_t)request->leader->rev,
+          .skip = 1 },
+        { .type = type, .key = key, .value = value, .keep_lease = type == KV_SET },
+    };
+    if (check_key(call, request->leader->key, value.size))
+        call_write(call, command_encode_program(ops, 2), finish);
 }
 
 static void proclaimed(struct call *call)
@@ -243,7 +189,7 @@ static void proclaimed(struct call *call)
     if (call->op.result->results[0].found)
         rpc_reply_done(call);
     else
-        rpc_fail(call, (struct rpc_error){ GRPC_UNKNOWN, "election: not leader" });
+        rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "election: not leader" });
 }
 
 void etcd_proclaim(struct call *call)
@@ -256,7 +202,22 @@ void etcd_resign(struct call *call)
     write_as_leader(call, KV_DELETE, rpc_reply_done);
 }
 
-/* ---- what others see */
+/* ---- Leader and Observe */
+
+/* NULL: the call has failed. */
+static struct observer *observer_new(struct call *call)
+{
+    const Etcd__LockRequest *request = call->rpc->request;
+    if (!check_request(call))
+        return NULL;
+    struct observer *observer = rpc_state(call, sizeof *observer);
+    observer->oldest.key = name_with(call, request->name, '/');
+    observer->oldest.range_end = name_with(call, request->name, '/' + 1);
+    observer->oldest.sort_target = ETCD__RANGE_REQUEST__TARGET__CREATE;
+    observer->oldest.limit = 1;
+    call->op.watch = &observer->watch;
+    return observer;
+}
 
 static Etcd__LeaderResponse *leader_of(struct call *call, const Etcd__RangeResponse *seen)
 {
@@ -269,65 +230,68 @@ static Etcd__LeaderResponse *leader_of(struct call *call, const Etcd__RangeRespo
 static void reply_leader(struct call *call, Etcd__RangeResponse *seen)
 {
     if (seen->n_kvs == 0)
-        rpc_fail(call, (struct rpc_error){ GRPC_UNKNOWN, "election: no leader" });
+        rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "election: no leader" });
     else
         rpc_reply(call, leader_of(call, seen));
 }
 
 void etcd_leader(struct call *call)
 {
-    struct queue *queue = open_queue(call);
-    if (queue != NULL)
-        range_read(call, &queue->candidates, reply_leader);
+    struct observer *observer = observer_new(call);
+    if (observer != NULL)
+        range_read(call, &observer->oldest, reply_leader);
 }
 
 /* An observer reads the candidates at each revision that changed them, so it misses no leader. */
 static void candidates_changed(struct call *call)
 {
-    struct queue *queue = call->rpc->state;
+    struct observer *observer = call->rpc->state;
     struct changes_head head;
     if (rpc_failed(call, 0))
         return;
-    if (queue->watch.n == 0) {
+    if (observer->watch.n == 0) {
         call_submit(call, OP_WATCH, candidates_changed);
         return;
     }
-    changes_read_head(blob_slice(queue->watch.parts[0]), &head);
-    watch_clear(&queue->watch);
-    queue->candidates.revision = (int64_t)head.at.revision;
-    queue->candidates.serializable = true;
-    queue->observing = false;
+    changes_read_head(blob_slice(observer->watch.parts[0]), &head);
+    watch_clear(&observer->watch);
+    observer->oldest.revision = (int64_t)head.at.revision;
+    observer->oldest.serializable = true;
+    observer->busy = false;
     stream_wake(call);
 }
 
 static void announce(struct call *call, Etcd__RangeResponse *seen)
 {
-    struct queue *queue = call->rpc->state;
-    if (queue->candidates.revision > 0)
-        seen->header->revision = queue->candidates.revision;
-    if (seen->n_kvs > 0 && seen->kvs[0]->mod_revision != queue->announced) {
-        queue->announced = seen->kvs[0]->mod_revision;
+    struct observer *observer = call->rpc->state;
+    if (observer->oldest.revision > 0)
+        seen->header->revision = observer->oldest.revision;
+    if (seen->n_kvs > 0 && seen->kvs[0]->mod_revision != observer->announced) {
+        observer->announced = seen->kvs[0]->mod_revision;
         stream_send(call, leader_of(call, seen));
     }
-    wait_for_change(call, seen, candidates_changed);
+    observer->watch.revision = (uint64_t)seen->header->revision + 1;
+    observer->watch.part = 0;
+    rpc_drop_results(call);
+    call_submit(call, OP_WATCH, candidates_changed);
 }
 
 static void observe(struct call *call)
 {
-    struct queue *queue = call->rpc->state;
-    if (queue->observing)
+    struct observer *observer = call->rpc->state;
+    if (observer->busy)
         return;
-    queue->observing = true;
-    range_read(call, &queue->candidates, announce);
+    observer->busy = true;
+    range_read(call, &observer->oldest, announce);
 }
 
 void etcd_observe(struct call *call)
 {
     static const struct stream_events events = { observe, NULL };
-    struct queue *queue = open_queue(call);
-    if (queue == NULL)
+    struct observer *observer = observer_new(call);
+    if (observer == NULL)
         return;
-    queue->watch.lower = slice_of_field(queue->candidates.key);
-    queue->watch.upper = slice_of_field(queue->candidates.range_end);
+    observer->watch.lower = slice_of_field(observer->oldest.key);
+    observer->watch.upper = slice_of_field(observer->oldest.range_end);
     stream_open(call, &events);
 }

@@ -1,0 +1,145 @@
+/* lock_queue.c - a waiter's loop: find the predecessor, watch it, and look again when it changes.
+ *
+ * The watch begins right after the revision that was read, so no change is missed.  It also times
+ * out regularly, to renew the lease and to check the deadline. */
+#include "lock_queue.h"
+
+enum { RENEWALS_PER_TTL = 3 };
+
+/* Follows every operation.  True: the wait has ended. */
+static bool is_interrupted(struct call *call)
+{
+    struct lock_waiter *waiter = call->room;
+    bool is_cancelled = call->op.hurried || call->hung_up;
+    if (!is_cancelled && (call->op.err == OK || call->op.err == ERR_COMPACTED))
+        return false;
+    call->op.hurried = false; /* the handler's cleanup must not be cancelled, too */
+    waiter->done(call, is_cancelled ? LOCK_CANCELLED : LOCK_FAILED);
+    return true;
+}
+
+/* ---- watching the predecessor */
+
+static void watch_predecessor(struct call *call);
+
+static void continue_waiting(struct call *call)
+{
+    struct lock_waiter *waiter = call->room;
+    if (is_interrupted(call))
+        return;
+    bool is_late = waiter->deadline_ms != 0 && call_now_ms(call) >= waiter->deadline_ms;
+    if (is_late || call->front->stopping)
+        waiter->done(call, LOCK_TIMED_OUT);
+    else if (waiter->watch.lower.size == 0)
+        lock_queue_wait(call);
+    else
+        watch_predecessor(call);
+}
+
+static void on_watched(struct call *call)
+{
+    const struct api_config *config = &call->front->api->config;
+    struct lock_waiter *waiter = call->room;
+    call->started_us = config->now_us(config->arg); /* waiting does not count as a slow request */
+    if (waiter->watch.n > 0 || call->op.err == ERR_COMPACTED)
+        waiter->watch.lower.size = 0; /* the predecessor may be another key now */
+    watch_clear(&waiter->watch);
+    if (waiter->ttl_ms == 0) {
+        continue_waiting(call);
+    } else if (!is_interrupted(call)) {
+        call->parameters.timeout_ms = (uint32_t)waiter->ttl_ms;
+        call_write(call, command_encode_keep_lease(waiter->lease, false), continue_waiting);
+    }
+}
+
+static void watch_predecessor(struct call *call)
+{
+    struct lock_waiter *waiter = call->room;
+    uint64_t now_ms = call_now_ms(call);
+    if (waiter->ttl_ms != 0)
+        call->parameters.timeout_ms = (uint32_t)(waiter->ttl_ms / RENEWALS_PER_TTL);
+    if (waiter->deadline_ms != 0 && waiter->deadline_ms < now_ms + call->parameters.timeout_ms)
+        call->parameters.timeout_ms =
+            waiter->deadline_ms > now_ms ? (uint32_t)(waiter->deadline_ms - now_ms) : 1;
+    call->op.watch = &waiter->watch;
+    call_submit(call, OP_WATCH, on_watched);
+}
+
+/* ---- finding the predecessor */
+
+static void examine_key(struct lock_waiter *waiter, const struct kv_item *item)
+{
+    bool is_holder = slice_equal(item->key, waiter->holder_key);
+    uint64_t position = is_holder ? 0 : item->create_revision;
+    if (is_holder && item->lease == waiter->lease) {
+        waiter->found_held = true;
+    } else if (position == waiter->position && slice_equal(item->key, waiter->key)) {
+        waiter->found_own = true;
+    } else if (position < waiter->position && position >= waiter->predecessor_position) {
+        waiter->predecessor_position = position;
+        *(char *)mempcpy(waiter->predecessor, item->key.data, item->key.size) = '\0';
+        waiter->watch.lower = slice_of(waiter->predecessor, item->key.size);
+        waiter->watch.upper = slice_of(waiter->predecessor, item->key.size + 1);
+    }
+}
+
+static void on_listed(struct call *call)
+{
+    struct lock_waiter *waiter = call->room;
+    struct kv_page *page = &waiter->page;
+    struct kv_item item;
+    call->op.revision = 0;
+    if (is_interrupted(call))
+        return;
+    if (call->op.err == ERR_COMPACTED) {
+        lock_queue_wait(call);
+        return;
+    }
+    for (size_t at = 0; kv_page_next(page, &at, &item);)
+        examine_key(waiter, &item);
+    kv_page_free(page);
+    if (page->result.more) {
+        memcpy(waiter->cursor, page->result.last, page->result.last_size);
+        page->query.after = slice_of(waiter->cursor, page->result.last_size);
+        call->op.revision = call->op.seen_revision; /* all pages show the same revision */
+        call_submit(call, OP_LIST, on_listed);
+    } else if (waiter->found_held) {
+        waiter->done(call, LOCK_HELD);
+    } else if (!waiter->found_own && waiter->holder_key.size == 0) {
+        waiter->done(call, LOCK_EVICTED);
+    } else if (waiter->watch.lower.size == 0) {
+        waiter->done(call, LOCK_FIRST);
+    } else {
+        waiter->watch.revision = call->op.seen_revision + 1;
+        watch_predecessor(call);
+    }
+}
+
+void lock_queue_list(struct call *call, bool keys_only, void (*finish)(struct call *))
+{
+    struct lock_waiter *waiter = call->room;
+    kv_page_free(&waiter->page);
+    waiter->page.query = (struct list_query) {
+        .start = waiter->lower, .end = waiter->upper, .limit = PAGE_KEYS_MAX, .keys_only = keys_only
+    };
+    call->op.page = &waiter->page;
+    call_submit(call, OP_LIST, finish);
+}
+
+void lock_queue_wait(struct call *call)
+{
+    struct lock_waiter *waiter = call->room;
+    waiter->watch = (struct kv_watch) { 0 };
+    waiter->found_own = waiter->found_held = false;
+    waiter->predecessor_position = 0;
+    lock_queue_list(call, true, on_listed);
+}
+
+struct blob *lock_queue_encode_dequeue(const struct lock_waiter *waiter)
+{
+    const struct kv_op op = { .type = KV_DELETE,
+                              .key = waiter->key,
+                              .condition = CONDITION_REVISION,
+                              .revision = waiter->written };
+    return command_new_batch(&op, 1);
+}
