@@ -1,4 +1,4 @@
-"""The quick start of the README: three nodes from one directory, every curl line at each port."""
+"""Three nodes started with single-dash flags: the basic requests work at each of them."""
 from cluster import PROGRAM, SharedCluster, main, wait_for
 
 

@@ -1,8 +1,7 @@
-"""The README's secure cluster, pasted into a clean shell on machines with addresses of their own: network namespaces on one
-bridge.  tcpdump listens there; nothing that was stored or typed may be found in what it saw.  Needs root."""
+"""The secure cluster of docs/SECURITY.md, pasted into a clean shell on machines with addresses of their own: network namespaces
+on one bridge.  tcpdump listens there; nothing that was stored or typed may be found in what it saw.  Needs root."""
 import glob
 import os
-import re
 import shutil
 import signal
 import socket
@@ -14,16 +13,10 @@ import unittest
 import chaos_namespaces
 from chaos_namespaces import ip
 from cluster import PATIENCE, PROGRAM, main, wait_for
+from guides import PATH, blocks
 
-TOP = os.path.abspath(os.environ.get("top_srcdir", os.path.join(os.path.dirname(__file__), "..", "..")))
+PAGE = "docs/SECURITY.md"
 VALUE = "value-that-nobody-may-see"
-
-
-def readme_blocks():
-    """The indented blocks of the section, without their indentation."""
-    with open(f"{TOP}/README.md", encoding="utf-8") as file:
-        section = re.search(r"^## Secure in three commands\n(.*?)^## ", file.read(), re.M | re.S).group(1)
-    return [re.sub("(?m)^    ", "", block) for block in re.findall(r"(?:^    .*\n)+", section, re.M)]
 
 
 class SecureCluster(unittest.TestCase):
@@ -33,7 +26,6 @@ class SecureCluster(unittest.TestCase):
         # In memory: other tests keep the disk busy, and doctor would report it as slow.
         if subprocess.call(["mount", "-t", "tmpfs", "-o", "size=16g", "none", self.dir]) == 0:
             self.addCleanup(subprocess.call, ["umount", "--lazy", self.dir])
-        os.symlink(os.path.abspath(PROGRAM), f"{self.dir}/holdfast")
         ip("link add machines type bridge")
         ip("addr add 10.0.0.254/24 dev machines")
         ip("link set machines up")
@@ -60,7 +52,7 @@ class SecureCluster(unittest.TestCase):
         return inside
 
     def paste(self, script, expect=0):
-        clean = {"PATH": os.environ["PATH"], "HOME": self.dir, "LANG": "C.UTF-8"}
+        clean = {"PATH": PATH, "HOME": self.dir, "LANG": "C.UTF-8"}
         ran = subprocess.run(["bash", "-e"], input=script, capture_output=True, text=True, cwd=self.dir, env=clean,
                              timeout=60 * PATIENCE)
         self.assertEqual(ran.returncode, expect, f"{script}\n{ran.stdout}{ran.stderr}")
@@ -70,7 +62,7 @@ class SecureCluster(unittest.TestCase):
         for n, (line, inside) in enumerate(zip(lines.strip().splitlines(), self.machines[first:]), first):
             with open(f"{self.dir}/node{n + 1}.log", "w", encoding="utf-8") as log:
                 node = subprocess.Popen([*inside, *line.split()], cwd=self.dir, stdout=log, stderr=log,
-                                        env={"PATH": os.environ["PATH"]})
+                                        env={"PATH": PATH})
             self.addCleanup(self.stop, node, signal.SIGTERM)
 
     def listen(self):
@@ -105,14 +97,14 @@ class SecureCluster(unittest.TestCase):
                 self.assertEqual(connection.recv(100), text)
             sender.join()
 
-    def test_the_readme_works_and_nothing_is_in_plain_text(self):
-        secrets, configuration, nodes, client, joining = readme_blocks()
+    def test_the_guide_works_and_nothing_is_in_plain_text(self):
+        secrets, configuration, nodes, client, joining = blocks(PAGE, "Set up a secure cluster")
         end = self.listen()
         self.paste(secrets + configuration)
         self.start_nodes(nodes)
         export = client.splitlines()[0] + "\n"
         wait_for("the cluster serves", lambda: subprocess.run(
-            ["bash", "-c", export + "./holdfast get nothing"], cwd=self.dir, capture_output=True,
+            ["bash", "-c", export + "holdfast get nothing"], cwd=self.dir, env={"PATH": PATH}, capture_output=True,
             check=False).returncode == 1, 60 * PATIENCE, 0.5)
         out = self.paste(client)
         self.assertRegex(out, r"(?m)^hello$")
@@ -120,29 +112,41 @@ class SecureCluster(unittest.TestCase):
 
         # What the token may not do; and a large value, so that followers get it by another way as well.
         for command in ("put app/greeting x", "get other", "list", "backup x.mdb", "member remove node1", "role list"):
-            self.assertIn("it needs", self.paste(f"{export}./holdfast {command} --token-file=billing.token", expect=2))
-        self.paste(f"{export}yes {VALUE} | head -c 500000 | ./holdfast put secret-key -\n./holdfast backup copy.mdb")
+            self.assertIn("it needs", self.paste(f"{export}holdfast {command} --token-file=billing.token", expect=2))
+        self.paste(f"{export}yes {VALUE} | head -c 500000 | holdfast put secret-key -\nholdfast backup copy.mdb")
         with open(f"{self.dir}/copy.mdb", "rb") as file:
             self.assertIn(VALUE.encode(), file.read(), "the search would find it")
         # Everything else that speaks to a cluster.
         example = os.path.abspath(os.path.join(os.path.dirname(PROGRAM), "examples", "holdfast-example"))
-        for command, says in (("./holdfast status", "leader"), ("./holdfast doctor", "nothing is wrong"),
-                              ("./holdfast bench --requests=100 --clients=4", "0 failed"),
-                              ("echo get app/greeting | ./holdfast shell", "hello"),
+        for command, says in (("holdfast status", "leader"), ("holdfast doctor", "nothing is wrong"),
+                              ("holdfast bench --requests=100 --clients=4", "0 failed"),
+                              ("echo get app/greeting | holdfast shell", "hello"),
                               (f"HOLDFAST_TOKEN=$(cat root.token) '{example}' $HOLDFAST_ENDPOINTS", "deleted 2 keys")):
             self.assertIn(says, self.paste(export + command))
         certificate, fourth = joining.splitlines()
         self.paste(certificate)
         self.start_nodes(fourth, first=3)
         wait_for("the fourth node serves", lambda: subprocess.run(
-            ["bash", "-c", export + "./holdfast get app/greeting --endpoints=https://10.0.0.4"], cwd=self.dir,
-            capture_output=True, check=False).stdout == b"hello\n", 60, 0.2)
+            ["bash", "-c", export + "holdfast get app/greeting --endpoints=https://10.0.0.4"], cwd=self.dir,
+            env={"PATH": PATH}, capture_output=True, check=False).stdout == b"hello\n", 60, 0.2)
         seen = end()
         tokens = self.paste("cat root.token billing.token").split()
         for text in (VALUE, "secret-key", "app/greeting", "hello", "Authorization", "billing", "HTTP/1.1", *tokens):
             self.assertNotIn(text.encode(), seen, "in plain text on the network")
         for port in (8001, 9001):
             self.expect_tls(port)
+        self.replace_credentials(export)
+
+    def replace_credentials(self, export):
+        """The rest of the page.  All nodes read the same files here, so nothing has to be copied."""
+        create, lost = blocks(PAGE, "Tokens")
+        self.paste(export + "holdfast token delete billing\n" + create)
+        self.paste(export + "holdfast put app/jobs/1 x --token-file=billing.token")
+        self.paste(export + lost)
+        self.paste(export + "holdfast role list --token-file=admin.token")
+        for block in blocks(PAGE, "Replacing keys and certificates while the cluster runs"):
+            self.paste(export + block)
+        self.paste("openssl verify -CAfile both.crt node.crt new/node.crt")
 
     def expect_tls(self, port):
         """No port answers plain HTTP, and openssl agrees on TLS 1.3 with the port for clients."""

@@ -6,6 +6,7 @@ import tempfile
 import unittest
 
 import circles
+import doc_paths
 import file_names
 import includes
 import listed
@@ -229,6 +230,25 @@ class FileNames(unittest.TestCase):
     def test_a_concept_may_repeat_only_in_its_listed_layers(self):
         self.assertEqual(self.complaints("api/rest/leases.c", "node/leases.c"), [])
         self.assertEqual(len(self.complaints("raft/leases.c", "node/leases.c")), 1)
+
+
+class DocPaths(unittest.TestCase):
+    @staticmethod
+    def complaints(text):
+        tree = Tree(**{"README.md": "## Try it, now", "src/node/core.c": "void step(void);", "docs/deep/PAGE.md": text,
+                       "tests/include.am": "TOOLS = %D%/sim/tool\n"})
+        return doc_paths.check(tree.top)[0]
+
+    def test_what_exists_is_accepted(self):
+        self.assertEqual(self.complaints("`src/node`, src/node/core.c. `node/core.c: step`, `src/*/*.c`, tests/sim/tool, "
+                                         "/etc/other.sh, [a](../../README.md#try-it-now), [b](https://example.org/a.md)"), [])
+
+    def test_what_is_missing_is_found(self):
+        for text in ("`src/raft`", "see src/core.c.", "`gone.c`", "`src/*/*.h`", "tests/sim/gone", "`core.c: step, gone`",
+                     "[a](README.md)", "[a](gone.png)", "[a](../../README.md#gone)", "[a](#gone)"):
+            found = self.complaints(f"\n{text}")
+            self.assertEqual(len(found), 1, (text, found))
+            self.assertIn("docs/deep/PAGE.md:2: ", found[0])
 
 
 class Listed(unittest.TestCase):

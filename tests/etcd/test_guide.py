@@ -1,0 +1,40 @@
+#!/usr/bin/env python3
+"""The commands of docs/ETCD.md, and the README's etcdctl, do what these pages say."""
+import unittest
+
+from upstream import Etcdctl, need, real_etcd
+from cluster import main, wait_for
+from guides import ReadmeCluster, blocks
+
+PAGE = "docs/ETCD.md"
+
+
+class Guide(unittest.TestCase):
+    def setUp(self):
+        need("etcdctl")
+        self.cluster = self.enterContext(ReadmeCluster())
+        self.paste, self.node = self.cluster.paste, self.cluster.nodes[0]
+
+    def test_both_apis_see_the_same_keys(self):
+        self.assertEqual(self.node.put("app/owner", b"alice").status, 200)
+        self.assertEqual(self.paste(blocks("README.md", "A tour with curl")[-1]), "app/owner\nalice\n")
+        (commands,) = blocks(PAGE, "etcd compatibility")
+        self.assertRegex(self.paste(commands), r'(?s)"value":"hello".*"value":"aGVsbG8="')
+
+    def test_add_a_member(self):
+        (commands,) = blocks(PAGE, "Operating with etcdctl")
+        add, start = commands.splitlines()
+        self.paste(add)
+        wait_for("the new node votes", self.cluster.start_node(start).votes, 60)
+
+    def test_import(self):
+        etcd = Etcdctl(self.enterContext(real_etcd())).wait_ready()
+        etcd("put", "greeting", "hello")
+        self.assertEqual(self.node.request("DELETE", "/kv/ready").status, 200)
+        for command in blocks(PAGE, "Moving from etcd"):
+            self.paste(command.replace("http://etcd1:2379", etcd.url))
+        self.assertEqual(self.node.get("greeting").body, b"hello")
+
+
+if __name__ == "__main__":
+    main()
