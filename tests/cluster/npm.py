@@ -19,7 +19,7 @@ def package(name, version):
             try:
                 subprocess.run(["npm", "install", "--ignore-scripts", "--no-audit", "--no-fund",
                                 "--fetch-retries=0", f"--prefix={prefix}", f"{name}@{version}"],
-                               capture_output=True, timeout=60, check=True)
+                               capture_output=True, timeout=600, check=True)
             except (OSError, subprocess.SubprocessError):
                 raise unittest.SkipTest(f"{name} is not installed: npm cannot fetch it") from None
             stamp.write("yes\n")
