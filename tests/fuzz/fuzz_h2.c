@@ -25,7 +25,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size % 2 == 0) { /* else the server stops while the client is connected */
         close(fd);
         for (int i = 0; i < TURNS_PER_PIECE || !api_idle(rest_api); i++) {
-            FUZZ_MUST(i < TURNS_TO_END);
+            rest_server_limit_turns(i, TURNS_TO_END);
             rest_server_turn();
         }
     }

@@ -142,6 +142,13 @@ void rest_server_turn(void)
     event_base_loop(base, EVLOOP_NONBLOCK);
 }
 
+void rest_server_limit_turns(int turns, int max)
+{
+    FUZZ_MUST(turns < max + 15000);
+    if (turns >= max)
+        usleep(1000);
+}
+
 void rest_server_start(struct gate *gate)
 {
     struct api_config config = { .listen = "",
@@ -191,7 +198,7 @@ bool rest_server_settle(int fd)
     bool open = true;
     for (int quiet = 0, turns = 0; quiet < QUIET_TURNS; quiet++) {
         size_t before = rest_answers_size;
-        FUZZ_MUST(turns++ < TURNS_MAX);
+        rest_server_limit_turns(turns++, TURNS_MAX);
         rest_server_turn();
         open = pipe_read(fd, rest_answers, &rest_answers_size, ANSWERS_MAX) && open;
         if (rest_answers_size != before || !api_idle(rest_api))

@@ -13,6 +13,9 @@ extern size_t rest_answers_size;
 void rest_server_start(struct gate *gate); /* returns when the node leads */
 void rest_server_stop(void);
 void rest_server_turn(void);
+/* Fails a loop that does not end.  After `max` turns it grants some real time, because passwords are
+ * hashed on a thread. */
+void rest_server_limit_turns(int turns, int max);
 /* Turns until everything is answered.  False: the server has ended the connection. */
 bool rest_server_settle(int fd);
 /* Every answer is HTTP with one-line headers; JSON is JSON to the letter, errors have their members. */
