@@ -1,4 +1,4 @@
-/* link.c - see link.h.
+/* link.c - keeps the connection to one peer on one lane, and writes the queued frames to it.
  *
  * The first request greets the peer with an envelope.  If the peer accepts, HTTP ends there (101)
  * and the connection carries bodies, each prefixed with its size.  No frame leaves before that, so
@@ -10,19 +10,15 @@
 #include "link.h"
 
 #include <holdfast/http.h>
+#include <holdfast/http_client.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 #include <holdfast/tls.h>
 
 #include <endian.h>
 #include <event2/bufferevent.h>
-#include <event2/dns.h>
 #include <inttypes.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/socket.h>
 
 enum {
@@ -37,7 +33,6 @@ enum {
     KEY_TICKS = 8, /* pings until the first cluster key is tried again */
     PINGS_MAX = 4, /* without an answer, spread over the timeout */
     IO_SIZE = 1024 * 1024,
-    RESPONSE_HEADERS_MAX = 8 * 1024,
 };
 
 static void on_timer(evutil_socket_t fd, short what, void *arg);
@@ -66,6 +61,8 @@ void link_init(struct link *link, struct side *side, struct address *to, enum la
 
 static void disconnect(struct link *link)
 {
+    http_client_cancel(link->greeting);
+    link->greeting = NULL;
     if (link->bev != NULL) {
         tls_say_end(link->bev);
         bufferevent_free(link->bev);
@@ -91,13 +88,14 @@ static void enter(struct link *link, enum link_state state, uint32_t ms)
     event_add(link->timer, &delay);
 }
 
-static void set_reachable(struct address *peer, bool reachable)
+static void set_reachable(struct address *peer, bool reachable, const char *why)
 {
-    if (peer->reachable == reachable)
-        return;
+    if (reachable && !peer->reachable)
+        log_info("peer reachable", "peer=%016" PRIx64 " address=%s", peer->id, peer->text);
+    if (!reachable && peer->reachable)
+        log_info("peer unreachable", "peer=%016" PRIx64 " address=%s why=\"%s\"", peer->id,
+                 peer->text, why);
     peer->reachable = reachable;
-    log_info(reachable ? "peer reachable" : "peer unreachable", "peer=%016" PRIx64 " address=%s",
-             peer->id, peer->text);
 }
 
 /* ---- how a connection ends */
@@ -128,24 +126,9 @@ static void fail(struct link *link)
         give_back(link);
 }
 
-/* A peer that does not answer is nothing to explain; one with other certificates or keys is. */
-static void log_tls(struct link *link)
+static void lose(struct link *link, const char *why)
 {
-    char why[128];
-    if (link->bev == NULL || tls_is_open(link->bev))
-        return;
-    tls_why_failed(link->bev, why, sizeof why);
-    if (why[0] != '\0' && log_due(&link->to->refused_logged_ms))
-        log_warn("no TLS connection to a peer",
-                 "peer=%016" PRIx64 " address=%s why=\"%s\" check=\"do both nodes have the same "
-                 "cluster key, or valid certificates of one CA that name their hosts\"",
-                 link->to->id, link->to->text, why);
-}
-
-static void lose(struct link *link)
-{
-    log_tls(link);
-    set_reachable(link->to, false);
+    set_reachable(link->to, false, why);
     fail(link);
 }
 
@@ -154,22 +137,6 @@ static void lose(struct link *link)
 static void add(struct evbuffer *out, const void *data, size_t size)
 {
     require_memory(evbuffer_add(out, data, size) == 0);
-}
-
-static void write_greeting(struct link *link)
-{
-    struct side *side = link->side;
-    struct evbuffer *out = bufferevent_get_output(link->bev);
-    require_memory(evbuffer_add_printf(out,
-                                       "POST /raft/%s HTTP/1.1\r\nHost: %s\r\n"
-                                       "Content-Type: application/octet-stream\r\n"
-                                       "Connection: Upgrade\r\nUpgrade: " STREAM_PROTOCOL
-                                       "\r\n" RAFT_ADDR_HEADER ": %s\r\n"
-                                       "Content-Length: %d\r\n\r\n",
-                                       link->lane == LANE_CONTROL ? "control" : "bulk",
-                                       link->to->text, side->raft_addr, ENVELOPE_SIZE) >= 0);
-    body_write(side, link->to->id, NULL, 0, out);
-    enter(link, LINK_ASKING, side->config.answer_timeout_ms);
 }
 
 static void write_bodies(struct link *link)
@@ -228,50 +195,29 @@ static void on_written(struct bufferevent *bev, void *arg)
 
 /* ---- reading */
 
-struct response {
-    int status;
-    struct blob *body;
-};
-
-/* The value of the header whose line begins with `name`, "" if it is absent or too long. */
-static const char *header_of(const char *head, const char *name, char out[32])
+/* Only the answers to pings arrive. */
+static void on_read(struct bufferevent *bev, void *arg)
 {
-    const char *at = strcasestr(head, name);
-    size_t size = at != NULL ? strcspn(at + strlen(name), "\r") : 0;
-    if (size >= 32)
-        size = 0;
-    memcpy(out, size > 0 ? at + strlen(name) : "", size);
-    out[size] = '\0';
-    return out;
+    struct link *link = arg;
+    struct evbuffer *in = bufferevent_get_input(bev);
+    evbuffer_drain(in, evbuffer_get_length(in));
+    link->pings = 0;
 }
 
-/* False: the response is incomplete.  Status 0: it is invalid. */
-static bool read_response(struct evbuffer *in, struct response *response)
+static void on_event(struct bufferevent *bev, short what, void *arg)
 {
-    char head[RESPONSE_HEADERS_MAX + 1], value[32];
-    ev_ssize_t n = evbuffer_copyout(in, head, RESPONSE_HEADERS_MAX);
-    head[n > 0 ? n : 0] = '\0';
-    char *end = strstr(head, "\r\n\r\n");
-    *response = (struct response){ 0 };
-    if (end == NULL)
-        return n == RESPONSE_HEADERS_MAX;
-    end[2] = '\0';
-    if (sscanf(head, "HTTP/1.1 %3d ", &response->status) != 1)
-        return true;
-    size_t head_size = (size_t)(end - head) + 4, size = ENVELOPE_SIZE;
-    if (response->status != 101)
-        size = strtoul(header_of(head, "\r\nContent-Length: ", value), NULL, 10);
-    if (size > PEER_BODY_MAX) {
-        response->status = 0;
-        return true;
+    struct link *link = arg;
+    (void)bev, (void)what;
+    if (link->state == LINK_RENEWING) {
+        disconnect(link);
+        side_wake(link->side);
+    } else {
+        link->key = 0;
+        lose(link, "connection closed");
     }
-    if (evbuffer_get_length(in) < head_size + size)
-        return false;
-    response->body = blob_new(size);
-    evbuffer_drain(in, head_size);
-    evbuffer_remove(in, response->body->data, size);
-    return true;
 }
+
+/* ---- connecting */
 
 static void on_refused(struct link *link, const struct blob *body)
 {
@@ -288,18 +234,48 @@ static void on_refused(struct link *link, const struct blob *body)
     events->on_refused(events->arg, link->to->id, why);
 }
 
-static bool is_accepted(struct link *link, const struct response *response)
+/* Takes over the connection, and hands the peer's envelope to the node. */
+static bool upgrade(struct link *link, const struct http_client_response *response)
 {
     struct sender sender = { .expected = link->to->id };
     raft_id from;
     char why[REFUSAL_MAX];
-    return response->status == 101 &&
-           body_take(link->side, blob_ref(response->body), &sender, &from, why) != VERDICT_REFUSED;
+    link->bev = response->connection;
+    bufferevent_set_max_single_read(link->bev, IO_SIZE);
+    bufferevent_set_max_single_write(link->bev, IO_SIZE);
+    bufferevent_setcb(link->bev, on_read, on_written, on_event, link);
+    bufferevent_disable(link->bev, EV_WRITE);
+    return body_take(link->side, blob_ref(response->body), &sender, &from, why) != VERDICT_REFUSED;
 }
 
-static void on_response(struct link *link, const struct response *response)
+static void on_no_response(struct link *link, const struct http_client_response *response)
 {
-    set_reachable(link->to, response->status != 0);
+    bool untrusted = response->failure == HTTP_CLIENT_UNTRUSTED;
+    /* While a new cluster key is handed out, a peer may not have it yet. */
+    if ((untrusted || response->failure == HTTP_CLIENT_HANDSHAKE) &&
+        ++link->key < tls_keys(link->side->config.tls)) {
+        disconnect(link);
+        side_wake(link->side);
+        return;
+    }
+    if (untrusted && log_due(&link->to->refused_logged_ms))
+        log_warn("no TLS connection to a peer",
+                 "peer=%016" PRIx64 " address=%s why=\"%s\" check=\"do both nodes have the same "
+                 "cluster key, or valid certificates of one CA that name their hosts\"",
+                 link->to->id, link->to->text, response->why);
+    link->key = 0;
+    lose(link, response->why);
+}
+
+static void on_response(void *arg, const struct http_client_response *response)
+{
+    struct link *link = arg;
+    link->greeting = NULL;
+    if (response->failure != HTTP_CLIENT_OK) {
+        on_no_response(link, response);
+        return;
+    }
+    set_reachable(link->to, true, NULL);
     if (response->status == 409)
         on_refused(link, response->body);
     if (response->status == 400 && link->side->config.tls == NULL &&
@@ -307,8 +283,8 @@ static void on_response(struct link *link, const struct response *response)
         log_warn("a peer accepts only TLS", "peer=%016" PRIx64 " address=%s check=\"does this node "
                  "lack --cluster-key-file, or --peer-cert, which the others have\"",
                  link->to->id, link->to->text);
-    bool accepted = is_accepted(link, response);
-    if (link->state != LINK_ASKING)
+    bool accepted = response->status == 101 && upgrade(link, response);
+    if (link->state != LINK_CONNECTING || link->greeting != NULL)
         return; /* the node has changed the address meanwhile */
     if (accepted) {
         link->rest_ms = REST_MIN_MS;
@@ -319,45 +295,39 @@ static void on_response(struct link *link, const struct response *response)
     }
 }
 
-static void on_read(struct bufferevent *bev, void *arg)
+static void connect_link(struct link *link)
 {
-    struct link *link = arg;
-    struct evbuffer *in = bufferevent_get_input(bev);
-    struct response response;
-    if (link->state != LINK_ASKING) { /* the answer to a ping */
-        evbuffer_drain(in, evbuffer_get_length(in));
-        link->pings = 0;
-    } else if (read_response(in, &response)) {
-        on_response(link, &response);
-        blob_unref(response.body);
-    }
+    struct side *side = link->side;
+    char headers[ADDRESS_MAX + 128];
+    struct evbuffer *envelope = evbuffer_new();
+    require_memory(envelope != NULL);
+    body_write(side, link->to->id, NULL, 0, envelope);
+    snprintf(headers, sizeof headers,
+             "Content-Type: application/octet-stream\r\nConnection: Upgrade\r\n"
+             "Upgrade: " STREAM_PROTOCOL "\r\n" RAFT_ADDR_HEADER ": %s\r\n",
+             side->raft_addr);
+    struct http_client_request request = {
+        .address = link->to->text,
+        .dns = side->dns,
+        .tls = side->config.tls,
+        .key = link->key,
+        .method = "POST",
+        .path = link->lane == LANE_CONTROL ? "/raft/control" : "/raft/bulk",
+        .headers = headers,
+        .body = slice_of(evbuffer_pullup(envelope, -1), ENVELOPE_SIZE),
+        .response_max = PEER_BODY_MAX,
+        .upgrade_size = ENVELOPE_SIZE,
+        .connect_timeout_ms = side->config.connect_timeout_ms,
+        .response_timeout_ms = side->config.answer_timeout_ms,
+    };
+    link->tls_version = request.tls != NULL ? tls_version(request.tls) : 0;
+    link->ticks = 0;
+    link->state = LINK_CONNECTING;
+    link->greeting = http_client_start(side->base, &request, on_response, link);
+    evbuffer_free(envelope);
 }
 
-/* ---- connecting */
-
-static void on_connected(struct link *link)
-{
-    int on = 1;
-    /* Without it a second small write waits 40 ms for a delayed acknowledgement. */
-    (void)setsockopt(bufferevent_getfd(link->bev), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-    bufferevent_priority_set(link->bev, 0); /* a new descriptor has reset it */
-    bufferevent_disable(link->bev, EV_WRITE);
-    bufferevent_enable(link->bev, EV_READ);
-    write_greeting(link);
-    http_write_now(link->bev);
-}
-
-/* While a new cluster key is handed out, a peer may not have it yet. */
-static bool try_next_key(struct link *link)
-{
-    struct tls *tls = link->side->config.tls;
-    if (tls == NULL || tls_is_open(link->bev) || link->key + 1 >= tls_keys(tls))
-        return false;
-    link->key++;
-    disconnect(link);
-    side_wake(link->side);
-    return true;
-}
+/* ---- when */
 
 /* Certificates or keys have changed; or the peer may have got the first key by now. */
 static bool must_renew(struct link *link)
@@ -367,48 +337,6 @@ static bool must_renew(struct link *link)
         return false;
     return link->tls_version != tls_version(tls) || (link->key > 0 && ++link->ticks > KEY_TICKS);
 }
-
-static void on_event(struct bufferevent *bev, short what, void *arg)
-{
-    struct link *link = arg;
-    (void)bev;
-    if (what & BEV_EVENT_CONNECTED) {
-        on_connected(link);
-    } else if (link->state == LINK_RENEWING) {
-        disconnect(link);
-        side_wake(link->side);
-    } else if (!try_next_key(link)) {
-        link->key = 0;
-        lose(link);
-    }
-}
-
-static struct bufferevent *new_connection(struct link *link)
-{
-    struct tls *tls = link->side->config.tls;
-    int options = BEV_OPT_CLOSE_ON_FREE | BEV_OPT_DEFER_CALLBACKS;
-    if (tls == NULL)
-        return bufferevent_socket_new(link->side->base, -1, options);
-    link->tls_version = tls_version(tls);
-    link->ticks = 0;
-    return tls_connect(tls, link->side->base, link->to->host, link->key, options);
-}
-
-static void connect_link(struct link *link)
-{
-    struct side *side = link->side;
-    link->bev = new_connection(link);
-    require_memory(link->bev != NULL);
-    bufferevent_set_max_single_read(link->bev, IO_SIZE);
-    bufferevent_set_max_single_write(link->bev, IO_SIZE);
-    bufferevent_setcb(link->bev, on_read, on_written, on_event, link);
-    enter(link, LINK_CONNECTING, side->config.connect_timeout_ms);
-    if (bufferevent_socket_connect_hostname(link->bev, side->dns, AF_UNSPEC, link->to->host,
-                                            link->to->port) != 0)
-        enter(link, LINK_CONNECTING, 0); /* fails from the timer: the node is at work now */
-}
-
-/* ---- when */
 
 static void on_timer(evutil_socket_t fd, short what, void *arg)
 {
@@ -420,7 +348,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     } else if (must_renew(link)) {
         renew(link);
     } else if (link->state != LINK_OPEN || link->pings == PINGS_MAX) {
-        lose(link);
+        lose(link, "no response: timed out");
     } else {
         ping(link);
     }

@@ -10,12 +10,11 @@
 struct bufferevent;
 
 enum link_state {
-    LINK_CLOSED, /* no connection */
-    LINK_CONNECTING,
-    LINK_ASKING, /* waits for the response to its greeting */
-    LINK_OPEN,   /* bodies may leave */
-    LINK_RENEWING, /* all of them have left; the peer closes, and a new connection is made */
-    LINK_RESTING /* after a failure */
+    LINK_CLOSED,     /* no connection */
+    LINK_CONNECTING, /* until the response to the greeting */
+    LINK_OPEN,       /* bodies may leave */
+    LINK_RENEWING,   /* all of them have left; the peer closes, and a new connection is made */
+    LINK_RESTING     /* after a failure */
 };
 
 struct link {
@@ -23,7 +22,8 @@ struct link {
     struct address *to;
     enum lane lane;
     enum link_state state;
-    struct bufferevent *bev;
+    struct http_client *greeting; /* CONNECTING */
+    struct bufferevent *bev;      /* OPEN and RENEWING */
     struct event *timer; /* the state's deadline; OPEN: the next ping */
     uint32_t pings;      /* sent since the peer last answered one */
     uint32_t rest_ms;    /* the next rest */
@@ -43,7 +43,6 @@ struct address {
     raft_id id;
     char text[ADDRESS_MAX + 1];
     char host[256];
-    uint16_t port;
     bool reachable; /* as last logged */
     uint64_t refused_logged_ms;
 };

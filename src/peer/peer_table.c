@@ -45,7 +45,6 @@ void peer_table_set(struct peer_table *peers, struct side *side, raft_id id, con
         return;
     snprintf(peer->address.text, sizeof peer->address.text, "%s", text);
     memcpy(peer->address.host, host, sizeof host);
-    peer->address.port = port;
     for (int i = 0; i < LANES; i++)
         link_reset(&peer->links[i]);
 }
