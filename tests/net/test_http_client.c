@@ -138,12 +138,14 @@ START_TEST(the_failed_step_is_named)
     request.address = "no port";
     expect_failure(HTTP_CLIENT_CONNECT, "cannot connect: invalid address");
 
-    request.dns = evdns_base_new(base, 0);
+    request.dns = evdns_base_new(base, EVDNS_BASE_DISABLE_WHEN_INACTIVE);
+    evdns_base_set_option(request.dns, "timeout", "0.2");
+    evdns_base_set_option(request.dns, "attempts", "1");
     ck_assert_int_eq(evdns_base_nameserver_ip_add(request.dns, address), 0); /* no UDP there */
     request.address = "node.invalid:1";
     request.connect_timeout_ms = 20;
     expect_failure(HTTP_CLIENT_RESOLVE, "cannot resolve the name: timed out");
-    event_base_loop(base, EVLOOP_NONBLOCK); /* completes the cancelled lookup */
+    event_base_dispatch(base); /* until the abandoned lookup has ended */
     evdns_base_free(request.dns, 1);
 }
 END_TEST
