@@ -1,4 +1,4 @@
-/* api.h - the REST API over one node: routes, JSON, errors.  The contract: holdfast-api(7). Loop
+/* api.h - the client APIs of one node: REST (holdfast-api(7)) and etcd's (docs/ETCD.md).  Loop
  * thread only; its HTTP threads are internal. */
 #ifndef HOLDFAST_API_H
 #define HOLDFAST_API_H

@@ -1,6 +1,6 @@
-/* limits.h - everything that has a bound, in one place.
+/* limits.h - the limits that clients meet, and those that several modules share.
  *
- * Sizes in bytes unless the name says otherwise.  The error that a limit causes names it. */
+ * Other limits are defined in their modules.  Sizes are in bytes unless the name says otherwise. */
 #ifndef HOLDFAST_LIMITS_H
 #define HOLDFAST_LIMITS_H
 

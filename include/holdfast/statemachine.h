@@ -1,4 +1,4 @@
-/* statemachine.h - the replicated state: keys, revisions, members.
+/* statemachine.h - the replicated state: keys, history, leases, members, roles and tokens.
  *
  * Deterministic: the same entries in the same order give the same state and the same answers
  * on every node; no clock, no randomness.  Applied changes gather in the pending table and

@@ -114,7 +114,7 @@ enum state_table {
     TABLE_META,    /* readable text: applied index and term, revision, ... */
     TABLE_KV,
     TABLE_MEMBERS, /* id (8 bytes, big-endian) -> what the member announced */
-    TABLE_AUTH,    /* roles, tokens and their expiry clock */
+    TABLE_AUTH,    /* roles, tokens, leases, idempotency keys, and their clocks */
     TABLE_HISTORY, /* revision (8 bytes, big-endian) and part (4) -> changes (changes.h) */
     STATE_TABLES
 };

@@ -37,7 +37,7 @@ size_t frame_change_reply_size(const struct frame *frame);
 void frame_change_reply_write(struct writer *writer, const struct frame *frame);
 bool frame_change_reply_read(struct reader *reader, struct frame *out);
 
-/* frame_probe.c */
+/* frame_report.c: a member's status report, and its reply. */
 size_t frame_report_size(const struct frame *frame);
 void frame_report_write(struct writer *writer, const struct frame *frame);
 bool frame_report_read(struct reader *reader, struct frame *out);

@@ -132,7 +132,12 @@ timeout 120 systemctl start holdfast@b
 apt-get -q -y install --reinstall /srv/holdfast.deb </dev/null
 [ "$(systemctl show -P MainPID holdfast)" != "$pid" ]
 [ "$(holdfast get greeting --timeout=60s)" = hello ]
+systemctl stop holdfast@b
 END
+    # The guide's command that moves the data away.
+    booted sh -c "$(sed -n '/^    sudo systemctl stop/s/sudo //gp' "$top/docs/INSTALL.md")"
+    booted test -d /var/lib/holdfast/node1.alone || fail "docs/INSTALL.md does not move the data away"
+    retry "the service does not start afresh" booted holdfast put greeting again
     stop
 }
 
