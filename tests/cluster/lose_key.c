@@ -22,16 +22,18 @@ static struct state_store *open_store(const char *directory)
     exit(1);
 }
 
-/* The digest of what is there; the store, which has none at the moment, is walked. */
+/* The digest of what is there, whatever the row `digest` says. */
 static uint64_t digest_of(struct state_store *store, uint64_t *keys)
 {
     struct statemachine *sm;
+    uint64_t digest = 0;
     enum err err = statemachine_new(store, &sm);
+    if (err == OK)
+        err = statemachine_walk_digest(sm, &digest);
     if (err != OK) {
         fprintf(stderr, "lose-key: the state cannot be read: %s\n", err_text(err));
         exit(1);
     }
-    uint64_t digest = statemachine_digest(sm);
     *keys = statemachine_keys(sm);
     statemachine_free(sm);
     return digest;
@@ -60,18 +62,21 @@ int main(int argc, char **argv)
     char text[32];
     uint64_t keys;
     struct state_store *store = open_store(argv[1]);
-    digest_of(store, &keys);
+    uint64_t before = digest_of(store, &keys);
     store->ops->close(store);
 
     snprintf(text, sizeof text, "%" PRIu64, keys - 1);
-    struct state_change lose[] = { change_of(TABLE_META, "digest", NULL),
-                                   change_of(TABLE_META, "keys", text),
+    struct state_change lose[] = { change_of(TABLE_META, "keys", text),
                                    change_of(TABLE_KV, argv[2], NULL) };
-    write_all(argv[1], lose, 3);
+    write_all(argv[1], lose, 2);
 
     store = open_store(argv[1]);
-    uint64_t digest = digest_of(store, &keys); /* fails if the key was not there */
+    uint64_t digest = digest_of(store, &keys);
     store->ops->close(store);
+    if (digest == before) {
+        fprintf(stderr, "lose-key: there is no key %s\n", argv[2]);
+        return 1;
+    }
     snprintf(text, sizeof text, "%016" PRIx64, digest);
     struct state_change tell = change_of(TABLE_META, "digest", text);
     write_all(argv[1], &tell, 1);

@@ -4,7 +4,10 @@
 #include "src/storage/memory/memory_disk.h"
 #include "tests/support/cluster.h"
 
+#include <holdfast/statemachine.h>
+
 #include <check.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -101,13 +104,21 @@ static void alter(struct cluster *cluster, uint32_t node)
     memory_table_set(disk, TABLE_KV, slice_text("a"), slice_of(content, size));
 }
 
-/* As if it had been applied so: the digest, made anew at the next start, will be that of the
- * changed state. */
+/* As if it had been applied so: the stored digest is that of the changed state. */
 static void alter_while_down(struct cluster *cluster, uint32_t node)
 {
     cluster_crash(cluster, node, 0);
     alter(cluster, node);
-    memory_table_delete(cluster_disk(cluster, node), TABLE_META, slice_text("digest"));
+    struct state_store *store = state_memory_open(cluster_disk(cluster, node), NULL);
+    struct statemachine *sm;
+    uint64_t digest;
+    char text[17];
+    ck_assert_int_eq(statemachine_new(store, &sm), OK);
+    ck_assert_int_eq(statemachine_walk_digest(sm, &digest), OK);
+    statemachine_free(sm);
+    store->ops->close(store);
+    snprintf(text, sizeof text, "%016" PRIx64, digest);
+    memory_table_set(cluster_disk(cluster, node), TABLE_META, slice_text("digest"), slice_text(text));
 }
 
 static struct cluster *with_data(uint32_t n, uint64_t seed, uint32_t *leader)
