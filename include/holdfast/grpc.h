@@ -34,7 +34,7 @@ struct grpc_stream *grpc_stream_of(const struct http_request *request);
 /* `ready`: input has arrived or ended, or the client has caught up.  `lost`: the client is gone;
  * grpc_finish must still be called.  Without events, the server's `hurry` reports that.  False: it
  * is gone already. */
-bool grpc_listen(struct grpc_stream *stream, const struct http_feed_events *events);
+bool grpc_listen(struct grpc_stream *stream, const struct http_stream_events *events);
 
 /* The next message, the first included; valid until the caller returns to the event loop or calls
  * this again.  False: none is complete. */

@@ -128,48 +128,29 @@ struct http_header {
 void http_reply(struct http_request *request, int status, const char *content_type,
                 const struct http_header *headers, size_t n_headers, struct slice body);
 
-/* A response whose body is sent in parts, so that only a little of it is in memory.  The head is
- * sent immediately, with `size` as the length.  The event loop calls `more` when little is left to
- * send; it requests one http_stream_send, now or later.  The last byte ends and frees the stream.
- * `lost` is called when the connection has ended; then call http_stream_abort, now or later. */
+/* A response with status 200 whose body is sent in parts, so that only a little of it is in memory.
+ * The sender calls http_stream_send until that returns false, and continues after `ready`. */
 struct http_stream;
 struct http_stream_events {
-    void (*more)(void *arg);
-    void (*lost)(void *arg);
+    void (*ready)(void *arg); /* a lagging client has caught up */
+    void (*lost)(void *arg);  /* the connection has ended, and the stream is invalid */
     void *arg;
 };
-enum { HTTP_STREAM_PART = 256 * 1024 }; /* the best size of a part; about two are in memory */
-/* NULL: the connection has ended.  Otherwise like http_reply; `size` > 0, and not for HEAD. */
-struct http_stream *http_reply_begin(struct http_request *request, int status,
-                                     const char *content_type, const struct http_header *headers,
-                                     size_t n_headers, uint64_t size,
-                                     const struct http_stream_events *events);
-/* Takes the reference.  `bytes` is not empty, nor longer than what is missing.  True: it was the
- * last. */
-bool http_stream_send(struct http_stream *stream, struct blob *bytes);
-/* Closes the connection before the end, so the client notices that bytes are missing. */
-void http_stream_abort(struct http_stream *stream);
-
-/* A response of unknown length, for live events.  It is chunked; for HTTP/1.0 it ends when the
- * connection closes. */
-struct http_feed;
-struct http_feed_events {
-    void (*ready)(void *arg); /* the client has taken nearly everything, after http_feed_send
-                               * returned false */
-    void (*lost)(void *arg);  /* the connection has ended, and the feed is invalid */
-    void *arg;
+enum {
+    HTTP_STREAM_LIVE = 0, /* as a size: unknown.  Chunked; for HTTP/1.0, ended by closing */
+    HTTP_STREAM_PART = 256 * 1024, /* the best part size if the size is known; two are in memory */
 };
-/* NULL: the connection has ended; `lost` is not called.  Status 200; not for HEAD. */
-struct http_feed *http_reply_feed(struct http_request *request, const char *content_type,
-                                  const struct http_header *headers, size_t n_headers,
-                                  const struct http_feed_events *events);
+/* Sends the head.  NULL: the connection has ended; `lost` is not called.  Not for HEAD. */
+struct http_stream *http_reply_stream(struct http_request *request, const char *content_type,
+                                      const struct http_header *headers, size_t n_headers,
+                                      uint64_t size, const struct http_stream_events *events);
 /* Whether this much may be sent now; if not, try again a little later.  See http_reply_has_room. */
-bool http_feed_has_room(struct http_feed *feed, size_t size);
-/* Sends a non-empty blob and takes its reference.  False: the client is lagging; wait for
- * `ready`. */
-bool http_feed_send(struct http_feed *feed, struct blob *bytes);
-/* Ends the response and frees the feed. */
-void http_feed_end(struct http_feed *feed);
+bool http_stream_has_room(struct http_stream *stream, size_t size);
+/* Sends a non-empty blob and takes its reference.  False: the client is lagging. */
+bool http_stream_send(struct http_stream *stream, struct blob *bytes);
+/* Ends the response and frees the stream.  If less than the announced size was sent, closes the
+ * connection, so that the client notices. */
+void http_stream_end(struct http_stream *stream);
 
 /* Takes a connection over from HTTP: answers 101, followed by `first`.  From then on the handler
  * gets all input. */

@@ -45,6 +45,24 @@ struct http_request *call_take_request(struct call *call)
     return request;
 }
 
+void call_on_stop(struct call *call, void (*stop)(struct call *))
+{
+    if (call->stop != NULL)
+        TAILQ_REMOVE(&call->front->streams, call, link);
+    call->stop = stop;
+    if (stop != NULL)
+        TAILQ_INSERT_TAIL(&call->front->streams, call, link);
+}
+
+void call_stop_streams(struct front *front)
+{
+    for (struct call *call; (call = TAILQ_FIRST(&front->streams)) != NULL;) {
+        void (*stop)(struct call *) = call->stop;
+        call_on_stop(call, NULL);
+        stop(call);
+    }
+}
+
 void call_end(struct call *call)
 {
     if (call->submitted) {

@@ -75,6 +75,7 @@ struct call {
     bool knows_node;                   /* `node` is valid */
     void *room;                        /* the handler's state and op outputs; freed with the call */
     void *more_room;                   /* the same, for data that can be freed earlier */
+    void (*stop)(struct call *);       /* see call_on_stop */
     void (*refused)(struct call *);    /* replaces `finish` if the node denies access; or NULL */
     bool is_probe;                     /* arrived on the probe port, which needs no credential */
     uint64_t sender;                   /* the rate-limit key, if `is_metered` */
@@ -130,6 +131,10 @@ const struct node_status *call_node(struct call *call);
 const struct node_status *call_front_node(struct front *front);
 /* By --auth, or because the cluster has auth enabled. */
 bool call_needs_identity(const struct call *call);
+/* For a call whose response is a stream: `stop` is called once when the server stops, and must end
+ * the stream, now or soon.  Cancel this with NULL before the call ends. */
+void call_on_stop(struct call *call, void (*stop)(struct call *));
+void call_stop_streams(struct front *front);
 
 /* ---- respond.c: answers */
 
@@ -143,10 +148,6 @@ void call_reply_object(struct call *call, int status, struct json *out);
 struct http_stream *call_reply_stream(struct call *call, const char *content_type,
                                       const struct http_header *more, size_t n_more, uint64_t size,
                                       const struct http_stream_events *events);
-
-/* The same for a body of unknown length. */
-struct http_feed *call_reply_feed(struct call *call, const char *content_type,
-                                  const struct http_feed_events *events);
 /* For metrics, limits and the audit log; call_reply* do it themselves. */
 void call_note_answer(struct call *call, int status, uint64_t size);
 /* Counts bytes that are sent after the headers. */
@@ -211,7 +212,6 @@ void admission_handle(struct call *call);
 
 /* True: the request is for etcd's API, and call->route is its method, or NULL if there is none. */
 bool etcd_claim(struct call *call);
-void etcd_close_streams(struct front *front); /* it stops */
 
 /* ---- routes.c */
 

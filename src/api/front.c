@@ -173,9 +173,7 @@ static void stop(struct front *front)
         http_server_stop(front->http);
     if (front->probes != NULL)
         http_server_stop(front->probes);
-    backup_cut(front);
-    watch_cut(front);
-    etcd_close_streams(front);
+    call_stop_streams(front);
 }
 
 static void run_stop(struct task *task)
@@ -208,9 +206,8 @@ void front_join(struct front *front)
         task_outbox_flush(&front->to_loop);
     }
     front->worker = false;
-    backup_cut(front);
     front->stopping = true;
-    etcd_close_streams(front);
+    call_stop_streams(front);
 }
 
 /* ---- setup and teardown */
@@ -243,8 +240,6 @@ bool front_init(struct front *front, struct api *api, struct event_base *base)
     front->end.run = run_end;
     TAILQ_INIT(&front->calls);
     TAILQ_INIT(&front->streams);
-    TAILQ_INIT(&front->watches);
-    TAILQ_INIT(&front->rpc_streams);
     front->ops = memory_new_array(BATCH_OPS_MAX, sizeof *front->ops);
     call_front_node(front); /* at once: there is no other thread yet */
     return base != NULL || init_worker(front);

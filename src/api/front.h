@@ -46,9 +46,7 @@ struct front {
     struct http_server *probes; /* the plain port for probes; or NULL */
     bool stopping;
     TAILQ_HEAD(call_list, call) calls; /* not answered yet */
-    struct call_list streams;          /* responses being streamed */
-    struct call_list watches;          /* responses that last until the client disconnects */
-    struct call_list rpc_streams;      /* the same in etcd's API */
+    struct call_list streams;          /* to be ended when the server stops (call_on_stop) */
     uint64_t written;                  /* the latest revision that a write in that API returned */
     atomic_uint_fast64_t n_calls;      /* of `calls`; the node's loop looks at it, too */
 

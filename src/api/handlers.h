@@ -77,7 +77,5 @@ void batch_write_result(struct json *out, const struct kv_op *op, const struct k
 void batch_fail_damaged(struct call *call);
 /* Answers a DELETE of a role or token. */
 void auth_deleted(struct call *call);
-void backup_cut(struct front *front); /* ends the responses in flight */
-void watch_cut(struct front *front);  /* the same, with a last line for each client */
 
 #endif

@@ -211,21 +211,13 @@ struct http_stream *call_reply_stream(struct call *call, const char *content_typ
     make_headers(call, 200, &headers);
     for (size_t i = 0; i < n_more; i++)
         add(&headers, more[i].name, more[i].value);
+    if (size == HTTP_STREAM_LIVE) {
+        add(&headers, "Cache-Control", "no-store");
+        add(&headers, "X-Accel-Buffering", "no"); /* disables proxy buffering */
+    }
     call_note_answer(call, 200, size);
-    return http_reply_begin(call_take_request(call), 200, content_type, headers.at, headers.n, size,
-                            events);
-}
-
-struct http_feed *call_reply_feed(struct call *call, const char *content_type,
-                                  const struct http_feed_events *events)
-{
-    struct reply_headers headers;
-
-    make_headers(call, 200, &headers);
-    add(&headers, "Cache-Control", "no-store");
-    add(&headers, "X-Accel-Buffering", "no"); /* disables proxy buffering */
-    call_note_answer(call, 200, 0);
-    return http_reply_feed(call_take_request(call), content_type, headers.at, headers.n, events);
+    return http_reply_stream(call_take_request(call), content_type, headers.at, headers.n, size,
+                             events);
 }
 
 void call_charge(struct call *call, uint64_t bytes)

@@ -89,13 +89,13 @@ static void hurry_some(struct http_server *server, uint32_t n)
 
 /* Endless responses would lock out other clients, so close them, oldest first.  Their clients can
  * resume on this node or another. */
-static bool end_feeds(struct http_server *server, uint32_t n)
+static bool close_endless(struct http_server *server, uint32_t n)
 {
     struct connection *c, *next;
     uint32_t ended = 0;
     for (c = TAILQ_FIRST(&server->connections); c != NULL && ended < n; c = next) {
         next = TAILQ_NEXT(c, entry);
-        if (!c->feeds || c->is_deferred)
+        if (!c->endless || c->is_deferred)
             continue;
         server->stats.connections_yielded++;
         ended++;
@@ -107,8 +107,8 @@ static bool end_feeds(struct http_server *server, uint32_t n)
 void evict_for_connections(struct http_server *server)
 {
     uint32_t n = server->config.connections_max / YIELD_PART + 1;
-    if (!yield_some(server, &(struct wanted){ 0 }, n) && !end_feeds(server, n) &&
-        !yield_some(server, &(struct wanted){ .trusted = true }, n) && server->hurry != NULL)
+    if (!yield_some(server, &(struct wanted) { 0 }, n) && !close_endless(server, n) &&
+        !yield_some(server, &(struct wanted) { .trusted = true }, n) && server->hurry != NULL)
         hurry_some(server, n);
 }
 

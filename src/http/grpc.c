@@ -296,7 +296,7 @@ bool grpc_input_ended(const struct grpc_stream *stream)
     return stream->input_ended;
 }
 
-bool grpc_listen(struct grpc_stream *stream, const struct http_feed_events *events)
+bool grpc_listen(struct grpc_stream *stream, const struct http_stream_events *events)
 {
     stream->events = *events;
     return !stream->loss_reported;

@@ -220,8 +220,8 @@ void h2_sweep(struct connection *connection)
     struct http_server *server = connection->server;
     struct h2 *h2 = connection->h2;
     struct grpc_stream *stream;
-    connection->feeds = !TAILQ_EMPTY(&h2->streams);
-    if (connection->feeds)
+    connection->endless = !TAILQ_EMPTY(&h2->streams);
+    if (connection->endless)
         h2->used_ms = server->now_ms;
     /* At a limit, it counts as idle for as long as its client has kept any stream waiting. */
     connection->since_ms = h2->used_ms;

@@ -28,7 +28,7 @@ struct grpc_stream {
     struct h2 *h2; /* NULL: the connection has ended */
     int32_t id;
     struct http_request *request; /* while the handler has it */
-    struct http_feed_events events;
+    struct http_stream_events events;
     char *headers; /* name, NUL, value, NUL, ... */
     size_t headers_size;
     struct evbuffer *input, *output;

@@ -66,7 +66,7 @@ struct connection {
     uint64_t body_size;          /* received so far */
     size_t held;                 /* its bytes in server->held */
     bool trusted;                /* http_request_trust */
-    bool feeds;                  /* its response has no end (feed.c) */
+    bool endless;                /* it carries a live stream, or gRPC calls */
     bool hurried;                /* HANDLING: the handler was asked to answer soon, and will */
 };
 

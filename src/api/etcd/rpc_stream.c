@@ -15,8 +15,8 @@ struct rpc_stream {
     const struct stream_events *events;
     struct event *turn;
     bool woken; /* the timer is set to zero */
-    struct http_feed *feed; /* the gateway's; NULL once it is lost */
-    bool feed_is_behind;
+    struct http_stream *http; /* the gateway's; NULL once it is lost */
+    bool http_is_behind;
     struct call_list children;
     struct arena input;  /* the latest message */
     bool first_taken, input_ended;
@@ -68,7 +68,7 @@ bool stream_is_behind(const struct call *call)
 {
     const struct rpc *rpc = call->rpc;
     return rpc->stream->closing ||
-           (rpc->grpc != NULL ? grpc_is_behind(rpc->grpc) : rpc->stream->feed_is_behind);
+           (rpc->grpc != NULL ? grpc_is_behind(rpc->grpc) : rpc->stream->http_is_behind);
 }
 
 /* Each line is one chunk: some clients rely on that. */
@@ -76,9 +76,9 @@ static bool send_line(struct call *call, struct json *line)
 {
     struct rpc_stream *stream = call->rpc->stream;
     json_end(line);
-    bool fits = http_feed_has_room(stream->feed, line->size);
+    bool fits = http_stream_has_room(stream->http, line->size);
     if (fits)
-        stream->feed_is_behind = !http_feed_send(stream->feed, blob_copy(json_slice(line)));
+        stream->http_is_behind = !http_stream_send(stream->http, blob_copy(json_slice(line)));
     call_charge(call, line->size);
     json_fini(line);
     return fits;
@@ -171,26 +171,24 @@ static void close_now(struct call *call)
         stream_end_child(call, TAILQ_FIRST(&stream->children));
     if (call->rpc->grpc != NULL)
         grpc_finish(call->rpc->grpc, stream->error.code, stream->error.text);
-    if (stream->feed != NULL && stream->error.code != GRPC_OK) {
+    if (stream->http != NULL && stream->error.code != GRPC_OK) {
         json_init(&line);
         error_write_json(&line, stream->error, true);
         send_line(call, &line);
     }
-    if (stream->feed != NULL)
-        http_feed_end(stream->feed);
+    if (stream->http != NULL)
+        http_stream_end(stream->http);
     rpc_release(call, call->rpc->reserved);
     arena_clear(&stream->input);
     event_free(stream->turn);
-    TAILQ_REMOVE(&call->front->rpc_streams, call, link);
+    call_on_stop(call, NULL);
     cancel(call);
 }
 
-void etcd_close_streams(struct front *front)
+static void stop(struct call *call)
 {
-    for (struct call *call; (call = TAILQ_FIRST(&front->rpc_streams)) != NULL;) {
-        close_soon(call, error_of(ERR_SHUTTING_DOWN, NULL));
-        close_now(call);
-    }
+    close_soon(call, error_of(ERR_SHUTTING_DOWN, NULL));
+    close_now(call);
 }
 
 /* ---- events */
@@ -223,26 +221,27 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
 static void on_ready(void *arg)
 {
     struct call *call = arg;
-    call->rpc->stream->feed_is_behind = false;
+    call->rpc->stream->http_is_behind = false;
     stream_wake(call);
 }
 
 static void on_lost(void *arg)
 {
     struct call *call = arg;
-    call->rpc->stream->feed = NULL;
+    call->rpc->stream->http = NULL;
     close_soon(call, ETCD_CANCELLED);
 }
 
 /* False: the client is gone. */
 static bool respond(struct call *call)
 {
-    const struct http_feed_events events = { on_ready, on_lost, call };
+    const struct http_stream_events events = { on_ready, on_lost, call };
     struct rpc *rpc = call->rpc;
     if (rpc->grpc == NULL) {
         rpc->json.data = arena_copy(&rpc->arena, rpc->json);
-        rpc->stream->feed = call_reply_feed(call, "application/json", &events);
-        return rpc->stream->feed != NULL;
+        rpc->stream->http =
+            call_reply_stream(call, "application/json", NULL, 0, HTTP_STREAM_LIVE, &events);
+        return rpc->stream->http != NULL;
     }
     call_note_answer(call, 200, 0);
     call_take_request(call);
@@ -265,8 +264,8 @@ void stream_open(struct call *call, const struct stream_events *events)
         close_soon(call, ETCD_CANCELLED);
     if (too_large)
         close_soon(call, ETCD_TOO_LARGE);
-    TAILQ_INSERT_TAIL(&front->rpc_streams, call, link);
+    call_on_stop(call, stop);
     stream_wake(call);
     if (front->stopping)
-        etcd_close_streams(front);
+        stop(call);
 }

@@ -28,24 +28,21 @@ static void drop_copy(struct call *call)
     call_submit(last, OP_COPY_DROP, call_end);
 }
 
-/* Ends the stream.  The copy and the call are released once no read is in flight. */
+/* The copy and the call are released once no read is in flight. */
 static void end_stream(struct call *call)
 {
     struct backup *backup = call->room;
+    call_on_stop(call, NULL);
+    if (backup->stream != NULL)
+        http_stream_end(backup->stream);
     backup->stream = NULL;
     if (call->submitted)
         return;
     drop_copy(call);
-    TAILQ_REMOVE(&call->front->streams, call, link);
     call_end(call);
 }
 
-static void cut(struct call *call)
-{
-    struct backup *backup = call->room;
-    http_stream_abort(backup->stream);
-    end_stream(call);
-}
+static void read_part(void *arg);
 
 static void send_part(struct call *call)
 {
@@ -60,11 +57,15 @@ static void send_part(struct call *call)
     } else if (op->err != OK) {
         if (op->err != ERR_SHUTTING_DOWN)
             log_warn("cannot read the whole snapshot", "err=%s", err_name(op->err));
-        cut(call);
+        end_stream(call);
     } else {
         op->offset += bytes->size;
-        if (!http_stream_send(backup->stream, bytes))
+        bool ready = http_stream_send(backup->stream, bytes);
+        if (op->offset < op->snapshot.size) {
+            if (ready)
+                read_part(call);
             return;
+        }
         log_info("sent a snapshot to a client", "index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64,
                  op->snapshot.index, op->snapshot.size,
                  config->now_ms(config->arg) - backup->began_ms);
@@ -72,7 +73,7 @@ static void send_part(struct call *call)
     }
 }
 
-static void on_more(void *arg)
+static void read_part(void *arg)
 {
     struct call *call = arg;
     uint64_t left = call->op.snapshot.size - call->op.offset;
@@ -83,20 +84,12 @@ static void on_more(void *arg)
 static void on_lost(void *arg)
 {
     struct call *call = arg;
+    struct backup *backup = call->room;
     log_info("a snapshot download was interrupted",
              "index=%" PRIu64 " bytes=%" PRIu64 " of=%" PRIu64, call->op.snapshot.index,
              call->op.offset, call->op.snapshot.size);
-    cut(call);
-}
-
-void backup_cut(struct front *front)
-{
-    struct call *call, *next;
-    for (call = TAILQ_FIRST(&front->streams); call != NULL; call = next) {
-        next = TAILQ_NEXT(call, link);
-        if (((struct backup *)call->room)->stream != NULL)
-            cut(call);
-    }
+    backup->stream = NULL;
+    end_stream(call);
 }
 
 /* ---- the head */
@@ -105,7 +98,7 @@ static void begin_stream(struct call *call)
 {
     struct backup *backup = call->room;
     const struct snapshot_info *info = &call->op.snapshot;
-    const struct http_stream_events events = { on_more, on_lost, call };
+    const struct http_stream_events events = { read_part, on_lost, call };
     char index[NUMBER_TEXT], term[NUMBER_TEXT], revision[NUMBER_TEXT], keys[NUMBER_TEXT];
     char digest[NUMBER_TEXT], checksum[NUMBER_TEXT], name[96];
 
@@ -125,8 +118,10 @@ static void begin_stream(struct call *call)
     };
     backup->stream = call_reply_stream(call, "application/octet-stream", headers, SNAPSHOT_HEADERS,
                                        info->size, &events);
-    TAILQ_INSERT_TAIL(&call->front->streams, call, link);
-    if (backup->stream == NULL)
+    call_on_stop(call, end_stream);
+    if (backup->stream != NULL)
+        read_part(call);
+    else
         end_stream(call);
 }
 

@@ -27,7 +27,7 @@ struct watching {
     enum stage stage;
     struct kv_watch watch; /* of the operation */
     struct watch_text text;
-    struct http_feed *feed;  /* NULL: not started, or finished */
+    struct http_stream *stream; /* NULL: not started, or finished */
     uint64_t open;           /* this revision was sent in part; 0: none */
     struct kv_watch polled;  /* with ?wait=: parts of a revision that is not complete yet */
     size_t polled_bytes;
@@ -46,12 +46,18 @@ static void drop_keys(struct call *call)
     call->more_room = NULL;
 }
 
+/* The op then completes soon.  If the server is stopping, the stream ends with a final line. */
+static void cancel_op(struct call *call)
+{
+    atomic_store_explicit(&call->op.hurried, true, memory_order_relaxed);
+}
+
 static void end(struct call *call)
 {
     struct watching *watching = call->room;
-    watching->feed = NULL;
-    TAILQ_REMOVE(&call->front->watches, call, link);
-    atomic_store_explicit(&call->op.hurried, true, memory_order_relaxed);
+    watching->stream = NULL;
+    call_on_stop(call, NULL);
+    cancel_op(call);
     call_end(call);
 }
 
@@ -61,9 +67,9 @@ static void end_with(struct call *call, const struct problem *problem)
     struct json error;
     json_init(&error);
     call_write_problem(&error, problem, watching->watch.oldest);
-    http_feed_send(watching->feed, watch_text_end(&watching->text, json_slice(&error)));
+    http_stream_send(watching->stream, watch_text_end(&watching->text, json_slice(&error)));
     json_fini(&error);
-    http_feed_end(watching->feed);
+    http_stream_end(watching->stream);
     end(call);
 }
 
@@ -91,7 +97,7 @@ static void send(struct call *call, struct blob *text)
 {
     struct watching *watching = call->room;
     struct problem problem;
-    if (!http_feed_has_room(watching->feed, text->size)) {
+    if (!http_stream_has_room(watching->stream, text->size)) {
         blob_unref(text);
         problem_set(&problem, ERR_OVERLOADED,
                     "use from_revision to resume after the last revision received",
@@ -101,7 +107,7 @@ static void send(struct call *call, struct blob *text)
         return;
     }
     call_charge(call, text->size);
-    if (http_feed_send(watching->feed, text))
+    if (http_stream_send(watching->stream, text))
         next(call);
 }
 
@@ -184,7 +190,7 @@ static void on_lost(void *call)
 static void begin(struct call *call)
 {
     struct watching *watching = call->room;
-    const struct http_feed_events events = { on_ready, on_lost, call };
+    const struct http_stream_events events = { on_ready, on_lost, call };
     const char *type = watching->text.server_sent ? "text/event-stream" : "application/x-ndjson";
     if (call->op.err != OK) {
         struct problem problem;
@@ -192,12 +198,12 @@ static void begin(struct call *call)
         call_fail_compacted(call, &problem, watching->watch.oldest);
         return;
     }
-    watching->feed = call_reply_feed(call, type, &events);
-    if (watching->feed == NULL) {
+    watching->stream = call_reply_stream(call, type, NULL, 0, HTTP_STREAM_LIVE, &events);
+    if (watching->stream == NULL) {
         call_end(call);
         return;
     }
-    TAILQ_INSERT_TAIL(&call->front->watches, call, link);
+    call_on_stop(call, cancel_op);
     call->parameters.timeout_ms =
         call->parameters.heartbeat_ms > 0 ? call->parameters.heartbeat_ms : HEARTBEAT_MS;
     if (watching->stage == STAGE_KEYS)
@@ -377,12 +383,4 @@ void watch_get(struct call *call)
         look(call);
     else
         call_submit(call, OP_READ, look_from_now);
-}
-
-void watch_cut(struct front *front)
-{
-    struct call *call;
-    /* Each op then completes soon, and its stream ends with a final line. */
-    TAILQ_FOREACH (call, &front->watches, link)
-        atomic_store_explicit(&call->op.hurried, true, memory_order_relaxed);
 }
