@@ -5,7 +5,7 @@
 #ifndef HOLDFAST_LOOK_H
 #define HOLDFAST_LOOK_H
 
-#include <holdfast/storage.h>
+#include <holdfast/verify.h>
 
 /* ---- the directory */
 
@@ -49,7 +49,6 @@ MUST_CHECK enum err look_rows(struct look *look, look_row_fn *fn, void *arg);
 /* One such row; false if absent, or not text shorter than `size` bytes. */
 bool look_row(struct look *look, const char *key, char *out, size_t size);
 bool look_number(struct look *look, const char *key, uint64_t *out); /* decimal */
-bool look_id(struct look *look, const char *key, uint64_t *out);     /* 16 hexadecimal digits */
 
 struct look_entry {
     raft_index index;
@@ -69,14 +68,13 @@ struct look_item {
     struct slice key;
     struct slice content; /* what was stored, without its checksum if it matches */
     enum err err;         /* OK, ERR_CORRUPT */
-    uint64_t sum;         /* its part of the digest */
 };
 typedef bool look_item_fn(void *arg, const struct look_item *item);
 /* Visits the state's items, starting at `first` (after it, if `behind`). */
 MUST_CHECK enum err look_items(struct look *look, enum state_table table, struct slice first,
                                bool behind, look_item_fn *fn, void *arg);
-/* The digest of a state whose items' sums add up to `sum`. */
-uint64_t look_digest(uint64_t sum, uint64_t revision, uint64_t keys);
+/* Runs the verifier on the state, in one read of its own. */
+MUST_CHECK enum err look_verify(struct look *look, struct verifier *verifier);
 
 struct look_stats {
     uint64_t map_bytes, file_bytes, used_bytes, page_bytes;

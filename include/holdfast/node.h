@@ -414,4 +414,7 @@ const char *node_address(const struct node *node, raft_id id);
 
 const struct identity *node_identity(const struct node *node);
 
+/* For verifier_init (verify.h): checks that a node could use the state. */
+extern const struct state_checks node_state_checks;
+
 #endif

@@ -217,7 +217,7 @@ enum snapshot_job_type {
     SNAPSHOT_WRITE,  /* offset (the end of the last write), bytes.  ERR_CORRUPT: wrong offset, or
                       * beyond info.size; nothing is written, and BEGIN returns where to resume.
                       * ERR_NO_SPACE, ERR_IO: dropped */
-    SNAPSHOT_VERIFY, /* size, checksum, every record's checksum, digest; made ours; fsynced.
+    SNAPSHOT_VERIFY, /* runs the verifier and compares with info; made ours; fsynced.
                         ERR_CORRUPT: dropped */
     SNAPSHOT_ABORT,  /* drops the incoming one */
 };
@@ -233,9 +233,7 @@ struct snapshot_job {
                                 * file), ERR_FOREIGN (VERIFY: of another cluster; dropped),
                                 * ERR_OVERLOADED (SNAPSHOT_FILES_MAX): none of them ends the
                                 * process */
-    /* VERIFY: validates the received state on the store's thread; an error drops it.  NULL: only
-     * the file's integrity is checked.  The memory twin does not call it. */
-    enum err (*judge)(struct state_store *received);
+    const struct state_checks *checks; /* VERIFY: see verifier_init */
     void *user;                /* the submitter's */
 };
 
@@ -340,10 +338,6 @@ struct recovery {
  * `write` it is a dry run.  Atomic. */
 MUST_CHECK enum err data_directory_recover(const char *path, bool write, struct recovery *out,
                                            char *message);
-
-/* Verifies a whole snapshot file and describes it in *info, including size and checksum. */
-MUST_CHECK enum err snapshot_file_check(const char *file, struct snapshot_info *info,
-                                        char *message);
 
 /* ---- the memory twins: --storage=memory, tests, the simulator */
 

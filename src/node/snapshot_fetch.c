@@ -164,15 +164,6 @@ static void submit(struct node *node, struct snapshot_job job)
     node->snapshots->ops->submit(node->snapshots, &fetch->job);
 }
 
-/* A state that the state machine rejects would make every later start fail. */
-static enum err try_state(struct state_store *received)
-{
-    struct statemachine *sm;
-    enum err err = statemachine_new(received, &sm);
-    statemachine_free(sm);
-    return err;
-}
-
 static void store_next(struct node *node)
 {
     struct fetch *fetch = node->fetch;
@@ -181,8 +172,9 @@ static void store_next(struct node *node)
     if (fetch->stored == fetch->info.size) {
         fetch->phase = VERIFYING;
         fetch->asked_ms = node_now(node);
-        submit(node, (struct snapshot_job){
-                         .type = SNAPSHOT_VERIFY, .info = fetch->info, .judge = try_state });
+        submit(node, (struct snapshot_job) { .type = SNAPSHOT_VERIFY,
+                                             .info = fetch->info,
+                                             .checks = &node_state_checks });
         return;
     }
     struct blob *next = fetch->window[0].bytes;

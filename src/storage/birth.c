@@ -7,7 +7,6 @@
 #include "files.h"
 #include "lmdb_txn.h"
 #include "meta.h"
-#include "snapshot_check.h"
 #include "state_env.h"
 #include "step.h"
 #include "swap.h"
@@ -100,15 +99,15 @@ static enum err copy_snapshot(const char *state, const char *snapshot, char *mes
 {
     char file[ENV_PATH_MAX];
     MDB_env *env;
-    enum err err = snapshot_open(snapshot, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK, 0, &env);
-    if (err != OK)
-        return storage_fail(message, err, "cannot read %.300s: %s", snapshot, err_text(err));
-    int code = files_join(file, state, "data.mdb");
+    int code = lmdb_open_snapshot(snapshot, &env);
+    if (code != 0)
+        return storage_fail_code(message, code, "read", snapshot);
+    code = files_join(file, state, "data.mdb");
     int fd = code == 0 ? open(file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600) : -1;
     if (fd < 0 && code == 0)
         code = errno;
     if (code == 0)
-        code = snapshot_copy_pages(env, fd);
+        code = lmdb_copy(env, fd);
     mdb_env_close(env);
     if (fd >= 0)
         close(fd);

@@ -5,13 +5,13 @@
 #include "meta.h"
 #include "owner.h"
 #include "rows.h"
-#include "snapshot_check.h"
 #include "step.h"
 #include "swap.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/verify.h>
 
 #include <dirent.h>
 #include <errno.h>
@@ -330,10 +330,17 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
                                 bool adopt, struct snapshot_info *info, char *message)
 {
     struct contents found;
+    struct verifier verifier;
     struct birth birth = { .identity = identity, .snapshot = file, .adopt = adopt };
     struct identity other;
     int fd = -1;
-    enum err err = snapshot_file_examine(file, adopt ? NULL : &identity->cluster, info, message);
+    verifier_init(&verifier, NULL);
+    enum err err = verify_snapshot(&verifier, file);
+    *info = verifier.info;
+    if (err == OK && !adopt)
+        err = verifier_match(&verifier, info, identity->cluster);
+    if (err != OK)
+        verify_explain(&verifier, file, message);
     if (err == OK)
         err = reach(path, &found, message);
     if (err == OK)

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 /* Address space, not memory and not disk.  Sanitizers and `ulimit -v` may give less (ENOMEM), and
  * so does valgrind (EINVAL). */
@@ -179,6 +180,23 @@ int lmdb_open_existing(const char *path, unsigned flags, uint64_t map_bytes, MDB
     }
     *out = env;
     return 0;
+}
+
+int lmdb_open_snapshot(const char *file, MDB_env **out)
+{
+    /* LMDB raises a map of one byte to what the pages need. */
+    return lmdb_open_existing(file, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK, 1, out);
+}
+
+int lmdb_copy(MDB_env *env, int fd)
+{
+    int code = mdb_env_copyfd2(env, fd, MDB_CP_COMPACT);
+    if (code == MDB_INCOMPATIBLE) { /* leaked pages: LMDB can only copy without compacting */
+        if (ftruncate(fd, 0) != 0 || lseek(fd, 0, SEEK_SET) != 0)
+            return errno;
+        code = mdb_env_copyfd2(env, fd, 0);
+    }
+    return code;
 }
 
 enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_env **out,

@@ -32,6 +32,12 @@ MUST_CHECK enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool cre
 /* Opens an existing environment and returns LMDB's code: a directory, or with MDB_NOSUBDIR a file;
  * `flags` are added to MDB_NOTLS.  map_bytes 0: as large as the file says.  Checks the length. */
 int lmdb_open_existing(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out);
+/* Opens a snapshot file for reading.  verify_snapshot must have accepted it. */
+int lmdb_open_snapshot(const char *file, MDB_env **out);
+
+/* Writes the environment to the empty file `fd`, without its free pages.  0, errno or LMDB's
+ * code. */
+int lmdb_copy(MDB_env *env, int fd);
 
 /* 0, or LMDB_CUT_OFF: pages that are in use lie beyond the end of the file. */
 int lmdb_check_length(MDB_env *env);

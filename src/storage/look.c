@@ -2,9 +2,9 @@
 #include "format.h"
 #include "lmdb_env.h"
 #include "meta.h"
-#include "snapshot_check.h"
 #include "state_env.h"
 #include "value.h"
+#include "verify_lmdb.h"
 
 #include <holdfast/look.h>
 #include <holdfast/text.h>
@@ -196,12 +196,6 @@ bool look_number(struct look *look, const char *key, uint64_t *out)
     return look_row(look, key, text, sizeof text) && text_read_number(slice_text(text), out);
 }
 
-bool look_id(struct look *look, const char *key, uint64_t *out)
-{
-    char text[META_TEXT_MAX];
-    return look_row(look, key, text, sizeof text) && text_read_id(slice_text(text), out);
-}
-
 /* ---- the log */
 
 struct entries_visit {
@@ -263,7 +257,7 @@ static bool visit_item(void *arg, MDB_val key, MDB_val value)
     struct look_item item = { .table = visit->table, .key = slice_of_val(key) };
     if (visit->behind.size > 0 && slice_equal(item.key, visit->behind))
         return true;
-    item.err = value_load_sum(item.table, item.key, slice_of_val(value), &item.content, &item.sum);
+    item.err = value_load(item.table, item.key, slice_of_val(value), &item.content);
     if (item.err != OK)
         item.content = slice_of_val(value);
     return visit->fn(visit->arg, &item);
@@ -276,9 +270,18 @@ enum err look_items(struct look *look, enum state_table table, struct slice firs
     return visit_all(look, look->dbis[table], first, visit_item, &visit);
 }
 
-uint64_t look_digest(uint64_t sum, uint64_t revision, uint64_t keys)
+enum err look_verify(struct look *look, struct verifier *verifier)
 {
-    return snapshot_digest(sum, revision, keys);
+    int fd;
+    enum err err = lmdb_err(mdb_env_get_fd(look->env, &fd));
+    if (err == OK)
+        err = look_begin(look); /* keeps a running node from reusing the pages */
+    if (err == OK)
+        err = verify_pages(verifier, fd);
+    else
+        snprintf(verifier->fault, sizeof verifier->fault, "cannot be read: %s", err_text(err));
+    look_end(look);
+    return err == OK ? verify_load(verifier, look->env) : err;
 }
 
 /* ---- figures */

@@ -1,4 +1,5 @@
-/* pages.c - see pages.h.  The format is that of LMDB 0.9 on 64 bits (mdb.c): numbers as in memory.
+/* pages.c - walks the B-trees of an LMDB file with plain reads, and checks each page before it uses
+ * anything in it.  The format is that of LMDB 0.9 on 64 bits (mdb.c): numbers as in memory.
  *
  * Page 0 and 1 are the meta pages, of which the one with the later transaction counts.  It names
  * the roots of two trees: the free pages, and the names of the databases, which have trees of their
@@ -6,9 +7,6 @@
 #include "pages.h"
 #include "files.h"
 
-#include <holdfast/blob.h>
-
-#include <errno.h>
 #include <lmdb.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -16,13 +14,20 @@
 #include <sys/stat.h>
 
 enum {
-    PAGE_BRANCH = 1, PAGE_LEAF = 2, PAGE_OVERFLOW = 4, PAGE_META = 8, /* flags of a page */
-    NODE_BIG = 1, NODE_TREE = 2, /* flags of a node: its value is in pages of its own; is a tree */
-    PAGE_SIZE_MIN = 512, PAGE_SIZE_MAX = 32 * 1024,
-    PAGE_HEADER_SIZE = 16, NODE_HEADER_SIZE = 8,
+    PAGE_BRANCH = 1,
+    PAGE_LEAF = 2,
+    PAGE_OVERFLOW = 4,
+    PAGE_META = 8, /* flags of a page */
+    NODE_BIG = 1,
+    NODE_TREE = 2, /* flags of a node: its value is in pages of its own; is a tree */
+    PAGE_SIZE_MIN = 512,
+    PAGE_SIZE_MAX = 32 * 1024,
+    PAGE_HEADER_SIZE = 16,
+    NODE_HEADER_SIZE = 8,
     KEY_MAX = 511,
-    DEPTH_MAX = 30, /* LMDB has room for 32 */
-    NOSUBDIR = 0x4000, /* may have been on when the file was made */
+    VALUE_MAX = 256 << 20, /* far above any row; bounds what a forged file can make us allocate */
+    DEPTH_MAX = 30,        /* LMDB has room for 32 */
+    NOSUBDIR = 0x4000,     /* may have been on when the file was made */
 };
 
 static const uint32_t magic = 0xBEEFC0DE;
@@ -62,7 +67,10 @@ struct key {
 
 struct check {
     int fd;
+    const struct page_visitor *visitor;
+    bool io_failed;
     size_t page_size;
+    uint64_t file_pages;
     struct meta meta;
     unsigned char *seen; /* a bit for each page */
 };
@@ -78,10 +86,12 @@ struct walk {
 
 /* ---- pages */
 
-static bool read_at(const struct check *check, uint64_t page, void *out, size_t size)
+static bool read_at(struct check *check, uint64_t page, size_t offset, void *out, size_t size)
 {
     size_t got;
-    return files_read(check->fd, out, size, page * check->page_size, &got) == 0 && got == size;
+    if (files_read(check->fd, out, size, page * check->page_size + offset, &got) != 0)
+        check->io_failed = true;
+    return !check->io_failed && got == size;
 }
 
 /* Each page has one place. */
@@ -102,11 +112,14 @@ static bool read_meta(struct check *check, uint64_t page, struct meta *out)
         uint16_t pad, flags;
         uint32_t n;
         struct meta meta;
-    } found;
-    if (!read_at(check, page, &found, sizeof found) || (found.flags & PAGE_META) == 0)
-        return false;
+    } found, again;
+    do { /* a commit may be writing it */
+        if (!read_at(check, page, 0, &found, sizeof found) ||
+            !read_at(check, page, 0, &again, sizeof again))
+            return false;
+    } while (memcmp(&found, &again, sizeof found) != 0);
     *out = found.meta;
-    return out->magic == magic && out->version == 1;
+    return (found.flags & PAGE_META) != 0 && out->magic == magic && out->version == 1;
 }
 
 /* ---- nodes */
@@ -189,62 +202,72 @@ static bool next_key(struct walk *walk, const unsigned char *key, size_t size, b
 
 /* ---- values */
 
-static bool check_big(struct walk *walk, const struct node *node, const unsigned char *value)
+/* A value in pages of its own; NULL if they are damaged.  If it was replaced by a smaller one in
+ * the same transaction, it has more pages than it needs. */
+static void *read_big(struct walk *walk, uint64_t first, size_t size)
 {
     struct check *check = walk->check;
     struct page head;
-    uint64_t first;
-    uint64_t n = (PAGE_HEADER_SIZE - 1 + (uint64_t)value_size(node)) / check->page_size + 1;
-    memcpy(&first, value, sizeof first);
-    if (first > check->meta.last_page || n > check->meta.last_page ||
-        !read_at(check, first, &head, PAGE_HEADER_SIZE) || head.number != first ||
-        head.flags != PAGE_OVERFLOW || head.n != n)
-        return false;
-    walk->found.overflows += n;
-    for (uint64_t i = 0; i < n; i++)
+    if (size > VALUE_MAX || first >= check->file_pages ||
+        !read_at(check, first, 0, &head, PAGE_HEADER_SIZE) || head.number != first ||
+        head.flags != PAGE_OVERFLOW || head.n > check->file_pages - first ||
+        head.n * check->page_size < PAGE_HEADER_SIZE + size)
+        return NULL;
+    walk->found.overflows += head.n;
+    for (uint64_t i = 0; i < head.n; i++)
         if (!take(check, first + i))
-            return false;
-    return true;
+            return NULL;
+    void *value = memory_new(size + 1);
+    if (read_at(check, first, PAGE_HEADER_SIZE, value, size))
+        return value;
+    free(value);
+    return NULL;
 }
 
-/* Numbers of free pages, after their count; the highest first. */
-static bool check_free(struct walk *walk, const struct node *node, const unsigned char *value)
+static uint64_t number_at(const void *bytes, uint64_t i)
 {
-    struct check *check = walk->check;
-    size_t size = value_size(node);
-    uint64_t *numbers = memory_new(size + sizeof *numbers), first;
-    bool good = size >= sizeof *numbers && size % sizeof *numbers == 0;
-    memcpy(&first, value, sizeof first);
-    if (good && (node->flags & NODE_BIG) != 0) {
-        size_t got, at = first * check->page_size + PAGE_HEADER_SIZE;
-        good = files_read(check->fd, numbers, size, at, &got) == 0 && got == size;
-    } else if (good) {
-        memcpy(numbers, value, size);
-    }
-    good = good && numbers[0] == size / sizeof *numbers - 1;
-    for (size_t i = 1; good && i <= numbers[0]; i++)
-        good = take(check, numbers[i]) && (i == 1 || numbers[i] < numbers[i - 1]);
-    free(numbers);
+    uint64_t number;
+    memcpy(&number, (const char *)bytes + i * sizeof number, sizeof number);
+    return number;
+}
+
+/* A count, then as many numbers of free pages, the highest first.  Unused space may follow. */
+static bool check_free(struct check *check, struct slice list)
+{
+    size_t capacity = list.size / sizeof(uint64_t);
+    bool good =
+        capacity > 0 && list.size % sizeof(uint64_t) == 0 && number_at(list.data, 0) < capacity;
+    for (uint64_t i = 1; good && i <= number_at(list.data, 0); i++)
+        good = take(check, number_at(list.data, i)) &&
+               (i == 1 || number_at(list.data, i) < number_at(list.data, i - 1));
     return good;
 }
 
 static bool check_tree(struct check *check, const struct tree *tree, bool is_free, bool is_names);
 
-static bool check_value(struct walk *walk, const struct node *node, const unsigned char *value)
+static bool check_row(struct walk *walk, const struct node *node, struct slice key)
 {
+    const struct page_visitor *visitor = walk->check->visitor;
+    struct slice value = slice_of((const char *)key.data + key.size, value_size(node));
     struct tree tree;
+    void *big = NULL;
     walk->found.entries++;
     if (walk->is_names) { /* nothing but databases, none of a special kind */
-        if (node->flags != NODE_TREE || value_size(node) != sizeof tree)
+        if (node->flags != NODE_TREE || value.size != sizeof tree)
             return false;
-        memcpy(&tree, value, sizeof tree);
-        return tree.flags == 0 && check_tree(walk->check, &tree, false, false);
+        memcpy(&tree, value.data, sizeof tree);
+        return tree.flags == 0 && (!visitor->database(visitor->arg, key) ||
+                                   check_tree(walk->check, &tree, false, false));
     }
-    if (node->flags != 0 && node->flags != NODE_BIG)
-        return false;
-    if (node->flags == NODE_BIG && !check_big(walk, node, value))
-        return false;
-    return !walk->is_free || check_free(walk, node, value);
+    if (node->flags == NODE_BIG)
+        value.data = big = read_big(walk, number_at(value.data, 0), value.size);
+    bool good = node->flags == 0 || big != NULL;
+    if (good && walk->is_free)
+        good = check_free(walk->check, value);
+    else if (good)
+        visitor->row(visitor->arg, key, value);
+    free(big);
+    return good;
 }
 
 /* ---- trees */
@@ -264,7 +287,7 @@ static bool check_nodes(struct walk *walk, const struct page *page, uint32_t n, 
         if ((leaf || i > 0) && !next_key(walk, key, node.key_size, !leaf))
             return false;
         uint64_t child = value_size(&node) | (uint64_t)node.flags << 32;
-        if (leaf ? !check_value(walk, &node, key + node.key_size)
+        if (leaf ? !check_row(walk, &node, slice_of(key, node.key_size))
                  : !check_page(walk, child, depth + 1))
             return false;
     }
@@ -278,7 +301,7 @@ static bool check_page(struct walk *walk, uint64_t number, uint32_t depth)
         return false;
     struct page *page = memory_new(sizeof *page);
     bool leaf = depth == walk->said.depth;
-    bool good = read_at(check, number, page, check->page_size) && page->number == number &&
+    bool good = read_at(check, number, 0, page, check->page_size) && page->number == number &&
                 page->flags == (leaf ? PAGE_LEAF : PAGE_BRANCH) && page->lower % 2 == 0 &&
                 page->lower > PAGE_HEADER_SIZE && page->lower <= page->upper &&
                 page->upper <= check->page_size;
@@ -293,7 +316,8 @@ static bool check_page(struct walk *walk, uint64_t number, uint32_t depth)
 static bool check_tree(struct check *check, const struct tree *tree, bool is_free, bool is_names)
 {
     if (tree->root == UINT64_MAX)
-        return tree->depth == 0 && tree->entries == 0;
+        return tree->depth == 0 && tree->entries == 0 && tree->branches == 0 && tree->leaves == 0 &&
+               tree->overflows == 0;
     struct walk *walk = memory_new(sizeof *walk);
     *walk =
         (struct walk) { .check = check, .said = *tree, .is_free = is_free, .is_names = is_names };
@@ -306,9 +330,10 @@ static bool check_tree(struct check *check, const struct tree *tree, bool is_fre
 
 /* ---- the file */
 
-static bool check_metas(struct check *check, uint64_t size)
+static bool check_metas(struct check *check)
 {
     struct meta other;
+    struct stat file;
     if (!read_meta(check, 0, &check->meta))
         return false;
     check->page_size = check->meta.free.pad;
@@ -316,24 +341,40 @@ static bool check_metas(struct check *check, uint64_t size)
         (check->page_size & (check->page_size - 1)) != 0 || !read_meta(check, 1, &other) ||
         other.free.pad != check->page_size)
         return false;
-    if (check->meta.transaction < other.transaction)
+    bool second = check->meta.transaction < other.transaction;
+    if (second)
         check->meta = other;
+    if (check->meta.transaction % 2 != second) /* LMDB would use the other one */
+        return false;
+    check->io_failed = fstat(check->fd, &file) != 0; /* only now: the file may be growing */
+    if (check->io_failed)
+        return false;
+    check->file_pages = (uint64_t)file.st_size / check->page_size;
+    /* A page is in the file, or its number is (see is_complete).  This bounds `seen`. */
     const struct meta *meta = &check->meta;
-    return meta->transaction < UINT64_MAX / 2 && meta->last_page < size / check->page_size &&
+    return meta->transaction < UINT64_MAX / 2 &&
+           meta->last_page < check->file_pages + (uint64_t)file.st_size / sizeof(uint64_t) &&
            (meta->free.flags & ~NOSUBDIR) == MDB_INTEGERKEY && meta->names.flags == 0;
 }
 
-enum err pages_check(int fd)
+/* LMDB does not write a page that a transaction took and gave back, so free pages may be missing at
+ * the end of the file.  All others must be there. */
+static bool is_complete(struct check *check)
 {
-    struct stat file;
-    struct check check = { .fd = fd };
-    if (fstat(fd, &file) != 0)
-        return ERR_IO;
-    if (!check_metas(&check, (uint64_t)file.st_size))
-        return ERR_CORRUPT;
-    check.seen = memory_new(check.meta.last_page / 8 + 1);
-    bool good = check_tree(&check, &check.meta.names, false, true) &&
-                check_tree(&check, &check.meta.free, true, false);
+    for (uint64_t page = check->file_pages; page <= check->meta.last_page; page++)
+        if (take(check, page))
+            return false;
+    return true;
+}
+
+enum err pages_check(int fd, const struct page_visitor *visitor)
+{
+    struct check check = { .fd = fd, .visitor = visitor };
+    bool good = check_metas(&check);
+    if (good)
+        check.seen = memory_new(check.meta.last_page / 8 + 1);
+    good = good && check_tree(&check, &check.meta.names, false, true) &&
+           check_tree(&check, &check.meta.free, true, false) && is_complete(&check);
     free(check.seen);
-    return good ? OK : ERR_CORRUPT;
+    return good ? OK : check.io_failed ? ERR_IO : ERR_CORRUPT;
 }

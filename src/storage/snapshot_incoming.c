@@ -4,13 +4,11 @@
 #include "files.h"
 #include "lmdb_txn.h"
 #include "meta.h"
-#include "pages.h"
-#include "snapshot_check.h"
-#include "state_env.h"
 #include "step.h"
 #include "swap.h"
 
 #include <holdfast/log.h>
+#include <holdfast/verify.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -174,29 +172,19 @@ enum err incoming_write(struct incoming *in, uint64_t offset, struct slice bytes
 
 /* ---- verifying */
 
-static enum err check_bytes(const struct incoming *in)
+static enum err check(const struct incoming *in, struct verifier *verifier)
 {
-    uint64_t size, sum;
-    int code = files_checksum(in->fd, &size, &sum);
-    if (code != 0)
-        return lmdb_err(code);
-    return size == in->progress.info.size && sum == in->progress.info.checksum ? OK : ERR_CORRUPT;
-}
-
-static enum err check_rows(const struct incoming *in, MDB_env *env)
-{
-    struct snapshot_rows rows;
-    const struct snapshot_info *info = &in->progress.info;
-    enum err err = snapshot_read_rows(env, &rows);
+    char file[ENV_PATH_MAX];
+    enum err err = lmdb_err(files_join(file, in->directory->path, INCOMING_DIRECTORY "/data.mdb"));
+    if (err == OK)
+        err = verify_snapshot(verifier, file);
     if (err != OK)
         return err;
-    if (rows.has_cluster && rows.cluster != in->directory->identity.cluster)
-        return ERR_FOREIGN;
-    if (rows.info.index != info->index || rows.info.term != info->term ||
-        rows.info.revision != info->revision || rows.info.keys != info->keys ||
-        rows.info.digest != info->digest)
-        return ERR_CORRUPT;
-    return snapshot_walk(env, &rows);
+    if (in->progress.verified) { /* make_ours may have changed its bytes before a restart */
+        verifier->info.size = in->progress.info.size;
+        verifier->info.checksum = in->progress.info.checksum;
+    }
+    return verifier_match(verifier, &in->progress.info, in->directory->identity.cluster);
 }
 
 /* From here on the state belongs to our log. */
@@ -217,22 +205,18 @@ static enum err make_ours(const struct incoming *in, MDB_env *env)
     return lmdb_err(code);
 }
 
-static enum err verify(struct incoming *in)
+static enum err adopt(struct incoming *in)
 {
     char path[ENV_PATH_MAX];
     MDB_env *env;
-    enum err err = lmdb_err(incoming_path(in, path));
-    if (err == OK && !in->progress.verified)
-        err = check_bytes(in);
-    if (err == OK && !in->progress.verified)
-        err = pages_check(in->fd);
-    if (err == OK)
-        err = snapshot_open(path, 0, in->progress.info.size + commit_room_bytes, &env);
-    if (err != OK)
-        return err;
-    err = check_rows(in, env);
+    int code = incoming_path(in, path);
+    if (code == 0)
+        code = lmdb_open_existing(path, 0, in->progress.info.size + commit_room_bytes, &env);
+    if (code != 0)
+        return lmdb_err(code);
+    enum err err = OK;
     /* Remembered before the bytes become others than those that were sent. */
-    if (err == OK && !in->progress.verified) {
+    if (!in->progress.verified) {
         in->progress.verified = true;
         err = lmdb_err(flush(in));
         storage_step("snapshot: found good");
@@ -240,25 +224,25 @@ static enum err verify(struct incoming *in)
     if (err == OK)
         err = make_ours(in, env);
     mdb_env_close(env);
-    int code = 0;
     files_sync(&code, path, "data.mdb");
     files_sync(&code, path, ".");
     return err == OK ? lmdb_err(code) : err;
 }
 
-enum err incoming_verify(struct incoming *in, enum err (*judge)(struct state_store *))
+enum err incoming_verify(struct incoming *in, const struct state_checks *checks)
 {
-    char path[ENV_PATH_MAX];
+    struct verifier verifier;
     if (in->fd < 0)
         return ERR_NOT_FOUND;
-    enum err err = verify(in);
-    if (err == OK && judge != NULL)
-        err = lmdb_err(incoming_path(in, path));
-    if (err == OK && judge != NULL)
-        err = state_lmdb_try(path, in->progress.info.size + commit_room_bytes,
-                             in->directory->identity.cluster, judge);
-    if (err != OK)
-        return give_up(in, err, "it failed verification");
+    verifier_init(&verifier, checks);
+    enum err err = check(in, &verifier);
+    if (err != OK) {
+        char why[sizeof verifier.fault + 32];
+        snprintf(why, sizeof why, "it failed verification: it %s", verifier.fault);
+        return give_up(in, err, why);
+    }
+    if ((err = adopt(in)) != OK)
+        return give_up(in, err, "it cannot be written");
     incoming_close(in); /* what comes next is the state's writer's */
     return OK;
 }

@@ -17,7 +17,7 @@ struct incoming {
 MUST_CHECK enum err incoming_begin(struct incoming *in, const struct snapshot_info *info,
                                    uint64_t *offset);
 MUST_CHECK enum err incoming_write(struct incoming *in, uint64_t offset, struct slice bytes);
-MUST_CHECK enum err incoming_verify(struct incoming *in, enum err (*judge)(struct state_store *));
+MUST_CHECK enum err incoming_verify(struct incoming *in, const struct state_checks *checks);
 MUST_CHECK enum err incoming_abort(struct incoming *in);
 /* Lets go of the file; what is on the disk stays, for a later BEGIN. */
 void incoming_close(struct incoming *in);

@@ -5,7 +5,6 @@
  * reference on; it shares nothing else with the other threads (B61). */
 #include "files.h"
 #include "lmdb_env.h"
-#include "snapshot_check.h"
 #include "snapshot_incoming.h"
 #include "state_env.h"
 #include "step.h"
@@ -15,6 +14,7 @@
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/verify.h>
 
 #include <dirent.h>
 #include <errno.h>
@@ -84,17 +84,14 @@ static enum err drop_file(struct snapshot_lmdb *store, uint64_t number)
 }
 
 /* What the copy itself says, not the state, which has gone on. */
-static enum err describe(const char *path, int fd, struct snapshot_info *out)
+static enum err describe(const char *path, struct snapshot_info *out)
 {
-    struct snapshot_rows rows;
-    MDB_env *env;
-    enum err err = snapshot_open(path, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK, 0, &env);
-    if (err != OK)
-        return err;
-    err = snapshot_read_rows(env, &rows);
-    mdb_env_close(env);
-    *out = rows.info;
-    return err == OK ? lmdb_err(files_checksum(fd, &out->size, &out->checksum)) : err;
+    struct verifier verifier;
+    verifier_init(&verifier, NULL);
+    verifier.meta_only = true;
+    enum err err = verify_snapshot(&verifier, path);
+    *out = verifier.info;
+    return err;
 }
 
 /* The size of a copy, which omits free pages. */
@@ -122,10 +119,10 @@ static enum err copy_into(struct snapshot_lmdb *store, struct state_env *state,
     }
     if (code != 0)
         return lmdb_err(code);
-    enum err err = lmdb_err(snapshot_copy_pages(state->env, file->fd));
+    enum err err = lmdb_err(lmdb_copy(state->env, file->fd));
     storage_step("snapshot: copied");
     if (err == OK)
-        err = describe(path, file->fd, out);
+        err = describe(path, out);
     file->size = out->size;
     return err;
 }
@@ -191,7 +188,7 @@ static enum err work(struct snapshot_lmdb *store, struct task *task)
     case SNAPSHOT_WRITE:
         return incoming_write(&store->incoming, job->offset, blob_slice(job->bytes));
     case SNAPSHOT_VERIFY:
-        return incoming_verify(&store->incoming, job->judge);
+        return incoming_verify(&store->incoming, job->checks);
     case SNAPSHOT_ABORT:
         return incoming_abort(&store->incoming);
     }

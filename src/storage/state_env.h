@@ -26,9 +26,7 @@ void state_env_unref(struct state_env *env);            /* NULL is fine */
 /* Of the store's environment, as the loop sees it; the caller owns the reference. Loop thread. */
 struct state_env *state_lmdb_env(struct state_store *store);
 
-/* Opens the environment in directory `path` as a store to be read, for as long as `judge` takes,
- * and returns what that says.  Any thread. */
-MUST_CHECK enum err state_lmdb_try(const char *path, uint64_t map_bytes, uint64_t cluster,
-                                   enum err (*judge)(struct state_store *));
+/* Presents `env` to `load` as a read-only store, and returns its result.  Any thread. */
+MUST_CHECK enum err state_lmdb_try(MDB_env *env, enum err (*load)(struct state_store *));
 
 #endif

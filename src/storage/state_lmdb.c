@@ -420,19 +420,20 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
     return OK;
 }
 
-enum err state_lmdb_try(const char *path, uint64_t map_bytes, uint64_t cluster,
-                        enum err (*judge)(struct state_store *))
+enum err state_lmdb_try(MDB_env *lmdb, enum err (*load_state)(struct state_store *))
 {
-    char message[STORAGE_MESSAGE_MAX];
-    struct state_lmdb *state = memory_new(sizeof *state);
-    state->base.ops = &ops;
-    snprintf(state->path, sizeof state->path, "%s", path);
-    enum err err = state_env_open(path, map_bytes, cluster, &state->env, message);
-    if (err == OK) {
-        state->writing = state->env;
-        state->reader.env = state->env->env;
-        err = judge(&state->base);
-    }
-    state_close(&state->base);
+    struct state_env env = { .env = lmdb };
+    struct state_lmdb state = { .base.ops = &ops, .env = &env, .reader.env = lmdb };
+    MDB_txn *txn;
+    int code = mdb_txn_begin(lmdb, NULL, MDB_RDONLY, &txn);
+    if (code != 0)
+        return lmdb_err(code);
+    for (unsigned i = 0; code == 0 && i < STATE_TABLES; i++)
+        code = mdb_dbi_open(txn, state_table_names[i], 0, &env.dbis[i]);
+    int committed = mdb_txn_commit(txn); /* keeps the handles open */
+    enum err err = lmdb_err(code != 0 ? code : committed);
+    if (err == OK)
+        err = load_state(&state.base);
+    lmdb_reader_fini(&state.reader);
     return err;
 }

@@ -7,6 +7,7 @@
 #include <holdfast/sums.h>
 #include <holdfast/text.h>
 #include <holdfast/tools.h>
+#include <holdfast/verify.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -14,7 +15,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 static int fail(const char *file, const char *sentence)
@@ -69,39 +69,14 @@ static bool is_from_etcd(const char *file)
     return whole && little_endian_get(magic, MAGIC_SIZE) == 0xED0CDAED;
 }
 
-struct finding {
-    enum err err;
-    struct snapshot_info info;
-    char message[STORAGE_MESSAGE_MAX];
-};
-
-/* Runs in a child process: LMDB trusts its pages, and a damaged one may crash it. */
-static int examine(const char *file, struct finding *out)
+static int check_contents(const char *file, struct verifier *verifier)
 {
-    int ends[2], status = 0;
-    if (pipe2(ends, O_CLOEXEC) != 0)
-        return usage_error("cannot check %s: %s", file, strerror(errno));
-    fflush(stdout);
-    pid_t child = fork();
-    if (child == 0) {
-        int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
-        if (null >= 0) /* hide LMDB's abort message */
-            (void)dup2(null, STDERR_FILENO);
-        out->err = snapshot_file_check(file, &out->info, out->message);
-        _exit(write(ends[1], out, sizeof *out) == (ssize_t)sizeof *out ? 0 : 1);
-    }
-    close(ends[1]);
-    ssize_t got = child > 0 ? read(ends[0], out, sizeof *out) : -1;
-    close(ends[0]);
-    if (child < 0 || waitpid(child, &status, 0) != child)
-        return usage_error("cannot check %s: %s", file, strerror(errno));
-    if (got != (ssize_t)sizeof *out || !WIFEXITED(status) || WEXITSTATUS(status) != 0)
-        return fail(file, "is damaged: it cannot be read to its end");
-    if (out->err == ERR_FOREIGN)
-        return usage_error("%s", out->message);
-    if (out->err != OK)
-        return fail("", out->message);
-    return EXIT_STATUS_OK;
+    char message[STORAGE_MESSAGE_MAX];
+    verifier_init(verifier, &node_state_checks);
+    if (verify_snapshot(verifier, file) == OK)
+        return EXIT_STATUS_OK;
+    verify_explain(verifier, file, message);
+    return verifier->unsupported ? usage_error("%s", message) : fail("", message);
 }
 
 /* ---- the directory */
@@ -156,7 +131,7 @@ static int check_options(const struct options *options)
 
 static int run(struct options *options, struct node_config *config, const char *file)
 {
-    struct finding finding = { 0 };
+    struct verifier verifier;
     char why[WHY_MAX];
     int status = check_options(options);
     if (status == EXIT_STATUS_OK && !server_first_members(options, config, why))
@@ -170,8 +145,8 @@ static int run(struct options *options, struct node_config *config, const char *
                      : usage_error("cannot read %s: %s; give the path of a backup", file,
                                    strerror(errno));
     if (status == EXIT_STATUS_OK)
-        status = examine(file, &finding);
-    return status == EXIT_STATUS_OK ? make(options, config, file, &finding.info) : status;
+        status = check_contents(file, &verifier);
+    return status == EXIT_STATUS_OK ? make(options, config, file, &verifier.info) : status;
 }
 
 int restore_command(int argc, char **argv)

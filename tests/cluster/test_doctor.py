@@ -3,8 +3,10 @@ that is well."""
 import json
 import os
 import shutil
+import struct
 import subprocess
 import tempfile
+import threading
 import unittest
 
 from cluster import CALM, PROGRAM, Cluster, Node, main, wait_for
@@ -112,6 +114,55 @@ class Directory(unittest.TestCase):
                 size = os.fstat(file.fileno()).st_size
                 os.pwrite(file.fileno(), byte * (size - 8192), 8192)
                 self.expect_problem("log", "")
+
+    def expect_refused_by_both(self, words):
+        """A copy of the state's file is a backup, too."""
+        self.expect_problem("state", words)
+        new = os.path.join(self.copy, "new")
+        ran = subprocess.run([PROGRAM, "restore", os.path.join(self.path, "state", "data.mdb"), "--id=x",
+                              f"--data-dir={new}", "--raft-addr=127.0.0.1:1", "--http-addr=127.0.0.1:2"],
+                             capture_output=True, text=True, timeout=60)
+        self.assertEqual(ran.returncode, 65, ran.stderr)
+        self.assertIn(words, ran.stderr)
+        self.assertFalse(os.path.exists(new))
+
+    def test_doctor_and_restore_find_a_damaged_free_list(self):
+        """No read of a key touches it, but the next write would."""
+        with open(os.path.join(self.path, "state", "data.mdb"), "r+b") as file:
+            metas = [struct.unpack_from("80xQ56xQ", file.read(4096)) for _ in range(2)]
+            root, _ = max(metas, key=lambda meta: meta[1])
+            os.pwrite(file.fileno(), bytes(4096), root * 4096)
+        self.expect_refused_by_both("a page is damaged")
+
+    @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils are not installed")
+    def test_doctor_and_restore_find_a_state_that_a_node_could_not_load(self):
+        self.set_row("state", "configuration", "nonsense")
+        self.expect_refused_by_both("cannot be loaded")
+
+    def test_a_state_that_is_being_written_is_sound(self):
+        with Cluster(1, "--flush-interval=10ms", environment=CALM) as cluster:
+            node, done = cluster.wait_ready(), threading.Event()
+
+            def write():
+                i = 0
+                while not done.is_set():
+                    i += 1
+                    node.put(f"key{i % 97}", bytes(i * 7919 % 50000))
+
+            writer = threading.Thread(target=write)
+            writer.start()
+            try:
+                digests = set()
+
+                def check():
+                    found = doctor(f"--data-dir={node.data}")
+                    digests.update(f[2] for f in found if "the digest matches" in f[2])
+                    return len(digests) >= 10
+
+                wait_for("ten different states are verified", check)
+            finally:
+                done.set()
+                writer.join()
 
     def test_what_is_missing_or_cut_off(self):
         with open(os.path.join(self.path, "state", "data.mdb"), "r+b") as file:

@@ -57,6 +57,15 @@ static void flip(long at)
     fclose(out);
 }
 
+static enum err verify(struct snapshot_info *info)
+{
+    struct verifier verifier;
+    verifier_init(&verifier, NULL);
+    enum err err = verify_snapshot(&verifier, file);
+    *info = verifier.info;
+    return err;
+}
+
 static void expect_said(const char *part)
 {
     ck_assert_msg(strstr(message, part) != NULL, "\"%s\" does not say \"%s\"", message, part);
@@ -107,7 +116,7 @@ END_TEST
 START_TEST(a_damaged_snapshot_makes_nothing)
 {
     struct snapshot_info info;
-    ck_assert_int_eq(snapshot_file_check(file, &info, message), OK);
+    ck_assert_int_eq(verify(&info), OK);
     ck_assert_int_eq(truncate(file, (off_t)info.size - 4096), 0);
     ck_assert_int_eq(data_directory_restore(path, &identity, file, false, &info, message),
                      ERR_CORRUPT);
@@ -115,11 +124,11 @@ START_TEST(a_damaged_snapshot_makes_nothing)
     FILE *text = fopen(file, "w");
     fputs("no snapshot at all", text);
     fclose(text);
-    ck_assert_int_eq(snapshot_file_check(file, &info, message), ERR_CORRUPT);
+    ck_assert_int_eq(verify(&info), ERR_CORRUPT);
     ck_assert_int_eq(truncate(file, 0), 0);
-    ck_assert_int_eq(snapshot_file_check(file, &info, message), ERR_CORRUPT);
+    ck_assert_int_eq(verify(&info), ERR_CORRUPT);
     unlink(file);
-    ck_assert_int_eq(snapshot_file_check(file, &info, message), ERR_NOT_FOUND);
+    ck_assert_int_eq(verify(&info), ERR_NOT_FOUND);
     ck_assert_int_ne(access(path, F_OK), 0);
 }
 END_TEST
@@ -135,8 +144,45 @@ START_TEST(a_flipped_bit_in_a_value_is_noticed)
     char *at = memmem(all, size, "three", 5);
     ck_assert_ptr_nonnull(at);
     flip(at - all);
-    ck_assert_int_eq(snapshot_file_check(file, &info, message), ERR_CORRUPT);
+    ck_assert_int_eq(verify(&info), ERR_CORRUPT);
     free(all);
+}
+END_TEST
+
+static enum err verify_restored(void)
+{
+    struct verifier verifier;
+    struct look *look;
+    ck_assert_msg(look_open(path, LOOK_STATE, &look, message) == OK, "%s", message);
+    verifier_init(&verifier, NULL);
+    enum err err = look_verify(look, &verifier);
+    look_close(look);
+    ck_assert_uint_eq(verifier.keys, 3);
+    return err;
+}
+
+/* No child process and no signal handler protects the caller. */
+START_TEST(a_flip_in_any_page_header_is_refused_or_harmless)
+{
+    struct snapshot_info info, after;
+    unsigned refused = 0;
+    ck_assert_int_eq(verify(&info), OK);
+    for (long page = 0; page < (long)info.size; page += 4096)
+        for (long at = page; at < page + (page < 8192 ? 152 : 24); at++) {
+            flip(at);
+            if (verify(&after) != OK) {
+                refused++;
+            } else {
+                identity = identity_example();
+                ck_assert_msg(
+                    data_directory_restore(path, &identity, file, true, &after, message) == OK,
+                    "byte %ld: %s", at, message);
+                ck_assert_msg(verify_restored() == OK, "byte %ld", at);
+                remove_tree(path);
+            }
+            flip(at);
+        }
+    ck_assert_uint_gt(refused, 100);
 }
 END_TEST
 
@@ -296,6 +342,7 @@ int main(void)
     tcase_add_test(tcase, a_snapshot_of_another_cluster_must_be_adopted);
     tcase_add_test(tcase, a_damaged_snapshot_makes_nothing);
     tcase_add_test(tcase, a_flipped_bit_in_a_value_is_noticed);
+    tcase_add_test(tcase, a_flip_in_any_page_header_is_refused_or_harmless);
     tcase_add_test(tcase, a_node_that_is_left_becomes_a_cluster);
     tcase_add_test(tcase, nobody_is_recovered_where_no_node_is);
     tcase_add_test(tcase, a_log_can_be_looked_at);

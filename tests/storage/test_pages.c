@@ -25,8 +25,8 @@ static void open_env(void)
     snprintf(file, sizeof file, "%s/data.mdb", path);
     ck_assert_int_eq(mdb_env_create(&env), 0);
     mdb_env_set_maxdbs(env, 8);
-    mdb_env_set_mapsize(env, 64 << 20);
-    ck_assert_int_eq(mdb_env_open(env, path, MDB_NOSYNC, 0600), 0);
+    mdb_env_set_mapsize(env, 256 << 20);
+    ck_assert_int_eq(mdb_env_open(env, path, MDB_NOSYNC | MDB_NOTLS, 0600), 0);
 }
 
 static void begin(void)
@@ -40,15 +40,31 @@ static void put(unsigned i, size_t size)
     static char value[20000];
     char name[300];
     int n = snprintf(name, sizeof name, "key/%u%*s", i * 7919 % 10007, (int)(i % 200), "");
+    memset(value, (int)i, size);
     MDB_val k = { (size_t)n, name }, v = { size, value };
     ck_assert_int_eq(mdb_put(txn, kv, &k, &v, 0), 0);
+}
+
+static uint64_t rows_sum; /* over all rows that the last check visited */
+
+static bool on_database(void *arg, struct slice name)
+{
+    (void)arg, (void)name;
+    return true;
+}
+
+static void on_row(void *arg, struct slice key, struct slice value)
+{
+    uint64_t *sum = arg;
+    *sum = checksum(checksum(*sum, key), value);
 }
 
 static enum err judge(const char *name)
 {
     int fd = open(name, O_RDONLY | O_CLOEXEC);
     ck_assert_int_ge(fd, 0);
-    enum err err = pages_check(fd);
+    rows_sum = 0;
+    enum err err = pages_check(fd, &(struct page_visitor) { on_database, on_row, &rows_sum });
     close(fd);
     return err;
 }
@@ -100,6 +116,48 @@ START_TEST(what_lmdb_writes_is_good)
         ck_assert_int_eq(judge(copy), OK);
         copy_to(copy, MDB_CP_COMPACT);
         ck_assert_int_eq(judge(copy), OK);
+    }
+    mdb_env_close(env);
+    remove_tree(path);
+}
+END_TEST
+
+static uint64_t sum_by_lmdb(void)
+{
+    MDB_cursor *cursor;
+    MDB_val k, v;
+    uint64_t sum = 0;
+    begin();
+    ck_assert_int_eq(mdb_cursor_open(txn, kv, &cursor), 0);
+    while (mdb_cursor_get(cursor, &k, &v, MDB_NEXT) == 0)
+        on_row(&sum, slice_of(k.mv_data, k.mv_size), slice_of(v.mv_data, v.mv_size));
+    mdb_txn_abort(txn);
+    return sum;
+}
+
+/* A node's own file differs from a copy: long free lists with unused space, values that shrank in
+ * place, and free pages at the end that were never written. */
+START_TEST(a_file_in_use_is_accepted_and_read_as_lmdb_reads_it)
+{
+    MDB_txn *reader = NULL;
+    open_env();
+    srand(11);
+    for (unsigned round = 0; round < 150; round++) {
+        if (round % 10 == 2)
+            ck_assert_int_eq(mdb_txn_begin(env, NULL, MDB_RDONLY, &reader), 0);
+        if (round % 10 == 7)
+            mdb_txn_abort(reader);
+        begin();
+        for (int n = 1 + rand() % (round % 3 == 0 ? 1500 : 30); n > 0; n--)
+            put((unsigned)rand() % 1000, (size_t)(rand() % (rand() % 2 == 0 ? 20000 : 200)));
+        if (rand() % 10 == 0)
+            ck_assert_int_eq(mdb_drop(txn, kv, 0), 0);
+        ck_assert_int_eq(mdb_txn_commit(txn), 0);
+        ck_assert_msg(judge(file) == OK, "round %u", round);
+        if (rand() % 4 == 0)
+            delete_some(2 + (unsigned)rand() % 50);
+        ck_assert_msg(judge(file) == OK, "round %u, after deleting", round);
+        ck_assert_uint_eq(rows_sum, sum_by_lmdb());
     }
     mdb_env_close(env);
     remove_tree(path);
@@ -196,6 +254,7 @@ int main(void)
     TCase *tcase = tcase_create("pages");
     tcase_set_timeout(tcase, 0);
     tcase_add_test(tcase, what_lmdb_writes_is_good);
+    tcase_add_test(tcase, a_file_in_use_is_accepted_and_read_as_lmdb_reads_it);
     tcase_add_test(tcase, what_is_found_good_can_be_used);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

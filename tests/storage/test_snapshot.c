@@ -2,6 +2,8 @@
  * the contract promises is tried on the LMDB stores and on their memory twins alike. */
 #include "harness.h"
 
+#include <holdfast/verify.h>
+
 #include <lmdb.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -424,16 +426,26 @@ static enum err judge(struct state_store *received)
     return judged;
 }
 
+static bool rows_decode;
+
+static bool row_decodes(enum state_table table, struct slice key, struct slice content)
+{
+    (void)table, (void)content;
+    return rows_decode || !slice_equal(key, slice_text("key000007"));
+}
+
 START_TEST(the_receiver_may_refuse_what_is_in_it)
 {
     setup(KIND_LMDB);
     fill(&a, 26, 40, 700);
     struct snapshot_info info;
-    for (int i = 0; i < 2; i++) {
+    const struct state_checks checks = { row_decodes, judge };
+    for (int i = 0; i < 3; i++) {
         judged = i == 0 ? ERR_CORRUPT : OK;
+        rows_decode = i != 1;
         snapshot_carry(&a, &b, SNAPSHOT_PART_MAX, &info);
-        struct snapshot_job verify = { .type = SNAPSHOT_VERIFY, .judge = judge };
-        ck_assert_int_eq(snapshot_do(&b, &verify), judged);
+        struct snapshot_job verify = { .type = SNAPSHOT_VERIFY, .checks = &checks };
+        ck_assert_int_eq(snapshot_do(&b, &verify), i < 2 ? ERR_CORRUPT : OK);
     }
     snapshot_install(&b, &info, 1);
     expect_value(&b, TABLE_META, "applied_index", "26");

@@ -4,14 +4,12 @@
  * tables always give the same bytes:
  *
  *     table (1), size of key (4), size of what is stored (4), key, what is stored */
-#include "memory_disk.h"
 #include "../meta.h"
-#include "../snapshot_check.h"
 #include "../snapshot_info.h"
-#include "../value.h"
+#include "memory_disk.h"
 
 #include <holdfast/panic.h>
-#include <holdfast/text.h>
+#include <holdfast/verify.h>
 
 #include <stdlib.h>
 
@@ -84,58 +82,20 @@ static bool decode(struct slice bytes, struct memory_table tables[STATE_TABLES])
     return true;
 }
 
-/* ---- what tables say of themselves */
-
-static bool meta_text(struct memory_table *meta, const char *key, char out[META_TEXT_MAX])
+static void add_rows(struct verifier *verifier, struct memory_table tables[STATE_TABLES],
+                     enum state_table table)
 {
-    struct memory_row *row = memory_table_seek(meta, slice_text(key));
-    if (row == NULL || !slice_equal(row->key, slice_text(key)) || row->stored_size >= META_TEXT_MAX)
-        return false;
-    memset(out, 0, META_TEXT_MAX);
-    memcpy(out, row->stored, row->stored_size);
-    return true;
+    for (struct memory_row *row = memory_table_first(&tables[table]); row != NULL;
+         row = memory_table_next(row))
+        verifier_add(verifier, table, row->key, slice_of(row->stored, row->stored_size));
 }
 
-static uint64_t meta_number(struct memory_table *meta, const char *key, uint64_t absent)
+static struct snapshot_info describe(struct memory_disk *disk)
 {
-    char text[META_TEXT_MAX];
-    uint64_t number = absent;
-    if (meta_text(meta, key, text) && !text_read_number(slice_text(text), &number))
-        number = absent;
-    return number;
-}
-
-static void read_rows(struct memory_table *meta, struct snapshot_rows *out)
-{
-    char text[META_TEXT_MAX];
-    *out = (struct snapshot_rows){ 0 };
-    out->info.index = meta_number(meta, "applied_index", 0);
-    out->info.term = meta_number(meta, "applied_term", 0);
-    out->info.revision = meta_number(meta, "revision", 1);
-    out->info.keys = meta_number(meta, "keys", 0);
-    out->has_digest =
-        meta_text(meta, "digest", text) && text_read_id(slice_text(text), &out->info.digest);
-    out->has_cluster =
-        meta_text(meta, "cluster", text) && text_read_id(slice_text(text), &out->cluster);
-}
-
-static bool walk(struct memory_table tables[STATE_TABLES], const struct snapshot_rows *rows)
-{
-    uint64_t sum = 0, keys = 0;
-    for (unsigned i = 0; i < STATE_TABLES; i++)
-        for (struct memory_row *row = memory_table_first(&tables[i]); row != NULL;
-             row = memory_table_next(row)) {
-            struct slice content;
-            uint64_t item;
-            if (value_load_sum((enum state_table)i, row->key,
-                               slice_of(row->stored, row->stored_size), &content, &item) != OK)
-                return false;
-            sum += i == TABLE_HISTORY ? 0 : item;
-            keys += i == TABLE_KV;
-        }
-    return keys == rows->info.keys &&
-           (!rows->has_digest ||
-            rows->info.digest == snapshot_digest(sum, rows->info.revision, keys));
+    struct verifier verifier;
+    verifier_init(&verifier, NULL);
+    add_rows(&verifier, disk->tables, TABLE_META);
+    return verifier.info;
 }
 
 /* ---- outgoing */
@@ -162,15 +122,13 @@ struct slice snapshot_memory_newest(struct snapshot_memory *store)
 static enum err make_copy(struct snapshot_memory *store, struct snapshot_job *job)
 {
     struct memory_copy *copy = find_copy(store, 0);
-    struct snapshot_rows rows;
     if (copy == NULL)
         return ERR_OVERLOADED;
     if (store->disk->full)
         return ERR_NO_SPACE;
     copy->number = ++store->last_number;
     copy->bytes = encode(store->disk->tables);
-    read_rows(&store->disk->tables[TABLE_META], &rows);
-    job->info = rows.info;
+    job->info = describe(store->disk);
     job->info.size = copy->bytes->size;
     job->info.checksum = checksum(0, blob_slice(copy->bytes));
     job->file = copy->number;
@@ -237,34 +195,31 @@ static enum err write_part(struct memory_disk *disk, const struct snapshot_job *
     return OK;
 }
 
-static enum err check_incoming(const struct memory_disk *disk)
+static enum err check_incoming(const struct memory_disk *disk, const struct state_checks *checks)
 {
     const struct memory_incoming *in = &disk->incoming;
     struct slice bytes = slice_of(in->bytes, in->size);
     struct memory_table tables[STATE_TABLES];
-    struct snapshot_rows rows;
-    if (in->size != in->info.size || checksum(0, bytes) != in->info.checksum)
-        return ERR_CORRUPT;
-    enum err err = ERR_CORRUPT;
-    if (decode(bytes, tables)) {
-        const struct snapshot_info *info = &in->info;
-        read_rows(&tables[TABLE_META], &rows);
-        if (rows.has_cluster && rows.cluster != disk->identity.cluster)
-            err = ERR_FOREIGN;
-        else if (rows.info.index == info->index && rows.info.term == info->term &&
-                 rows.info.revision == info->revision && rows.info.keys == info->keys &&
-                 rows.info.digest == info->digest && walk(tables, &rows))
-            err = OK;
-    }
+    struct verifier verifier;
+    verifier_init(&verifier, checks);
+    verifier.info.size = bytes.size;
+    verifier.info.checksum = checksum(0, bytes);
+    enum err err = decode(bytes, tables) ? OK : ERR_CORRUPT;
+    for (enum state_table table = 0; err == OK && table < STATE_TABLES; table++)
+        add_rows(&verifier, tables, table);
+    if (err == OK)
+        err = verifier_compare(&verifier);
+    if (err == OK)
+        err = verifier_match(&verifier, &in->info, disk->identity.cluster);
     memory_tables_free(tables);
     return err;
 }
 
-static enum err verify(struct memory_disk *disk)
+static enum err verify(struct memory_disk *disk, const struct state_checks *checks)
 {
     if (!disk->incoming.begun)
         return ERR_NOT_FOUND;
-    enum err err = check_incoming(disk);
+    enum err err = check_incoming(disk, checks);
     if (err != OK)
         memory_incoming_drop(disk);
     else
@@ -298,9 +253,8 @@ void memory_install(struct memory_disk *disk, struct memory_table old[STATE_TABL
 void memory_settle(struct memory_disk *disk)
 {
     const struct meta_put *row = memory_meta_get(disk, "install");
-    struct memory_table *meta = &disk->tables[TABLE_META];
     raft_index install = row != NULL ? strtoull(row->text, NULL, 10) : 0;
-    if (install > meta_number(meta, "applied_index", 0)) {
+    if (install > describe(disk).index) {
         struct memory_table old[STATE_TABLES];
         ASSERT(disk->incoming.verified && disk->incoming.info.index == install);
         memory_install(disk, old);
@@ -308,7 +262,7 @@ void memory_settle(struct memory_disk *disk)
     }
     /* B53: no entry is missing between them; what LMDB's stores refuse, only a bug can bring
      * here. */
-    ASSERT(disk->log.base <= meta_number(meta, "applied_index", 0));
+    ASSERT(disk->log.base <= describe(disk).index);
 }
 
 /* ---- jobs */
@@ -327,7 +281,7 @@ static enum err work(struct snapshot_memory *store, struct snapshot_job *job)
     case SNAPSHOT_WRITE:
         return write_part(store->disk, job);
     case SNAPSHOT_VERIFY:
-        return verify(store->disk);
+        return verify(store->disk, job->checks);
     case SNAPSHOT_ABORT:
         memory_incoming_drop(store->disk);
         return OK;

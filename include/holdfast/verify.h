@@ -1,0 +1,60 @@
+/* verify.h - the state verifier: is a snapshot, a backup or a node's state complete and undamaged?
+ *
+ * It checks the structure of every page, the checksum of every row, the format, the number of keys
+ * and the digest; and, through `state_checks`, that the state machine can read the contents.  Any
+ * thread. */
+#ifndef HOLDFAST_VERIFY_H
+#define HOLDFAST_VERIFY_H
+
+#include <holdfast/storage.h>
+
+/* The checks that need the state machine, which storage does not know (node_state_checks). */
+struct state_checks {
+    bool (*row_decodes)(enum state_table table, struct slice key, struct slice content);
+    /* Runs last, on a read-only store, if all else is in order.  Not in the memory twin. */
+    enum err (*load)(struct state_store *store);
+};
+
+struct verifier {
+    /* Options, to be set after verifier_init. */
+    bool meta_only; /* only describes the state: reads no other table */
+    /* Called for each row.  `damage` is NULL, or what is wrong with it: "is malformed". */
+    void (*on_row)(void *arg, enum state_table table, struct slice key, const char *damage);
+    void *arg;
+
+    /* What the state records about itself.  Size and checksum: only from verify_snapshot. */
+    struct snapshot_info info;
+    uint64_t cluster;
+    bool has_digest, has_cluster;
+    char format[META_TEXT_MAX], cluster_version[META_TEXT_MAX];
+
+    /* What was found. */
+    uint64_t keys, damaged_rows, digest;
+    /* After an error: "holds 31 keys, but the recorded count is 30". */
+    char fault[STORAGE_MESSAGE_MAX];
+    bool unsupported; /* the fault is a version that this program cannot read */
+
+    const struct state_checks *checks; /* private, like the next */
+    uint64_t sum;
+};
+
+/* A verifier is used once.  `checks` NULL: the contents of rows may be anything. */
+void verifier_init(struct verifier *verifier, const struct state_checks *checks);
+
+/* Verifies a file that no process writes.  This must precede LMDB's first access to a file from
+ * outside.  ERR_NOT_FOUND, ERR_CORRUPT, ERR_IO.  For a node's own state, see look_verify. */
+MUST_CHECK enum err verify_snapshot(struct verifier *verifier, const char *file);
+/* Explains that error to the operator, in `message` (STORAGE_MESSAGE_MAX). */
+void verify_explain(const struct verifier *verifier, const char *file, char *message);
+/* After a successful verification.  ERR_CORRUPT: it is not the snapshot that was announced;
+ * ERR_FOREIGN: it is from another cluster. */
+MUST_CHECK enum err verifier_match(struct verifier *verifier, const struct snapshot_info *announced,
+                                   uint64_t cluster);
+
+/* For a state that is not in a file: add all rows as stored, in any order; then compare them with
+ * what the state records.  ERR_CORRUPT. */
+void verifier_add(struct verifier *verifier, enum state_table table, struct slice key,
+                  struct slice stored);
+MUST_CHECK enum err verifier_compare(struct verifier *verifier);
+
+#endif
