@@ -134,17 +134,12 @@ static void lose(struct link *link, const char *why)
 
 /* ---- writing */
 
-static void add(struct evbuffer *out, const void *data, size_t size)
-{
-    require_memory(evbuffer_add(out, data, size) == 0);
-}
-
 static void write_bodies(struct link *link)
 {
     struct evbuffer *out = bufferevent_get_output(link->bev);
     while (link->queue.n > 0 && evbuffer_get_length(out) < UNWRITTEN_MAX) {
         uint32_t n, size = htole32((uint32_t)body_size(&link->queue, &n));
-        add(out, &size, sizeof size);
+        require_memory(evbuffer_add(out, &size, sizeof size) == 0);
         body_write(link->side, link->to->id, &link->queue, n, out);
     }
 }
@@ -160,7 +155,7 @@ static void send_queued(struct link *link)
 static void ping(struct link *link)
 {
     static const unsigned char nothing[4];
-    add(bufferevent_get_output(link->bev), nothing, sizeof nothing);
+    require_memory(bufferevent_write(link->bev, nothing, sizeof nothing) == 0);
     link->pings++;
     enter(link, LINK_OPEN, link->side->config.answer_timeout_ms / PINGS_MAX);
     http_write_now(link->bev);

@@ -9,11 +9,11 @@
 #include <holdfast/http_client.h>
 #include <holdfast/json.h>
 #include <holdfast/panic.h>
+#include <holdfast/thread.h>
 #include <holdfast/tls.h>
 
 #include <cjson/cJSON.h>
 #include <event2/event.h>
-#include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -208,8 +208,8 @@ static void ask(struct seeker *seeker, const char *contact)
 
 struct lookup_job {
     const struct options *options;
-    struct contacts found;
-    char why[WHY_MAX];
+    struct contacts *found;
+    char *why;
     bool good;
     atomic_bool done;
 };
@@ -218,26 +218,21 @@ static void *run_lookup(void *arg)
 {
     struct lookup_job *job = arg;
     job->good =
-        discover_look_up(&job->options->discover, job->options->dns_server, &job->found, job->why);
+        discover_look_up(&job->options->discover, job->options->dns_server, job->found, job->why);
     atomic_store(&job->done, true);
     return NULL;
 }
 
 static bool look_up(struct seeker *seeker, struct contacts *out, char *why)
 {
-    struct lookup_job *job = memory_new(sizeof *job);
+    struct lookup_job job = { .options = seeker->options, .found = out, .why = why };
     pthread_t thread;
-    job->options = seeker->options;
-    if (pthread_create(&thread, NULL, run_lookup, job) != 0)
+    if (!thread_start(&thread, "lookup", run_lookup, &job))
         panic(EXIT_STATUS_IO, "cannot create a thread");
-    while (!atomic_load(&job->done))
+    while (!atomic_load(&job.done))
         turn(seeker, LOOK_MS);
     pthread_join(thread, NULL);
-    bool good = job->good;
-    *out = job->found;
-    snprintf(why, WHY_MAX, "%s", job->why);
-    free(job);
-    return good;
+    return job.good;
 }
 
 /* ---- rounds */

@@ -109,8 +109,7 @@ static void copy_text(const cJSON *object, const char *name, char *out, size_t s
 
 static void read_refusal(const struct http_client_response *answer, struct refusal *out)
 {
-    struct slice text = answer->body != NULL ? blob_slice(answer->body) : slice_text("");
-    cJSON *json = cJSON_ParseWithLength(text.data, text.size);
+    cJSON *json = cJSON_ParseWithLength((const char *)answer->body->data, answer->body->size);
     const cJSON *error = cJSON_GetObjectItemCaseSensitive(json, "error");
     copy_text(error, "code", out->code, sizeof out->code);
     copy_text(error, "message", out->message, sizeof out->message);
@@ -152,8 +151,7 @@ static void on_response(void *arg, const struct http_client_response *response)
 {
     struct http_client_response *out = arg;
     *out = *response;
-    if (out->body != NULL)
-        blob_ref(out->body);
+    out->body = out->body != NULL ? blob_ref(out->body) : blob_new(0);
 }
 
 /* Waits for the response, whose body the caller releases.  Nothing else runs yet. */
