@@ -16,9 +16,9 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "cluster"))
-from cluster import Connection, wait_for
-from test_secure_nodes import SecureCluster
-from test_tracing import Collector
+from support.cluster import Connection, wait_for
+from support.otlp_collector import Collector
+from support.secure_cluster import SecureCluster
 
 
 def secure(node, context):

@@ -10,7 +10,8 @@ import sys
 from clusters import HERE, Trouble, add_flags, post_json, run, say, systems
 
 sys.path.append(os.path.join(HERE, "../cluster"))
-from grpc_client import PUT, RANGE, encode, prefixed # pylint: disable=wrong-import-position
+# pylint: disable=wrong-import-position
+from support.grpc_client import PUT, RANGE, encode, prefixed
 
 LOADS = {"Put": (PUT, {"key": b"key", "value": bytes(256)}), "Range": (RANGE, {"key": b"key"})}
 

@@ -7,8 +7,8 @@ import tempfile
 import unittest
 
 from upstream import HERE, isolated, need
-from cluster import CALM, PROGRAM, Cluster, main
-import npm
+from support import npm
+from support.cluster import CALM, PROGRAM, Cluster, main
 
 PYTHON = "/usr/bin/python3" # the one that sees Debian's packages
 # In Debian 12, tooz passes an argument that etcd3gw's class takes, but its function does not.

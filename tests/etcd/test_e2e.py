@@ -15,7 +15,7 @@ import tempfile
 import unittest
 
 from upstream import HERE, SOURCE, go_build, isolated, need
-from cluster import BUG, PROGRAM, main, number
+from support.cluster import BUG, PROGRAM, main, number
 
 
 def exceptions(names):

@@ -8,7 +8,7 @@ import tempfile
 import unittest
 
 from upstream import Etcdctl, real_etcd, running, single_node
-from cluster import PATIENCE, main, wait_for
+from support.cluster import PATIENCE, main, wait_for
 
 VARYING = [
     (r'^\{"level":.*\n', ""), # the client's own log

@@ -3,8 +3,8 @@
 import unittest
 
 from upstream import Etcdctl, need, real_etcd
-from cluster import main, wait_for
-from guides import ReadmeCluster, blocks
+from support.cluster import main, wait_for
+from support.guides import ReadmeCluster, blocks
 
 PAGE = "docs/ETCD.md"
 

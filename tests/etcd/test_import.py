@@ -10,8 +10,8 @@ import tempfile
 import unittest
 
 from upstream import Etcdctl, real_etcd, running, single_node
-from cluster import CALM, PATIENCE, PROGRAM, Cluster, main, wait_for
-from grpc_client import GRANT, PUT, TXN, Channel
+from support.cluster import CALM, PATIENCE, PROGRAM, Cluster, main, wait_for
+from support.grpc_client import GRANT, PUT, TXN, Channel
 
 
 def holdfast(*words):

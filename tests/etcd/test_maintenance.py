@@ -7,8 +7,8 @@ import subprocess
 import unittest
 
 from upstream import Etcdctl, single_node
-from cluster import CALM, PROGRAM, Cluster, Node, main, wait_for
-from grpc_client import Channel, Method, Status
+from support.cluster import CALM, PROGRAM, Cluster, Node, main, wait_for
+from support.grpc_client import Channel, Method, Status
 
 SNAPSHOT = Method("/etcdserverpb.Maintenance/Snapshot", "Empty", "SnapshotResponse")
 HEALTH = Method("/grpc.health.v1.Health/Check", "HealthRequest", "HealthResponse")

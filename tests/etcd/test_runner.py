@@ -12,7 +12,7 @@ import pathlib
 import unittest
 
 from upstream import go_build, running
-from cluster import Cluster, main, number, wait_for
+from support.cluster import Cluster, main, number, wait_for
 
 RUNNERS = { # with their flags, and how a line of progress begins
     "lock-racer": ([], "finished "),

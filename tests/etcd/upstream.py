@@ -11,7 +11,8 @@ import unittest
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "cluster"))
 
-from cluster import PATIENCE, Cluster, Ports, wait_for # pylint: disable=wrong-import-position
+# pylint: disable=wrong-import-position
+from support.cluster import PATIENCE, Cluster, Ports, wait_for
 
 STEADY = "--timeout=60s", "--election-timeout=5000-10000ms"
 GOPATH = "/usr/share/gocode"

@@ -16,8 +16,8 @@ import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../cluster"))
 # pylint: disable=wrong-import-position
-import grpc_client as grpc
-from cluster import Cluster
+from support import grpc_client as grpc
+from support.cluster import Cluster
 
 TOKEN = b"hf_00000000000000a1_" + b"A" * 43  # of fuzz_gate.c
 MESSAGE_TYPES = ["TxnRequest", "WatchRequest", "WatchResponse", "LeaseResponse"]  # fuzz_message.c

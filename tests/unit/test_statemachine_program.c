@@ -1,5 +1,5 @@
 /* test_statemachine_program.c - programs.  What they mean is compared with a real etcd in
- * tests/cluster/test_etcd_random.py; this is about giving the same answer on every node. */
+ * tests/cluster/etcd_api/test_etcd_random.py; this is about giving the same answer on every node. */
 #include "tests/unit/test_statemachine_support.h"
 
 enum { OPS_MAX = 10 };

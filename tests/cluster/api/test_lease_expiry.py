@@ -1,0 +1,137 @@
+#!/usr/bin/env python3
+"""A lease never ends before its time, and ends soon after it in a healthy cluster.
+
+Holders renew leases at random nodes, often at the last moment, and note what they were promised.
+A watch at each node notes when their keys are deleted. Each round is one fault.
+
+HOLDFAST_LEASE_ROUNDS: the number of faults (4).
+HOLDFAST_STRICT: pauses last up to 10 times the lease, and an end that is 1 s late is a failure.
+"""
+import concurrent.futures
+import contextlib
+import json
+import os
+import random
+import threading
+import time
+import unittest
+import http.client
+
+from support.chaos_cluster import ChaosCluster, seeded
+from support.cluster import PATIENCE, SEED, main, number, wait_for
+from support.disk_faults import WALL_MS
+
+STRICT = "HOLDFAST_STRICT" in os.environ
+HOLDERS, TTL = 16, max(1.0, PATIENCE)
+
+
+class Holders:
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.promised, self.ended, self.renewals = {}, {}, []
+        self.stopping = threading.Event()
+
+    def ask(self, rng, method, path, body=None):
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            answer = rng.choice(self.cluster.nodes).request(method, path, body, timeout=12)
+            return answer.json() if answer.status < 300 else None
+        return None
+
+    def hold_one(self, rng):
+        sent = time.monotonic()
+        granted = self.ask(rng, "POST", "/leases", json.dumps({"ttl": f"{TTL * 1000:.0f}ms"}))
+        if not granted:
+            return
+        lease, key = granted["lease"], "held/" + granted["lease"]
+        if not self.ask(rng, "PUT", f"/kv/{key}?raw&lease={lease}", "x"):
+            return
+        self.promised[key] = sent + TTL
+        while rng.random() < 0.8 and key not in self.ended:
+            if self.stopping.wait(TTL * rng.choice([rng.random(), 0.3, rng.uniform(0.99, 1.01)])):
+                return
+            sent = time.monotonic()
+            if self.ask(rng, "POST", f"/leases/{lease}/keepalive"):
+                self.promised[key] = sent + TTL
+                self.renewals.append(key)
+
+    def hold(self, rng):
+        while not self.stopping.wait(0.05):
+            self.hold_one(rng)
+
+    def note_ends(self, watch):
+        for change in watch:
+            for event in change.events:
+                if event.type == "delete":
+                    self.ended.setdefault(event.key, time.monotonic())
+
+    def margins(self, meanwhile):
+        """For each lease, how long after its promised time it ended."""
+        with concurrent.futures.ThreadPoolExecutor(HOLDERS + 3) as pool, \
+                contextlib.ExitStack() as stack:
+            stack.callback(self.stopping.set)
+            clients = [stack.enter_context(node.client()) for node in self.cluster.nodes]
+            watchers = [pool.submit(self.note_ends, stack.enter_context(db.watch("held/")))
+                        for db in clients]
+            holders = [pool.submit(self.hold, seeded(SEED, i)) for i in range(HOLDERS)]
+            wait_for("leases are renewed", lambda: len(self.renewals) >= HOLDERS, 120)
+            meanwhile()
+            self.stopping.set()
+            for holder in holders:
+                holder.result()
+            wait_for("all leases end", lambda: all(key in self.ended for key in self.promised), 120)
+        for watcher in watchers:
+            watcher.result()
+        margins = [self.ended[key] - until for key, until in self.promised.items()]
+        for key, margin in zip(self.promised, margins):
+            if margin < 0:
+                print(f"{key} ended {-margin:.4f} s early")
+        print(f"{len(margins)} leases with {len(self.renewals)} renewals ended "
+              f"{min(margins):.4f} to {max(margins):.3f} s after their time")
+        return margins
+
+
+def kill_leader(cluster):
+    leader = cluster.wait_leader(60)
+    leader.kill()
+    time.sleep(random.uniform(0, TTL / 2))
+    leader.start()
+
+
+def pause(cluster):
+    nodes = cluster.nodes if random.random() < 0.25 else [cluster.wait_leader(60)]
+    for node in nodes:
+        node.pause()
+    time.sleep(TTL * 10 ** random.uniform(-1, 1 if STRICT else 0.2))
+    for node in nodes:
+        node.resume()
+
+
+def jump_clocks(cluster):
+    for node in cluster.nodes:
+        hours = 0 if node.faults.get(WALL_MS) else random.choice([-1, 1])
+        node.faults.set(WALL_MS, hours * 3600_000)
+
+
+class LeaseTimes(unittest.TestCase):
+    def test_no_lease_ends_early(self):
+        def faults():
+            for i in range(number("HOLDFAST_LEASE_ROUNDS", 4)):
+                (jump_clocks, kill_leader, pause)[i % 3](cluster)
+                cluster.wait_ready(60)
+                time.sleep(random.uniform(0, TTL))
+
+        with ChaosCluster(3, "--history-age=24h") as cluster:  # the history ages by the wall clock
+            cluster.wait_ready(60)
+            self.assertGreaterEqual(min(Holders(cluster).margins(faults)), 0)
+
+    @unittest.skipUnless(STRICT, "measures time, which needs a quiet machine: make check-long")
+    def test_leases_end_within_a_second_in_a_healthy_cluster(self):
+        with ChaosCluster(3, "--election-timeout=2000-3000ms") as cluster:
+            cluster.wait_ready(60)
+            margins = Holders(cluster).margins(lambda: time.sleep(20))
+            self.assertGreaterEqual(min(margins), 0)
+            self.assertLess(max(margins), PATIENCE)
+
+
+if __name__ == "__main__":
+    main()

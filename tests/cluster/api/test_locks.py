@@ -1,0 +1,234 @@
+#!/usr/bin/env python3
+"""Locks: one holder at a time, tokens that only grow, waiters in order; and `holdfast lock`, which runs a command with one."""
+import base64
+import json
+import os
+import signal
+import subprocess
+import threading
+import time
+import urllib.parse
+
+from support.cluster import PATIENCE, PROGRAM, SharedCluster, main, wait_for
+
+
+def take(node, name, value, ttl="30s", wait=None, timeout=60):
+    query = f"?ttl={ttl}" + (f"&wait={wait}" if wait else "")
+    return node.request("POST", f"/locks/{urllib.parse.quote(name, '')}{query}", json.dumps({"value": value}), timeout=timeout)
+
+
+def release(node, name, answer):
+    return node.request("DELETE", f"/locks/{urllib.parse.quote(name, '')}?lease={answer.json()['lease']}")
+
+
+class Locks(SharedCluster):
+    def waiters(self, name):
+        return [waiter["value"] for waiter in self.cluster.nodes[0].request("GET", f"/locks/{name}").json()["waiters"]]
+
+    def test_one_holder_at_a_time(self):
+        nodes = self.cluster.nodes
+        first = take(nodes[0], "a/b c", "one")
+        self.assertEqual(first.status, 200)
+        self.assertEqual(nodes[1].get("locks/a/b c").body, b"one")
+        refused = take(nodes[1], "a/b c", "two")
+        self.assertEqual((refused.status, refused.code(), refused.json()["error"]["holder"]), (409, "locked", "one"))
+        self.assertEqual(release(nodes[2], "a/b c", first).status, 200)
+        self.assertEqual(release(nodes[2], "a/b c", first).code(), "no_such_lease")
+        second = take(nodes[2], "a/b c", "two")
+        self.assertGreater(second.json()["token"], first.json()["token"])
+        release(nodes[0], "a/b c", second)
+        self.assertEqual(nodes[0].request("GET", "/kv?prefix=locks/a/").json()["count"], 0)
+
+    def test_waiters_are_served_in_order(self):
+        nodes, served, threads = self.cluster.nodes, [], []
+        answer = take(nodes[0], "queue", "first")
+
+        def wait_and_pass_on(i):
+            own = take(nodes[i % 3], "queue", str(i), wait="50s")
+            served.append((i, own.status, own.json().get("token")))
+            release(nodes[(i + 1) % 3], "queue", own)
+
+        for i in range(8):
+            threads.append(threading.Thread(target=wait_and_pass_on, args=[i]))
+            threads[-1].start()
+            wait_for("the next one waits", lambda: len(self.waiters("queue")) == i + 1)  # pylint: disable=cell-var-from-loop
+        self.assertEqual(self.waiters("queue"), [str(i) for i in range(8)])
+        self.assertEqual(take(nodes[1], "queue", "late", wait="200ms").code(), "locked")
+        self.assertEqual(self.waiters("queue"), [str(i) for i in range(8)])
+        release(nodes[0], "queue", answer)
+        for thread in threads:
+            thread.join()
+        self.assertEqual([(i, status) for i, status, _ in served], [(i, 200) for i in range(8)])
+        self.assertEqual(sorted(token for _, _, token in served), [token for _, _, token in served])
+
+    def test_a_queue_longer_than_a_page_and_a_waiter_that_hangs_up(self):
+        node = self.cluster.nodes[0]
+        holder, waiters = take(node, "long", "first", ttl="5m"), [node.connect(60) for _ in range(2)]
+        for i, waiter in enumerate(waiters):
+            self.addCleanup(waiter.close)
+            waiter.http.request("POST", "/locks/long?ttl=5m&wait=5m", json.dumps({"value": str(i)}))
+            wait_for("it waits", lambda n=i + 1: len(self.waiters("long")) == n)
+        waiters[0].close()
+        wait_for("the first has left the queue", lambda: self.waiters("long") == ["1"])
+        later = [{"type": "set", "key_b64": base64.b64encode(b"locks/long\0!%d" % i).decode(), "value": ""}
+                 for i in range(1010)]
+        self.assertEqual(node.request("POST", "/batch", json.dumps({"operations": later})).status, 200)
+        release(node, "long", holder)
+        self.assertEqual(waiters[1].http.getresponse().status, 200)
+
+    def queue_up(self, node, name, value, queue):
+        """A connection that waits, with its value as idempotency key."""
+        waiter = node.connect(60)
+        self.addCleanup(waiter.close)
+        waiter.http.request("POST", f"/locks/{name}?ttl=5m&wait=5m", json.dumps({"value": value}), {"Idempotency-Key": value})
+        wait_for("it waits", lambda: self.waiters(name) == queue)
+        return waiter
+
+    def test_a_waiter_that_hangs_up_keeps_its_place_only_if_it_retries(self):
+        nodes = self.cluster.nodes
+        holder = take(nodes[0], "retry", "first", ttl="5m")
+        broken = self.queue_up(nodes[0], "retry", "back", ["back"])
+        gone = self.queue_up(nodes[0], "retry", "gone", ["back", "gone"])
+        again = self.queue_up(nodes[1], "retry", "back", ["back", "gone"])
+        broken.close()
+        gone.close()
+        wait_for("one has left the queue", lambda: self.waiters("retry") == ["back"])
+        release(nodes[0], "retry", holder)
+        self.assertEqual(again.http.getresponse().status, 200)
+
+    def test_a_copy_without_wait_withdraws_a_request(self):
+        nodes = self.cluster.nodes
+        holder = take(nodes[0], "withdraw", "first", ttl="5m")
+        self.queue_up(nodes[0], "withdraw", "early", ["early"])
+        late = self.queue_up(nodes[0], "withdraw", "late", ["early", "late"])
+
+        def withdraw(value):
+            return nodes[1].request("POST", "/locks/withdraw?ttl=5m", json.dumps({"value": value}), {"Idempotency-Key": value})
+        self.assertEqual(withdraw("early").code(), "locked")
+        self.assertEqual(self.waiters("withdraw"), ["late"])
+        release(nodes[0], "withdraw", holder)
+        self.assertEqual(json.load(late.http.getresponse()), withdraw("late").json())
+
+    def test_a_holder_that_is_gone_loses_the_lock(self):
+        nodes = self.cluster.nodes
+        begun = time.monotonic()
+        first = take(nodes[0], "gone", "first", ttl="1s")
+        second = take(nodes[1], "gone", "second", wait="30s")
+        self.assertEqual(second.status, 200)
+        self.assertGreaterEqual(time.monotonic() - begun, 1.0)
+        self.assertGreater(second.json()["token"], first.json()["token"])
+        release(nodes[1], "gone", second)
+
+    # ---- the command
+
+    def command(self, *arguments):
+        endpoints = ",".join(f"127.0.0.1:{node.http_port}" for node in self.cluster.nodes)
+        return [PROGRAM, "--endpoints=" + endpoints, *arguments]
+
+    def run_command(self, *arguments):
+        return subprocess.run(self.command(*arguments), capture_output=True, text=True, check=False, timeout=60 * PATIENCE)
+
+    def start_command(self, *arguments):
+        process = subprocess.Popen(self.command(*arguments), stdout=subprocess.PIPE, text=True)
+        self.addCleanup(process.stdout.close)
+        self.addCleanup(process.kill)
+        return process
+
+    def held(self, name):
+        return self.cluster.nodes[0].request("GET", f"/locks/{name}").json()["held"]
+
+    def test_a_command_runs_with_the_lock(self):
+        done = self.run_command("lock", "run", "--value=me", "--", "sh", "-c", "echo $HOLDFAST_LOCK_TOKEN; exit 7")
+        self.assertEqual(done.returncode, 7, done)
+        self.assertGreater(int(done.stdout), 1)
+        self.assertFalse(self.held("run"))
+        self.assertEqual(self.run_command("lock", "run", "--", "/nothing/here").returncode, 127)
+        answer = take(self.cluster.nodes[0], "run", "other")
+        for wait in "--wait=200ms", "--wait=0":
+            done = self.run_command("lock", "run", wait, "--", "true")
+            self.assertEqual(done.returncode, 1, done)
+        self.assertIn('the holder is "other"', done.stderr)
+        release(self.cluster.nodes[0], "run", answer)
+
+    def test_an_interrupted_command_gives_up_its_place_or_the_lock(self):
+        for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
+            holder = self.start_command("lock", "interrupt", "--ttl=5m")
+            holder.stdout.readline()
+            waiter = self.start_command("lock", "interrupt", "--ttl=5m", "--", "echo", "ran")
+            wait_for("it waits", lambda: self.waiters("interrupt"))
+            waiter.send_signal(number)
+            self.assertEqual((waiter.wait(20 * PATIENCE), waiter.stdout.read()), (-number, ""))
+            self.assertEqual(self.waiters("interrupt"), [])
+            holder.send_signal(number)
+            self.assertEqual(holder.wait(20 * PATIENCE), 0)
+            self.assertFalse(self.held("interrupt"))
+
+    def test_a_lock_that_is_granted_during_the_interrupt_is_released(self):
+        node = self.cluster.nodes[0]
+        holder = take(node, "crossed", "first", ttl="5m")
+        waiter = self.start_command("lock", "crossed", "--ttl=5m", "--", "echo", "ran")
+        wait_for("it waits", lambda: self.waiters("crossed"))
+        waiter.send_signal(signal.SIGSTOP)
+        release(node, "crossed", holder)
+        wait_for("it has the lock", lambda: self.held("crossed"))
+        waiter.terminate()
+        waiter.send_signal(signal.SIGCONT)
+        self.assertEqual((waiter.wait(20 * PATIENCE), waiter.stdout.read()), (-signal.SIGTERM, ""))
+        self.assertFalse(self.held("crossed"))
+
+    def test_the_command_gets_its_arguments(self):
+        done = self.run_command("lock", "words", "--", "echo", "a", "-mode=b", "c")
+        self.assertEqual(done.stdout, "a -mode=b c\n")
+
+    def start_family(self, name):
+        """Also returns the /proc entry of a grandchild that is hard to end."""
+        script = """setsid sh -c 'trap "" TERM; echo $$; exec sleep 300' & wait"""
+        process = self.start_command("lock", name, "--ttl=12s", "--", "sh", "-c", script)
+        return process, f"/proc/{int(process.stdout.readline())}"
+
+    def test_descendants_end_with_a_signal(self):
+        process, grandchild = self.start_family("family")
+        process.terminate()
+        self.assertEqual(process.wait(20 * PATIENCE), 128 + signal.SIGTERM)
+        self.assertFalse(os.path.exists(grandchild))
+
+    def test_descendants_end_with_the_lock(self):
+        process, grandchild = self.start_family("orphans")
+        self.revoke("orphans")
+        self.assertEqual(process.wait(20 * PATIENCE), 3)
+        self.assertFalse(os.path.exists(grandchild))
+
+    def test_signals_reach_the_command(self):
+        process = self.start_command("lock", "signals", "--", "sh", "-c", "trap 'exit 9' TERM; echo ready; while :; do sleep 0.05; done")
+        self.assertEqual(process.stdout.readline(), "ready\n")
+        process.send_signal(signal.SIGTERM)
+        self.assertEqual(process.wait(20 * PATIENCE), 9)
+        self.assertFalse(self.held("signals"))
+
+    def test_the_command_ends_with_the_lock(self):
+        process = self.start_command("lock", "lost", "--ttl=12s", "--", "sh", "-c", "trap '' TERM; echo ready; while :; do sleep 0.05; done")
+        self.assertEqual(process.stdout.readline(), "ready\n")
+        self.assertTrue(self.held("lost"))
+        self.revoke("lost")
+        self.assertEqual(process.wait(20 * PATIENCE), 3)
+
+    def revoke(self, name):
+        node = self.cluster.nodes[0]
+        lease = [each["lease"] for each in node.request("GET", "/leases").json()["leases"]
+                 if node.request("GET", f"/leases/{each['lease']}").json().get("keys") == ["locks/" + name]]
+        self.assertEqual(self.run_command("lease", "revoke", *lease).returncode, 0)
+
+    def test_leases_by_the_command(self):
+        lease = self.run_command("lease", "grant", "30s").stdout.strip()
+        self.assertIn("30", self.run_command("lease", "keepalive", lease).stdout)
+        self.assertEqual(self.run_command("put", "by-lease", "1", "--lease=" + lease).returncode, 0)
+        self.assertEqual(self.run_command("put", "by-time", "1", "--ttl=1h").returncode, 0)
+        self.assertGreater(self.cluster.nodes[0].get("by-time", "").json()["ttl_ms"], 3500 * 1000)
+        self.assertIn(lease, self.run_command("lease", "list").stdout)
+        self.assertEqual(self.run_command("lease", "revoke", lease).stdout, "revoked, with 1 key\n")
+        self.assertEqual(self.run_command("lease", "keepalive", lease).returncode, 1)
+        self.assertEqual(self.run_command("lease", "keepalive", "x").returncode, 2)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,164 @@
+#!/usr/bin/env python3
+"""/openapi.json is valid, has every route, and describes what a node really takes and returns.
+
+Debian has no validator for OpenAPI 3.1. With HOLDFAST_NPM=1 (make check-long), npx fetches one.
+"""
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import unittest
+import urllib.parse
+
+from support.cluster import SharedCluster, main
+from support.watcher import Watch
+
+SYSTEM_PYTHON = "/usr/bin/python3"
+try:
+    from jsonschema import Draft202012Validator as Validator
+except ImportError:
+    if sys.executable != SYSTEM_PYTHON and os.path.exists(SYSTEM_PYTHON):
+        os.execv(SYSTEM_PYTHON, [SYSTEM_PYTHON, *sys.argv])
+    print("python3-jsonschema is not installed")
+    sys.exit(77)
+
+NPM_VALIDATOR = "@seriousme/openapi-schema-validator@2.11.0"
+LEFT_OUT = re.compile(r" /(ui|v3|\w+pb\.)")  # the console, and etcd's API
+OPERATIONS = [{"type": "put", "key_b64": "/w==", "value_b64": "AA=="}, {"type": "get", "key": "a"},
+              {"type": "add", "key": "n", "by": -2}, {"type": "list", "prefix": "", "limit": 5},
+              {"type": "delete", "key": "n"}, {"type": "delete_prefix", "prefix": "x"}]
+
+
+class OpenApi(SharedCluster):
+    NODES = 1
+
+    def setUp(self):
+        self.node = self.cluster.nodes[0]
+        self.document = self.node.request("GET", "/openapi.json").json()
+        self.operations = {operation["operationId"]: (method.upper(), path, self.strict(operation))
+                           for path, methods in self.document["paths"].items()
+                           for method, operation in methods.items()}
+        self.called = set()
+
+    def strict(self, part):
+        """With references resolved, and undocumented members forbidden."""
+        if isinstance(part, list):
+            return [self.strict(each) for each in part]
+        if not isinstance(part, dict):
+            return part
+        if "$ref" in part:
+            kind, name = part["$ref"].removeprefix("#/components/").split("/")
+            return self.strict(self.document["components"][kind][name])
+        closed = {"additionalProperties": False} if "properties" in part else {}
+        return closed | {name: self.strict(each) for name, each in part.items()}
+
+    def call(self, name, body=None, status=200, **arguments):
+        """Sends a request as a generated client would, and checks both directions."""
+        method, path, operation = self.operations[name]
+        given = {"path": {}, "query": {}, "header": {}}
+        for argument, value in arguments.items():
+            parameter, = (each for each in operation["parameters"] if each["name"] == argument)
+            Validator(parameter["schema"]).validate(value)
+            given[parameter["in"]][argument] = "true" if value is True else str(value)
+        takes = operation.get("requestBody", {})
+        if body is not None or takes.get("required"):
+            Validator(takes["content"]["application/json"]["schema"]).validate(body)
+        target = path.format(**given["path"]) + "?" + urllib.parse.urlencode(given["query"])
+        answer = self.node.request(method, target, body and json.dumps(body), given["header"], 60)
+        self.assertIn(answer.status, [status] if status else [200, 503], (name, answer))
+        self.called.add(name)
+        response = operation["responses"].get(str(answer.status), operation["responses"]["default"])
+        if answer.body:
+            media = response["content"][answer.headers.get_content_type()]
+            if "schema" in media:
+                Validator(media["schema"]).validate(answer.json())
+                return answer.json()
+        return None
+
+    def use_keys(self, call):
+        revision = call("putKey", {"value": "1"}, key="a", ttl="1h")["revision"]
+        call("putKeyByQuery", {"value_b64": "/w=="}, key="b")
+        call("putKey", {"value": "1"}, 412, key="a", if_revision=0)
+        call("getKey", key="a")
+        call("getKey", key="a", raw=True, consistency="stale")
+        call("getKey", status=304, key="a", **{"If-None-Match": f'"{revision}"'})
+        call("listKeys", cursor=call("listKeys", limit=1)["cursor"], keys_only=True)
+        call("listKeys", key="b", revision=revision + 1)
+        call("listKeys", count_only=True)
+        call("batch", {"operations": OPERATIONS}, **{"Idempotency-Key": "k"})
+        call("txn", {"if": [{"key": "a", "value": "1", "version": {"gt": 0}}], "then": OPERATIONS})
+        call("txn", {"then": [{"type": "add", "key": "b"}]}, 409)
+        call("watch", from_revision=revision, wait="30s", previous=True)
+        line = Validator(self.strict({"$ref": "#/components/schemas/WatchLine"}))
+        with Watch(self.node, timeout=60, initial=1) as watch:
+            call("deleteKey", key="a")
+            for _ in range(3):
+                line.validate(watch.line())
+        call("deleteKeys", prefix="b")
+
+    def use_leases(self, call):
+        lease = call("grantLease", {"ttl": "1h"}, 201)["lease"]
+        call("putKey", {"value": ""}, key="%ff", lease=lease)
+        holder = call("acquireLock", {"value": "me"}, lock="l", ttl="1h")["lease"]
+        call("acquireLock", status=409, lock="l")
+        call("getLock", lock="l")
+        call("listLeases", limit=1)
+        call("releaseLock", lock="l", lease=holder)
+        for name in "getLease", "renewLease", "revokeLease":
+            call(name, lease=lease)
+
+    def administer(self, call):
+        role = {"permissions": [{"prefix": "a", "access": "read"}, {"admin": ["backup"]}]}
+        for status in 201, 200:
+            call("putRole", role, status, role="r")
+        call("createToken", {"name": "t", "roles": ["r"], "ttl": "1h"}, 201)
+        call("getRole", role="r")
+        absent = f"127.0.0.1:{self.cluster.ports.take()}"
+        member = call("addMember", {"raft_addr": absent, "learner": True})["id"]
+        for name, (method, path, operation) in self.operations.items():
+            if method == "GET" and "{" not in path and name not in self.called:
+                call(name, status=None if "503" in operation["responses"] else 200)
+        call("promoteMember", member="node1")
+        call("replaceMember", {"to": "nobody"}, 404, member=member)
+        call("removeMember", member=member)
+        call("transferLeadership", {"to": "node1"})
+        call("deleteToken", token="t")
+        call("deleteRole", role="r")
+        call("reload")
+
+    def test_each_operation_matches_its_description(self):
+        for part in self.use_keys, self.use_leases, self.administer:
+            part(self.call)
+        self.assertEqual(self.called, set(self.operations))
+
+    def test_each_route_is_described(self):
+        routes = {re.sub(r"[?|].*", "", route)
+                  for route in self.node.request("GET", "/").json()["routes"]
+                  if not LEFT_OUT.search(route)}
+        described = {f"{method} {path}" for method, path, _ in self.operations.values()}
+        self.assertEqual(routes - described, set(), "add these to src/api/openapi.json")
+
+    def test_the_schemas_are_valid(self):
+        for schema in self.document["components"]["schemas"].values():
+            Validator.check_schema(schema)
+
+    @unittest.skipUnless(os.environ.get("HOLDFAST_NPM") and shutil.which("npx"),
+                         "needs npx, the network and HOLDFAST_NPM=1")
+    def test_the_document_is_valid(self):
+        def validate(document):
+            path = os.path.join(self.cluster.directory, "openapi.json")
+            with open(path, "w", encoding="utf-8") as file:
+                json.dump(document, file)
+            return subprocess.call([*npx, "validate-api", path])
+
+        npx = ["npx", "--yes", "--ignore-scripts", "--package", NPM_VALIDATOR, "--"]
+        if subprocess.call([*npx, "true"]) != 0:
+            self.skipTest(f"npx cannot fetch {NPM_VALIDATOR}")
+        self.assertEqual(validate(self.document), 0)
+        self.assertNotEqual(validate(self.document | {"info": {}}), 0, "the validator can fail")
+
+
+if __name__ == "__main__":
+    main()

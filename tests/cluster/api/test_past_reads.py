@@ -1,0 +1,79 @@
+#!/usr/bin/env python3
+"""A revision reads the same whatever was read before and is written after it."""
+import base64
+import json
+import unittest
+
+from support.cluster import CALM, Cluster, main
+
+LARGE = "abcdefgh"  # keys with 900 kB each
+
+
+def encode(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+class PastReads(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cluster = Cluster(1, environment=CALM)
+        cls.addClassCleanup(cluster.close)
+        cluster.start()
+        cls.node = cluster.wait_ready()
+
+    def ask(self, method, path, body=None):
+        answer = self.node.request(method, path, body, timeout=60)
+        self.assertEqual(answer.status, 200, answer)
+        return answer.json()
+
+    def put(self, key, value):
+        return self.ask("PUT", f"/kv/{key}?raw", value)["revision"]
+
+    def fill(self, prefix, letter):
+        for name in LARGE:
+            self.put(prefix + name, letter * 900_000)
+
+    def test_single_keys_after_a_list_and_large_writes(self):
+        self.fill("one/", "x")
+        self.put("one/changed", "old")
+        self.put("one/y", "old")
+        revision = self.put("one/z", "old")
+        self.put("other", "1")
+        self.ask("GET", f"/kv?prefix=one/&keys_only&revision={revision}")
+        self.put("one/y", "new")
+        self.ask("DELETE", "/kv/one/z")
+        self.fill("one/", "y")
+        self.assertEqual(self.ask("GET", f"/kv/one/y?revision={revision}")["value"], "old")
+        found = self.ask("POST", "/v3/kv/range", json.dumps({"key": encode("one/z"), "revision": revision}))
+        self.assertEqual([item["value"] for item in found["kvs"]], [encode("old")])
+
+    def test_pages_while_earlier_keys_are_replaced_or_deleted(self):
+        for order in "asc", "desc":
+            for deletes in False, True:
+                with self.subTest(order=order, deletes=deletes):
+                    self.check_pages(f"{order}-{deletes}/", order, deletes)
+
+    def check_pages(self, prefix, order, deletes):
+        small = ["y", "z"] if order == "asc" else ["0", "1"]  # listed last
+        self.fill(prefix + "large-", "x")
+        for name in small:
+            self.put(prefix + name, "old")
+        keys, cursor = [], ""
+        for number, limit in enumerate([1, len(LARGE)] + [100] * 10):
+            page = self.ask("GET", f"/kv?prefix={prefix}&keys_only&order={order}&limit={limit}{cursor}")
+            keys += [item["key"].removeprefix(prefix) for item in page["kvs"]]
+            if not page["more"]:
+                break
+            cursor = "&cursor=" + page["cursor"]
+            if number == 0:
+                self.put("other", "2")
+            elif number == 1 and deletes:
+                for name in LARGE:
+                    self.ask("DELETE", f"/kv/{prefix}large-{name}")
+            elif number == 1:
+                self.fill(prefix + "large-", "y")
+        self.assertEqual(keys, sorted(small + ["large-" + name for name in LARGE], reverse=order == "desc"))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,409 @@
+#!/usr/bin/env python3
+"""Watching keys: every change of them comes, once, in order, whole, from every node, and nothing else does."""
+import json
+import os
+import socket
+import subprocess
+import threading
+import time
+import unittest
+import urllib.parse
+
+from support.chaos_cluster import ChaosCluster
+from support.cluster import CALM, PATIENCE, PROGRAM, Cluster, SharedCluster, main, wait_for
+from support.watcher import Watch
+
+
+def batch(node, *operations):
+    with node.client() as db:
+        return db.batch(operations).revision
+
+
+def put(node, key, value="x"):
+    with node.client() as db:
+        return db.put(key, value)
+
+
+def names(changes):
+    return [(revision, [(event["type"], event["key"]) for event in events]) for revision, events in changes]
+
+
+def poll(node, **parameters):
+    return node.request("GET", "/watch?" + urllib.parse.urlencode(parameters))
+
+
+class Watching(SharedCluster):
+    def test_changes_come_as_they_happen_on_every_node(self):
+        nodes = self.cluster.nodes
+        watches = [Watch(node, prefix="live/", previous="") for node in nodes]
+        first = put(nodes[0], "live/a", "1")
+        put(nodes[0], "elsewhere")
+        second = batch(nodes[1], {"type": "set", "key": "live/a", "value": "2"}, {"type": "set", "key": "other", "value": ""},
+                       {"type": "set", "key": "live/b", "value": "3"}, {"type": "delete", "key": "live/b"})
+        for watch in watches:
+            with watch:
+                self.assertEqual(watch.headers["Content-Type"], "application/x-ndjson")
+                self.assertEqual(watch.take(2), [
+                    (first, [{"type": "put", "key": "live/a", "value": "1", "create_revision": first, "version": 1}]),
+                    (second, [{"type": "put", "key": "live/a", "value": "2", "create_revision": first, "version": 2,
+                               "previous": "1"},
+                              {"type": "put", "key": "live/b", "value": "3", "create_revision": second, "version": 1},
+                              {"type": "delete", "key": "live/b", "previous": "3"}])])
+
+    def test_only_the_keys_that_were_asked_for(self):
+        node = self.cluster.nodes[0]
+        asked = {"key": ({"key": "r/b"}, ["r/b"]), "prefix": ({"prefix": "r/b"}, ["r/b", "r/b0", "r/bb"]),
+                 "range": ({"start": "r/b0", "end": "r/c"}, ["r/b0", "r/bb"]), "rest": ({"start": "r/c"}, ["r/c", "r/end"]),
+                 "both": ({"prefix": "r/", "start": "r/c"}, ["r/c", "r/end"])}
+        watches = {name: Watch(node, **parameters) for name, (parameters, _) in asked.items()}
+        for key in ["r/a", "r/b", "r/b0", "r/bb", "r/c", "r/end"]:
+            put(node, key)
+        for name, (_, expected) in asked.items():
+            with watches[name] as watch:
+                self.assertEqual([events[0]["key"] for _, events in watch.take(len(expected))], expected, name)
+
+    def test_a_watch_goes_on_at_another_node(self):
+        written = [put(self.cluster.nodes[i % 3], f"hop/{i}") for i in range(60)]
+        got, begin = [], written[0]
+        for i in range(6):
+            with Watch(self.cluster.nodes[i % 3], prefix="hop/", from_revision=begin) as watch:
+                got += watch.take(10)
+                begin = watch.revision + 1
+        self.assertEqual([revision for revision, _ in got], written)
+
+    def test_a_quiet_watch_says_how_far_it_is(self):
+        node = self.cluster.nodes[1]
+        with Watch(node, key="quiet", heartbeat="100ms") as watch:
+            self.assertEqual(set(watch.line()), {"revision"})
+            revision = put(node, "loud")
+            def has_passed():
+                line = watch.line()
+                self.assertEqual(set(line), {"revision"})
+                return line["revision"] >= revision
+            wait_for("a heartbeat has the new revision", has_passed)
+
+    def test_a_long_poll_is_answered_with_the_first_changes(self):
+        node = self.cluster.nodes[2]
+        revision = put(node, "poll/a")
+        answer = poll(node, prefix="poll/", from_revision=revision, wait="10s").json()
+        self.assertEqual(names((c["revision"], c["events"]) for c in answer["changes"]), [(revision, [("put", "poll/a")])])
+        following = answer["revision"] + 1
+        self.assertEqual(poll(node, prefix="poll/", from_revision=following, wait="100ms").json()["changes"], [])
+        answers = []
+        waiting = threading.Thread(target=lambda: answers.append(
+            poll(node, prefix="poll/", from_revision=following, wait="10s").json()))
+        waiting.start()
+        revision = put(node, "poll/b")
+        waiting.join()
+        self.assertEqual([change["revision"] for change in answers[0]["changes"]], [revision])
+
+    def test_a_large_revision_comes_in_lines_that_say_so(self):
+        node, value = self.cluster.nodes[0], "v" * 100
+        for i in range(0, 20000, 1000):
+            batch(node, *({"type": "set", "key": f"many/{j:05}-{'k' * 100}", "value": value} for j in range(i, i + 1000)))
+        with Watch(node, prefix="many/") as watch, Watch(node, key=f"many/00007-{'k' * 100}") as one:
+            revision = node.request("DELETE", "/kv?prefix=many/").json()["revision"]
+            lines = []
+            while not lines or lines[-1].get("more"):
+                line = watch.line()
+                lines += [line] if line.get("events") or lines else []
+            self.assertGreater(len(lines), 1)
+            self.assertEqual({line["revision"] for line in lines}, {revision})
+            keys = [event["key"] for line in lines for event in line.get("events", [])]
+            self.assertEqual(keys, [f"many/{i:05}-{'k' * 100}" for i in range(20000)])
+            self.assertEqual(one.next(), (revision, [{"type": "delete", "key": f"many/00007-{'k' * 100}"}]))
+        answer = poll(node, prefix="many/", from_revision=revision, wait="5s").json()
+        self.assertEqual([len(change["events"]) for change in answer["changes"]], [20000])
+
+    def test_a_reader_that_stops_reading_costs_no_memory_and_misses_nothing(self):
+        node, n = self.cluster.nodes[0], 60
+        with Watch(node, prefix="slow/") as watch:
+            written = [put(node, f"slow/{i % 3}", chr(97 + i % 26) * 100000) for i in range(n)]
+            held = node.request("GET", "/stats").json()["connections"]["bytes_held"]
+            self.assertLess(held, 2 << 20)
+            self.assertEqual([revision for revision, _ in watch.take(n)], written)
+
+    def test_server_sent_events_are_the_same_and_resume(self):
+        node, accept = self.cluster.nodes[0], {"Accept": "text/event-stream"}
+        with Watch(node, accept, prefix="sse/", initial="") as watch:
+            self.assertEqual(watch.headers["Content-Type"], "text/event-stream")
+            def event():
+                lines = []
+                while line := watch.response.readline().decode().rstrip("\n"):
+                    lines.append(line.partition(": ")[::2])
+                return dict(lines)
+            synced = event()
+            self.assertTrue(json.loads(synced["data"])["synced"])
+            revision = put(node, "sse/a", "line\nfeed")
+            while "events" not in json.loads((got := event())["data"]):
+                pass
+            self.assertEqual(int(got["id"]), revision)
+            self.assertEqual(json.loads(got["data"])["events"][0]["value"], "line\nfeed")
+        next_revision = put(node, "sse/b")
+        with Watch(self.cluster.nodes[1], {**accept, "Last-Event-ID": got["id"]}, prefix="sse/", initial="") as watch:
+            while "events" not in json.loads((got := event())["data"]):
+                pass
+            self.assertEqual(int(got["id"]), next_revision)
+
+    def test_the_past_can_be_read(self):
+        nodes = self.cluster.nodes
+        first = put(nodes[0], "then/a", "1")
+        put(nodes[0], "then/b", "1")
+        second = put(nodes[0], "then/a", "2")
+        third = nodes[0].request("DELETE", "/kv?prefix=then/").json()["revision"]
+        for node in nodes:
+            def value(key, revision):
+                answer = node.request("GET", f"/kv/then/{key}?revision={revision}")
+                return answer.json()["value"] if answer.status == 200 else answer.status
+            self.assertEqual([value("a", revision) for revision in (first - 1, first, second, third)], [404, "1", "2", 404])
+            self.assertEqual(value("b", second), "1")
+            listed = node.request("GET", f"/kv?prefix=then/&revision={second}").json()
+            self.assertEqual(([(kv["key"], kv["value"]) for kv in listed["kvs"]], listed["revision"]),
+                             ([("then/a", "2"), ("then/b", "1")], second))
+        self.assertEqual(nodes[0].request("GET", "/kv?revision=2&count_only").status, 400)
+        self.assertEqual(nodes[0].request("GET", f"/kv/a?revision={third + 1000}&timeout=100ms").status, 504)
+
+    def test_the_pages_of_a_list_show_one_revision(self):
+        for i in range(0, 3000, 500):
+            batch(self.cluster.nodes[0], *({"type": "set", "key": f"list/{j:04}", "value": "old"} for j in range(i, i + 500)))
+        kvs, query, pages = [], "", set()
+        while query is not None:
+            page = self.cluster.nodes[len(pages) % 3].request("GET", f"/kv?prefix=list/&limit=700{query}").json()
+            kvs += [(kv["key"], kv["value"]) for kv in page["kvs"]]
+            pages.add((len(kvs), page["revision"]))
+            query = f"&cursor={page['cursor']}" if page["more"] else None
+            batch(self.cluster.nodes[0], {"type": "delete", "key": f"list/{len(pages):04}"},
+                  {"type": "set", "key": "list/2900", "value": "new"}, {"type": "set", "key": "list/2900x", "value": "new"})
+        self.assertEqual(kvs, [(f"list/{i:04}", "old") for i in range(3000)])
+        self.assertEqual((len(pages), len({revision for _, revision in pages})), (5, 1))
+
+    def test_initial_gives_what_there_is_and_then_every_change(self):
+        node, state = self.cluster.nodes[1], {}
+        for i in range(0, 2500, 500):
+            batch(node, *({"type": "set", "key": f"sync/{j:04}", "value": "0"} for j in range(i, i + 500)))
+        stop, written = threading.Event(), {}
+
+        def write():
+            while not stop.is_set():
+                i = len(written) % 2500
+                written[f"sync/{i:04}"] = str(put(node, f"sync/{i:04}", str(len(written))))
+        writer = threading.Thread(target=write)
+        writer.start()
+        with Watch(self.cluster.nodes[2], prefix="sync/", initial="") as watch:
+            line = watch.line()
+            while not line.get("synced"):
+                self.assertTrue(line["initial"])
+                for event in line["events"]:
+                    self.assertNotIn(event["key"], state)
+                    state[event["key"]] = event["revision"]
+                line = watch.line()
+            self.assertEqual(len(state), 2500)
+            stop.set()
+            writer.join()
+            last = max(int(revision) for revision in written.values())
+            watch.revision = line["revision"]
+            while watch.revision < last:
+                revision, events = watch.next()
+                for event in events:
+                    self.assertGreater(revision, state[event["key"]])
+                    state[event["key"]] = revision
+        self.assertEqual({key: revision for key, revision in state.items() if key in written},
+                         {key: int(revision) for key, revision in written.items()})
+        put(node, "single", "1")
+        with Watch(node, key="single", initial="") as watch:
+            self.assertEqual([event["value"] for event in watch.line()["events"]], ["1"])
+            self.assertTrue(watch.line()["synced"])
+        with Watch(node, key="singl", initial="") as watch:
+            self.assertTrue(watch.line()["synced"])
+
+    def test_old_clients_get_the_same_until_the_connection_closes(self):
+        node = self.cluster.nodes[0]
+        with socket.create_connection(("127.0.0.1", node.http_port), 10 * PATIENCE) as connection:
+            connection.sendall(b"GET /watch?key=old HTTP/1.0\r\n\r\n")
+            file = connection.makefile("rb")
+            headers = b"".join(iter(file.readline, b"\r\n"))
+            self.assertNotIn(b"chunked", headers)
+            file.readline()
+            revision = put(node, "old")
+            self.assertEqual(json.loads(file.readline())["revision"], revision)
+
+    def test_what_makes_no_sense_is_refused(self):
+        node = self.cluster.nodes[0]
+        for query in ["key=a&prefix=b", "from_revision=0", "from_revision=x", "heartbeat=1ms", "wait=1h", "limit=3",
+                      "wait=1s&heartbeat=1s", "key=", "initial&wait=1s", "initial&from_revision=3"]:
+            answer = node.request("GET", f"/watch?{query}")
+            self.assertEqual((answer.status, answer.code()), (400, "bad_request"), query)
+
+
+class Past(unittest.TestCase):
+    def test_changes_are_there_after_restarts_and_on_a_node_that_got_a_snapshot(self):
+        with Cluster(3, "--log-keep=10", "--flush-interval=200ms", environment=CALM) as cluster:
+            cluster.wait_ready()
+            behind = cluster.followers()[0]
+            written = [put(cluster.wait_leader(), f"past/{i % 10}", str(i)) for i in range(50)]
+            behind.kill()
+            written += [put(cluster.wait_leader(), f"past/{i % 10}", str(i)) for i in range(500)]
+            time.sleep(1)  # for a flush: the log is then shortened
+            written += [put(cluster.wait_leader(), f"past/{i % 10}", str(i)) for i in range(50)]
+            behind.start()
+            cluster.wait_applied()
+            self.assertIn("installed a snapshot", behind.log())
+            for node in cluster.nodes:
+                with Watch(node, prefix="past/", from_revision=written[0]) as watch:
+                    self.assertEqual([revision for revision, _ in watch.take(len(written))], written, node.name)
+            for node in cluster.nodes:
+                node.kill()
+            for node in cluster.nodes:
+                node.start()
+            cluster.wait_ready()
+            for node in cluster.nodes:
+                with Watch(node, prefix="past/", from_revision=written[0]) as watch:
+                    self.assertEqual([revision for revision, _ in watch.take(len(written))], written, node.name)
+
+    def test_what_is_not_kept_any_more_is_said_to_be_compacted(self):
+        with Cluster(1, "--history-size=20000", "--flush-interval=100ms") as cluster:
+            node = cluster.wait_ready()
+            written = [put(node, "a", "x" * 100) for _ in range(300)]
+            time.sleep(0.5)
+            node.stop()
+            node.start()
+            cluster.wait_ready()
+            answer = node.request("GET", f"/watch?from_revision={written[0]}")
+            self.assertEqual((answer.status, answer.code()), (410, "compacted"))
+            oldest = answer.json()["error"]["oldest_revision"]
+            self.assertTrue(written[100] < oldest < written[-1], oldest)
+            with Watch(node, from_revision=oldest, key="a") as watch:
+                self.assertEqual(watch.next()[0], oldest)
+
+
+class Hops(unittest.TestCase):
+    def test_holdfast_watch_goes_on_when_its_node_dies(self):
+        with Cluster(3, environment=CALM) as cluster:
+            cluster.wait_ready()
+            written = [put(cluster.wait_leader(), "hops/first")]
+            endpoints = ",".join(node.url for node in cluster.nodes)
+            command = [PROGRAM, "watch", "hops/", f"--from-revision={written[0]}", f"--endpoints={endpoints}"]
+            with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as watch:
+                got = [json.loads(watch.stdout.readline())]
+                for i in range(12):
+                    if i % 4 == 1:
+                        served = [node for node in cluster.running()
+                                  if node.request("GET", "/stats").json()["connections"]["open"] > 1]
+                        victim = (served or cluster.running())[0]
+                        victim.kill()
+                        victim.start()
+                        cluster.wait_ready()
+                    written.append(put(cluster.wait_leader(), f"hops/{i}"))
+                got += [json.loads(watch.stdout.readline()) for _ in range(12)]
+                watch.terminate()
+            self.assertEqual([line["revision"] for line in got], written)
+
+    def test_watches_end_on_a_node_that_is_cut_off(self):
+        with ChaosCluster(3) as cluster:
+            node = cluster.wait_ready(60)
+            others = [other for other in cluster.nodes if other is not node]
+            command = [PROGRAM, "watch", "cut", f"--from-revision={put(node, 'cut')}",
+                       "--timeout=60s", "--endpoints=" + ",".join(n.url for n in [node, *others])]
+            with subprocess.Popen(["timeout", "120", *command], stdout=subprocess.PIPE) as moves, \
+                    Watch(node, timeout=60, key="x", from_revision=2) as ends, \
+                    Watch(node, timeout=60, key="cut", consistency="stale") as stays:
+                moves.stdout.readline()
+                cluster.isolate(node)
+                revision = put(others[0], "cut")
+                self.assertEqual(json.loads(moves.stdout.readline())["revision"], revision)
+                moves.terminate()
+                self.assertEqual(ends.next()["error"]["code"], "no_leader")
+                cluster.heal_all()
+                while stays.next()[0] != revision:
+                    pass
+
+
+class Ends(unittest.TestCase):
+    def test_a_node_that_stops_says_so(self):
+        for threads in [(), ("--http-threads=2",)]:
+            with Cluster(1, *threads) as cluster:
+                node = cluster.wait_ready()
+                watches = [Watch(node, key="a") for _ in range(20)]
+                for watch in watches:
+                    watch.line()
+                self.assertEqual(node.stop(), 0)
+                for watch in watches:
+                    with watch:
+                        self.assertEqual(watch.next()["error"]["code"], "shutting_down")
+                        self.assertIsNone(watch.line())
+
+    def test_watches_do_not_keep_other_clients_out(self):
+        with Cluster(1, "--max-connections=64") as cluster:
+            node = cluster.wait_ready()
+            watches = [Watch(node, key="a") for _ in range(150)]
+            for i in range(50):
+                put(node, f"b{i}")
+            for watch in watches:
+                watch.close()
+
+    def test_clients_that_leave_are_forgotten(self):
+        with Cluster(1, "--http-threads=1") as cluster:
+            node = cluster.wait_ready()
+            for _ in range(200):
+                Watch(node, key="a").close()
+            wait_for("only this connection is open",
+                     lambda: node.request("GET", "/stats").json()["connections"]["open"] <= 1, 15)
+            put(node, "a")
+
+
+class Allowed(unittest.TestCase):
+    ROOT = "0123456789abcdef0123456789abcdef"
+
+    def setUp(self):
+        self.cluster = Cluster(1, "--auth", environment=CALM)
+        path = os.path.join(self.cluster.directory, "root-token")
+        with open(os.open(path, os.O_CREAT | os.O_WRONLY, 0o600), "w") as file:
+            file.write(self.ROOT + "\n")
+        self.cluster.extra = (*self.cluster.extra, f"--root-token-file={path}")
+        self.node = self.cluster.start().nodes[0]
+        wait_for("the node leads", self.leads)
+
+    def tearDown(self):
+        self.cluster.close_well()
+
+    def leads(self):
+        try:
+            return self.ask("PUT", "/auth/roles/app", self.role("app/")).status in (200, 201)
+        except OSError:
+            return False
+
+    @staticmethod
+    def role(prefix):
+        return {"permissions": [{"prefix": prefix, "access": "read"}]}
+
+    def ask(self, method, path, body=None):
+        return self.node.request(method, path, json.dumps(body) if body is not None else None,
+                                 {"Authorization": f"Bearer {self.ROOT}"})
+
+    def watch(self, name, prefix, **more):
+        token = self.ask("POST", "/auth/tokens", {"name": name, "roles": ["app"], **more}).json()["token"]
+        return Watch(self.node, {"Authorization": f"Bearer {token}"}, prefix=prefix)
+
+    def test_a_watch_shows_what_its_identity_may_read_and_ends_with_the_permission(self):
+        with self.watch("much", "") as watch:
+            self.assertEqual(watch.status, 403)
+        with Watch(self.node, prefix="app/") as watch:
+            self.assertEqual(watch.status, 401)
+        watches = [self.watch("a", "app/"), self.watch("b", "app/"), self.watch("c", "app/", ttl="3s")]
+        revision = self.ask("PUT", "/kv/app/x", {"value": "1"}).json()["revision"]
+        for watch in watches:
+            self.assertEqual(watch.next()[0], revision)
+        self.assertEqual(self.ask("DELETE", "/auth/tokens/a").status, 200)
+        self.assertEqual(watches[0].next()["error"]["code"], "unauthenticated")
+        self.assertEqual(watches[2].next()["error"]["code"], "unauthenticated")  # its time is over
+        self.assertEqual(self.ask("PUT", "/auth/roles/app", self.role("app/y")).status, 200)
+        error = watches[1].next()["error"]
+        self.assertEqual(error["code"], "forbidden")
+        self.assertIn("app/", error["message"])
+        for watch in watches:
+            self.assertIsNone(watch.line())
+            watch.close()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,83 @@
+"""The options of a chaos run's nodes.  Features that work alone can fail together, so each run draws its own set."""
+import argparse
+import contextlib
+import json
+import os
+import ssl
+import subprocess
+
+from support.chaos_cluster import seeded
+from support.cluster import PROGRAM
+from support.otlp_collector import Collector
+
+
+def holdfast(cluster, *words):
+    return subprocess.run([os.path.abspath(PROGRAM), *words], cwd=cluster.directory, check=True,
+                          capture_output=True, text=True).stdout
+
+
+def tls(cluster, _cleanup):
+    """A cluster key between the nodes, and https for clients."""
+    holdfast(cluster, "keygen", "cluster.key")
+    holdfast(cluster, "cert", "init")
+    holdfast(cluster, "cert", "issue", "node", *{node.host for node in cluster.places})
+    cluster.tls = ssl.create_default_context(cafile=f"{cluster.directory}/ca.crt")
+    return [f"--cluster-key-file={cluster.directory}/cluster.key",
+            f"--tls-cert={cluster.directory}/node.crt", f"--tls-key={cluster.directory}/node.key"]
+
+
+def auth(cluster, _cleanup):
+    holdfast(cluster, "keygen", "root.token")
+    with open(f"{cluster.directory}/root.token", encoding="ascii") as file:
+        cluster.token = file.read().strip()
+    return ["--auth", f"--root-token-file={cluster.directory}/root.token"]
+
+
+def audit(cluster, _cleanup):
+    return [f"--audit-log={cluster.directory}/audit.log"]
+
+
+def tracing(_cluster, cleanup):
+    collector = cleanup.enter_context(Collector())
+    cleanup.callback(collector.shutdown)
+    return [f"--trace-collector={collector.url}", "--trace-rate=100000"]
+
+
+def threads(_cluster, _cleanup):
+    return ["--http-threads=2"]
+
+
+ALL = {option.__name__: option for option in (tls, auth, audit, tracing, threads)}
+
+
+def draw(seed):
+    rng = seeded(seed, "options")
+    return [name for name in ALL if rng.random() < 0.5]
+
+
+def named(text):
+    names = [] if text == "none" else text.split(",")
+    if not set(names) <= set(ALL):
+        raise argparse.ArgumentTypeError(f"there are: none, {', '.join(ALL)}")
+    return names
+
+
+@contextlib.contextmanager
+def applied(cluster, names):
+    """Adds the options' flags to a cluster that has not started."""
+    with contextlib.ExitStack() as cleanup:
+        for name in names:
+            cluster.extra += tuple(ALL[name](cluster, cleanup))
+        yield
+
+
+def admit_clients(cluster, leader):
+    """With authentication, the clients get an ordinary token, which the nodes check for each request."""
+    if cluster.token is None:
+        return
+    role = {"permissions": [{"prefix": "", "access": "write"}]}
+    answer = leader.request("PUT", "/auth/roles/client", json.dumps(role))
+    assert answer.status < 300, answer
+    answer = leader.request("POST", "/auth/tokens", json.dumps({"name": "client", "roles": ["client"]}))
+    assert answer.status < 300, answer
+    cluster.client_headers = {"authorization": f"Bearer {answer.json()['token']}"}

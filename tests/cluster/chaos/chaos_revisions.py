@@ -1,0 +1,54 @@
+"""One observer for each address asks again and again which revision the node there shows.  It must never go backwards,
+whatever happens to the node in between."""
+import http.client
+import itertools
+import json
+import threading
+
+from support.cluster import PATIENCE
+
+QUESTIONS = (
+    ("/status", "GET", None, lambda answer: answer.json()["revision"]),
+    ("/livez", "GET", None, lambda answer: answer.headers["Holdfast-Revision"]),
+    ("/v3/kv/range", "POST", json.dumps({"key": "eA==", "serializable": True}),
+     lambda answer: answer.json()["header"]["revision"]),
+    ("/v3/maintenance/status", "POST", "{}", lambda answer: answer.json()["header"].get("revision")),
+)
+
+
+class Revisions:
+    """with Revisions(cluster) as revisions: ...; revisions.problems"""
+
+    def __init__(self, cluster):
+        self.cluster, self.ended = cluster, threading.Event()
+        self.problems, self.observed = [], 0
+        self.threads = [threading.Thread(target=self.observe, args=(node,), daemon=True) for node in cluster.places]
+
+    def __enter__(self):
+        for thread in self.threads:
+            thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self.ended.set()
+        for thread in self.threads:
+            thread.join(30 * PATIENCE)
+
+    def observe(self, node):
+        connection, highest = node.connect(timeout=0.3), 0
+        for path, method, body, revision_of in itertools.cycle(QUESTIONS):
+            if self.ended.wait(0.02):
+                break
+            try:
+                answer = connection.request(method, path, body, self.cluster.client_headers)
+            except (OSError, http.client.HTTPException):
+                connection.close()
+                continue
+            revision = revision_of(answer) if answer.status == 200 else None
+            if revision is None:
+                continue
+            self.observed += 1
+            if int(revision) < highest:
+                self.problems.append(f"{path} at {node.http_addr} shows revision {revision} after {highest}")
+            highest = int(revision)
+        connection.close()

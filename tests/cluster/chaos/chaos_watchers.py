@@ -1,0 +1,86 @@
+"""Clients that watch all keys during chaos, and hop from node to node: each revision comes to each of them once, in order,
+and the same to all."""
+import http.client
+import json
+import threading
+import time
+
+from support.chaos_cluster import seeded
+from support.cluster import PATIENCE, wait_for
+from support.watcher import Watch
+
+HOP_S = 3.0
+
+
+class Watcher(threading.Thread):
+    def __init__(self, crowd, number, seed):
+        super().__init__(daemon=True)
+        self.crowd, self.name, self.rng = crowd, f"watcher {number}", seeded(seed, f"watcher {number}")
+        self.next, self.hops = 2, 0  # revision 1 is the empty store
+
+    def see(self, node, line):
+        revision, events = line["revision"], line.get("events")
+        if events is None:
+            if revision >= self.next:
+                self.crowd.problem(f"{self.name}: {node.name} is at {revision}, and never told of {self.next}")
+            return
+        if revision != self.next:
+            self.crowd.problem(f"{self.name}: {node.name} tells of {revision}, expected {self.next}")
+        if self.crowd.truth.setdefault(revision, events) != events:
+            self.crowd.problem(f"{self.name}: {node.name} tells of other changes in {revision}")
+        self.next = revision + 1
+
+    def follow(self, node):
+        until = time.monotonic() + self.rng.uniform(0, HOP_S)
+        with Watch(node, self.crowd.cluster.client_headers, from_revision=self.next, heartbeat="200ms", timeout=3) as watch:
+            if watch.status == 410:
+                self.crowd.compacted += 1
+                self.next = json.loads(watch.response.read())["error"]["oldest_revision"]
+            part = []
+            while watch.status == 200 and time.monotonic() < until and not self.crowd.ended.is_set():
+                line = watch.line()
+                if line is None or "error" in line:
+                    return
+                part += line.get("events", [])
+                if not line.get("more"):
+                    self.see(node, {**line, "events": part} if part else line)
+                    part = []
+
+    def run(self):
+        while not self.crowd.ended.is_set():
+            node = self.rng.choice(self.crowd.cluster.nodes)
+            self.hops += 1
+            try:
+                self.follow(node)
+            except (OSError, http.client.HTTPException, ValueError):
+                time.sleep(0.05)
+
+
+class Watchers:
+    """with Watchers(cluster, n, seed) as watchers: ...; watchers.catch_up()"""
+
+    def __init__(self, cluster, n, seed):
+        self.cluster, self.ended = cluster, threading.Event()
+        self.truth, self.problems, self.compacted = {}, [], 0
+        self.all = [Watcher(self, i, seed) for i in range(n)]
+
+    def __enter__(self):
+        for watcher in self.all:
+            watcher.start()
+        return self
+
+    def __exit__(self, *_):
+        self.ended.set()
+        for watcher in self.all:
+            watcher.join(30 * PATIENCE)
+
+    def problem(self, what):
+        self.problems.append(what)
+        self.ended.set()
+
+    def catch_up(self):
+        """All that was written comes to all of them."""
+        revision = wait_for("the leader reports its revision",
+                            lambda: (self.cluster.wait_leader().status() or {}).get("revision"))
+        wait_for("the watchers have seen everything",
+                 lambda: self.problems or all(watcher.next > revision for watcher in self.all), 60)

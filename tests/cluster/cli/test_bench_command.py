@@ -1,0 +1,402 @@
+#!/usr/bin/env python3
+"""holdfast bench on real nodes: what it counts is what happened, and it leaves nothing behind."""
+import json
+import os
+import pty
+import re
+import select
+import signal
+import subprocess
+import time
+import unittest
+
+from support.cluster import CALM, PATIENCE, PROGRAM, Cluster, SharedCluster, main, wait_for
+
+LATENCIES = ("requests", "mean_us", "p50_us", "p90_us", "p99_us", "p999_us", "max_us")
+
+
+def command(cluster, *flags):
+    endpoints = ",".join(node.url for node in cluster.nodes)
+    return [PROGRAM, "bench", f"--endpoints={endpoints}", "--clients=8", "--keys=500", *flags]
+
+
+def begin(test, cluster, *flags, **more):
+    """The same, not waited for."""
+    process = subprocess.Popen(command(cluster, *flags), **{"stdout": subprocess.PIPE, "stderr": subprocess.PIPE,
+                                                             "text": True, **more})
+    test.addCleanup(process.communicate)
+    test.addCleanup(process.kill)
+    return process
+
+
+def bench(cluster, *flags):
+    return subprocess.run(command(cluster, *flags), capture_output=True, text=True, timeout=120 * PATIENCE)
+
+
+def count(node, prefix=""):
+    return node.request("GET", f"/kv?prefix={prefix}&count_only=1").json()["count"]
+
+
+class Sums:
+    def check(self, result):
+        """What must hold for the sums of any result."""
+        self.assertEqual(result["requests"], result["succeeded"] + result["failed"])
+        self.assertEqual(result["failed"], sum(kind["requests"] for kind in result["failures"]))
+        for failure in result["failures"]:
+            self.assertEqual(tuple(failure), ("kind", "code", "requests", "first"))
+            self.assertIn(failure["kind"], ("not_applied", "unknown"))
+            self.assertGreater(len(failure["first"]), 0)
+        self.assertEqual(result["succeeded"], sum(bucket["requests"] for bucket in result["buckets"]))
+        self.assertLessEqual(len(result["buckets"]), 20)
+        bounds = [bucket["up_to_us"] for bucket in result["buckets"]]
+        self.assertEqual(bounds, sorted(set(bounds)))
+        reads, writes, both = (result[name] for name in ("read_latency", "write_latency", "latency"))
+        self.assertEqual(reads["requests"] + writes["requests"], both["requests"])
+        for latency in (reads, writes, both):
+            self.assertEqual(tuple(latency), LATENCIES)
+            quantiles = [latency[name] for name in LATENCIES[2:]]
+            self.assertEqual(quantiles, sorted(quantiles))
+            self.assertEqual(latency["max_us"] > 0, latency["requests"] > 0)
+        self.assertGreater(result["elapsed_us"], 0)
+
+
+class Loads(SharedCluster, Sums):
+    def setUp(self):
+        self.node = self.cluster.nodes[0]
+        self.node.request("DELETE", "/kv?prefix=bench/")  # what a test that failed has left
+        for key in ("bench", "bench.", "bench0", "a", "z"):  # beside the prefix
+            self.assertEqual(self.node.put(key, key.encode()).status, 200)
+        self.all = count(self.node)
+
+    def tearDown(self):
+        self.assertEqual(count(self.node, "bench/"), 0, "keys were left")
+        self.assertEqual(count(self.node), self.all, "keys outside the prefix were touched")
+        for key in ("bench", "bench.", "bench0", "a", "z"):
+            self.assertEqual(self.node.get(key).body, key.encode())
+
+    def run_json(self, *flags):
+        ran = bench(self.cluster, "--output=json", *flags)
+        self.assertEqual((ran.returncode, ran.stderr), (0, ""), ran.stdout)
+        self.assertEqual(ran.stdout.count("\n"), 1)
+        result = json.loads(ran.stdout)
+        self.check(result)
+        self.assertEqual((result["failed"], result["failures"]), (0, []))
+        return result
+
+    def test_put(self):
+        before = self.node.status()["revision"]
+        result = self.run_json("--requests=2000", "--seed=7")
+        self.assertEqual(result["load"], "put")
+        self.assertEqual((result["clients"], result["keys"], result["value_bytes"]), (8, 500, 256))
+        self.assertEqual((result["seed"], result["prefix"], result["interrupted"]), (7, "bench/", False))
+        self.assertEqual((result["succeeded"], result["sets"]), (2000, 2000))
+        self.assertEqual(result["write_latency"]["requests"], 2000)
+        self.assertEqual((result["keys_made"], result["keys_kept"]), (0, False))
+        self.assertLessEqual(result["keys_deleted"], 500)
+        self.assertGreater(result["keys_deleted"], 400)  # 2,000 choices among 500
+        self.cluster.wait_applied()
+        self.assertGreater(self.node.status()["revision"], before)
+
+    def test_what_it_counts_is_what_the_store_has(self):
+        for flags in (["--load=put"], ["--load=mixed", "--reads=40"], ["--load=batch", "--batch=7"]):
+            with self.subTest(flags=flags):
+                result = self.run_json("--requests=600", "--value-size=10", "--keep", *flags)
+                self.assertEqual((result["keys_kept"], result["keys_deleted"]), (True, 0))
+                keys = self.node.request("GET", "/kv?prefix=bench/&limit=1000").json()["kvs"]
+                # Each write of a key makes a version of it.
+                self.assertEqual(sum(key["version"] for key in keys), result["sets"] + result["keys_made"])
+                self.assertEqual({len(key["value"]) for key in keys}, {10})
+                for key in keys:
+                    self.assertRegex(key["key"], r"^bench/00000[0-4]\d\d$")
+                self.assertEqual(self.node.request("DELETE", "/kv?prefix=bench/").json()["deleted"], len(keys))
+
+    def test_a_seed_repeats_the_keys(self):
+        made = [self.run_json("--requests=300", "--seed=5")["keys_deleted"] for _ in range(2)]
+        self.assertEqual(made[0], made[1])
+        self.assertLess(made[0], 300)
+
+    def test_get(self):
+        for kind in ("linearizable", "lease", "stale"):
+            with self.subTest(consistency=kind):
+                result = self.run_json("--load=get", "--requests=1000", f"--consistency={kind}")
+                self.assertEqual((result["consistency"], result["sets"]), (kind, 0))
+                self.assertEqual(result["read_latency"]["requests"], 1000)
+                self.assertEqual((result["keys_made"], result["keys_deleted"]), (500, 500))
+
+    def test_stale_reads_are_spread_over_the_nodes(self):
+        def reads():
+            return [node.request("GET", "/stats").json()["latency_us"]["read"]["count"]
+                    for node in self.cluster.nodes]
+        before = reads()
+        # How many is a matter of how quick each is: clients take the next request when they are free.
+        self.run_json("--load=get", "--requests=3000", "--clients=9", "--consistency=stale")
+        for had, has in zip(before, reads()):
+            self.assertGreater(has - had, 100)
+
+    def test_mixed(self):
+        result = self.run_json("--load=mixed", "--reads=50", "--requests=1000", "--value-size=1KiB")
+        self.assertEqual((result["reads_percent"], result["value_bytes"]), (50, 1024))
+        self.assertEqual(result["sets"], result["write_latency"]["requests"])
+        self.assertTrue(350 < result["sets"] < 650, result["sets"])
+
+    def test_batch(self):
+        result = self.run_json("--load=batch", "--batch=20", "--requests=100")
+        self.assertEqual((result["batch_sets"], result["sets"], result["succeeded"]), (20, 2000, 100))
+
+    def test_values_of_every_size(self):
+        for size in ("0", "1MiB"):
+            result = self.run_json("--load=mixed", "--requests=20", "--keys=5", f"--value-size={size}")
+            self.assertEqual(result["keys_made"], 5)
+
+    def test_a_rate_is_kept(self):
+        result = self.run_json("--rate=200", "--requests=300")
+        self.assertEqual((result["rate_wanted_per_second"], result["succeeded"], result["unsent"]),
+                         (200, 300, 0))
+        self.assertGreaterEqual(result["elapsed_us"], 1490000)  # the last is due then
+
+    def test_what_waits_for_a_client_waits_from_when_it_was_due(self):
+        result = self.run_json("--clients=1", "--rate=1000000", "--seconds=1")
+        self.assertGreater(result["unsent"], 0)
+        self.assertEqual(result["requests"] + result["unsent"], 1000000)
+        # The last ones of a second, at a rate that nothing can serve, were due at its beginning.
+        self.assertGreater(result["latency"]["max_us"], 500000)
+
+    def test_time_and_requests_whichever_ends_first(self):
+        self.assertEqual(self.run_json("--seconds=60", "--requests=100")["succeeded"], 100)
+        result = self.run_json("--seconds=1", "--requests=1000000000")
+        self.assertTrue(0 < result["succeeded"] < 1000000000)
+        self.assertGreaterEqual(result["elapsed_us"], 1000000)
+
+    def test_text(self):
+        ran = bench(self.cluster, "--load=mixed", "--requests=1000", "--seed=3")
+        self.assertEqual((ran.returncode, ran.stderr),
+                         (0, 'writes keys under "bench/", and deletes them at the end\n'))
+        self.assertTrue(ran.stdout.startswith('mixed, 8 clients, 500 keys, values of 256 B, seed 3\n'
+                                              'created 500 keys in '), ran.stdout)
+        self.assertRegex(ran.stdout, r"(?m)^1000 requests succeeded in [\d.]+m?s, [\d.]+/s$")
+        self.assertRegex(ran.stdout, r"(?m)^0 failed, \d+ retries$")
+        self.assertRegex(ran.stdout, r"(?m)^LATENCY +REQUESTS +MEAN +P50 +P90 +P99 +P99.9 +MAX$")
+        for name in ("reads", "writes", "all"):
+            self.assertRegex(ran.stdout, rf"(?m)^{name} +\d+( +[\d.]+(µs|ms|s)){{6}}$")
+        self.assertRegex(ran.stdout, r"(?m)^[\d.]+(µs|ms|s) +\d+ +[\d.]+ +#+$")
+        self.assertLessEqual(max(len(line) for line in ran.stdout.splitlines()), 80)
+        self.assertTrue(ran.stdout.endswith("deleted 500 keys\n"))
+
+    def test_a_prefix_of_ones_own(self):
+        prefix = "load \"1\"/\u00e4"
+        ran = bench(self.cluster, "--requests=50", "--keep", f"--prefix={prefix}", "--output=json")
+        self.assertEqual(ran.returncode, 0, ran.stderr)
+        result = json.loads(ran.stdout)
+        self.assertEqual((result["prefix"], result["keys_kept"], result["keys_deleted"]), (prefix, True, 0))
+        kept = count(self.node) - self.all
+        self.assertTrue(10 < kept <= result["sets"] == 50, kept)
+        refused = bench(self.cluster, f"--prefix={prefix}")
+        self.assertEqual((refused.returncode, refused.stdout, refused.stderr.count("\n")), (2, "", 1))
+        self.assertIn("use --force", refused.stderr)
+        percent = "load%20%221%22/%c3%a4"
+        ran = bench(self.cluster, "--load=get", "--requests=1", "--force", "--percent", f"--prefix={percent}")
+        self.assertEqual(ran.returncode, 0, ran.stderr)  # all of them were written anew, and are its own now
+        self.assertEqual(count(self.node), self.all)
+
+    def test_keys_of_others_are_not_deleted_unasked(self):
+        self.assertEqual(self.node.put("bench/mine", b"x").status, 200)
+        ran = bench(self.cluster, "--requests=10")
+        self.assertEqual((ran.returncode, ran.stdout), (2, ""))
+        self.assertIn('the first is "bench/mine"', ran.stderr)
+        self.assertEqual(self.node.get("bench/mine").body, b"x")
+        self.assertEqual(count(self.node, "bench/"), 1)
+        self.node.request("DELETE", "/kv/bench/mine")
+
+    def test_by_force_only_what_was_written_goes(self):
+        others = ("bench/mine", "bench/0", "bench/00000500", "bench/00000499x")
+        for key in others:
+            self.assertEqual(self.node.put(key, key.encode()).status, 200)
+        self.assertEqual(self.node.put("bench/00000499", b"lost").status, 200)
+        result = self.run_json("--load=get", "--requests=10", "--force")
+        self.assertEqual(result["keys_deleted"], 500)
+        for key in others:
+            self.assertEqual(self.node.get(key).body, key.encode())
+            self.node.request("DELETE", f"/kv/{key}")
+
+    def test_what_is_wrong_is_refused_before_anything_is_written(self):
+        for flags, said in ((["--clients=0"], "--clients"), (["--keys=10000001"], "--keys"),
+                            (["--nonsense"], 'has no flag --nonsense'), (["--load=x"], "--load"),
+                            (["--seconds=now"], "--seconds"), (["--prefix="], "an empty prefix"),
+                            (["--prefix=" + 504 * "p"], "--prefix has more than 503 bytes"),
+                            (["--load=batch", "--batch=100", "--value-size=1MiB"], "it is at most 1")):
+            with self.subTest(flags=flags):
+                ran = bench(self.cluster, *flags)
+                self.assertEqual((ran.returncode, ran.stdout, ran.stderr.count("\n")), (2, "", 1))
+                self.assertIn(said, ran.stderr)
+
+    def test_more_keys_than_a_delete_takes(self):
+        result = self.run_json("--load=get", "--keys=150001", "--value-size=0", "--requests=1", "--timeout=30s")
+        self.assertEqual((result["keys_made"], result["keys_deleted"]), (150001, 150001))
+
+    def test_in_the_shell(self):
+        endpoints = ",".join(node.url for node in self.cluster.nodes)
+        ran = subprocess.run([PROGRAM, "shell", f"--endpoints={endpoints}"], capture_output=True, text=True,
+                             input="bench --requests=50 --keys=10\nget a\n", timeout=60 * PATIENCE)
+        self.assertEqual(ran.returncode, 0, ran.stderr)
+        self.assertIn("50 requests succeeded", ran.stdout)
+        self.assertTrue(ran.stdout.endswith("keys\na\n"), ran.stdout)
+
+    def interrupt(self, process, number=signal.SIGINT):
+        wait_for("the load runs", lambda: count(self.node, "bench/") > 50)
+        process.send_signal(number)
+
+    def test_an_interrupt_ends_the_load_not_what_follows(self):
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            process = begin(self, self.cluster, "--seconds=600", "--output=json")
+            self.interrupt(process, number)
+            out, err = process.communicate(timeout=30 * PATIENCE)
+            self.assertEqual((process.returncode, err), (0, ""))
+            result = json.loads(out)
+            self.check(result)
+            self.assertTrue(result["interrupted"])
+            self.assertGreater(result["succeeded"], 50)
+            self.assertGreater(result["keys_deleted"], 50)
+
+    def test_clients_that_wait_for_their_time_are_interrupted_too(self):
+        process = begin(self, self.cluster, "--seconds=600", "--rate=1")
+        wait_for("the load runs", lambda: count(self.node, "bench/") > 0)
+        process.send_signal(signal.SIGINT)
+        out, err = process.communicate(timeout=20 * PATIENCE)
+        self.assertEqual(process.returncode, 0, err)
+        self.assertIn("until it was interrupted", out)
+
+    def test_on_a_terminal(self):
+        """A line that is written anew each second, one more when it is interrupted; then the end."""
+        ours, theirs = pty.openpty()
+        process = begin(self, self.cluster, "--seconds=600", stderr=theirs)
+        os.close(theirs)
+        said = b""
+
+        def shown(pattern):
+            nonlocal said
+            while select.select([ours], [], [], 0)[0]:
+                try:
+                    said += os.read(ours, 4096)
+                except OSError:
+                    return True
+            return re.search(pattern, said)
+
+        wait_for("the progress is shown", lambda: shown(rb"\r\d+ of 600 s  \d+/s  p50 [\d.]+\S+  p99 [\d.]+\S+  "
+                                                        rb"failed 0\x1b\[K"))
+        process.send_signal(signal.SIGINT)
+        wait_for("it says that it ends", lambda: shown(rb"\nstopping; interrupt again to exit immediately"))
+        out, _ = process.communicate(timeout=30 * PATIENCE)
+        os.close(ours)
+        self.assertEqual(process.returncode, 0)
+        self.assertIn("until it was interrupted", out)
+
+    def test_an_interrupt_does_not_end_the_deletion(self):
+        process = begin(self, self.cluster, "--load=get", "--keys=300000", "--value-size=0", "--requests=10")
+        while not process.stdout.readline().startswith("UP TO"):  # the result is there, the keys go
+            self.assertIsNone(process.poll())
+        process.send_signal(signal.SIGINT)
+        out, err = process.communicate(timeout=60 * PATIENCE)
+        self.assertEqual(process.returncode, 0, err)
+        self.assertTrue(out.endswith("deleted 300000 keys\n"), out)
+
+    def test_an_interrupt_before_the_load_begins(self):
+        process = begin(self, self.cluster, "--load=get", "--keys=1000000")
+        self.interrupt(process)
+        out, err = process.communicate(timeout=60 * PATIENCE)
+        self.assertEqual((process.returncode, out), (1, ""))
+        self.assertIn("interrupted before the load began", err)
+
+
+class Trouble(unittest.TestCase, Sums):
+    def test_a_leader_dies(self):
+        with Cluster(3) as cluster:
+            leader = cluster.wait_ready()
+            process = begin(self, cluster, "--seconds=6", "--load=mixed", "--reads=50", "--output=json",
+                            "--timeout=3s")
+            other = next(node for node in cluster.nodes if node is not leader)
+            wait_for("the keys are made", lambda: count(other, "bench/") == 500)
+            time.sleep(1)
+            leader.kill()
+            out, err = process.communicate(timeout=60 * PATIENCE)
+            result = json.loads(out)
+            print({name: result[name] for name in ("succeeded", "failures", "retries")}, result["latency"])
+            self.assertIn(process.returncode, (0, 1), err)
+            self.assertEqual(process.returncode == 1, result["failed"] > 0)
+            self.check(result)
+            self.assertGreater(result["retries"] + result["failed"], 0, "nobody has noticed")
+            # The seconds before it died are not all that succeeded.
+            self.assertGreaterEqual(result["elapsed_us"], 6000000)
+            self.assertGreater(result["succeeded"], 200)
+            cluster.wait_ready()
+            self.assertEqual(count(cluster.running()[0], "bench/"), 0)
+
+    def test_a_leader_dies_while_keys_are_made(self):
+        with Cluster(3) as cluster:
+            leader = cluster.wait_ready()
+            process = begin(self, cluster, "--load=get", "--keys=100000", "--requests=1000", "--output=json",
+                            "--timeout=10s")
+            other = next(node for node in cluster.nodes if node is not leader)
+            wait_for("keys are made", lambda: count(other, "bench/") > 1000)
+            leader.kill()
+            out, err = process.communicate(timeout=60 * PATIENCE)
+            self.assertIn(process.returncode, (0, 1), err)
+            result = json.loads(out)
+            self.assertEqual((result["keys_made"], result["keys_deleted"]), (100000, 100000))
+
+    def test_a_second_interrupt_ends_at_once(self):
+        with Cluster(1) as cluster:
+            cluster.wait_ready()
+            process = begin(self, cluster, "--seconds=600", "--timeout=600s")
+            wait_for("the load runs", lambda: count(cluster.nodes[0], "bench/") > 20)
+            cluster.nodes[0].pause()
+            process.send_signal(signal.SIGINT)
+            with self.assertRaises(subprocess.TimeoutExpired):
+                process.wait(0.5)  # for the answers to what is under way
+            process.send_signal(signal.SIGINT)
+            _, err = process.communicate(timeout=10 * PATIENCE)
+            self.assertEqual(process.returncode, -signal.SIGINT)
+            self.assertTrue(err.endswith("holdfast: aborted; keys may be left under \"bench/\"; to delete "
+                                         "them: holdfast delete --prefix=bench/\n"), err)
+
+    def test_a_cluster_that_stands_still_is_seen_with_a_rate(self):
+        with Cluster(3, environment=CALM) as cluster:
+            cluster.wait_ready()
+            process = begin(self, cluster, "--seconds=4", "--rate=200", "--output=json", "--timeout=20s",
+                            "--clients=4")
+            wait_for("the load runs", lambda: count(cluster.nodes[0], "bench/") > 20)
+            for node in cluster.nodes:
+                node.pause()
+            time.sleep(1)
+            for node in cluster.nodes:
+                node.resume()
+            out, err = process.communicate(timeout=60 * PATIENCE)
+            result = json.loads(out)
+            self.assertEqual(process.returncode, 0 if result["failed"] == 0 else 1, err)
+            # Of 800 about 200 were due in that second, though four clients only waited for four.
+            self.assertGreater(result["latency"]["p90_us"], 100000)
+
+    def test_no_cluster(self):
+        with Cluster(1) as cluster:
+            cluster.nodes[0].kill()
+            ran = bench(cluster, "--timeout=300ms", "--output=json")
+            self.assertEqual(ran.returncode, 3)
+            self.assertIn("error", json.loads(ran.stdout))
+
+    def test_a_cluster_that_is_lost(self):
+        """Nothing can be deleted then, and that is said."""
+        with Cluster(1) as cluster:
+            cluster.wait_ready()
+            process = begin(self, cluster, "--seconds=3", "--output=json", "--timeout=1s")
+            wait_for("the load runs", lambda: count(cluster.nodes[0], "bench/") > 20)
+            cluster.nodes[0].kill()
+            out, err = process.communicate(timeout=60 * PATIENCE)
+            self.assertEqual(process.returncode, 3, err)
+            self.assertIn('keys may be left under "bench/"; to delete them: holdfast delete --prefix=bench/\n', err)
+            result = json.loads(out)
+            self.check(result)
+            self.assertGreater(result["failed"], 0)
+            self.assertEqual(result["keys_deleted"], 0)
+
+
+if __name__ == "__main__":
+    main()

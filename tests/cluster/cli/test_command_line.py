@@ -1,0 +1,138 @@
+"""The command line as a whole: commands, help, versions, and the manual that names every flag."""
+import os
+import re
+import subprocess
+import unittest
+
+from support.cluster import PATIENCE, PROGRAM, TOP, SharedCluster, main
+
+
+def run(*arguments, stdin="", environment=None):
+    ran = subprocess.run([PROGRAM, *arguments], capture_output=True, text=True, input=stdin,
+                         timeout=30 * PATIENCE, env={**os.environ, **(environment or {})})
+    return ran.returncode, ran.stdout, ran.stderr
+
+
+def manual(name):
+    with open(os.path.join(TOP, "man", name), encoding="utf-8") as file:
+        return file.read()
+
+
+class Commands(unittest.TestCase):
+    def test_help_lists_the_commands(self):
+        for way in (["help"], ["--help"], ["-help"], ["-h"]):
+            code, out, _ = run(*way)
+            self.assertEqual(code, 0)
+            for command in ("server", "get", "put", "delete", "list", "batch", "status", "info", "bench",
+                            "shell", "demo", "version", "help"):
+                self.assertRegex(out, rf"(?m)^  {command} ")
+
+    def test_each_command_has_help(self):
+        for command in ("server", "get", "put", "delete", "list", "batch", "status", "info", "bench",
+                        "shell", "demo"):
+            with self.subTest(command=command):
+                for way in (["help", command], [command, "--help"]):
+                    code, out, err = run(*way)
+                    self.assertEqual((code, err), (0, ""))
+                    self.assertIn(f"usage: holdfast {command}", out)
+
+    def test_help_on_help_and_version(self):
+        for way in (["help", "--help"], ["help", "-h"], ["--help", "help"]):
+            self.assertIn("usage: holdfast COMMAND", run(*way)[1], way)
+        for way in (["version", "--help"], ["version", "-h"], ["help", "version"]):
+            self.assertIn("usage: holdfast version", run(*way)[1], way)
+        for command in ("server", "restore", "recover", "doctor", "inspect", "demo", "put"):
+            code, out, err = run(command, "-h")
+            self.assertEqual((code, err), (0, ""), command)
+            self.assertIn(f"usage: holdfast {command}", out)
+
+    def test_without_a_command(self):
+        code, out, _ = run()
+        self.assertEqual(code, 2)
+        self.assertIn("usage:", out)
+
+    def test_unknown_commands_and_modes(self):
+        for arguments, says in ((["sevrer"], 'did you mean "server"?'), (["quit"], "holdfast help"),
+                                (["rm", "k"], "use: holdfast delete"), (["keys"], "holdfast list --keys-only"),
+                                (["put", "k"], "put takes KEY VALUE|-; see: holdfast help put"),
+                                (["put", "k", "a", "b"], "needs quotes"),
+                                (["-mode=servr"], "server, client or demo"),
+                                (["-id=node1"], "a command is required"),
+                                (["--output", "json", "gte", "k"], 'did you mean "get"?'),
+                                (["put", "k", "-x"], "put -- before"),
+                                (["demo", "--tuor"], "did you mean --tour?"),
+                                (["demo", "--nodes=0"], "from 1 to 7"), (["version", "x"], "unexpected argument"),
+                                (["demo", "--tour", "--nodes=1"], "--nodes=3"),
+                                (["get", "--ouput=json", "k"], "")):
+            with self.subTest(arguments=arguments):
+                code, _, err = run(*arguments)
+                self.assertEqual(code, 2, err)
+                self.assertIn(says, err)
+                self.assertEqual(err.count("\n"), 1, err)
+
+    def test_version(self):
+        code, out, _ = run("version")
+        self.assertEqual(code, 0)
+        self.assertRegex(out, r"holdfast \d+\.\d+\.\d+\nlmdb \d.*\nlibevent \d.*\nlibcurl \d")
+
+    def test_the_manual_names_every_flag(self):
+        _, out, _ = run("help", "server")
+        flags = [flag for flag in re.findall(r"(?m)^  --([a-z-]+)", out) if flag != "help"]
+        self.assertGreater(len(flags), 15)
+        pages = manual("holdfast-server.8"), manual("holdfast.conf.5")
+        for flag in flags:
+            with self.subTest(flag=flag):
+                self.assertIn(f".It Fl -{flag}", pages[0])
+                if flag != "config":
+                    self.assertRegex(pages[1], rf"(?m)^\.It Cm .*\b{flag}\b")
+        for flag in re.findall(r"(?m)^\.It Fl -([a-z-]+)", pages[0]):
+            self.assertIn(flag, flags, "the manual names a flag that does not exist")
+
+
+class Client(SharedCluster):
+    NODES = 3
+
+    def setUp(self):
+        self.environment = {"HOLDFAST_ENDPOINTS": ",".join(node.url for node in self.cluster.nodes)}
+
+    def test_put_get_delete(self):
+        code, _, err = run("put", "greeting", "hello", environment=self.environment)
+        self.assertEqual(code, 0, err)
+        code, out, err = run("get", "greeting", environment=self.environment)
+        self.assertEqual((code, out.strip()), (0, "hello"), err)
+        self.assertEqual(run("delete", "greeting", environment=self.environment)[0], 0)
+        self.assertEqual(run("get", "greeting", environment=self.environment)[0], 1)
+
+    def test_flags_may_stand_before_the_command(self):
+        endpoints = self.environment["HOLDFAST_ENDPOINTS"]
+        for flags in ([f"--endpoints={endpoints}"], ["--endpoints", endpoints, "--output", "text"],
+                      ["-timeout=5s", "--only-endpoints", f"-endpoints={endpoints}"]):
+            with self.subTest(flags=flags):
+                code, out, err = run(*flags, "set", "a", "1")
+                self.assertEqual(code, 0, err)
+                self.assertRegex(out, "^(created|updated), revision")
+                self.assertEqual(run(*flags, "get", "a"), (0, "1\n", ""))
+
+    def test_negative_numbers_are_no_flags(self):
+        for value in ("-5", "-0.5", "-.5", "-1e9"):
+            for words in (["put", "number", value], ["put", "--timeout=5s", value, "x", "--output=json"],
+                          ["batch", "set", "number", value]):
+                code, _, err = run(*words, environment=self.environment)
+                self.assertEqual(code, 0, err)
+            self.assertEqual(run("get", "number", environment=self.environment)[1], value + "\n")
+        code, out, err = run("shell", stdin="put number -7\nget number\n", environment=self.environment)
+        self.assertEqual((code, out.splitlines()[-1]), (0, "-7"), err)
+
+    def test_no_cluster(self):
+        port = self.cluster.ports.take()
+        code, _, err = run("get", "k", "--timeout=300ms", f"--endpoints=http://127.0.0.1:{port}")
+        self.assertEqual(code, 3, err)
+
+    def test_client_mode_is_the_shell(self):
+        code, out, err = run("-mode=client", stdin="put a 1\nget a\n", environment=self.environment)
+        self.assertEqual(code, 0, err)
+        self.assertIn("1", out)
+
+
+if __name__ == "__main__":
+    main()

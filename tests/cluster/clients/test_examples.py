@@ -1,0 +1,106 @@
+#!/usr/bin/env python3
+"""The programs in examples/python, and the code in the Python client's README, do what they say."""
+import os
+import re
+import signal
+import subprocess
+import sys
+import threading
+
+from support.cluster import PATIENCE, PYTHON_CLIENT, TOP, SharedCluster, holdfast, main, wait_for
+
+op = holdfast.op
+TTL = str(PATIENCE)
+
+
+class Program(subprocess.Popen):
+    def __init__(self, environment, name, *arguments):
+        super().__init__([sys.executable, f"{TOP}/examples/python/{name}", *arguments],
+                         env=environment, stdout=subprocess.PIPE, text=True)
+        self.lines = []
+        self.reader = threading.Thread(target=self.read, daemon=True)
+        self.reader.start()
+
+    def read(self):
+        with self.stdout:
+            for line in self.stdout:
+                self.lines.append(line.strip())
+
+    def prints(self, pattern):
+        def found():
+            assert self.poll() is None, f"{self.args} has ended"
+            return next(filter(None, (re.fullmatch(pattern, line) for line in self.lines)), None)
+        return wait_for(f"{self.args[1:]} prints {pattern}", found, 120)
+
+    def end(self):
+        self.kill()
+        self.wait()
+        self.reader.join()
+
+
+class Examples(SharedCluster):
+    def setUp(self):
+        self.db = self.cluster.client()
+        self.addCleanup(self.db.close)
+
+    def launch(self, *command):
+        program = Program(self.cluster.client_environment(), *command)
+        self.addCleanup(program.end)
+        return program
+
+    def test_registry(self):
+        follower = self.launch("registry.py", "follow", "web")
+        self.launch("registry.py", "announce", "web", "a:80", "600")
+        second = self.launch("registry.py", "announce", "web", "b:80", TTL)
+        follower.prints("web: a:80 b:80")
+        second.end()
+        wait_for("the dead instance is dropped", lambda: follower.lines[-1] == "web: a:80", 120)
+
+    def test_election(self):
+        first = self.launch("election.py", "one", TTL)
+        old = int(first.prints(r"one leads with token (\d+)")[1])
+        first.send_signal(signal.SIGSTOP)
+        second = self.launch("election.py", "two", "600")
+        new = int(second.prints(r"two leads with token (\d+)")[1])
+        self.assertGreater(new, old)
+        first.send_signal(signal.SIGCONT)
+        first.prints("one no longer leads")
+        last = self.db.put("mark", "")
+        with self.db.watch(key="scheduler/by", from_revision=new) as watch:
+            while (change := watch.next(120)).revision < last:
+                self.assertEqual(change.events[0].text, "two")
+
+    def test_configuration(self):
+        self.db.put("shop/a", "1")
+        program = self.launch("configuration.py", "shop/")
+        program.prints('{"a": "1"}')
+        self.db.batch([op.put("shop/a", "2"), op.put("shop/b", "2")])
+        self.db.delete("shop/a")
+        program.prints('{"b": "2"}')
+        self.assertEqual(program.lines, ['{"a": "1"}', '{"a": "2", "b": "2"}', '{"b": "2"}'])
+
+    def test_jobs(self):
+        self.assertEqual(self.launch("jobs.py", "submit", "3600", *["0"] * 20).wait(), 0)
+        doomed = self.launch("jobs.py", "work", "doomed", TTL)
+        number = doomed.prints(r"claimed (0+1)")[1]
+        doomed.end()
+        self.db.put("jobs/waiting/" + number, "0")
+        workers = [self.launch("jobs.py", "work", name, "600") for name in "abc"]
+        wait_for("all jobs are done", lambda: self.db.count("jobs/waiting/") == 0, 120)
+        self.assertEqual([item.version for item in self.db.list("jobs/done/")], [1] * 21)
+        for worker in workers:
+            worker.end()
+        claims = [line for worker in workers for line in worker.lines if "claimed" in line]
+        self.assertEqual(len(claims), len(set(claims)))
+        self.assertIn("claimed " + number, claims)
+
+    def test_readme(self):
+        with open(os.path.join(PYTHON_CLIENT, "README.md"), encoding="utf-8") as file:
+            code = "".join(re.findall(r"```python\n(.*?)```", file.read(), re.S))
+        printed = subprocess.check_output([sys.executable, "-c", code], text=True, timeout=300,
+                                          env=self.cluster.client_environment())
+        self.assertRegex(printed, r"(?s)^red\n.*\nmine\n.* put app/paid b'30'\n.*\n2\n$")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,126 @@
+#!/usr/bin/env python3
+"""libholdfast on a cluster whose leaders die: what it says of each write is true.
+
+HOLDFAST_ROUNDS: how many leaders are killed (3)."""
+import json
+import os
+import subprocess
+import time
+import unittest
+
+from support.cluster import PATIENCE, PROGRAM, Cluster, main, number, wait_for
+
+ROUNDS = number("HOLDFAST_ROUNDS", 3)
+
+
+class Shell:
+    """A long-lived handle: `holdfast shell` with JSON answers, one to a line."""
+
+    def __init__(self, *endpoints):
+        self.process = subprocess.Popen(
+            [PROGRAM, "shell", "--output=json", "--timeout=10s", "--endpoints=" + ",".join(endpoints)],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
+
+    def say(self, line):
+        self.process.stdin.write(line + "\n")
+        self.process.stdin.flush()
+        return json.loads(self.process.stdout.readline())
+
+    def put(self, key, value):
+        """applied, not_applied or unknown"""
+        answer = self.say(f"put {key} {value}")
+        return answer["error"]["outcome"] if "error" in answer else "applied"
+
+    def close(self):
+        self.process.stdin.close()
+        self.process.stdout.close()
+        return self.process.wait(20 * PATIENCE)
+
+
+class Client(unittest.TestCase):
+    def test_outcomes_are_true_while_leaders_die(self):
+        said = {}
+        with Cluster(3) as cluster:
+            shell = Shell(*(node.url for node in cluster.nodes))
+            for turn in range(ROUNDS):
+                leader = cluster.wait_ready()
+                for i in range(120):
+                    key = f"k{turn}-{i}"
+                    said[key] = shell.put(key, "v" + key)
+                    if i == 40:
+                        leader.kill()
+                leader.start()
+            cluster.wait_ready()
+            cluster.wait_applied()
+            self.assertEqual(shell.close() in (0, 3, 4), True)
+            for node in cluster.nodes:
+                for key, outcome in said.items():
+                    answer = node.get(key, "?raw&consistency=stale")
+                    there = answer.status == 200 and answer.body == b"v" + key.encode()
+                    if outcome == "applied":
+                        self.assertTrue(there, f"{key} was acknowledged and is lost on {node.name}: {answer}")
+                    elif outcome == "not_applied":
+                        self.assertEqual(answer.status, 404, f"{key} was said not to be applied: {answer}")
+        ends = list(said.values())
+        print(f"{ROUNDS} leaders killed: {ends.count('applied')} applied, "
+              f"{ends.count('not_applied')} not applied, {ends.count('unknown')} unknown")
+        # A death, or an election on a busy machine, may meet the write that is on its way.
+        self.assertGreaterEqual(ends.count("applied"), len(ends) * 9 // 10)
+
+    def test_a_handle_outlives_its_only_endpoint(self):
+        with Cluster(3) as cluster:
+            leader = cluster.wait_ready()
+            first = next(node for node in cluster.nodes if node is not leader)
+            shell = Shell(first.url)
+            self.assertEqual(shell.put("a", "1"), "applied")
+            self.assertEqual(shell.put("b", "2"), "applied")
+            first.kill()
+            began = time.monotonic()
+            self.assertEqual(shell.put("c", "3"), "applied")
+            self.assertLess(time.monotonic() - began, 9 * PATIENCE)
+            self.assertEqual(shell.say("get a")["value"], "1")
+            self.assertEqual(shell.close(), 0)
+
+    def test_a_node_that_cannot_serve_holds_up_no_command(self):
+        lonely = Cluster(3)
+        self.addCleanup(lonely.close)
+        lonely.nodes[0].start() # waits for the other two, and has no leader
+        with Cluster(3) as cluster:
+            leader = cluster.wait_ready()
+            wait_for("the lonely node serves", lonely.nodes[0].status)
+            paused = cluster.followers()[0]
+            for first in (lonely.nodes[0], paused):
+                if first is paused:
+                    paused.pause()
+                endpoints = f"--endpoints={first.url},{leader.url}"
+                for words in (("put", "k", "v"), ("get", "k"), ("member",)):
+                    began = time.monotonic()
+                    ran = subprocess.run([PROGRAM, *words, endpoints, "--timeout=30s"],
+                                         capture_output=True, text=True)
+                    self.assertEqual(ran.returncode, 0, ran.stderr)
+                    self.assertLess(time.monotonic() - began, 10)
+                self.assertIn("leader", ran.stdout) # of the members
+            paused.resume()
+
+    def test_redirects_lead_to_the_leader(self):
+        with Cluster(3, "--redirect") as cluster:
+            leader = cluster.wait_ready()
+            follower = next(node for node in cluster.nodes if node is not leader)
+            wait_for("a follower redirects", lambda: follower.put("x", "1").status == 307)
+            shell = Shell(follower.url)
+            self.assertEqual(shell.put("k", "v"), "applied")
+            self.assertEqual(shell.say("get k")["value"], "v")
+            self.assertEqual(shell.close(), 0)
+
+    def test_any_node_will_do_without_discovery(self):
+        with Cluster(3) as cluster:
+            cluster.wait_ready()
+            for node in cluster.nodes:
+                ran = subprocess.run([PROGRAM, "put", "k", node.name, "--only-endpoints",
+                                      f"--endpoints={node.url}"], capture_output=True, text=True,
+                                     env={**os.environ, "http_proxy": "http://127.0.0.1:1"})
+                self.assertEqual(ran.returncode, 0, ran.stderr)
+
+
+if __name__ == "__main__":
+    main()

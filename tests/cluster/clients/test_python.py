@@ -1,0 +1,253 @@
+#!/usr/bin/env python3
+"""The Python client, blocking and with asyncio, against real nodes."""
+import asyncio
+import contextlib
+import glob
+import os
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+import unittest
+import concurrent.futures
+
+from support.chaos_cluster import ChaosCluster
+from support.cluster import (PATIENCE, PROGRAM, PYTHON_CLIENT, TOP, Cluster, SharedCluster, holdfast, main,
+                             wait_for)
+
+op = holdfast.op
+LONG = 120 * PATIENCE
+WHEELS = "/usr/share/python-wheels"
+
+
+class Requests(SharedCluster):
+    def setUp(self):
+        self.db = self.cluster.client()
+        self.addCleanup(self.db.close)
+
+    def test_any_bytes_make_the_round_trip(self):
+        db = self.db
+        for key, value in (("a/../b +?&%ü", b""), (b"\xff\0", bytes(range(256)) * 4096)):
+            revision = db.put(key, value)
+            item = db.get(key)
+            self.assertEqual((item.value, item.revision), (value, revision))
+            self.assertTrue(db.txn([op.compare(item.key, version=1)], [op.put(item.key, "\0")]))
+            self.assertEqual(db.get(key).value, b"\0")
+            self.assertEqual([db.delete(key), db.delete(key), db.get(key)], [True, False, None])
+        self.assertRaises(TypeError, db.put, "number", 5)
+
+    def test_conditions_transactions_and_errors(self):
+        db = self.db
+        first = db.put("t/a", "x", if_revision=0, ttl=3600)
+        with self.assertRaises(holdfast.ConditionFailed) as caught:
+            db.put("t/a", "y", if_revision=0)
+        self.assertEqual((caught.exception.details["revision"], caught.exception.outcome),
+                         (first, "not_applied"))
+        done = db.txn([op.compare("t/", prefix=True, value={"gt": "x"})], [op.delete("t/a")],
+                      [op.add("t/n", -2**63), op.get("t/none"), op.list("t/", limit=1)])
+        self.assertFalse(done)
+        self.assertEqual([result.value for result in done.results[:2]], [b"%d" % -2**63, None])
+        self.assertEqual((done.results[2].items[0].text, done.results[2].items.more), ("x", True))
+        self.assertRaisesRegex(holdfast.Error, "^not_an_integer", db.add, "t/a")
+        self.assertEqual(db.delete_prefix("t/"), 2)
+        self.assertEqual(db.get("t/a", revision=first).text, "x")
+
+    def test_lists_and_watches_join_their_parts(self):
+        db, keys = self.db, [f"many/{i:04}{'k' * 480}" for i in range(3000)]
+        for i in range(0, len(keys), 1000):
+            db.batch(op.put(key, "v") for key in keys[i:i + 1000])
+        listing = db.list("many/")
+        self.assertEqual(([item.key for item in listing], db.count("many/")), (keys, 3000))
+        some = db.list("many/", limit=1001, reverse=True, revision=listing.revision)
+        self.assertEqual(([item.key for item in some], some.more), (keys[:-1002:-1], True))
+        with db.watch("many/", initial=True) as watch:
+            change = watch.next(LONG)
+            self.assertEqual(([event.key for event in change.events], change.initial), (keys, True))
+            self.assertIsNone(watch.next(0.01))
+            db.delete_prefix("many/")
+            self.assertEqual([event.key for event in watch.next(LONG).events], keys)
+
+    def test_another_thread_can_close_a_watch(self):
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            with self.db.watch("quiet/", heartbeat=600) as watch:
+                reader = pool.submit(list, watch)
+                self.db.put("loud", "")
+            self.assertEqual(reader.result(LONG), [])
+
+    def test_the_leader_is_found(self):
+        with self.cluster.client(self.cluster.followers()[:1]) as db:
+            wait_for("the leader answers",
+                     lambda: db.request("GET", "/status")["state"] == "leader", 120)
+
+    def test_a_lock_renews_itself(self):
+        for ttl in 1, 4, 16:  # a busy machine may lose a short one
+            with contextlib.suppress(holdfast.LeaseLost), self.db.lock("r ü", ttl=ttl) as lock:
+                lock.wait_lost(1.3 * ttl)
+                item = self.db.get(lock.key)
+                lock.check()
+                self.assertEqual(item.create_revision, lock.token)
+                return
+        self.fail("the lock was lost each time")
+
+    def test_a_lock_excludes_others_and_reports_its_loss(self):
+        with self.db.lock("x", "me", ttl=600):
+            for wait in 0, 0.01:
+                self.assertRaises(holdfast.Locked, self.db.lock("x", wait=wait).acquire)
+        self.assertIsNone(self.db.get("locks/x"))
+        with self.assertRaises(holdfast.LeaseLost), self.db.lock("y", ttl=1) as lock:
+            with contextlib.suppress(holdfast.Error):
+                self.db.request("DELETE", f"/leases/{lock.id}")
+            self.assertTrue(lock.wait_lost(LONG))
+
+    def test_an_interrupted_waiter_leaves_the_queue(self):
+        def waiters():
+            return self.db.request("GET", "/locks/left")["waiters"]
+
+        def interrupt():
+            wait_for("it waits", waiters, 120)
+            os.kill(os.getpid(), signal.SIGUSR1)
+
+        async def cancel():
+            async with self.cluster.client(kind=holdfast.AsyncClient) as db:
+                task = asyncio.create_task(db.lock("left", ttl=600).acquire())
+                await asyncio.to_thread(wait_for, "it waits", waiters, 120)
+                task.cancel()
+                with self.assertRaises(asyncio.CancelledError):
+                    await task
+
+        self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, signal.default_int_handler))
+        with self.db.lock("left", ttl=600), concurrent.futures.ThreadPoolExecutor() as pool:
+            pool.submit(interrupt)
+            self.assertRaises(KeyboardInterrupt, self.db.lock("left", ttl=600).acquire)
+            self.assertEqual(waiters(), [])
+            asyncio.run(cancel())
+            self.assertEqual(waiters(), [])
+
+    def test_asyncio(self):
+        async def increment(db):
+            async with db.lock("async", ttl=600):
+                await db.put("async", str(int((await db.get("async")).value) + 1))
+
+        async def run():
+            async with self.cluster.client(kind=holdfast.AsyncClient) as db:
+                await db.put("async", "0")
+                async with db.watch(key="async", previous=True) as watch:
+                    self.assertIsNone(await watch.next(0.01))
+                    with self.assertRaises(asyncio.TimeoutError):
+                        await asyncio.wait_for(anext(watch), 0.01)
+                    await asyncio.gather(*(increment(db) for _ in range(10)))
+                    return [int((await anext(watch)).events[0].previous) for _ in range(10)]
+        self.assertEqual(asyncio.run(asyncio.wait_for(run(), LONG)), list(range(10)))
+
+
+class Faults(unittest.TestCase):
+    def test_watches_and_writes_move_to_other_nodes(self):
+        with ChaosCluster(3, "--redirect") as cluster:
+            node = cluster.nodes[0]
+            for hurt, heal in ((node.kill, node.start), (node.pause, node.resume),
+                               (lambda: cluster.isolate(node), cluster.heal_all)):
+                cluster.wait_ready(60)
+                with cluster.client(follow_leader=False) as db, \
+                        cluster.client(follow_leader=False) as reader, \
+                        reader.watch("n", heartbeat=0.1) as watch, \
+                        concurrent.futures.ThreadPoolExecutor() as pool:
+                    first = db.add("n")
+                    hurt()
+                    seen = pool.submit(lambda: [watch.next(LONG).events[0] for _ in range(3)])
+                    self.assertEqual([db.add("n"), db.add("n")], [first + 1, first + 2])
+                    self.assertEqual([int(event.value) - first for event in seen.result()],
+                                     [0, 1, 2])
+                heal()
+
+    def test_a_waiter_leaves_a_node_that_hangs(self):
+        with Cluster(3) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+            cluster.wait_ready(60)
+            with cluster.client(cluster.nodes[1:], follow_leader=False) as db, \
+                    cluster.client(follow_leader=False, timeout=1) as other:
+                waiter = other.lock("x", ttl=600)
+                with db.lock("x", ttl=600) as first:
+                    waiting = pool.submit(waiter.acquire)
+                    wait_for("it waits", lambda: db.request("GET", "/locks/x")["waiters"], 120)
+                    cluster.nodes[0].pause()
+                waiting.result(LONG)
+                self.assertGreater(waiter.token, first.token)
+
+    def test_without_an_answer_the_outcome_is_truthful_and_leases_are_given_up(self):
+        with Cluster(1) as cluster, cluster.client() as db, cluster.client(timeout=0.3) as hasty:
+            node = cluster.wait_ready(60)
+            lease = db.lease(1)
+            lease.acquire()
+            node.pause()
+            self.assertTrue(lease.wait_lost(LONG))
+            for outcome in "unknown", "not_applied":
+                with self.assertRaises(holdfast.Unavailable) as caught:
+                    hasty.put("a", "1")
+                self.assertEqual(caught.exception.outcome, outcome)
+                node.kill()
+
+
+class Security(unittest.TestCase):
+    def test_https_tokens_and_certificates(self):
+        cluster, root = Cluster(1), "r00t" * 8
+        files, url = cluster.directory, "https://" + cluster.nodes[0].http_addr
+        for command in ["init"], ["issue", "node", "127.0.0.1"], ["issue", "billing"]:
+            subprocess.run([os.path.abspath(PROGRAM), "cert", *command], cwd=files, check=True,
+                           capture_output=True)
+        with open(os.open(f"{files}/root", os.O_CREAT | os.O_WRONLY, 0o600), "wb") as file:
+            file.write(root.encode())
+        cluster.extra = ("--auth", f"--root-token-file={files}/root", f"--tls-key={files}/node.key",
+                         f"--tls-cert={files}/node.crt", f"--tls-client-ca={files}/ca.crt")
+        trust = {"cacert": f"{files}/ca.crt", "timeout": LONG}
+
+        async def read():
+            async with holdfast.AsyncClient(url, cert=f"{files}/billing.crt",
+                                            key=f"{files}/billing.key", **trust) as db:
+                return (await db.get("a")).text
+
+        def refusal(**options):
+            with holdfast.Client(url, **options) as db, self.assertRaises(holdfast.Error) as caught:
+                db.get("a")
+            return caught.exception.code
+
+        with cluster, holdfast.Client(url, token=root, **trust) as db, db.watch() as watch:
+            self.assertEqual(db.put("a", "1"), watch.next(LONG).revision)
+            db.request("POST", "/auth/tokens",
+                       {"name": "billing", "roles": ["root"], "certificate": True})
+            self.assertEqual(asyncio.run(read()), "1")
+            self.assertEqual(refusal(**trust), "unauthenticated")
+            wait_for("it is not trusted", lambda: refusal(token=root, timeout=0.5) == "tls", 60)
+
+    def test_unsafe_settings_are_refused(self):
+        self.assertRaisesRegex(ValueError, "unencrypted", holdfast.Client, "8001,db2", token="t")
+        self.assertRaisesRegex(ValueError, "visible", holdfast.Client, "[::1]", token="t\r\nA: b")
+        self.assertRaisesRegex(ValueError, "invalid endpoint", holdfast.Client, "ftp://db1")
+
+
+class Package(unittest.TestCase):
+    @unittest.skipUnless(glob.glob(f"{WHEELS}/wheel-*") and glob.glob(f"{WHEELS}/pip-*"),
+                         "python3-venv or python3-wheel-whl is not installed")
+    def test_the_documented_command_installs_it(self):
+        with open(f"{PYTHON_CLIENT}/README.md", encoding="utf-8") as file:
+            command, = re.findall(r"(?m)^    (.*pip install.*)$", file.read())
+        # Debian's Python, with Debian's build tools in place of the network.
+        clean = {"PATH": "/usr/bin:/bin", "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": WHEELS}
+        with tempfile.TemporaryDirectory() as folder:
+            shutil.copytree(PYTHON_CLIENT, f"{folder}/clients/python")
+            subprocess.run(["chmod", "-R", "u+w", folder], check=True)
+            subprocess.run(command, shell=True, cwd=folder, env=clean, check=True)
+            subprocess.run([".venv/bin/python", "-Ic", "import holdfast; holdfast.Client()"],
+                           cwd=folder, check=True)
+            site, = glob.glob(f"{folder}/.venv/lib/*/site-packages")
+            self.assertTrue(os.path.exists(f"{site}/holdfast/py.typed"))
+            version = subprocess.check_output([PROGRAM, "--version"], text=True).split()[1]
+            self.assertIn(f"holdfast-{version}.dist-info", os.listdir(site))
+
+    @unittest.skipUnless(shutil.which("mypy"), "mypy is not installed")
+    def test_types(self):
+        subprocess.run(["mypy", "--strict", f"--cache-dir={os.devnull}", "clients/python/holdfast",
+                        "examples/python"], cwd=TOP, check=True)
+
+
+if __name__ == "__main__":
+    main()

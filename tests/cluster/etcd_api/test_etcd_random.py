@@ -1,0 +1,169 @@
+"""The same random requests to a real etcd and to a follower of Holdfast: every response, error and
+event must be the same.
+
+HOLDFAST_ETCD_REQUESTS: how many (1,500)."""
+import json
+import random
+import shutil
+import subprocess
+import unittest
+
+from support.cluster import Cluster, Connection, main, number, wait_for
+from support.grpc_client import COMPACT, DELETE, GRANT, PUT, RANGE, REVOKE, TXN, WATCH, Channel, Status
+
+REQUESTS = number("HOLDFAST_ETCD_REQUESTS", 1500)
+# Few enough for etcd's sorting to be stable.
+KEYS = [b"a", b"a\0", b"ab", b"b", b"c", b"\xff"]
+VALUES = [b"", b"1", b"2", b"\0\xff"]
+LEASES = [7, (1 << 62) + 1, -5]
+
+
+def some(chance, **fields):
+    return {name: value for name, value in fields.items() if random.random() < chance}
+
+
+class Requests:
+    def __init__(self):
+        self.latest = 1
+
+    def revision(self):
+        return max(1, self.latest + 1 - random.randrange(12))
+
+    @staticmethod
+    def keys():
+        return {"key": random.choice(KEYS), **some(0.5, range_end=random.choice(KEYS + [b"\0"] * 3))}
+
+    def range(self):
+        # Without an order, etcd applies the limit before it sorts by the target.
+        order = random.randrange(3)
+        return {**self.keys(), "sort_order": order, "sort_target": random.randrange(5) if order else 0,
+                **some(0.3, limit=random.randrange(4)),
+                **some(0.08, keys_only=1, count_only=1, serializable=1, min_mod_revision=self.revision(),
+                       max_mod_revision=self.revision(), min_create_revision=self.revision(),
+                       max_create_revision=self.revision())}
+
+    @staticmethod
+    def put():
+        return {"key": random.choice(KEYS), **some(0.7, value=random.choice(VALUES), prev_kv=1)}
+
+    def delete(self):
+        return {**self.keys(), **some(0.5, prev_kv=1)}
+
+    def comparison(self):
+        target, (name, value) = random.choice(list(enumerate({
+            "version": random.randrange(-1, 3), "create_revision": self.revision(),
+            "mod_revision": self.revision(), "value": random.choice(VALUES),
+            "lease": random.choice(LEASES + [0])}.items())))
+        return {**self.keys(), "result": random.randrange(4), "target": target, name: value}
+
+    def operation(self, depth):
+        kind = random.randrange(5 if depth < 3 else 4)
+        if kind == 4:
+            return {"request_txn": self.txn(depth + 1)}
+        if kind == 3:
+            return {"request_delete_range": self.delete()}
+        return {"request_put": self.put()} if kind == 2 else {"request_range": self.range()}
+
+    def txn(self, depth=0):
+        n = random.randrange(3)
+        return {"compare": [self.comparison() for _ in range(n)],
+                "success": [self.operation(depth) for _ in range(random.randrange(4))],
+                "failure": [self.operation(depth) for _ in range(random.randrange(3) if n else 0)]}
+
+    def next(self):
+        lease = random.choice(LEASES)
+        past = {**self.range(), "revision": self.revision()}
+        return random.choices([
+            (RANGE, self.range()), (RANGE, past), (TXN, self.txn()),
+            (PUT, {**self.put(), **some(0.1, ignore_lease=1),
+                   **(some(0.2, lease=lease) or some(0.15, ignore_value=1))}),
+            (DELETE, self.delete()), (TXN, {"success": [{"request_range": past}]}),
+            (GRANT, {"ID": lease, "TTL": 9999}), (REVOKE, {"ID": lease}),
+            (COMPACT, {"revision": self.revision()})], [15, 10, 30, 35, 4, 2, 2, 1, 1])[0]
+
+
+def without_ids(response):
+    if "header" in response:
+        response["header"] = response["header"]["revision"]
+    return response
+
+
+def outcome(channel, method, request):
+    try:
+        return without_ids(channel.call(method, **request))
+    except Status as status:
+        return status.args
+
+
+def events_until_end(watch):
+    events = []
+    while not events or events[-1]["kv"]["key"] != b"end":
+        events += watch.receive().get("events", [])
+    return events
+
+
+@unittest.skipUnless(shutil.which("etcd"), "etcd is not installed (Debian: etcd-server)")
+class SameAsEtcd(unittest.TestCase):
+    maxDiff = None
+
+    def start_etcd(self, cluster):
+        port = cluster.ports.take()
+        url, peer = (f"http://127.0.0.1:{each}" for each in (port, cluster.ports.take()))
+        etcd = subprocess.Popen(
+            ["etcd", f"--data-dir={cluster.directory}/etcd", f"--listen-client-urls={url}",
+             f"--advertise-client-urls={url}", f"--listen-peer-urls={peer}"], stderr=subprocess.DEVNULL)
+        self.addCleanup(etcd.wait)
+        self.addCleanup(etcd.kill)
+        wait_for("etcd serves", lambda: subprocess.call(["curl", "-fso/dev/null", f"{url}/health"]) == 0, 60)
+        return port
+
+    def compare_grpc(self, ours, theirs):
+        requests, refused = Requests(), 0
+        watches = [channel.open(WATCH).send(create_request={"key": b"\0", "range_end": b"\0"})
+                   for channel in (ours, theirs)]
+        self.assertEqual(*(without_ids(watch.receive()) for watch in watches))
+        for _ in range(REQUESTS):
+            method, request = requests.next()
+            got = outcome(ours, method, request)
+            refused += isinstance(got, tuple)
+            if isinstance(got, tuple) and "duplicate key" in got[1]:
+                continue # etcd overlooks some, and then changes a key twice in one revision
+            self.assertEqual(got, outcome(theirs, method, request), f"{method.path} {request}")
+            requests.latest = got["header"] if isinstance(got, dict) else requests.latest
+        self.assertLess(refused, REQUESTS / 3)
+        for channel in (ours, theirs):
+            channel.call(PUT, key=b"end")
+        for got, wanted in zip(*map(events_until_end, watches), strict=True):
+            self.assertEqual(got, wanted)
+
+    def compare_json(self, ports):
+        connections = [Connection(port, 30) for port in ports]
+        for path, body in [
+            ("/v3/lease/grant", '{"ID":9007199254740993,"TTL":"999"}'),
+            ("/v3beta/kv/put", '{"key":"eA==","value":"/w==","lease":9007199254740993,"other":[1]}'),
+            ("/v3/kv/put", '{"key":"eA==","prevKv":true,"ignore_lease":true,"value":null}'),
+            ("/v3/kv/range", '{"key":"AA==","rangeEnd":"AA==","sort_order":"DESCEND","limit":2}'),
+            ("/v3/kv/range", '{"key":"bm8="}'), ("/v3/kv/range", "{}"), ("/v3/kv/txn", ""),
+            ("/v3/kv/txn", '{"compare":[{"key":"eA==","target":0,"version":"2"}],'
+                           '"success":[{"requestDeleteRange":{"key":"eA==","prev_kv":true}}]}'),
+            ("/v3/kv/txn", '{"success":[{"request_put":{"key":"eA=="}},{"request_put":{"key":"eA=="}}]}'),
+            ("/v3/kv/lease/revoke", '{"ID":"1"}'), ("/v3/lease/timetolive", '{"ID":"1"}'),
+            ("/v3/lease/grant", '{"ID":"9007199254740993","TTL":5}'),
+        ]:
+            answers = [connection.request("POST", path, body) for connection in connections]
+            self.assertEqual(*((each.status, without_ids(json.loads(each.body))) for each in answers), body)
+        for connection in connections:
+            connection.close()
+
+    def test_responses_errors_and_events(self):
+        with Cluster(3, "--election-timeout=3000-4000ms", "--timeout=30s") as cluster:
+            ports = [self.start_etcd(cluster), cluster.followers()[0].http_port][::-1]
+            channels = [Channel(("127.0.0.1", port)) for port in ports]
+            for channel in channels:
+                self.addCleanup(channel.close)
+            self.compare_grpc(*channels)
+            self.compare_json(ports)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,280 @@
+"""etcd's API by gRPC: what it shares with REST, streams, and clients that misbehave."""
+import itertools
+import struct
+import threading
+import unittest
+
+from support import grpc_client as g, overload
+from support.cluster import CALM, Cluster, SharedCluster, main, wait_for
+from support.hostile import MEMORY_COUNTS, MIB, private_bytes
+
+
+class WithChannels(unittest.TestCase):
+    def connect(self, node=None, **options):
+        channel = g.Channel(("127.0.0.1", (node or self.cluster.nodes[0]).http_port), **options)
+        self.addCleanup(channel.close)
+        return channel
+
+    def assert_ends(self, stream, code, text):
+        with self.assertRaises(g.Status) as ended:
+            stream.receive()
+        self.assertEqual(ended.exception.args[0], code, ended.exception)
+        self.assertIn(text, ended.exception.args[1])
+
+    def watch(self, channel, *requests, **metadata):
+        stream = channel.open(g.WATCH, **metadata)
+        for request in requests:
+            self.assertTrue(stream.send(create_request=request).receive()["created"])
+        return stream
+
+
+def under(prefix):
+    return {"key": prefix + b"/", "range_end": prefix + b"0"}
+
+
+class OneNode(WithChannels, SharedCluster):
+    NODES = 1
+
+    def test_rest_and_grpc_see_the_same_keys(self):
+        node, channel = self.cluster.nodes[0], self.connect()
+        watch = self.watch(channel, {"key": b"both", "prev_kv": 1})
+        lease = channel.call(g.GRANT, TTL=600)["ID"]
+        revision = node.put("both", b"rest", f"?lease={lease:016x}").json()["revision"]
+        first = {"key": b"both", "value": b"rest", "version": 1, "lease": lease,
+                 "create_revision": revision, "mod_revision": revision}
+        self.assertEqual(watch.receive()["events"], [{"kv": first}])
+        channel.call(g.PUT, key=b"both", value=b"grpc")
+        self.assertEqual(watch.receive()["events"][0]["prev_kv"], first)
+        self.assertEqual(channel.call(g.RANGE, key=b"both", revision=revision)["kvs"], [first])
+        item = node.get("both", "").json()
+        self.assertEqual((item["value"], item["revision"]), ("grpc", revision + 1))
+
+    def test_large_ranges_and_revisions(self):
+        channel, connection = self.connect(), self.cluster.nodes[0].connect(60)
+        overload.fill(connection, "big/", 101_000)
+        connection.close()
+        page = channel.call(g.RANGE, **under(b"big"), limit=1500, sort_order=2)
+        self.assertEqual((page["count"], page["more"], page["kvs"][-1]["key"]), (101_000, 1, b"big/0099500"))
+        part = {"key": b"big/", "range_end": b"big/003"}
+        counted = channel.call(g.TXN, compare=[{**part, "version": 1}],
+                               success=[{"request_range": {**part, "count_only": 1}}])
+        self.assertEqual(counted["responses"][0]["response_range"]["count"], 30_000)
+        watch = self.watch(channel, part)
+        self.assertEqual(channel.call(g.DELETE, **under(b"big"))["deleted"], 101_000)
+        self.assertEqual(len(watch.receive()["events"]), 30_000, "a revision comes whole")
+
+    def test_a_slow_watcher_loses_nothing_and_holds_no_memory(self):
+        pid, writer = self.cluster.nodes[0].process.pid, self.connect()
+        watch = self.watch(self.connect(window=65535), *[{"key": b"slow"}] * 50)
+        before = private_bytes(pid)
+        revisions = [writer.call(g.PUT, key=b"slow", value=bytes(50_000))["header"]["revision"]
+                     for _ in range(40)]
+        if MEMORY_COUNTS:
+            self.assertLess(private_bytes(pid) - before, 50 * MIB, "of 100 MB that are due")
+        watch.widen()
+        seen = [[] for _ in range(50)]
+        while sum(map(len, seen)) < 50 * 40:
+            response = watch.receive()
+            seen[response.get("watch_id", 0)] += [event["kv"]["mod_revision"] for event in response["events"]]
+        self.assertEqual(seen, [revisions] * 50)
+
+    def test_progress_comes_after_all_events_up_to_it_and_before_the_others(self):
+        writer, ending = self.connect(), threading.Event()
+        start = writer.call(g.PUT, key=b"p/0")["header"]["revision"]
+        watch = self.watch(self.connect(), *({"key": b"p/%d" % i} for i in range(6)))
+
+        def write():
+            for i in itertools.takewhile(lambda _: not ending.is_set(), itertools.count()):
+                writer.call(g.PUT, key=b"p/%d" % (i % 5))
+        thread = threading.Thread(target=write)
+        thread.start()
+        self.addCleanup(thread.join)
+        self.addCleanup(ending.set)
+        seen = []
+        while len(seen) < 300:
+            watch.send(progress_request={})
+            while (response := watch.receive()).get("watch_id") != -1:
+                seen += [event["kv"]["mod_revision"] for event in response["events"]]
+            self.assertEqual(sorted(seen), list(range(start + 1, response["header"]["revision"] + 1)))
+
+    def test_locks_go_in_order_and_a_cancelled_waiter_leaves(self):
+        channel, calls = self.connect(), []
+
+        def wait_for_queue(n):
+            wait_for(f"{n} candidates", lambda: channel.call(g.RANGE, **under(b"l")).get("count") == n)
+        for lease in range(1, 5):
+            channel.call(g.GRANT, ID=lease, TTL=600)
+            calls.append(channel.start(g.LOCK, name=b"l", lease=lease))
+            wait_for_queue(lease)
+        calls[1].cancel()
+        wait_for_queue(3)
+        channel.call(g.REVOKE, ID=3)
+        self.assertEqual(calls[3].input, b"", "the lock is still held")
+        channel.call(g.UNLOCK, key=calls[0].receive()["key"])
+        self.assert_ends(calls[2], 2, "session is expired")
+        self.assertEqual(calls[3].receive()["key"], b"l/4")
+
+    def test_a_waiter_finds_the_holder_in_a_queue_longer_than_a_page(self):
+        channel = self.connect()
+        for lease in 1, 2, 3:
+            channel.call(g.GRANT, ID=0xA0 + lease, TTL=600)
+        holder = channel.call(g.LOCK, name=b"long", lease=0xA3)
+        first = channel.start(g.LOCK, name=b"long", lease=0xA1)
+        wait_for("one waits", lambda: channel.call(g.RANGE, **under(b"long"))["count"] == 2)
+        second = channel.start(g.LOCK, name=b"long", lease=0xA2)
+        wait_for("two wait", lambda: channel.call(g.RANGE, **under(b"long"))["count"] == 3)
+        # These are last in the queue, but fill the first page.
+        channel.call(g.TXN, success=[{"request_put": {"key": b"long/0%d" % i}} for i in range(1010)])
+        channel.call(g.REVOKE, ID=0xA1)
+        channel.call(g.PUT, key=b"long/0")
+        self.assertEqual(second.input, b"", "the lock is still held")
+        released = channel.call(g.UNLOCK, key=holder["key"])["header"]["revision"]
+        self.assert_ends(first, 2, "session is expired")
+        won = second.receive()
+        self.assertEqual(won["key"], b"long/a2")
+        self.assertGreaterEqual(won["header"]["revision"], released)
+
+    def test_giving_up_spares_the_key_of_a_retry(self):
+        channel = self.connect()
+        holder, lease = channel.call(g.LOCK, name=b"r"), channel.call(g.GRANT, TTL=600)["ID"]
+        first, retry, other = (channel.start(g.LOCK, name=b"r", lease=each) for each in (lease, lease, 0))
+        wait_for("all wait", lambda: channel.call(g.RANGE, **under(b"r"))["count"] == 3)
+        first.cancel()
+        other.cancel()
+        wait_for("the last one has left", lambda: channel.call(g.RANGE, **under(b"r"))["count"] < 3)
+        channel.call(g.UNLOCK, key=holder["key"])
+        self.assertEqual(retry.receive()["key"], b"r/%x" % lease)
+
+    def test_a_full_lease_and_a_response_above_the_share_of_a_thread(self):
+        channel = self.connect()
+        lease = int(self.cluster.nodes[0].request("POST", "/leases", '{"ttl":"1h"}').json()["lease"], 16)
+        self.assertLess(lease, 1 << 63, "etcdctl takes no negative id")
+        channel.call(g.TXN, success=[{"request_put": {"key": b"f/%d" % i, "lease": lease}} for i in range(1000)])
+        self.assert_ends(channel.start(g.PUT, key=b"f/more", lease=lease), 3, "too large")
+        for i in range(18):
+            channel.call(g.PUT, key=b"f/%d" % i, lease=lease, value=bytes(MIB))
+        self.assertEqual(len(channel.call(g.RANGE, **under(b"f"))["kvs"]), 1000)
+
+    def test_no_request_of_http_1_is_served_after_the_preface(self):
+        node, channel = self.cluster.nodes[0], self.connect()
+        channel.socket.sendall(b"PUT /kv/smuggled?raw HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n")
+        with self.assertRaises(ConnectionError):
+            while True:
+                channel.read_frame()
+        self.assertEqual(node.get("smuggled").status, 404)
+
+    def test_an_observer_sees_each_value_of_the_leader(self):
+        channel = self.connect()
+        leader = channel.call(g.CAMPAIGN, name=b"e", lease=channel.call(g.GRANT, TTL=600)["ID"], value=b"0")["leader"]
+        observer = channel.start(g.OBSERVE, name=b"e")
+        self.assertEqual(observer.receive()["kv"]["value"], b"0")
+        for value in (b"1", b"2", b"3"):
+            channel.start(g.PROCLAIM, leader=leader, value=value)
+        self.assertEqual([observer.receive()["kv"]["value"] for _ in range(3)], [b"1", b"2", b"3"])
+
+    def test_bad_calls_are_refused_and_the_connection_stays(self):
+        channel, nested = self.connect(), b""
+        for _ in range(5000):
+            nested = g.delimited(2, g.delimited(4, nested))
+        for content, code, text in [(g.prefixed(nested), 3, "nested deeper"),
+                                    (g.prefixed(g.delimited(1, b"") * 20_000), 3, "fields"),
+                                    (g.prefixed(b"\x78\0" * 100), 3, "fields"),
+                                    (g.prefixed(g.delimited(1, b"\x08\x63")), 3, "invalid"),
+                                    (struct.pack(">BI", 0, 1 << 31), 3, "request is too large"),
+                                    (struct.pack(">BI", 1, 0), 12, "compressed"),
+                                    (b"\0\0", 3, "without a message")]:
+            self.assert_ends(channel.open(g.TXN).send_bytes(content).end(), code, text)
+        self.assert_ends(channel.start(g.PUT._replace(path="/kv/a")), 12, "no such method")
+        self.assert_ends(channel.open(g.PUT, token="a\nb"), 3, "headers")
+        self.assert_ends(channel.open(g.PUT, **{"content-type": "text/plain"}), -1, "505")
+        self.assert_ends(channel.start(g.PUT, key=b"k" * 512), 3, "511 bytes")
+        self.assertNotIn("kvs", channel.call(g.RANGE, key=b"k" * 512))
+
+    def test_many_cancelled_calls_and_dropped_connections(self):
+        channel = self.connect()
+        for i in range(1500):
+            channel.open(g.WATCH).send(create_request={"key": b"gone"}).cancel()
+            if i % 50 == 0:
+                other = self.connect()
+                self.watch(other, *[{"key": b"gone"}] * 5)
+                written = channel.start(g.PUT, key=b"gone")
+                other.close()
+                written.receive()
+        self.assertEqual(channel.call(g.RANGE, key=b"gone")["kvs"][0]["version"], 30)
+
+    def test_a_response_counts_until_its_last_byte_is_read(self):
+        self.connect().call(g.PUT, key=b"tail", value=bytes(MIB))
+        channel = self.connect(window=MIB)
+        for _ in range(200):
+            stream = channel.start(g.RANGE, key=b"tail")
+            while stream.status is None and len(stream.input) < MIB:
+                channel.read_frame()
+            stream.input.clear()
+        self.assertIsNotNone(stream.status, "200 MiB were held")
+        channel.close()
+        wait_for("there is room again", lambda: self.cluster.nodes[0].get("tail").status == 200)
+
+    def test_previous_values_cost_little_more_than_events(self):
+        channel, costs = self.connect(), []
+        puts = [{"request_put": {"key": b"v/%d" % i, "value": b"1"}} for i in range(1000)]
+        channel.call(g.TXN, success=puts)
+        for previous in (0, 1):
+            watch = self.watch(channel, *[{"key": b"v/7", "prev_kv": previous}] * 100)
+            before = self.cluster.nodes[0].request("GET", "/stats").json()["loop"]["cpu_us"]
+            channel.call(g.TXN, success=puts)
+            self.assertEqual({"prev_kv" in watch.receive()["events"][0] for _ in range(100)}, {previous})
+            costs.append(self.cluster.nodes[0].request("GET", "/stats").json()["loop"]["cpu_us"] - before)
+            watch.cancel()
+        self.assertLess(costs[1], 200 * costs[0], "microseconds of CPU; a quadratic search takes thousands of times more")
+
+    def test_half_sent_messages_take_bounded_memory(self):
+        node, channel = self.cluster.nodes[0], self.connect()
+        before = private_bytes(node.process.pid)
+        for _ in range(400):
+            last = channel.open(g.PUT).send_bytes(g.prefixed(bytes(MIB))[:-1])
+        self.assert_ends(last, 8, "memory")
+        if MEMORY_COUNTS:
+            self.assertLess(private_bytes(node.process.pid) - before, 300 * MIB)
+        self.assertIn("header", self.connect().call(g.PUT, key=b"small"))
+        channel.close()
+        wait_for("large requests are served again", lambda: node.put("large", bytes(100_000)).status == 200)
+
+
+class WithThreads(OneNode):
+    @classmethod
+    def start(cls):
+        cls.cluster.extra = ["--http-threads=8"]
+        cls.cluster.start()
+
+
+class Endings(WithChannels):
+    def test_a_stop_ends_streams_and_a_compaction_survives_it(self):
+        with Cluster(1) as cluster:
+            node = cluster.wait_ready()
+            channel = self.connect(node)
+            revision = channel.call(g.PUT, key=b"a")["header"]["revision"]
+            channel.call(g.COMPACT, revision=revision)
+            watch = self.watch(channel, {"key": b"a"})
+            self.assertEqual(node.stop(), 0)
+            self.assert_ends(watch, 14, "server stopped")
+            self.assertTrue(channel.going_away)
+            node.start()
+            cluster.wait_ready()
+            watch = self.watch(self.connect(node), {"key": b"a", "start_revision": revision - 1})
+            self.assertEqual(watch.receive()["compact_revision"], revision)
+
+    def test_without_a_leader(self):
+        with Cluster(3, environment=CALM) as cluster:
+            cluster.wait_ready()
+            cluster.wait_applied()
+            channel = self.connect(cluster.nodes[0])
+            watch = self.watch(channel, {"key": b"a"}, hasleader="true")
+            for node in cluster.nodes[1:]:
+                node.kill()
+            self.assert_ends(watch, 14, "etcdserver: no leader")
+            self.assert_ends(channel.open(g.PUT, hasleader="true").send(key=b"a"), 14, "no leader")
+            self.assertEqual(channel.call(g.RANGE, key=b"ready", serializable=1)["count"], 1)
+
+
+if __name__ == "__main__":
+    main()

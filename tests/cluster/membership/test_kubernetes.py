@@ -1,0 +1,74 @@
+#!/usr/bin/env python3
+"""The example for Kubernetes: its own arguments start a cluster that grows, on addresses that stand for its pods."""
+import os
+import re
+import subprocess
+import unittest
+
+from support.cluster import CALM, PROGRAM, Cluster, Connection, Node, main, wait_for
+from support.dns import Dns, free_on
+
+MANIFEST = os.path.join(os.environ.get("top_srcdir", "."), "examples", "kubernetes", "holdfast.yaml")
+DOMAIN = "holdfast-peers.default.svc.cluster.local"
+
+
+def manifest():
+    with open(MANIFEST, encoding="utf-8") as file:
+        return file.read()
+
+
+class Pod(Node):
+    """What Kubernetes would run as holdfast-N; its names and ports are those of an address of this machine."""
+
+    def __init__(self, cluster, number, dns):
+        self.host = f"127.0.9.{number + 1}"
+        super().__init__(cluster, f"holdfast-{number}", cluster.http_port, cluster.raft_port)
+        self.http_addr = f"{self.host}:{self.http_port}"
+        words = re.findall(r"^            - (\S+)$", manifest(), re.MULTILINE)
+        assert words[0] == "server" and len(words) > 8, words
+        replaced = {"$(POD_NAMESPACE)": "default", "$(POD_NAME)." + DOMAIN: self.host, "$(POD_NAME)": self.name,
+                    "0.0.0.0": self.host, "/etc/holdfast/cluster.key": cluster.key, "/data": cluster.directory + "/data",
+                    ":8001": f":{self.http_port}", ":9001": f":{self.raft_port}"}
+        self.words = [dns.flag]
+        for word in words[1:]:
+            for name, value in replaced.items():
+                word = word.replace(name, value)
+            self.words.append(word)
+        cluster.nodes.append(self)
+
+    def flags(self):
+        return self.words
+
+    def connect(self, timeout=10.0):
+        return Connection(self.http_port, timeout, self.host)
+
+
+class Kubernetes(unittest.TestCase):
+    def test_the_manifest_starts_a_cluster_and_a_fourth_pod_joins(self):
+        with Dns() as dns, Cluster(0, environment=CALM) as cluster:
+            hosts = [f"127.0.9.{i}" for i in range(1, 5)]
+            cluster.http_port, cluster.raft_port = free_on(hosts), free_on(hosts)
+            cluster.key = cluster.directory + "/cluster.key"
+            subprocess.run([PROGRAM, "keygen", cluster.key], check=True, stdout=subprocess.DEVNULL)
+            dns.addresses[DOMAIN] = hosts[:3]
+            pods = [Pod(cluster, i, dns).start() for i in range(3)]
+
+            def members():
+                try:
+                    said = pods[0].request("GET", "/cluster/members").json()["members"]
+                except OSError:
+                    return None
+                return sorted(member["name"] or "" for member in said if member["role"] in ("voter", "leader"))
+            wait_for("three pods are a cluster", lambda: members() == [pod.name for pod in pods], 40)
+            for path in re.findall(r"path: (/\w+),", manifest()):
+                self.assertEqual(pods[1].request("GET", path).status, 200, path)
+            name = {"Host": "holdfast.default.svc.cluster.local"}
+            self.assertEqual(pods[2].request("PUT", "/kv/a?raw", b"1", name).status, 200)
+            dns.addresses[DOMAIN] = hosts
+            pods.append(Pod(cluster, 3, dns).start())
+            wait_for("the fourth pod is a voter", lambda: members() == [pod.name for pod in pods], 40)
+            self.assertEqual(pods[3].get("a").body, b"1")
+
+
+if __name__ == "__main__":
+    main()

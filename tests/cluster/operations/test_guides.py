@@ -1,0 +1,85 @@
+#!/usr/bin/env python3
+"""The commands of the README, docs/CLIENTS.md and docs/OPERATIONS.md do what these pages say.
+test_security_guide.py pastes docs/SECURITY.md, and tests/etcd/test_guide.py the commands that need etcd."""
+import json
+import os
+import unittest
+
+from support.cluster import main, wait_for
+from support.guides import ReadmeCluster, blocks
+
+CLIENTS, OPERATIONS = "docs/CLIENTS.md", "docs/OPERATIONS.md"
+
+
+class Guides(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(ReadmeCluster())
+        self.paste, self.node = self.cluster.paste, self.cluster.nodes[0]
+
+    def test_readme_tour(self):
+        keys, transaction, lease, lock, watch, _etcdctl = blocks("README.md", "A tour with curl")
+        self.assertEqual(self.paste(keys).count('"value":"world"'), 2, "in the read and in the list")
+        self.assertTrue(json.loads(self.paste(transaction))["succeeded"])
+        self.assertEqual(json.loads(self.paste(transaction))["results"][0]["value"], "alice")
+        self.assertIn('"ttl_ms":30000', self.paste(lease))
+        self.assertIn("ttl_ms", self.node.get("app/worker", "").json())
+        self.assertIn('"token":', self.paste(lock))
+        self.assertEqual(self.node.request("POST", "/locks/jobs").status, 200, "the lock was released")
+
+        watcher = self.enterContext(self.cluster.shell(f"exec timeout 60 {watch}"))
+        self.addCleanup(watcher.terminate)
+        events = ((event["type"], event["key"]) for line in watcher.stdout for event in json.loads(line).get("events", []))
+        self.assertEqual([next(events) for _ in range(4)],
+                         [("put", "app/hello"), ("delete", "app/hello"), ("put", "app/owner"), ("put", "app/worker")])
+        self.assertEqual(self.node.put("app/new", b"x").status, 200)
+        self.assertIn(("put", "app/new"), events)
+
+    def test_clients(self):
+        (commands,) = blocks(CLIENTS, "The command line")
+        self.assertRegex(self.paste(commands), r"(?ms)^hello$.*^only one at a time$.* leader .*^0 failed")
+        batch, stale, repeated, reports = blocks(CLIENTS, "HTTP")
+        self.assertEqual(json.loads(self.paste(batch))["results"][1]["value"], "1")
+        self.cluster.wait_applied()
+        self.assertEqual(json.loads(self.paste(stale))["value"], "1")
+        self.paste(repeated)
+        self.assertEqual(self.node.get("hits").body, b"1")
+        self.assertIn('"members":', self.paste(reports))
+
+    def test_add_and_remove_nodes(self):
+        add, replace, remove = blocks(OPERATIONS, "Add and remove nodes")
+        for command in add, replace:
+            wait_for("the new node votes", self.cluster.start_node(command).votes, 60)
+        self.paste(remove)
+        for removed in self.cluster.nodes[1:3]:
+            wait_for(f"{removed.name} exits", lambda: not removed.running())
+            self.assertEqual(removed.process.returncode, 0)
+        members = self.node.request("GET", "/cluster/members").json()["members"]
+        self.assertEqual(sorted(member["name"] for member in members), ["node1", "node4", "node5"])
+
+    def test_back_up_and_restore(self):
+        backup, restore = blocks(OPERATIONS, "Back up and restore")
+        self.assertEqual(self.node.put("key", b"saved").status, 200)
+        self.paste("mkdir backup\n" + backup.replace("/backup", "backup") + "cp backup/*.mdb monday.mdb")
+        for node in self.cluster.nodes:
+            node.kill()
+        self.paste(restore)
+        for line in restore.splitlines():
+            self.cluster.start_node(line.replace("restore monday.mdb", "server"))
+        self.assertEqual(self.cluster.wait_ready().get("key").body, b"saved")
+
+    def test_recovery_drill(self):
+        (drill,) = blocks(OPERATIONS, "The recovery drill")
+        leader = self.cluster.wait_leader()
+        for i in range(100):
+            self.assertEqual(leader.put(f"key{i}", str(i)).status, 200)
+        before = leader.status()
+        self.assertRegex(self.paste(drill), rf"(?m)^drill .* leader .* {before['revision']} +{before['keys']} ")
+        self.assertNotIn("drill", os.listdir(self.cluster.directory))
+
+    def test_troubleshooting(self):
+        (commands,) = blocks(OPERATIONS, "When something is wrong")
+        self.assertRegex(self.paste(commands), r"(?m)^ term$")
+
+
+if __name__ == "__main__":
+    main()

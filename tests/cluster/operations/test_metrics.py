@@ -1,0 +1,167 @@
+#!/usr/bin/env python3
+"""GET /metrics, and what examples/monitoring does with it in a real Prometheus."""
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+import unittest
+import urllib.parse
+
+from support.cluster import CALM, Cluster, Connection, Ports, main, metrics, series, wait_for
+from support.watcher import Watch
+
+TOP = os.environ.get("top_srcdir", ".")
+EXAMPLES = os.path.join(TOP, "examples", "monitoring")
+
+
+def families(text):
+    """{name: (type, help)}"""
+    kinds = dict(re.findall(r"^# TYPE (\S+) (\S+)$", text, re.MULTILINE))
+    return {name: (kinds[name], help_) for name, help_ in re.findall(r"^# HELP (\S+) (.*)$", text, re.MULTILINE)}
+
+
+def documented():
+    with open(os.path.join(TOP, "man", "holdfast-metrics.7"), encoding="utf-8") as file:
+        rows = re.findall(r"^\.It Va (\S+)\n(\w+)[^\n]*\n(?:\.Cm [^\n]*\n)*\.br\n(.*)$", file.read(), re.MULTILINE)
+    return {name: (kind, help_) for name, kind, help_ in rows}
+
+
+def need(program):
+    if shutil.which(program) is None:
+        raise unittest.SkipTest(f"{program} is not installed (Debian: prometheus)")
+
+
+class Prometheus:
+    def __init__(self, cluster):
+        self.ports = Ports()
+        self.port = self.ports.take()
+        with open(os.path.join(EXAMPLES, "prometheus.yml"), encoding="utf-8") as file:
+            text = file.read()
+        for number, node in enumerate(cluster.nodes, 1):
+            text = text.replace(f"localhost:800{number}", node.http_addr)
+        text = text.replace("interval: 15s", "interval: 1s")
+        shutil.copy(os.path.join(EXAMPLES, "holdfast-alerts.yml"), cluster.directory)
+        config = os.path.join(cluster.directory, "prometheus.yml")
+        with open(config, "w", encoding="utf-8") as file:
+            file.write(text)
+        self.ports.close()
+        self.log = open(config + ".log", "wb")
+        self.process = subprocess.Popen(
+            ["prometheus", f"--config.file={config}", f"--web.listen-address=127.0.0.1:{self.port}",
+             f"--storage.tsdb.path={os.path.join(cluster.directory, 'prometheus')}"],
+            stdout=self.log, stderr=self.log)
+
+    def query(self, expression):
+        """The samples, or None while it does not answer."""
+        try:
+            connection = Connection(self.port)
+            try:
+                answer = connection.request("GET", "/api/v1/query?query=" + urllib.parse.quote(expression))
+            finally:
+                connection.close()
+        except OSError:
+            return None
+        return answer.json()["data"]["result"] if answer.status == 200 else None
+
+    def close(self):
+        self.process.terminate()
+        self.process.wait()
+        self.log.close()
+
+
+class Metrics(unittest.TestCase):
+    def test_every_series_is_there_from_the_start_and_in_the_manual(self):
+        with Cluster(3, environment=CALM) as cluster:
+            leader = cluster.wait_ready()
+            wait_for("all members have a name", lambda: 'member="127.' not in metrics(leader))
+            first = metrics(leader)
+            self.assertEqual(families(first), documented())
+            self.assertEqual(series(first)["holdfast_is_leader"], 1)
+            before = series(first)
+            for i in range(20):
+                self.assertEqual(leader.put(f"key{i}", "1").status, 200)
+                leader.get(f"key{i}")
+            leader.get("absent")
+            after = series(metrics(leader))
+            self.assertEqual(set(before), set(after))
+            route = 'holdfast_http_requests_total{route="GET /kv/{key}",code="%sxx"}'
+            self.assertEqual(after[route % 2] - before[route % 2], 20)
+            self.assertEqual(after[route % 4] - before[route % 4], 1)
+            self.assertEqual(after["holdfast_keys"] - before["holdfast_keys"], 20)
+            self.assertGreaterEqual(after["holdfast_log_write_seconds_count"], 20)
+            self.assertGreater(after["holdfast_log_write_seconds_sum"], 0)
+            for follower in cluster.followers():
+                self.assertEqual(series(metrics(follower))["holdfast_is_leader"], 0)
+
+    def test_watches_leases_and_reloaded_limits_are_counted(self):
+        config = self.enterContext(tempfile.NamedTemporaryFile())
+        with Cluster(1, f"--config={config.name}", environment=CALM) as cluster:
+            node = cluster.wait_ready()
+
+            def value(name):
+                return series(metrics(node))[f"holdfast_{name}"]
+
+            def reload(text, changed):
+                with open(config.name, "w", encoding="utf-8") as file:
+                    file.write(text)
+                node.process.send_signal(signal.SIGHUP)
+                wait_for(f"{changed} changes", lambda: f"changed={changed} " in node.log())
+            for key, ttl in (("long", "1h"), ("short", "1s")):
+                wait_for("the key is set", lambda: node.put(key, b"", f"?ttl={ttl}").status == 200)
+            with Watch(node, prefix="a/"):
+                wait_for("the watch is counted", lambda: value("watches") == 1)
+            wait_for("one lease expires", lambda: value("leases") == value("leased_keys") == 1)
+            self.assertGreater(value("leases_expired_total"), 0)
+            self.assertEqual(value("history_revisions"), value("revision") - 1)
+            reload("request-bytes = 1KiB\n", "request-bytes")
+            node.put("large", bytes(500000))
+            self.assertEqual(node.get("long").status, 429)
+            reload("history-age = 1s\n", "request-bytes,history-age")
+            self.assertEqual(node.get("long").status, 200)
+            self.assertEqual(value("http_rate_limited_total"), 1)
+            self.assertEqual(value('http_errors_total{error="overloaded"}'), 1)
+
+    def test_each_alert_has_a_runbook(self):
+        with open(f"{EXAMPLES}/holdfast-alerts.yml", encoding="utf-8") as rules, \
+                open(f"{TOP}/man/holdfast-metrics.7", encoding="utf-8") as manual:
+            self.assertEqual(re.findall(r"alert: (\w+)", rules.read()),
+                             re.findall(r"\.It (Holdfast\w+)", manual.read()))
+
+    def test_promtool_finds_no_fault(self):
+        need("promtool")
+        with Cluster(1) as cluster:
+            text = metrics(cluster.wait_ready())
+        for arguments, said in ((["check", "metrics"], text), (["check", "config", "prometheus.yml"], None),
+                                (["test", "rules", "holdfast-alerts-test.yml"], None)):
+            end = subprocess.run(["promtool", *arguments], input=said, cwd=EXAMPLES, text=True, check=False,
+                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+            self.assertEqual(end.returncode, 0, end.stdout)
+        self.assertIn("SUCCESS", end.stdout)
+
+    def test_the_dashboard_shows_data_and_an_alert_fires(self):
+        need("prometheus")
+        with open(os.path.join(EXAMPLES, "grafana-dashboard.json"), encoding="utf-8") as file:
+            panels = json.load(file)["panels"]
+        queries = [target["expr"].replace("$__rate_interval", "10s") for panel in panels for target in panel["targets"]]
+        self.assertGreater(len(queries), 10)
+        with Cluster(3, environment=CALM) as cluster:
+            leader = cluster.wait_ready()
+            prometheus = Prometheus(cluster)
+            try:
+                for query in queries:
+                    def answers():
+                        leader.put("a", "1")
+                        return prometheus.query(query)
+                    wait_for(f"Prometheus has data for {query}", answers, 60, 0.2)
+                cluster.followers()[0].kill()
+                wait_for("the alert HoldfastNodeDown is pending",
+                         lambda: prometheus.query('ALERTS{alertname="HoldfastNodeDown"}'), 60, 0.2)
+            finally:
+                prometheus.close()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,140 @@
+"""A read that waits in the socket of a stopped leader never returns a value older than one that was
+acknowledged elsewhere (B40), whether it asks for `linearizable` or for `lease`; nor does one in the socket of
+a stopped follower return as fresh what is not.  The same if the leader's whole machine was suspended.
+
+HOLDFAST_PAUSED_ROUNDS: how often (5; 30 in check-long)."""
+import http.client
+import os
+import threading
+import time
+import unittest
+
+from support.chaos_cluster import seeded
+from support.cluster import PATIENCE, SEED, Cluster, main, number, wait_for
+from support.disk_faults import SUSPENDED_MS, Faults
+
+ROUNDS = number("HOLDFAST_PAUSED_ROUNDS", 5)
+HOWS = ("linearizable", "lease")
+MAX_STALE = 0.3 * PATIENCE
+
+
+class Suspended:
+    """Stops a node as a suspended machine does: of its clocks only the one for that runs on."""
+
+    def __init__(self, cluster):
+        for node in cluster.nodes:
+            node.faults = Faults(os.path.join(cluster.directory, "faults", node.name))
+            node.environment = node.faults.environment
+
+    def pause(self, node):
+        node.pause()
+        self.since = time.monotonic()
+
+    def resume(self, node):
+        passed = int(1000 * (time.monotonic() - self.since))
+        node.faults.set(SUSPENDED_MS, node.faults.get(SUSPENDED_MS) + passed)
+        node.resume()
+
+
+class Reading(threading.Thread):
+    """One GET that is sent now; what it is told, and the least that it may be told."""
+
+    def __init__(self, node, key, how, least):
+        super().__init__(daemon=True)
+        self.how, self.least, self.value, self.problem = how, least, None, None
+        # The kernel completes the connection and takes the request, whatever the process does.
+        self.connection = http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=20 * PATIENCE)
+        self.connection.request("GET", f"/kv/{key}?raw&timeout=5s&consistency={how}")
+        self.start()
+
+    def run(self):
+        try:
+            answer = self.connection.getresponse()
+            body = answer.read()
+            if answer.status == 200:
+                self.value = int(body)
+            else:
+                self.problem = answer.status
+        except (OSError, http.client.HTTPException) as error:
+            self.problem = repr(error)
+        finally:
+            self.connection.close()
+
+
+class PausedLeader(unittest.TestCase):
+    def write_elsewhere(self, cluster, paused, key, value):
+        """Through a node that runs; acknowledged by a majority without the paused one."""
+        def acknowledged():
+            for node in cluster.nodes:
+                if node is paused:
+                    continue
+                try:
+                    if node.put(key, str(value), timeout=2).status == 200:
+                        return True
+                except (OSError, http.client.HTTPException):
+                    pass
+            return False
+        wait_for("the others elect a leader that takes a write", acknowledged, 20)
+
+    def round(self, cluster, suspended, rng, i, counts):
+        key, old, new = f"key{i % 3}", 2 * i, 2 * i + 1
+        leader = cluster.wait_ready()
+        self.assertEqual(leader.put(key, str(old)).status, 200)
+        term = leader.status()["term"]
+        stop = suspended if i % 2 else None
+        stop.pause(leader) if stop else leader.pause()
+        try:
+            # All of these reads arrive in the process after it goes on, hence after the write.
+            readings = [Reading(leader, key, how, new) for how in HOWS]
+            time.sleep(rng.uniform(0, 0.3))
+            self.write_elsewhere(cluster, leader, key, new)
+            readings += [Reading(leader, key, how, new) for how in HOWS]
+            time.sleep(rng.choice((0, 0.05, rng.uniform(0, 1))))
+        finally:
+            stop.resume(leader) if stop else leader.resume()
+        readings += [Reading(leader, key, how, new) for how in HOWS]
+        for reading in readings:
+            reading.join(30 * PATIENCE)
+            counts["answered" if reading.value is not None else "refused"] += 1
+            if reading.value is not None:
+                self.assertGreaterEqual(
+                    reading.value, reading.least,
+                    f"round {i}: a {reading.how} read at the leader of term {term}, which was stopped, "
+                    f"returned {reading.value} after {reading.least} was acknowledged elsewhere")
+
+    def test_no_old_value(self):
+        rng, counts = seeded(SEED, "paused"), {"answered": 0, "refused": 0}
+        cluster = Cluster(3)
+        suspended = Suspended(cluster)
+        with cluster:
+            for i in range(ROUNDS):
+                self.round(cluster, suspended, rng, i, counts)
+        print(f"{ROUNDS} rounds: {counts}")
+        self.assertGreater(counts["answered"], ROUNDS, "most reads are answered; else nothing is proved")
+
+    def test_max_stale(self):
+        """What the leader said while a follower stood still is no news when that goes on."""
+        with Cluster(3) as cluster:
+            for i in range(ROUNDS):
+                leader = cluster.wait_ready()
+                follower = next(node for node in cluster.nodes if node is not leader)
+                self.assertEqual(leader.put("key", str(2 * i)).status, 200)
+                wait_for("the follower has it", lambda: follower.get("key", "?raw&consistency=stale").body
+                         == str(2 * i).encode())
+                follower.pause()
+                try:
+                    self.assertEqual(leader.put("key", str(2 * i + 1)).status, 200)
+                    how = f"stale&max_stale={int(1000 * MAX_STALE)}ms"
+                    time.sleep(2 * MAX_STALE)
+                    readings = [Reading(follower, "key", how, 2 * i + 1) for _ in range(4)]
+                finally:
+                    follower.resume()
+                readings += [Reading(follower, "key", how, 2 * i + 1) for _ in range(20)]
+                for reading in readings:
+                    reading.join(30 * PATIENCE)
+                    if reading.value is not None:
+                        self.assertGreaterEqual(reading.value, reading.least, f"round {i}: older than max_stale")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,33 @@
+"""Legitimate requests in large numbers, next to one client that must hardly notice: see overload.py.
+
+HOLDFAST_OVERLOAD_KEYS: keys in the store (200,000).
+HOLDFAST_OVERLOAD_SECONDS: the length of each attack (2)."""
+import time
+
+from support import overload
+from support.cluster import SharedCluster, main, number, wait_for
+from support.hostile import Bystander
+
+KEYS = number("HOLDFAST_OVERLOAD_KEYS", 200_000)
+SECONDS = number("HOLDFAST_OVERLOAD_SECONDS", 2)
+
+
+class Overload(SharedCluster):
+    def test_a_good_client_is_served_and_the_leader_stays(self):
+        leader = self.cluster.wait_leader()
+        connection = leader.connect(timeout=60)
+        overload.fill(connection, overload.MANY, KEYS)
+        connection.close()
+        last = leader.status()["commit_index"]
+        wait_for("the keys are flushed, which would otherwise count as usual latency",
+                 lambda: all(node.status()["durable_index"] >= last for node in self.cluster.nodes), 60)
+        bystander = Bystander(self.cluster)
+        self.addCleanup(bystander.close)
+        for name, (attack, connections) in overload.ATTACKS.items():
+            with self.subTest(name), bystander.watch(self, name, SECONDS, connections), \
+                 attack(leader, connections, KEYS):
+                time.sleep(SECONDS) # not a wait for anything: the length of the attack
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,254 @@
+#!/usr/bin/env python3
+"""Identities in a running cluster: --auth comes node by node, a revoked token ends everywhere at once, and nobody can
+take more than a share."""
+import http.client
+import json
+import os
+import random
+import socket
+import struct
+import threading
+import time
+import unittest
+
+from support.cluster import CALM, Cluster, Connection, main, wait_for
+from support.watcher import Watch
+
+ROOT = "0123456789abcdef0123456789abcdef"
+AS_ROOT = {"Authorization": "Bearer " + ROOT}
+
+
+def root_file(cluster):
+    path = os.path.join(cluster.directory, "root.token")
+    with open(path, "w", opener=lambda name, flags: os.open(name, flags, 0o600), encoding="ascii") as file:
+        file.write(ROOT + "\n")
+    return ["--auth", f"--root-token-file={path}"]
+
+
+def ready(cluster):
+    """Asks as root, if it must."""
+    cluster.headers = AS_ROOT
+    cluster.wait_ready()
+    cluster.headers = {}
+
+
+def make_token(node, name, *roles):
+    answer = node.request("POST", "/auth/tokens", json.dumps({"name": name, "roles": roles}), AS_ROOT)
+    assert answer.status == 201, answer
+    return {"Authorization": "Bearer " + answer.json()["token"]}
+
+
+def make_role(node, name, *permissions):
+    answer = node.request("PUT", f"/auth/roles/{name}", json.dumps({"permissions": permissions}), AS_ROOT)
+    assert answer.status in (200, 201), answer
+
+
+class Writer(threading.Thread):
+    """Writes with a token all the time, to any node; what a node that stops cannot take is tried again."""
+
+    def __init__(self, nodes, headers):
+        super().__init__()
+        self.nodes, self.headers = nodes, {**headers, "Content-Type": "application/octet-stream"}
+        self.ends, self.done, self.refused = False, 0, []
+
+    def run(self):
+        while not self.ends:
+            try:
+                answer = random.choice(self.nodes).request("PUT", f"/kv/app/{self.done % 100}", b"x", self.headers, 5)
+            except (OSError, http.client.HTTPException):
+                time.sleep(0.01)
+                continue
+            self.done += answer.status == 200
+            if answer.status in (401, 403):
+                self.refused.append(answer)
+
+
+class Rollout(unittest.TestCase):
+    def test_a_running_cluster_is_closed_node_by_node(self):
+        with Cluster(3, environment=CALM) as cluster:
+            cluster.wait_ready()
+            first = cluster.nodes[0]
+            wait_for("all members are known to support roles", lambda: first.request(
+                "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"app/","access":"write"}]}').status == 201)
+            token = make_token(first, "writer", "app")
+            for node in cluster.nodes:
+                wait_for("an open node says so", lambda node=node: "auth_open" in node.status()["alarms"])
+            writer = Writer(cluster.nodes, token)
+            writer.start()
+            try:
+                cluster.headers = AS_ROOT
+                for node in cluster.nodes:
+                    done = writer.done
+                    self.assertEqual(node.stop(), 0)
+                    node.start(*root_file(cluster))
+                    cluster.wait_ready()
+                    wait_for("writes go on", lambda done=done: writer.done > done + 20)
+                    self.assertNotIn("auth_open", node.status()["alarms"])
+            finally:
+                writer.ends = True
+                writer.join()
+            self.assertEqual(writer.refused, [])
+            cluster.headers = {}
+            for node in cluster.nodes:
+                self.assertEqual(node.request("GET", "/kv/app/1").status, 401)
+                self.assertEqual(node.request("GET", "/kv/app/1", headers=token).status, 200)
+                self.assertEqual(node.request("GET", "/kv/other", headers=token).status, 403)
+
+
+class Revocation(unittest.TestCase):
+    def test_every_node_sees_it_with_the_next_request(self):
+        cluster = Cluster(3, environment=CALM)
+        cluster.extra = root_file(cluster)
+        with cluster:
+            cluster.headers = AS_ROOT
+            cluster.wait_ready()
+            nodes = cluster.nodes
+            wait_for("all members are known to support roles", lambda: nodes[0].request(
+                "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"app/","access":"write"}]}').status in (200, 201))
+            cluster.headers = {}
+            for i in range(15):
+                def all_say(method, status):
+                    for node in random.sample(nodes, 3):
+                        body = b'{"value":"1"}' if method == "PUT" else None
+                        answer = node.request(method, "/kv/app/a", body, token)
+                        self.assertEqual(answer.status, status, (i, method, node.name, answer))
+                make_role(random.choice(nodes), "app", {"prefix": "app/", "access": "write"})
+                token = make_token(random.choice(nodes), f"short-{i}", "app")
+                all_say("PUT", 200)
+                all_say("GET", 200)
+                make_role(random.choice(nodes), "app", {"prefix": "app/", "access": "read"})
+                all_say("PUT", 403)
+                all_say("GET", 200)
+                answer = random.choice(nodes).request("DELETE", f"/auth/tokens/short-{i}", headers=AS_ROOT)
+                self.assertEqual(answer.status, 200, answer)
+                for node in random.sample(nodes, 3):
+                    answer = node.request(random.choice(("GET", "DELETE")), "/kv/app/a", None, token)
+                    self.assertIn(answer.status, (401, 429), (i, node.name, answer))
+
+
+class Withdrawal(unittest.TestCase):
+    def test_a_watch_ends_with_its_root_token(self):
+        cluster = Cluster(1)
+        cluster.extra = root_file(cluster)
+        new = {"Authorization": "Bearer another-root-token-0123456789"}
+        with cluster:
+            node = cluster.nodes[0]
+            ready(cluster)
+            with Watch(node, AS_ROOT, heartbeat="60s") as old:
+                with open(cluster.extra[1].split("=")[1], "w", encoding="ascii") as file:
+                    file.write("another-root-token-0123456789\n")
+                wait_for("the old token is refused", lambda: node.request("GET", "/kv/a", headers=AS_ROOT).status == 401)
+                with Watch(node, new, heartbeat="100ms") as other:
+                    self.assertEqual(old.next()["error"]["code"], "unauthenticated")
+                    self.assertEqual(node.request("PUT", "/kv/a", '{"value":"1"}', new).status, 200)
+                    self.assertEqual(len(other.next()[1]), 1)
+
+
+class Limits(unittest.TestCase):
+    def statuses(self, node, n, headers=None, path="/kv/ready?raw", method="GET", body=None):
+        connection = Connection(node.http_port)
+        answers = [connection.request(method, path, body, headers) for _ in range(n)]
+        connection.close()
+        for answer in answers:
+            if answer.status == 429:
+                self.assertEqual(answer.code(), "overloaded")
+                self.assertGreaterEqual(int(answer.headers["Retry-After"]), 1)
+        return [answer.status for answer in answers]
+
+    def test_an_identity_has_its_own_share(self):
+        cluster = Cluster(1)
+        cluster.extra = [*root_file(cluster), "--identity-rate=20"]
+        with cluster:
+            node = cluster.nodes[0]
+            ready(cluster)
+            wait_for("it takes roles", lambda: node.request(
+                "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"","access":"write"}]}', AS_ROOT).status == 201)
+            greedy, modest = make_token(node, "greedy", "app"), make_token(node, "modest", "app")
+            self.assertIn(429, self.statuses(node, 200, greedy))
+            self.assertNotIn(429, self.statuses(node, 10, modest))
+            self.assertEqual(set(self.statuses(node, 100, path="/livez")), {200})
+            wait_for("it may go on", lambda: node.request("GET", "/kv/a", headers=greedy).status == 404)
+
+    def test_invented_tokens_use_up_the_share_of_their_address(self):
+        """Also for the audit log: what is over a limit is counted there, and names of hosts are judged behind it."""
+        cluster = Cluster(1)
+        audit = os.path.join(cluster.directory, "audit.log")
+        cluster.extra = [*root_file(cluster), "--identity-rate=20", "--request-rate=100", f"--audit-log={audit}"]
+        with cluster:
+            node = cluster.nodes[0]
+            ready(cluster)
+            wait_for("it takes roles", lambda: node.request(
+                "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"","access":"write"}]}', AS_ROOT).status == 201)
+            valid = make_token(node, "valid", "app")
+            self.assertEqual(node.request("GET", "/kv/a", headers=valid).status, 404)
+            connection = Connection(node.http_port)
+            found = [connection.request("DELETE", "/kv/" + "%01" * 1000, headers={
+                "Authorization": f"Bearer hf_{random.getrandbits(64):016x}_{random.getrandbits(170):043x}"}).status
+                for _ in range(500)]
+            self.assertGreater(found.count(429), 300) # 20 a second pass, perhaps the last one
+            self.assertEqual(set(self.statuses(node, 10, valid, "/kv/a")), {404})
+            self.assertIn(429, [connection.request("GET", "/kv/a", headers={"Host": "a.example"}).status for _ in range(200)])
+            connection.close()
+            self.assertLess(found.count(401) + found.count(403), 200)
+            time.sleep(1.1)
+            self.assertEqual(node.request("DELETE", "/kv/a", headers=valid).status, 404)
+
+            def lines():
+                with open(audit, encoding="utf-8") as file:
+                    found = [json.loads(line) for line in file if line.endswith("\n")]
+                return found if "refusals_left_out" in found[-1] else None
+            left_out = sum(line.get("refusals_left_out", 0) for line in wait_for("the last are counted", lines))
+            self.assertGreater(left_out, 300)
+            self.assertLess(os.path.getsize(audit), 400 * 1000)
+
+    def test_who_resets_the_connection_is_known_by_address(self):
+        cluster = Cluster(1)
+        audit = os.path.join(cluster.directory, "audit.log")
+        cluster.extra = [f"--audit-log={audit}"]
+        with cluster:
+            node = cluster.nodes[0]
+            ready(cluster)
+            for i in range(20):
+                with socket.create_connection(("127.0.0.1", node.http_port)) as connection:
+                    connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                    connection.sendall(f"PUT /kv/reset{i}?raw HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx".encode())
+                    time.sleep(0.002 * (i % 2))
+            self.assertEqual(node.put("last", "1").status, 200)
+
+            def lines():
+                with open(audit, encoding="utf-8") as file:
+                    text = file.read()
+                return text if '"last"' in text else None
+            found = [json.loads(line) for line in wait_for("the audit log has the last", lines).splitlines()]
+            self.assertEqual({line["address"] for line in found}, {"127.0.0.1"})
+            self.assertGreater(len(found), 1)
+
+    def test_all_clients_together_have_a_limit(self):
+        with Cluster(1, "--request-rate=20", "--request-bytes=100KiB") as cluster:
+            node = cluster.nodes[0]
+            ready(cluster)
+            self.assertIn(429, self.statuses(node, 200))
+            self.assertEqual(set(self.statuses(node, 100, path="/readyz")), {200})
+            wait_for("a large one passes", lambda: node.request("PUT", "/kv/large?raw", b"x" * 300000).status == 200)
+            self.assertEqual(node.request("GET", "/kv/large?raw").status, 429)
+            wait_for("it is paid for", lambda: node.request("GET", "/kv/a").status == 404)
+
+    def test_wrong_tokens_are_slowed_down_and_valid_ones_are_not(self):
+        cluster = Cluster(1)
+        cluster.extra = root_file(cluster)
+        with cluster:
+            node = cluster.nodes[0]
+            ready(cluster)
+            wait_for("it takes roles", lambda: node.request(
+                "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"","access":"write"}]}', AS_ROOT).status == 201)
+            valid = make_token(node, "valid", "app")
+            wrong = {"Authorization": valid["Authorization"][:-8] + "AAAAAAAA"}
+            for headers in wrong, {"Authorization": "Bearer 0123456789abcdef-guess"}:
+                found = self.statuses(node, 50, headers)
+                self.assertEqual(set(found[-5:]), {429}, found)
+            self.assertEqual(set(self.statuses(node, 50, valid)), {200})
+            self.assertEqual(node.request("GET", "/status", headers=AS_ROOT).status, 200)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,108 @@
+#!/usr/bin/env python3
+"""Every method of etcd's API with every kind of identity, by gRPC and through the gateway."""
+import contextlib
+import json
+import unittest
+
+from etcd_permission_table import ANY, AREAS, CASES, KEY, UNKNOWN
+from support.auth import JSON, ROOT, make_token, must, set_role
+from support.cluster import main
+from support.etcd_auth import (BAD_TOKEN, DENIED, FAILED, NO_USER, OK, TABLE, add_user, as_json, by_gateway,
+                               by_grpc, call, login, start)
+from support.grpc_client import WATCH, Channel
+
+OPEN = {"Authenticate", "Check"}
+
+
+class Permissions(unittest.TestCase):
+    def prepare(self, *flags):
+        node = start(self, 1, *flags).nodes[0]
+        for kind, name in enumerate((b"reader", b"writer", b"both")):
+            add_user(node, name, {"permType": kind, "key": b"k", "range_end": b"l5"},
+                     {"permType": kind, "key": b"l5", "range_end": b"n"})
+        add_user(node, b"other", {"permType": 2, "key": b"x"})
+        call(node, "LeaseGrant", ROOT, ID=1, TTL=3600)
+        if "--auth" not in flags:
+            call(node, "AuthEnable")
+        tokens = {name: login(node, name.encode(), b"pw") for name in ANY - AREAS | {"root"}}
+        for area in AREAS:
+            must(set_role(node, area, {"admin": [area]}), 201)
+            tokens[area] = make_token(node, area, area)["token"]
+        return node, {**tokens, "root token": ROOT}
+
+    def walk(self, ask, *flags):
+        node, tokens = self.prepare(*flags)
+        forged = tokens["root"][:20] + "A" * 43
+        for name, allowed, message in CASES:
+            with self.subTest(method=name, message=message):
+                self.assertEqual(ask(node, name, None, message), (NO_USER, ""))
+                for token in forged, "nonsense":
+                    status, revealed = ask(node, name, token, message)
+                    self.assertIn(status, (BAD_TOKEN, (8, "etcdserver: too many requests")))
+                    self.assertEqual(revealed, "")
+                allowed = {*allowed, "root", "root token"}
+                for who in sorted(tokens, key=allowed.__contains__): # the refused ones first
+                    status, said = ask(node, name, tokens[who], message)
+                    self.assertEqual(status == DENIED or DENIED[1] in said, who not in allowed,
+                                     (who, status, said))
+                    self.assertNotIn(status, (NO_USER, BAD_TOKEN), who)
+        return node
+
+    def test_every_method_has_a_case(self):
+        self.assertEqual({name for name, _, _ in CASES} | OPEN, set(TABLE))
+
+    def test_grpc_after_auth_enable(self):
+        node = self.walk(by_grpc, "--http-threads=2")
+        self.assertEqual(by_grpc(node, "Put", None, KEY)[0], OK, "the last case disables auth")
+
+    def test_gateway_with_the_flag(self):
+        node = self.walk(by_gateway, "--auth")
+        self.assertEqual(by_gateway(node, "Put", None, KEY)[0], NO_USER, "despite AuthDisable")
+        self.assertEqual(by_gateway(node, "Authenticate", None, UNKNOWN), (FAILED, ""))
+
+    def test_a_forged_token_from_an_unsuspected_address(self):
+        """After many wrong tokens the gate checks each one first, which would hide a leak."""
+        node, tokens = self.prepare()
+        for i, (name, _, message) in enumerate(CASES):
+            with self.subTest(method=name), contextlib.closing(node.connect()) as connection:
+                connection.http.source_address = (f"127.0.1.{i + 1}", 0)
+                method, path = TABLE[name]
+                body = json.dumps(as_json(method.request, message))
+                said = connection.request("POST", "/v3" + path, body,
+                                          {"Authorization": tokens["root"][:20] + "A" * 43}).json()
+                self.assertEqual((said.get("code"), said.get("message")), BAD_TOKEN)
+
+    def test_an_identity_with_one_key_watches_it_and_cannot_take_all_idempotency_keys(self):
+        node, tokens = self.prepare()
+        own = {"Authorization": "Bearer " + tokens["other"]}
+        must(node.put("x", b"v" * 1_000_000), 200)
+        with contextlib.closing(node.connect()) as connection:
+            connection.http.request("GET", "/watch?key=x&initial", headers=own)
+            self.assertEqual(connection.http.getresponse().status, 200)
+        gets = json.dumps({"then": [{"type": "get", "key": "x"}] * 4})
+        answers = [node.request("POST", "/txn", gets, {**own, "Idempotency-Key": str(i)}) for i in range(20)]
+        self.assertEqual(answers[-1].code(), "too_many_idempotency_keys")
+        must(node.request("DELETE", "/kv/x", None, {"Idempotency-Key": "root"}), 200)
+
+    def test_a_watch_on_one_key_shows_no_later_keys(self):
+        node, tokens = self.prepare()
+        for key in b"x\0", b"x1", b"y", b"x":
+            call(node, "Put", ROOT, key=key)
+        with contextlib.closing(Channel(("127.0.0.1", node.http_port))) as channel:
+            watch = channel.open(WATCH, token=tokens["other"])
+            watch.send(create_request={"key": b"x", "start_revision": 1}).receive()
+            self.assertEqual([event["kv"]["key"] for event in watch.receive()["events"]], [b"x"])
+
+    def test_write_only_reads_nothing_by_rest(self):
+        node, tokens = self.prepare()
+        add = json.dumps({"then": [{"type": "add", "key": "k", "by": 0}]})
+        for who, status in ("writer", 403), ("both", 200):
+            token = {"Authorization": f"Bearer {tokens[who]}"}
+            must(node.request("PUT", "/kv/k?raw", b"1", token), 200)
+            must(node.request("GET", "/kv/k", None, token), status)
+            must(node.request("PUT", "/kv/k?raw", b"1", {**token, "If-Match": "*"}), status)
+            must(node.request("POST", "/txn", add, {**token, **JSON}), status)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,147 @@
+"""Clients speak https: certificates that change while the node runs, client certificates, and the plain port for probes."""
+import http.client
+import os
+import signal
+import socket
+import ssl
+import subprocess
+import unittest
+
+from support.cluster import PATIENCE, PROGRAM, main, wait_for
+from support.commands import start_in_vain
+from support.secure_cluster import RELOADED, SecureCluster
+
+
+def own(node):
+    return [f"--tls-cert={node.cluster.path('server.crt')}", f"--tls-key={node.cluster.path('server.key')}",
+            f"--tls-client-ca={node.cluster.path('ca.crt')}",
+            f"--http-plain=127.0.0.1:{node.cluster.plain_port}"]
+
+
+class Https(unittest.TestCase):
+    threads = 0
+
+    def setUp(self):
+        self.cluster = SecureCluster(1, own, f"--http-threads={self.threads}")
+        self.cluster.plain_port = self.cluster.ports.take()
+        self.addCleanup(self.cluster.close)
+        self.cluster.make("cert", "init", ".")
+        self.issue("server", "127.0.0.1")
+        self.issue("alice")
+        self.node = self.cluster.nodes[0].start()
+        wait_for("it leads", lambda: getattr(self.plain("/leader"), "status", 0) == 200)
+
+    def issue(self, name, *more):
+        for kind in ("crt", "key"):
+            if os.path.exists(self.cluster.path(f"{name}.{kind}")):
+                os.unlink(self.cluster.path(f"{name}.{kind}"))
+        self.cluster.make("cert", "issue", name, *more)
+
+    def plain(self, path):
+        connection = http.client.HTTPConnection("127.0.0.1", self.cluster.plain_port, timeout=10)
+        try:
+            connection.request("GET", path)
+            answer = connection.getresponse()
+            answer.text = answer.read().decode()
+            return answer
+        except OSError:
+            return None
+        finally:
+            connection.close()
+
+    def connect(self, name=None):
+        context = ssl.create_default_context(cafile=self.cluster.path("ca.crt"))
+        if name:
+            context.load_cert_chain(self.cluster.path(f"{name}.crt"), self.cluster.path(f"{name}.key"))
+        connection = http.client.HTTPSConnection("127.0.0.1", self.node.http_port, timeout=10, context=context)
+        connection.connect()
+        self.addCleanup(connection.close)
+        return connection
+
+    @staticmethod
+    def ask(connection, method, path, body=None):
+        connection.request(method, path, body)
+        answer = connection.getresponse()
+        return answer.status, answer.read().decode(), answer.headers
+
+    def reload(self):
+        before = self.node.log().count(RELOADED)
+        self.node.process.send_signal(signal.SIGHUP)
+        wait_for("the new files are in use", lambda: self.node.log().count(RELOADED) > before)
+
+    def test_certificates_change_under_open_connections(self):
+        old = self.connect("alice")
+        first = old.sock.getpeercert()["serialNumber"]
+        self.assertEqual(self.ask(old, "PUT", "/kv/a?raw", b"1")[0], 200)
+        self.assertNotIn("certificate_expires", self.plain("/health").text)
+        self.issue("server", "127.0.0.1", "--ttl=5d")
+        self.reload()
+        self.assertEqual(self.ask(old, "GET", "/kv/a?raw")[1], "1")
+        new = self.connect()
+        self.assertNotEqual(new.sock.getpeercert()["serialNumber"], first)
+        status = self.ask(new, "GET", "/status")
+        self.assertIn('"alarms":["certificate_expires"]', status[1])
+        self.assertRegex(status[1], '"days_left":[45]')
+        self.assertRegex(self.plain("/metrics").text, r"certificate_expiry_timestamp_seconds \d{10}")
+        self.assertEqual(status[2]["Holdfast-Leader"], f"https://127.0.0.1:{self.node.http_port}")
+        self.assertIn("certificate_expires", self.plain("/health").text)
+        wait_for("it warns", lambda: "a certificate expires soon" in self.node.log())
+
+    def test_reload_says_which_file_it_refuses(self):
+        command = [PROGRAM, "reload", f"--endpoints=https://127.0.0.1:{self.node.http_port}",
+                   f"--cacert={self.cluster.path('ca.crt')}"]
+        ran = subprocess.run(command, capture_output=True, text=True, check=False)
+        self.assertEqual((ran.returncode, ran.stdout), (0, f"127.0.0.1:{self.node.http_port}: read tls-cert\n"), ran.stderr)
+        with open(self.cluster.path("server.crt"), "w", encoding="utf-8") as file:
+            file.write("junk\n")
+        ran = subprocess.run(command, capture_output=True, text=True, check=False)
+        self.assertEqual(ran.returncode, 1, ran.stdout + ran.stderr)
+        self.assertIn("refused tls-cert: ", ran.stdout)
+        self.assertEqual(self.ask(self.connect(), "PUT", "/kv/a?raw", b"1")[0], 200)
+
+    def test_a_connection_ends_with_its_certificate(self):
+        self.issue("short", "--ttl=8s")
+        short, alice = self.connect("short"), self.connect("alice")
+
+        def ended():
+            try:
+                return self.ask(short, "GET", "/kv/a")[0] not in (200, 404)
+            except (http.client.HTTPException, OSError):
+                return True
+        short.auto_open = 0
+        self.assertFalse(ended())
+        wait_for("it ends", ended, 30, 0.5)
+        self.assertEqual(self.ask(alice, "GET", "/kv/a")[0], 404)
+
+    def test_silent_strangers_keep_no_probe_waiting(self):
+        strangers = [socket.create_connection(("127.0.0.1", self.cluster.plain_port), timeout=10 * PATIENCE) for _ in range(300)]
+        self.assertEqual(self.plain("/livez").status, 200)
+        for stranger in strangers:
+            self.assertIn(stranger.recv(1), (b"", b"H"))
+            stranger.close()
+
+    def test_the_plain_port_shows_nothing_that_is_stored(self):
+        for path in ("/livez", "/readyz", "/leader", "/health", "/metrics"):
+            self.assertEqual(self.plain(path).status, 200, path)
+        for path in ("/kv/a", "/kv", "/status", "/cluster/info", "/snapshot", "/"):
+            self.assertEqual(self.plain(path).status, 404, path)
+        self.assertIn("this port speaks https", self.node.request("GET", "/kv/a").body.decode())
+
+
+class HttpsOnThreads(Https):
+    threads = 2
+
+
+class Options(unittest.TestCase):
+    def test_what_goes_together(self):
+        for says, flags in {"give both": ["--tls-cert=a"], "require tls-cert": ["--http-plain=127.0.0.1:1"],
+                            "add tls-client-ca": ["--tls-cert=a", "--tls-key=b", "--tls-client-required"],
+                            "not both": ["--peer-cert=a", "--cluster-key-file=b"],
+                            "give all three": ["--peer-cert=a", "--peer-key=b"]}.items():
+            code, said = start_in_vain(*flags)
+            self.assertEqual(code, 2)
+            self.assertIn(says, said)
+
+
+if __name__ == "__main__":
+    main()

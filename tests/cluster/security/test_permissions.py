@@ -1,0 +1,303 @@
+#!/usr/bin/env python3
+"""Who may do what: every route with every kind of identity, and requests that touch more than they seem to.
+
+ALLOWED has a line for each route that `GET /` lists.  A new route needs a line here, or the test fails.
+"""
+import base64
+import json
+import os
+import socket
+import ssl
+import subprocess
+import time
+import unittest
+import http.client
+
+from rest_permission_table import ALLOWED, EVERYBODY, INVALID, ROLES
+from support.cluster import PROGRAM, Answer, Cluster, main, wait_for
+
+ROOT = "0123456789abcdef0123456789abcdef"
+
+
+class Permissions(unittest.TestCase):
+    FLAGS = ()
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster(1)
+        cls.node = cls.cluster.nodes[0]
+        cls.connections, cls.tokens = {}, {"root": ROOT}
+        files = cls.files = cls.cluster.directory
+        for command in ["init", files], ["issue", "node1", "127.0.0.1"], ["issue", "auditor"]:
+            subprocess.run([os.path.abspath(PROGRAM), "cert", *command], cwd=files, check=True, capture_output=True)
+        with open(f"{files}/root.token", "w", opener=lambda path, flags: os.open(path, flags, 0o600),
+                  encoding="ascii") as file:
+            file.write(ROOT + "\n")
+        cls.node.start("--auth", f"--root-token-file={files}/root.token", f"--audit-log={files}/audit.log",
+                       f"--tls-cert={files}/node1.crt", f"--tls-key={files}/node1.key",
+                       f"--tls-client-ca={files}/ca.crt", *cls.FLAGS)
+        try:
+            wait_for("the node leads", cls.leads)
+            cls.make_identities()
+        except BaseException:
+            cls.cluster.keep = True
+            cls.cluster.tell()
+            cls.cluster.close()
+            raise
+
+    @classmethod
+    def tearDownClass(cls):
+        for connection in cls.connections.values():
+            connection.close()
+        cls.cluster.close_well()
+
+    @classmethod
+    def leads(cls):
+        try:
+            return cls.ask("none", "GET", "/leader").status == 200
+        except OSError:
+            return False
+
+    @classmethod
+    def make_identities(cls):
+        for name, permissions in ROLES.items():
+            answer = cls.ask("root", "PUT", "/auth/roles/" + name, {"permissions": permissions})
+            assert answer.status == 201, answer
+        for name, role, more in [*((name, name, {}) for name in ROLES), ("revoked", "writer", {}),
+                                 ("expired", "writer", {"ttl": "1ms"}), ("auditor", "reader", {"certificate": True})]:
+            answer = cls.ask("root", "POST", "/auth/tokens", {"name": name, "roles": [role], **more})
+            assert answer.status == 201, answer
+            cls.tokens[name] = answer.json().get("token")
+        assert cls.ask("root", "DELETE", "/auth/tokens/revoked").status == 200
+        token = cls.tokens["writer"]
+        cls.tokens["unknown"] = "hf_" + "0123456789abcdef" + token[19:]
+        cls.tokens["wrong_secret"] = token[:-1] + ("A" if token[-1] != "A" else "B")
+        time.sleep(0.01)  # for the one that expires
+
+    @classmethod
+    def headers_of(cls, identity):
+        if identity in ("none", "certificate"):
+            return {}
+        if identity == "malformed":
+            return {"Authorization": "Bearer \"" + cls.tokens["writer"]}
+        if identity == "wrong_name":
+            both = ("reader:" + cls.tokens["writer"]).encode()
+            return {"Authorization": "Basic " + base64.b64encode(both).decode()}
+        return {"Authorization": "Bearer " + cls.tokens[identity]}
+
+    @classmethod
+    def connect(cls, identity):
+        context = ssl.create_default_context(cafile=f"{cls.files}/ca.crt")
+        if identity == "certificate":
+            context.load_cert_chain(f"{cls.files}/auditor.crt", f"{cls.files}/auditor.key")
+        return http.client.HTTPSConnection("127.0.0.1", cls.node.http_port, context=context, timeout=30)
+
+    @classmethod
+    def ask(cls, identity, method, path, body=None, headers=None):
+        """On a connection that is kept, unless the node has closed it."""
+        data = json.dumps(body) if body is not None else None
+        for again in True, False:
+            connection = cls.connections.setdefault(identity, cls.connect(identity))
+            try:
+                connection.request(method, path, data, {**cls.headers_of(identity), **(headers or {})})
+                return Answer(connection.getresponse())
+            except (http.client.RemoteDisconnected, http.client.CannotSendRequest, ConnectionError):
+                cls.connections.pop(identity).close()
+                if not again:
+                    raise
+        return None
+
+    def judge(self, identity, method, path, body=None):
+        """"served", "forbidden" or "unauthenticated"."""
+        answer = self.ask(identity, method, path, body)
+        if answer.status == 401:
+            self.assertEqual(answer.code(), "unauthenticated")
+            self.assertIn("Bearer", answer.headers["WWW-Authenticate"])
+            return "unauthenticated"
+        if answer.status == 403:
+            self.assertEqual((answer.code(), answer.outcome()), ("forbidden", "not_applied"))
+            return "forbidden"
+        if answer.status == 429:  # many wrong ones came from this address
+            self.assertGreaterEqual(int(answer.headers["Retry-After"]), 1)
+            return "unauthenticated"
+        self.assertLess(answer.status, 500, answer)
+        return "served"
+
+    # ---- each route
+
+    def test_every_route_with_every_identity(self):
+        routes = self.ask("root", "GET", "/").json()["routes"]
+        self.assertEqual(sorted(routes), sorted(ALLOWED), "each route needs a line in ALLOWED")
+        for route, (method, path, body, allowed) in ALLOWED.items():
+            for identity in EVERYBODY:
+                expected = ("served" if identity in allowed else
+                            "unauthenticated" if identity in INVALID else "forbidden")
+                with self.subTest(route=route, identity=identity):
+                    self.assertEqual(self.judge(identity, method, path, body), expected)
+
+    def test_unknown_paths_tell_strangers_nothing(self):
+        self.assertEqual(self.judge("none", "GET", "/secret"), "unauthenticated")
+        self.assertEqual(self.judge("none", "PATCH", "/kv/a"), "unauthenticated")
+        self.assertEqual(self.ask("nothing", "GET", "/secret").code(), "no_route")
+        self.assertEqual(self.ask("root", "GET", "/raft/whois").code(), "no_route")  # not for clients
+
+    # ---- what a request touches
+
+    def expect(self, expected, *request):
+        with self.subTest(request=request):
+            self.assertEqual(self.judge("app", *request), expected)
+
+    def test_lists_need_their_whole_range(self):
+        for query, expected in {
+                "prefix=app/": "served", "prefix=app/x": "served", "start=app/a&end=app/b": "served",
+                "prefix=app/&count_only": "served", "prefix=app/&keys_only": "served", "key=conf": "served",
+                "": "forbidden", "prefix=": "forbidden", "prefix=app": "forbidden", "start=app/": "forbidden",
+                "start=app/a&end=b": "forbidden", "end=app/b": "forbidden", "count_only": "forbidden",
+                "prefix=app&keys_only": "forbidden", "prefix=app&count_only&limit=1": "forbidden", "key=b": "forbidden",
+                "prefix=conf": "forbidden", "start=conf&end=conf%00": "served", "limit=1&start=app/&order=desc": "forbidden",
+        }.items():
+            for consistency in "linearizable", "stale", "lease":
+                self.expect(expected, "GET", f"/kv?{query}&consistency={consistency}".replace("?&", "?"))
+
+    def test_a_cursor_opens_no_other_range(self):
+        for i in range(3):
+            self.ask("root", "PUT", f"/kv/page{i}", {"value": "1"})
+        cursor = self.ask("root", "GET", "/kv?limit=1").json()["cursor"]
+        self.expect("forbidden", "GET", f"/kv?limit=1&cursor={cursor}")
+
+    def test_deletes_need_the_whole_prefix(self):
+        self.expect("served", "DELETE", "/kv?prefix=app/")
+        for path in "/kv?prefix=", "/kv?prefix=app", "/kv?prefix=conf", "/kv/conf", "/kv?key=conf":
+            self.expect("forbidden", "DELETE", path)
+
+    def test_a_batch_needs_what_each_operation_needs(self):
+        good = {"type": "set", "key": "app/a", "value": "1"}
+        self.ask("root", "PUT", "/kv/conf", {"value": "1"})
+        self.expect("served", "POST", "/batch", {"operations": [good, {"type": "get", "key": "conf"}]})
+        before = self.ask("root", "GET", "/kv/app/a").json()["revision"]
+        for bad in ({"type": "get", "key": "b"}, {"type": "set", "key": "conf", "value": "2"},
+                    {"type": "delete", "key": "b"}, {"type": "delete_prefix", "prefix": "app"},
+                    {"type": "delete_prefix", "prefix": ""}, {"type": "set", "key": "b", "value": "", "if_revision": 99},
+                    {"type": "add", "key": "conf", "by": 0}, {"type": "list", "prefix": "app"}):
+            self.expect("forbidden", "POST", "/batch", {"operations": [good, bad]})
+            self.expect("forbidden", "POST", "/batch", {"operations": [bad, good]})
+        self.assertEqual(self.ask("root", "GET", "/kv/app/a").json()["revision"], before, "a refused batch did something")
+
+    def test_a_transaction_needs_what_all_of_it_needs(self):
+        """Also the branch that is not applied, and comparisons behind one that fails: etcd once judged less."""
+        def allowed(**txn):
+            self.expect("served", "POST", "/txn", txn)
+
+        def refused(**txn):
+            self.expect("forbidden", "POST", "/txn", txn)
+
+        good = {"type": "set", "key": "app/a", "value": "1"}
+        holds, fails = {"key": "app/none", "exists": False}, {"key": "app/none", "exists": True}
+        self.ask("root", "PUT", "/kv/conf", {"value": "1"})
+        self.ask("root", "PUT", "/kv/foreign", {"value": "secret"})
+        allowed(**{"if": [holds, {"key": "conf", "version": {"gte": 1}}, {"prefix": "app/", "revision": {"gt": 0}}],
+                   "then": [good, {"type": "list", "prefix": "app/"}], "else": [{"type": "get", "key": "conf"}]})
+        before = self.ask("root", "GET", "/kv/app/a").json()["revision"]
+        for guess in ({"key": "foreign", "value": "secret"}, {"key": "foreign", "exists": True}, {"key": "none", "exists": False},
+                      {"key": "foreign", "version": {"gt": 0}}, {"prefix": "", "exists": False}, {"prefix": "app", "exists": False},
+                      {"prefix": "conf", "exists": False}):
+            refused(**{"if": [guess], "then": [good]})
+            refused(**{"if": [fails, guess], "then": [good]})
+            refused(**{"if": [guess, fails], "else": [good]})
+        for bad in ({"type": "get", "key": "foreign"}, {"type": "put", "key": "conf", "value": "2"}, {"type": "add", "key": "conf"},
+                    {"type": "delete", "key": "foreign"}, {"type": "delete_prefix", "prefix": "app"},
+                    {"type": "list", "prefix": "foreign"}, {"type": "list", "prefix": "app", "limit": 1}):
+            refused(**{"if": [fails], "then": [bad], "else": [good]})
+            refused(**{"if": [holds], "then": [good], "else": [bad]})
+            refused(**{"then": [good, bad]})
+        self.assertEqual(self.ask("root", "GET", "/kv/app/a").json()["revision"], before, "a refused transaction did something")
+
+    def test_a_failed_condition_tells_nothing_of_a_foreign_key(self):
+        self.ask("root", "PUT", "/kv/foreign", {"value": "1"})
+        for revision in 0, 1, 10**9:
+            answer = self.ask("app", "PUT", f"/kv/foreign?if_revision={revision}", {"value": "2"})
+            self.assertEqual(answer.status, 403)
+            self.assertNotIn("revision", answer.json()["error"])
+            self.assertNotIn("ETag", answer.headers)
+
+    def test_keys_are_bytes_not_paths(self):
+        self.ask("root", "PUT", "/kv/secret", {"value": "hidden"})
+        for path, expected in {
+                "/kv/app/../secret": "served", "/kv/app/%2e%2e/secret": "served", "/kv/app%2fx": "served",
+                "/kv/app%2Fx%00": "served", "/kv?key=app/..": "served", "/kv/../secret": "forbidden",
+                "/kv/..%2fapp/x": "forbidden", "/kv/App/x": "forbidden", "/kv/%00app/x": "forbidden",
+                "/kv/./app/x": "forbidden", "/kv//app/x": "forbidden", "/kv/app": "forbidden", "/kv/app%00/x": "forbidden",
+                "/kv/conf%00": "forbidden", "/kv/con": "forbidden", "/kv/../auth/roles": "forbidden",
+        }.items():
+            self.expect(expected, "GET", path)
+            self.assertNotIn(b"hidden", self.ask("app", "GET", path).body)
+
+    def test_nobody_gives_more_than_there_is(self):
+        """An administrator of tokens may make one for root: `auth` is as good as everything, and documented so."""
+        answer = self.ask("members", "POST", "/auth/tokens", {"name": "more", "roles": ["root"]})
+        self.assertEqual(answer.status, 403)
+        self.assertEqual(self.ask("root", "PUT", "/auth/roles/root", {"permissions": []}).status, 400)
+        self.assertEqual(self.ask("root", "DELETE", "/auth/roles/root").status, 400)
+
+    # ---- bytes on the socket
+
+    def raw(self, text):
+        context = ssl.create_default_context(cafile=f"{self.files}/ca.crt")
+        with socket.create_connection(("127.0.0.1", self.node.http_port), 30) as plain, \
+                context.wrap_socket(plain, server_hostname="127.0.0.1") as connection:
+            connection.sendall(text.replace("\n", "\r\n").encode())
+            return int(connection.recv(65536).split()[1])
+
+    def test_a_length_is_no_promise_of_memory(self):
+        for length, status in ("999999999999999", 413), ("-1", 400), ("1e9", 400), ("18446744073709551617", 400):
+            head = f"PUT /kv/a HTTP/1.1\nHost: localhost\nContent-Length: {length}\n\n"
+            self.assertEqual(self.raw(head), status, length)
+
+    def test_two_credentials_are_none(self):
+        one = f"Authorization: Bearer {ROOT}\n"
+        self.assertEqual(self.raw(f"GET /kv HTTP/1.1\nHost: localhost\n{one}\n"), 200)
+        self.assertEqual(self.raw(f"GET /kv HTTP/1.1\nHost: localhost\n{one}{one}\n"), 400)
+
+    def test_no_header_makes_a_client_a_node(self):
+        for headers in {"Holdfast-Cluster": "1"}, {"X-Forwarded-For": "127.0.0.1"}, {"User-Agent": "holdfast-join libholdfast/0.2.0"}:
+            answer = self.ask("none", "POST", "/cluster/members", {"raft_addr": "127.0.0.1:1"}, headers)
+            self.assertIn(answer.status, (401, 429))
+
+    # ---- the audit log
+
+    def test_changes_and_refusals_are_audited_without_secrets(self):
+        self.ask("app", "PUT", "/kv/app/audited", {"value": "precious"})
+        self.ask("app", "GET", "/kv/elsewhere")
+        self.ask("app", "POST", "/batch", {"operations": [{"type": "set", "key": "app/in-batch", "value": "precious"}]})
+        self.ask("app", "POST", "/txn", {"then": [{"type": "set", "key": "app/then", "value": "precious"}],
+                                         "else": [{"type": "set", "key": "app/else", "value": "precious"}]})
+        made = self.ask("root", "POST", "/auth/tokens", {"name": "made", "roles": ["app"]}).json()
+
+        def lines():
+            with open(f"{self.files}/audit.log", encoding="utf-8") as file:
+                found = [json.loads(line) for line in file if line.endswith("\n")]
+            return found if any(line.get("name") == "made" for line in found) else None
+
+        found = wait_for("the audit log has the last change", lines)
+        def of(**members):
+            return [line for line in found if all(line.get(name) == value for name, value in members.items())]
+        self.assertTrue(of(identity="app", kind="token", action="PUT /kv/{key}", key="app/audited", status=200,
+                           address="127.0.0.1"))
+        self.assertTrue(of(identity="app", action="GET /kv/{key}", key="elsewhere", status=403))
+        self.assertTrue(of(action="POST /batch", operations=[{"type": "set", "key": "app/in-batch"}], status=200))
+        self.assertTrue(of(action="POST /txn", operations=[{"type": "set", "key": "app/then"}], status=200))
+        self.assertTrue(of(identity="root", action="POST /auth/tokens", name="made", status=201))
+        with open(f"{self.files}/audit.log", encoding="utf-8") as file:
+            text = file.read() + self.node.log()
+        for secret in "precious", ROOT, made["token"][20:], self.tokens["app"][20:]:
+            self.assertNotIn(secret, text)
+        self.assertEqual(os.stat(f"{self.files}/audit.log").st_mode & 0o777, 0o600)
+
+
+class WithThreads(Permissions):
+    """The same with HTTP on threads of its own."""
+    FLAGS = ("--http-threads=2",)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,102 @@
+"""The files can be looked at with LMDB's own tools while the node runs."""
+import shutil
+import signal
+import subprocess
+import unittest
+
+from support.cluster import CALM, PROGRAM, Cluster, SharedCluster, main, wait_for
+
+
+@unittest.skipUnless(shutil.which("mdb_stat"), "lmdb-utils is not installed")
+class LmdbTools(SharedCluster):
+    NODES = 1
+
+    def tool(self, *command):
+        ran = subprocess.run(command, capture_output=True, text=True, timeout=30)
+        self.assertEqual(ran.returncode, 0, ran.stderr)
+        return ran.stdout
+
+    def test_mdb_stat_on_a_running_node(self):
+        data = self.cluster.nodes[0].data
+        self.assertIn("Status of log", self.tool("mdb_stat", "-a", data + "/log"))
+        self.assertIn("Status of kv", self.tool("mdb_stat", "-a", data + "/state"))
+
+    def test_term_and_vote_are_readable_text(self):
+        node = self.cluster.nodes[0]
+        lines = self.tool("mdb_dump", "-p", "-s", "meta", node.data + "/log").splitlines()
+        words = [line.strip() for line in lines[lines.index("HEADER=END") + 1:-1]]
+        meta = dict(zip(words[::2], words[1::2]))
+        status = node.status()
+        self.assertEqual(meta["term"], str(status["term"]))
+        self.assertEqual(meta["vote"], status["id"], "it voted for itself")
+        self.assertEqual((meta["name"], meta["raft_addr"]), (node.name, node.raft_addr))
+
+    def test_the_node_goes_on_serving(self):
+        node = self.cluster.nodes[0]
+        self.assertEqual(node.put("after", b"x").status, 200)
+        self.assertEqual(node.get("after").body, b"x")
+
+
+OCTETS = {"Content-Type": "application/octet-stream"}
+
+
+@unittest.skipUnless(shutil.which("mdb_dump"), "lmdb-utils is not installed")
+class Readers(unittest.TestCase):
+    """Who reads a running node's files keeps their free pages.  64 MiB are the least that a map has."""
+
+    def setUp(self):
+        self.cluster = Cluster(1, "--log-map-size=64MiB", "--state-map-size=64MiB", "--flush-interval=100ms",
+                               environment=CALM).start()
+        self.addCleanup(self.cluster.close_well)
+        self.node = self.cluster.wait_ready()
+        for i in range(8): # more than a pipe holds, so that a tool can be met in its middle
+            self.write(i)
+
+    def write(self, i):
+        return self.node.request("PUT", f"/kv/key{i % 8}", b"x" * 200_000, OCTETS)
+
+    def read_half(self, *command):
+        """A process that waits in the middle of its work, since nobody reads what it writes."""
+        process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        self.addCleanup(process.stdout.close)
+        self.assertTrue(process.stdout.read(1))
+        return process
+
+    def tools(self):
+        for name in ("log", "state"):
+            yield "mdb_dump", "-a", f"{self.node.data}/{name}"
+            yield "mdb_copy", f"{self.node.data}/{name}"
+        yield PROGRAM, "doctor", f"--data-dir={self.node.data}"
+
+    def test_dead_ones_keep_nothing(self):
+        """Twenty are killed while they read, and the node writes twice what its map holds."""
+        for i, command in enumerate(list(self.tools()) * 4):
+            reader = self.read_half(*command)
+            reader.kill()
+            reader.wait()
+            for j in range(32):
+                answer = self.write(i + j)
+                self.assertEqual(answer.status, 200, answer)
+        self.assertEqual(self.node.status()["alarms"], [])
+
+    def test_a_stopped_one_is_named(self):
+        for name in ("log", "state"):
+            with self.subTest(name):
+                reader = self.read_half("mdb_dump", "-a", f"{self.node.data}/{name}")
+                reader.send_signal(signal.SIGSTOP)
+                answer = next(a for a in map(self.write, range(2000)) if a.status != 200)
+                self.assertEqual((answer.code(), answer.outcome()), ("no_space", "not_applied"))
+                self.assertIn(f"process {reader.pid} ", answer.json()["error"]["message"])
+                self.assertIn(f"pid={reader.pid}", self.node.log())
+                for i in range(50): # it goes on refusing, and serving
+                    self.assertIn(self.node.put("small", b"%d" % i).status, (200, 503))
+                self.assertEqual(self.node.status()["pinned_by"], reader.pid)
+                self.assertEqual(self.node.request("GET", "/kv/key1").status, 200)
+                reader.kill()
+                reader.wait()
+                wait_for("writes are taken again", lambda: self.write(0).status == 200, 10)
+        wait_for("the alarm ends", lambda: self.node.status()["alarms"] == [], 15)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,115 @@
+"""A real browser: Debian's chromium, driven through chromedriver by the WebDriver protocol."""
+import base64
+import json
+import shutil
+import subprocess
+import unittest
+
+from support import npm
+from support.cluster import Connection, Ports, wait_for
+
+ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
+AXE = """return axe.run({ preload: false }).then(result => result.violations.flatMap(
+    rule => rule.nodes.map(node => `${rule.id}: ${node.html}`)))"""
+
+
+class Browser:
+    def __init__(self, width=1100, height=1000, dark=False):
+        if shutil.which("chromedriver") is None or shutil.which("chromium") is None:
+            raise unittest.SkipTest("chromium is not installed (Debian: chromium, chromium-driver)")
+        ports = Ports()
+        self.port = ports.take()
+        ports.close()
+        self.process = subprocess.Popen(["chromedriver", f"--port={self.port}", "--silent"],
+                                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.session = ""
+        try:
+            wait_for("chromedriver answers", self.answers)
+            flags = ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
+                     f"--window-size={width},{height}", *(["--force-dark-mode"] if dark else [])]
+            capabilities = {"goog:chromeOptions": {"binary": shutil.which("chromium"), "args": flags},
+                            "goog:loggingPrefs": {"browser": "ALL"}}
+            made = self.command("POST", "session", {"capabilities": {"alwaysMatch": capabilities}})
+            self.session = f"session/{made['sessionId']}"
+        except BaseException:
+            self.close()
+            raise
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.close()
+
+    def answers(self):
+        try:
+            return self.command("GET", "status")["ready"]
+        except OSError:
+            return False
+
+    def command(self, method, path, body=None):
+        connection = Connection(self.port, timeout=60)
+        try:
+            answer = connection.request(method, "/" + "/".join(part for part in (self.session, path) if part),
+                                        None if method == "GET" else json.dumps(body or {}).encode())
+        finally:
+            connection.close()
+        value = answer.json()["value"]
+        if answer.status != 200:
+            raise AssertionError(f"the browser refuses {method} {path}: {value}")
+        return value
+
+    def open(self, url):
+        self.command("POST", "url", {"url": url})
+
+    def run(self, script, *arguments):
+        return self.command("POST", "execute/sync", {"script": script, "args": arguments})
+
+    def text(self, selector):
+        """What a reader sees there; None: there is no such element, or it is hidden."""
+        return self.run("const e = document.querySelector(arguments[0]);"
+                        "return e && e.checkVisibility() ? e.innerText ?? e.textContent : null", selector)
+
+    def find(self, selector):
+        return self.command("POST", "element", {"using": "css selector", "value": selector})[ELEMENT]
+
+    def find_text(self, selector, text):
+        """The first element whose text contains this one, once there is one."""
+        return wait_for(f"{selector} shows {text}", lambda: self.run(
+            "return [...document.querySelectorAll(arguments[0])].find(e => e.textContent.includes(arguments[1]))",
+            selector, text))[ELEMENT]
+
+    def click(self, element):
+        self.command("POST", f"element/{element}/click")
+
+    def write(self, element, text):
+        self.command("POST", f"element/{element}/clear")
+        self.command("POST", f"element/{element}/value", {"text": text})
+
+    def complaints(self):
+        """What the browser's console says."""
+        return [row["message"] for row in self.command("POST", "se/log", {"type": "browser"})]
+
+    def barriers(self):
+        """What axe-core finds on the page, in the light and in the dark scheme."""
+        with open(npm.package("axe-core", "4.10.3") + "/axe.min.js", encoding="utf-8") as file:
+            self.run(file.read())
+        found = []
+        for scheme in ("dark", "light"):
+            features = [{"name": "prefers-color-scheme", "value": scheme}]
+            self.command("POST", "goog/cdp/execute",
+                         {"cmd": "Emulation.setEmulatedMedia", "params": {"features": features}})
+            found += self.run(AXE)
+        return found
+
+    def save_picture(self, path):
+        with open(path, "wb") as file:
+            file.write(base64.b64decode(self.command("GET", "screenshot")))
+
+    def close(self):
+        try:
+            if self.session:
+                self.command("DELETE", "")
+        finally:
+            self.process.terminate()
+            self.process.wait()

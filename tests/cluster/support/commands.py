@@ -1,0 +1,40 @@
+"""Runs commands of the holdfast program."""
+import os
+import subprocess
+
+from support.cluster import PATIENCE, PROGRAM
+
+
+def start_in_vain(*flags, environment=None, preexec=None):
+    """Runs a server that must not start; returns its exit status and what it said."""
+    ran = subprocess.run([PROGRAM, "server", *flags], capture_output=True, text=True,
+                         timeout=20 * PATIENCE, env={**os.environ, **(environment or {})},
+                         preexec_fn=preexec)
+    return ran.returncode, ran.stderr
+
+
+def run(*words, **more):
+    return subprocess.run([PROGRAM, *words], capture_output=True, text=True,
+                          timeout=120 * PATIENCE, **more)
+
+
+def backup(node, file, *flags):
+    return run("backup", file, f"--endpoints={node.http_addr}", "--only-endpoints",
+               "--output=json", *flags)
+
+
+def restore(cluster, file):
+    """For each node of a cluster that has not been started; what was said."""
+    said = []
+    for node in cluster.nodes:
+        first, *others = node.flags()
+        done = run("restore", *first.split("="), file, *others) # flags may stand on both sides
+        if done.returncode != 0:
+            raise AssertionError(done.stderr)
+        said.append(done.stdout)
+    return said
+
+
+def output_of(*arguments):
+    return subprocess.run([PROGRAM, *arguments], stdout=subprocess.PIPE, text=True, check=True,
+                          timeout=120 * PATIENCE).stdout

@@ -1,0 +1,67 @@
+"""A strict collector of traces in OTLP/HTTP JSON."""
+import copy
+import json
+import re
+import threading
+import time
+import http.server
+
+
+class Collector(http.server.ThreadingHTTPServer):
+    """Takes what the protocol allows, and nothing else: unknown members and wrong types are refused."""
+
+    def __init__(self):
+        self.spans, self.wrong, self.status = [], [], 200
+        self.resources = []
+        collector = self
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                body = self.rfile.read(int(self.headers["Content-Length"]))
+                try:
+                    assert self.path == "/v1/traces" and self.headers["Content-Type"] == "application/json"
+                    if collector.status == 200:
+                        collector.take(json.loads(body))
+                except Exception as problem: # pylint: disable=broad-except
+                    collector.wrong.append(f"{problem!r}: {body.decode()}")
+                self.send_response(collector.status)
+                self.end_headers()
+
+            def log_message(self, *_):
+                pass
+        super().__init__(("127.0.0.1", 0), Handler)
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+        self.url = f"http://127.0.0.1:{self.server_address[1]}/v1/traces"
+
+    @staticmethod
+    def attributes(rows):
+        for row in rows:
+            (kind, value), = row["value"].items()
+            assert isinstance(value, str) and kind in ("stringValue", "intValue"), row
+            assert kind != "intValue" or value.isdigit(), row
+        return {row["key"]: next(iter(row["value"].values())) for row in rows}
+
+    def take(self, message):
+        assert set(message) == {"resourceSpans"}
+        self.resources += copy.deepcopy(message["resourceSpans"])
+        for resource in message["resourceSpans"]:
+            about = self.attributes(resource["resource"]["attributes"])
+            assert about["service.name"] == "holdfast"
+            for scope in resource["scopeSpans"]:
+                assert set(scope) == {"scope", "spans"}
+                for span in scope["spans"]:
+                    assert set(span) <= {"traceId", "spanId", "parentSpanId", "name", "kind", "startTimeUnixNano",
+                                         "endTimeUnixNano", "attributes", "status"}, span
+                    assert re.fullmatch("[0-9a-f]{32}", span["traceId"]) and re.fullmatch("[0-9a-f]{16}", span["spanId"])
+                    begin, end = int(span["startTimeUnixNano"]), int(span["endTimeUnixNano"])
+                    assert begin <= end and abs(end / 1e9 - time.time()) < 60, span
+                    span["attributes"] = self.attributes(span.get("attributes", []))
+                    span["node"] = about["service.instance.id"]
+                    self.spans.append(span)
+
+    def of(self, trace):
+        return [span for span in self.spans if span["traceId"] == trace]
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
