@@ -13,14 +13,12 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/histogram.h>
+#include <holdfast/op.h>
+#include <holdfast/peer.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
-#include <holdfast/peer.h>
 #include <holdfast/wire.h>
-
-#include <stdatomic.h>
-#include <sys/queue.h>
 
 struct node_peer {
     raft_id id;
@@ -55,8 +53,6 @@ struct node_config {
     unsigned char secret[RECEIPT_KEY_SIZE]; /* random; a new data directory keeps it (receipt.h) */
     bool pre_vote, check_quorum;
 };
-
-struct op;
 
 /* Callbacks that the runner provides. */
 struct node_host {
@@ -113,203 +109,15 @@ void node_on_storage(struct node *node);         /* a store has completions */
 void node_stop(struct node *node, uint32_t timeout_ms);
 bool node_stopped(const struct node *node);
 
-/* ---- operations: submitted once, completed once
- *
- * Every request to the node is an operation.  Its results come back inside the op, or in memory
- * that the caller provided, so the caller answers without access to the node or its state
- * machine. */
-
-enum op_type {
-    OP_WRITE,    /* a command through the log */
-    OP_READ,     /* completed when the state may be read under `consistency` */
-    OP_GET,      /* the same, and returns one item */
-    OP_LIST,     /* the same, and returns a page of items */
-    OP_WATCH,    /* completed when keys in a range change, or at its deadline with OK and no
-                  * changes */
-    OP_HURRY,    /* completed at once; watches that are `hurried` then end within milliseconds */
-    OP_STATUS,   /* completed at once: for what `status`, `cluster` and `stats` return */
-    OP_INFO,     /* the cluster as the leader sees it */
-    OP_CHANGE,   /* change the members */
-    OP_TRANSFER, /* transfer leadership; completed when another node leads, or on failure */
-    OP_COPY,     /* copy the state to a file, including everything applied so far */
-    OP_COPY_READ, /* read a part of that copy */
-    OP_COPY_DROP, /* release the copy; completed at once */
-};
-
-enum consistency {
-    CONSISTENCY_LINEARIZABLE,
-    CONSISTENCY_LEASE,
-    CONSISTENCY_STALE,        /* the local state, even one older than before a restart */
-    CONSISTENCY_SERIALIZABLE, /* stale, but linearizable while the node is `catching_up` */
-};
-
-struct node_status; /* below, as are the next two */
-struct node_cluster;
-struct node_stats;
-
-/* A page of items, copied back to back into `bytes`. */
-struct kv_page {
-    struct list_query query; /* the submitter's; its slices live until the op is completed */
-    struct list_result result;
-    unsigned char *bytes;
-    size_t size, capacity;
-};
-void kv_page_add(void *page, const struct kv_item *item); /* a list_item_fn */
-/* Returns the item at *at (initially 0) and advances *at.  False at the end. */
-bool kv_page_next(const struct kv_page *page, size_t *at, struct kv_item *out);
-void kv_page_free(struct kv_page *page); /* its bytes */
-
-/* Changes to the keys in a range, starting at a revision.  An op returns several whole revisions,
- * or as much of one as fits.  Resubmitted unchanged, it continues after them, so no change is lost
- * or repeated, and a slow reader pins no memory in the node. */
-struct kv_watch {
-    /* set by the submitter; the slices live until the op is completed */
-    struct slice lower, upper; /* from `lower` up to `upper`, excluded; size 0: no bound */
-    uint64_t revision;         /* in: the first revision wanted; out: the first not yet examined */
-    uint32_t part;             /* of that revision's changes (changes.h); 0: all of them */
-    bool previous;             /* include the replaced values */
-    bool at_once;              /* complete without waiting, even if nothing has changed */
-    bool needs_leader; /* ends with ERR_NO_LEADER if the node is cut off from the cluster */
-    /* set by the node */
-    uint32_t n;                /* parts with at least one change in the range */
-    struct blob **parts;       /* owned by the submitter; release with watch_clear */
-    uint64_t oldest;           /* ERR_COMPACTED: the oldest available revision */
-
-    /* private to the node while it owns the op */
-    struct op *op;
-    void *topic;
-    TAILQ_ENTRY(kv_watch) link;
-};
-TAILQ_HEAD(watch_list, kv_watch);
-bool watch_holds(const struct kv_watch *watch, struct slice key); /* in its range */
-void watch_add(struct kv_watch *watch, struct blob *part);        /* takes a reference of its own */
-void watch_clear(struct kv_watch *watch);                         /* drops the parts */
-
-/* Leases, excluding single-key ones.  An identity sees its own; administrators, and all clients of
- * an open gate, see all. */
-struct lease_page {
-    uint64_t id;     /* input: only this lease, with its keys; 0: the leases after `after` */
-    uint64_t after;
-    uint32_t limit;  /* page size, 1..PAGE_KEYS_MAX */
-    uint32_t n;
-    bool more;
-    struct { struct lease_info info; uint32_t n_keys; } at[PAGE_KEYS_MAX];
-    struct kv_page keys; /* keys only; the submitter frees it */
-};
-
-struct op {
-    /* set by the submitter */
-    enum op_type type;
-    uint64_t deadline_ms;          /* on the host's monotonic clock; COPY* and STATUS have none */
-    bool at_leader;                /* do nothing if another node leads and clients can reach it: see
-                                    * `elsewhere` */
-    struct blob *command;          /* WRITE: an encoded command, owned by the op.  The node wraps it
-                                    * with the identity: see command_unwrap.  NULL, from an encoder
-                                    * that rejected its input: ERR_TOO_LARGE */
-    struct slice trace;            /* WRITE: empty, or FORWARD_TRACE_SIZE bytes for the leader */
-    raft_term only_term;           /* WRITE: dropped unless proposed in this term; 0: any */
-    bool local_only;               /* WRITE: do not forward; ERR_NO_LEADER on a follower */
-    enum consistency consistency;  /* READ, GET, LIST, as are the next two */
-    uint64_t min_revision;         /* wait until the store has it; 0: none */
-    uint64_t max_stale_ms;         /* stale: UINT64_MAX: any age */
-    uint64_t revision;             /* GET, LIST: wait for this revision and read at it; 0: latest */
-    struct kv_count *count;        /* READ: receives the count as of completion; or NULL */
-    struct slice key;              /* GET: lives until the op is completed */
-    struct kv_page *page;          /* LIST */
-    struct kv_watch *watch;        /* WATCH */
-    const struct member_change *change; /* CHANGE: lives until the op is completed */
-    uint64_t copy;                 /* COPY_READ, COPY_DROP: as OP_COPY returned it */
-    uint64_t offset;               /* COPY_READ, as is the next: within the file, one at a time */
-    size_t size;                   /* at most SNAPSHOT_PART_MAX */
-    raft_id target;                /* TRANSFER: the new leader; 0: the most advanced voter */
-    atomic_bool hurried;           /* reads, WRITE: any thread may set it at any time.  The op then
-                                    * fails soon with ERR_OVERLOADED or ERR_NO_LEADER, unless it may
-                                    * have been applied */
-    struct who who;                /* the caller's credential (auth.h); see "Authorization" below */
-    struct auth_need need;         /* in addition to what the operation itself needs */
-    struct auth_list *auth;        /* READ: receives the roles and tokens; or NULL */
-    struct lease_page *leases;     /* READ: receives the leases; or NULL */
-    /* Optional outputs, filled in when the op completes; each may be NULL. */
-    struct node_status *status;
-    struct node_cluster *cluster;
-    struct node_stats *stats;
-    void (*done)(struct op *op);   /* called once, on the loop thread, perhaps within submit.
-                                      The op is the submitter's again and may be freed */
-    void *user;
-
-    /* set by the node before done */
-    enum err err;                  /* OK: applied, or read.  ERR_CORRUPT, ERR_IO: the state could
-                                    * not be read */
-    bool elsewhere;                /* with ERR_NO_LEADER: the leader's address is in `status` */
-    enum outcome outcome;          /* WRITE, CHANGE, TRANSFER.  A membership change is safe to retry
-                                    * after an unknown outcome */
-    const struct command_result *result; /* WRITE, applied: lives until done returns */
-    uint64_t queue_us, replicate_us; /* WRITE on the leader: until it was proposed; from there until
-                                        it was committed */
-    uint64_t log_us;               /* from the proposal until it was durable here; 0: not yet */
-    struct kv_item item;           /* GET, OK; without the key */
-    uint64_t seen_revision;        /* GET, LIST: the revision read; ERR_COMPACTED: the oldest
-                                    * readable one */
-    struct blob *bytes;            /* if OK: the value (GET) or the data (COPY_READ).  The submitter
-                                    * owns the reference */
-    struct snapshot_info snapshot; /* COPY, OK; `copy` is set too.  Beyond BACKUPS_MAX copies:
-                                    * ERR_OVERLOADED, and a slowly read copy may be dropped, which
-                                    * fails its reads */
-    uint64_t staleness_ms;         /* reads: age bound of what is read; 0 if linearizable */
-    /* These live until done returns, or as long as `cluster`, if that is given. */
-    const struct frame *info;      /* INFO, OK: info_reply */
-    const char *why;               /* CHANGE, TRANSFER, not OK: a sentence, or NULL.  ERR_FORBIDDEN:
-                                    * the missing permission, as auth.h names it; in the op */
-    const char *who_name;          /* the token's name, "root", or "" if unknown; stored in the
-                                    * op */
-    const struct configuration *configuration; /* CHANGE, OK: the resulting configuration */
-
-    /* private to the node while it owns the op */
-    char why_room[AUTH_WHY_MAX + 1];
-    TAILQ_ENTRY(op) link;
-    uint64_t node_a, node_b, node_us;
-    uint32_t node_state;
-    struct past *past;
-    raft_term node_keeps; /* it waits in leases_keep since this term; 0: it does not */
-    bool node_resent; /* an earlier copy of this write may have been applied */
-    uint32_t node_answer_bytes; /* reserved for storing its result */
-    void *node_p;
-};
-
-/* Authorization.  WHO_ANYONE is not checked.  WHO_ROOT may do everything while its token is valid.
- * Any other op fails with ERR_UNAUTHENTICATED (unknown or expired token, wrong secret) or
- * ERR_FORBIDDEN unless its identity has these permissions in the state that the op sees:
- *
- *   GET                     read on the key
- *   LIST, READ with count   read on the query's whole range
- *   WATCH                   the same; checked on completion and whenever roles or tokens change
- *   READ with `auth`        AREA_AUTH; with auth->own, any valid identity
- *   WRITE                   those of each operation, checked at apply time: a get needs read, a
- *                           prefix delete needs write on the prefix.  A transaction also needs
- *                           those of its comparisons and of the branch not taken.  AREA_AUTH if it
- *                           changes roles or tokens
- *   CHANGE, TRANSFER        AREA_MEMBERS
- *   COPY, COPY_READ         AREA_BACKUP
- *   any                     `need` as well
- *
- * An op is checked on submission, before it waits, and again against the state it reads.  If the
- * local state denies it, it is rechecked against the latest state before the denial is reported.
- * That takes at most a few election timeouts, for up to DOUBTS_MAX ops at once.
- *
- * A linearizable read, a write, CHANGE and TRANSFER see every change to roles and tokens that was
- * acknowledged before their submission.  COPY, COPY_READ, INFO and STATUS are checked immediately
- * against the local state; to check against the latest, submit an OP_READ with that `need` first.
- *
- * An OP_WRITE with a command from wire.h (command_encode_role, ...) changes roles and tokens, even
- * with an open gate. */
+/* ---- operations (op.h) */
 
 /* Auth is enabled in the applied state: WHO_ANYONE counts as WHO_NOBODY.  Any thread may ask. */
 bool node_auth_enabled(const struct node *node);
 
-/* Takes the op until done. */
+/* Clears the op's previous result, and takes the op until `done`. */
 void node_submit(struct node *node, struct op *op);
 
-/* The state, for OP_READ's done callback: reads happen between begin and end there. */
+/* For tests, which compare the state with what ops return. */
 struct statemachine *node_statemachine(struct node *node);
 
 /* ---- status and statistics */
@@ -402,10 +210,6 @@ struct node_cluster {
     struct node_member at[MEMBERS_MAX];
     bool knows_first;           /* `first` holds the initial configuration */
     struct configuration first;
-    /* what op.info, op.configuration and op.why point at */
-    struct frame info;
-    struct configuration configuration;
-    char why[CHANGE_WHY_MAX + 1];
 };
 /* The cluster's initial configuration, which joining nodes need.  False if unknown. */
 bool node_first_members(const struct node *node, struct configuration *out);

@@ -451,6 +451,13 @@ struct info_member { /* the leader's view of one member */
     bool voter;
 };
 
+struct leader_view {
+    raft_term term;
+    raft_index commit, last;
+    uint32_t n;
+    struct info_member members[MEMBERS_MAX];
+};
+
 enum digest_answer {
     DIGEST_PASSED = 0, /* that entry was applied too long ago */
     DIGEST_KNOWN = 1,
@@ -520,12 +527,7 @@ struct frame {
             bool ok;
             raft_index index;
         } read_index_reply;
-        struct {
-            raft_term term;
-            raft_index commit, last;
-            uint32_t n;
-            struct info_member members[MEMBERS_MAX];
-        } info_reply;
+        struct leader_view info_reply;
         struct {
             raft_index applied; /* the sender's; it cannot use an older snapshot */
             uint64_t damaged;   /* checksum of one that arrived damaged; 0: none */

@@ -51,7 +51,7 @@ static bool refuse_credential(struct call *call, const char *why, struct problem
 
 static bool is_stranger(const struct call *call)
 {
-    return call->op.who.kind == WHO_ANYONE || call->op.who.kind == WHO_NOBODY;
+    return call->op.credential.kind == WHO_ANYONE || call->op.credential.kind == WHO_NOBODY;
 }
 
 static bool refuse_stranger(struct problem *problem)
@@ -72,7 +72,7 @@ void admission_explain(const struct call *call, struct problem *problem)
         problem_set(problem, op->err,
                     "GET /auth/whoami shows what this identity may do; PUT /auth/roles/{role} "
                     "changes it",
-                    "%s may not do this: it needs %s", problem_quote(slice_text(op->who_name)).text,
+                    "%s may not do this: it needs %s", problem_quote(slice_text(op->identity)).text,
                     op->why);
     else if (is_stranger(call))
         refuse_stranger(problem);
@@ -94,9 +94,9 @@ static bool read_credential(struct call *call, char *why)
     const char *given = call->dialect != NULL ? call->dialect->credential(call)
                                               : http_request_header(call->http, "Authorization");
     if (call->dialect != NULL && given != NULL && strchr(given, ' ') == NULL)
-        return admission_read_token(call, given, &call->op.who, why);
+        return admission_read_token(call, given, &call->op.credential, why);
     return gate_identify(call->front->api->config.gate, given, http_request_certificate(call->http),
-                         call_now_ms(call), &call->op.who, why);
+                         call_now_ms(call), &call->op.credential, why);
 }
 
 /* Auth was enabled before this node knew it, so the gate has ignored the credential. */
@@ -104,10 +104,9 @@ static bool retry_with_credential(struct call *call)
 {
     struct op *op = &call->op;
     char why[WHY_MAX];
-    bool repeatable = op->type == OP_READ || op->type == OP_GET || op->type == OP_LIST ||
-                      (op->type == OP_WRITE && op->outcome == OUTCOME_NOT_APPLIED);
-    if (op->who.kind != WHO_ANYONE || !repeatable || call->front->stopping ||
-        !read_credential(call, why) || op->who.kind == WHO_NOBODY)
+    bool repeatable = op_is_read(op) || (op_is_write(op) && op->outcome == OUTCOME_NOT_APPLIED);
+    if (op->credential.kind != WHO_ANYONE || !repeatable || call->front->stopping ||
+        !read_credential(call, why) || op->credential.kind == WHO_NOBODY)
         return false;
     op->need.areas = areas_of(call->route->needs);
     call_submit_again(call);
@@ -142,7 +141,7 @@ static bool identify(struct call *call, struct problem *problem)
 {
     char why[WHY_MAX];
     if (call->route != NULL && is_open(call)) {
-        call->op.who.kind = call_needs_identity(call) ? WHO_NOBODY : WHO_ANYONE;
+        call->op.credential.kind = call_needs_identity(call) ? WHO_NOBODY : WHO_ANYONE;
         return true;
     }
     call->refused = refused;
@@ -151,7 +150,7 @@ static bool identify(struct call *call, struct problem *problem)
         return true;
     if (!read_credential(call, why))
         return refuse_credential(call, why, problem);
-    return call->op.who.kind != WHO_NOBODY || refuse_stranger(problem);
+    return call->op.credential.kind != WHO_NOBODY || refuse_stranger(problem);
 }
 
 static bool is_within_limits(struct call *call, struct problem *problem)
@@ -161,7 +160,7 @@ static bool is_within_limits(struct call *call, struct problem *problem)
     if (!gate_has_limits(gate))
         return true;
     http_request_peer(call->http, address);
-    call->sender = gate_sender(gate, &call->op.who, address);
+    call->sender = gate_sender(gate, &call->op.credential, address);
     call->is_metered = true;
     size_t bytes = http_request_target(call->http).size + http_request_body(call->http).size;
     uint64_t wait_ms = gate_admit(gate, call->sender, bytes, call_now_ms(call));
@@ -209,7 +208,7 @@ static bool is_suspect(struct call *call)
 
 void admission_handle(struct call *call)
 {
-    enum who_kind kind = call->op.who.kind;
+    enum who_kind kind = call->op.credential.kind;
     enum route_needs needs = call->route->needs;
     if (kind == WHO_ANYONE || kind == WHO_ROOT || kind == WHO_NODE || is_open(call) ||
         (needs == NEEDS_KEYS && !is_suspect(call))) {
@@ -217,5 +216,6 @@ void admission_handle(struct call *call)
         return;
     }
     call->op.need.areas = areas_of(needs);
-    call_submit_check(call, call->op.need.areas != 0 ? OP_READ : OP_STATUS, judged);
+    call_prepare(call, call->op.need.areas != 0 ? OP_BARRIER : OP_STATUS);
+    call_submit_check(call, judged);
 }

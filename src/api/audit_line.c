@@ -42,24 +42,24 @@ static bool matters(const struct call *call, int status)
 
 /* ---- members of a line */
 
-static void write_who(struct json *out, const struct op *op)
+static void write_identity(struct json *out, const struct op *op)
 {
     static const char *const kinds[] = {
         [WHO_ANYONE] = "anyone", [WHO_NOBODY] = "nobody",           [WHO_ROOT] = "root",
         [WHO_TOKEN] = "token",   [WHO_CERTIFICATE] = "certificate", [WHO_NODE] = "node"
     };
-    const char *name = op->who_name != NULL ? op->who_name : "";
-    if (op->who.kind == WHO_ROOT)
+    const char *name = op->identity != NULL ? op->identity : "";
+    if (op->credential.kind == WHO_ROOT)
         name = AUTH_ROOT;
-    else if (op->who.kind == WHO_CERTIFICATE && name[0] == '\0')
-        name = op->who.name;
+    else if (op->credential.kind == WHO_CERTIFICATE && name[0] == '\0')
+        name = op->credential.name;
     if (name[0] != '\0')
         json_text(out, "identity", name);
     else
         json_null(out, "identity");
-    json_text(out, "kind", kinds[op->who.kind]);
-    if (op->who.kind == WHO_TOKEN)
-        json_id(out, "token", op->who.id);
+    json_text(out, "kind", kinds[op->credential.kind]);
+    if (op->credential.kind == WHO_TOKEN)
+        json_id(out, "token", op->credential.id);
 }
 
 void audit_bytes(struct audit_line *line, const char *name, struct slice bytes)
@@ -110,11 +110,11 @@ static void write_operation(struct audit_line *line, const struct kv_op *op)
 static void write_operations(struct audit_line *line, const struct op *op,
                              const struct command *command)
 {
-    bool has_result = op->type == OP_WRITE && op->err == OK && op->result != NULL;
+    bool has_result = op->err == OK && op_write_result(op) != NULL;
     bool applied = command->type == COMMAND_TXN && has_result;
     uint32_t else_at = command->n_if + command->n_then;
-    uint32_t first = applied && op->result->otherwise ? else_at : 0;
-    uint32_t end = applied && !op->result->otherwise ? else_at : command->n;
+    uint32_t first = applied && op->write.result->otherwise ? else_at : 0;
+    uint32_t end = applied && !op->write.result->otherwise ? else_at : command->n;
     if (line->refused && end - first > CUT_OPERATIONS) {
         end = first + CUT_OPERATIONS;
         line->cut = true;
@@ -122,8 +122,8 @@ static void write_operations(struct audit_line *line, const struct op *op,
     json_open(&line->json, "operations", '[');
     for (uint32_t i = first; i < end; i++) {
         const struct kv_op *step = &command->ops[i];
-        bool skipped = command->type == COMMAND_PROGRAM && has_result && i < op->result->n &&
-                       op->result->results[i].type == KV_SKIP;
+        bool skipped = command->type == COMMAND_PROGRAM && has_result && i < op->write.result->n &&
+                       op->write.result->results[i].type == KV_SKIP;
         if (!skipped && step->type != KV_SKIP && (line->refused || kv_op_writes(step)))
             write_operation(line, step);
     }
@@ -150,8 +150,8 @@ static void write_grants(struct json *out, const struct command *command)
 static void write_command(struct audit_line *line, struct call *call)
 {
     struct command command;
-    if (call->op.command == NULL ||
-        command_decode(blob_slice(call->op.command), call->front->ops, &command) != OK)
+    if (call_command(call) == NULL ||
+        command_decode(blob_slice(call_command(call)), call->front->ops, &command) != OK)
         return;
     bool is_batch = call->route->class == CLASS_BATCH;
     if (command.type == COMMAND_END_LEASE || command.type == COMMAND_KEEP_LEASE ||
@@ -238,7 +238,7 @@ static void write_subject(struct audit_line *line, struct call *call)
         return;
     }
     if (call->http == NULL && op->type == OP_WATCH)
-        write_range(line, op->watch->lower, op->watch->upper);
+        write_range(line, op->watch.cursor->lower, op->watch.cursor->upper);
     else if (call->dialect != NULL)
         call->dialect->describe(call, line);
     else if (call->http != NULL)
@@ -271,7 +271,7 @@ static void write_line(struct call *call, int status)
     struct audit_line line = { .refused = is_refusal(status) };
     struct json *out = &line.json;
     begin(out, call);
-    write_who(out, &call->op);
+    write_identity(out, &call->op);
     json_text(out, "address", call->address);
     json_text(out, "action", call->route != NULL ? call->route->shown : "none");
     write_subject(&line, call);
@@ -293,7 +293,7 @@ static void record(struct call *call, int status)
 
     if (!is_refusal(status) ||
         (!call->is_over_limit &&
-         gate_may_audit(gate, gate_sender(gate, &call->op.who, call->address), now_ms)))
+         gate_may_audit(gate, gate_sender(gate, &call->op.credential, call->address), now_ms)))
         write_line(call, status);
     else
         gate_leave_out(gate);
@@ -315,7 +315,8 @@ void audit_answer(struct call *call, int status)
 {
     if (!has_log(call))
         return;
-    if (call->dialect != NULL && call->op.who.kind == WHO_NOBODY && status != 200 && status != 429)
+    if (call->dialect != NULL && call->op.credential.kind == WHO_NOBODY && status != 200 &&
+        status != 429)
         status = 401; /* etcd has other statuses for unauthenticated clients */
     http_request_peer(call->http, call->address);
     if (matters(call, status))

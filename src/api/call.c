@@ -69,18 +69,8 @@ void call_end(struct call *call)
         call->abandoned = true; /* from here on the node's thread may free it */
         return;
     }
-    blob_unref(call->op.command);
-    blob_unref(call->op.bytes);
-    if (call->op.page != NULL)
-        kv_page_free(call->op.page);
-    if (call->op.watch != NULL)
-        watch_clear(call->op.watch);
-    if (call->op.auth != NULL)
-        auth_list_clear(call->op.auth);
-    free(call->op.auth);
-    if (call->op.leases != NULL)
-        kv_page_free(&call->op.leases->keys);
-    free(call->op.leases);
+    op_clear(&call->op);
+    blob_unref(call->earlier_command);
     if (call->dialect != NULL)
         call->dialect->free(call);
     free(call->location);
@@ -126,9 +116,9 @@ void call_from_loop(struct call *call, struct front *front, void (*next)(struct 
 static void learn(const struct call *call)
 {
     struct gate *gate = call->front->api->config.gate;
-    bool is_known = call->op.who_name != NULL && call->op.who_name[0] != '\0';
+    bool is_known = call->op.identity != NULL && call->op.identity[0] != '\0';
     if (gate != NULL && (is_known || call->op.err == ERR_UNAUTHENTICATED))
-        gate_learn(gate, &call->op.who, is_known);
+        gate_learn(gate, &call->op.credential, is_known);
 }
 
 static void arrived(struct call *call)
@@ -139,41 +129,17 @@ static void arrived(struct call *call)
         return;
     }
     call->knows_node = true;
-    if (call->once_sent && call->op.type == OP_WRITE && call->op.result != NULL)
-        call->replayed = call->replayed || call->op.result->replayed;
+    if (call->once_sent && op_write_result(&call->op) != NULL)
+        call->replayed = call->replayed || call->op.write.result->replayed;
     if (call->front->worker && call->op.status != NULL)
         call->front->node = call->node;
-    if (call->op.who.kind == WHO_TOKEN)
+    if (call->op.credential.kind == WHO_TOKEN)
         learn(call);
     bool may = call->op.err != ERR_UNAUTHENTICATED && call->op.err != ERR_FORBIDDEN;
     if (may || call->refused == NULL)
         call->finish(call);
     else
         call->refused(call);
-}
-
-/* A write's result is valid only during the node's callback, so copy it into one blob. */
-static void keep_result(struct op *op)
-{
-    const struct command_result *from = op->result;
-    size_t size = sizeof *from + from->n * sizeof *from->results;
-    for (uint32_t i = 0; i < from->n; i++)
-        size += from->results[i].value.size;
-    op->bytes = blob_new(size);
-    struct command_result *to = (void *)op->bytes->data;
-    struct kv_result *results = (void *)(to + 1);
-    unsigned char *value = (void *)(results + from->n);
-    *to = *from;
-    to->results = results;
-    for (uint32_t i = 0; i < from->n; i++) {
-        results[i] = from->results[i];
-        if (results[i].value.size == 0)
-            continue;
-        memcpy(value, results[i].value.data, results[i].value.size);
-        results[i].value.data = value;
-        value += results[i].value.size;
-    }
-    op->result = to;
 }
 
 static void completed(struct op *op)
@@ -184,8 +150,6 @@ static void completed(struct op *op)
         call_end(call);
         return;
     }
-    if (call->front->worker && op->type == OP_WRITE && op->result != NULL)
-        keep_result(op);
     call_from_loop(call, call->front, arrived);
 }
 
@@ -194,89 +158,142 @@ static void submit(struct call *call)
     node_submit(call->front->api->node, &call->op);
 }
 
-/* The results of a call's previous op point into memory that is gone by the end of the next. */
-static void drop_results(struct op *op)
+struct op *call_prepare(struct call *call, enum op_type type)
 {
-    blob_unref(op->bytes);
-    op->bytes = NULL;
-    op->item = (struct kv_item) { 0 };
-    op->result = NULL;
-    op->info = NULL;
-    op->why = NULL;
-    op->configuration = NULL;
+    struct op *op = &call->op;
+    if (op_is_write(op) && op->write.command != NULL) {
+        blob_unref(call->earlier_command);
+        call->earlier_command = blob_ref(op->write.command);
+    }
+    if (op->done != NULL) /* it has been used */
+        op_clear(op);
+    op->type = type;
+    op->read.revision = 0;
+    if (call->trace.sampled && op_is_write(op))
+        op->write.trace = slice_of(&call->trace, FORWARD_TRACE_SIZE);
+    return op;
 }
 
 /* `parameters` apply to this op only. */
-static void submit_with(struct call *call, enum op_type type, const struct parameters *parameters,
+static void submit_with(struct call *call, const struct parameters *parameters,
                         void (*finish)(struct call *))
 {
-    const struct api_config *config = &call->front->api->config;
     struct op *op = &call->op;
-    bool reads = type == OP_READ || type == OP_GET || type == OP_LIST;
-    bool changes = type == OP_WRITE || type == OP_CHANGE || type == OP_TRANSFER;
-
-    drop_results(op);
-    op->type = type;
     call->finish = finish;
-    call->submitted = true;
-    op->at_leader = parameters->redirect &&
-                    (changes || (reads && parameters->consistency != CONSISTENCY_STALE));
-    op->deadline_ms = config->now_ms(config->arg) + parameters->timeout_ms;
-    op->consistency = parameters->consistency;
-    op->min_revision = parameters->min_revision;
-    op->max_stale_ms = parameters->max_stale_ms;
+    op->at_leader =
+        parameters->redirect && (op_is_write(op) || op->type == OP_CHANGE ||
+                                 (op_is_read(op) && parameters->consistency != CONSISTENCY_STALE));
+    op->deadline_ms = call_now_ms(call) + parameters->timeout_ms;
+    op->read.consistency = parameters->consistency;
+    op->read.min_revision = parameters->min_revision;
+    op->read.max_stale_ms = parameters->max_stale_ms;
     /* With thousands of watches this would be most of the work; `node` stays as it was. */
-    op->status = type == OP_WATCH && call->http == NULL ? NULL : &call->node;
+    op->status = op->type == OP_WATCH && call->http == NULL ? NULL : &call->node;
     op->done = completed;
     op->user = call;
+    call_submit_again(call);
+}
+
+void call_submit_op(struct call *call, void (*finish)(struct call *))
+{
+    call->is_read = call->is_read || op_is_read(&call->op);
+    submit_with(call, &call->parameters, finish);
+}
+
+void call_submit_check(struct call *call, void (*finish)(struct call *))
+{
+    const struct parameters latest = { .timeout_ms = call->parameters.timeout_ms,
+                                       .consistency = CONSISTENCY_LINEARIZABLE };
+    submit_with(call, &latest, finish);
+}
+
+void call_submit_again(struct call *call)
+{
+    call->submitted = true;
     call_to_loop(call, call->front, submit);
 }
 
 void call_submit(struct call *call, enum op_type type, void (*finish)(struct call *))
 {
-    call->is_read = call->is_read || type == OP_READ || type == OP_GET || type == OP_LIST;
-    if (type == OP_WRITE && call->op.command != NULL && once_is_given(&call->once) &&
-        !call->once_sent) {
-        struct blob *plain = call->op.command;
-        call->op.command = command_encode_once(&call->once, blob_slice(plain));
-        call->once_sent = true;
-        blob_unref(plain);
-    }
-    submit_with(call, type, &call->parameters, finish);
+    call_prepare(call, type);
+    call_submit_op(call, finish);
 }
 
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *))
 {
-    blob_unref(call->op.command);
-    call->op.command = command;
-    call_submit(call, OP_WRITE, finish);
+    if (command != NULL && once_is_given(&call->once) && !call->once_sent) {
+        struct blob *plain = command;
+        command = command_encode_once(&call->once, blob_slice(plain));
+        call->once_sent = true;
+        blob_unref(plain);
+    }
+    call_prepare(call, OP_WRITE)->write.command = command;
+    call_submit_op(call, finish);
+}
+
+void call_keepalive(struct call *call, uint64_t lease, void (*finish)(struct call *))
+{
+    call_prepare(call, OP_KEEPALIVE)->keepalive.lease = lease;
+    call_submit_op(call, finish);
+}
+
+void call_query_ttl(struct call *call, uint64_t lease, void (*finish)(struct call *))
+{
+    call_prepare(call, OP_KEEPALIVE)->keepalive =
+        (struct keepalive_op) { .lease = lease, .query_only = true };
+    call_submit_op(call, finish);
+}
+
+void call_get(struct call *call, struct slice key, uint64_t revision, void (*finish)(struct call *))
+{
+    call_prepare(call, OP_GET)->get.key = key;
+    call->op.read.revision = revision;
+    call_submit_op(call, finish);
+}
+
+void call_list(struct call *call, const struct list_query *query, uint64_t revision,
+               void (*finish)(struct call *))
+{
+    call_prepare(call, OP_LIST)->list.query = *query;
+    call->op.read.revision = revision;
+    call_submit_op(call, finish);
+}
+
+void call_watch(struct call *call, struct watch_cursor *cursor, void (*finish)(struct call *))
+{
+    call_prepare(call, OP_WATCH)->watch.cursor = cursor;
+    call_submit_op(call, finish);
+}
+
+void call_read_auth(struct call *call, bool own, void (*finish)(struct call *))
+{
+    call_prepare(call, OP_AUTH_LIST)->auth.own = own;
+    call_submit_op(call, finish);
+}
+
+void call_change(struct call *call, const struct member_change *change,
+                 void (*finish)(struct call *))
+{
+    call_prepare(call, OP_CHANGE)->change.request = change;
+    call_submit_op(call, finish);
+}
+
+void call_close_backup(struct front *front, uint64_t id)
+{
+    struct call *call = call_new(front, NULL);
+    call_prepare(call, OP_BACKUP_CLOSE)->backup_close.id = id;
+    call_submit_op(call, call_end);
+}
+
+struct blob *call_command(const struct call *call)
+{
+    return op_is_write(&call->op) ? call->op.write.command : call->earlier_command;
 }
 
 uint64_t call_now_ms(const struct call *call)
 {
     const struct api_config *config = &call->front->api->config;
     return config->now_ms(config->arg);
-}
-
-void call_submit_check(struct call *call, enum op_type type, void (*finish)(struct call *))
-{
-    const struct parameters latest = { .timeout_ms = call->parameters.timeout_ms,
-                                       .consistency = CONSISTENCY_LINEARIZABLE };
-    submit_with(call, type, &latest, finish);
-}
-
-void call_submit_again(struct call *call)
-{
-    drop_results(&call->op);
-    call->submitted = true;
-    call_to_loop(call, call->front, submit);
-}
-
-void call_read_auth(struct call *call, bool own, void (*finish)(struct call *))
-{
-    call->op.auth = memory_new(sizeof *call->op.auth);
-    call->op.auth->own = own;
-    call_submit(call, OP_READ, finish);
 }
 
 void call_limit_timeout(struct call *call)

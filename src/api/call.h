@@ -66,6 +66,7 @@ struct call {
     bool replayed;    /* that write was a retry */
 
     struct op op;
+    struct blob *earlier_command;      /* see call_command */
     bool from_node;                    /* it arrived on the raft port */
     bool submitted;                    /* the op is not completed yet */
     void (*finish)(struct call *call);
@@ -73,7 +74,7 @@ struct call {
     bool hung_up;                      /* the client is known to be gone */
     struct node_status node;           /* when the last op was completed */
     bool knows_node;                   /* `node` is valid */
-    void *room;                        /* the handler's state and op outputs; freed with the call */
+    void *room;                        /* the handler's state; freed with the call */
     void *more_room;                   /* the same, for data that can be freed earlier */
     void (*stop)(struct call *);       /* see call_on_stop */
     void (*refused)(struct call *);    /* replaces `finish` if the node denies access; or NULL */
@@ -107,21 +108,39 @@ struct call *call_new(struct front *front, struct http_request *request);
 struct http_request *call_take_request(struct call *call);
 /* Frees it, now or when its op is completed. */
 void call_end(struct call *call);
-/* Submits call->op, whose other members are set, with the deadline and the consistency that the
- * request's parameters ask for; results are valid until `finish` returns or submits the next op.
- * On a worker's front the op and its completion cross threads, batched per loop turn. */
-void call_submit(struct call *call, enum op_type type, void (*finish)(struct call *));
-/* Before the handler: linearizable and by this node, whatever the parameters ask for. */
-void call_submit_check(struct call *call, enum op_type type, void (*finish)(struct call *));
+/* Clears call->op and gives it this type; the handler then sets the request.  The previous op's
+ * result is valid until now. */
+struct op *call_prepare(struct call *call, enum op_type type);
+/* Submits call->op, new or once more, with the deadline and the consistency that the request's
+ * parameters ask for.  On a worker's front the op and its completion cross threads, batched per
+ * loop turn. */
+void call_submit_op(struct call *call, void (*finish)(struct call *));
+/* The same, but linearizable and by this node, whatever the parameters ask for. */
+void call_submit_check(struct call *call, void (*finish)(struct call *));
 /* Resubmits the operation that was just refused, with the same deadline and `finish`. */
 void call_submit_again(struct call *call);
-/* An OP_READ that fills call->op.auth with roles and tokens: all, or the caller's own. */
+
+/* These prepare and submit; call_submit is for types without arguments. */
+void call_submit(struct call *call, enum op_type type, void (*finish)(struct call *));
+/* Takes the reference.  A call may write several times. */
+void call_write(struct call *call, struct blob *command, void (*finish)(struct call *));
+void call_keepalive(struct call *call, uint64_t lease, void (*finish)(struct call *));
+void call_query_ttl(struct call *call, uint64_t lease, void (*finish)(struct call *));
+void call_get(struct call *call, struct slice key, uint64_t revision,
+              void (*finish)(struct call *));
+void call_list(struct call *call, const struct list_query *query, uint64_t revision,
+               void (*finish)(struct call *));
+void call_watch(struct call *call, struct watch_cursor *cursor, void (*finish)(struct call *));
 void call_read_auth(struct call *call, bool own, void (*finish)(struct call *));
+void call_change(struct call *call, const struct member_change *change,
+                 void (*finish)(struct call *));
+/* Closes a backup in a call of its own. */
+void call_close_backup(struct front *front, uint64_t id);
+
+/* The command of the call's last write, even if other ops have followed it; or NULL. */
+struct blob *call_command(const struct call *call);
 /* Caps the timeout at one second, for probes and for queries that can do without the leader. */
 void call_limit_timeout(struct call *call);
-/* Submits a write, and takes the reference.  A call may write several times.  NULL, from an encoder
- * that rejected its input, fails with ERR_TOO_LARGE. */
-void call_write(struct call *call, struct blob *command, void (*finish)(struct call *));
 uint64_t call_now_ms(const struct call *call);
 /* Run `next` on the node's thread when called on `front`'s, and vice versa. */
 void call_to_loop(struct call *call, struct front *front, void (*next)(struct call *));

@@ -31,7 +31,7 @@ void front_handle_peer(struct front *front, struct http_request *request)
 {
     struct call *call = call_new(front, request);
     call->from_node = true;
-    call->op.who.kind = WHO_NODE;
+    call->op.credential.kind = WHO_NODE;
     route_request(call, true);
 }
 
@@ -41,11 +41,10 @@ static bool on_hurry(void *arg, struct http_request *request, enum http_hurry wh
     struct call *call = http_request_user(request);
     (void)arg;
     call->hung_up = call->hung_up || why == HTTP_HUNG_UP;
-    enum op_type type = call->op.type;
-    bool may_end = type == OP_READ || type == OP_GET || type == OP_LIST || type == OP_WATCH ||
-                   (type == OP_WRITE && why == HTTP_CONNECTION_WANTED);
+    bool may_end = op_is_read(&call->op) || call->op.type == OP_WATCH ||
+                   (op_is_write(&call->op) && why == HTTP_CONNECTION_WANTED);
     if (may_end)
-        atomic_store_explicit(&call->op.hurried, true, memory_order_relaxed);
+        atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
     return may_end;
 }
 
@@ -125,7 +124,7 @@ static void on_probe(void *front, struct http_request *request)
 {
     struct call *call = call_new(front, request);
     call->is_probe = true;
-    call->op.who.kind = WHO_NODE;
+    call->op.credential.kind = WHO_NODE;
     if (is_probe(request))
         route_request(call, false);
     else

@@ -43,7 +43,7 @@ static void *run(void *arg)
     struct hasher *hasher = arg;
     bool stopping;
     for (struct job *job; (job = take(hasher, &stopping)) != NULL;) {
-        if (!stopping && !job->call->op.hurried)
+        if (!stopping && !job->call->op.cancelled)
             job->err = job->work(job->call);
         task_inbox_put(&hasher->done, &job->task);
     }

@@ -10,10 +10,10 @@ enum { RENEWALS_PER_TTL = 3 };
 static bool is_interrupted(struct call *call)
 {
     struct lock_waiter *waiter = call->room;
-    bool is_cancelled = call->op.hurried || call->hung_up;
+    bool is_cancelled = call->op.cancelled || call->hung_up;
     if (!is_cancelled && (call->op.err == OK || call->op.err == ERR_COMPACTED))
         return false;
-    call->op.hurried = false; /* the handler's cleanup must not be cancelled, too */
+    call->op.cancelled = false; /* the handler's cleanup must not be cancelled, too */
     waiter->done(call, is_cancelled ? LOCK_CANCELLED : LOCK_FAILED);
     return true;
 }
@@ -41,14 +41,13 @@ static void on_watched(struct call *call)
     const struct api_config *config = &call->front->api->config;
     struct lock_waiter *waiter = call->room;
     call->started_us = config->now_us(config->arg); /* waiting does not count as a slow request */
-    if (waiter->watch.n > 0 || call->op.err == ERR_COMPACTED)
+    if (call->op.watch.parts.n > 0 || call->op.err == ERR_COMPACTED)
         waiter->watch.lower.size = 0; /* the predecessor may be another key now */
-    watch_clear(&waiter->watch);
     if (waiter->ttl_ms == 0) {
         continue_waiting(call);
     } else if (!is_interrupted(call)) {
         call->parameters.timeout_ms = (uint32_t)waiter->ttl_ms;
-        call_write(call, command_encode_keep_lease(waiter->lease, false), continue_waiting);
+        call_keepalive(call, waiter->lease, continue_waiting);
     }
 }
 
@@ -61,8 +60,7 @@ static void watch_predecessor(struct call *call)
     if (waiter->deadline_ms != 0 && waiter->deadline_ms < now_ms + call->parameters.timeout_ms)
         call->parameters.timeout_ms =
             waiter->deadline_ms > now_ms ? (uint32_t)(waiter->deadline_ms - now_ms) : 1;
-    call->op.watch = &waiter->watch;
-    call_submit(call, OP_WATCH, on_watched);
+    call_watch(call, &waiter->watch, on_watched);
 }
 
 /* ---- finding the predecessor */
@@ -86,23 +84,19 @@ static void examine_key(struct lock_waiter *waiter, const struct kv_item *item)
 static void on_listed(struct call *call)
 {
     struct lock_waiter *waiter = call->room;
-    struct kv_page *page = &waiter->page;
     struct kv_item item;
-    call->op.revision = 0;
     if (is_interrupted(call))
         return;
     if (call->op.err == ERR_COMPACTED) {
         lock_queue_wait(call);
         return;
     }
-    for (size_t at = 0; kv_page_next(page, &at, &item);)
+    for (size_t at = 0; kv_page_next(&call->op.list.items, &at, &item);)
         examine_key(waiter, &item);
-    kv_page_free(page);
-    if (page->result.more) {
-        memcpy(waiter->cursor, page->result.last, page->result.last_size);
-        page->query.after = slice_of(waiter->cursor, page->result.last_size);
-        call->op.revision = call->op.seen_revision; /* all pages show the same revision */
-        call_submit(call, OP_LIST, on_listed);
+    if (call->op.list.more) {
+        op_next_page(&call->op);
+        call->op.read.revision = call->op.read.seen_revision; /* all pages show the same revision */
+        call_submit_op(call, on_listed);
     } else if (waiter->found_held) {
         waiter->done(call, LOCK_HELD);
     } else if (!waiter->found_own && waiter->holder_key.size == 0) {
@@ -110,7 +104,7 @@ static void on_listed(struct call *call)
     } else if (waiter->watch.lower.size == 0) {
         waiter->done(call, LOCK_FIRST);
     } else {
-        waiter->watch.revision = call->op.seen_revision + 1;
+        waiter->watch.revision = call->op.read.seen_revision + 1;
         watch_predecessor(call);
     }
 }
@@ -118,18 +112,16 @@ static void on_listed(struct call *call)
 void lock_queue_list(struct call *call, bool keys_only, void (*finish)(struct call *))
 {
     struct lock_waiter *waiter = call->room;
-    kv_page_free(&waiter->page);
-    waiter->page.query = (struct list_query) {
+    const struct list_query query = {
         .start = waiter->lower, .end = waiter->upper, .limit = PAGE_KEYS_MAX, .keys_only = keys_only
     };
-    call->op.page = &waiter->page;
-    call_submit(call, OP_LIST, finish);
+    call_list(call, &query, 0, finish);
 }
 
 void lock_queue_wait(struct call *call)
 {
     struct lock_waiter *waiter = call->room;
-    waiter->watch = (struct kv_watch) { 0 };
+    waiter->watch = (struct watch_cursor) { 0 };
     waiter->found_own = waiter->found_held = false;
     waiter->predecessor_position = 0;
     lock_queue_list(call, true, on_listed);

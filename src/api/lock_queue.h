@@ -41,21 +41,19 @@ struct lock_waiter {
     uint64_t position; /* the create revision of `key`, which a retry keeps; 0: not enqueued */
     uint64_t written;  /* the revision at which this call wrote `key` */
 
-    /* The handler may use these two while it is not waiting. */
-    struct kv_page page;
-    struct kv_watch watch;
+    struct watch_cursor watch; /* the handler may use it while it is not waiting */
 
     /* private: what the pages that were read so far contain */
     bool found_own, found_held;
     uint64_t predecessor_position;
-    unsigned char predecessor[KEY_SIZE_MAX + 1], cursor[KEY_SIZE_MAX];
+    unsigned char predecessor[KEY_SIZE_MAX + 1];
 };
 
 /* Waits for the waiter's turn, then calls `done`, once.  The key stays, whatever the result. */
 void lock_queue_wait(struct call *call);
 /* A command that deletes the waiter's key, unless a retry has written it again. */
 struct blob *lock_queue_encode_dequeue(const struct lock_waiter *waiter);
-/* Reads the first page of the lock's keys into waiter->page. */
+/* Reads the first page of the lock's keys, with an OP_LIST. */
 void lock_queue_list(struct call *call, bool keys_only, void (*finish)(struct call *));
 
 #endif

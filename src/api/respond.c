@@ -25,11 +25,13 @@ static void log_slow(struct call *call, int status, uint64_t took_us)
     front->slow_requests++;
     if (now_ms - front->slow_logged_ms < 1000)
         return;
+    const struct write_timing timing =
+        op_is_write(&call->op) ? call->op.write.timing : (struct write_timing) { 0 };
     log_warn("slow request",
              "route=\"%s\" status=%d took_ms=%" PRIu64 " queue_ms=%" PRIu64 " replicate_ms=%" PRIu64
              " log_ms=%" PRIu64 " requests=%u",
              call->route != NULL ? call->route->shown : "none", status, took_us / 1000,
-             call->op.queue_us / 1000, call->op.replicate_us / 1000, call->op.log_us / 1000,
+             timing.queue_us / 1000, timing.replicate_us / 1000, timing.log_us / 1000,
              front->slow_requests);
     front->slow_logged_ms = now_ms;
     front->slow_requests = 0;
@@ -107,11 +109,11 @@ static void add_own(const struct call *call, int status, struct reply_headers *h
         add(h, "Holdfast-Consistency", consistency_name(call->parameters.consistency));
         if (call->parameters.consistency == CONSISTENCY_STALE && call->op.err == OK &&
             status == 200) {
-            if (call->op.staleness_ms == UINT64_MAX)
+            if (call->op.read.staleness_ms == UINT64_MAX)
                 snprintf(h->staleness, sizeof h->staleness, "unknown");
             else
                 snprintf(h->staleness, sizeof h->staleness, "%llums",
-                         (unsigned long long)call->op.staleness_ms);
+                         (unsigned long long)call->op.read.staleness_ms);
             add(h, "Holdfast-Staleness", h->staleness);
         }
     }
@@ -159,7 +161,7 @@ static void fail_for_room(struct call *call)
 {
     struct problem problem;
     struct failure failure = { .problem = &problem, .outcome = OUTCOME_NOT_APPLIED };
-    bool applied = call->op.command != NULL;
+    bool applied = call_command(call) != NULL;
 
     if (applied)
         failure.outcome = OUTCOME_APPLIED;
@@ -420,14 +422,14 @@ static void find_operation(const struct call *call, const struct command *comman
 /* The state machine refused the command: which operation, and what it found. */
 static void fail_result(struct call *call)
 {
-    const struct command_result *result = call->op.result;
+    const struct command_result *result = call->op.write.result;
     struct problem problem;
     struct failure failure = { .problem = &problem, .outcome = OUTCOME_NOT_APPLIED };
     struct command command;
     const struct kv_op *op = NULL;
     char where[40] = "";
 
-    if (command_decode(blob_slice(call->op.command), call->front->ops, &command) == OK &&
+    if (command_decode(blob_slice(call->op.write.command), call->front->ops, &command) == OK &&
         result->failed_op < command.n && result->err != ERR_KEY_REUSED &&
         result->err != ERR_KEYS_FULL)
         op = &command.ops[result->failed_op];
@@ -518,14 +520,14 @@ void call_fail_op(struct call *call)
         send_to_leader(call);
         return;
     }
-    if (op->type == OP_WRITE && op->result != NULL) {
+    if (op_write_result(op) != NULL) {
         fail_result(call);
         return;
     }
     struct problem problem;
     struct failure failure = { .problem = &problem, .outcome = OUTCOME_NOT_APPLIED };
 
-    if (op->type == OP_WRITE)
+    if (op_is_write(op))
         failure.outcome = op->outcome;
     problem_set(&problem, op->err, "", "%s", err_text(public_err(op->err)));
     if (op->err == ERR_CORRUPT || op->err == ERR_IO)
@@ -534,7 +536,7 @@ void call_fail_op(struct call *call)
         say_no_space(call, &problem);
     const struct api_config *config = &call->front->api->config;
     uint64_t waited_ms = (config->now_us(config->arg) - call->started_us) / 1000;
-    if (op->err == ERR_TIMEOUT && op->type == OP_WRITE && op->outcome == OUTCOME_UNKNOWN)
+    if (op->err == ERR_TIMEOUT && op_is_write(op) && op->outcome == OUTCOME_UNKNOWN)
         problem_set(&problem, op->err, "",
                     waited_ms + 2 < call->parameters.timeout_ms /* clocks are rounded */
                         ? "the leader changed before the write was confirmed; it may still be "
@@ -559,9 +561,8 @@ void call_abandon(struct call *call)
 {
     struct problem problem;
     struct failure failure = { .problem = &problem, .outcome = OUTCOME_NOT_APPLIED };
-    enum op_type type = call->op.type;
 
-    if (call->submitted && (type == OP_WRITE || type == OP_CHANGE || type == OP_TRANSFER))
+    if (call->submitted && (op_is_write(&call->op) || call->op.type == OP_CHANGE))
         failure.outcome = OUTCOME_UNKNOWN;
     problem_set(&problem, ERR_SHUTTING_DOWN, "", "this node stopped before the request completed");
     call_fail_with(call, &failure);

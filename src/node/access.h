@@ -10,7 +10,7 @@ enum access {
     ACCESS_GRANTED,
     ACCESS_REFUSED, /* op->err says why */
     ACCESS_LATER,   /* call access_admit once everything committed so far is applied */
-    ACCESS_DOUBTED, /* the same, for an op that the local state denies */
+    ACCESS_RECHECK, /* the same, for an op that the local state denies */
 };
 
 /* Checks an op before it waits, since the wait time would reveal a key's activity to unauthorized

@@ -6,10 +6,10 @@
 
 #include <stdlib.h>
 
-/* The `done` callback of a write that the node itself submits: frees the op and its command. */
+/* The `done` callback of a write that the node itself submits: frees the op. */
 static inline void own_write_done(struct op *op)
 {
-    blob_unref(op->command);
+    op_clear(op);
     free(op);
 }
 
@@ -40,6 +40,9 @@ void leases_start(struct node *node);
 void leases_lead(struct node *node, uint64_t now_ms);
 /* When the lease ends, as far as is known now. */
 uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint64_t now_ms);
+/* Turn an OP_KEEPALIVE into its command, and that command's result into its own. */
+void leases_encode_keepalive(struct op *op);
+void leases_decode_keepalive(struct op *op);
 /* A write with a COMMAND_KEEP_LEASE: the leader gives it to leases_keep, and the log must not get
  * it. */
 bool leases_is_kept(const struct op *op);
@@ -57,12 +60,12 @@ uint64_t leases_deadline(const struct node *node);
 
 void reads_start(struct node *node);
 void reads_submit(struct node *node, struct op *op);
-/* Done once op->node_a, the index, is known. */
+/* Done once op->read.index is known. */
 void reads_submit_index_only(struct node *node, struct op *op);
 /* Waits like a linearizable read, then passes the op to node->on_admission. */
 void reads_submit_admission(struct node *node, struct op *op);
-/* The same for a locally denied op, with a short deadline and a separate limit (DOUBTS_MAX). */
-void reads_submit_doubted(struct node *node, struct op *op);
+/* The same for a locally denied op, with a short deadline and at most AUTH_RECHECKS_MAX. */
+void reads_submit_auth_recheck(struct node *node, struct op *op);
 void reads_run(struct node *node);
 void reads_count(struct node *node); /* this turn's part of the counts */
 void reads_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */

@@ -35,16 +35,16 @@ static void encode_proposal(struct log_job *job, const struct op_list *ops, stru
     size_t size = 0;
     const struct op *op;
     TAILQ_FOREACH (op, ops, link)
-        size += RECORD_HEADER_SIZE + op->command->size;
+        size += RECORD_HEADER_SIZE + op->write.command->size;
     struct blob *blob = blob_new(size);
 
     unsigned char *at = blob->data;
     struct log_entry *entry = job->entries;
     TAILQ_FOREACH (op, ops, link) {
-        record.payload = blob_slice(op->command);
+        record.payload = blob_slice(op->write.command);
         record_encode_header(&record, at);
-        memcpy(at + RECORD_HEADER_SIZE, op->command->data, op->command->size);
-        entry->record = slice_of(at, RECORD_HEADER_SIZE + op->command->size);
+        memcpy(at + RECORD_HEADER_SIZE, op->write.command->data, op->write.command->size);
+        entry->record = slice_of(at, RECORD_HEADER_SIZE + op->write.command->size);
         entry->owner = blob_ref(blob);
         at += entry->record.size;
         record.index++;

@@ -4,24 +4,19 @@
 
 #include "peers.h"
 
-#include <stdlib.h>
-
 enum { TIMEOUT_MS = 500 }; /* after this the client gets this node's own view */
 
-/* op->node_b: the request; op->node_p: the leader's answer, while it is ahead of this node. */
-
-static void fill_info(struct node *node, struct frame *frame)
+static void fill_view(struct node *node, struct leader_view *view)
 {
     struct raft_progress members[RAFT_MEMBERS_MAX];
     uint32_t n = raft_progress(node->raft, members);
     uint64_t now = node_now(node);
-    frame->type = FRAME_INFO_REPLY;
-    frame->info_reply.term = node->term;
-    frame->info_reply.commit = node->commit;
-    frame->info_reply.last = raft_last_index(node->raft);
-    frame->info_reply.n = n;
+    view->term = node->term;
+    view->commit = node->commit;
+    view->last = raft_last_index(node->raft);
+    view->n = n;
     for (uint32_t i = 0; i < n; i++) {
-        struct info_member *member = &frame->info_reply.members[i];
+        struct info_member *member = &view->members[i];
         bool self = members[i].id == node->config.identity.id;
         member->id = members[i].id;
         member->voter = members[i].voter;
@@ -35,31 +30,28 @@ static void fill_info(struct node *node, struct frame *frame)
     }
 }
 
-static void info_done(struct node *node, struct op *op, enum err err, const struct frame *info)
+static void info_done(struct node *node, struct op *op, enum err err)
 {
-    void *kept = op->node_p;
     op->err = err;
-    op->info = info;
     node->complete(node, op);
-    free(kept);
 }
 
 void info_submit(struct node *node, struct op *op)
 {
     struct frame frame = { .type = FRAME_INFO };
-    op->node_p = NULL;
     if (node->role == RAFT_LEADER) {
-        fill_info(node, &frame);
-        info_done(node, op, OK, &frame);
+        op->info.view = memory_new(sizeof *op->info.view);
+        fill_view(node, op->info.view);
+        info_done(node, op, OK);
         return;
     }
     if (node->leader == 0 || node->leader == node->config.identity.id || node->stopping) {
-        info_done(node, op, node->stopping ? ERR_SHUTTING_DOWN : ERR_NO_LEADER, NULL);
+        info_done(node, op, node->stopping ? ERR_SHUTTING_DOWN : ERR_NO_LEADER);
         return;
     }
     op->deadline_ms = least(op->deadline_ms, node_now(node) + TIMEOUT_MS);
-    op->node_b = ++node->next_request;
-    frame.request = op->node_b;
+    op->info.request = ++node->next_request;
+    frame.request = op->info.request;
     TAILQ_INSERT_TAIL(&node->infos, op, link);
     peers_send(node, node->leader, LANE_CONTROL, false, &frame);
     node_wake(node);
@@ -69,8 +61,8 @@ void info_on_request(struct node *node, raft_id from, const struct frame *frame)
 {
     if (node->role != RAFT_LEADER)
         return;
-    struct frame reply = { .request = frame->request };
-    fill_info(node, &reply);
+    struct frame reply = { .type = FRAME_INFO_REPLY, .request = frame->request };
+    fill_view(node, &reply.info_reply);
     peers_send(node, from, LANE_CONTROL, true, &reply);
 }
 
@@ -79,12 +71,12 @@ void info_on_reply(struct node *node, raft_id from, const struct frame *frame)
     (void)from;
     struct op *op;
     TAILQ_FOREACH (op, &node->infos, link)
-        if (op->node_b == frame->request && op->node_p == NULL)
+        if (op->info.request == frame->request && op->info.view == NULL)
             break;
     if (op == NULL)
         return;
-    op->node_p = memory_new(sizeof *frame);
-    *(struct frame *)op->node_p = *frame;
+    op->info.view = memory_new(sizeof *op->info.view);
+    *op->info.view = frame->info_reply;
     info_applied(node);
 }
 
@@ -92,11 +84,11 @@ void info_applied(struct node *node)
 {
     struct op *op, *next;
     TAILQ_FOREACH_SAFE (op, &node->infos, link, next) {
-        const struct frame *frame = op->node_p;
-        if (frame == NULL || frame->info_reply.commit > statemachine_applied(node->sm))
+        const struct leader_view *view = op->info.view;
+        if (view == NULL || view->commit > statemachine_applied(node->sm))
             continue;
         TAILQ_REMOVE(&node->infos, op, link);
-        info_done(node, op, OK, frame);
+        info_done(node, op, OK);
     }
 }
 
@@ -105,5 +97,5 @@ void info_sweep(struct node *node, uint64_t now_ms)
     struct op_list over;
     op_list_expire(&node->infos, now_ms, false, &over);
     for (struct op *op; (op = op_list_pop(&over)) != NULL;)
-        info_done(node, op, node->stopping ? ERR_SHUTTING_DOWN : ERR_NO_LEADER, NULL);
+        info_done(node, op, node->stopping ? ERR_SHUTTING_DOWN : ERR_NO_LEADER);
 }

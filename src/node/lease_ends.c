@@ -11,12 +11,12 @@ static void end(struct node *node, struct lease *lease, uint64_t now_ms)
 {
     struct op *op = memory_new(sizeof *op);
     struct blob *plain = command_encode_expiry(&lease->info);
-    *op = (struct op){ .type = OP_WRITE,
-                       .deadline_ms = now_ms + END_AGAIN_MS,
-                       .local_only = true,
-                       .only_term = node->term,
-                       .command = command_encode_as_user(0, 0, blob_slice(plain)),
-                       .done = own_write_done };
+    *op = (struct op) { .type = OP_WRITE,
+                        .deadline_ms = now_ms + END_AGAIN_MS,
+                        .write.local_only = true,
+                        .write.only_term = node->term,
+                        .write.command = command_encode_as_user(0, 0, blob_slice(plain)),
+                        .done = own_write_done };
     blob_unref(plain);
     node->stats.leases_expired += lease->ending != node->term;
     lease->ending = node->term;

@@ -50,16 +50,34 @@ uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint6
 
 /* ---- keepalives */
 
+void leases_encode_keepalive(struct op *op)
+{
+    blob_unref(op->write.command);
+    op->write.command = command_encode_keep_lease(op->keepalive.lease, op->keepalive.query_only);
+}
+
+/* Between nodes the times travel in the result of a KV_SET (wire.h). */
+void leases_decode_keepalive(struct op *op)
+{
+    const struct command_result *result = op->write.result;
+    if (op->err == OK && (result == NULL || result->n != 1)) { /* from a faulty leader */
+        op_clear_result(op);
+        op->err = ERR_INTERNAL;
+        op->outcome = OUTCOME_UNKNOWN;
+    }
+    op->keepalive.ttl_ms = op->err == OK ? result->results->version : 0;
+    op->keepalive.remaining_ms = op->err == OK ? result->results->revision : 0;
+}
+
 bool leases_is_kept(const struct op *op)
 {
-    struct slice command = command_without_as(blob_slice(op->command));
+    struct slice command = command_without_as(blob_slice(op->write.command));
     return command.size > 0 && *(const unsigned char *)command.data == COMMAND_KEEP_LEASE;
 }
 
 void leases_keep(struct node *node, struct op *op)
 {
-    op->node_keeps = node->term;
-    op->result = NULL;
+    op->write.confirming_term = node->term;
     op->outcome = OUTCOME_NOT_APPLIED;
     reads_submit_admission(node, op);
 }
@@ -97,20 +115,20 @@ bool leases_confirmed(struct node *node, struct op *op)
     struct command_result result = { .revision = statemachine_revision(node->sm),
                                      .n = 1,
                                      .results = &renewed };
-    if (op->node_keeps == 0)
+    if (!op_is_write(op) || op->write.confirming_term == 0)
         return false;
-    if (op->node_keeps != node->term && node->role == RAFT_LEADER) {
+    if (op->write.confirming_term != node->term && node->role == RAFT_LEADER) {
         leases_keep(node, op); /* an end may be in the log after an earlier term's read index */
         return true;
     }
-    op->node_keeps = 0;
-    op->err = command_decode(blob_slice(op->command), none, &command) != OK ||
+    op->write.confirming_term = 0;
+    op->err = command_decode(blob_slice(op->write.command), none, &command) != OK ||
                       command.type != COMMAND_KEEP_LEASE
                   ? ERR_BAD_REQUEST
                   : renew(node, &command, &renewed);
     if (op->err == OK) {
         op->outcome = OUTCOME_APPLIED;
-        op->result = &result;
+        op_set_write_result(op, &result);
     }
     node->complete(node, op);
     return true;

@@ -9,23 +9,7 @@
 #include "core.h"
 #include "peers.h"
 
-#include <stdlib.h>
-
 enum { CHANGES_MAX = 64 }; /* pending requests; more are refused */
-
-enum { /* op->node_state */
-    CHANGE_WAITING,   /* for a leader, or for its turn */
-    CHANGE_ASKING,    /* waits for members to respond; op->node_b: start time */
-    CHANGE_PROPOSED,  /* op->node_a: the entry that began it */
-    CHANGE_FORWARDED, /* op->node_a: the leader; op->node_b: request */
-    CHANGE_HANDING,   /* op->node_a: the outgoing leader; op->node_b: deadline */
-};
-
-/* op->node_p: a copy of what is asked for. */
-static struct member_change *change_of(const struct op *op)
-{
-    return op->node_p;
-}
 
 /* `why`: a sentence, or "". */
 static void end(struct node *node, struct op *op, enum err err, enum outcome outcome,
@@ -33,18 +17,21 @@ static void end(struct node *node, struct op *op, enum err err, enum outcome out
 {
     TAILQ_REMOVE(&node->changes, op, link);
     node->n_changes--;
-    free(op->node_p);
     op->err = err;
     op->outcome = outcome;
-    op->why = err != OK && why[0] != '\0' ? why : NULL;
-    if (err != OK)
-        op->configuration = NULL;
+    op_set_why(op, err != OK && why[0] != '\0' ? why : NULL);
     node->complete(node, op);
+}
+
+static void set_configuration(struct op *op, const struct configuration *configuration)
+{
+    op->change.configuration = memory_new(sizeof *configuration);
+    *op->change.configuration = *configuration;
 }
 
 static void succeed(struct node *node, struct op *op)
 {
-    op->configuration = configs_current(node);
+    set_configuration(op, configs_current(node));
     end(node, op, OK, OUTCOME_APPLIED, "");
 }
 
@@ -55,13 +42,7 @@ static void refuse(struct node *node, struct op *op, enum err err, const char *w
 
 void change_submit(struct node *node, struct op *op)
 {
-    struct member_change *change = memory_new(sizeof *change);
-    if (op->type == OP_CHANGE)
-        *change = *op->change;
-    else
-        *change = (struct member_change){ .type = MEMBER_LEAD, .id = op->target };
-    op->node_p = change;
-    op->node_state = CHANGE_WAITING;
+    op->change.stage = CHANGE_WAITING;
     TAILQ_INSERT_TAIL(&node->changes, op, link);
     node->n_changes++;
     if (node->stopping || node->removed)
@@ -79,15 +60,15 @@ static bool hand_over(struct node *node, struct op *op, raft_id to, uint64_t now
 {
     if (!core_hand_over(node, to))
         return false;
-    op->node_state = CHANGE_HANDING;
-    op->node_a = node->config.identity.id;
-    op->node_b = now_ms + 2 * (uint64_t)node->config.election_max_ms;
+    op->change.stage = CHANGE_TRANSFERRING;
+    op->change.old_leader = node->config.identity.id;
+    op->change.transfer_until_ms = now_ms + 2 * (uint64_t)node->config.election_max_ms;
     return true;
 }
 
 static void begin_lead(struct node *node, struct op *op, uint64_t now_ms)
 {
-    raft_id to = change_of(op)->id;
+    raft_id to = op->change.request->id;
     if (to == node->config.identity.id)
         succeed(node, op);
     else if (to != 0 && configuration_place(configs_current(node), to) < 0)
@@ -104,19 +85,19 @@ static void begin_lead(struct node *node, struct op *op, uint64_t now_ms)
 
 static void await_applied(struct node *node, struct op *op)
 {
-    op->node_state = CHANGE_PROPOSED;
-    op->node_a = configs_last_index(node);
+    op->change.stage = CHANGE_PROPOSED;
+    op->change.index = configs_last_index(node);
 }
 
 static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
 {
     static struct plan plan;
-    const struct member_change *change = change_of(op);
-    if (op->node_state != CHANGE_ASKING) {
-        op->node_state = CHANGE_ASKING;
-        op->node_b = now_ms;
+    const struct member_change *change = op->change.request;
+    if (op->change.stage != CHANGE_ASKING) {
+        op->change.stage = CHANGE_ASKING;
+        op->change.asked_ms = now_ms;
     }
-    bool over = now_ms >= op->node_b + 2 * (uint64_t)node->config.election_max_ms;
+    bool over = now_ms >= op->change.asked_ms + 2 * (uint64_t)node->config.election_max_ms;
     enum err err = plan_change(node, &plan, change);
     /* A node that lost its disk a moment ago still counts as alive at its own address. */
     if (err == ERR_MEMBER_EXISTS && !over && plan_learner_at(node, change->raft_addr))
@@ -134,7 +115,7 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
     /* Each member must answer a new heartbeat, so that one that just died is not counted.  Force
      * does not override this: without a majority of the new voters nothing could commit, not even a
      * rollback. */
-    err = plan_check_quorum(node, &plan, op->node_b);
+    err = plan_check_quorum(node, &plan, op->change.asked_ms);
     if (err != OK) {
         if (over)
             refuse(node, op, err, plan.why);
@@ -151,27 +132,27 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
     /* else retry later: nothing of this term is committed yet, or a transfer is in progress */
 }
 
-static void look_at_proposed(struct node *node, struct op *op)
+static void check_proposed(struct node *node, struct op *op)
 {
     const struct config_at *applied = &node->configs->at[0];
     bool committed;
     raft_members(node->raft, NULL, &committed);
-    if (applied->index >= op->node_a && !applied->configuration.members.joint && committed)
+    if (applied->index >= op->change.index && !applied->configuration.members.joint && committed)
         succeed(node, op);
 }
 
-static void look_at_handing(struct node *node, struct op *op, uint64_t now_ms)
+static void check_transfer(struct node *node, struct op *op, uint64_t now_ms)
 {
-    const struct member_change *change = change_of(op);
-    if (node->leader != 0 && node->leader != op->node_a) {
+    const struct member_change *change = op->change.request;
+    if (node->leader != 0 && node->leader != op->change.old_leader) {
         if (change->type != MEMBER_LEAD) {
-            op->node_state = CHANGE_WAITING; /* resend to the new leader */
+            op->change.stage = CHANGE_WAITING; /* resend to the new leader */
         } else if (change->id == 0 || change->id == node->leader) {
             succeed(node, op);
         } else {
             refuse(node, op, ERR_TIMEOUT, "another node has since become the leader");
         }
-    } else if (now_ms >= op->node_b && node->role == RAFT_LEADER) {
+    } else if (now_ms >= op->change.transfer_until_ms && node->role == RAFT_LEADER) {
         refuse(node, op, ERR_TIMEOUT,
                "the leadership transfer timed out; the leader stays the same");
     }
@@ -179,22 +160,17 @@ static void look_at_handing(struct node *node, struct op *op, uint64_t now_ms)
 
 /* ---- on followers */
 
-static void hand_on(struct node *node, struct op *op, uint64_t now_ms)
+static void forward(struct node *node, struct op *op, uint64_t now_ms)
 {
     struct peer *leader = peers_find(node, node->leader);
-    if (op->local_only && node->role != RAFT_LEADER) {
-        refuse(node, op, ERR_NO_LEADER, "");
-        return;
-    }
     if (leader == NULL || leader->silent)
         return;
     struct frame frame = { .type = FRAME_CHANGE, .request = ++node->next_request };
     frame.change.timeout_ms = op_time_left(op, now_ms);
     frame.change.term = node->term;
-    frame.change.change = *change_of(op);
-    op->node_state = CHANGE_FORWARDED;
-    op->node_a = node->leader;
-    op->node_b = frame.request;
+    frame.change.change = *op->change.request;
+    op->change.stage = CHANGE_FORWARDED;
+    op->change.forwarded = (struct forwarded) { node->leader, frame.request };
     peers_send(node, node->leader, LANE_BULK, false, &frame);
 }
 
@@ -202,7 +178,8 @@ static struct op *forwarded(struct node *node, raft_id to, uint64_t request)
 {
     struct op *op;
     TAILQ_FOREACH (op, &node->changes, link)
-        if (op->node_state == CHANGE_FORWARDED && op->node_a == to && op->node_b == request)
+        if (op->change.stage == CHANGE_FORWARDED && op->change.forwarded.leader == to &&
+            op->change.forwarded.request == request)
             return op;
     return NULL;
 }
@@ -211,7 +188,7 @@ void change_on_unsent(struct node *node, raft_id to, uint64_t request)
 {
     struct op *op = forwarded(node, to, request);
     if (op != NULL)
-        op->node_state = CHANGE_WAITING;
+        op->change.stage = CHANGE_WAITING;
 }
 
 void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
@@ -223,14 +200,15 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
     enum err err = frame->change_reply.err;
     enum outcome outcome = frame->change_reply.outcome;
     if (err == ERR_NO_LEADER && outcome == OUTCOME_NOT_APPLIED) {
-        op->node_state = CHANGE_WAITING; /* retried in a later turn, to avoid ping-pong */
+        op->change.stage = CHANGE_WAITING; /* retried in a later turn, to avoid ping-pong */
         return;
     }
     if (err == OK && configuration_decode(frame->change_reply.configuration, &configuration) != OK)
         err = ERR_INTERNAL;
     char why[CHANGE_WHY_MAX + 1] = "";
     slice_copy(why, frame->change_reply.why);
-    op->configuration = &configuration;
+    if (err == OK)
+        set_configuration(op, &configuration);
     end(node, op, err, outcome, why);
 }
 
@@ -241,12 +219,16 @@ void change_new_leader(struct node *node)
 {
     struct op *op;
     TAILQ_FOREACH (op, &node->changes, link) {
-        bool lost = (op->node_state == CHANGE_FORWARDED && op->node_a != node->leader) ||
-                    ((op->node_state == CHANGE_PROPOSED || op->node_state == CHANGE_ASKING) &&
-                     node->role != RAFT_LEADER);
-        bool any_other = change_of(op)->type == MEMBER_LEAD && change_of(op)->id == 0;
-        if (lost && node->leader != 0) /* "let another one lead" must not be asked twice */
-            op->node_state = any_other ? CHANGE_HANDING : CHANGE_WAITING;
+        bool lost =
+            (op->change.stage == CHANGE_FORWARDED && op->change.forwarded.leader != node->leader) ||
+            ((op->change.stage == CHANGE_PROPOSED || op->change.stage == CHANGE_ASKING) &&
+             node->role != RAFT_LEADER);
+        bool any_other = op->change.request->type == MEMBER_LEAD && op->change.request->id == 0;
+        if (!lost || node->leader == 0)
+            continue;
+        /* "Let another one lead" must not be asked twice. */
+        op->change.stage = any_other ? CHANGE_TRANSFERRING : CHANGE_WAITING;
+        op->change.old_leader = op->change.forwarded.leader;
     }
 }
 
@@ -254,15 +236,15 @@ void change_run(struct node *node, uint64_t now_ms)
 {
     struct op *op, *next;
     TAILQ_FOREACH_SAFE (op, &node->changes, link, next) {
-        if (op->node_state == CHANGE_HANDING)
-            look_at_handing(node, op, now_ms);
-        else if (op->node_state == CHANGE_PROPOSED)
-            look_at_proposed(node, op);
-        else if (op->node_state == CHANGE_WAITING && node->role != RAFT_LEADER)
-            hand_on(node, op, now_ms);
-        else if (op->node_state == CHANGE_WAITING && change_of(op)->type == MEMBER_LEAD)
+        if (op->change.stage == CHANGE_TRANSFERRING)
+            check_transfer(node, op, now_ms);
+        else if (op->change.stage == CHANGE_PROPOSED)
+            check_proposed(node, op);
+        else if (op->change.stage == CHANGE_WAITING && node->role != RAFT_LEADER)
+            forward(node, op, now_ms);
+        else if (op->change.stage == CHANGE_WAITING && op->change.request->type == MEMBER_LEAD)
             begin_lead(node, op, now_ms);
-        else if (node->role == RAFT_LEADER && op->node_state != CHANGE_FORWARDED)
+        else if (node->role == RAFT_LEADER && op->change.stage != CHANGE_FORWARDED)
             begin_change(node, op, now_ms);
     }
 }
@@ -273,7 +255,7 @@ void change_sweep(struct node *node, uint64_t now_ms)
     TAILQ_FOREACH_SAFE (op, &node->changes, link, next) {
         if (op->deadline_ms > now_ms)
             continue;
-        bool begun = op->node_state != CHANGE_WAITING && op->node_state != CHANGE_ASKING;
+        bool begun = op->change.stage != CHANGE_WAITING && op->change.stage != CHANGE_ASKING;
         enum err err = node->stopping ? ERR_SHUTTING_DOWN : begun ? ERR_TIMEOUT : ERR_NO_LEADER;
         end(node, op, err, begun ? OUTCOME_UNKNOWN : OUTCOME_NOT_APPLIED, "");
     }

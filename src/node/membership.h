@@ -4,7 +4,7 @@
 
 #include "node_private.h"
 
-/* ---- member_requests.c: requests to change the members or the leader (OP_CHANGE, OP_TRANSFER) */
+/* ---- member_requests.c: requests to change the members or the leader (OP_CHANGE) */
 
 void change_submit(struct node *node, struct op *op);
 void change_run(struct node *node, uint64_t now_ms);

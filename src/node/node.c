@@ -135,18 +135,23 @@ static void carry_out(struct node *node, struct op *op)
 {
     switch (op->type) {
     case OP_WRITE:
+    case OP_KEEPALIVE:
         writes_submit(node, op);
         break;
-    case OP_READ:
+    case OP_BARRIER:
     case OP_GET:
     case OP_LIST:
+    case OP_COUNT:
+    case OP_AUTH_LIST:
+    case OP_LEASE_GET:
+    case OP_LEASE_LIST:
         reads_submit(node, op);
         break;
     case OP_WATCH:
         watches_submit(node, op);
         break;
-    case OP_HURRY:
-        watches_hurry(node);
+    case OP_SWEEP_WATCHES:
+        watches_sweep_soon(node);
         status_complete(node, op);
         break;
     case OP_STATUS:
@@ -156,12 +161,11 @@ static void carry_out(struct node *node, struct op *op)
         info_submit(node, op);
         break;
     case OP_CHANGE:
-    case OP_TRANSFER:
         change_submit(node, op);
         break;
-    case OP_COPY:
-    case OP_COPY_READ:
-    case OP_COPY_DROP:
+    case OP_BACKUP_OPEN:
+    case OP_BACKUP_READ:
+    case OP_BACKUP_CLOSE:
         serve_backup(node, op);
         break;
     }
@@ -322,32 +326,30 @@ enum err node_new(const struct node_config *config, const struct node_host *host
 void node_submit(struct node *node, struct op *op)
 {
     bool catching_up = node_is_catching_up(node);
-    op->node_keeps = 0;
-    if (op->consistency == CONSISTENCY_SERIALIZABLE)
-        op->consistency = catching_up ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
+    op_clear_result(op);
+    op->outcome = OUTCOME_NOT_APPLIED;
+    op->elsewhere = false;
+    if (op->type == OP_KEEPALIVE)
+        leases_encode_keepalive(op);
+    if (op->read.consistency == CONSISTENCY_SERIALIZABLE)
+        op->read.consistency = catching_up ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
     if (op->at_leader && status_leads_elsewhere(node, op))
         return;
-    if (op->type == OP_WRITE && op->command == NULL) {
+    if (op_is_write(op) && op->write.command == NULL) {
         op->err = ERR_TOO_LARGE;
-        op->outcome = OUTCOME_NOT_APPLIED;
-        op->result = NULL;
         status_complete(node, op);
         return;
     }
     enum access access = access_submit(node, op);
     if (access == ACCESS_GRANTED && op->type == OP_WATCH && catching_up &&
-        op->consistency != CONSISTENCY_STALE)
+        op->read.consistency != CONSISTENCY_STALE)
         access = ACCESS_LATER;
-    if (access == ACCESS_GRANTED) {
+    if (access == ACCESS_GRANTED)
         carry_out(node, op);
-        return;
-    }
-    op->outcome = OUTCOME_NOT_APPLIED;
-    op->result = NULL;
-    if (access == ACCESS_LATER)
+    else if (access == ACCESS_LATER)
         reads_submit_admission(node, op);
-    else if (access == ACCESS_DOUBTED)
-        reads_submit_doubted(node, op);
+    else if (access == ACCESS_RECHECK)
+        reads_submit_auth_recheck(node, op);
     else
         status_complete(node, op);
 }
@@ -395,8 +397,10 @@ static void announce(struct node *node, uint64_t now_ms)
     struct member_info member = { own->id, slice_text(own->name), slice_text(own->raft_addr),
                                   slice_text(node->config.http_addr) };
     struct op *op = memory_new(sizeof *op);
-    *op = (struct op){ .type = OP_WRITE, .deadline_ms = now_ms + ANNOUNCE_RETRY_MS,
-                       .command = command_encode_announce(&member), .done = own_write_done };
+    *op = (struct op) { .type = OP_WRITE,
+                        .deadline_ms = now_ms + ANNOUNCE_RETRY_MS,
+                        .write.command = command_encode_announce(&member),
+                        .done = own_write_done };
     writes_submit(node, op);
 }
 
@@ -422,8 +426,11 @@ static void move_clock(struct node *node, uint64_t now_ms)
         return;
     node->turns->clock_ms = now_ms + CLOCK_RETRY_MS;
     struct op *op = memory_new(sizeof *op);
-    *op = (struct op){ .type = OP_WRITE, .deadline_ms = now_ms + CLOCK_RETRY_MS, .local_only = true,
-                       .command = command_encode_time(), .done = own_write_done };
+    *op = (struct op) { .type = OP_WRITE,
+                        .deadline_ms = now_ms + CLOCK_RETRY_MS,
+                        .write.local_only = true,
+                        .write.command = command_encode_time(),
+                        .done = own_write_done };
     writes_submit(node, op);
 }
 

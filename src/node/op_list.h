@@ -15,8 +15,8 @@ static inline struct op *op_list_pop(struct op_list *list)
     return op;
 }
 
-/* Initialises `over` and moves the expired ops to it; with `hurried`, hurried ops too. */
-static inline void op_list_expire(struct op_list *list, uint64_t now_ms, bool hurried,
+/* Initialises `over` and moves the expired ops to it; with `cancelled`, also those. */
+static inline void op_list_expire(struct op_list *list, uint64_t now_ms, bool cancelled,
                                   struct op_list *over)
 {
     TAILQ_INIT(over);
@@ -24,7 +24,7 @@ static inline void op_list_expire(struct op_list *list, uint64_t now_ms, bool hu
     for (op = TAILQ_FIRST(list); op != NULL; op = next) {
         next = TAILQ_NEXT(op, link);
         if (op->deadline_ms > now_ms &&
-            !(hurried && atomic_load_explicit(&op->hurried, memory_order_relaxed)))
+            !(cancelled && atomic_load_explicit(&op->cancelled, memory_order_relaxed)))
             continue;
         TAILQ_REMOVE(list, op, link);
         TAILQ_INSERT_TAIL(over, op, link);

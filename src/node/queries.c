@@ -15,33 +15,33 @@ enum {
 
 static struct past *take_past(struct node *node, const struct op *op)
 {
-    unsigned char room[KEY_SIZE_MAX + 1];
+    unsigned char buf[KEY_SIZE_MAX + 1];
     struct slice lower, upper;
     if (op->type == OP_GET) { /* the next possible key is this one plus a zero byte */
-        memcpy(room, op->key.data, op->key.size);
-        room[op->key.size] = 0;
-        return statemachine_past_take(node->sm, op->revision, op->key,
-                                      slice_of(room, op->key.size + 1), false);
+        memcpy(buf, op->get.key.data, op->get.key.size);
+        buf[op->get.key.size] = 0;
+        return statemachine_past_take(node->sm, op->read.revision, op->get.key,
+                                      slice_of(buf, op->get.key.size + 1), false);
     }
-    const struct list_query *query = &op->page->query;
-    list_query_range(query, room, &lower, &upper);
+    const struct list_query *query = &op->list.query;
+    list_query_range(query, buf, &lower, &upper);
     if (query->after.size > 0)
         *(query->descending ? &upper : &lower) = query->after;
-    return statemachine_past_take(node->sm, op->revision, lower, upper, query->descending);
+    return statemachine_past_take(node->sm, op->read.revision, lower, upper, query->descending);
 }
 
-/* Reconstructs the state at op->revision.  False: not finished yet. */
+/* Reconstructs the state at op->read.revision.  False: not finished yet. */
 static bool gather_past(struct node *node, struct op *op, enum err *err)
 {
     uint64_t oldest;
     bool ready;
-    if (op->past == NULL)
-        op->past = take_past(node, op);
-    if (op->past == NULL)
+    if (op->read.past == NULL)
+        op->read.past = take_past(node, op);
+    if (op->read.past == NULL)
         return false;
-    *err = statemachine_past_gather(node->sm, op->past, GATHER_WORK, &ready, &oldest);
+    *err = statemachine_past_gather(node->sm, op->read.past, GATHER_WORK, &ready, &oldest);
     if (*err == ERR_COMPACTED)
-        op->seen_revision = oldest;
+        op->read.seen_revision = oldest;
     return *err != OK || ready;
 }
 
@@ -49,37 +49,62 @@ static bool gather_past(struct node *node, struct op *op, enum err *err)
 
 static enum err get(struct node *node, struct op *op, bool large, bool *later)
 {
-    enum err err = statemachine_get(node->sm, op->key, &op->item);
-    *later = err == OK && op->item.value.size > LARGE_VALUE && !large;
+    struct kv_item item;
+    enum err err = statemachine_get(node->sm, op->get.key, &item);
+    *later = err == OK && item.value.size > LARGE_VALUE && !large;
     if (err != OK || *later)
         return err;
-    op->bytes = blob_copy(op->item.value);
-    op->item.key = slice_of(NULL, 0);
-    op->item.value = blob_slice(op->bytes);
+    op->get.buffer = blob_copy(item.value);
+    op->get.item = item;
+    op->get.item.key = slice_of(NULL, 0);
+    op->get.item.value = blob_slice(op->get.buffer);
     return OK;
 }
 
-static void add(struct lease_page *page, const struct lease *lease)
+static enum err list(struct node *node, struct list_op *list)
 {
-    page->at[page->n].info = lease->info;
-    page->at[page->n++].n_keys = lease->n_keys;
+    struct list_result result;
+    enum err err = statemachine_list(node->sm, &list->query, kv_page_add, &list->items, &result);
+    if (err != OK)
+        return err;
+    list->n = result.count;
+    list->more = result.more;
+    if (result.more)
+        list->last = blob_copy(slice_of(result.last, result.last_size));
+    return OK;
 }
 
-static void list_leases(struct node *node, struct op *op)
+/* The caller's token; 0 if it may see everything. */
+static uint64_t token_of(const struct op *op)
 {
-    struct lease_page *page = op->leases;
-    uint64_t token = op->who.kind == WHO_TOKEN || op->who.kind == WHO_CERTIFICATE ? op->who.id : 0;
-    const struct lease *lease = page->id != 0 ? statemachine_lease(node->sm, page->id) : NULL;
+    enum who_kind kind = op->credential.kind;
+    return kind == WHO_TOKEN || kind == WHO_CERTIFICATE ? op->credential.id : 0;
+}
+
+static void list_auth(struct node *node, struct auth_list_op *auth, uint64_t token)
+{
+    auth->list = memory_new(sizeof *auth->list);
+    auth->list->own = auth->own;
+    auth->list->user = auth->user;
+    statemachine_list_auth(node->sm, token, auth->list);
+}
+
+static void get_lease(struct node *node, struct lease_get_op *get, uint64_t token)
+{
+    const struct lease *lease = statemachine_lease(node->sm, get->id);
     struct kv_item item = { 0 };
-    page->n = 0;
-    page->more = false;
-    if (lease != NULL && statemachine_owns_lease(lease, token)) {
-        add(page, lease);
-        while ((item.key = statemachine_lease_key(lease, item.key)).size > 0)
-            kv_page_add(&page->keys, &item);
-    }
-    if (page->id != 0)
+    get->found = lease != NULL && statemachine_owns_lease(lease, token);
+    if (!get->found)
         return;
+    get->entry = (struct lease_entry) { lease->info, lease->n_keys };
+    while ((item.key = statemachine_lease_key(lease, item.key)).size > 0)
+        kv_page_add(&get->keys, &item);
+}
+
+static void list_leases(struct node *node, struct lease_list_op *page, uint64_t token)
+{
+    const struct lease *lease;
+    page->at = memory_new_array(page->limit, sizeof *page->at);
     for (int looked = 0; (lease = statemachine_next_lease(node->sm, page->after)) != NULL;
          looked++) {
         if (page->n == page->limit || looked == LOOKED_AT_MAX) {
@@ -88,7 +113,7 @@ static void list_leases(struct node *node, struct op *op)
         }
         page->after = lease->info.id;
         if (!lease->info.single && (token == 0 || lease->info.owner == token))
-            add(page, lease);
+            page->at[page->n++] = (struct lease_entry) { lease->info, lease->n_keys };
     }
 }
 
@@ -97,13 +122,9 @@ static enum err read_state(struct node *node, struct op *op, bool large, bool *l
     enum err err = statemachine_read_begin(node->sm);
     if (err != OK)
         return err;
-    if (op->past != NULL)
-        statemachine_past_show(node->sm, op->past);
-    if (op->type == OP_GET)
-        err = get(node, op, large, later);
-    else
-        err =
-            statemachine_list(node->sm, &op->page->query, kv_page_add, op->page, &op->page->result);
+    if (op->read.past != NULL)
+        statemachine_past_show(node->sm, op->read.past);
+    err = op->type == OP_GET ? get(node, op, large, later) : list(node, &op->list);
     statemachine_read_end(node->sm);
     return err;
 }
@@ -111,22 +132,22 @@ static enum err read_state(struct node *node, struct op *op, bool large, bool *l
 bool query_state(struct node *node, struct op *op, bool large, enum err *err)
 {
     bool later = op->type == OP_LIST && !large;
-    if (op->type == OP_READ && op->auth != NULL)
-        statemachine_list_auth(
-            node->sm, op->who.kind == WHO_TOKEN || op->who.kind == WHO_CERTIFICATE ? op->who.id : 0,
-            op->auth);
-    if (op->type == OP_READ && op->leases != NULL)
-        list_leases(node, op);
+    if (op->type == OP_AUTH_LIST)
+        list_auth(node, &op->auth, token_of(op));
+    else if (op->type == OP_LEASE_GET)
+        get_lease(node, &op->lease, token_of(op));
+    else if (op->type == OP_LEASE_LIST)
+        list_leases(node, &op->leases, token_of(op));
     if ((op->type != OP_GET && op->type != OP_LIST) || later)
         return !later;
     uint64_t latest = statemachine_revision(node->sm);
-    bool is_past = op->revision != 0 && op->revision < latest;
+    bool is_past = op->read.revision != 0 && op->read.revision < latest;
     if (is_past && (!large || !gather_past(node, op, err)))
         return false;
     if (*err != OK)
         return true;
     *err = read_state(node, op, large, &later);
-    op->seen_revision = is_past ? op->revision : latest;
+    op->read.seen_revision = is_past ? op->read.revision : latest;
     return !later;
 }
 

@@ -10,14 +10,11 @@
 
 enum {
     ROUNDS_MAX = 2,        /* in flight; reads that come meanwhile share the next */
-    DOUBT_ELECTIONS = 2,   /* election timeouts that a locally denied op may wait */
+    RECHECK_ELECTIONS = 2, /* election timeouts that a locally denied op may wait */
     ASK_AGAIN_MS = 20,     /* after a leader that cannot be reached, or does not lead */
     COUNT_WORK = 4 * 1024, /* keys counted in one turn */
     WAITS_ENDED = 16,      /* in each sweep, while more than WAITS_MAX wait */
 };
-
-/* op->node_a: the index to wait for, once known; op->node_state: one of */
-enum { READ_STATE, READ_INDEX_ONLY, READ_LARGE, READ_ADMISSION, READ_DOUBTED };
 
 /* One read index request to the core (or to the leader) that many reads share. */
 struct round {
@@ -34,7 +31,7 @@ struct reads {
     struct op_list applying;  /* have their index, wait until it is applied */
     struct op_list behind;    /* wait for a revision */
     uint32_t n_behind;
-    uint32_t n_doubted;       /* anywhere here; their own deadline is in op->node_b */
+    uint32_t n_rechecks;      /* ops in READ_AUTH_RECHECK, in any list */
     struct op_list counting;  /* wait for their count; the first one's is under way */
     struct op_list large;     /* large reads waiting for their turn */
     uint64_t ask_ms;          /* the leader is not asked before this */
@@ -61,21 +58,21 @@ void reads_start(struct node *node)
 static void leave(struct node *node, struct op *op)
 {
     node->n_reads--;
-    if (op->node_state != READ_DOUBTED)
+    if (op->read.stage != READ_AUTH_RECHECK)
         return;
-    node->reads->n_doubted--;
-    op->deadline_ms = op->node_b;
+    node->reads->n_rechecks--;
+    op->deadline_ms = op->read.saved_deadline_ms;
 }
 
 static void done(struct node *node, struct op *op, enum err err, uint64_t staleness_ms)
 {
     leave(node, op);
-    if (op->count != NULL && statemachine_followed(node->sm) == op->count)
+    if (op->type == OP_COUNT && statemachine_followed(node->sm) == op->count.progress)
         statemachine_follow(node->sm, NULL);
     op->err = err;
-    op->staleness_ms = staleness_ms;
-    statemachine_past_release(op->past);
-    op->past = NULL;
+    op->read.staleness_ms = staleness_ms;
+    statemachine_past_release(op->read.past);
+    op->read.past = NULL;
     node->complete(node, op);
     node_damaged(node, err);
 }
@@ -112,7 +109,7 @@ static bool count_on(struct node *node, struct op *op)
 {
     enum err err = statemachine_read_begin(node->sm);
     if (err == OK) {
-        err = statemachine_count(node->sm, op->count, COUNT_WORK);
+        err = statemachine_count(node->sm, op->count.progress, COUNT_WORK);
         statemachine_read_end(node->sm);
     }
     if (err != OK)
@@ -123,15 +120,23 @@ static bool count_on(struct node *node, struct op *op)
 /* True: the op may be served. */
 static bool counted(struct node *node, struct op *op)
 {
-    if (op->count == NULL || op->count->complete)
+    if (op->type != OP_COUNT)
         return true;
-    if (!count_on(node, op))
+    struct kv_count *progress = op->count.progress;
+    if (progress == NULL) {
+        progress = op->count.progress = memory_new(sizeof *progress);
+        kv_count_begin(progress, &op->count.query);
+    }
+    if (!progress->complete && !count_on(node, op))
         return false;
-    if (!op->count->complete) {
+    if (!progress->complete) {
         TAILQ_INSERT_TAIL(&node->reads->counting, op, link);
         node_wake(node);
+        return false;
     }
-    return op->count->complete;
+    op->count.keys = progress->keys;
+    op->count.more = progress->more;
+    return true;
 }
 
 /* ---- serving */
@@ -156,12 +161,12 @@ static void serve(struct node *node, struct op *op)
         done(node, op, ERR_STATE_DIFFERS, 0);
         return;
     }
-    if (op->node_state == READ_ADMISSION || op->node_state == READ_DOUBTED) {
+    if (op->read.stage == READ_ADMISSION || op->read.stage == READ_AUTH_RECHECK) {
         leave(node, op);
         node->on_admission(node, op);
         return;
     }
-    if (op->min_revision > statemachine_revision(node->sm)) {
+    if (op->read.min_revision > statemachine_revision(node->sm)) {
         TAILQ_INSERT_TAIL(&node->reads->behind, op, link);
         node->reads->n_behind++;
         return;
@@ -174,14 +179,14 @@ static void serve(struct node *node, struct op *op)
     if (!counted(node, op))
         return;
     uint64_t staleness = 0;
-    if (op->consistency == CONSISTENCY_STALE) {
+    if (op->read.consistency == CONSISTENCY_STALE) {
         staleness = staleness_of(node);
-        if (staleness > op->max_stale_ms) {
+        if (staleness > op->read.max_stale_ms) {
             done(node, op, ERR_TOO_STALE, staleness);
             return;
         }
     }
-    if (query_state(node, op, op->node_state == READ_LARGE, &err)) {
+    if (query_state(node, op, op->read.stage == READ_LARGE, &err)) {
         done(node, op, err, staleness);
         return;
     }
@@ -195,10 +200,10 @@ void node_read_large(struct node *node)
     struct op *op = op_list_pop(&node->reads->large);
     if (op == NULL)
         return;
-    op->node_state = READ_LARGE;
+    op->read.stage = READ_LARGE;
     if (node_now(node) >= op->deadline_ms)
         done(node, op, ERR_TIMEOUT, 0);
-    else if (atomic_load_explicit(&op->hurried, memory_order_relaxed))
+    else if (atomic_load_explicit(&op->cancelled, memory_order_relaxed))
         done(node, op, ERR_OVERLOADED, 0);
     else
         serve(node, op);
@@ -212,10 +217,10 @@ static void serve_counted(struct node *node, const struct kv_count *count)
     struct kv_count result = *count;
     struct op *op, *next;
     TAILQ_FOREACH_SAFE (op, &node->reads->counting, link, next) {
-        if (!kv_count_same(op->count, &result))
+        if (!kv_count_same(op->count.progress, &result))
             continue;
         TAILQ_REMOVE(&node->reads->counting, op, link);
-        *op->count = result;
+        *op->count.progress = result;
         serve(node, op);
     }
 }
@@ -226,14 +231,14 @@ void reads_count(struct node *node)
     if (op == NULL)
         return;
     node_wake(node);
-    if (statemachine_followed(node->sm) != op->count)
-        statemachine_follow(node->sm, op->count);
+    if (statemachine_followed(node->sm) != op->count.progress)
+        statemachine_follow(node->sm, op->count.progress);
     TAILQ_REMOVE(&node->reads->counting, op, link);
     if (!count_on(node, op))
         return;
     TAILQ_INSERT_HEAD(&node->reads->counting, op, link);
-    if (op->count->complete)
-        serve_counted(node, op->count);
+    if (op->count.progress->complete)
+        serve_counted(node, op->count.progress);
 }
 
 static void gather(struct node *node, struct op *op)
@@ -246,20 +251,18 @@ void reads_submit(struct node *node, struct op *op)
 {
     node->n_reads++;
     node->stats.reads++;
-    op->node_state = READ_STATE;
-    op->past = NULL;
-    if (op->min_revision < op->revision)
-        op->min_revision = op->revision;
+    op->read.stage = READ_STATE;
+    if (op->read.min_revision < op->read.revision)
+        op->read.min_revision = op->read.revision;
     if (node->stopping || node->removed)
         done(node, op, ERR_SHUTTING_DOWN, 0);
     else if (node_is_doubted(node))
         done(node, op, ERR_STATE_DIFFERS, 0);
     else if (node->n_reads > READS_MAX)
         done(node, op, ERR_OVERLOADED, 0);
-    else if (op->consistency == CONSISTENCY_STALE)
+    else if (op->read.consistency == CONSISTENCY_STALE)
         serve(node, op);
-    else if (op->consistency == CONSISTENCY_LEASE &&
-             node_now(node) < raft_lease(node->raft) &&
+    else if (op->read.consistency == CONSISTENCY_LEASE && node_now(node) < raft_lease(node->raft) &&
              statemachine_applied(node->sm) >= node->commit)
         serve(node, op);
     else
@@ -269,8 +272,7 @@ void reads_submit(struct node *node, struct op *op)
 void reads_submit_admission(struct node *node, struct op *op)
 {
     node->n_reads++;
-    op->node_state = READ_ADMISSION;
-    op->count = NULL;
+    op->read.stage = READ_ADMISSION;
     if (node->stopping || node->removed)
         done(node, op, ERR_SHUTTING_DOWN, 0);
     else if (node->n_reads > READS_MAX)
@@ -279,17 +281,17 @@ void reads_submit_admission(struct node *node, struct op *op)
         gather(node, op);
 }
 
-void reads_submit_doubted(struct node *node, struct op *op)
+void reads_submit_auth_recheck(struct node *node, struct op *op)
 {
-    uint64_t until = node_now(node) + (uint64_t)DOUBT_ELECTIONS * node->config.election_max_ms;
+    uint64_t until = node_now(node) + (uint64_t)RECHECK_ELECTIONS * node->config.election_max_ms;
     node->n_reads++;
-    node->reads->n_doubted++;
-    op->node_state = READ_DOUBTED;
-    op->node_b = op->deadline_ms;
+    node->reads->n_rechecks++;
+    op->read.stage = READ_AUTH_RECHECK;
+    op->read.saved_deadline_ms = op->deadline_ms;
     op->deadline_ms = least(op->deadline_ms, until);
     if (node->stopping || node->removed)
         done(node, op, ERR_SHUTTING_DOWN, 0);
-    else if (node->reads->n_doubted > DOUBTS_MAX || node->n_reads > READS_MAX)
+    else if (node->reads->n_rechecks > AUTH_RECHECKS_MAX || node->n_reads > READS_MAX)
         done(node, op, ERR_OVERLOADED, 0);
     else
         gather(node, op);
@@ -298,7 +300,7 @@ void reads_submit_doubted(struct node *node, struct op *op)
 void reads_submit_index_only(struct node *node, struct op *op)
 {
     node->n_reads++;
-    op->node_state = READ_INDEX_ONLY;
+    op->read.stage = READ_INDEX_ONLY;
     if (node->n_reads > READS_MAX || node->stopping || node_is_doubted(node))
         done(node, op, ERR_OVERLOADED, 0);
     else
@@ -374,8 +376,8 @@ void reads_run(struct node *node)
 
 static void give_index(struct node *node, struct op *op, raft_index index)
 {
-    op->node_a = index;
-    if (op->node_state == READ_INDEX_ONLY || index <= statemachine_applied(node->sm))
+    op->read.index = index;
+    if (op->read.stage == READ_INDEX_ONLY || index <= statemachine_applied(node->sm))
         serve(node, op);
     else
         TAILQ_INSERT_TAIL(&node->reads->applying, op, link);
@@ -420,13 +422,13 @@ void reads_applied(struct node *node)
     }
     struct op *op, *next;
     TAILQ_FOREACH_SAFE (op, &node->reads->applying, link, next) {
-        if (op->node_a > applied)
+        if (op->read.index > applied)
             continue;
         TAILQ_REMOVE(&node->reads->applying, op, link);
         serve(node, op);
     }
     TAILQ_FOREACH_SAFE (op, &node->reads->behind, link, next) {
-        if (op->min_revision > statemachine_revision(node->sm))
+        if (op->read.min_revision > statemachine_revision(node->sm))
             continue;
         leave_behind(node, op);
         serve(node, op);
@@ -439,8 +441,8 @@ void reads_release_state(struct node *node)
     struct op *op;
     TAILQ_FOREACH(op, &node->reads->large, link)
     {
-        statemachine_past_release(op->past);
-        op->past = NULL;
+        statemachine_past_release(op->read.past);
+        op->read.past = NULL;
     }
 }
 
@@ -470,9 +472,9 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
     struct op_list over;
     op_list_expire(list, now_ms, true, &over);
     for (struct op *op; (op = op_list_pop(&over)) != NULL;) {
-        bool hurried = atomic_load_explicit(&op->hurried, memory_order_relaxed);
+        bool cancelled = atomic_load_explicit(&op->cancelled, memory_order_relaxed);
         node->reads->n_behind -= list == &node->reads->behind;
-        done(node, op, hurried && !node->stopping ? ERR_OVERLOADED : err, 0);
+        done(node, op, cancelled && !node->stopping ? ERR_OVERLOADED : err, 0);
     }
 }
 

@@ -29,10 +29,15 @@ static struct remote *remote_new(struct node *node, raft_id from, uint64_t reque
     remote->from = from;
     remote->request = request;
     remote->op.type = type;
-    remote->op.local_only = true;
     remote->op.done = done;
     remote->op.user = remote;
     return remote;
+}
+
+static void remote_free(struct remote *remote)
+{
+    op_clear(&remote->op);
+    free(remote);
 }
 
 static bool is_late_or_repeated(struct node *node, raft_id from, uint64_t request, raft_term term)
@@ -50,7 +55,7 @@ static void refuse(struct node *node, struct op *op)
 static void written(struct op *op)
 {
     struct remote *remote = op->user;
-    struct blob *result = op->result != NULL ? result_encode(op->result) : NULL;
+    struct blob *result = op->write.result != NULL ? result_encode(op->write.result) : NULL;
     struct frame frame = { .type = FRAME_FORWARD_REPLY, .request = remote->request };
     frame.forward_reply.err = result != NULL ? OK : op->err; /* the result holds its own */
     frame.forward_reply.outcome = op->outcome;
@@ -58,11 +63,10 @@ static void written(struct op *op)
         frame.forward_reply.result = blob_slice(result);
     peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
     const struct node_host *host = &remote->node->host;
-    if (op->trace.size > 0 && host->traced != NULL)
+    if (op->write.trace.size > 0 && host->traced != NULL)
         host->traced(host->arg, op, node_now_us(remote->node) - remote->arrived_us);
     blob_unref(result);
-    blob_unref(op->command);
-    free(remote);
+    remote_free(remote);
 }
 
 void remote_on_write(struct node *node, raft_id from, const struct frame *frame)
@@ -71,10 +75,11 @@ void remote_on_write(struct node *node, raft_id from, const struct frame *frame)
         return;
     struct remote *remote = remote_new(node, from, frame->request, OP_WRITE, written);
     remote->op.deadline_ms = node_now(node) + frame->forward.timeout_ms;
-    remote->op.command = blob_copy(frame->forward.command);
+    remote->op.write.local_only = true;
+    remote->op.write.command = blob_copy(frame->forward.command);
     if (frame->forward.trace.size > 0) {
         memcpy(remote->trace, frame->forward.trace.data, sizeof remote->trace);
-        remote->op.trace = slice_of(remote->trace, sizeof remote->trace);
+        remote->op.write.trace = slice_of(remote->trace, sizeof remote->trace);
         remote->arrived_us = node_now_us(node);
     }
     node->stats.forwarded_in++;
@@ -93,13 +98,13 @@ static void changed(struct op *op)
     frame.change_reply.outcome = op->outcome;
     if (op->why != NULL)
         frame.change_reply.why = slice_text(op->why);
-    if (op->configuration != NULL) {
-        configuration = configuration_encode(op->configuration);
+    if (op->change.configuration != NULL) {
+        configuration = configuration_encode(op->change.configuration);
         frame.change_reply.configuration = blob_slice(configuration);
     }
     peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
     blob_unref(configuration);
-    free(remote);
+    remote_free(remote);
 }
 
 void remote_on_change(struct node *node, raft_id from, const struct frame *frame)
@@ -108,8 +113,7 @@ void remote_on_change(struct node *node, raft_id from, const struct frame *frame
         return;
     struct remote *remote = remote_new(node, from, frame->request, OP_CHANGE, changed);
     remote->op.deadline_ms = node_now(node) + frame->change.timeout_ms;
-    remote->op.local_only = false; /* may be forwarded to a new leader */
-    remote->op.change = &remote->change;
+    remote->op.change.request = &remote->change;
     remote->change = frame->change.change;
     if (frame->change.term == node->term && node->role == RAFT_LEADER)
         change_submit(node, &remote->op);
@@ -122,14 +126,14 @@ static void index_known(struct op *op)
     struct remote *remote = op->user;
     struct frame frame = { .type = FRAME_READ_INDEX_REPLY, .request = remote->request };
     frame.read_index_reply.ok = op->err == OK;
-    frame.read_index_reply.index = op->err == OK ? op->node_a : 0;
+    frame.read_index_reply.index = op->err == OK ? op->read.index : 0;
     peers_send(remote->node, remote->from, LANE_CONTROL, true, &frame);
-    free(remote);
+    remote_free(remote);
 }
 
 void remote_on_read_index(struct node *node, raft_id from, const struct frame *frame)
 {
-    struct remote *remote = remote_new(node, from, frame->request, OP_READ, index_known);
+    struct remote *remote = remote_new(node, from, frame->request, OP_BARRIER, index_known);
     remote->op.deadline_ms = node_now(node) + node->config.election_max_ms;
     if (node->role != RAFT_LEADER) {
         refuse(node, &remote->op);

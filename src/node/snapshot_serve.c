@@ -184,8 +184,7 @@ static void open_copy(struct node *node, struct receiver *receiver)
         say_opened(node, receiver);
         return;
     }
-    receiver->op->copy = receiver->number;
-    receiver->op->snapshot = receiver->copy->info;
+    receiver->op->backup_open = (struct backup_open_op) { receiver->number, receiver->copy->info };
     node->stats.backups++;
     end_backup(node, receiver, OK);
 }
@@ -390,12 +389,15 @@ static void read_parts(struct node *node)
 
 void serve_backup(struct node *node, struct op *op)
 {
-    struct receiver *receiver = op->type != OP_COPY ? find_backup(node->server, op->copy) : NULL;
-    struct part *part = free_part(node->server);
-    ASSERT(op->type == OP_COPY || op->copy != 0);
-    if (op->type == OP_COPY) {
+    if (op->type == OP_BACKUP_OPEN) {
         begin_backup(node, op);
-    } else if (op->type == OP_COPY_DROP) {
+        return;
+    }
+    uint64_t id = op->type == OP_BACKUP_READ ? op->backup_read.id : op->backup_close.id;
+    ASSERT(id != 0);
+    struct receiver *receiver = find_backup(node->server, id);
+    struct part *part = free_part(node->server);
+    if (op->type == OP_BACKUP_CLOSE) {
         if (receiver != NULL) /* a read in flight ends with this error */
             end_backup(node, receiver, ERR_SHUTTING_DOWN);
         complete(node, op, OK);
@@ -404,7 +406,7 @@ void serve_backup(struct node *node, struct op *op)
     } else {
         ASSERT(receiver->op == NULL);
         receiver->op = op;
-        ask(part, receiver, 0, op->offset, op->size);
+        ask(part, receiver, 0, op->backup_read.offset, op->backup_read.size);
         read_parts(node);
     }
 }
@@ -445,7 +447,7 @@ static void on_read(struct node *node, struct part *part)
     } else if (receiver->follower == 0) {
         node->stats.backup_bytes += bytes != NULL ? bytes->size : 0;
         receiver->read += bytes != NULL ? bytes->size : 0;
-        receiver->op->bytes = bytes;
+        receiver->op->backup_read.bytes = bytes;
         end_backup(node, receiver, part->job.err);
     } else {
         send_part(node, receiver, part->request, &part->job);

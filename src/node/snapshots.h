@@ -15,7 +15,7 @@ void serve_done(struct node *node, struct snapshot_job *job); /* COPY, READ, DRO
 
 void serve_on_open(struct node *node, raft_id from, const struct frame *frame);
 void serve_on_read(struct node *node, raft_id from, const struct frame *frame);
-void serve_backup(struct node *node, struct op *op); /* OP_COPY, OP_COPY_READ, OP_COPY_DROP */
+void serve_backup(struct node *node, struct op *op); /* OP_BACKUP_* */
 void serve_refuse_waiting(struct node *node); /* ends backups that wait for something */
 
 bool serve_waits_for_flush(const struct node *node);

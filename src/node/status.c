@@ -2,6 +2,7 @@
  * operation. */
 #include "status.h"
 
+#include "clients.h"
 #include "configs.h"
 #include "log_writer.h"
 #include "peers.h"
@@ -149,31 +150,16 @@ const char *node_address(const struct node *node, raft_id id)
 
 /* ---- the end of an operation */
 
-static void fill_cluster(struct node *node, struct op *op)
-{
-    struct node_cluster *cluster = op->cluster;
-    cluster->n = node_members(node, cluster->at);
-    cluster->knows_first = node_first_members(node, &cluster->first);
-    if (op->info != NULL) {
-        cluster->info = *op->info;
-        op->info = &cluster->info;
-    }
-    if (op->configuration != NULL) {
-        cluster->configuration = *op->configuration;
-        op->configuration = &cluster->configuration;
-    }
-    if (op->why != NULL) {
-        memcpy(cluster->why, op->why, strlen(op->why) + 1);
-        op->why = cluster->why;
-    }
-}
-
 void status_complete(struct node *node, struct op *op)
 {
+    if (op->type == OP_KEEPALIVE)
+        leases_decode_keepalive(op);
     if (op->status != NULL)
         node_status(node, op->status);
-    if (op->cluster != NULL)
-        fill_cluster(node, op);
+    if (op->cluster != NULL) {
+        op->cluster->n = node_members(node, op->cluster->at);
+        op->cluster->knows_first = node_first_members(node, &op->cluster->first);
+    }
     if (op->stats != NULL)
         node_stats(node, op->stats);
     op->done(op);
@@ -189,7 +175,6 @@ bool status_leads_elsewhere(struct node *node, struct op *op)
     if (status.role == RAFT_LEADER || status.leader_http[0] == '\0')
         return false;
     op->err = ERR_NO_LEADER;
-    op->outcome = OUTCOME_NOT_APPLIED;
     op->elsewhere = true;
     status_complete(node, op);
     return true;

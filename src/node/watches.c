@@ -23,7 +23,7 @@ enum {
 
 struct topic {
     struct range_node range; /* first: the index knows only this */
-    struct watch_list watches;
+    struct op_list watches;  /* by watch.link */
     bool has_news;
     struct change_position news; /* the first change since it entered the index */
     TAILQ_ENTRY(topic) link;     /* in `topics`, if has_news */
@@ -33,7 +33,7 @@ struct topic {
 struct watches {
     struct ranges quiet;                  /* topics without new changes */
     TAILQ_HEAD(topic_list, topic) topics; /* with new changes */
-    struct watch_list behind;             /* watches catching up, in no topic */
+    struct op_list behind;                /* watches catching up, in no topic */
     struct op_list ops;                   /* of all watches */
     uint32_t n;
     uint64_t sweep_ms;
@@ -56,9 +56,9 @@ uint32_t watches_count(const struct node *node)
 
 /* ---- topics */
 
-static struct topic *topic_of(struct watches *all, const struct kv_watch *watch)
+static struct topic *topic_of(struct watches *all, const struct watch_cursor *cursor)
 {
-    struct slice lower = watch->lower, upper = watch->upper;
+    struct slice lower = cursor->lower, upper = cursor->upper;
     struct topic *topic = (struct topic *)(void *)ranges_find(&all->quiet, lower, upper);
     if (topic != NULL)
         return topic;
@@ -73,21 +73,21 @@ static struct topic *topic_of(struct watches *all, const struct kv_watch *watch)
 }
 
 /* Parks a watch that has caught up. */
-static void park(struct watches *all, struct kv_watch *watch)
+static void park(struct watches *all, struct op *op)
 {
-    struct topic *topic = watch->topic = topic_of(all, watch);
-    TAILQ_INSERT_TAIL(&topic->watches, watch, link);
+    struct topic *topic = op->watch.topic = topic_of(all, op->watch.cursor);
+    TAILQ_INSERT_TAIL(&topic->watches, op, watch.link);
 }
 
-static void leave(struct watches *all, struct kv_watch *watch)
+static void leave(struct watches *all, struct op *op)
 {
-    struct topic *topic = watch->topic;
-    watch->topic = NULL;
+    struct topic *topic = op->watch.topic;
+    op->watch.topic = NULL;
     if (topic == NULL) {
-        TAILQ_REMOVE(&all->behind, watch, link);
+        TAILQ_REMOVE(&all->behind, op, watch.link);
         return;
     }
-    TAILQ_REMOVE(&topic->watches, watch, link);
+    TAILQ_REMOVE(&topic->watches, op, watch.link);
     if (!TAILQ_EMPTY(&topic->watches))
         return;
     if (topic->has_news)
@@ -109,13 +109,12 @@ static void wake_topic(struct node *node, struct topic *topic, struct change_pos
 
 /* ---- the end of an operation */
 
-static void done(struct node *node, struct kv_watch *watch, enum err err)
+static void done(struct node *node, struct op *op, enum err err)
 {
-    struct op *op = watch->op;
     if (err == OK)
         err = access_check(node, op);
     if (err != OK)
-        watch_clear(watch);
+        watch_parts_clear(&op->watch.parts);
     TAILQ_REMOVE(&node->watches->ops, op, link);
     node->watches->n--;
     op->err = err;
@@ -124,18 +123,18 @@ static void done(struct node *node, struct kv_watch *watch, enum err err)
 
 /* ---- catching up */
 
-static bool concerns(const struct kv_watch *watch, struct slice part, uint64_t *work)
+static bool concerns(const struct watch_cursor *cursor, struct slice part, uint64_t *work)
 {
     struct kv_change change;
     for (size_t at = 0; changes_next(part, &at, &change); *work -= *work > 0)
-        if (watch_holds(watch, change.key))
+        if (watch_holds(cursor, change.key))
             return true;
     return false;
 }
 
 struct reading {
     struct statemachine *sm;
-    struct kv_watch *watch;
+    struct op *op;
     size_t bytes;
     uint64_t work; /* left for this turn */
 };
@@ -143,7 +142,7 @@ struct reading {
 static bool find_replaced(void *arg, const struct kv_change *change, struct slice *value)
 {
     struct reading *reading = arg;
-    return watch_holds(reading->watch, change->key) &&
+    return watch_holds(reading->op->watch.cursor, change->key) &&
            statemachine_replaced_value(reading->sm, change, value, &reading->work);
 }
 
@@ -152,21 +151,22 @@ static bool take_part(void *arg, const struct changes_head *head, struct slice p
                       struct blob *shared)
 {
     struct reading *reading = arg;
-    struct kv_watch *watch = reading->watch;
-    bool is_begun = head->at.part > 0 && watch->n > 0; /* a revision comes whole if it fits */
+    struct watch_cursor *cursor = reading->op->watch.cursor;
+    struct watch_parts *parts = &reading->op->watch.parts;
+    bool is_begun = head->at.part > 0 && parts->n > 0; /* a revision comes whole if it fits */
     if ((reading->work == 0 && !is_begun) ||
         reading->bytes >= (head->at.part == 0 ? WATCH_BYTES : WATCH_REVISION_BYTES))
         return false;
-    watch->revision = head->last ? head->at.revision + 1 : head->at.revision;
-    watch->part = head->last ? 0 : head->at.part + 1;
-    if (concerns(watch, part, &reading->work)) {
+    cursor->revision = head->last ? head->at.revision + 1 : head->at.revision;
+    cursor->part = head->last ? 0 : head->at.part + 1;
+    if (concerns(cursor, part, &reading->work)) {
         struct blob *bytes = shared != NULL ? blob_ref(shared) : blob_copy(part);
-        if (watch->previous) {
+        if (cursor->previous) {
             struct blob *whole = changes_complete(bytes, find_replaced, reading);
             blob_unref(bytes);
             bytes = whole;
         }
-        watch_add(watch, bytes);
+        watch_parts_add(parts, bytes);
         reading->bytes += bytes->size;
         reading->work -= least(reading->work, bytes->size / SENT_PER_WORK);
         blob_unref(bytes);
@@ -175,47 +175,50 @@ static bool take_part(void *arg, const struct changes_head *head, struct slice p
 }
 
 /* It is in no list. */
-static void read_on(struct node *node, struct kv_watch *watch, uint64_t *work)
+static void read_on(struct node *node, struct op *op, uint64_t *work)
 {
     struct watches *all = node->watches;
-    struct reading reading = { .sm = node->sm, .watch = watch,
+    struct watch_cursor *cursor = op->watch.cursor;
+    struct reading reading = { .sm = node->sm,
+                               .op = op,
                                .work = *work > WORK_ANSWER ? *work - WORK_ANSWER : 1 };
-    struct change_position from = { watch->revision, watch->part };
+    struct change_position from = { cursor->revision, cursor->part };
     enum err err = statemachine_read_changes(node->sm, from, take_part, &reading);
     *work = *work > WORK_ANSWER ? reading.work : 0;
-    bool ended = watch->revision > statemachine_revision(node->sm);
-    if (err != OK || watch->n > 0 || (ended && watch->at_once)) {
-        watch->oldest = statemachine_first_change(node->sm);
-        done(node, watch, err);
+    bool ended = cursor->revision > statemachine_revision(node->sm);
+    if (err != OK || op->watch.parts.n > 0 || (ended && cursor->at_once)) {
+        op->watch.oldest = statemachine_first_change(node->sm);
+        done(node, op, err);
     } else if (ended) {
-        park(all, watch);
+        park(all, op);
     } else {
-        TAILQ_INSERT_TAIL(&all->behind, watch, link);
+        TAILQ_INSERT_TAIL(&all->behind, op, watch.link);
     }
 }
 
-static struct kv_watch *next_with_news(struct watches *all)
+static struct op *next_with_news(struct watches *all)
 {
     struct topic *topic = TAILQ_FIRST(&all->topics);
     if (topic == NULL)
         return NULL;
-    struct kv_watch *watch = TAILQ_FIRST(&topic->watches);
-    if (watch->revision <= topic->news.revision) {
-        watch->revision = topic->news.revision;
-        watch->part = topic->news.part;
+    struct op *op = TAILQ_FIRST(&topic->watches);
+    struct watch_cursor *cursor = op->watch.cursor;
+    if (cursor->revision <= topic->news.revision) {
+        cursor->revision = topic->news.revision;
+        cursor->part = topic->news.part;
     }
-    return watch;
+    return op;
 }
 
 void watches_run(struct node *node)
 {
     struct watches *all = node->watches;
     uint64_t work = WORK_PER_TURN;
-    struct kv_watch *watch;
+    struct op *op;
     while (work > 0 &&
-           ((watch = next_with_news(all)) != NULL || (watch = TAILQ_FIRST(&all->behind)) != NULL)) {
-        leave(all, watch);
-        read_on(node, watch, &work);
+           ((op = next_with_news(all)) != NULL || (op = TAILQ_FIRST(&all->behind)) != NULL)) {
+        leave(all, op);
+        read_on(node, op, &work);
     }
     if (!TAILQ_EMPTY(&all->topics) || !TAILQ_EMPTY(&all->behind))
         node_wake(node);
@@ -226,24 +229,21 @@ void watches_run(struct node *node)
 void watches_submit(struct node *node, struct op *op)
 {
     struct watches *all = node->watches;
-    struct kv_watch *watch = op->watch;
-    watch->op = op;
-    if (watch->revision < FIRST_CHANGE)
-        watch->revision = FIRST_CHANGE;
-    watch->topic = NULL;
-    watch->parts = NULL;
-    watch->n = 0;
+    struct watch_cursor *cursor = op->watch.cursor;
+    if (cursor->revision < FIRST_CHANGE)
+        cursor->revision = FIRST_CHANGE;
+    op->watch.topic = NULL;
     all->n++;
     TAILQ_INSERT_TAIL(&all->ops, op, link);
     if (node->stopping || node_is_doubted(node) || all->n > WATCHES_MAX) {
         enum err doubted = node_is_doubted(node) ? ERR_STATE_DIFFERS : ERR_OVERLOADED;
-        done(node, watch, node->stopping ? ERR_SHUTTING_DOWN : doubted);
-    } else if (watch->revision > statemachine_revision(node->sm) && watch->at_once) {
-        done(node, watch, OK);
-    } else if (watch->revision > statemachine_revision(node->sm)) {
-        park(all, watch);
+        done(node, op, node->stopping ? ERR_SHUTTING_DOWN : doubted);
+    } else if (cursor->revision > statemachine_revision(node->sm) && cursor->at_once) {
+        done(node, op, OK);
+    } else if (cursor->revision > statemachine_revision(node->sm)) {
+        park(all, op);
     } else {
-        TAILQ_INSERT_TAIL(&all->behind, watch, link);
+        TAILQ_INSERT_TAIL(&all->behind, op, watch.link);
         node_wake(node);
     }
 }
@@ -275,38 +275,39 @@ void watches_jumped(struct node *node, uint64_t revision)
 
 /* ---- giving up */
 
-static bool has_news(const struct kv_watch *watch)
+static bool has_news(const struct op *op)
 {
-    const struct topic *topic = watch->topic;
+    const struct topic *topic = op->watch.topic;
     return topic != NULL && topic->has_news;
 }
 
 /* Completes a watch without changes.  A parked watch advances past the current revision. */
-static void expire(struct node *node, struct kv_watch *watch, enum err err)
+static void expire(struct node *node, struct op *op, enum err err)
 {
+    struct watch_cursor *cursor = op->watch.cursor;
     uint64_t revision = statemachine_revision(node->sm);
-    if (watch->topic != NULL && watch->revision <= revision) {
-        watch->revision = revision + 1;
-        watch->part = 0;
+    if (op->watch.topic != NULL && cursor->revision <= revision) {
+        cursor->revision = revision + 1;
+        cursor->part = 0;
     }
-    leave(node->watches, watch);
-    done(node, watch, err);
+    leave(node->watches, op);
+    done(node, op, err);
 }
 
 static void look_at(struct node *node, struct op *op, uint64_t now_ms, bool judge)
 {
-    bool hurried = atomic_load_explicit(&op->hurried, memory_order_relaxed);
+    bool cancelled = atomic_load_explicit(&op->cancelled, memory_order_relaxed);
     /* auth_version does not cover root tokens. */
-    enum err err = judge || op->who.kind == WHO_ROOT ? access_check(node, op) : OK;
+    enum err err = judge || op->credential.kind == WHO_ROOT ? access_check(node, op) : OK;
     if (err != OK)
-        expire(node, op->watch, err);
+        expire(node, op, err);
     else if (node->stopping || now_ms == UINT64_MAX)
-        expire(node, op->watch, ERR_SHUTTING_DOWN);
-    else if (op->watch->needs_leader && op->watch->topic != NULL && !has_news(op->watch) &&
+        expire(node, op, ERR_SHUTTING_DOWN);
+    else if (op->watch.cursor->needs_leader && op->watch.topic != NULL && !has_news(op) &&
              now_ms >= node->watches->cut_off_ms)
-        expire(node, op->watch, ERR_NO_LEADER); /* heartbeats would keep its client here */
-    else if ((now_ms >= op->deadline_ms || hurried) && !has_news(op->watch))
-        expire(node, op->watch, OK);
+        expire(node, op, ERR_NO_LEADER); /* heartbeats would keep its client here */
+    else if ((now_ms >= op->deadline_ms || cancelled) && !has_news(op))
+        expire(node, op, OK);
 }
 
 void watches_sweep(struct node *node, uint64_t now_ms)
@@ -326,7 +327,7 @@ void watches_sweep(struct node *node, uint64_t now_ms)
         look_at(node, op, now_ms, judge);
 }
 
-void watches_hurry(struct node *node)
+void watches_sweep_soon(struct node *node)
 {
     struct watches *all = node->watches;
     all->sweep_ms = least(all->sweep_ms, node_now(node) + 1 + all->n / SWEPT_PER_MS);
@@ -337,7 +338,7 @@ void watches_refuse_all(struct node *node, enum err err)
 {
     struct op *op, *next;
     TAILQ_FOREACH_SAFE (op, &node->watches->ops, link, next)
-        expire(node, op->watch, err);
+        expire(node, op, err);
 }
 
 uint64_t watches_deadline(const struct node *node)

@@ -16,7 +16,7 @@ void watches_jumped(struct node *node, uint64_t revision); /* a snapshot replace
                                                             * `revision` */
 void watches_run(struct node *node);
 void watches_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
-void watches_hurry(struct node *node);                  /* brings the next sweep forward */
+void watches_sweep_soon(struct node *node);             /* brings the next sweep forward */
 void watches_refuse_all(struct node *node, enum err err);
 uint32_t watches_count(const struct node *node);
 uint64_t watches_deadline(const struct node *node);

@@ -23,7 +23,6 @@ enum {
  * the queue of its `enum width`; the last two hold the rest. */
 enum { GATHERING = NOT_WIDE, NOT_ADMITTED, KEEPALIVES, QUEUES };
 
-/* op->node_a, op->node_b: index and term, once proposed; leader and request, once forwarded. */
 struct writes {
     struct op_list queues[QUEUES];
     struct batching batching;
@@ -51,18 +50,18 @@ void writes_start(struct node *node)
 static void done(struct node *node, struct op *op, enum err err, enum outcome outcome)
 {
     node->n_writes--;
-    node->writes_bytes -= op->command->size;
-    node->answers_bytes -= op->node_answer_bytes;
+    node->writes_bytes -= op->write.command->size;
+    node->answers_bytes -= op->write.reserved_bytes;
     /* Only the table of answers knows what became of the earlier copy. */
-    if (op->node_resent && (op->result == NULL || err == ERR_UNAUTHENTICATED)) {
-        op->result = NULL;
+    if (op->write.resent && (op->write.result == NULL || err == ERR_UNAUTHENTICATED)) {
+        op->write.result = NULL;
         err = node->stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
         outcome = OUTCOME_UNKNOWN;
     }
     op->err = err;
     op->outcome = outcome;
-    if (err == ERR_FORBIDDEN && op->result != NULL)
-        access_explain(op, op->result->failed_op);
+    if (err == ERR_FORBIDDEN && op->write.result != NULL)
+        access_explain(op, op->write.result->failed_op);
     node->complete(node, op);
 }
 
@@ -94,11 +93,11 @@ static enum err check(const struct node *node, const struct op *op)
         return ERR_SHUTTING_DOWN;
     if (node_is_doubted(node))
         return ERR_STATE_DIFFERS;
-    if (op->command->size > COMMAND_SIZE_MAX)
+    if (op->write.command->size > COMMAND_SIZE_MAX)
         return ERR_TOO_LARGE;
     if (node->n_writes >= PROPOSALS_MAX || node->writes_bytes >= PROPOSALS_BYTES_MAX)
         return ERR_OVERLOADED;
-    return op->local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
+    return op->write.local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
 }
 
 /* Wide writes leave their queue slowly, and must not take the room of all others. */
@@ -108,7 +107,7 @@ static bool is_full(const struct op_list *wide)
     size_t n = 0, bytes = 0;
     TAILQ_FOREACH (op, wide, link) {
         n++;
-        bytes += op->command->size;
+        bytes += op->write.command->size;
     }
     return n >= WIDE_WRITES_MAX || bytes >= WIDE_WRITES_BYTES_MAX;
 }
@@ -119,17 +118,17 @@ static void admit(struct node *node, struct op *op)
     static struct kv_op steps[BATCH_OPS_MAX];
     struct writes *w = node->writes;
     struct command command;
-    bool known = command_decode(blob_slice(op->command), steps, &command) == OK;
+    bool known = command_decode(blob_slice(op->write.command), steps, &command) == OK;
     /* The queue of a forbidden batch must not reveal what its keys hold.  Applying refuses it. */
     bool batch = known && command_has_ops(&command) && statemachine_permits(node->sm, &command);
     enum width width = batch ? width_of(node->sm, &command) : NOT_WIDE;
-    node->answers_bytes -= op->node_answer_bytes;
-    op->node_answer_bytes = batch ? wide_answer_bytes(node->sm, &command) : 0;
-    node->answers_bytes += op->node_answer_bytes;
-    node->writes_bytes -= op->command->size; /* space_for_write adds it */
-    enum space_for space =
-        space_for_write(node, op->command->size + least(op->node_answer_bytes, WIDE_BYTES));
-    node->writes_bytes += op->command->size;
+    node->answers_bytes -= op->write.reserved_bytes;
+    op->write.reserved_bytes = batch ? wide_answer_bytes(node->sm, &command) : 0;
+    node->answers_bytes += op->write.reserved_bytes;
+    node->writes_bytes -= op->write.command->size; /* space_for_write adds it */
+    enum space_for space = space_for_write(node, op->write.command->size +
+                                                     least(op->write.reserved_bytes, WIDE_BYTES));
+    node->writes_bytes += op->write.command->size;
     if (space == SPACE_FOR_NONE ||
         (space == SPACE_FOR_DELETES && !(known && only_deletes(&command)))) {
         done(node, op, ERR_NO_SPACE, OUTCOME_NOT_APPLIED);
@@ -152,16 +151,15 @@ static void defer(struct node *node, struct op *op)
 void writes_submit(struct node *node, struct op *op)
 {
     enum err err = check(node, op);
-    op->result = NULL;
-    op->node_resent = false;
-    op->node_answer_bytes = 0;
+    op->write.resent = false;
+    op->write.reserved_bytes = 0;
     node->n_writes++;
-    node->writes_bytes += op->command->size;
+    node->writes_bytes += op->write.command->size;
     if (err != OK) {
         done(node, op, err, OUTCOME_NOT_APPLIED);
         return;
     }
-    op->node_us = node_now_us(node);
+    op->write.since_us = node_now_us(node);
     if (node->role == RAFT_LEADER && !leases_is_kept(op))
         admit(node, op);
     else
@@ -178,10 +176,10 @@ static uint32_t take_batch(struct op_list *from, uint32_t max, struct op_list *b
     struct op *op;
     TAILQ_INIT(batch);
     while (n < max && (op = TAILQ_FIRST(from)) != NULL &&
-           (n == 0 || bytes + op->command->size <= APPEND_BYTES_MAX)) {
+           (n == 0 || bytes + op->write.command->size <= APPEND_BYTES_MAX)) {
         TAILQ_REMOVE(from, op, link);
         TAILQ_INSERT_TAIL(batch, op, link);
-        bytes += op->command->size;
+        bytes += op->write.command->size;
         n++;
     }
     return n;
@@ -192,7 +190,7 @@ static uint32_t take_batch(struct op_list *from, uint32_t max, struct op_list *b
 static void insert_proposed(struct op_list *list, struct op *op)
 {
     struct op *before = TAILQ_LAST(list, op_list);
-    while (before != NULL && before->node_a > op->node_a)
+    while (before != NULL && before->write.proposed.index > op->write.proposed.index)
         before = TAILQ_PREV(before, op_list, link);
     if (before != NULL)
         TAILQ_INSERT_AFTER(list, before, op, link);
@@ -229,12 +227,11 @@ static void propose(struct node *node, enum width width)
     node->stats.proposal_batches++;
     histogram_add(&node->stats.batch_entries, n);
     for (struct op *op; (op = op_list_pop(&batch)) != NULL;) {
-        op->queue_us = now_us - op->node_us;
-        op->log_us = 0;
-        histogram_add(&node->stats.queue_us, op->queue_us);
-        op->node_us = now_us;
-        op->node_a = index++;
-        op->node_b = node->term;
+        op->write.timing.queue_us = now_us - op->write.since_us;
+        histogram_add(&node->stats.queue_us, op->write.timing.queue_us);
+        op->write.since_us = now_us;
+        op->write.proposed.index = index++;
+        op->write.proposed.term = node->term;
         insert_proposed(&w->proposed, op);
     }
 }
@@ -243,13 +240,12 @@ static void propose(struct node *node, enum width width)
  * retries): if there is no answer, its outcome is unknown. */
 static void forward(struct node *node, struct op *op)
 {
-    op->node_a = node->leader;
-    op->node_b = ++node->next_request;
-    struct frame frame = { .type = FRAME_FORWARD, .request = op->node_b };
+    op->write.forwarded = (struct forwarded) { node->leader, ++node->next_request };
+    struct frame frame = { .type = FRAME_FORWARD, .request = op->write.forwarded.request };
     frame.forward.timeout_ms = op_time_left(op, node_now(node));
     frame.forward.term = node->term;
-    frame.forward.trace = op->trace;
-    frame.forward.command = blob_slice(op->command);
+    frame.forward.trace = op->write.trace;
+    frame.forward.command = blob_slice(op->write.command);
     TAILQ_INSERT_TAIL(&node->writes->forwarded, op, link);
     node->stats.forwarded_out++;
     peers_send(node, node->leader, LANE_BULK, false, &frame);
@@ -259,9 +255,9 @@ void writes_logged(struct node *node)
 {
     uint64_t now_us = node_now_us(node);
     struct op *op = TAILQ_LAST(&node->writes->proposed, op_list);
-    for (; op != NULL && op->log_us == 0; op = TAILQ_PREV(op, op_list, link))
-        if (op->node_a <= node->durable)
-            op->log_us = now_us > op->node_us ? now_us - op->node_us : 1;
+    for (; op != NULL && op->write.timing.log_us == 0; op = TAILQ_PREV(op, op_list, link))
+        if (op->write.proposed.index <= node->durable)
+            op->write.timing.log_us = now_us > op->write.since_us ? now_us - op->write.since_us : 1;
 }
 
 /* This node leads: it answers keepalives itself. */
@@ -269,7 +265,7 @@ static void keep_leases(struct node *node)
 {
     for (struct op *op; (op = op_list_pop(&node->writes->queues[KEEPALIVES])) != NULL;) {
         node->n_writes--;
-        node->writes_bytes -= op->command->size;
+        node->writes_bytes -= op->write.command->size;
         leases_keep(node, op);
     }
 }
@@ -283,7 +279,7 @@ static bool wide_is_due(const struct node *node, enum width width)
     for (int i = 0; i < NOT_WIDE; i++) /* or its pause would include the time of the other kind */
         if (statemachine_applied(node->sm) < w->wide[i].index)
             return false;
-    return wide_pause_is_over(&w->wide[width].pause, next->node_us, node_now_us(node));
+    return wide_pause_is_over(&w->wide[width].pause, next->write.since_us, node_now_us(node));
 }
 
 static bool batch_is_due(struct node *node)
@@ -348,7 +344,7 @@ void writes_run(struct node *node)
     for (int i = 0; i < QUEUES; i++)
         TAILQ_CONCAT(&batch, &w->queues[i], link);
     for (struct op *op; (op = op_list_pop(&batch)) != NULL;) {
-        if (op->local_only)
+        if (op->write.local_only)
             done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
         else
             forward(node, op);
@@ -367,7 +363,7 @@ bool writes_are_proposed(const struct node *node)
  * back and forth. */
 static void retry(struct node *node, struct op *op)
 {
-    if (node->stopping || node->removed || op->local_only)
+    if (node->stopping || node->removed || op->write.local_only)
         done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
     else
         defer(node, op);
@@ -380,11 +376,11 @@ static void answer(struct node *node, struct op *op, const struct command_result
         return;
     }
     uint64_t committed_us = node->committed_us;
-    if (committed_us > op->node_us) {
-        op->replicate_us = committed_us - op->node_us;
-        histogram_add(&node->stats.replicate_us, op->replicate_us);
+    if (committed_us > op->write.since_us) {
+        op->write.timing.replicate_us = committed_us - op->write.since_us;
+        histogram_add(&node->stats.replicate_us, op->write.timing.replicate_us);
     }
-    op->result = result;
+    op_set_write_result(op, result);
     done(node, op, result->err, result->err == OK ? OUTCOME_APPLIED : OUTCOME_NOT_APPLIED);
     histogram_add(&node->stats.answer_us, node_now_us(node) - committed_us);
 }
@@ -396,11 +392,11 @@ static void settle(struct node *node, raft_index index, raft_term term,
 {
     struct op_list *proposed = &node->writes->proposed;
     struct op *op;
-    while ((op = TAILQ_FIRST(proposed)) != NULL && op->node_a <= index) {
+    while ((op = TAILQ_FIRST(proposed)) != NULL && op->write.proposed.index <= index) {
         TAILQ_REMOVE(proposed, op, link);
         if (result == NULL)
             done(node, op, ERR_TIMEOUT, OUTCOME_UNKNOWN);
-        else if (op->node_a == index && op->node_b == term)
+        else if (op->write.proposed.index == index && op->write.proposed.term == term)
             answer(node, op, result);
         else
             retry(node, op);
@@ -430,7 +426,7 @@ static struct op *take_forwarded(struct node *node, raft_id to, uint64_t request
 {
     struct op *op;
     TAILQ_FOREACH (op, &node->writes->forwarded, link)
-        if (op->node_b == request && op->node_a == to)
+        if (op->write.forwarded.request == request && op->write.forwarded.leader == to)
             break;
     if (op != NULL)
         TAILQ_REMOVE(&node->writes->forwarded, op, link);
@@ -461,7 +457,7 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
     }
     if (frame->forward_reply.result.size > 0) {
         if (result_decode(frame->forward_reply.result, results, &result) == OK) {
-            op->result = &result;
+            op_set_write_result(op, &result);
             err = result.err;
         } else {
             err = ERR_INTERNAL;
@@ -478,8 +474,8 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
  * after the second: a leader proposes a forwarded copy in the term that it names, or never. */
 static bool is_outdated(const struct node *node, const struct op *op)
 {
-    return (op->only_term != 0 && op->only_term != node->term) ||
-           (op->local_only && command_is_repeatable(blob_slice(op->command)));
+    return (op->write.only_term != 0 && op->write.only_term != node->term) ||
+           (op->write.local_only && command_is_repeatable(blob_slice(op->write.command)));
 }
 
 static void resend_repeatable(struct node *node)
@@ -487,12 +483,12 @@ static void resend_repeatable(struct node *node)
     struct writes *w = node->writes;
     struct op *op, *next;
     TAILQ_FOREACH_SAFE (op, &w->forwarded, link, next) {
-        if (node->leader == 0 || op->node_a == node->leader ||
-            !command_is_repeatable(blob_slice(op->command)))
+        if (node->leader == 0 || op->write.forwarded.leader == node->leader ||
+            !command_is_repeatable(blob_slice(op->write.command)))
             continue;
         TAILQ_REMOVE(&w->forwarded, op, link);
         defer(node, op);
-        op->node_resent = true;
+        op->write.resent = true;
         node_wake(node);
     }
 }
@@ -542,7 +538,8 @@ void writes_sweep(struct node *node, uint64_t now_ms)
     struct writes *w = node->writes;
     struct op *op;
     TAILQ_FOREACH (op, &w->forwarded, link)
-        if (now_ms >= w->give_up_ms && node->leader != 0 && op->node_a != node->leader)
+        if (now_ms >= w->give_up_ms && node->leader != 0 &&
+            op->write.forwarded.leader != node->leader)
             op->deadline_ms = 0;
     for (int i = 0; i < QUEUES; i++)
         expire(node, &w->queues[i], now_ms, OUTCOME_NOT_APPLIED);

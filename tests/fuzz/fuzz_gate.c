@@ -18,10 +18,10 @@
 
 static void apply(struct blob *command)
 {
-    struct op op = { .type = OP_WRITE, .command = command };
+    struct op op = { .type = OP_WRITE, .write.command = command };
     rest_server_do(&op);
     FUZZ_MUST(op.err == OK);
-    blob_unref(op.command);
+    op_clear(&op);
 }
 
 static void make_identity(struct gate *gate)
@@ -49,30 +49,28 @@ static void make_key(const char *key, const char *value)
 
 static void check_keys(void)
 {
-    struct kv_page page = { .query = { .limit = PAGE_KEYS_MAX } };
-    struct op op = { .type = OP_LIST, .page = &page };
+    struct op op = { .type = OP_LIST, .list.query.limit = PAGE_KEYS_MAX };
     struct kv_item item;
     size_t at = 0;
     bool found = false;
     rest_server_do(&op);
     FUZZ_MUST(op.err == OK);
-    while (kv_page_next(&page, &at, &item)) {
+    while (kv_page_next(&op.list.items, &at, &item)) {
         if (slice_has_prefix(item.key, slice_text("app/")))
             continue;
         FUZZ_MUST(!found && slice_equal(item.key, slice_text("hidden")) && item.version == 1);
         found = true;
     }
-    FUZZ_MUST(found || page.result.more);
-    kv_page_free(&page);
+    FUZZ_MUST(found || op.list.more);
+    op_clear(&op);
 }
 
 static void check_identities(void)
 {
-    static struct auth_list list;
-    struct op op = { .type = OP_READ, .auth = &list };
+    struct op op = { .type = OP_AUTH_LIST };
     rest_server_do(&op);
-    FUZZ_MUST(op.err == OK && list.n_roles == 1 && list.n_tokens == 1);
-    auth_list_clear(&list);
+    FUZZ_MUST(op.err == OK && op.auth.list->n_roles == 1 && op.auth.list->n_tokens == 1);
+    op_clear(&op);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

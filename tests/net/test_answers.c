@@ -208,9 +208,9 @@ START_TEST(options_reach_the_node)
     rest_until(&rest, submitted, NULL);
     const struct op *op = node->kept[0];
     ck_assert_int_eq(op->type, OP_GET);
-    ck_assert_int_eq(op->consistency, CONSISTENCY_STALE);
-    ck_assert_uint_eq(op->max_stale_ms, 250);
-    ck_assert_uint_eq(op->min_revision, 12);
+    ck_assert_int_eq(op->read.consistency, CONSISTENCY_STALE);
+    ck_assert_uint_eq(op->read.max_stale_ms, 250);
+    ck_assert_uint_eq(op->read.min_revision, 12);
     time_out();
     rest_begin(&rest, "PUT", "/kv/a?if_revision=9", NULL, slice_text(put_body));
     rest_until(&rest, submitted, NULL);
@@ -218,8 +218,8 @@ START_TEST(options_reach_the_node)
     struct kv_op ops[BATCH_OPS_MAX];
     struct command command;
     ck_assert_int_eq(op->type, OP_WRITE);
-    ck_assert(!op->local_only);
-    ck_assert_int_eq(command_decode(blob_slice(op->command), ops, &command), OK);
+    ck_assert(!op->write.local_only);
+    ck_assert_int_eq(command_decode(blob_slice(op->write.command), ops, &command), OK);
     ck_assert_uint_eq(command.n, 1);
     ck_assert_int_eq(ops[0].type, KV_SET);
     ck_assert_int_eq(ops[0].condition, CONDITION_REVISION);
@@ -362,17 +362,16 @@ static const cJSON *member_of(const struct rest_answer *answer, int i, const cha
 
 START_TEST(cluster_info_has_the_leaders_word)
 {
-    static struct frame info;
-    info = (struct frame) { .type = FRAME_INFO_REPLY };
-    info.info_reply.term = 7;
-    info.info_reply.commit = 44;
-    info.info_reply.last = 50;
-    info.info_reply.n = 3;
+    static struct leader_view info;
+    info.term = 7;
+    info.commit = 44;
+    info.last = 50;
+    info.n = 3;
     for (uint32_t i = 0; i < 3; i++)
-        info.info_reply.members[i] = (struct info_member) { .id = 0x1000 + i + 1,
-                                                            .match = 50 - 20 * (i / 2),
-                                                            .silence_ms = i == 2 ? UINT64_MAX : i,
-                                                            .voter = i != 2 };
+        info.members[i] = (struct info_member) { .id = 0x1000 + i + 1,
+                                                 .match = 50 - 20 * (i / 2),
+                                                 .silence_ms = i == 2 ? UINT64_MAX : i,
+                                                 .voter = i != 2 };
     node->info = &info;
     const struct rest_answer *answer = rest_get(&rest, "/cluster/info");
     rest_expect(answer, 200);

@@ -147,11 +147,11 @@ START_TEST(a_copy_that_cannot_be_made_is_told)
         rest_begin(&rest, "GET", "/snapshot", NULL, slice_of(NULL, 0));
         while (node->n_kept == 0)
             rest_turn(&rest);
-        ck_assert_int_eq(node->kept[0]->type, OP_READ);
+        ck_assert_int_eq(node->kept[0]->type, OP_BARRIER);
         fake_node_finish(node);
         while (node->n_kept == 0)
             rest_turn(&rest);
-        ck_assert_int_eq(node->kept[0]->type, OP_COPY);
+        ck_assert_int_eq(node->kept[0]->type, OP_BACKUP_OPEN);
         node->err = rows[i].err;
         fake_node_finish(node);
         rest_expect_error(rest_end(&rest), rows[i].status, rows[i].code, "not_applied", NULL, NULL);

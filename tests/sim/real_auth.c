@@ -178,18 +178,17 @@ struct ask {
     uint32_t node;
     uint32_t life;
     uint8_t bits;      /* of reads: what it needs */
-    struct kv_page page;
 };
 
 static void check_write(struct real_world *w, const struct ask *ask)
 {
-    const struct command_result *result = ask->op.result;
+    const struct command_result *result = ask->op.write.result;
     if (result == NULL)
         return;
     enum err wanted = model.after[result->index].err;
     MUST(result->err == wanted, "I18: entry %" PRIu64 " answers %s at n%u, by the roles it is %s", result->index,
          err_name(result->err), ask->node + 1, err_name(wanted));
-    if (ask->op.who.kind != WHO_TOKEN)
+    if (ask->op.credential.kind != WHO_TOKEN)
         return;
     w->marks[REAL_JUDGED_WRITES] += wanted == OK;
     w->marks[REAL_FORBIDDEN_WRITES] += wanted == ERR_FORBIDDEN;
@@ -200,11 +199,11 @@ static void check_write(struct real_world *w, const struct ask *ask)
 static void check_read(struct real_world *w, const struct ask *ask)
 {
     raft_index applied = statemachine_applied(w->node[ask->node].node->sm);
-    const struct rights *rights = &model.after[applied].rights[ask->op.who.id % TOKENS];
+    const struct rights *rights = &model.after[applied].rights[ask->op.credential.id % TOKENS];
     enum err err = ask->op.err == ERR_KEY_NOT_FOUND ? OK : ask->op.err, wanted = OK;
     if (err != OK && err != ERR_UNAUTHENTICATED && err != ERR_FORBIDDEN)
         return;
-    if (applied == 0 || rights->id != ask->op.who.id)
+    if (applied == 0 || rights->id != ask->op.credential.id)
         wanted = ERR_UNAUTHENTICATED;
     else if ((rights->read & ask->bits) == 0)
         wanted = ERR_FORBIDDEN;
@@ -225,11 +224,7 @@ static void done(struct op *op)
         else
             check_read(w, ask);
     }
-    if (op->type == OP_WRITE)
-        blob_unref(op->command);
-    if (op->type == OP_GET && op->err == OK)
-        blob_unref(op->bytes);
-    kv_page_free(&ask->page);
+    op_clear(op);
     free(ask);
 }
 
@@ -238,8 +233,8 @@ static struct ask *ask_new(struct real_world *w, uint32_t node, enum op_type typ
     struct ask *ask = memory_new(sizeof *ask);
     ask->node = node;
     ask->life = w->node[node].life;
-    ask->op = (struct op){ .type = type, .done = done, .user = ask, .who.kind = WHO_ROOT,
-                           .max_stale_ms = UINT64_MAX,
+    ask->op = (struct op){ .type = type, .done = done, .user = ask, .credential.kind = WHO_ROOT,
+                           .read.max_stale_ms = UINT64_MAX,
                            .deadline_ms = real_local_ms(&w->node[node]) + sim_between(&w->random, 50, 2000) };
     return ask;
 }
@@ -347,10 +342,11 @@ static struct ask *draw_read(struct real_world *w, uint32_t node)
     struct ask *ask = ask_new(w, node, list ? OP_LIST : OP_GET);
     uint32_t key = sim_below(&w->random, KEYS);
     ask->bits = list ? ALL_KEYS : (uint8_t)(1 << key);
-    ask->page.query = (struct list_query){ .prefix = slice_text(PREFIX), .limit = 10 };
-    ask->op.page = &ask->page;
-    ask->op.key = slice_text(keys[key]);
-    ask->op.consistency = consistencies[sim_below(&w->random, 2)];
+    if (list)
+        ask->op.list.query = (struct list_query){ .prefix = slice_text(PREFIX), .limit = 10 };
+    else
+        ask->op.get.key = slice_text(keys[key]);
+    ask->op.read.consistency = consistencies[sim_below(&w->random, 2)];
     return ask;
 }
 
@@ -384,12 +380,12 @@ void real_auth_next(struct real_world *w)
     uint32_t what = sim_below(&w->random, 8);
     if (what < 3) {
         ask = ask_new(w, node, OP_WRITE);
-        ask->op.command = draw_administration(w, node);
+        ask->op.write.command = draw_administration(w, node);
     } else {
         ask = what < 6 ? ask_new(w, node, OP_WRITE) : draw_read(w, node);
-        ask->op.who = draw_who(&w->random);
+        ask->op.credential = draw_who(&w->random);
         if (ask->op.type == OP_WRITE)
-            ask->op.command = draw_write(&w->random);
+            ask->op.write.command = draw_write(&w->random);
     }
     real_submit_op(w, node, &ask->op);
 }

@@ -348,8 +348,8 @@ void real_acked(struct real_world *w, raft_index index, uint64_t revision)
  * count that time, in whole milliseconds. */
 static void check_staleness(struct real_world *w, const struct real_op *op, raft_index applied)
 {
-    uint64_t told_us = op->op.staleness_ms * 1050 + 3000;
-    if (op->op.staleness_ms > w->now_us / 1050 || told_us > w->now_us || w->options.wild_clocks)
+    uint64_t told_us = op->op.read.staleness_ms * 1050 + 3000;
+    if (op->op.read.staleness_ms > w->now_us / 1050 || told_us > w->now_us || w->options.wild_clocks)
         return;
     uint32_t i = w->n_acked;
     while (i > 0 && w->acked[i - 1].at_us >= w->now_us - told_us)
@@ -357,7 +357,7 @@ static void check_staleness(struct real_world *w, const struct real_op *op, raft
     MUST(i == 0 || applied >= w->acked[i - 1].index,
          "I8: n%u serves entry %" PRIu64 " as %" PRIu64 " ms old; entry %" PRIu64
          " was acknowledged %" PRIu64 " ms ago",
-         op->node + 1, applied, op->op.staleness_ms, w->acked[i - 1].index,
+         op->node + 1, applied, op->op.read.staleness_ms, w->acked[i - 1].index,
          (w->now_us - w->acked[i - 1].at_us) / 1000);
 }
 
@@ -368,7 +368,7 @@ void real_check_read(struct real_world *w, const struct real_op *op)
     raft_index applied = statemachine_applied(sm);
     if (op->kind == REAL_GET_STALE) {
         w->marks[REAL_READS_STALE]++;
-        MUST(op->op.staleness_ms <= op->op.max_stale_ms, "a read is staler than it may be");
+        MUST(op->op.read.staleness_ms <= op->op.read.max_stale_ms, "a read is staler than it may be");
         check_staleness(w, op, applied);
         return;
     }

@@ -17,7 +17,7 @@ static struct real_op *op_new(struct real_world *w)
 static void op_free(struct real_op *op)
 {
     TAILQ_REMOVE(&real_world()->ops, op, link);
-    blob_unref(op->op.command);
+    op_clear(&op->op);
     free(op);
 }
 
@@ -147,7 +147,7 @@ static void again(struct real_world *w, const struct real_op *op);
 static void written(struct real_op *op)
 {
     struct real_world *w = real_world();
-    const struct command_result *result = op->op.result;
+    const struct command_result *result = op->op.write.result;
     struct linear_step steps[REAL_STEPS_MAX];
     char text[REAL_STEPS_MAX][32];
     steps_of(op, steps);
@@ -338,23 +338,23 @@ static void prepare(struct real_world *w, struct real_op *op, uint32_t node, uin
     op->asked_us = w->now_us;
     op->floor_index = w->acked_index;
     op->floor_revision = w->acked_revision;
-    op->op = (struct op){ .type = is_read(op) ? OP_READ : OP_WRITE,
+    op->op = (struct op){ .type = is_read(op) ? OP_BARRIER : OP_WRITE,
                           .deadline_ms = real_local_ms(&w->node[node]) + timeout_ms,
-                          .consistency = consistencies[op->kind], .max_stale_ms = UINT64_MAX,
+                          .read.consistency = consistencies[op->kind], .read.max_stale_ms = UINT64_MAX,
                           .done = done, .user = op };
     if (op->kind == REAL_GET_STALE && sim_below(&w->random, 2) == 0)
-        op->op.max_stale_ms = sim_below(&w->random, 500);
+        op->op.read.max_stale_ms = sim_below(&w->random, 500);
     if (is_read(op))
         return;
-    op->op.local_only = w->options.local_only;
+    op->op.write.local_only = w->options.local_only;
     if (op->kind == REAL_TXN || op->kind == REAL_COUNT) {
         uint32_t n_if = op->kind == REAL_TXN;
-        op->op.command = blob_new(command_txn_size(op->kv, op->n));
-        command_encode_txn(op->kv, n_if, 1, n_if, op->op.command->data);
+        op->op.write.command = blob_new(command_txn_size(op->kv, op->n));
+        command_encode_txn(op->kv, n_if, 1, n_if, op->op.write.command->data);
         return;
     }
-    op->op.command = blob_new(command_batch_size(op->kv, op->n));
-    command_encode_batch(op->kv, op->n, op->op.command->data);
+    op->op.write.command = blob_new(command_batch_size(op->kv, op->n));
+    command_encode_batch(op->kv, op->n, op->op.write.command->data);
 }
 
 static uint32_t pick_node(struct real_world *w)
@@ -478,7 +478,7 @@ static void last_done(struct op *op)
     struct last_write *last = op->user;
     if (op->outcome == OUTCOME_APPLIED)
         *last->done = true;
-    blob_unref(op->command);
+    op_clear(op);
     free(last);
 }
 
@@ -490,9 +490,9 @@ bool real_write_one(struct real_world *w, uint32_t node, bool *flag)
     struct last_write *last = memory_new(sizeof *last);
     last->done = flag;
     last->op = (struct op){ .type = OP_WRITE, .deadline_ms = real_local_ms(&w->node[node]) + 1000,
-                            .command = blob_new(command_batch_size(&kv, 1)), .done = last_done,
+                            .write.command = blob_new(command_batch_size(&kv, 1)), .done = last_done,
                             .user = last };
-    command_encode_batch(&kv, 1, last->op.command->data);
+    command_encode_batch(&kv, 1, last->op.write.command->data);
     node_submit(w->node[node].node, &last->op);
     real_turn(w, node);
     return true;

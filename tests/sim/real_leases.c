@@ -43,6 +43,7 @@ static void done(struct op *op)
     struct real_node *m = &w->node[ask->node];
     if (!m->dying && m->life == ask->life && op->err == OK && leases[ask->slot].id == ask->id) {
         uint64_t until_us = ask->sent_us + real_lease_promised_us(w);
+        MUST(op->type != OP_KEEPALIVE || op->keepalive.ttl_ms == TTL_MS, "a keepalive returns another TTL");
         real_check_commit(w, m);
         leases[ask->slot].granted = true;
         if (until_us > leases[ask->slot].until_us)
@@ -50,7 +51,7 @@ static void done(struct op *op)
         w->marks[REAL_LEASES_KEPT]++;
         check(w, ask->slot);
     }
-    blob_unref(op->command);
+    op_clear(op);
     free(ask);
 }
 
@@ -101,8 +102,11 @@ void real_leases_next(struct real_world *w)
     struct lease_info info = { .id = leases[slot].id, .ttl_ms = TTL_MS };
     struct ask *ask = memory_new(sizeof *ask);
     *ask = (struct ask){ .node = node, .life = w->node[node].life, .slot = slot, .id = info.id, .sent_us = w->now_us };
-    ask->op = (struct op){ .type = OP_WRITE, .done = done, .user = ask,
-                           .command = begins ? command_encode_lease(&info) : command_encode_keep_lease(info.id, false),
+    ask->op = (struct op){ .type = begins ? OP_WRITE : OP_KEEPALIVE, .done = done, .user = ask,
                            .deadline_ms = real_local_ms(&w->node[node]) + sim_between(&w->random, 50, 2000) };
+    if (begins)
+        ask->op.write.command = command_encode_lease(&info);
+    else
+        ask->op.keepalive.lease = info.id;
     real_submit_op(w, node, &ask->op);
 }

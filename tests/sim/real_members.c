@@ -40,6 +40,7 @@ static void wish_done(struct op *op)
                                                : REAL_ADDS + (uint32_t)wish->change.type - MEMBER_ADD]++;
     marks[REAL_CHANGES_UNDER_WAY] += op->err == ERR_CHANGE_UNDER_WAY;
     marks[REAL_CHANGES_AT_RISK] += op->err == ERR_QUORUM_AT_RISK;
+    op_clear(op);
     free(wish);
 }
 
@@ -87,7 +88,7 @@ static struct wish *wish_new(struct real_world *w)
 
 static void ask(struct real_world *w, uint32_t at, struct wish *wish, uint32_t patience_ms)
 {
-    wish->op = (struct op){ .type = OP_CHANGE, .change = &wish->change, .done = wish_done, .user = wish,
+    wish->op = (struct op){ .type = OP_CHANGE, .change.request = &wish->change, .done = wish_done, .user = wish,
                             .deadline_ms = real_local_ms(&w->node[at]) + patience_ms };
     TRACE("%10" PRIu64 "  n%u is asked for change %d of %016" PRIx64 " by %016" PRIx64, w->now_us, at + 1,
           (int)wish->change.type, wish->change.id, wish->change.newcomer);

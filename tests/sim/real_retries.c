@@ -47,7 +47,7 @@ static void take_lock(struct real_world *w, struct client *client, uint64_t toke
 static void answered(struct real_world *w, const struct copy *copy)
 {
     struct client *client = &clients[copy->who];
-    const struct command_result *result = copy->op.result;
+    const struct command_result *result = copy->op.write.result;
     MUST(result == NULL || result->err == OK, "I21: a repeated write fails with %s",
          err_name(copy->op.err));
     if (result != NULL && copy->who < COUNTERS)
@@ -55,7 +55,7 @@ static void answered(struct real_world *w, const struct copy *copy)
              "I21: after increment %" PRIu64 " the counter is %" PRIu64, copy->count,
              result->results[0].version);
     w->marks[REAL_REPLAYED] += result != NULL && result->replayed;
-    w->marks[REAL_RESENT] += result != NULL && copy->op.node_resent;
+    w->marks[REAL_RESENT] += result != NULL && copy->op.write.resent;
     if (copy->request != client->request)
         return;
     if (--client->unanswered == 0)
@@ -81,7 +81,7 @@ static void done(struct op *op)
     bool heard = !m->dying && m->life == copy->life && sim_below(&w->random, 8) != 0;
     if (heard && op->outcome != OUTCOME_UNKNOWN)
         answered(w, copy);
-    blob_unref(op->command);
+    op_clear(op);
     free(copy);
 }
 
@@ -150,7 +150,7 @@ void real_retries_next(struct real_world *w)
     *copy = (struct copy){ .node = node, .life = w->node[node].life, .who = who,
                            .request = client->request, .count = client->count + 1 };
     copy->op = (struct op){ .type = OP_WRITE, .done = done, .user = copy,
-                            .command = command_of(w, who) };
+                            .write.command = command_of(w, who) };
     copy->op.deadline_ms = real_local_ms(&w->node[node]) + sim_between(&w->random, 50, 1000);
     real_submit_op(w, node, &copy->op);
 }

@@ -23,7 +23,7 @@ static struct {
 
 struct look {
     struct op op;
-    struct kv_watch watch;
+    struct watch_cursor watch;
     uint32_t node, life, who;
 };
 
@@ -72,14 +72,14 @@ static void see_key(struct real_world *w, const struct look *look, uint64_t from
     uint32_t i = 0;
     for (uint64_t revision = from; revision < look->watch.revision && revision < REAL_LOG_MAX; revision++) {
         struct changes_head head = { 0 };
-        if (i < look->watch.n)
-            changes_read_head(blob_slice(look->watch.parts[i]), &head);
+        if (i < look->op.watch.parts.n)
+            changes_read_head(blob_slice(look->op.watch.parts.at[i]), &head);
         truth[revision].claimed[key] = true;
         truth[revision].claim[key] = head.at.revision == revision;
         i += head.at.revision == revision;
         compare(w, revision, key);
     }
-    MUST(i == look->watch.n, "I20: n%u repeats a revision, or tells of one that it has passed", look->node + 1);
+    MUST(i == look->op.watch.parts.n, "I20: n%u repeats a revision, or tells of one that it has passed", look->node + 1);
 }
 
 static void plan_next(struct real_world *w, uint32_t who)
@@ -92,14 +92,14 @@ static void done(struct op *op)
     struct real_world *w = real_world();
     struct look *look = op->user;
     const struct real_node *m = &w->node[look->node];
-    struct kv_watch *watch = &look->watch;
+    struct watch_cursor *watch = &look->watch;
     uint64_t *next = &watchers[look->who].next, from = *next;
     watchers[look->who].busy = false;
     if (!m->dying && m->life == look->life && op->err == OK) {
-        for (uint32_t i = 0; i < watch->n && look->who < ALL_KEYS; i++) {
+        for (uint32_t i = 0; i < op->watch.parts.n && look->who < ALL_KEYS; i++) {
             struct changes_head head = { 0 };
-            changes_read_head(blob_slice(watch->parts[i]), &head);
-            see_all(w, look, head.at.revision, watch->parts[i]);
+            changes_read_head(blob_slice(op->watch.parts.at[i]), &head);
+            see_all(w, look, head.at.revision, op->watch.parts.at[i]);
         }
         if (look->who >= ALL_KEYS)
             see_key(w, look, from, look->who % w->options.keys);
@@ -108,11 +108,11 @@ static void done(struct op *op)
              look->node + 1, *next);
         *next = watch->revision;
     } else if (!m->dying && m->life == look->life && op->err == ERR_COMPACTED) {
-        MUST(watch->oldest > from, "I20: n%u has revision %" PRIu64 " and refuses it", look->node + 1, from);
-        *next = watch->oldest;
+        MUST(op->watch.oldest > from, "I20: n%u has revision %" PRIu64 " and refuses it", look->node + 1, from);
+        *next = op->watch.oldest;
         w->marks[REAL_WATCHES_COMPACTED]++;
     }
-    watch_clear(watch);
+    op_clear(op);
     free(look);
 }
 
@@ -147,7 +147,7 @@ void real_watches_next(struct real_world *w, uint32_t who)
         look->watch.lower = slice_text(key);
         look->watch.upper = slice_of(key, strlen(key) + 1);
     }
-    look->op = (struct op){ .type = OP_WATCH, .done = done, .user = look, .watch = &look->watch,
+    look->op = (struct op){ .type = OP_WATCH, .done = done, .user = look, .watch.cursor = &look->watch,
                             .deadline_ms = real_local_ms(&w->node[node]) + sim_between(&w->random, 10, 1000) };
     watchers[who].busy = true;
     real_submit_op(w, node, &look->op);

@@ -13,7 +13,7 @@ static void prepare(struct cluster *cluster, uint32_t node, struct client_op *op
     op->cluster = cluster;
     op->node = node;
     op->op = (struct op){ .type = type, .deadline_ms = cluster_now(cluster) + timeout_ms, .done = done,
-                          .user = op, .max_stale_ms = UINT64_MAX };
+                          .user = op, .read.max_stale_ms = UINT64_MAX };
 }
 
 static void submit(struct client_op *op)
@@ -29,19 +29,19 @@ static void written(struct op *op)
     client->done = true;
     client->err = op->err;
     client->outcome = op->outcome;
-    if (op->result != NULL) {
-        client->revision = op->result->revision;
-        client->index = op->result->index;
+    if (op->write.result != NULL) {
+        client->revision = op->write.result->revision;
+        client->index = op->write.result->index;
     }
-    blob_unref(op->command);
+    op_clear(op);
 }
 
 static void put(struct cluster *cluster, uint32_t node, struct client_op *client, struct kv_op kv,
                 uint64_t timeout_ms)
 {
     prepare(cluster, node, client, OP_WRITE, timeout_ms, written);
-    client->op.command = blob_new(command_batch_size(&kv, 1));
-    command_encode_batch(&kv, 1, client->op.command->data);
+    client->op.write.command = blob_new(command_batch_size(&kv, 1));
+    command_encode_batch(&kv, 1, client->op.write.command->data);
     submit(client);
 }
 
@@ -89,19 +89,19 @@ static void read_done(struct op *op)
 void client_get(struct cluster *cluster, uint32_t node, struct client_op *op, const char *key,
                 enum consistency consistency, uint64_t timeout_ms)
 {
-    prepare(cluster, node, op, OP_READ, timeout_ms, read_done);
+    prepare(cluster, node, op, OP_BARRIER, timeout_ms, read_done);
     snprintf(op->key, sizeof op->key, "%s", key);
-    op->op.consistency = consistency;
+    op->op.read.consistency = consistency;
     submit(op);
 }
 
 void client_get_fresh(struct cluster *cluster, uint32_t node, struct client_op *op, const char *key,
                       uint64_t max_stale_ms)
 {
-    prepare(cluster, node, op, OP_READ, 1000, read_done);
+    prepare(cluster, node, op, OP_BARRIER, 1000, read_done);
     snprintf(op->key, sizeof op->key, "%s", key);
-    op->op.consistency = CONSISTENCY_STALE;
-    op->op.max_stale_ms = max_stale_ms;
+    op->op.read.consistency = CONSISTENCY_STALE;
+    op->op.read.max_stale_ms = max_stale_ms;
     submit(op);
 }
 
@@ -110,10 +110,11 @@ static void info_done(struct op *op)
     struct client_op *client = op->user;
     client->done = true;
     client->err = op->err;
-    if (op->err != OK)
-        return;
-    client->n_info = op->info->info_reply.n;
-    memcpy(client->info, op->info->info_reply.members, sizeof client->info);
+    if (op->err == OK) {
+        client->n_info = op->info.view->n;
+        memcpy(client->info, op->info.view->members, sizeof client->info);
+    }
+    op_clear(op);
 }
 
 void client_info(struct cluster *cluster, uint32_t node, struct client_op *op, uint64_t timeout_ms)
@@ -130,8 +131,9 @@ static void changed(struct op *op)
     client->outcome = op->outcome;
     if (op->why != NULL)
         snprintf(client->why, sizeof client->why, "%s", op->why);
-    if (op->configuration != NULL)
-        client->configuration = *op->configuration;
+    if (op->change.configuration != NULL)
+        client->configuration = *op->change.configuration;
+    op_clear(op);
 }
 
 void client_change(struct cluster *cluster, uint32_t node, struct client_op *op,
@@ -139,16 +141,14 @@ void client_change(struct cluster *cluster, uint32_t node, struct client_op *op,
 {
     prepare(cluster, node, op, OP_CHANGE, timeout_ms, changed);
     op->change = *change;
-    op->op.change = &op->change;
+    op->op.change.request = &op->change;
     submit(op);
 }
 
 void client_transfer(struct cluster *cluster, uint32_t node, struct client_op *op, raft_id to,
                      uint64_t timeout_ms)
 {
-    prepare(cluster, node, op, OP_TRANSFER, timeout_ms, changed);
-    op->op.target = to;
-    submit(op);
+    client_change(cluster, node, op, &(struct member_change){ .type = MEMBER_LEAD, .id = to }, timeout_ms);
 }
 
 static bool is_done(struct cluster *cluster, void *arg)

@@ -54,23 +54,30 @@ static void complete(struct node *node, struct op *op, enum err err)
 static void finish(struct node *node, struct op *op)
 {
     op->outcome = node->outcome;
-    op->result = node->result;
-    op->info = node->info;
-    op->staleness_ms = node->staleness_ms;
-    if (op->type == OP_COPY && node->err == OK) {
-        op->copy = ++node->n_copies;
-        op->snapshot = node->copy;
+    if (op_is_write(op) && node->result != NULL)
+        op_set_write_result(op, node->result);
+    if (op->type == OP_INFO && node->info != NULL) {
+        op->info.view = memory_new(sizeof *op->info.view);
+        *op->info.view = *node->info;
+    }
+    if (op->type == OP_AUTH_LIST)
+        op->auth.list = memory_new(sizeof *op->auth.list);
+    op->read.staleness_ms = node->staleness_ms;
+    if (op->type == OP_BACKUP_OPEN && node->err == OK) {
+        op->backup_open.id = ++node->n_copies;
+        op->backup_open.info = node->copy;
     }
     complete(node, op, node->err);
 }
 
 static void read_copy(struct node *node, struct op *op)
 {
-    ASSERT(op->copy != 0 && op->copy <= node->n_copies && op->offset + op->size <= node->copy.size);
+    struct backup_read_op *read = &op->backup_read;
+    ASSERT(read->id != 0 && read->id <= node->n_copies && read->offset + read->size <= node->copy.size);
     if (node->err == OK) {
-        op->bytes = blob_new(op->size);
-        for (size_t i = 0; i < op->size; i++)
-            op->bytes->data[i] = (unsigned char)((op->offset + i) % 251);
+        read->bytes = blob_new(read->size);
+        for (size_t i = 0; i < read->size; i++)
+            read->bytes->data[i] = (unsigned char)((read->offset + i) % 251);
         node->n_parts++;
     }
     complete(node, op, node->err);
@@ -78,11 +85,12 @@ static void read_copy(struct node *node, struct op *op)
 
 void node_submit(struct node *node, struct op *op)
 {
+    op_clear_result(op);
     if (op->type == OP_STATUS) {
         complete(node, op, OK);
-    } else if (op->type == OP_COPY_READ) {
+    } else if (op->type == OP_BACKUP_READ) {
         read_copy(node, op);
-    } else if (op->type == OP_COPY_DROP) {
+    } else if (op->type == OP_BACKUP_CLOSE) {
         node->n_dropped++;
         complete(node, op, OK);
     } else if (op->at_leader && node->status.role != RAFT_LEADER && node->status.leader_http[0] != '\0') {

@@ -16,7 +16,7 @@ struct node {
     enum err err;
     enum outcome outcome;
     const struct command_result *result;
-    const struct frame *info;
+    const struct leader_view *info;
     uint64_t staleness_ms;
     bool keep; /* ops wait for fake_node_finish */
 

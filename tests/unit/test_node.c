@@ -293,15 +293,15 @@ START_TEST(who_waits_for_a_revision_for_longest_makes_room)
     struct cluster *cluster = calm_cluster(1, 7);
     uint32_t leader = must_lead(cluster);
     for (int i = 0; i < ALL; i++) {
-        ops[i] = (struct op){ .type = OP_READ, .consistency = CONSISTENCY_STALE, .min_revision = 1000,
-                              .max_stale_ms = UINT64_MAX, .deadline_ms = cluster_now(cluster) + 60000,
+        ops[i] = (struct op){ .type = OP_BARRIER, .read.consistency = CONSISTENCY_STALE, .read.min_revision = 1000,
+                              .read.max_stale_ms = UINT64_MAX, .deadline_ms = cluster_now(cluster) + 60000,
                               .done = wait_done, .user = &n_done };
         node_submit(cluster_node(cluster, leader), &ops[i]);
     }
     cluster_run(cluster, 200);
     ck_assert_uint_eq(n_done, MORE);
     ck_assert_int_eq(ops[MORE - 1].err, ERR_OVERLOADED);
-    atomic_store(&ops[ALL - 1].hurried, true); /* its client has hung up, for one */
+    atomic_store(&ops[ALL - 1].cancelled, true); /* its client has hung up, for one */
     cluster_run(cluster, 50);
     ck_assert_uint_eq(n_done, MORE + 1);
     ck_assert_int_eq(ops[ALL - 1].err, ERR_OVERLOADED);
@@ -325,12 +325,12 @@ START_TEST(a_stale_read_says_how_stale)
     ck_assert_msg(read.done, "a stale read waits for nobody");
     ck_assert_int_eq(read.err, OK);
     ck_assert_str_eq(read.value, "1");
-    ck_assert_uint_ge(read.op.staleness_ms, 900);
+    ck_assert_uint_ge(read.op.read.staleness_ms, 900);
     client_get_fresh(cluster, other, &read, "a", 500);
     ck_assert_int_eq(read.err, ERR_TOO_STALE);
 
     client_get(cluster, leader, &read, "a", CONSISTENCY_STALE, 1000);
-    ck_assert_uint_lt(read.op.staleness_ms, 200);
+    ck_assert_uint_lt(read.op.read.staleness_ms, 200);
     cluster_free(cluster);
 }
 END_TEST

@@ -33,10 +33,8 @@ struct request {
     struct cluster *cluster;
     uint32_t node;
     bool done;
-    struct kv_page page;
-    struct kv_count count;
-    struct auth_list *auth;
-    struct member_change change;
+    char why[AUTH_WHY_MAX + 1];
+    size_t returned; /* by a list or a count */
     uint64_t revision;
 };
 
@@ -44,11 +42,11 @@ static void on_done(struct op *op)
 {
     struct request *request = op->user;
     request->done = true;
-    request->revision = op->result != NULL ? op->result->revision : 0;
-    if (op->type == OP_WRITE)
-        blob_unref(op->command);
-    if (op->type == OP_GET)
-        blob_unref(op->bytes);
+    request->revision = op_write_result(op) != NULL ? op->write.result->revision : 0;
+    request->returned = op->type == OP_LIST ? op->list.items.size : op->type == OP_COUNT ? (size_t)op->count.keys : 0;
+    snprintf(request->why, sizeof request->why, "%s", op->why != NULL ? op->why : "");
+    if (op->type != OP_AUTH_LIST || op->auth.list == NULL)
+        op_clear(op);
 }
 
 static bool is_done(struct cluster *cluster, void *arg)
@@ -61,9 +59,9 @@ static struct request ask(struct cluster *cluster, uint32_t node, struct who who
 {
     struct request request = { .cluster = cluster, .node = node };
     request.op.type = type;
-    request.op.who = who;
+    request.op.credential = who;
     request.op.deadline_ms = cluster_now(cluster) + 5000;
-    request.op.max_stale_ms = UINT64_MAX;
+    request.op.read.max_stale_ms = UINT64_MAX;
     request.op.done = on_done;
     return request;
 }
@@ -79,7 +77,7 @@ static enum err submit(struct request *request)
 static enum err submit_command(struct cluster *cluster, uint32_t node, struct who who, struct blob *command)
 {
     struct request request = ask(cluster, node, who, OP_WRITE);
-    request.op.command = command;
+    request.op.write.command = command;
     return submit(&request);
 }
 
@@ -94,7 +92,7 @@ static struct request write_ops(struct cluster *cluster, uint32_t node, struct w
                                 const struct kv_op *ops, uint32_t n)
 {
     struct request request = ask(cluster, node, who, OP_WRITE);
-    request.op.command = batch(ops, n);
+    request.op.write.command = batch(ops, n);
     submit(&request);
     return request;
 }
@@ -109,28 +107,25 @@ static enum err put(struct cluster *cluster, uint32_t node, struct who who, cons
 static enum err get(struct cluster *cluster, uint32_t node, struct who who, const char *key)
 {
     struct request request = ask(cluster, node, who, OP_GET);
-    request.op.key = slice_text(key);
+    request.op.get.key = slice_text(key);
     return submit(&request);
 }
 
 static enum err list(struct cluster *cluster, uint32_t node, struct who who, const char *prefix)
 {
     struct request request = ask(cluster, node, who, OP_LIST);
-    request.page.query = (struct list_query){ .prefix = slice_text(prefix), .limit = 10 };
-    request.op.page = &request.page;
+    request.op.list.query = (struct list_query){ .prefix = slice_text(prefix), .limit = 10 };
     enum err err = submit(&request);
-    ck_assert(err == OK || request.page.size == 0);
-    kv_page_free(&request.page);
+    ck_assert(err == OK || request.returned == 0);
     return err;
 }
 
 static enum err count(struct cluster *cluster, uint32_t node, struct who who, const char *prefix)
 {
-    struct request request = ask(cluster, node, who, OP_READ);
-    kv_count_begin(&request.count, &(struct list_query){ .prefix = slice_text(prefix) });
-    request.op.count = &request.count;
+    struct request request = ask(cluster, node, who, OP_COUNT);
+    request.op.count.query.prefix = slice_text(prefix);
     enum err err = submit(&request);
-    ck_assert(err == OK || request.count.keys == 0);
+    ck_assert(err == OK || request.returned == 0);
     return err;
 }
 
@@ -246,35 +241,35 @@ START_TEST(the_missing_permission_is_named)
     struct request request = write_ops(cluster, 1, token(WRITER), ops, 3);
     ck_assert_int_eq(request.op.err, ERR_FORBIDDEN);
     ck_assert_int_eq(request.op.outcome, OUTCOME_NOT_APPLIED);
-    ck_assert_str_eq(request.op.why_room, "read on key \"other\"");
-    ck_assert_str_eq(request.op.who.name, "writes");
+    ck_assert_str_eq(request.why, "read on key \"other\"");
+    ck_assert_str_eq(request.op.credential.name, "writes");
     ck_assert_int_eq(get(cluster, 0, root, "app/new"), ERR_KEY_NOT_FOUND);
 
     request = write_ops(cluster, 2, token(WRITER), &ops[2], 1);
-    ck_assert_str_eq(request.op.why_room, "write on prefix \"a\"");
+    ck_assert_str_eq(request.why, "write on prefix \"a\"");
     request = ask(cluster, 0, token(WRITER), OP_LIST);
-    request.op.page = &request.page;
-    request.page.query.limit = 1;
+    request.op.list.query.limit = 1;
     ck_assert_int_eq(submit(&request), ERR_FORBIDDEN);
-    ck_assert_str_eq(request.op.why_room, "read on all keys");
-    request = ask(cluster, 0, token(WRITER), OP_READ);
+    ck_assert_str_eq(request.why, "read on all keys");
+    request = ask(cluster, 0, token(WRITER), OP_BARRIER);
     request.op.need.areas = AREA_BACKUP | AREA_AUTH;
     ck_assert_int_eq(submit(&request), ERR_FORBIDDEN);
-    ck_assert_str_eq(request.op.why_room, "admin on \"backup\" and \"auth\"");
+    ck_assert_str_eq(request.why, "admin on \"backup\" and \"auth\"");
     cluster_free(cluster);
 }
 END_TEST
 
 static enum err transfer(struct cluster *cluster, struct who who)
 {
-    struct request request = ask(cluster, 1, who, OP_TRANSFER);
+    struct request request = ask(cluster, 1, who, OP_CHANGE);
+    request.op.change.request = &(struct member_change){ .type = MEMBER_LEAD };
     return submit(&request);
 }
 
 START_TEST(administration_needs_its_area)
 {
     struct cluster *cluster = guarded(4);
-    struct request copy = ask(cluster, 0, token(ADMIN), OP_COPY);
+    struct request copy = ask(cluster, 0, token(ADMIN), OP_BACKUP_OPEN);
     ck_assert_int_eq(submit(&copy), ERR_FORBIDDEN);
     ck_assert_int_eq(transfer(cluster, token(WRITER)), ERR_FORBIDDEN);
     ck_assert_int_eq(transfer(cluster, nobody), ERR_UNAUTHENTICATED);
@@ -337,8 +332,8 @@ START_TEST(a_token_expires_on_an_idle_cluster)
     cluster_run(cluster, 15000);
     for (uint32_t node = 0; node < 3; node++) {
         struct request read = ask(cluster, node, token(LATE), OP_GET);
-        read.op.key = slice_text("app/a");
-        read.op.consistency = CONSISTENCY_STALE;
+        read.op.get.key = slice_text("app/a");
+        read.op.read.consistency = CONSISTENCY_STALE;
         ck_assert_int_eq(submit(&read), ERR_UNAUTHENTICATED);
         ck_assert_int_eq(put(cluster, node, token(LATE), "app/a"), ERR_UNAUTHENTICATED);
     }
@@ -373,15 +368,15 @@ START_TEST(strangers_are_refused_before_anything_waits)
     for (uint32_t i = 0; i < 9; i++) {
         enum err refused = i < 3 ? ERR_FORBIDDEN : ERR_UNAUTHENTICATED;
         uint64_t begun_ms = cluster_now(cluster);
-        struct kv_watch watch = { .lower = slice_text("other"), .upper = slice_text("other0"), .revision = 1000 };
+        struct watch_cursor watch = { .lower = slice_text("other"), .upper = slice_text("other0"), .revision = 1000 };
         struct request request = ask(cluster, i % 3, strangers[i / 3], OP_WATCH);
-        request.op.watch = &watch;
+        request.op.watch.cursor = &watch;
         ck_assert_int_eq(submit(&request), refused);
         for (enum consistency how = CONSISTENCY_LINEARIZABLE; how <= CONSISTENCY_STALE; how++) {
             request = ask(cluster, i % 3, strangers[i / 3], OP_GET);
-            request.op.key = slice_text("other");
-            request.op.min_revision = 1000;
-            request.op.consistency = how;
+            request.op.get.key = slice_text("other");
+            request.op.read.min_revision = 1000;
+            request.op.read.consistency = how;
             ck_assert_int_eq(submit(&request), refused);
         }
         ck_assert_uint_lt(cluster_now(cluster) - begun_ms, 1000);
@@ -394,25 +389,25 @@ END_TEST
 START_TEST(strangers_take_no_places_of_valid_clients)
 {
     struct cluster *cluster = guarded(10);
-    struct request *strangers = memory_grow(NULL, DOUBTS_MAX + 1, sizeof *strangers);
+    struct request *strangers = memory_grow(NULL, AUTH_RECHECKS_MAX + 1, sizeof *strangers);
     struct request valid = ask(cluster, 0, token(READER), OP_GET);
     cluster_isolate(cluster, 0, true);
     cluster_run(cluster, 5000);
-    for (int i = 0; i <= DOUBTS_MAX; i++) {
+    for (int i = 0; i <= AUTH_RECHECKS_MAX; i++) {
         strangers[i] = ask(cluster, 0, token(99), OP_GET);
-        strangers[i].op.key = slice_text("app/a");
+        strangers[i].op.get.key = slice_text("app/a");
         strangers[i].op.deadline_ms += 60000;
         strangers[i].op.user = &strangers[i];
         node_submit(cluster_node(cluster, 0), &strangers[i].op);
     }
-    ck_assert(strangers[DOUBTS_MAX].done && !strangers[DOUBTS_MAX - 1].done);
-    ck_assert_int_eq(strangers[DOUBTS_MAX].op.err, ERR_OVERLOADED);
-    valid.op.key = slice_text("app/a");
+    ck_assert(strangers[AUTH_RECHECKS_MAX].done && !strangers[AUTH_RECHECKS_MAX - 1].done);
+    ck_assert_int_eq(strangers[AUTH_RECHECKS_MAX].op.err, ERR_OVERLOADED);
+    valid.op.get.key = slice_text("app/a");
     valid.op.deadline_ms += 60000;
     valid.op.user = &valid;
     node_submit(cluster_node(cluster, 0), &valid.op);
     cluster_run(cluster, 5000);
-    for (int i = 0; i < DOUBTS_MAX; i++)
+    for (int i = 0; i < AUTH_RECHECKS_MAX; i++)
         ck_assert(strangers[i].done && strangers[i].op.err == ERR_NO_LEADER);
     ck_assert(!valid.done);
     cluster_isolate(cluster, 0, false);
@@ -435,28 +430,23 @@ START_TEST(roles_and_tokens_survive_and_are_listed)
     ck_assert_int_eq(put(cluster, 0, token(WRITER), "app/a"), OK);
     ck_assert_int_eq(put(cluster, 0, token(WRITER), "b"), ERR_FORBIDDEN);
 
-    struct auth_list *all = memory_new(sizeof *all);
-    struct request request = ask(cluster, 1, token(ADMIN), OP_READ);
-    request.op.auth = all;
+    struct request request = ask(cluster, 1, token(ADMIN), OP_AUTH_LIST);
     ck_assert_int_eq(submit(&request), ERR_FORBIDDEN);
-    ck_assert_uint_eq(all->n_tokens, 0);
-    request = ask(cluster, 1, root, OP_READ);
-    request.op.auth = all;
+    ck_assert_ptr_null(request.op.auth.list);
+    request = ask(cluster, 1, root, OP_AUTH_LIST);
     ck_assert_int_eq(submit(&request), OK);
-    ck_assert_uint_eq(all->n_tokens, 4);
-    ck_assert_uint_eq(all->n_roles, 3);
-    auth_list_clear(all);
+    ck_assert_uint_eq(request.op.auth.list->n_tokens, 4);
+    ck_assert_uint_eq(request.op.auth.list->n_roles, 3);
+    op_clear(&request.op);
 
     struct auth_token own;
-    request = ask(cluster, 2, certificate("person"), OP_READ);
-    request.op.auth = all;
-    all->own = true;
+    request = ask(cluster, 2, certificate("person"), OP_AUTH_LIST);
+    request.op.auth.own = true;
     ck_assert_int_eq(submit(&request), OK);
-    ck_assert_uint_eq(all->n_tokens, 1);
-    ck_assert_uint_eq(all->n_roles, 1);
-    ck_assert(token_decode(blob_slice(all->tokens[0]), &own) && own.id == PERSON);
-    auth_list_clear(all);
-    free(all);
+    ck_assert_uint_eq(request.op.auth.list->n_tokens, 1);
+    ck_assert_uint_eq(request.op.auth.list->n_roles, 1);
+    ck_assert(token_decode(blob_slice(request.op.auth.list->tokens[0]), &own) && own.id == PERSON);
+    op_clear(&request.op);
     cluster_free(cluster);
 }
 END_TEST

@@ -10,6 +10,7 @@
 
 struct taker {
     struct op op;
+    struct backup_open_op file;
     bool done;
 };
 
@@ -44,12 +45,15 @@ static void on_done(struct op *op)
 {
     struct taker *taker = op->user;
     taker->done = true;
+    if (op->type == OP_BACKUP_OPEN)
+        taker->file = op->backup_open;
 }
 
-static void submit(struct taker *taker, uint32_t i, enum op_type type)
+static void submit(struct taker *taker, uint32_t i, struct op op)
 {
+    op_clear(&taker->op);
     taker->done = false;
-    taker->op.type = type;
+    taker->op = op;
     taker->op.done = on_done;
     taker->op.user = taker;
     node_submit(cluster_node(cluster, i), &taker->op);
@@ -57,8 +61,7 @@ static void submit(struct taker *taker, uint32_t i, enum op_type type)
 
 static void ask(struct taker *taker, uint32_t i)
 {
-    *taker = (struct taker){ 0 };
-    submit(taker, i, OP_COPY);
+    submit(taker, i, (struct op){ .type = OP_BACKUP_OPEN });
 }
 
 static bool is_done(struct cluster *c, void *arg)
@@ -76,15 +79,15 @@ static void must_take(struct taker *taker, uint32_t i)
 
 static enum err read_all(struct taker *taker, uint32_t i)
 {
-    taker->op.size = (size_t)taker->op.snapshot.size;
-    submit(taker, i, OP_COPY_READ);
+    submit(taker, i, (struct op){ .type = OP_BACKUP_READ,
+                                  .backup_read = { .id = taker->file.id, .size = (size_t)taker->file.info.size } });
     ck_assert(cluster_run_until(cluster, is_done, taker, 10000));
     return taker->op.err;
 }
 
 static void drop(struct taker *taker, uint32_t i)
 {
-    submit(taker, i, OP_COPY_DROP);
+    submit(taker, i, (struct op){ .type = OP_BACKUP_CLOSE, .backup_close.id = taker->file.id });
     ck_assert(taker->done);
     cluster_run(cluster, 50);
 }
@@ -99,13 +102,12 @@ START_TEST(what_is_applied_is_in_it)
         struct node_status status;
         node_status(cluster_node(cluster, leader), &status);
         must_take(&one, leader);
-        ck_assert_uint_ge(one.op.snapshot.index, status.applied);
-        ck_assert_uint_ge(one.op.snapshot.revision, status.revision);
-        ck_assert_uint_eq(one.op.snapshot.keys, (uint64_t)i + 1);
+        ck_assert_uint_ge(one.file.info.index, status.applied);
+        ck_assert_uint_ge(one.file.info.revision, status.revision);
+        ck_assert_uint_eq(one.file.info.keys, (uint64_t)i + 1);
         ck_assert_int_eq(read_all(&one, leader), OK);
-        ck_assert_uint_eq(one.op.bytes->size, one.op.snapshot.size);
-        ck_assert_uint_eq(checksum(0, blob_slice(one.op.bytes)), one.op.snapshot.checksum);
-        blob_unref(one.op.bytes);
+        ck_assert_uint_eq(one.op.backup_read.bytes->size, one.file.info.size);
+        ck_assert_uint_eq(checksum(0, blob_slice(one.op.backup_read.bytes)), one.file.info.checksum);
         drop(&one, leader);
     }
     struct node_stats stats;
@@ -146,14 +148,12 @@ START_TEST(one_that_is_read_slowly_gives_way_to_another)
     cluster_run(cluster, 20000);
     must_take(&other_one, leader);
     ck_assert_int_eq(read_all(&one, leader), OK); /* it does not go by itself */
-    blob_unref(one.op.bytes);
     ask(&third, leader);
     ck_assert_int_eq(third.op.err, ERR_OVERLOADED);
     cluster_run(cluster, 50);
     must_take(&third, leader);
     ck_assert_int_eq(read_all(&one, leader), ERR_OVERLOADED);
     ck_assert_int_eq(read_all(&other_one, leader), OK);
-    blob_unref(other_one.op.bytes);
     drop(&one, leader);
 }
 END_TEST
@@ -177,8 +177,7 @@ START_TEST(a_node_that_goes_ends_what_is_under_way)
 {
     must_write("k");
     must_take(&one, leader);
-    one.op.size = 1;
-    submit(&one, leader, OP_COPY_READ);
+    submit(&one, leader, (struct op){ .type = OP_BACKUP_READ, .backup_read = { .id = one.file.id, .size = 1 } });
     uint32_t other = (leader + 1) % 3;
     cluster_hold_disk(cluster, other, true);
     ask(&other_one, other);

@@ -22,11 +22,11 @@ static void submit(struct cluster *cluster, const struct kv_op *ops, uint32_t n,
     *op = (struct op){ .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + 5000, .done = done, .user = count };
     if (command_needs_txn(ops, n)) {
         uint32_t n_if = ops[0].type >= KV_COMPARE;
-        op->command = blob_new(command_txn_size(ops, n));
-        command_encode_txn(ops, n_if, n - n_if, 0, op->command->data);
+        op->write.command = blob_new(command_txn_size(ops, n));
+        command_encode_txn(ops, n_if, n - n_if, 0, op->write.command->data);
     } else {
-        op->command = blob_new(command_batch_size(ops, n));
-        command_encode_batch(ops, n, op->command->data);
+        op->write.command = blob_new(command_batch_size(ops, n));
+        command_encode_batch(ops, n, op->write.command->data);
     }
     node_submit(cluster_node(cluster, 0), op);
 }
@@ -35,7 +35,7 @@ static void written(struct op *op)
 {
     ck_assert_int_eq(op->err, OK);
     ++*(uint32_t *)op->user;
-    blob_unref(op->command);
+    op_clear(op);
     free(op);
 }
 
@@ -114,7 +114,8 @@ static void ended(struct op *op)
 static void ended_first(struct op *op)
 {
     ck_assert_uint_eq(*(uint32_t *)op->user, 0);
-    ck_assert_uint_eq(op->count->keys, 10);
+    ck_assert_uint_eq(op->count.keys, 10);
+    op_clear(op);
 }
 
 START_TEST(a_count_over_many_keys_lets_others_go_first)
@@ -122,27 +123,22 @@ START_TEST(a_count_over_many_keys_lets_others_go_first)
     struct cluster *cluster = flushed_node();
     uint32_t next = 0, counted = 0;
     set_keys(cluster, &next, 50000);
-    struct kv_count all, few;
-    kv_count_begin(&all, &(struct list_query){ .prefix = slice_text("0") });
-    kv_count_begin(&few, &(struct list_query){ .prefix = slice_text("0000000") });
-    struct op ops[] = {
-        { .type = OP_READ, .deadline_ms = cluster_now(cluster) + 1000, .count = &all, .done = ended, .user = &counted },
-        { .type = OP_READ, .deadline_ms = cluster_now(cluster) + 1000, .count = &all, .done = ended, .user = &counted },
-    };
-    struct kv_count same = all;
-    ops[1].count = &same;
+    struct op quick = { .type = OP_COUNT, .count.query.prefix = slice_text("0"), .done = ended, .user = &counted,
+                        .deadline_ms = cluster_now(cluster) + 1000 };
+    struct op ops[] = { quick, quick };
     node_submit(cluster_node(cluster, 0), &ops[0]);
     node_submit(cluster_node(cluster, 0), &ops[1]);
-    struct op quick = ops[0];
-    quick.count = &few;
+    quick.count.query.prefix = slice_text("0000000");
     quick.done = ended_first;
     node_submit(cluster_node(cluster, 0), &quick);
     while (counted < 2)
         ck_assert(cluster_step(cluster, quick.deadline_ms));
-    ck_assert(few.complete);
-    ck_assert_int_eq(ops[0].err, OK);
-    ck_assert_uint_eq(all.keys, 50000);
-    ck_assert_uint_eq(same.keys, 50000);
+    ck_assert_ptr_null(quick.count.query.prefix.data); /* ended_first has run */
+    for (int i = 0; i < 2; i++) {
+        ck_assert_int_eq(ops[i].err, OK);
+        ck_assert_uint_eq(ops[i].count.keys, 50000);
+        op_clear(&ops[i]);
+    }
     cluster_free(cluster);
 }
 END_TEST
@@ -151,7 +147,7 @@ static void refused(struct op *op)
 {
     ck_assert_int_eq(op->err, ERR_CONDITION_FAILED);
     ended(op);
-    blob_unref(op->command);
+    op_clear(op);
     free(op);
 }
 
@@ -186,7 +182,7 @@ static uint32_t outcomes[ERR_COUNT];
 static void count_outcome(struct op *op)
 {
     outcomes[op->err]++;
-    blob_unref(op->command);
+    op_clear(op);
     free(op);
 }
 

@@ -9,13 +9,13 @@ enum { LEASE = 7, TTL_MS = 2000 };
 static void granted(struct op *op)
 {
     ck_assert_int_eq(op->err, OK);
-    blob_unref(op->command);
+    op_clear(op);
 }
 
 static void refused(struct op *op)
 {
     ck_assert_int_eq(op->err, ERR_NO_LEASE);
-    blob_unref(op->command);
+    op_clear(op);
 }
 
 static bool has_no_leader(struct cluster *cluster, void *arg)
@@ -35,7 +35,7 @@ START_TEST(an_end_that_was_not_proposed_is_dropped_with_its_term)
     struct node *node = cluster_node(cluster, leader);
     const struct lease_info lease = { .id = LEASE, .ttl_ms = TTL_MS };
     struct op grant = { .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + TTL_MS,
-                        .command = command_encode_lease(&lease), .done = granted };
+                        .write.command = command_encode_lease(&lease), .done = granted };
     node_submit(node, &grant);
     cluster_run(cluster, TTL_MS - 20);
 
@@ -67,7 +67,7 @@ START_TEST(a_repeated_expiry_spares_a_new_lease_with_the_same_id)
     struct lease_info lease = { .id = LEASE, .ttl_ms = TTL_MS };
     for (int i = 0; i < 4; i++) {
         struct op op = { .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + TTL_MS,
-                         .command = (i % 2 ? command_encode_expiry : command_encode_lease)(&lease),
+                         .write.command = (i % 2 ? command_encode_expiry : command_encode_lease)(&lease),
                          .done = i < 3 ? granted : refused };
         node_submit(node, &op);
         cluster_run(cluster, 100);
@@ -79,6 +79,66 @@ START_TEST(a_repeated_expiry_spares_a_new_lease_with_the_same_id)
 }
 END_TEST
 
+static void note_done(struct op *op)
+{
+    op->user = op;
+}
+
+static void run_op(struct cluster *cluster, uint32_t node, struct op *op)
+{
+    op->deadline_ms = cluster_now(cluster) + TTL_MS;
+    op->done = note_done;
+    op->user = NULL;
+    node_submit(cluster_node(cluster, node), op);
+    while (op->user == NULL)
+        ck_assert(cluster_step(cluster, op->deadline_ms + TTL_MS));
+    ck_assert_int_eq(op->err, OK);
+}
+
+/* Once at each node, so that results come both from the local state and from the leader. */
+START_TEST(results_outlive_later_ops_and_the_node)
+{
+    struct cluster *cluster = cluster_new(&(struct cluster_options){
+        .n = 3, .seed = 1, .delay_min_ms = 1, .delay_max_ms = 2 });
+    cluster_run(cluster, 2000);
+    const struct kv_op steps[] = {
+        { .type = KV_SET, .key = slice_text("k"), .value = slice_text("first"), .lease = LEASE },
+        { .type = KV_GET, .key = slice_text("k") },
+    };
+    struct op ops[] = {
+        { .type = OP_WRITE,
+          .write.command = command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = TTL_MS }) },
+        { .type = OP_WRITE, .write.command = command_new_batch(steps, 2) },
+        { .type = OP_KEEPALIVE, .keepalive = { .lease = LEASE, .query_only = true } },
+        { .type = OP_GET, .get.key = slice_text("k") },
+        { .type = OP_LEASE_GET, .lease.id = LEASE },
+        { .type = OP_INFO },
+    };
+    enum { OPS = sizeof ops / sizeof ops[0] };
+    for (int i = 0; i < OPS; i++)
+        run_op(cluster, (uint32_t)_i, &ops[i]);
+    for (int i = 1; i < OPS; i++) /* a resubmitted op releases its previous result */
+        run_op(cluster, (uint32_t)_i, &ops[i]);
+    struct client_op put;
+    client_put(cluster, (uint32_t)_i, &put, "k", "second", TTL_MS);
+    client_wait(&put);
+    cluster_free(cluster);
+
+    ck_assert_uint_eq(ops[0].write.result->results[0].revision, LEASE);
+    ck_assert(slice_equal(ops[1].write.result->results[1].value, slice_text("first")));
+    ck_assert_uint_eq(ops[2].keepalive.ttl_ms, TTL_MS);
+    ck_assert(ops[2].keepalive.remaining_ms > 0 && ops[2].keepalive.remaining_ms <= TTL_MS);
+    ck_assert(slice_equal(ops[3].get.item.value, slice_text("first")));
+    struct kv_item item;
+    size_t at = 0;
+    ck_assert(kv_page_next(&ops[4].lease.keys, &at, &item) && slice_equal(item.key, slice_text("k")));
+    ck_assert(!kv_page_next(&ops[4].lease.keys, &at, &item));
+    ck_assert_uint_eq(ops[5].info.view->n, 3);
+    for (int i = 0; i < OPS; i++)
+        op_clear(&ops[i]);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("leases");
@@ -86,6 +146,7 @@ int main(void)
     tcase_set_timeout(all, 60);
     tcase_add_loop_test(all, an_end_that_was_not_proposed_is_dropped_with_its_term, 1, 6);
     tcase_add_test(all, a_repeated_expiry_spares_a_new_lease_with_the_same_id);
+    tcase_add_loop_test(all, results_outlive_later_ops_and_the_node, 0, 3);
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

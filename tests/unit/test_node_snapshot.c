@@ -322,18 +322,17 @@ static void must_write_batch(struct cluster *cluster, uint32_t node, uint32_t nu
         sets[i] = (struct kv_op){ .type = KV_SET, .key = slice_text(keys[i]), .value = slice_text(value) };
     }
     struct op op = { .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + 15000, .done = note_done,
-                     .user = &done, .command = blob_new(command_batch_size(sets, BATCH)) };
-    command_encode_batch(sets, BATCH, op.command->data);
+                     .user = &done, .write.command = blob_new(command_batch_size(sets, BATCH)) };
+    command_encode_batch(sets, BATCH, op.write.command->data);
     node_submit(cluster_node(cluster, node), &op);
     while (!done)
         cluster_step(cluster, cluster_now(cluster) + 1);
     ck_assert_int_eq(op.err, OK);
-    blob_unref(op.command);
+    op_clear(&op);
 }
 
 struct reader {
     struct op op;
-    struct kv_count count;
     bool done;
 };
 
@@ -341,12 +340,14 @@ struct reader {
 static void begin_read(struct cluster *cluster, uint32_t node, struct reader *reader, uint64_t revision)
 {
     reader->done = false;
-    reader->op = (struct op){ .type = revision != 0 ? OP_GET : OP_READ, .key = slice_text("b0/7"),
-                              .revision = revision, .count = revision != 0 ? NULL : &reader->count,
-                              .consistency = CONSISTENCY_STALE, .max_stale_ms = UINT64_MAX,
+    reader->op = (struct op){ .type = revision != 0 ? OP_GET : OP_COUNT, .read.revision = revision,
+                              .read.consistency = CONSISTENCY_STALE, .read.max_stale_ms = UINT64_MAX,
                               .deadline_ms = cluster_now(cluster) + 60000, .done = note_done,
                               .user = &reader->done };
-    kv_count_begin(&reader->count, &(struct list_query){ .prefix = slice_text("b") });
+    if (revision != 0)
+        reader->op.get.key = slice_text("b0/7");
+    else
+        reader->op.count.query.prefix = slice_text("b");
     node_submit(cluster_node(cluster, node), &reader->op);
 }
 
@@ -355,13 +356,14 @@ static void check_read(struct reader *reader)
     char value[24];
     ck_assert(reader->done);
     ck_assert_msg(reader->op.err == OK, "a read failed: %s", err_name(reader->op.err));
-    if (reader->op.revision == 0) {
-        ck_assert_uint_eq(reader->count.keys, GROUPS * BATCH);
+    if (reader->op.read.revision == 0) {
+        ck_assert_uint_eq(reader->op.count.keys, GROUPS * BATCH);
+        op_clear(&reader->op);
         return;
     }
-    snprintf(value, sizeof value, "%d", (int)(reader->op.revision - 2) / GROUPS * GROUPS);
-    ck_assert(slice_equal(reader->op.item.value, slice_text(value)));
-    blob_unref(reader->op.bytes);
+    snprintf(value, sizeof value, "%d", (int)(reader->op.read.revision - 2) / GROUPS * GROUPS);
+    ck_assert(slice_equal(reader->op.get.item.value, slice_text(value)));
+    op_clear(&reader->op);
 }
 
 START_TEST(counts_and_reads_of_the_past_survive_an_installation)

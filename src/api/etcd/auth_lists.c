@@ -17,20 +17,18 @@ static void sort_names(char **names, size_t n)
 /* Searches the caller's own first, then all; the node allows the latter only for administrators. */
 static void not_found(struct call *call, enum err err)
 {
-    if (!call->op.auth->own) {
+    if (!call->op.auth.own) {
         rpc_fail(call, error_of(err, NULL));
         return;
     }
-    auth_list_clear(call->op.auth);
-    call->op.auth->own = false;
-    call_submit(call, OP_READ, call->finish);
+    call_read_auth(call, false, call->finish);
 }
 
 /* ---- users */
 
 static void reply_users(struct call *call)
 {
-    const struct auth_list *list = call->op.auth;
+    const struct auth_list *list = call->op.auth.list;
     struct arena *arena = &call->rpc->arena;
     Etcd__UsersResponse response = ETCD__USERS_RESPONSE__INIT;
     struct auth_token user;
@@ -51,7 +49,7 @@ void etcd_user_list(struct call *call)
 static void reply_user(struct call *call)
 {
     const Etcd__NameRequest *request = call->rpc->request;
-    const struct auth_list *list = call->op.auth;
+    const struct auth_list *list = call->op.auth.list;
     struct arena *arena = &call->rpc->arena;
     Etcd__RolesResponse response = ETCD__ROLES_RESPONSE__INIT;
     struct slice name = slice_text(request->name);
@@ -79,7 +77,7 @@ void etcd_user_get(struct call *call)
 
 static void reply_roles(struct call *call)
 {
-    const struct auth_list *list = call->op.auth;
+    const struct auth_list *list = call->op.auth.list;
     struct arena *arena = &call->rpc->arena;
     Etcd__RolesResponse response = ETCD__ROLES_RESPONSE__INIT;
     struct auth_role role;
@@ -123,7 +121,7 @@ static int compare_permissions(const void *a, const void *b)
 static void reply_role(struct call *call)
 {
     const Etcd__RoleRequest *request = call->rpc->request;
-    const struct auth_list *list = call->op.auth;
+    const struct auth_list *list = call->op.auth.list;
     struct arena *arena = &call->rpc->arena;
     Etcd__RoleResponse response = ETCD__ROLE_RESPONSE__INIT;
     struct slice name = slice_text(request->role);

@@ -29,7 +29,7 @@ static void confirmed(struct call *call)
         rpc_reply(call, &response);
         return;
     }
-    call->op.who.kind = WHO_NOBODY;
+    call->op.credential.kind = WHO_NOBODY;
     rpc_fail(call, call->op.err == ERR_UNAUTHENTICATED ? FAILED : error_of(call->op.err, NULL));
 }
 
@@ -39,7 +39,7 @@ static void confirm(struct call *call, char *token)
     struct login *login = call->rpc->state;
     char why[WHY_MAX];
     login->token = token;
-    admission_read_token(call, token, &call->op.who, why);
+    admission_read_token(call, token, &call->op.credential, why);
     call->op.need.identity = true;
     call_submit(call, OP_STATUS, confirmed);
 }
@@ -84,16 +84,16 @@ static bool is_root(const struct call *call)
 static void looked_up(struct call *call)
 {
     const Etcd__NameRequest *request = call->rpc->request;
-    const struct auth_list *list = call->op.auth;
+    const struct auth_list *list = call->op.auth.list;
     struct login *login = call->rpc->state;
     call->front->api->logins--;
-    call->op.who.kind = call_needs_identity(call) ? WHO_NOBODY : WHO_ANYONE;
+    call->op.credential.kind = call_needs_identity(call) ? WHO_NOBODY : WHO_ANYONE;
     if (rpc_failed(call, 0))
         return;
     bool is_token = list->n_tokens > 0 && token_decode(blob_slice(list->tokens[0]), &login->user) &&
                     login->claimed.kind == WHO_TOKEN &&
                     auth_same_digest(login->claimed.digest, login->user.digest);
-    if (call->op.who.kind == WHO_ANYONE)
+    if (call->op.credential.kind == WHO_ANYONE)
         rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "authentication is not enabled"));
     else if (is_token || is_root(call))
         confirm(call, request->password);
@@ -111,11 +111,10 @@ static void look_up(struct call *call)
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
         return;
     }
-    call->op.who.kind = WHO_NODE;
-    call->op.auth = memory_new(sizeof *call->op.auth);
-    call->op.auth->own = true;
-    call->op.auth->user = slice_text(login->name);
-    call_submit_check(call, OP_READ, looked_up);
+    call->op.credential.kind = WHO_NODE;
+    call_prepare(call, OP_AUTH_LIST)->auth =
+        (struct auth_list_op) { .own = true, .user = slice_text(login->name) };
+    call_submit_check(call, looked_up);
 }
 
 void etcd_login(struct call *call)

@@ -21,7 +21,6 @@ static void read_members(struct call *call, enum op_type type, void (*next)(stru
 {
     struct members *members = rpc_state(call, sizeof *members);
     call->op.cluster = &members->cluster;
-    call->op.change = &members->change;
     call_submit(call, type, next);
 }
 
@@ -104,9 +103,9 @@ static void reply_known(struct call *call)
  * knows. */
 void etcd_member_list(struct call *call)
 {
-    bool latest = call_node(call)->leader != 0 && call->op.who.kind != WHO_NOBODY;
+    bool latest = call_node(call)->leader != 0 && call->op.credential.kind != WHO_NOBODY;
     call_limit_timeout(call);
-    read_members(call, latest ? OP_READ : OP_STATUS, reply_known);
+    read_members(call, latest ? OP_BARRIER : OP_STATUS, reply_known);
 }
 
 /* ---- changes */
@@ -119,7 +118,7 @@ static bool change_failed(struct call *call)
         rpc_fail(call, NO_MEMBER);
     else if (op->err == ERR_MEMBER_EXISTS)
         rpc_fail(call, URL_EXISTS);
-    else if (op->err == ERR_QUORUM_AT_RISK && op->change->type == MEMBER_PROMOTE)
+    else if (op->err == ERR_QUORUM_AT_RISK && change_of(call)->type == MEMBER_PROMOTE)
         rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "can only promote a learner member which is "
                                                        "in sync with leader"));
     else if (op->err == ERR_QUORUM_AT_RISK || op->err == ERR_CHANGE_UNDER_WAY)
@@ -134,7 +133,7 @@ static bool change_failed(struct call *call)
 /* With the leader's configuration, which this node may not have received yet. */
 static void changed(struct call *call)
 {
-    const struct configuration *now = call->op.configuration;
+    const struct configuration *now = call->op.change.configuration;
     Etcd__Member *members[MEMBERS_MAX];
     size_t n = 0;
     if (change_failed(call))
@@ -187,23 +186,23 @@ static void add(struct call *call)
     *change_of(call) = (struct member_change){ .type = MEMBER_ADD, .id = gate_new_id() | 1,
                                                .stay_learner = request->islearner };
     if (!rpc_failed(call, 0) && take_address(call, request->peerurls, request->n_peerurls))
-        call_submit(call, OP_CHANGE, changed);
+        call_change(call, change_of(call), changed);
 }
 
 void etcd_member_add(struct call *call)
 {
-    read_members(call, OP_READ, add);
+    read_members(call, OP_BARRIER, add);
 }
 
 static void remove_member(struct call *call)
 {
     if (take_member(call, MEMBER_REMOVE) != NULL)
-        call_submit(call, OP_CHANGE, changed);
+        call_change(call, change_of(call), changed);
 }
 
 void etcd_member_remove(struct call *call)
 {
-    read_members(call, OP_READ, remove_member);
+    read_members(call, OP_BARRIER, remove_member);
 }
 
 static void promote(struct call *call)
@@ -212,12 +211,12 @@ static void promote(struct call *call)
     if (member != NULL && member->voter)
         rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "can only promote a learner member"));
     else if (member != NULL)
-        call_submit(call, OP_CHANGE, changed);
+        call_change(call, change_of(call), changed);
 }
 
 void etcd_member_promote(struct call *call)
 {
-    read_members(call, OP_READ, promote);
+    read_members(call, OP_BARRIER, promote);
 }
 
 /* Only checks that the move is possible.  A member announces its new address when it is restarted
@@ -232,7 +231,7 @@ static void update(struct call *call)
 
 void etcd_member_update(struct call *call)
 {
-    read_members(call, OP_READ, update);
+    read_members(call, OP_BARRIER, update);
 }
 
 /* ---- the leader */
@@ -247,15 +246,16 @@ static void move_leader(struct call *call)
 {
     if (rpc_failed(call, 0))
         return;
-    const struct node_member *target = find(call->op.cluster, call->op.target);
+    const Etcd__MoveLeaderRequest *request = call->rpc->request;
+    const struct node_member *target = find(call->op.cluster, request->targetid);
+    *change_of(call) = (struct member_change) { .type = MEMBER_LEAD, .id = request->targetid };
     if (target == NULL || !target->voter)
         rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "bad leader transferee"));
     else
-        call_submit(call, OP_TRANSFER, moved);
+        call_change(call, change_of(call), moved);
 }
 
 void etcd_move_leader(struct call *call)
 {
-    call->op.target = ((const Etcd__MoveLeaderRequest *)call->rpc->request)->targetid;
-    read_members(call, OP_READ, move_leader);
+    read_members(call, OP_BARRIER, move_leader);
 }

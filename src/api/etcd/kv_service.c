@@ -30,8 +30,9 @@ static void reply_program(struct call *call)
     struct running *running = call->rpc->state;
     if (rpc_failed(call, (uint32_t)running->program.n_ops))
         return;
-    Etcd__Header header = rpc_header(call, call->op.result->revision);
-    Etcd__ResponseOp *op = program_response(&running->program, &running->request, call->op.result);
+    Etcd__Header header = rpc_header(call, call->op.write.result->revision);
+    Etcd__ResponseOp *op =
+        program_response(&running->program, &running->request, call->op.write.result);
     if (op->response_put != NULL) {
         *op->response_put->header = header;
         rpc_reply(call, op->response_put);
@@ -97,7 +98,7 @@ static void deleted_part(struct call *call)
         call->op.outcome = OUTCOME_UNKNOWN;
     if (rpc_failed(call, 1))
         return;
-    const struct kv_result *result = call->op.result->results;
+    const struct kv_result *result = call->op.write.result->results;
     deleting->response.deleted += (int64_t)result->deleted;
     if (result->more)
         call_write(call, command_encode_program(&deleting->op, 1), deleted_part);

@@ -21,7 +21,7 @@ static void granted(struct call *call)
     bool differs = call->op.err == ERR_BAD_REQUEST;
     if (!differs && rpc_failed(call, 1))
         return;
-    if (differs || !call->op.result->results[0].created)
+    if (differs || !call->op.write.result->results[0].created)
         rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "lease already exists"));
     else
         rpc_reply(call, call->rpc->state);
@@ -77,12 +77,12 @@ static void renewed(struct call *child)
     unsigned *in_flight = call->rpc->state;
     call->node = child->node;
     call->knows_node = true;
-    if (op->err == OK && op->result != NULL && op->result->n == 1)
-        send_renewal(call, renewal->id, op->result->results[0].version);
+    if (op->err == OK)
+        send_renewal(call, renewal->id, op->keepalive.ttl_ms);
     else if (op->err == ERR_NO_LEASE)
         send_renewal(call, renewal->id, 0);
     else
-        rpc_fail(call, error_of(op->err != OK ? op->err : ERR_INTERNAL, NULL));
+        rpc_fail(call, error_of(op->err, NULL));
     --*in_flight;
     stream_end_child(call, child);
     stream_wake(call);
@@ -100,7 +100,7 @@ static void renew_more(struct call *call)
         struct call *child = stream_child(call, sizeof(struct renewal));
         *(struct renewal *)child->room = (struct renewal){ call, lease->id };
         ++*in_flight;
-        call_write(child, command_encode_keep_lease((uint64_t)lease->id, false), renewed);
+        call_keepalive(child, (uint64_t)lease->id, renewed);
     }
     if (*in_flight == 0 && stream_input_ended(call))
         rpc_fail(call, ETCD_OK);
@@ -121,7 +121,7 @@ static void reply_with_keys(struct call *call)
     struct kv_item item;
     if (rpc_failed(call, 0))
         return;
-    for (size_t at = 0; kv_page_next(&call->op.leases->keys, &at, &item);)
+    for (size_t at = 0; kv_page_next(&call->op.lease.keys, &at, &item);)
         MESSAGE_ADD(&call->rpc->arena, response, keys, field_of(item.key));
     rpc_reply(call, response);
 }
@@ -136,15 +136,14 @@ static void timed(struct call *call)
     }
     if (rpc_failed(call, 1))
         return;
-    response->ttl = (int64_t)(call->op.result->results[0].revision / 1000);
-    response->grantedttl = (int64_t)(call->op.result->results[0].version / 1000);
+    response->ttl = (int64_t)(call->op.keepalive.remaining_ms / 1000);
+    response->grantedttl = (int64_t)(call->op.keepalive.ttl_ms / 1000);
     if (!lease->keys) {
         rpc_reply(call, response);
         return;
     }
-    call->op.leases = memory_new(sizeof *call->op.leases);
-    call->op.leases->id = (uint64_t)lease->id;
-    call_submit(call, OP_READ, reply_with_keys);
+    call_prepare(call, OP_LEASE_GET)->lease.id = (uint64_t)lease->id;
+    call_submit_op(call, reply_with_keys);
 }
 
 void etcd_lease_time(struct call *call)
@@ -155,14 +154,14 @@ void etcd_lease_time(struct call *call)
     if (lease->id == 0)
         rpc_reply(call, response);
     else
-        call_write(call, command_encode_keep_lease((uint64_t)lease->id, true), timed);
+        call_query_ttl(call, (uint64_t)lease->id, timed);
 }
 
 /* ---- the list */
 
 static void listed(struct call *call)
 {
-    const struct lease_page *page = call->op.leases;
+    const struct lease_list_op *page = &call->op.leases;
     Etcd__LeasesResponse *response = call->rpc->state;
     struct arena *arena = &call->rpc->results;
     if (rpc_failed(call, 0))
@@ -175,7 +174,7 @@ static void listed(struct call *call)
     if (!rpc_reserve(call, page->n * sizeof(Etcd__Lease)))
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
     else if (page->more)
-        call_submit(call, OP_READ, listed);
+        call_submit_op(call, listed);
     else
         rpc_reply(call, response);
 }
@@ -183,11 +182,10 @@ static void listed(struct call *call)
 void etcd_lease_list(struct call *call)
 {
     call->rpc->state = MESSAGE_NEW(&call->rpc->arena, leases_response);
-    if (!rpc_reserve(call, sizeof *call->op.leases)) {
+    if (!rpc_reserve(call, PAGE_KEYS_MAX * sizeof(struct lease_entry))) {
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
         return;
     }
-    call->op.leases = memory_new(sizeof *call->op.leases);
-    call->op.leases->limit = PAGE_KEYS_MAX;
-    call_submit(call, OP_READ, listed);
+    call_prepare(call, OP_LEASE_LIST)->leases.limit = PAGE_KEYS_MAX;
+    call_submit_op(call, listed);
 }

@@ -17,7 +17,7 @@ enum {
 /* Of Leader and Observe. */
 struct observer {
     Etcd__RangeRequest oldest; /* reads the oldest candidate */
-    struct kv_watch watch;
+    struct watch_cursor watch;
     int64_t announced; /* the mod_revision that was sent last */
     bool busy;         /* an operation is in flight */
 };
@@ -46,7 +46,7 @@ static void give_up(struct call *call, struct rpc_error error)
 {
     if (!call->front->api->detached) {
         struct call *cleanup = call_new(call->front, NULL);
-        cleanup->op.who = call->op.who;
+        cleanup->op.credential = call->op.credential;
         cleanup->parameters = call->parameters;
         call_write(cleanup, lock_queue_encode_dequeue(call->room), call_end);
     }
@@ -88,7 +88,7 @@ static void on_enqueued(struct call *call)
     struct lock_waiter *waiter = call->room;
     if (rpc_failed(call, 1))
         return;
-    const struct kv_result *own = &call->op.result->results[0];
+    const struct kv_result *own = &call->op.write.result->results[0];
     if (own->created) /* else an earlier call made the key, and may hold the lock with it */
         call->rpc->on_failure = give_up;
     waiter->position = own->create_revision;
@@ -186,7 +186,7 @@ static void proclaimed(struct call *call)
 {
     if (rpc_failed(call, 1))
         return;
-    if (call->op.result->results[0].found)
+    if (call->op.write.result->results[0].found)
         rpc_reply_done(call);
     else
         rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "election: not leader" });
@@ -215,7 +215,6 @@ static struct observer *observer_new(struct call *call)
     observer->oldest.range_end = name_with(call, request->name, '/' + 1);
     observer->oldest.sort_target = ETCD__RANGE_REQUEST__TARGET__CREATE;
     observer->oldest.limit = 1;
-    call->op.watch = &observer->watch;
     return observer;
 }
 
@@ -249,12 +248,12 @@ static void candidates_changed(struct call *call)
     struct changes_head head;
     if (rpc_failed(call, 0))
         return;
-    if (observer->watch.n == 0) {
-        call_submit(call, OP_WATCH, candidates_changed);
+    if (call->op.watch.parts.n == 0) {
+        call_watch(call, &observer->watch, candidates_changed);
         return;
     }
-    changes_read_head(blob_slice(observer->watch.parts[0]), &head);
-    watch_clear(&observer->watch);
+    changes_read_head(blob_slice(call->op.watch.parts.at[0]), &head);
+    op_clear_result(&call->op); /* the client may be slow */
     observer->oldest.revision = (int64_t)head.at.revision;
     observer->oldest.serializable = true;
     observer->busy = false;
@@ -273,7 +272,7 @@ static void announce(struct call *call, Etcd__RangeResponse *seen)
     observer->watch.revision = (uint64_t)seen->header->revision + 1;
     observer->watch.part = 0;
     rpc_drop_results(call);
-    call_submit(call, OP_WATCH, candidates_changed);
+    call_watch(call, &observer->watch, candidates_changed);
 }
 
 static void observe(struct call *call)

@@ -98,24 +98,19 @@ void etcd_hash(struct call *call)
 struct hashing {
     uint64_t hash;
     uint64_t latest; /* the store's revision at the start */
-    struct kv_page page;
-    unsigned char after[KEY_SIZE_MAX];
 };
 
 static void hash_page(struct call *call)
 {
     struct hashing *hashing = call->rpc->state;
-    struct kv_page *page = &hashing->page;
     struct kv_item item;
     if (rpc_failed(call, 0))
         return;
-    for (size_t at = 0; kv_page_next(page, &at, &item);)
+    for (size_t at = 0; kv_page_next(&call->op.list.items, &at, &item);)
         hashing->hash = checksum(checksum(hashing->hash + item.revision, item.key), item.value);
-    kv_page_free(page);
-    if (page->result.more) {
-        memcpy(hashing->after, page->result.last, page->result.last_size);
-        page->query.after = slice_of(hashing->after, page->result.last_size);
-        call_submit(call, OP_LIST, hash_page);
+    if (call->op.list.more) {
+        op_next_page(&call->op);
+        call_submit_op(call, hash_page);
         return;
     }
     Etcd__Header header = rpc_header(call, hashing->latest);
@@ -134,21 +129,19 @@ static void begin_hashing(struct call *call)
         return;
     hashing->hash = 1;
     hashing->latest = call->node.revision;
-    hashing->page.query.limit = PAGE_KEYS_MAX;
-    call->op.page = &hashing->page;
-    call->op.revision = request->revision > 0 ? (uint64_t)request->revision : hashing->latest;
+    uint64_t revision = request->revision > 0 ? (uint64_t)request->revision : hashing->latest;
     call->parameters.consistency = CONSISTENCY_STALE; /* that revision does not change */
-    if (call->op.revision > hashing->latest)
+    if (revision > hashing->latest)
         rpc_fail(call, error_of(ERR_OUT_OF_RANGE, NULL));
-    else if (call->op.revision < call->node.compacted)
+    else if (revision < call->node.compacted)
         rpc_fail(call, error_of(ERR_COMPACTED, NULL));
     else
-        call_submit(call, OP_LIST, hash_page);
+        call_list(call, &(struct list_query) { .limit = PAGE_KEYS_MAX }, revision, hash_page);
 }
 
 void etcd_hash_keys(struct call *call)
 {
-    call_submit(call, OP_READ, begin_hashing);
+    call_submit(call, OP_BARRIER, begin_hashing);
 }
 
 /* ---- gRPC's health check means what /livez means, as in etcd */

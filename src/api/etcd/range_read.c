@@ -11,10 +11,6 @@ struct range_read {
     Etcd__RangeResponse *response;
     range_done_fn *done;
     Etcd__Header header;
-    struct paging { /* NULL until a read is of more than one key */
-        struct kv_page page;
-        unsigned char after[KEY_SIZE_MAX];
-    } *paging;
 };
 
 /* ---- what the request wants */
@@ -154,63 +150,59 @@ static void finish(struct call *call)
 {
     struct range_read *read = call->rpc->read;
     bool is_past = read->request->revision > 0;
-    read->header = rpc_header(call, is_past ? call->node.revision : call->op.seen_revision);
+    read->header = rpc_header(call, is_past ? call->node.revision : call->op.read.seen_revision);
     read->response->header = &read->header;
     arrange(read->request, read->response, is_by_key(read->request));
-    call->op.revision = 0;
     call->parameters.consistency = CONSISTENCY_LINEARIZABLE;
     read->done(call, read->response);
 }
 
 static void got(struct call *call)
 {
-    call->op.item.key = call->op.key;
-    if (call->op.err == ERR_KEY_NOT_FOUND || (!rpc_failed(call, 0) && add(call, call->op.item)))
+    call->op.get.item.key = call->op.get.key;
+    if (call->op.err == ERR_KEY_NOT_FOUND || (!rpc_failed(call, 0) && add(call, call->op.get.item)))
         finish(call);
 }
 
 static void listed(struct call *call)
 {
     struct range_read *read = call->rpc->read;
-    struct kv_page *page = &read->paging->page;
+    struct list_op *page = &call->op.list;
     struct kv_item item;
     if (rpc_failed(call, 0))
         return;
-    for (size_t at = 0; kv_page_next(page, &at, &item);)
+    for (size_t at = 0; kv_page_next(&page->items, &at, &item);)
         if (!add(call, item))
             return;
-    kv_page_free(page);
-    if (!page->result.more) {
+    if (!page->more) {
+        op_clear_result(&call->op);
         finish(call);
         return;
     }
-    memcpy(read->paging->after, page->result.last, page->result.last_size);
-    page->query.after = slice_of(read->paging->after, page->result.last_size);
+    op_next_page(&call->op);
     page->query.keys_only = page->query.keys_only || has_enough(read);
     page->query.limit = PAGE_KEYS_MAX;
-    call->op.revision = call->op.seen_revision;
+    call->op.read.revision = call->op.read.seen_revision;
     call->parameters.consistency = CONSISTENCY_STALE; /* that revision does not change */
-    call_submit(call, OP_LIST, listed);
+    call_submit_op(call, listed);
 }
 
-static void fetch(struct call *call)
+static void fetch(struct call *call, uint64_t revision)
 {
     struct range_read *read = call->rpc->read;
     struct kv_op op = range_op(&call->rpc->arena, read->request);
     if (!op.ranged) {
-        call->op.key = op.key;
-        call_submit(call, OP_GET, got);
+        call_get(call, op.key, revision, got);
         return;
     }
-    if (read->paging == NULL)
-        read->paging = arena_take(&call->rpc->arena, sizeof *read->paging);
-    read->paging->page = (struct kv_page){ .query = {
-        .start = op.key, .end = op.end, .keys_only = op.keys_only,
+    const struct list_query query = {
+        .start = op.key,
+        .end = op.end,
+        .keys_only = op.keys_only,
         .descending = is_by_key(read->request) && descends(read->request),
         .limit = op.number > 0 && op.number < PAGE_KEYS_MAX ? (uint32_t)op.number : PAGE_KEYS_MAX,
-    } };
-    call->op.page = &read->paging->page;
-    call_submit(call, OP_LIST, listed);
+    };
+    call_list(call, &query, revision, listed);
 }
 
 /* The node would wait for a future revision; etcd refuses it. */
@@ -219,28 +211,25 @@ static void check_revision(struct call *call)
     uint64_t revision = (uint64_t)call->rpc->read->request->revision;
     if (rpc_failed(call, 0))
         return;
-    if (revision > call->node.revision && call->op.consistency == CONSISTENCY_STALE &&
+    if (revision > call->node.revision && call->op.read.consistency == CONSISTENCY_STALE &&
         call->node.leader != 0) { /* perhaps this node only lags */
         call->parameters.consistency = CONSISTENCY_LINEARIZABLE;
-        call_submit(call, OP_READ, check_revision);
+        call_submit(call, OP_BARRIER, check_revision);
     } else if (revision > call->node.revision) {
         rpc_fail(call, error_of(ERR_OUT_OF_RANGE, NULL));
     } else if (revision < call->node.compacted) {
         rpc_fail(call, error_of(ERR_COMPACTED, NULL));
     } else {
-        call->op.revision = revision;
         call->parameters.consistency = CONSISTENCY_STALE;
-        fetch(call);
+        fetch(call, revision);
     }
 }
 
 void range_read(struct call *call, const Etcd__RangeRequest *request, range_done_fn *done)
 {
     struct rpc *rpc = call->rpc;
-    if (rpc->read == NULL) {
+    if (rpc->read == NULL)
         rpc->read = arena_take(&rpc->arena, sizeof *rpc->read);
-        rpc->read->paging = NULL;
-    }
     rpc->read->request = request;
     rpc->read->response = MESSAGE_NEW(&rpc->results, range_response);
     rpc->read->done = done;
@@ -253,7 +242,7 @@ void range_read(struct call *call, const Etcd__RangeRequest *request, range_done
             call->parameters.min_revision = call->front->written;
     }
     if (request->revision > 0)
-        call_submit(call, OP_READ, check_revision);
+        call_submit(call, OP_BARRIER, check_revision);
     else
-        fetch(call);
+        fetch(call, 0);
 }

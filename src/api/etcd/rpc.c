@@ -103,7 +103,7 @@ static void fail_with(struct call *call, const struct failure *failure)
 {
     enum err err = failure->outcome == OUTCOME_NOT_APPLIED ? failure->problem->err : ERR_TIMEOUT;
     struct rpc_error error = error_of(err, failure->problem->message);
-    if (err == ERR_UNAUTHENTICATED && call->op.who.kind == WHO_CERTIFICATE)
+    if (err == ERR_UNAUTHENTICATED && call->op.credential.kind == WHO_CERTIFICATE)
         error = error_of(ERR_FORBIDDEN, NULL);
     else if (err == ERR_UNAUTHENTICATED && call->http != NULL && credential_of(call) == NULL)
         error = ETCD_NO_USER;
@@ -114,9 +114,8 @@ static void fail_with(struct call *call, const struct failure *failure)
 
 static uint64_t revision_seen(struct call *call)
 {
-    const struct op *op = &call->op;
-    bool wrote = op->type == OP_WRITE && op->result != NULL;
-    return wrote ? op->result->revision : rpc_revision(call_node(call));
+    const struct command_result *result = op_write_result(&call->op);
+    return result != NULL ? result->revision : rpc_revision(call_node(call));
 }
 
 void rpc_reply(struct call *call, void *response)
@@ -135,7 +134,7 @@ void rpc_reply(struct call *call, void *response)
     }
     size_t size = protobuf_c_message_get_packed_size(response);
     unsigned char *bytes = grpc_send(call->rpc->grpc, size);
-    enum err unsent = call->op.command != NULL ? ERR_TIMEOUT : ERR_OVERLOADED;
+    enum err unsent = call_command(call) != NULL ? ERR_TIMEOUT : ERR_OVERLOADED;
     if (bytes != NULL)
         protobuf_c_message_pack(response, bytes);
     finish_grpc(call, bytes != NULL || call->hung_up ? ETCD_OK : error_of(unsent, NULL), size);
@@ -153,7 +152,7 @@ void rpc_read_available(struct call *call, void (*finish)(struct call *))
 {
     bool has_leader = call_front_node(call->front)->leader != 0;
     call->parameters.consistency = has_leader ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_SERIALIZABLE;
-    call_submit(call, OP_READ, finish);
+    call_submit(call, OP_BARRIER, finish);
 }
 
 bool rpc_failed(struct call *call, uint32_t n_results)
@@ -163,14 +162,14 @@ bool rpc_failed(struct call *call, uint32_t n_results)
         call_fail_op(call);
         return true;
     }
-    if (op->type != OP_WRITE)
+    if (!op_is_write(op))
         return false;
-    if (op->result == NULL || op->result->n < n_results) {
+    if (op->write.result == NULL || op->write.result->n < n_results) {
         rpc_fail(call, error_of(ERR_INTERNAL, "cannot decode the leader's response"));
         return true;
     }
-    if (op->result->revision > call->front->written)
-        call->front->written = op->result->revision;
+    if (op->write.result->revision > call->front->written)
+        call->front->written = op->write.result->revision;
     return false;
 }
 

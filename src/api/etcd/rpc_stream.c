@@ -39,7 +39,7 @@ void stream_wake(struct call *call)
 struct call *stream_child(struct call *call, size_t room_size)
 {
     struct call *child = call_new(call->front, NULL);
-    child->op.who = call->op.who;
+    child->op.credential = call->op.credential;
     child->op.need = call->op.need;
     child->parameters = call->parameters;
     child->route = call->route;
@@ -52,7 +52,7 @@ struct call *stream_child(struct call *call, size_t room_size)
 
 static void cancel(struct call *call)
 {
-    atomic_store_explicit(&call->op.hurried, true, memory_order_relaxed);
+    atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
     call_end(call);
 }
 

@@ -30,7 +30,7 @@ static void send_part(struct call *child)
     struct call *call = *(struct call **)child->room;
     struct transfer *transfer = call->rpc->state;
     if (child->op.err == OK) {
-        struct slice part = blob_slice(child->op.bytes);
+        struct slice part = blob_slice(child->op.backup_read.bytes);
         transfer->left -= part.size;
         sums_add(transfer->sums, part.data, part.size);
         send_bytes(call, part);
@@ -49,7 +49,7 @@ static void send_trailer(struct call *call)
     sums_sha256_bytes(transfer->sums, digest);
     send_bytes(call, slice_of(digest, sizeof digest));
     log_info("sent a snapshot to a client", "index=%" PRIu64 " bytes=%" PRIu64,
-             call->op.snapshot.index, call->op.snapshot.size);
+             call->op.backup_open.info.index, call->op.backup_open.info.size);
     rpc_fail(call, ETCD_OK);
 }
 
@@ -61,20 +61,20 @@ static void on_ready(struct call *call)
     } else if (!transfer->reading) {
         struct call *child = stream_child(call, sizeof(struct call *));
         *(struct call **)child->room = call;
-        child->op.copy = call->op.copy;
-        child->op.offset = call->op.snapshot.size - transfer->left;
-        child->op.size = transfer->left < PART_SIZE ? (size_t)transfer->left : PART_SIZE;
+        call_prepare(child, OP_BACKUP_READ)->backup_read = (struct backup_read_op) {
+            .id = call->op.backup_open.id,
+            .offset = call->op.backup_open.info.size - transfer->left,
+            .size = transfer->left < PART_SIZE ? (size_t)transfer->left : PART_SIZE,
+        };
         transfer->reading = true;
-        call_submit(child, OP_COPY_READ, send_part);
+        call_submit_op(child, send_part);
     }
 }
 
 static void on_closed(struct call *call)
 {
     struct transfer *transfer = call->rpc->state;
-    struct call *drop = call_new(call->front, NULL);
-    drop->op.copy = call->op.copy;
-    call_submit(drop, OP_COPY_DROP, call_end);
+    call_close_backup(call->front, call->op.backup_open.id);
     sums_free(transfer->sums);
 }
 
@@ -85,14 +85,14 @@ static void copied(struct call *call)
         return;
     struct transfer *transfer = rpc_state(call, sizeof *transfer);
     transfer->sums = sums_new();
-    transfer->left = call->op.snapshot.size;
+    transfer->left = call->op.backup_open.info.size;
     stream_open(call, &events);
 }
 
 static void readable(struct call *call)
 {
     if (!rpc_failed(call, 0))
-        call_submit(call, OP_COPY, copied);
+        call_submit(call, OP_BACKUP_OPEN, copied);
 }
 
 /* As in etcd, a node without a leader gives what it has: that is when a backup is needed most. */

@@ -28,8 +28,8 @@ struct watcher {
     uint64_t next;          /* all events before this revision were sent */
     uint64_t future;        /* the revision that it starts at, if the store was not there yet */
     bool no_puts, no_deletes, notifies, fragments, resumed;
-    struct kv_watch watch;    /* of the operation */
-    struct kv_watch gathered; /* parts that have come back and are not sent yet */
+    struct watch_cursor watch;
+    struct watch_parts gathered; /* not sent yet */
     size_t reserved;          /* for these */
     size_t cost;              /* reserved for the watcher itself */
     unsigned char bounds[];
@@ -102,7 +102,7 @@ static void wait_in(struct watcher *watcher, struct watchers *list)
 /* It has processed its changes: another stalled watcher may read. */
 static void settle(struct watcher *watcher)
 {
-    watch_clear(&watcher->gathered);
+    watch_parts_clear(&watcher->gathered);
     rpc_release(watcher->stream, watcher->reserved);
     watcher->reserved = 0;
     if (!watcher->resumed)
@@ -135,7 +135,7 @@ static void fail(struct watcher *watcher, enum err err, bool is_new)
 {
     Etcd__WatchResponse response = { .created = is_new };
     if (err == ERR_COMPACTED) {
-        response.compact_revision = (int64_t)watcher->watch.oldest;
+        response.compact_revision = (int64_t)watcher->call->op.watch.oldest;
     } else if (err == ERR_FORBIDDEN) {
         response.cancel_reason = field_of_text(
             "rpc error: code = PermissionDenied desc = etcdserver: permission denied");
@@ -177,7 +177,7 @@ static Etcd__Event *event_of(struct arena *arena, const struct kv_change *change
 static void send_events(struct watcher *watcher, uint64_t end)
 {
     Etcd__WatchResponse response = { .watch_id = watcher->id, .fragment = true };
-    struct blob **parts = watcher->gathered.parts;
+    struct blob **parts = watcher->gathered.at;
     struct arena arena = { 0 };
     struct kv_change change;
     size_t bytes = 0;
@@ -210,9 +210,9 @@ static void read_on(struct watcher *watcher)
     struct call *call = watcher->call;
     watcher->watch.at_once = watcher->resumed || watcher->watch.part > 0 ||
                              watcher->next <= watching_of(watcher)->progress;
-    atomic_store_explicit(&call->op.hurried, false, memory_order_relaxed);
+    atomic_store_explicit(&call->op.cancelled, false, memory_order_relaxed);
     call->parameters.timeout_ms = watcher->notifies ? NOTIFY_MS : WATCH_WAIT_MAX_MS;
-    call_submit(call, OP_WATCH, changed);
+    call_watch(call, &watcher->watch, changed);
 }
 
 /* Everything before `end` has been read: sends as much of it as may be sent now. */
@@ -220,7 +220,7 @@ static void deliver(struct watcher *watcher, uint64_t end)
 {
     struct watching *watching = watching_of(watcher);
     bool behind = stream_is_behind(watcher->stream);
-    uint64_t first = watcher->gathered.n > 0 ? revision_of(watcher->gathered.parts[0]) : end;
+    uint64_t first = watcher->gathered.n > 0 ? revision_of(watcher->gathered.at[0]) : end;
     if (first < end && behind) {
         end = first;
         wait_in(watcher, &watching->stalled);
@@ -242,14 +242,15 @@ static void deliver(struct watcher *watcher, uint64_t end)
 static void changed(struct call *call)
 {
     struct watcher *watcher = call->room;
-    struct kv_watch *watch = &watcher->watch;
+    const struct watch_cursor *watch = &watcher->watch;
+    const struct watch_parts *parts = &call->op.watch.parts;
     enum err err = call->op.err;
     size_t bytes = 0;
-    for (uint32_t i = 0; i < watch->n; i++) {
-        watch_add(&watcher->gathered, watch->parts[i]);
-        bytes += watch->parts[i]->size;
+    for (uint32_t i = 0; i < parts->n; i++) {
+        watch_parts_add(&watcher->gathered, parts->at[i]);
+        bytes += parts->at[i]->size;
     }
-    watch_clear(watch);
+    op_clear_result(&call->op); /* the watcher may be stalled */
     if (err == OK && watch->part > 0 && watch->revision == watcher->next) { /* a large revision */
         watcher->reserved += bytes;
         err = rpc_reserve(watcher->stream, bytes) ? OK : ERR_OVERLOADED;
@@ -277,8 +278,8 @@ static void looked(struct call *call)
             (Etcd__WatchResponse){ .watch_id = watcher->id, .created = true });
     if (watcher->next < call->node.compacted) {
         call->op.err = ERR_COMPACTED;
-        if (watcher->watch.oldest < call->node.compacted)
-            watcher->watch.oldest = call->node.compacted;
+        if (call->op.watch.oldest < call->node.compacted)
+            call->op.watch.oldest = call->node.compacted;
     }
     changed(call);
 }
@@ -296,8 +297,7 @@ static void look(struct call *call)
         watcher->future = watcher->next;
     watcher->watch.revision = watcher->next;
     watcher->watch.at_once = true;
-    call->op.watch = &watcher->watch;
-    call_submit(call, OP_WATCH, looked);
+    call_watch(call, &watcher->watch, looked);
 }
 
 static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *request)
@@ -391,10 +391,10 @@ static void begin_progress(struct call *call)
         if (watcher->next > watching->progress)
             continue;
         watching->n_lagging++;
-        atomic_store_explicit(&watcher->call->op.hurried, true, memory_order_relaxed);
+        atomic_store_explicit(&watcher->call->op.cancelled, true, memory_order_relaxed);
     }
     if (watching->n_lagging > 0)
-        call_submit(call_new(call->front, NULL), OP_HURRY, call_end);
+        call_submit(call_new(call->front, NULL), OP_SWEEP_WATCHES, call_end);
     stream_wake(call);
 }
 

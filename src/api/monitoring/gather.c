@@ -77,6 +77,8 @@ static void gather(struct call *call)
     struct gathered *gathered = call->room;
     gathered->status = call->node;
     gathered->knows_progress = call->op.type == OP_INFO && call->op.err == OK;
+    if (gathered->knows_progress)
+        gathered->view = *call->op.info.view;
     if (call->op.type == OP_STATUS && call->node.role == RAFT_LEADER)
         call_submit(call, OP_INFO, gather);
     else

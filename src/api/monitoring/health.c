@@ -58,7 +58,7 @@ static void health_done(struct call *call)
 void health_get(struct call *call)
 {
     call_limit_timeout(call);
-    call_submit(call, OP_READ, health_done);
+    call_submit(call, OP_BARRIER, health_done);
 }
 
 /* ---- /livez and /readyz: local checks only */

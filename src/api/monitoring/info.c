@@ -153,7 +153,7 @@ static void status_done(struct call *call)
  * it.  Admission has verified the identity; a denied operation still returns the status. */
 void info_status(struct call *call)
 {
-    if (call->op.who.kind == WHO_TOKEN || call->op.who.kind == WHO_CERTIFICATE) {
+    if (call->op.credential.kind == WHO_TOKEN || call->op.credential.kind == WHO_CERTIFICATE) {
         call->op.need.areas = AREA_BACKUP;
         call->refused = NULL;
     }

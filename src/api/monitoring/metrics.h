@@ -10,7 +10,8 @@
 struct gathered {
     struct node_status status;
     struct node_stats node;
-    struct node_cluster cluster; /* with op.info if `knows_progress` */
+    struct node_cluster cluster;
+    struct leader_view view; /* if `knows_progress` */
     bool knows_progress;
     struct network_stats network;
     uint64_t loop_cpu_us;

@@ -175,12 +175,11 @@ static void put_status(FILE *out, const struct api *api, const struct gathered *
 /* How far a member is behind the leader; false: not known. */
 static bool member_lag(const struct gathered *gathered, raft_id id, uint64_t *out)
 {
-    const struct frame *info = &gathered->cluster.info;
-    for (uint32_t i = 0; gathered->knows_progress && i < info->info_reply.n; i++) {
-        const struct info_member *member = &info->info_reply.members[i];
+    const struct leader_view *info = &gathered->view;
+    for (uint32_t i = 0; gathered->knows_progress && i < info->n; i++) {
+        const struct info_member *member = &info->members[i];
         if (member->id == id) {
-            *out =
-                info->info_reply.last > member->match ? info->info_reply.last - member->match : 0;
+            *out = info->last > member->match ? info->last - member->match : 0;
             return true;
         }
     }

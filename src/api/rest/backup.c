@@ -16,17 +16,11 @@ enum { NUMBER_TEXT = 24, SNAPSHOT_HEADERS = 7 };
 /* Stored in call->room. */
 struct backup {
     struct http_stream *stream; /* NULL: it is over */
-    uint64_t began_ms;
+    struct backup_open_op file;
+    uint64_t offset, began_ms;
 };
 
 /* ---- the body */
-
-static void drop_copy(struct call *call)
-{
-    struct call *last = call_new(call->front, NULL);
-    last->op.copy = call->op.copy;
-    call_submit(last, OP_COPY_DROP, call_end);
-}
 
 /* The copy and the call are released once no read is in flight. */
 static void end_stream(struct call *call)
@@ -38,7 +32,7 @@ static void end_stream(struct call *call)
     backup->stream = NULL;
     if (call->submitted)
         return;
-    drop_copy(call);
+    call_close_backup(call->front, backup->file.id);
     call_end(call);
 }
 
@@ -49,25 +43,24 @@ static void send_part(struct call *call)
     struct backup *backup = call->room;
     struct op *op = &call->op;
     const struct api_config *config = &call->front->api->config;
-    struct blob *bytes = op->bytes;
-    op->bytes = NULL;
     if (backup->stream == NULL) {
-        blob_unref(bytes);
         end_stream(call);
     } else if (op->err != OK) {
         if (op->err != ERR_SHUTTING_DOWN)
             log_warn("cannot read the whole snapshot", "err=%s", err_name(op->err));
         end_stream(call);
     } else {
-        op->offset += bytes->size;
+        struct blob *bytes = blob_ref(op->backup_read.bytes);
+        op_clear(op);
+        backup->offset += bytes->size;
         bool ready = http_stream_send(backup->stream, bytes);
-        if (op->offset < op->snapshot.size) {
+        if (backup->offset < backup->file.info.size) {
             if (ready)
                 read_part(call);
             return;
         }
         log_info("sent a snapshot to a client", "index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64,
-                 op->snapshot.index, op->snapshot.size,
+                 backup->file.info.index, backup->file.info.size,
                  config->now_ms(config->arg) - backup->began_ms);
         end_stream(call);
     }
@@ -76,9 +69,14 @@ static void send_part(struct call *call)
 static void read_part(void *arg)
 {
     struct call *call = arg;
-    uint64_t left = call->op.snapshot.size - call->op.offset;
-    call->op.size = left < HTTP_STREAM_PART ? (size_t)left : HTTP_STREAM_PART;
-    call_submit(call, OP_COPY_READ, send_part);
+    const struct backup *backup = call->room;
+    uint64_t left = backup->file.info.size - backup->offset;
+    call_prepare(call, OP_BACKUP_READ)->backup_read = (struct backup_read_op) {
+        .id = backup->file.id,
+        .offset = backup->offset,
+        .size = left < HTTP_STREAM_PART ? (size_t)left : HTTP_STREAM_PART,
+    };
+    call_submit_op(call, send_part);
 }
 
 static void on_lost(void *arg)
@@ -86,8 +84,8 @@ static void on_lost(void *arg)
     struct call *call = arg;
     struct backup *backup = call->room;
     log_info("a snapshot download was interrupted",
-             "index=%" PRIu64 " bytes=%" PRIu64 " of=%" PRIu64, call->op.snapshot.index,
-             call->op.offset, call->op.snapshot.size);
+             "index=%" PRIu64 " bytes=%" PRIu64 " of=%" PRIu64, backup->file.info.index,
+             backup->offset, backup->file.info.size);
     backup->stream = NULL;
     end_stream(call);
 }
@@ -97,7 +95,7 @@ static void on_lost(void *arg)
 static void begin_stream(struct call *call)
 {
     struct backup *backup = call->room;
-    const struct snapshot_info *info = &call->op.snapshot;
+    const struct snapshot_info *info = &backup->file.info;
     const struct http_stream_events events = { read_part, on_lost, call };
     char index[NUMBER_TEXT], term[NUMBER_TEXT], revision[NUMBER_TEXT], keys[NUMBER_TEXT];
     char digest[NUMBER_TEXT], checksum[NUMBER_TEXT], name[96];
@@ -127,11 +125,13 @@ static void begin_stream(struct call *call)
 
 static void copied(struct call *call)
 {
+    struct backup *backup = call->room;
     enum err err = call->op.err;
+    backup->file = call->op.backup_open;
     if (err == OK && http_reply_has_room(call->http, (size_t)2 * HTTP_STREAM_PART)) {
         begin_stream(call);
     } else if (err == OK) {
-        drop_copy(call);
+        call_close_backup(call->front, backup->file.id);
         call_fail_err(call, ERR_OVERLOADED,
                       "the memory limit for large requests and responses has been reached");
     } else if (err == ERR_OVERLOADED) {
@@ -149,7 +149,7 @@ static void copied(struct call *call)
 static void readable(struct call *call)
 {
     if (call->op.err == OK)
-        call_submit(call, OP_COPY, copied);
+        call_submit(call, OP_BACKUP_OPEN, copied);
     else
         call_fail_op(call);
 }
@@ -159,5 +159,5 @@ void backup_get(struct call *call)
     const struct api_config *config = &call->front->api->config;
     struct backup *backup = call->room = memory_new(sizeof *backup);
     backup->began_ms = config->now_ms(config->arg);
-    call_submit(call, OP_READ, readable);
+    call_submit(call, OP_BARRIER, readable);
 }

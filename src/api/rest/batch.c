@@ -73,14 +73,14 @@ void batch_fail_damaged(struct call *call)
 
 static void batch_done(struct call *call)
 {
-    const struct command_result *result = call->op.result;
+    const struct command_result *result = call->op.write.result;
     struct command command;
     struct json out;
 
     if (call_op_failed(call))
         return;
     /* Decode the operations from the command, since the JSON tree has been freed. */
-    if (command_decode(blob_slice(call->op.command), call->front->ops, &command) != OK ||
+    if (command_decode(blob_slice(call->op.write.command), call->front->ops, &command) != OK ||
         command.n != result->n) {
         batch_fail_damaged(call);
         return;

@@ -11,24 +11,24 @@ static void ask(struct call *call, enum op_type type, void (*finish)(struct call
 }
 
 /* The leader's reply.  NULL if it was unreachable; the response then uses the local view. */
-static const struct frame *leader_reply(const struct call *call)
+static const struct leader_view *leader_reply(const struct call *call)
 {
-    return call->op.err == OK ? call->op.info : NULL;
+    return call->op.err == OK ? call->op.info.view : NULL;
 }
 
-static const struct info_member *said_of(const struct frame *info, raft_id id)
+static const struct info_member *said_of(const struct leader_view *info, raft_id id)
 {
-    for (uint32_t i = 0; info != NULL && i < info->info_reply.n; i++)
-        if (info->info_reply.members[i].id == id)
-            return &info->info_reply.members[i];
+    for (uint32_t i = 0; info != NULL && i < info->n; i++)
+        if (info->members[i].id == id)
+            return &info->members[i];
     return NULL;
 }
 
-static void write_progress(struct json *out, const struct frame *info,
+static void write_progress(struct json *out, const struct leader_view *info,
                            const struct info_member *said)
 {
-    bool lags = said != NULL && info->info_reply.last > said->match;
-    json_u64_or_null(out, "lag", said != NULL, lags ? info->info_reply.last - said->match : 0);
+    bool lags = said != NULL && info->last > said->match;
+    json_u64_or_null(out, "lag", said != NULL, lags ? info->last - said->match : 0);
     json_u64_or_null(out, "last_contact_ms", said != NULL && said->silence_ms != UINT64_MAX,
                      said != NULL ? said->silence_ms : 0);
 }
@@ -56,7 +56,7 @@ static void write_vitals(struct json *out, const struct node_member *member)
 }
 
 static void write_info_member(struct json *out, const struct node_member *member,
-                              const struct node_status *status, const struct frame *info)
+                              const struct node_status *status, const struct leader_view *info)
 {
     const struct info_member *said = said_of(info, member->id);
     bool voter = said != NULL ? said->voter : member->voter;
@@ -79,7 +79,7 @@ static void write_info_member(struct json *out, const struct node_member *member
 
 static void info_done(struct call *call)
 {
-    const struct frame *info = leader_reply(call);
+    const struct leader_view *info = leader_reply(call);
     const struct node_cluster *cluster = call->op.cluster;
     const struct node_status *status = &call->node;
     struct json out;
@@ -88,9 +88,8 @@ static void info_done(struct call *call)
     json_id(&out, "cluster_id", call->front->api->identity.cluster);
     info_write_leader(&out, call->front->api, status, cluster);
     json_u64(&out, "term", status->term);
-    json_u64(&out, "commit_index", info != NULL ? info->info_reply.commit : status->commit);
-    json_u64_or_null(&out, "log_last_index", info != NULL,
-                     info != NULL ? info->info_reply.last : 0);
+    json_u64(&out, "commit_index", info != NULL ? info->commit : status->commit);
+    json_u64_or_null(&out, "log_last_index", info != NULL, info != NULL ? info->last : 0);
     json_u64_or_null(&out, "revision", !status->catching_up, status->revision);
     json_bool(&out, "from_leader", info != NULL);
     json_open(&out, "members", '[');
@@ -108,7 +107,7 @@ void cluster_info(struct call *call)
 /* ---- /cluster/members */
 
 static void write_member(struct json *out, const struct node_member *member, raft_id leader,
-                         const struct frame *info)
+                         const struct leader_view *info)
 {
     json_open(out, NULL, '{');
     json_id(out, "id", member->id);
@@ -128,7 +127,7 @@ static void write_member(struct json *out, const struct node_member *member, raf
 
 static void members_done(struct call *call)
 {
-    const struct frame *info = leader_reply(call);
+    const struct leader_view *info = leader_reply(call);
     const struct node_cluster *cluster = call->op.cluster;
     struct json out;
     bool changing = false;

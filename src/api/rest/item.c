@@ -59,40 +59,40 @@ static void reply_item(struct call *call, struct kv_item *item, const uint64_t *
 
 struct kept {
     struct kv_item item;
-    struct who who;
-    const char *who_name;
+    struct who credential;
+    const char *identity;
     unsigned char value[];
 };
 
 static void time_known(struct call *call)
 {
     struct kept *kept = call->room;
-    uint64_t left_ms = call->op.err == OK ? call->op.result->results[0].revision : 0;
     bool known = call->op.err == OK || call->op.err == ERR_NO_LEASE; /* it has just ended */
-    call->op.who = kept->who;
-    call->op.who_name = kept->who_name;
-    reply_item(call, &kept->item, known ? &left_ms : NULL);
+    call->op.credential = kept->credential;
+    call->op.identity = kept->identity;
+    reply_item(call, &kept->item, known ? &call->op.keepalive.remaining_ms : NULL);
 }
 
 static void ask_for_time(struct call *call)
 {
     struct op *op = &call->op;
     struct kept *kept;
-    call->room = kept = memory_new(sizeof *kept + op->item.value.size);
-    *kept = (struct kept){ op->item, op->who, op->who_name };
-    kept->item.value = slice_of(kept->value, op->item.value.size);
-    slice_copy(kept->value, op->item.value);
-    op->who = (struct who){ .kind = WHO_NODE }; /* read access to the key covers its TTL */
-    op->command = command_encode_keep_lease(op->item.lease, true);
+    call->room = kept = memory_new(sizeof *kept + op->get.item.value.size);
+    *kept = (struct kept) { op->get.item, op->credential, op->identity };
+    kept->item.value = slice_of(kept->value, op->get.item.value.size);
+    slice_copy(kept->value, op->get.item.value);
+    op->credential = (struct who) { .kind = WHO_NODE }; /* read access to the key covers its TTL */
+    call_prepare(call, OP_KEEPALIVE)->keepalive =
+        (struct keepalive_op) { .lease = kept->item.lease, .query_only = true };
     call_limit_timeout(call);
-    call_submit_check(call, OP_WRITE, time_known);
+    call_submit_check(call, time_known);
 }
 
 void kv_reply_item(struct call *call)
 {
     bool stale = call->parameters.consistency == CONSISTENCY_STALE; /* needs no leader */
-    if (call->op.item.lease != 0 && !call->parameters.raw && !stale)
+    if (call->op.get.item.lease != 0 && !call->parameters.raw && !stale)
         ask_for_time(call);
     else
-        reply_item(call, &call->op.item, NULL);
+        reply_item(call, &call->op.get.item, NULL);
 }

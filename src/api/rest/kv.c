@@ -75,8 +75,8 @@ void kv_fail_read(struct call *call)
     problem_set(&problem, ERR_COMPACTED,
                 "read a later revision, or restart the list without a cursor",
                 "that revision is no longer retained; the oldest readable revision is %llu",
-                (unsigned long long)call->op.seen_revision);
-    call_fail_compacted(call, &problem, call->op.seen_revision);
+                (unsigned long long)call->op.read.seen_revision);
+    call_fail_compacted(call, &problem, call->op.read.seen_revision);
 }
 
 static void get_done(struct call *call)
@@ -95,9 +95,7 @@ void kv_get(struct call *call)
         return;
     if ((call->parameters.given & PARAM_RAW) == 0)
         call->parameters.raw = kv_accepts(call->http, "application/octet-stream");
-    call->op.key = call->key;
-    call->op.revision = call->parameters.revision;
-    call_submit(call, OP_GET, get_done);
+    call_get(call, call->key, call->parameters.revision, get_done);
 }
 
 /* ---- PUT */
@@ -114,7 +112,7 @@ static void put_done(struct call *call)
 
     if (call_op_failed(call))
         return;
-    const struct kv_result *result = &call->op.result->results[0];
+    const struct kv_result *result = &call->op.write.result->results[0];
     json_init_object(&out);
     json_bytes(&out, "key", call->key);
     json_u64(&out, "revision", result->revision);
@@ -242,7 +240,7 @@ static void delete_done(struct call *call)
 
     if (call_op_failed(call))
         return;
-    const struct kv_result *result = &call->op.result->results[0];
+    const struct kv_result *result = &call->op.write.result->results[0];
     if (result->type == KV_DELETE && !result->found) {
         fail_not_found(call);
         return;
@@ -251,7 +249,7 @@ static void delete_done(struct call *call)
     if (result->type == KV_DELETE)
         json_bytes(&out, "key", call->key);
     json_u64(&out, "deleted", result->deleted);
-    json_u64(&out, "revision", call->op.result->revision);
+    json_u64(&out, "revision", call->op.write.result->revision);
     call_reply_object(call, 200, &out);
 }
 

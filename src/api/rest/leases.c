@@ -31,11 +31,11 @@ static bool read_id(struct call *call, const char *behind, uint64_t *id)
     return false;
 }
 
-static void write_lease(struct json *out, const struct lease_info *lease, uint32_t n_keys)
+static void write_lease(struct json *out, const struct lease_entry *lease)
 {
-    json_id(out, "lease", lease->id);
-    json_u64(out, "ttl_ms", lease->ttl_ms);
-    json_u64(out, "keys_count", n_keys);
+    json_id(out, "lease", lease->info.id);
+    json_u64(out, "ttl_ms", lease->info.ttl_ms);
+    json_u64(out, "keys_count", lease->n_keys);
 }
 
 /* Writes the text keys, or the others in base64.  True: none were skipped. */
@@ -56,51 +56,40 @@ static bool write_keys(struct json *out, const struct kv_page *keys, bool text)
 
 static void shown(struct call *call)
 {
-    const struct lease_page *page = call->op.leases;
+    const struct lease_get_op *lease = &call->op.lease;
     const uint64_t *left_ms = call->room;
     struct json out;
-    if (call->op.err != OK || page->n == 0) {
-        if (call->op.err != OK)
-            call_fail_op(call);
-        else
-            call_fail_err(call, ERR_NO_LEASE, err_text(ERR_NO_LEASE));
+    if (call_op_failed(call))
+        return;
+    if (!lease->found) {
+        call_fail_err(call, ERR_NO_LEASE, err_text(ERR_NO_LEASE));
         return;
     }
     json_init_object(&out);
-    write_lease(&out, &page->at[0].info, page->at[0].n_keys);
+    write_lease(&out, &lease->entry);
     json_u64(&out, "left_ms", *left_ms);
-    if (!write_keys(&out, &page->keys, true))
-        write_keys(&out, &page->keys, false);
+    if (!write_keys(&out, &lease->keys, true))
+        write_keys(&out, &lease->keys, false);
     call_reply_object(call, 200, &out);
 }
 
 /* The leader has returned the remaining time; now read the lease's keys. */
-static void looked(struct call *call)
+static void read_keys(struct call *call)
 {
-    struct command command;
-    if (call->op.err != OK ||
-        command_decode(blob_slice(call->op.command), call->front->ops, &command) != OK) {
-        call_fail_op(call);
+    uint64_t id = call->op.keepalive.lease;
+    if (call_op_failed(call))
         return;
-    }
     uint64_t *left_ms = call->room = memory_new(sizeof *left_ms);
-    *left_ms = call->op.result->results[0].revision;
-    call->op.leases = memory_new(sizeof *call->op.leases);
-    call->op.leases->id = command.lease.id;
-    call_submit(call, OP_READ, shown);
-}
-
-static void submit(struct call *call, struct blob *command, void (*finish)(struct call *))
-{
-    call->op.command = command;
-    call_submit(call, OP_WRITE, finish);
+    *left_ms = call->op.keepalive.remaining_ms;
+    call_prepare(call, OP_LEASE_GET)->lease.id = id;
+    call_submit_op(call, shown);
 }
 
 void lease_get(struct call *call)
 {
     uint64_t id;
     if (read_id(call, "", &id))
-        submit(call, command_encode_keep_lease(id, true), looked);
+        call_query_ttl(call, id, read_keys);
 }
 
 static void ended(struct call *call)
@@ -108,14 +97,14 @@ static void ended(struct call *call)
     struct command command;
     struct json out;
     if (call->op.err != OK ||
-        command_decode(blob_slice(call->op.command), call->front->ops, &command) != OK) {
+        command_decode(blob_slice(call->op.write.command), call->front->ops, &command) != OK) {
         call_fail_op(call);
         return;
     }
     json_init_object(&out);
     json_id(&out, "lease", command.lease.id);
-    json_u64(&out, "deleted", call->op.result->n);
-    json_u64(&out, "revision", call->op.result->revision);
+    json_u64(&out, "deleted", call->op.write.result->n);
+    json_u64(&out, "revision", call->op.write.result->revision);
     call_reply_object(call, 200, &out);
 }
 
@@ -123,7 +112,7 @@ void lease_delete(struct call *call)
 {
     uint64_t id;
     if (read_id(call, "", &id))
-        submit(call, command_encode_end_lease(id), ended);
+        call_write(call, command_encode_end_lease(id), ended);
 }
 
 /* ---- granting and renewing */
@@ -137,33 +126,37 @@ static void reply_promise(struct call *call, int status, uint64_t id, uint64_t t
     call_reply_object(call, status, &out);
 }
 
-/* After a grant or a keepalive.  The stored answer of a grant is old, and its ttl_ms would count
- * from this request: so a retry renews the lease first. */
-static void promised(struct call *call)
+static void renewed(struct call *call)
+{
+    const struct keepalive_op *keepalive = &call->op.keepalive;
+    if (call->replayed && call->op.err != ERR_NO_LEASE) /* the grant was applied in any case */
+        call->op.outcome = OUTCOME_UNKNOWN;
+    if (!call_op_failed(call))
+        reply_promise(call, call->replayed ? 201 : 200, keepalive->lease, keepalive->ttl_ms);
+}
+
+/* The stored answer of a grant is old, and its ttl_ms would count from this request: so a retry
+ * renews the lease first. */
+static void granted(struct call *call)
 {
     struct command command;
     if (call->op.err != OK ||
-        command_decode(blob_slice(call->op.command), call->front->ops, &command) != OK) {
-        /* The grant was applied, whatever became of the renewal. */
-        if (call->replayed && call->op.result == NULL && call->op.err != ERR_NO_LEASE)
-            call->op.outcome = OUTCOME_UNKNOWN;
+        command_decode(blob_slice(call->op.write.command), call->front->ops, &command) != OK) {
         call_fail_op(call);
         return;
     }
-    const struct kv_result result = call->op.result->results[0];
-    if (command.type == COMMAND_KEEP_LEASE)
-        reply_promise(call, call->replayed ? 201 : 200, command.lease.id, result.version);
-    else if (call->replayed)
-        call_write(call, command_encode_keep_lease(result.revision, false), promised);
+    uint64_t id = call->op.write.result->results[0].revision;
+    if (call->replayed)
+        call_keepalive(call, id, renewed);
     else
-        reply_promise(call, 201, result.revision, command.lease.ttl_ms);
+        reply_promise(call, 201, id, command.lease.ttl_ms);
 }
 
 void lease_post(struct call *call)
 {
     uint64_t id;
     if (read_id(call, "/keepalive", &id))
-        submit(call, command_encode_keep_lease(id, false), promised);
+        call_keepalive(call, id, renewed);
 }
 
 void lease_grant(struct call *call)
@@ -181,7 +174,7 @@ void lease_grant(struct call *call)
                            "member \"ttl\" must be a duration from 1s to 336h");
     json_free(tree);
     if (good) {
-        submit(call, command_encode_lease(&lease), promised);
+        call_write(call, command_encode_lease(&lease), granted);
         return;
     }
     if (problem.hint[0] == '\0')
@@ -193,7 +186,7 @@ void lease_grant(struct call *call)
 
 static void listed(struct call *call)
 {
-    const struct lease_page *page = call->op.leases;
+    const struct lease_list_op *page = &call->op.leases;
     struct json out;
     if (call_op_failed(call))
         return;
@@ -201,7 +194,7 @@ static void listed(struct call *call)
     json_open(&out, "leases", '[');
     for (uint32_t i = 0; i < page->n; i++) {
         json_open(&out, NULL, '{');
-        write_lease(&out, &page->at[i].info, page->at[i].n_keys);
+        write_lease(&out, &page->at[i]);
         json_close(&out, '}');
     }
     json_close(&out, ']');
@@ -213,12 +206,12 @@ static void listed(struct call *call)
 
 void lease_list(struct call *call)
 {
-    struct lease_page *page = call->op.leases = memory_new(sizeof *page);
+    struct lease_list_op *page = &call_prepare(call, OP_LEASE_LIST)->leases;
     page->limit = call->parameters.limit;
     if ((call->parameters.given & PARAM_CURSOR) &&
         !text_read_id(call->parameters.cursor, &page->after))
         call_fail_err(call, ERR_BAD_REQUEST,
                       "parameter \"cursor\" must come from the previous page");
     else
-        call_submit(call, OP_READ, listed);
+        call_submit_op(call, listed);
 }

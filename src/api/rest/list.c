@@ -3,31 +3,17 @@
 
 #include "cursor.h"
 
-/* What the op writes to. */
 struct list {
-    struct kv_page page;
-    struct kv_count count; /* with count_only */
-    uint64_t digest;       /* of the query, for cursors */
+    uint64_t digest; /* of the query, for cursors */
     unsigned char after[KEY_SIZE_MAX];
 };
 
-static void write_items(struct json *out, const struct kv_page *page)
-{
-    struct kv_item item;
-    size_t at = 0;
-
-    json_open(out, "kvs", '[');
-    while (kv_page_next(page, &at, &item))
-        kv_write_item(out, &item, !page->query.keys_only);
-    json_close(out, ']');
-}
-
-static void list_done(struct call *call)
+static void listed(struct call *call)
 {
     const struct list *list = call->room;
-    const struct list_result *result = &list->page.result;
-    bool counts = list->page.query.count_only;
-    bool more = counts ? list->count.more : result->more;
+    const struct list_op *page = &call->op.list;
+    uint64_t revision = call->op.read.seen_revision;
+    struct kv_item item;
     struct json out;
 
     if (call->op.err != OK) {
@@ -35,17 +21,33 @@ static void list_done(struct call *call)
         return;
     }
     json_init_object(&out);
-    write_items(&out, &list->page);
-    json_u64(&out, "count", counts ? list->count.keys : result->count);
-    json_bool(&out, "more", more);
-    if (more && result->last_size > 0) {
+    json_open(&out, "kvs", '[');
+    for (size_t at = 0; kv_page_next(&page->items, &at, &item);)
+        kv_write_item(&out, &item, !page->query.keys_only);
+    json_close(&out, ']');
+    json_u64(&out, "count", page->n);
+    json_bool(&out, "more", page->more);
+    if (page->more && page->last->size > 0) {
         char cursor[CURSOR_TEXT_MAX];
-        struct slice last = slice_of(result->last, result->last_size);
-        json_string(
-            &out, "cursor",
-            slice_of(cursor, cursor_encode(list->digest, call->op.seen_revision, last, cursor)));
+        size_t size = cursor_encode(list->digest, revision, blob_slice(page->last), cursor);
+        json_string(&out, "cursor", slice_of(cursor, size));
     }
-    json_u64(&out, "revision", counts ? call->node.revision : call->op.seen_revision);
+    json_u64(&out, "revision", revision);
+    call_reply_object(call, 200, &out);
+}
+
+static void counted(struct call *call)
+{
+    struct json out;
+
+    if (call_op_failed(call))
+        return;
+    json_init_object(&out);
+    json_open(&out, "kvs", '[');
+    json_close(&out, ']');
+    json_u64(&out, "count", call->op.count.keys);
+    json_bool(&out, "more", call->op.count.more);
+    json_u64(&out, "revision", call->node.revision);
     call_reply_object(call, 200, &out);
 }
 
@@ -67,10 +69,9 @@ static void get_page(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
     struct list *list = call->room = memory_new(sizeof *list);
-    struct list_query *query = &list->page.query;
+    uint64_t revision = parameters->revision;
     struct problem problem;
-
-    *query = (struct list_query) {
+    struct list_query query = {
         .prefix = parameters->prefix,
         .start = parameters->start,
         .end = parameters->end,
@@ -79,22 +80,20 @@ static void get_page(struct call *call)
         .count_only = parameters->count_only,
         .limit = parameters->limit,
     };
-    call->op.revision = parameters->revision;
-    list->digest = cursor_digest(call->front->api->identity.cluster, query);
+    list->digest = cursor_digest(call->front->api->identity.cluster, &query);
     if ((parameters->given & PARAM_CURSOR) != 0 &&
-        (!cursor_decode(list->digest, parameters->cursor, list->after, &query->after,
-                        &call->op.revision, &problem) ||
-         !check_cursor(query, &problem))) {
+        (!cursor_decode(list->digest, parameters->cursor, list->after, &query.after, &revision,
+                        &problem) ||
+         !check_cursor(&query, &problem))) {
         call_fail(call, &problem);
         return;
     }
-    if (query->count_only) {
-        kv_count_begin(&list->count, query);
-        call->op.count = &list->count;
-        call_submit(call, OP_READ, list_done);
+    if (query.count_only) {
+        call_prepare(call, OP_COUNT)->count.query = query;
+        call->op.read.revision = revision;
+        call_submit_op(call, counted);
     } else {
-        call->op.page = &list->page;
-        call_submit(call, OP_LIST, list_done);
+        call_list(call, &query, revision, listed);
     }
 }
 

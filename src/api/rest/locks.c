@@ -72,14 +72,13 @@ static void set_lease(struct lock_request *lock, uint64_t lease)
 static void read_holder(struct call *call, void (*finish)(struct call *))
 {
     const struct lock_request *lock = call->room;
-    call->op.key = lock->waiter.holder_key;
-    call_submit(call, OP_GET, finish);
+    call_get(call, lock->waiter.holder_key, 0, finish);
 }
 
 static void renew_lease(struct call *call, void (*finish)(struct call *))
 {
     const struct lock_request *lock = call->room;
-    call_write(call, command_encode_keep_lease(lock->waiter.lease, false), finish);
+    call_keepalive(call, lock->waiter.lease, finish);
 }
 
 /* ---- POST /locks/{lock}: responses */
@@ -91,7 +90,7 @@ static void reply_locked(struct call *call)
     struct failure failure = { .problem = &problem,
                                .outcome = OUTCOME_NOT_APPLIED,
                                .has_holder = call->op.err == OK,
-                               .holder = call->op.item.value };
+                               .holder = call->op.get.item.value };
     problem_set(&problem, ERR_HELD, "wait for it with ?wait=30s, or watch its key",
                 call->replayed && !failure.has_holder
                     ? "the lease of this retried request has ended; use a new Idempotency-Key"
@@ -131,9 +130,9 @@ static bool is_settled(struct call *call)
         return false;
     if (call_op_failed(call))
         return true;
-    if (call->op.item.lease != lock->waiter.lease)
+    if (call->op.get.item.lease != lock->waiter.lease)
         return false;
-    lock->token = call->op.item.create_revision;
+    lock->token = call->op.get.item.create_revision;
     renew_lease(call, reply_acquired);
     return true;
 }
@@ -162,8 +161,7 @@ static void await_retry(struct call *call);
 static void dequeue_unless_retried(struct call *call)
 {
     struct lock_waiter *waiter = call->room;
-    watch_clear(&waiter->watch);
-    if (call->op.hurried) { /* the connection was closed only now */
+    if (call->op.cancelled) { /* the connection was closed only now */
         await_retry(call);
         return;
     }
@@ -175,12 +173,11 @@ static void dequeue_unless_retried(struct call *call)
 static void await_retry(struct call *call)
 {
     struct lock_waiter *waiter = call->room;
-    waiter->watch = (struct kv_watch) { .lower = waiter->key, .revision = waiter->written + 1 };
+    waiter->watch = (struct watch_cursor) { .lower = waiter->key, .revision = waiter->written + 1 };
     waiter->watch.upper = slice_of(waiter->key.data, waiter->key.size + 1);
-    call->op.watch = &waiter->watch;
-    call->op.hurried = false;
+    call->op.cancelled = false;
     call->parameters.timeout_ms = RECONNECT_MS;
-    call_submit(call, OP_WATCH, dequeue_unless_retried);
+    call_watch(call, &waiter->watch, dequeue_unless_retried);
 }
 
 /* ---- POST /locks/{lock}: acquiring */
@@ -188,7 +185,7 @@ static void await_retry(struct call *call)
 static void on_attempted(struct call *call)
 {
     struct lock_request *lock = call->room;
-    const struct command_result *result = call->op.result;
+    const struct command_result *result = call->op.write.result;
     if (request_failed(call))
         return;
     bool has_waited = lock->waiter.position != 0;
@@ -275,7 +272,7 @@ static void on_lease_granted(struct call *call)
     if (call_op_failed(call))
         return;
     if (call->replayed) {
-        set_lease(call->room, call->op.result->results[0].revision);
+        set_lease(call->room, call->op.write.result->results[0].revision);
         renew_lease(call, on_retry_renewed);
     } else {
         attempt(call);
@@ -361,7 +358,7 @@ static void write_waiters(struct json *out, const struct kv_page *page, size_t a
 static void reply_state(struct call *call)
 {
     const struct lock_request *lock = call->room;
-    const struct kv_page *page = &lock->waiter.page;
+    const struct kv_page *page = &call->op.list.items;
     struct kv_item first;
     struct json out;
     size_t at = 0;
@@ -395,7 +392,7 @@ static void reply_released(struct call *call)
         return;
     json_init_object(&out);
     json_bytes(&out, "lock", lock->name);
-    json_u64(&out, "revision", call->op.result->revision);
+    json_u64(&out, "revision", call->op.write.result->revision);
     call_reply_object(call, 200, &out);
 }
 
@@ -403,7 +400,7 @@ static void release_if_held(struct call *call)
 {
     if (call->op.err != OK && call->op.err != ERR_KEY_NOT_FOUND) {
         call_fail_op(call);
-    } else if (call->op.err == OK && call->op.item.lease == call->parameters.lease) {
+    } else if (call->op.err == OK && call->op.get.item.lease == call->parameters.lease) {
         call_write(call, command_encode_end_lease(call->parameters.lease), reply_released);
     } else if (once_is_given(&call->once)) {
         /* An earlier copy may have released it.  Ending a lease that was never granted changes

@@ -23,7 +23,6 @@ static void ask_members(struct call *call, void (*next)(struct call *))
 {
     struct request *request = call->room = memory_new(sizeof *request);
     call->op.cluster = &request->cluster;
-    call->op.change = &request->change;
     call_submit(call, OP_STATUS, next);
 }
 
@@ -141,7 +140,7 @@ static void changed(struct call *call)
         return;
     }
     const struct node_cluster *cluster = call->op.cluster;
-    const struct configuration *now = call->op.configuration;
+    const struct configuration *now = call->op.change.configuration;
     struct json out;
     json_init_object(&out);
     json_id(&out, "cluster_id", call->front->api->identity.cluster);
@@ -299,7 +298,7 @@ static bool is_named(const struct call *call, const struct member_change *change
 static void submit_or_fail(struct call *call, bool good, const struct problem *problem)
 {
     if (good)
-        call_submit(call, OP_CHANGE, changed);
+        call_change(call, change_of(call), changed);
     else
         call_fail(call, problem);
 }
@@ -396,12 +395,13 @@ static void hand_over(struct call *call)
     struct json_value values[BODY_MEMBERS];
     struct problem problem;
     struct cJSON *tree;
+    change_of(call)->type = MEMBER_LEAD;
     bool good = read_body(call, &tree, values, &problem) &&
-                (!values[BODY_TO].present ||
-                 find_member(call->op.cluster, values[BODY_TO].text, &call->op.target, &problem));
+                (!values[BODY_TO].present || find_member(call->op.cluster, values[BODY_TO].text,
+                                                         &change_of(call)->id, &problem));
     json_free(tree);
     if (good)
-        call_submit(call, OP_TRANSFER, handed_over);
+        call_change(call, change_of(call), handed_over);
     else
         call_fail(call, &problem);
 }

@@ -36,7 +36,7 @@ static void write_role(struct json *out, const struct auth_role *role)
 
 static void listed(struct call *call)
 {
-    const struct auth_list *list = call->op.auth;
+    const struct auth_list *list = call->op.auth.list;
     struct auth_role role;
     struct json out;
     if (call_op_failed(call))
@@ -57,7 +57,7 @@ void roles_list(struct call *call)
 
 static void found(struct call *call)
 {
-    const struct auth_list *list = call->op.auth;
+    const struct auth_list *list = call->op.auth.list;
     struct auth_role role;
     struct slice name;
     struct json out;
@@ -89,9 +89,9 @@ static void set(struct call *call)
     struct json out;
     if (call_op_failed(call))
         return;
-    bool created = call->op.result->n > 0 && call->op.result->results[0].created;
+    bool created = call->op.write.result->n > 0 && call->op.write.result->results[0].created;
     json_init(&out);
-    if (role_decode(command_unwrap(blob_slice(call->op.command)), &role))
+    if (role_decode(command_unwrap(blob_slice(call->op.write.command)), &role))
         write_role(&out, &role);
     call_reply_json(call, created ? 201 : 200, &out);
 }
@@ -104,8 +104,7 @@ void roles_put(struct call *call)
     if (!path_name(call, &role.name))
         return;
     if (role_read(http_request_body(call->http), &tree, &role, &problem)) {
-        call->op.command = command_encode_role(&role);
-        call_submit(call, OP_WRITE, set);
+        call_write(call, command_encode_role(&role), set);
     } else {
         call_fail(call, &problem);
     }
@@ -132,6 +131,5 @@ void roles_delete(struct call *call)
     struct slice name;
     if (!path_name(call, &name))
         return;
-    call->op.command = command_encode_delete_role(name);
-    call_submit(call, OP_WRITE, auth_deleted);
+    call_write(call, command_encode_delete_role(name), auth_deleted);
 }

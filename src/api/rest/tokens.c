@@ -14,7 +14,7 @@
 
 static void listed(struct call *call)
 {
-    const struct auth_list *list = call->op.auth;
+    const struct auth_list *list = call->op.auth.list;
     struct auth_token token;
     struct json out;
     if (call_op_failed(call))
@@ -49,7 +49,7 @@ static void fail_creation(struct call *call)
         call_fail_with(call, &(struct failure) { .problem = &problem, .outcome = OUTCOME_APPLIED });
         return;
     }
-    if (call->op.outcome != OUTCOME_UNKNOWN || call->op.result != NULL) {
+    if (call->op.outcome != OUTCOME_UNKNOWN || call->op.write.result != NULL) {
         call_fail_op(call);
         return;
     }
@@ -66,7 +66,7 @@ static void created(struct call *call)
     struct auth_token token;
     struct json out;
     if (call->op.err != OK || call->replayed ||
-        !token_decode(command_unwrap(blob_slice(call->op.command)), &token)) {
+        !token_decode(command_unwrap(blob_slice(call->op.write.command)), &token)) {
         explicit_bzero(secret, TOKEN_TEXT_SIZE);
         fail_creation(call);
         return;
@@ -94,8 +94,7 @@ void tokens_post(struct call *call)
             memset(token.digest, 0, sizeof token.digest);
         if (ttl_ms > 0)
             token.expires_ms = call_node(call)->clock_ms + ttl_ms;
-        call->op.command = command_encode_token(&token);
-        call_submit(call, OP_WRITE, created);
+        call_write(call, command_encode_token(&token), created);
     } else {
         call_fail(call, &problem);
     }
@@ -113,8 +112,7 @@ void tokens_delete(struct call *call)
         call_fail_err(call, ERR_NO_TOKEN, err_text(ERR_NO_TOKEN));
         return;
     }
-    call->op.command = command_encode_delete_token(name);
-    call_submit(call, OP_WRITE, auth_deleted);
+    call_write(call, command_encode_delete_token(name), auth_deleted);
 }
 
 /* ---- GET /auth/whoami */
@@ -126,11 +124,11 @@ static void reply_whoami(struct call *call, const char *kind, const struct auth_
     struct auth_role role;
     struct json out;
     json_init_object(&out);
-    json_bool(&out, "auth", call->op.who.kind != WHO_ANYONE);
+    json_bool(&out, "auth", call->op.credential.kind != WHO_ANYONE);
     if (token != NULL)
         json_string(&out, "identity", token->name);
     else
-        info_member_text(&out, "identity", call->op.who.kind == WHO_ROOT ? AUTH_ROOT : NULL);
+        info_member_text(&out, "identity", call->op.credential.kind == WHO_ROOT ? AUTH_ROOT : NULL);
     json_text(&out, "kind", kind);
     json_open(&out, "roles", '[');
     for (uint32_t i = 0; token != NULL && i < token->n_roles; i++)
@@ -154,22 +152,22 @@ static void reply_whoami(struct call *call, const char *kind, const struct auth_
 
 static void found_own(struct call *call)
 {
-    const struct auth_list *list = call->op.auth;
+    const struct auth_list *list = call->op.auth.list;
     struct auth_token token;
     if (call->op.err != OK)
         call_fail_op(call);
     else if (list->n_tokens == 0 || !token_decode(blob_slice(list->tokens[0]), &token))
         call_fail_err(call, ERR_NO_TOKEN, err_text(ERR_NO_TOKEN));
     else
-        reply_whoami(call, call->op.who.kind == WHO_CERTIFICATE ? "certificate" : "token", &token,
-                     list);
+        reply_whoami(call, call->op.credential.kind == WHO_CERTIFICATE ? "certificate" : "token",
+                     &token, list);
 }
 
 void tokens_whoami(struct call *call)
 {
-    if (call->op.who.kind == WHO_ANYONE)
+    if (call->op.credential.kind == WHO_ANYONE)
         reply_whoami(call, "anyone", NULL, NULL);
-    else if (call->op.who.kind == WHO_ROOT)
+    else if (call->op.credential.kind == WHO_ROOT)
         reply_whoami(call, "root", NULL, NULL);
     else
         call_read_auth(call, true, found_own);

@@ -9,14 +9,14 @@
 
 static void txn_done(struct call *call)
 {
-    const struct command_result *result = call->op.result;
+    const struct command_result *result = call->op.write.result;
     struct command command;
     struct json out;
 
     if (call_op_failed(call))
         return;
     /* Decode the operations from the command, since the JSON tree has been freed. */
-    enum err err = command_decode(blob_slice(call->op.command), call->front->ops, &command);
+    enum err err = command_decode(blob_slice(call->op.write.command), call->front->ops, &command);
     uint32_t first = err != OK           ? 0
                      : result->otherwise ? command.n_if + command.n_then
                                          : command.n_if;

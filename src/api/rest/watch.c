@@ -6,8 +6,6 @@
 
 #include "watch_text.h"
 
-#include <stdlib.h>
-
 enum {
     HEARTBEAT_MS = 15 * 1000,
     POLLED_BYTES_MAX = 8 * 1024 * 1024, /* of one revision in a single answer */
@@ -16,20 +14,14 @@ enum {
 /* What to send next.  With ?initial: the existing keys by page, a "synced" line, then changes. */
 enum stage { STAGE_CHANGES, STAGE_KEYS, STAGE_SYNCED };
 
-/* In call->more_room, only while keys are sent, to keep idle watches small. */
-struct keys {
-    struct kv_page page;
-    unsigned char after[KEY_SIZE_MAX];
-};
-
 /* Stored in call->room. */
 struct watching {
     enum stage stage;
-    struct kv_watch watch; /* of the operation */
+    struct watch_cursor watch;
     struct watch_text text;
     struct http_stream *stream; /* NULL: not started, or finished */
     uint64_t open;           /* this revision was sent in part; 0: none */
-    struct kv_watch polled;  /* with ?wait=: parts of a revision that is not complete yet */
+    struct watch_parts polled; /* with ?wait=: parts of a revision that is not complete yet */
     size_t polled_bytes;
     unsigned char bounds[];
 };
@@ -38,18 +30,16 @@ struct watching {
 
 static void next(struct call *call);
 
-/* Not while an operation uses them. */
-static void drop_keys(struct call *call)
+/* After ERR_COMPACTED; 0: not known. */
+static uint64_t oldest_revision(const struct call *call)
 {
-    call->op.page = NULL;
-    free(call->more_room);
-    call->more_room = NULL;
+    return call->op.type == OP_WATCH ? call->op.watch.oldest : 0;
 }
 
 /* The op then completes soon.  If the server is stopping, the stream ends with a final line. */
 static void cancel_op(struct call *call)
 {
-    atomic_store_explicit(&call->op.hurried, true, memory_order_relaxed);
+    atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
 }
 
 static void end(struct call *call)
@@ -66,7 +56,7 @@ static void end_with(struct call *call, const struct problem *problem)
     struct watching *watching = call->room;
     struct json error;
     json_init(&error);
-    call_write_problem(&error, problem, watching->watch.oldest);
+    call_write_problem(&error, problem, oldest_revision(call));
     http_stream_send(watching->stream, watch_text_end(&watching->text, json_slice(&error)));
     json_fini(&error);
     http_stream_end(watching->stream);
@@ -86,7 +76,7 @@ static void explain(struct call *call, struct problem *problem)
                     "the changes from revision %llu are no longer retained; the oldest available "
                     "revision is %llu",
                     (unsigned long long)watching->watch.revision,
-                    (unsigned long long)watching->watch.oldest);
+                    (unsigned long long)oldest_revision(call));
     else if (err == ERR_UNAUTHENTICATED || err == ERR_FORBIDDEN)
         admission_explain(call, problem);
     else
@@ -114,18 +104,19 @@ static void send(struct call *call, struct blob *text)
 static void changed(struct call *call)
 {
     struct watching *watching = call->room;
-    struct kv_watch *watch = &watching->watch;
+    const struct watch_cursor *watch = &watching->watch;
+    const struct watch_parts *parts = &call->op.watch.parts;
     struct problem problem;
     if (call->op.err != OK || call->front->stopping) {
         explain(call, &problem);
         end_with(call, &problem);
-    } else if (watch->n == 0 && watching->open != 0 && watch->revision == watching->open) {
+    } else if (parts->n == 0 && watching->open != 0 && watch->revision == watching->open) {
         next(call); /* nothing yet in the rest of this revision */
-    } else if (watch->n == 0 && watching->open == 0) {
+    } else if (parts->n == 0 && watching->open == 0) {
         send(call, watch_text_heartbeat(&watching->text, watch->revision - 1));
     } else {
-        struct blob *text = watch_text_lines(&watching->text, watch, &watching->open);
-        watch_clear(watch);
+        struct blob *text = watch_text_lines(&watching->text, watch, parts, &watching->open);
+        op_clear_result(&call->op); /* the client may be slow */
         send(call, text);
     }
 }
@@ -134,22 +125,23 @@ static void changed(struct call *call)
 static void listed(struct call *call)
 {
     struct watching *watching = call->room;
-    struct keys *keys = call->more_room;
-    struct kv_page *page = &keys->page;
+    const struct list_op *page = &call->op.list;
     struct problem problem;
     if (call->op.err != OK || call->front->stopping) {
         explain(call, &problem);
         end_with(call, &problem);
         return;
     }
-    uint64_t revision = call->op.revision = call->op.seen_revision;
+    uint64_t revision = call->op.read.revision = call->op.read.seen_revision;
     call->parameters.consistency = CONSISTENCY_STALE; /* safe: later pages read this revision */
-    struct blob *text = watch_text_initial(&watching->text, &watching->watch, page, revision);
-    kv_page_free(page);
-    memcpy(keys->after, page->result.last, page->result.last_size);
-    page->query.after = slice_of(keys->after, page->result.last_size);
-    if (!page->result.more || page->query.limit == 1)
+    struct blob *text =
+        watch_text_initial(&watching->text, &watching->watch, &page->items, revision);
+    if (page->more && page->query.limit > 1) {
+        op_next_page(&call->op);
+    } else {
         watching->stage = STAGE_SYNCED;
+        op_clear_result(&call->op);
+    }
     if (text != NULL)
         send(call, text);
     else
@@ -159,20 +151,19 @@ static void listed(struct call *call)
 static void next(struct call *call)
 {
     struct watching *watching = call->room;
-    uint64_t revision = call->op.revision;
+    uint64_t revision = call->op.read.revision;
     switch (watching->stage) {
     case STAGE_KEYS:
-        call_submit(call, OP_LIST, listed);
+        call_submit_op(call, listed);
         break;
     case STAGE_SYNCED:
         watching->stage = STAGE_CHANGES;
         watching->watch.revision = revision + 1;
-        drop_keys(call);
         send(call, watch_text_synced(&watching->text, revision));
         break;
     case STAGE_CHANGES:
         watching->watch.at_once = watching->open != 0;
-        call_submit(call, OP_WATCH, changed);
+        call_watch(call, &watching->watch, changed);
         break;
     }
 }
@@ -195,7 +186,7 @@ static void begin(struct call *call)
     if (call->op.err != OK) {
         struct problem problem;
         explain(call, &problem);
-        call_fail_compacted(call, &problem, watching->watch.oldest);
+        call_fail_compacted(call, &problem, oldest_revision(call));
         return;
     }
     watching->stream = call_reply_stream(call, type, NULL, 0, HTTP_STREAM_LIVE, &events);
@@ -222,31 +213,28 @@ static void reply_polled(struct call *call)
     json_init_object(&out);
     json_u64(&out, "revision", watching->watch.revision - 1);
     json_open(&out, "changes", '[');
-    watch_text_add(&out, &watching->text, &watching->polled);
+    watch_text_add(&out, &watching->text, &watching->watch, &watching->polled);
     json_close(&out, ']');
     json_close(&out, '}');
-    watch_clear(&watching->polled);
+    watch_parts_clear(&watching->polled);
     call->started_us = config->now_us(config->arg); /* waiting does not count as a slow request */
     call_reply_json(call, 200, &out);
 }
 
-/* Moves the received parts to `polled`.  An incomplete revision is left for the next request,
+/* Adds the received parts to `polled`.  An incomplete revision is left for the next request,
  * unless it is the first.  False: more of it is needed. */
-static bool gather(struct watching *watching)
+static bool gather(struct watching *watching, const struct watch_parts *from)
 {
-    struct kv_watch *from = &watching->watch, *to = &watching->polled;
-    uint64_t partial = from->part > 0 ? from->revision : 0;
-    to->lower = from->lower;
-    to->upper = from->upper;
+    struct watch_parts *to = &watching->polled;
+    uint64_t partial = watching->watch.part > 0 ? watching->watch.revision : 0;
     for (uint32_t i = 0; i < from->n; i++) {
-        if (to->n > 0 && watch_text_revision(from->parts[i]) == partial &&
-            watch_text_revision(to->parts[0]) != partial)
+        if (to->n > 0 && watch_text_revision(from->at[i]) == partial &&
+            watch_text_revision(to->at[0]) != partial)
             break;
-        watch_add(to, from->parts[i]);
-        watching->polled_bytes += from->parts[i]->size;
+        watch_parts_add(to, from->at[i]);
+        watching->polled_bytes += from->at[i]->size;
     }
-    watch_clear(from);
-    return partial == 0 || (to->n > 0 && watch_text_revision(to->parts[0]) != partial);
+    return partial == 0 || (to->n > 0 && watch_text_revision(to->at[0]) != partial);
 }
 
 static void polled(struct call *call)
@@ -255,17 +243,17 @@ static void polled(struct call *call)
     struct problem problem;
     if (call->op.err != OK) {
         explain(call, &problem);
-        watch_clear(&watching->polled);
-        call_fail_compacted(call, &problem, watching->watch.oldest);
-    } else if (gather(watching)) {
+        watch_parts_clear(&watching->polled);
+        call_fail_compacted(call, &problem, oldest_revision(call));
+    } else if (gather(watching, &call->op.watch.parts)) {
         reply_polled(call);
     } else if (watching->polled_bytes > POLLED_BYTES_MAX) {
-        watch_clear(&watching->polled);
+        watch_parts_clear(&watching->polled);
         call_fail_err(call, ERR_TOO_LARGE,
                       "a revision is too large for a single response; watch without wait");
     } else {
         watching->watch.at_once = true;
-        call_submit(call, OP_WATCH, polled);
+        call_watch(call, &watching->watch, polled);
     }
 }
 
@@ -275,28 +263,25 @@ static void look(struct call *call)
 {
     struct watching *watching = call->room;
     const struct parameters *parameters = &call->parameters;
-    call->op.watch = &watching->watch;
     if (parameters->given & PARAM_WAIT) {
         call->parameters.timeout_ms = parameters->wait_ms;
-        call_submit(call, OP_WATCH, polled);
+        call_watch(call, &watching->watch, polled);
         return;
     }
     watching->watch.at_once = true;
-    call_submit(call, OP_WATCH, begin);
+    call_watch(call, &watching->watch, begin);
 }
 
 static void look_at_keys(struct call *call)
 {
     struct watching *watching = call->room;
-    struct keys *keys = call->more_room = memory_new(sizeof *keys);
-    struct kv_page *page = call->op.page = &keys->page;
+    struct list_query query = { .start = watching->watch.lower,
+                                .end = watching->watch.upper,
+                                .limit = PAGE_KEYS_MAX };
+    if (query.end.size > KEY_SIZE_MAX) /* one key of the largest size */
+        query = (struct list_query) { .prefix = watching->watch.lower, .limit = 1 };
     watching->stage = STAGE_KEYS;
-    page->query = (struct list_query){ .start = watching->watch.lower, .end = watching->watch.upper,
-                                       .limit = PAGE_KEYS_MAX };
-    if (page->query.end.size > KEY_SIZE_MAX) /* one key of the largest size */
-        page->query = (struct list_query){ .prefix = watching->watch.lower, .limit = 1 };
-    call->op.watch = &watching->watch;
-    call_submit(call, OP_LIST, begin);
+    call_list(call, &query, 0, begin);
 }
 
 static void look_from_now(struct call *call)
@@ -382,5 +367,5 @@ void watch_get(struct call *call)
     else if (parameters->given & PARAM_FROM_REVISION)
         look(call);
     else
-        call_submit(call, OP_READ, look_from_now);
+        call_submit(call, OP_BARRIER, look_from_now);
 }

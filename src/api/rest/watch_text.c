@@ -67,15 +67,16 @@ static void write_change(struct json *out, const struct watch_text *text,
 
 /* The members of the revision to which part `first` belongs.  Returns the first part after it. */
 static uint32_t write_revision(struct json *out, const struct watch_text *text,
-                               const struct kv_watch *watch, uint32_t first)
+                               const struct watch_cursor *watch, const struct watch_parts *parts,
+                               uint32_t first)
 {
-    uint64_t revision = watch_text_revision(watch->parts[first]);
+    uint64_t revision = watch_text_revision(parts->at[first]);
     json_u64(out, "revision", revision);
     json_open(out, "events", '[');
     uint32_t i = first;
-    for (; i < watch->n && watch_text_revision(watch->parts[i]) == revision; i++) {
+    for (; i < parts->n && watch_text_revision(parts->at[i]) == revision; i++) {
         struct kv_change change;
-        for (size_t at = 0; changes_next(blob_slice(watch->parts[i]), &at, &change);)
+        for (size_t at = 0; changes_next(blob_slice(parts->at[i]), &at, &change);)
             if (watch_holds(watch, change.key))
                 write_change(out, text, &change);
     }
@@ -92,20 +93,20 @@ static void write_heartbeat(struct json *out, const struct watch_text *text, uin
     end_line(out, text);
 }
 
-struct blob *watch_text_lines(const struct watch_text *text, const struct kv_watch *watch,
-                              uint64_t *open)
+struct blob *watch_text_lines(const struct watch_text *text, const struct watch_cursor *watch,
+                              const struct watch_parts *parts, uint64_t *open)
 {
     struct json out;
     json_init(&out);
-    if (*open != 0 && (watch->n == 0 || watch_text_revision(watch->parts[0]) != *open))
+    if (*open != 0 && (parts->n == 0 || watch_text_revision(parts->at[0]) != *open))
         write_heartbeat(&out, text, *open);
     *open = 0;
-    for (uint32_t i = 0; i < watch->n;) {
-        uint64_t revision = watch_text_revision(watch->parts[i]);
+    for (uint32_t i = 0; i < parts->n;) {
+        uint64_t revision = watch_text_revision(parts->at[i]);
         if (revision == watch->revision)
             *open = revision;
         begin_line(&out, text, *open == 0 ? revision : 0);
-        i = write_revision(&out, text, watch, i);
+        i = write_revision(&out, text, watch, parts, i);
         if (*open != 0)
             json_bool(&out, "more", true);
         end_line(&out, text);
@@ -113,7 +114,7 @@ struct blob *watch_text_lines(const struct watch_text *text, const struct kv_wat
     return take(&out);
 }
 
-struct blob *watch_text_initial(const struct watch_text *text, const struct kv_watch *watch,
+struct blob *watch_text_initial(const struct watch_text *text, const struct watch_cursor *watch,
                                 const struct kv_page *page, uint64_t revision)
 {
     struct json out;
@@ -174,11 +175,12 @@ struct blob *watch_text_end(const struct watch_text *text, struct slice error)
     return take(&out);
 }
 
-void watch_text_add(struct json *out, const struct watch_text *text, const struct kv_watch *watch)
+void watch_text_add(struct json *out, const struct watch_text *text,
+                    const struct watch_cursor *watch, const struct watch_parts *parts)
 {
-    for (uint32_t i = 0; i < watch->n;) {
+    for (uint32_t i = 0; i < parts->n;) {
         json_open(out, NULL, '{');
-        i = write_revision(out, text, watch, i);
+        i = write_revision(out, text, watch, parts, i);
         json_close(out, '}');
     }
 }

@@ -13,12 +13,12 @@ struct watch_text {
     bool previous;    /* with the values that were replaced */
 };
 
-/* One line for each revision in the watch.  *open (in and out) is the revision that continues in a
+/* One line for each revision in `parts`.  *open (in and out) is the revision that continues in a
  * later line, or 0.  The caller frees the result. */
-struct blob *watch_text_lines(const struct watch_text *text, const struct kv_watch *watch,
-                              uint64_t *open);
+struct blob *watch_text_lines(const struct watch_text *text, const struct watch_cursor *watch,
+                              const struct watch_parts *parts, uint64_t *open);
 /* The range's keys at a revision (NULL: none in this page), and the line that ends the listing. */
-struct blob *watch_text_initial(const struct watch_text *text, const struct kv_watch *watch,
+struct blob *watch_text_initial(const struct watch_text *text, const struct watch_cursor *watch,
                                 const struct kv_page *page, uint64_t revision);
 struct blob *watch_text_synced(const struct watch_text *text, uint64_t revision);
 /* All up to this revision has been sent. */
@@ -26,6 +26,7 @@ struct blob *watch_text_heartbeat(const struct watch_text *text, uint64_t revisi
 /* The last line: an object that says why the stream ends. */
 struct blob *watch_text_end(const struct watch_text *text, struct slice error);
 /* Adds these revisions to an array, each whole if the watch has got all of it. */
-void watch_text_add(struct json *out, const struct watch_text *text, const struct kv_watch *watch);
+void watch_text_add(struct json *out, const struct watch_text *text,
+                    const struct watch_cursor *watch, const struct watch_parts *parts);
 
 #endif

@@ -1,0 +1,395 @@
+/* op.h - requests to the node, and their results.
+ *
+ * An op is a header that all requests share, and a union with one member for each type.  The
+ * submitter sets the request; the node sets the result and calls `done`:
+ *
+ *     struct op op = { .type = OP_GET, .get.key = key, .deadline_ms = due_ms, .done = on_done };
+ *     node_submit(node, &op);
+ *     ...                    // on_done has run; if op.err is OK, the value is op.get.item.value
+ *     op_clear(&op);
+ *
+ * Ownership is the same for every type:
+ *
+ * - The op owns its whole result.  The result stays valid, on any thread and even after the node is
+ *   gone, until the op is submitted again or cleared.  Nothing in it points into the node.
+ * - Every op is cleared in the end, and before its type changes.  A completed op must not be moved.
+ * - What a request points to is borrowed until `done`; only a write's command belongs to the op.
+ *
+ * From node_submit until `done` the op is the node's: others may only set `cancelled`. */
+#ifndef HOLDFAST_OP_H
+#define HOLDFAST_OP_H
+
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
+
+#include <stdatomic.h>
+#include <sys/queue.h>
+
+/* The member of the union is in parentheses. */
+enum op_type {
+    OP_WRITE,     /* (write) a command through the log */
+    OP_KEEPALIVE, /* (keepalive) renews a lease at the leader */
+
+    /* Reads wait until the state is as fresh as `read` demands. */
+    OP_BARRIER,    /* only waits */
+    OP_GET,        /* (get) one key */
+    OP_LIST,       /* (list) a page of keys */
+    OP_COUNT,      /* (count) the number of keys in a range */
+    OP_AUTH_LIST,  /* (auth) roles and tokens */
+    OP_LEASE_GET,  /* (lease) one lease and its keys */
+    OP_LEASE_LIST, /* (leases) a page of leases */
+
+    OP_WATCH,         /* (watch) waits for changes; at its deadline it ends with OK and none */
+    OP_SWEEP_WATCHES, /* completes at once; cancelled watches then end within milliseconds */
+    OP_STATUS,        /* completes at once: for `status`, `cluster` and `stats` */
+    OP_INFO,          /* (info) the cluster as the leader sees it */
+    OP_CHANGE,        /* (change) changes the members, or transfers leadership */
+    OP_BACKUP_OPEN,   /* (backup_open) copies the state, with all that is applied, to a file */
+    OP_BACKUP_READ,   /* (backup_read) a part of that file */
+    OP_BACKUP_CLOSE,  /* (backup_close) releases it; completes at once */
+};
+
+/* ---- writes */
+
+struct write_op {
+    /* request */
+    struct blob *command; /* encoded; the node wraps it with the identity (command_unwrap).  NULL,
+                           * from an encoder that rejected its input: ERR_TOO_LARGE */
+    struct slice trace;   /* empty, or FORWARD_TRACE_SIZE bytes for the leader */
+    raft_term only_term;  /* dropped unless proposed in this term; 0: any */
+    bool local_only;      /* do not forward; ERR_NO_LEADER on a follower */
+
+    /* result */
+    const struct command_result *result; /* the state machine's, also of a refusal; or NULL */
+    struct write_timing {                /* on the leader; 0: not reached */
+        uint64_t queue_us;               /* until it was proposed */
+        uint64_t replicate_us, log_us;   /* from then until it was committed; durable here */
+    } timing;
+
+    /* private */
+    uint64_t since_us; /* when it was submitted, later when it was proposed */
+    struct {
+        raft_index index;
+        raft_term term;
+    } proposed;
+    struct forwarded {
+        raft_id leader;
+        uint64_t request;
+    } forwarded;
+    raft_term confirming_term; /* a keepalive waits for a quorum since this term; else 0 */
+    uint32_t reserved_bytes;   /* for storing its result under an idempotency key */
+    bool resent;               /* an earlier copy may have been applied */
+    struct command_result stored;
+    struct kv_result stored_one; /* a single result without a value needs no allocation */
+};
+
+/* It travels to the leader as a command, so the op's `write` is valid too. */
+struct keepalive_op {
+    /* request */
+    uint64_t lease;
+    bool query_only; /* do not renew */
+
+    /* result */
+    uint64_t ttl_ms, remaining_ms;
+};
+
+/* ---- reads */
+
+enum consistency {
+    CONSISTENCY_LINEARIZABLE,
+    CONSISTENCY_LEASE,
+    CONSISTENCY_STALE,        /* the local state, even one older than before a restart */
+    CONSISTENCY_SERIALIZABLE, /* stale, but linearizable while the node is `catching_up` */
+};
+
+enum read_stage {
+    READ_STATE,
+    READ_LARGE,        /* the same, in a turn of its own */
+    READ_INDEX_ONLY,   /* for a follower: completes once the index is known */
+    READ_ADMISSION,    /* an op of any type waits for the latest state, then starts */
+    READ_AUTH_RECHECK, /* the same, after the local state has denied it */
+};
+
+/* Which state an op reads.  This is in the header because any op may have to wait like a read. */
+struct read_point {
+    /* request */
+    enum consistency consistency;
+    uint64_t min_revision; /* wait until the store has it; 0: none */
+    uint64_t max_stale_ms; /* if stale; UINT64_MAX: any age */
+    uint64_t revision;     /* GET, LIST: wait for this revision and read at it; 0: the latest */
+
+    /* result; an op of another type leaves it unchanged */
+    uint64_t staleness_ms;  /* age bound of what was read; 0 if linearizable */
+    uint64_t seen_revision; /* GET, LIST: the revision read; ERR_COMPACTED: the oldest readable */
+
+    /* private */
+    enum read_stage stage;
+    raft_index index;           /* to be applied first */
+    uint64_t saved_deadline_ms; /* the op's own, during a recheck */
+    struct past *past;
+};
+
+struct get_op {
+    struct slice key;    /* request */
+    struct kv_item item; /* result; without the key */
+    struct blob *buffer; /* private */
+};
+
+/* Items, copied back to back. */
+struct kv_page {
+    unsigned char *bytes;
+    size_t size, capacity;
+};
+void kv_page_add(void *page, const struct kv_item *item); /* a list_item_fn */
+/* Returns the item at *at (initially 0) and advances *at.  False at the end. */
+bool kv_page_next(const struct kv_page *page, size_t *at, struct kv_item *out);
+
+struct list_op {
+    struct list_query query; /* request */
+
+    /* result */
+    struct kv_page items;
+    uint64_t n;
+    bool more;         /* there may be further keys (op_next_page), */
+    struct blob *last; /* after this one */
+
+    struct blob *after; /* private: holds query.after */
+};
+
+struct count_op {
+    struct list_query query; /* request: only its range matters */
+
+    /* result */
+    uint64_t keys;
+    bool more; /* counting ended at LIST_COUNT_MAX */
+
+    struct kv_count *progress; /* private */
+};
+
+struct auth_list_op {
+    /* request */
+    bool own;          /* only the caller's own token, if any, and its roles */
+    struct slice user; /* with `own`, only for WHO_NODE: the token of this name instead */
+
+    struct auth_list *list; /* result */
+};
+
+/* An identity sees its own leases; administrators, and all clients of an open gate, see all. */
+struct lease_entry {
+    struct lease_info info;
+    uint32_t n_keys;
+};
+
+struct lease_get_op {
+    uint64_t id; /* request */
+
+    /* result */
+    bool found;
+    struct lease_entry entry;
+    struct kv_page keys; /* without values */
+};
+
+/* Omits single-key leases.  Submitted again, it returns the next page. */
+struct lease_list_op {
+    /* request */
+    uint64_t after; /* the leases with higher ids; the node advances it */
+    uint32_t limit; /* 1..PAGE_KEYS_MAX */
+
+    /* result */
+    uint32_t n;
+    struct lease_entry *at;
+    bool more;
+};
+
+/* ---- watches */
+
+/* A range of keys, and a position in their history that the node advances.  An op returns several
+ * whole revisions, or as much of one as fits.  The next op continues after them, so no change is
+ * lost or repeated, and a slow reader pins no memory in the node. */
+struct watch_cursor {
+    struct slice lower, upper; /* from `lower` up to `upper`, excluded; size 0: no bound */
+    uint64_t revision;         /* the first that was not examined yet */
+    uint32_t part;             /* of that revision's changes (changes.h); 0: all of them */
+    bool previous;             /* include the replaced values */
+    bool at_once;              /* complete without waiting, even if nothing has changed */
+    bool needs_leader;         /* end with ERR_NO_LEADER if the node is cut off from the cluster */
+};
+bool watch_holds(const struct watch_cursor *cursor, struct slice key); /* in its range */
+
+/* Encoded changes (changes.h), in order. */
+struct watch_parts {
+    uint32_t n;
+    struct blob **at;
+};
+void watch_parts_add(struct watch_parts *parts, struct blob *part); /* adds a reference */
+void watch_parts_clear(struct watch_parts *parts);
+
+struct watch_op {
+    struct watch_cursor *cursor; /* request */
+
+    /* result */
+    struct watch_parts parts; /* each has at least one change in the range */
+    uint64_t oldest;          /* ERR_COMPACTED: the oldest available revision */
+
+    /* private */
+    struct topic *topic;
+    TAILQ_ENTRY(op) link;
+};
+
+/* ---- the cluster */
+
+struct info_op {
+    struct leader_view *view; /* result */
+    uint64_t request;         /* private: sent to the leader */
+};
+
+enum change_stage {
+    CHANGE_WAITING,      /* for a leader, or for its turn */
+    CHANGE_ASKING,       /* for members to respond, since `asked_ms` */
+    CHANGE_PROPOSED,     /* as entry `index` */
+    CHANGE_FORWARDED,    /* see `forwarded` */
+    CHANGE_TRANSFERRING, /* leadership, from `old_leader`, until `transfer_until_ms` */
+};
+
+/* Safe to retry after an unknown outcome.  MEMBER_LEAD completes when another node leads. */
+struct change_op {
+    const struct member_change *request;
+    struct configuration *configuration; /* result: after the change */
+
+    /* private */
+    enum change_stage stage;
+    uint64_t asked_ms, transfer_until_ms;
+    raft_index index;
+    raft_id old_leader;
+    struct forwarded forwarded;
+};
+
+/* ---- backups.  Beyond BACKUPS_MAX: ERR_OVERLOADED, and one that is read slowly may be closed,
+ * which fails its reads.  These ops have no deadline. */
+
+struct backup_open_op { /* result */
+    uint64_t id;
+    struct snapshot_info info;
+};
+
+/* One at a time for each backup. */
+struct backup_read_op {
+    /* request */
+    uint64_t id, offset;
+    size_t size; /* within the file; at most SNAPSHOT_PART_MAX */
+
+    struct blob *bytes; /* result */
+};
+
+struct backup_close_op { /* request */
+    uint64_t id;
+};
+
+/* ---- the op */
+
+struct op {
+    /* request */
+    enum op_type type;
+    bool at_leader;        /* do nothing if another node leads and clients can reach it */
+    atomic_bool cancelled; /* any thread may set it at any time.  A read or write then fails soon
+                            * with ERR_OVERLOADED or ERR_NO_LEADER, unless it may have been applied;
+                            * a watch ends as at its deadline */
+    uint64_t deadline_ms;  /* on the host's monotonic clock */
+    struct who credential; /* see "Authorization" below */
+    struct auth_need need; /* in addition to what the type needs */
+    struct read_point read;
+    /* Where to store the node's view at completion (node.h); each may be NULL. */
+    struct node_status *status;
+    struct node_cluster *cluster;
+    struct node_stats *stats;
+    void (*done)(struct op *op); /* called once, on the loop thread, perhaps within node_submit */
+    void *user;
+
+    /* result.  Unless it says otherwise, the union has its result only if `err` is OK. */
+    enum err err;         /* ERR_CORRUPT, ERR_IO: the state could not be read */
+    enum outcome outcome; /* of a write, a keepalive or a change */
+    bool elsewhere;       /* `at_leader`, ERR_NO_LEADER: the leader's address is in `status` */
+    char *why;            /* ERR_FORBIDDEN: the missing permission, as auth.h names it.  Other
+                           * errors: a sentence, or NULL */
+    const char *identity; /* the token's name, "root", or "" if unknown */
+
+    TAILQ_ENTRY(op) link; /* private */
+
+    union {
+        struct {
+            struct write_op write;
+            struct keepalive_op keepalive;
+        };
+        struct get_op get;
+        struct list_op list;
+        struct count_op count;
+        struct auth_list_op auth;
+        struct lease_get_op lease;
+        struct lease_list_op leases;
+        struct watch_op watch;
+        struct info_op info;
+        struct change_op change;
+        struct backup_open_op backup_open;
+        struct backup_read_op backup_read;
+        struct backup_close_op backup_close;
+    };
+};
+
+/* Authorization.  WHO_ANYONE is not checked.  WHO_ROOT may do everything while its token is valid.
+ * Any other op fails with ERR_UNAUTHENTICATED (unknown or expired token, wrong secret) or
+ * ERR_FORBIDDEN unless its identity has these permissions in the state that the op sees:
+ *
+ *   GET                     read on the key
+ *   LIST, COUNT             read on the query's whole range
+ *   WATCH                   the same; checked on completion and whenever roles or tokens change
+ *   AUTH_LIST               AREA_AUTH; with `own`, any valid identity
+ *   WRITE                   those of each operation, checked at apply time: a get needs read, a
+ *                           prefix delete needs write on the prefix.  A transaction also needs
+ *                           those of its comparisons and of the branch not taken.  AREA_AUTH if it
+ *                           changes roles or tokens
+ *   CHANGE                  AREA_MEMBERS
+ *   BACKUP_OPEN and _READ   AREA_BACKUP
+ *   any                     `need` as well
+ *
+ * An op is checked on submission, before it waits, and again against the state it reads.  If the
+ * local state denies it, it is rechecked against the latest state before the denial is reported.
+ * That takes at most a few election timeouts, for up to AUTH_RECHECKS_MAX ops at once.
+ *
+ * A linearizable read, a write and a CHANGE see every change to roles and tokens that was
+ * acknowledged before their submission.  Backups, INFO and STATUS are checked immediately
+ * against the local state; to check against the latest, submit a BARRIER with that `need` first.
+ *
+ * An OP_WRITE with a command from wire.h (command_encode_role, ...) changes roles and tokens, even
+ * with an open gate. */
+
+/* Frees all that the op owns, and zeroes the union.  The rest of the header stays. */
+void op_clear(struct op *op);
+/* Frees only the result, as node_submit does: for a submitter that pauses before it resubmits. */
+void op_clear_result(struct op *op);
+/* Turns an OP_LIST that has `more` into the request for the next page; clears the result. */
+void op_next_page(struct op *op);
+
+/* For the node: both copy their argument into the op.  `why` may be NULL. */
+void op_set_write_result(struct op *op, const struct command_result *result);
+void op_set_why(struct op *op, const char *why);
+
+static inline bool op_is_write(const struct op *op)
+{
+    return op->type == OP_WRITE || op->type == OP_KEEPALIVE;
+}
+
+static inline bool op_is_read(const struct op *op)
+{
+    return op->type >= OP_BARRIER && op->type <= OP_LEASE_LIST;
+}
+
+/* NULL also if the op is not a write. */
+static inline const struct command_result *op_write_result(const struct op *op)
+{
+    return op_is_write(op) ? op->write.result : NULL;
+}
+
+#endif
