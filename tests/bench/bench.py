@@ -10,7 +10,7 @@ import fnmatch
 import json
 import time
 
-from clusters import Echo, Trouble, add_flags, run, say, systems
+from clusters import Echo, BenchError, add_flags, run, progress, systems
 from limits import measure_limits, show_limits
 from report import table
 from rows import ROWS
@@ -19,7 +19,7 @@ from rows import ROWS
 def choose(names):
     chosen = [row for row in ROWS if any(fnmatch.fnmatch(row.name, name) for name in names.split(","))]
     if not chosen:
-        raise Trouble(f"no row is called {names}; there are: {' '.join(row.name for row in ROWS)}")
+        raise BenchError(f"no row is called {names}; there are: {' '.join(row.name for row in ROWS)}")
     return chosen
 
 
@@ -38,7 +38,7 @@ def measure(args, rows, made):
                 results[row.name][name].append(result)
                 done += 1
                 left = (time.monotonic() - began) / done * (runs - done)
-                say(f"{row.name:15} {name:9} {result.get('rate', 0):9.0f}/s  p50 {result['p50_us'] / 1000:7.2f}"
+                progress(f"{row.name:15} {name:9} {result.get('rate', 0):9.0f}/s  p50 {result['p50_us'] / 1000:7.2f}"
                     f"  p99 {result['p99_us'] / 1000:7.2f} ms   ({done} of {runs}, {left / 60:.1f} min left)")
     return results
 

@@ -15,8 +15,8 @@ import urllib.request
 HERE = os.path.dirname(os.path.abspath(__file__))
 
 
-class Trouble(Exception):
-    """The measurement cannot be made; says why."""
+class BenchError(Exception):
+    """The measurement cannot be made; the message has the reason."""
 
 
 def free_ports(count):
@@ -30,8 +30,8 @@ def free_ports(count):
 
 
 def get_json(url, data=None, timeout=2.0):
-    with urllib.request.urlopen(urllib.request.Request(url, data=data), timeout=timeout) as answer:
-        return json.load(answer)
+    with urllib.request.urlopen(urllib.request.Request(url, data=data), timeout=timeout) as response:
+        return json.load(response)
 
 
 def post_json(url, what):
@@ -50,33 +50,33 @@ def run_wrk(url, target, load, connections, seconds, **environment):
 def parse_result(text, why=""):
     match = re.search(r"RESULT (.*)", text)
     if match is None:
-        raise Trouble(f"wrk told no result: {text} {why}")
+        raise BenchError(f"wrk printed no result: {text} {why}")
     return {name: float(value) for name, value in (pair.split("=") for pair in match.group(1).split())}
 
 
-class Place:
+class Location:
     """An address, and what goes before a command to run it there."""
 
     def __init__(self, host, inside=()):
         self.host, self.inside = host, inside
 
 
-HERE_ALONE = Place("127.0.0.1")
+LOCALHOST = Location("127.0.0.1")
 
 
 class Cluster:
     """Processes that are started together; `with` ends them and removes their files."""
 
-    def __init__(self, places, directory):
-        """`places`: where each node is, or how many there are to be here."""
-        places = [HERE_ALONE] * places if isinstance(places, int) else places
-        self.settle(places, tempfile.mkdtemp(prefix=f"bench-{self.name}-", dir=directory),
-                    free_ports(2 * len(places)))
+    def __init__(self, locations, directory):
+        """`locations`: where each node is, or how many there are to be here."""
+        locations = [LOCALHOST] * locations if isinstance(locations, int) else locations
+        self.assign_addresses(locations, tempfile.mkdtemp(prefix=f"bench-{self.name}-", dir=directory),
+                    free_ports(2 * len(locations)))
 
-    def settle(self, places, directory, ports):
-        self.directory, self.places, self.processes = directory, places, [None] * len(places)
-        self.raft = [f"{place.host}:{port}" for place, port in zip(places, ports)]
-        self.urls = [f"http://{place.host}:{port}" for place, port in zip(places, ports[len(places):])]
+    def assign_addresses(self, locations, directory, ports):
+        self.directory, self.locations, self.processes = directory, locations, [None] * len(locations)
+        self.raft = [f"{location.host}:{port}" for location, port in zip(locations, ports)]
+        self.urls = [f"http://{location.host}:{port}" for location, port in zip(locations, ports[len(locations):])]
 
     def __enter__(self):
         for i in range(len(self.processes)):
@@ -103,28 +103,28 @@ class Cluster:
 
     def start(self, i):
         with open(os.path.join(self.directory, f"node{i + 1}.log"), "ab") as log:
-            self.processes[i] = subprocess.Popen([*self.places[i].inside, *self.command(i)], stdout=log, stderr=log)
+            self.processes[i] = subprocess.Popen([*self.locations[i].inside, *self.command(i)], stdout=log, stderr=log)
 
     def kill(self, i):
         self.processes[i].kill()
         self.processes[i].wait()
 
     def await_leader(self):
-        """The place of the node that leads."""
+        """The index of the leader."""
         end = time.monotonic() + 30
         while time.monotonic() < end:
             leader = self.leader()
             if leader is not None:
                 return leader
             time.sleep(0.02)
-        raise Trouble(f"{self.name} has no leader after 30 s")
+        raise BenchError(f"{self.name} has no leader after 30 s")
 
     def lead(self, i):
         """Makes a node lead."""
         end = time.monotonic() + 30
         while (leader := self.await_leader()) != i:
             if time.monotonic() > end:
-                raise Trouble(f"{self.name}: the first node does not come to lead")
+                raise BenchError(f"{self.name}: the first node does not come to lead")
             try:
                 self.hand_over(leader, i)
             except OSError:
@@ -140,20 +140,20 @@ class Cluster:
         return total
 
     def loop_cpu_us(self, _i):
-        """Of the thread that orders everything; None: not told."""
+        """CPU time of the main loop; None if the system does not report it."""
         return None
 
 
 class Holdfast(Cluster):
     name = dialect = "holdfast"
 
-    def __init__(self, places, directory, program, flags="", name="holdfast"):
+    def __init__(self, locations, directory, program, flags="", name="holdfast"):
         self.name = name
         self.program, self.flags = os.path.abspath(program), shlex.split(flags)
-        super().__init__(places, directory)
+        super().__init__(locations, directory)
 
     def where(self, i):
-        """The flags that say which node it is."""
+        """The flags that identify node i."""
         peers = ",".join(address for k, address in enumerate(self.raft) if k != i)
         return [f"--id=node{i + 1}", f"--raft-addr={self.raft[i]}", f"--http-addr={self.urls[i][7:]}",
                 f"--data-dir={self.directory}/data", f"--peers={peers}"]
@@ -182,8 +182,8 @@ class Holdfast(Cluster):
     @staticmethod
     def write_once(url):
         request = urllib.request.Request(f"{url}/kv/once?timeout=1s", data=b'{"value":"1"}', method="PUT")
-        with urllib.request.urlopen(request, timeout=1.5) as answer:
-            return answer.status == 200
+        with urllib.request.urlopen(request, timeout=1.5) as response:
+            return response.status == 200
 
 
 class Etcd(Cluster):
@@ -220,8 +220,8 @@ class Etcd(Cluster):
     @staticmethod
     def write_once(url):
         request = urllib.request.Request(f"{url}/v3/kv/put", data=b'{"key":"b25jZQ==","value":"MQ=="}')
-        with urllib.request.urlopen(request, timeout=1.5) as answer:
-            return answer.status == 200
+        with urllib.request.urlopen(request, timeout=1.5) as response:
+            return response.status == 200
 
 
 class Echo(Cluster):
@@ -260,27 +260,27 @@ def add_flags(parser, rounds=3):
 
 
 def systems(args, *, etcd=True):
-    """Name to what makes its cluster, given its places."""
-    made = {"holdfast": lambda places: Holdfast(places, args.directory, args.holdfast, args.holdfast_flags)}
+    """Name to what makes its cluster, given its locations."""
+    made = {"holdfast": lambda locations: Holdfast(locations, args.directory, args.holdfast, args.holdfast_flags)}
     if args.against:
-        made["against"] = lambda places: Holdfast(places, args.directory, args.against, args.against_flags, "against")
+        made["against"] = lambda locations: Holdfast(locations, args.directory, args.against, args.against_flags, "against")
     if etcd and not args.no_etcd:
-        made["etcd"] = lambda places: Etcd(places, args.directory)
+        made["etcd"] = lambda locations: Etcd(locations, args.directory)
     for program in ["wrk"] + (["etcd"] if "etcd" in made else []):
         if shutil.which(program) is None:
-            raise Trouble(f"{program} is missing; scripts/bench installs it (Debian: wrk, etcd-server)")
+            raise BenchError(f"{program} is missing; scripts/bench installs it (Debian: wrk, etcd-server)")
     return made
 
 
-def say(text):
+def progress(text):
     print(text, file=sys.stderr, flush=True)
 
 
 def run(name, main):
-    """Ends the process: what went wrong is told in a line."""
+    """Runs `main`; exits with a one-line message on a BenchError."""
     try:
         main()
-    except Trouble as trouble:
+    except BenchError as trouble:
         sys.exit(f"{name}: {trouble}")
     except KeyboardInterrupt:
         sys.exit(130)

@@ -9,7 +9,7 @@ import os
 import subprocess
 import sys
 
-from clusters import Place, Trouble, add_flags, run, say, systems
+from clusters import Location, BenchError, add_flags, run, progress, systems
 from report import median, render
 from rows import Row
 
@@ -24,7 +24,7 @@ def enter():
         ip("link set lo up")
         return
     if os.geteuid() != 0:
-        raise Trouble("far nodes need network namespaces: run as root")
+        raise BenchError("far nodes need network namespaces: run as root")
     os.environ[INSIDE] = "1"
     os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv])
 
@@ -38,7 +38,7 @@ class Wire:
         half = int(delay_ms * 500)
         self.process = subprocess.Popen([program, str(half), str(mbit)], stdout=subprocess.PIPE, text=True)
         if self.process.stdout.readline() != "ready\n":
-            raise Trouble("the wire does not work; is there a /dev/net/tun?")
+            raise BenchError("the wire does not work; is there a /dev/net/tun?")
         self.inside = ["nsenter", f"--net=/proc/{self.process.pid}/ns/net"]
         for device, address, inside in (("near", NEAR, ()), ("far", FAR, self.inside)):
             ip(f"addr add {address}/24 dev {device}", inside)
@@ -54,20 +54,20 @@ class Wire:
 
 
 def measure(args, wire):
-    near, far = Place(NEAR), Place(FAR, wire.inside)
+    near, far = Location(NEAR), Location(FAR, wire.inside)
     layouts = {"both near": [near] * 3, "one far": [near, near, far], "both far": [near, far, far]}
     results = {}
     for connections in args.connections:
         for _ in range(args.rounds):
             for name, make in systems(args).items():
-                for layout, places in layouts.items():
-                    with make(places) as cluster:
+                for layout, locations in layouts.items():
+                    with make(locations) as cluster:
                         cluster.lead(0)
-                        told = Row("far", "put", connections).measure(cluster, args.seconds)
-                    results.setdefault((connections, name, layout), []).append(told)
-                    say(f"{connections:4} connections  {name:9} {layout:10} {told['rate']:8.0f}/s"
-                        f"  p50 {told['p50_us'] / 1000:6.1f}  p99 {told['p99_us'] / 1000:6.1f} ms"
-                        f"  elections {told['elections']}")
+                        measured = Row("far", "put", connections).measure(cluster, args.seconds)
+                    results.setdefault((connections, name, layout), []).append(measured)
+                    progress(f"{connections:4} connections  {name:9} {layout:10} {measured['rate']:8.0f}/s"
+                        f"  p50 {measured['p50_us'] / 1000:6.1f}  p99 {measured['p99_us'] / 1000:6.1f} ms"
+                        f"  elections {measured['elections']}")
     return results
 
 

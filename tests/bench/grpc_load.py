@@ -7,7 +7,7 @@ import statistics
 import subprocess
 import sys
 
-from clusters import HERE, Trouble, add_flags, post_json, run, say, systems
+from clusters import HERE, BenchError, add_flags, post_json, run, progress, systems
 
 sys.path.append(os.path.join(HERE, "../cluster"))
 # pylint: disable=wrong-import-position
@@ -30,7 +30,7 @@ def measure(cluster, name, seconds):
         times = sorted(int(line.split()[2]) / 1000 for line in file)
     # h2load does not look at gRPC's status.
     if method is PUT and int(post_json(f"{url}/v3/kv/range", {"key": "a2V5"})["kvs"][0]["version"]) < len(times):
-        raise Trouble(f"{cluster.name} refused some of the writes")
+        raise BenchError(f"{cluster.name} refused some of the writes")
     return len(times) / seconds, times[len(times) // 2], times[len(times) * 99 // 100]
 
 
@@ -41,7 +41,7 @@ def main():
     results = {}
     for number in range(args.rounds):
         for system, make in systems(args).items():
-            say(f"round {number + 1}: {system}")
+            progress(f"round {number + 1}: {system}")
             with make(3) as cluster:
                 for name in LOADS:
                     results.setdefault((name, system), []).append(measure(cluster, name, args.seconds))

@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 """What idle connections cost: memory of the leader for each, and PUT of 256 bytes beside them, in turn with none.
 
-The connections are kept alive: each has asked something once, and is still.
+The connections are kept alive: each has sent one request, and is idle.
 """
 import argparse
 import resource
 import socket
 
-from clusters import Trouble, add_flags, run, say, systems
+from clusters import BenchError, add_flags, run, progress, systems
 from memory import anonymous_bytes
 from report import median, render
 from rows import Row
@@ -16,7 +16,7 @@ PORTS_PER_ADDRESS = 20000
 
 
 def connect(url, n):
-    """So many that have asked once; 127.0.0.1 has only so many ports of its own."""
+    """Opens n connections with one request each, from several source addresses to have enough ports."""
     host, port = url[7:].rsplit(":", 1)
     made = []
     for i in range(n):
@@ -24,7 +24,7 @@ def connect(url, n):
                                              source_address=(f"127.0.1.{1 + i // PORTS_PER_ADDRESS}", 0)))
         made[-1].sendall(f"GET /livez HTTP/1.1\r\nHost: {host}\r\n\r\n".encode())
         if not made[-1].recv(4096).startswith(b"HTTP/1.1 200"):
-            raise Trouble(f"connection {i + 1} is not answered")
+            raise BenchError(f"connection {i + 1} is not answered")
     return made
 
 
@@ -33,16 +33,16 @@ def measure_one(args, make, idle):
         leader = cluster.await_leader()
         Row("warm", "put", args.connections).measure(cluster, 2)
         before = anonymous_bytes(cluster.processes[leader].pid)
-        crowd = connect(cluster.urls[leader], idle)
+        idle_connections = connect(cluster.urls[leader], idle)
         each = (anonymous_bytes(cluster.processes[leader].pid) - before) / max(1, idle)
-        told = Row("idle", "put", args.connections).measure(cluster, args.seconds)
-        for connection in crowd:
+        measured = Row("idle", "put", args.connections).measure(cluster, args.seconds)
+        for connection in idle_connections:
             connection.sendall(b"GET /livez HTTP/1.1\r\nHost: a\r\n\r\n")
-        kept = sum(connection.recv(4096).startswith(b"HTTP/1.1 200") for connection in crowd)
-        for connection in crowd:
+        kept = sum(connection.recv(4096).startswith(b"HTTP/1.1 200") for connection in idle_connections)
+        for connection in idle_connections:
             connection.close()
-        told.update(idle_bytes=each, kept=kept)
-        return told
+        measured.update(idle_bytes=each, kept=kept)
+        return measured
 
 
 def main():
@@ -55,16 +55,16 @@ def main():
     args.holdfast_flags += f" --max-connections={most + 1000}"
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if hard < most + 1000:
-        raise Trouble(f"{most} connections need more file descriptors than {hard}: raise ulimit -n, or --idle=1000")
+        raise BenchError(f"{most} connections need more file descriptors than {hard}: raise ulimit -n, or --idle=1000")
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     results = {}
     for _ in range(args.rounds):
         for name, make in systems(args).items():
             for idle in args.idle:
-                told = measure_one(args, make, idle)
-                results.setdefault((name, idle), []).append(told)
-                say(f"{name:9} {idle:6} idle  {told['rate']:8.0f}/s  p50 {told['p50_us'] / 1000:6.1f}"
-                    f"  p99 {told['p99_us'] / 1000:6.1f} ms  {told['idle_bytes'] / 1024:5.1f} KiB each")
+                measured = measure_one(args, make, idle)
+                results.setdefault((name, idle), []).append(measured)
+                progress(f"{name:9} {idle:6} idle  {measured['rate']:8.0f}/s  p50 {measured['p50_us'] / 1000:6.1f}"
+                    f"  p99 {measured['p99_us'] / 1000:6.1f} ms  {measured['idle_bytes'] / 1024:5.1f} KiB each")
     lines = [["system", "idle", "per s", "p50 ms", "p99 ms", "KiB each", "still there"]]
     for (name, idle), runs in results.items():
         rate, p50, p99, each, kept = (median(runs, what) for what in ("rate", "p50_us", "p99_us", "idle_bytes", "kept"))

@@ -1,7 +1,7 @@
-/* limits.c - what the machine itself can do, for the distance to it.
+/* Measures the machine's own limits, as a baseline for the benchmarks.
  *
  *   limits sync DIRECTORY SECONDS              fdatasync after appending 512 bytes
- *   limits commit DIRECTORY SECONDS ENTRIES    LMDB, full synchronous commit of so many entries of 256 B
+ *   limits commit DIRECTORY SECONDS ENTRIES    LMDB, full synchronous commit of entries of 256 B
  *   limits echo PORT                           evhttp: 30 bytes for any request; until SIGTERM
  *
  * The first two print one line: p50_us=... p99_us=... rate=... */

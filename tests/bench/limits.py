@@ -1,7 +1,7 @@
-"""What the machine can do at all: its disk, LMDB's commit, evhttp.  See limits.c."""
+"""The machine's own limits: its disk, LMDB's commit, evhttp. See limits.c."""
 import subprocess
 
-from clusters import Echo, Trouble, run_wrk
+from clusters import Echo, BenchError, run_wrk
 from report import render
 
 
@@ -10,13 +10,13 @@ def numbers(text):
 
 
 def at_once(args, n, *words):
-    """The worst of so many processes side by side."""
+    """The worst of n concurrent processes."""
     command = [args.limits, words[0], args.directory, str(args.seconds), *words[1:]]
     runs = [subprocess.Popen(command, stdout=subprocess.PIPE, text=True) for _ in range(n)]
-    told = [numbers(run.communicate()[0]) for run in runs]
+    measured = [numbers(run.communicate()[0]) for run in runs]
     if any(run.returncode != 0 for run in runs):
-        raise Trouble(f"{command} failed")
-    return max(told, key=lambda one: one["p50_us"])
+        raise BenchError(f"{command} failed")
+    return max(measured, key=lambda one: one["p50_us"])
 
 
 def echo(args, load, connections):
@@ -37,6 +37,6 @@ def measure_limits(args):
 
 def show_limits(limits, markdown):
     lines = [["the limits of this machine", "per s", "p50 ms", "p99 ms"]]
-    for name, told in limits.items():
-        lines.append([name, f"{told['rate']:,.0f}", f"{told['p50_us'] / 1000:.3f}", f"{told['p99_us'] / 1000:.3f}"])
+    for name, measured in limits.items():
+        lines.append([name, f"{measured['rate']:,.0f}", f"{measured['p50_us'] / 1000:.3f}", f"{measured['p99_us'] / 1000:.3f}"])
     return render(lines, markdown)

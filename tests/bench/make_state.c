@@ -1,6 +1,5 @@
-/* make_state.c - a data directory whose state holds N keys, made by applying entries as a node
- * does, far faster than clients could write them.  What is at DIRECTORY/state/data.mdb in the end is
- * a file for `holdfast restore`.
+/* Creates a state with many keys by applying entries directly, far faster than clients could write
+ * them.  `holdfast restore` accepts the resulting DIRECTORY/state/data.mdb.
  *
  * usage: make_state DIRECTORY KEYS VALUE-SIZE */
 #include <holdfast/panic.h>

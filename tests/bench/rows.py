@@ -1,7 +1,7 @@
 """What is measured: the rows of the table."""
 import time
 
-from clusters import Trouble, get_json, post_json, run_wrk
+from clusters import BenchError, get_json, post_json, run_wrk
 
 KEYS = 10000
 
@@ -16,10 +16,10 @@ class Row:
         if self.load != "put" and cluster.dialect in BATCHES:
             fill(cluster)
         leader = cluster.await_leader()
-        place = leader if self.at == "leader" else (leader + 1) % len(cluster.urls)
+        target = leader if self.at == "leader" else (leader + 1) % len(cluster.urls)
         lease = grant(cluster, cluster.urls[leader]) if self.load == "keepalive" else ""
         term, cpu, loop = cluster.term(), cluster.cpu_seconds(), cluster.loop_cpu_us(leader)
-        result = run_wrk(cluster.urls[place], cluster.dialect, self.load, self.connections, seconds,
+        result = run_wrk(cluster.urls[target], cluster.dialect, self.load, self.connections, seconds,
                          size=self.size, keys=KEYS, lease=lease)
         per_request = 1 / max(1, result["requests"])
         result["cpu_ms"] = (cluster.cpu_seconds() - cpu) * 1000 * per_request
@@ -91,7 +91,7 @@ class FailOver:
                             return
                 except OSError:
                     time.sleep(0.002)
-        raise Trouble(f"{cluster.name} takes no write for 30 s")
+        raise BenchError(f"{cluster.name} takes no write for 30 s")
 
 
 ROWS = [

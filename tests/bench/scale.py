@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What many keys cost: three nodes with 10 million keys, in turn with three that have 10 thousand, on the same disk.
 
-Each turn starts the nodes after a clean stop, looks at the time until each serves and at its memory, writes to random keys
+Each turn starts the nodes after a clean stop, measures the time until each serves and its memory, writes to random keys
 through wrk, and stops the nodes.  With --against the turns alternate between two programs, too.
 
 The states are made by make_state and `holdfast restore`, and stay in --directory for the next run: about 10 GB.  Remove it
@@ -17,14 +17,14 @@ import subprocess
 import threading
 import time
 
-from clusters import HERE_ALONE, Holdfast, Trouble, add_flags, free_ports, get_json, run, run_wrk, say
+from clusters import LOCALHOST, Holdfast, BenchError, add_flags, free_ports, get_json, run, run_wrk, progress
 from memory import anonymous_bytes, private_bytes
 from report import median, render
 
 MIB = 1 << 20
 
 
-class Kept(Holdfast):
+class PersistentCluster(Holdfast):
     """Three nodes whose directories and ports are kept, to be started again and again by any program."""
 
     def __init__(self, directory, keys, program, flags, name):
@@ -34,15 +34,15 @@ class Kept(Holdfast):
         ports_file = os.path.join(directory, "ports")
         if os.path.exists(ports_file):
             with open(ports_file, encoding="ascii") as file:
-                self.settle([HERE_ALONE] * 3, directory, json.load(file))
+                self.assign_addresses([LOCALHOST] * 3, directory, json.load(file))
         else:
-            self.settle([HERE_ALONE] * 3, directory, free_ports(6))
+            self.assign_addresses([LOCALHOST] * 3, directory, free_ports(6))
 
     def prepare(self, maker):
         ports_file = os.path.join(self.directory, "ports")
         if os.path.exists(ports_file):
             return
-        say(f"making {self.keys} keys in {self.directory}")
+        progress(f"making {self.keys} keys in {self.directory}")
         shutil.rmtree(self.directory, ignore_errors=True)
         os.makedirs(self.directory)
         subprocess.run([os.path.abspath(maker), f"{self.directory}/maker", str(self.keys), "256"], check=True)
@@ -65,7 +65,7 @@ class Kept(Holdfast):
                     break
                 except (OSError, ValueError):
                     if self.processes[i].poll() is not None or time.monotonic() > began + 60:
-                        raise Trouble(f"node {i + 1} does not start; see {self.directory}") from None
+                        raise BenchError(f"node {i + 1} does not start; see {self.directory}") from None
                     time.sleep(0.002)
             longest = max(longest, time.monotonic() - began)
         return longest
@@ -79,8 +79,8 @@ def write_bytes(cluster):
     return total
 
 
-class Watch(threading.Thread):
-    """The most memory that a node takes meanwhile."""
+class MemorySampler(threading.Thread):
+    """Samples the nodes' peak memory."""
 
     def __init__(self, processes):
         super().__init__()
@@ -98,15 +98,15 @@ class Watch(threading.Thread):
 
 def load(cluster, args):
     leader = cluster.await_leader()
-    watch = Watch(cluster.processes)
+    sampler = MemorySampler(cluster.processes)
     cpu, written = cluster.cpu_seconds(), write_bytes(cluster)
-    watch.start()
+    sampler.start()
     result = run_wrk(cluster.urls[leader], "holdfast", "put", args.connections, args.seconds, keys=cluster.keys,
                      prefix="key-%08d", requests=65536)
     requests = max(1, result["requests"])
     result["cpu_ms"] = (cluster.cpu_seconds() - cpu) * 1000 / requests
     result["disk_kib"] = (write_bytes(cluster) - written) / 1024 / requests
-    result["peak"] = watch.end() / MIB
+    result["peak"] = sampler.end() / MIB
     result["loaded"] = private(cluster)
     return result
 
@@ -155,7 +155,7 @@ def main():
     parser.add_argument("--keys", type=int, default=10 * 1000 * 1000)
     parser.add_argument("--few", type=int, default=10 * 1000, help="0: none")
     parser.add_argument("--connections", type=int, default=64)
-    parser.add_argument("--rest", type=float, default=5, help="seconds from the load to the last look at memory")
+    parser.add_argument("--rest", type=float, default=5, help="seconds from the load to the last memory sample")
     args = parser.parse_args()
     programs = {"holdfast": (args.holdfast, args.holdfast_flags)}
     if args.against:
@@ -163,15 +163,15 @@ def main():
     results = {}
     for keys in (args.few, args.keys):
         if keys > 0:
-            Kept(args.directory, keys, args.holdfast, "", "maker").prepare(args.make_state)
+            PersistentCluster(args.directory, keys, args.holdfast, "", "maker").prepare(args.make_state)
     for _ in range(args.rounds):
         for name, (program, flags) in programs.items():
             for keys in (args.few, args.keys):
                 if keys > 0:
-                    told = turn(Kept(args.directory, keys, program, flags, name), args)
-                    results.setdefault((name, keys), []).append(told)
-                    say(f"{name:9} {keys:9} keys  {told.get('rate', 0):8.0f}/s  start {told['start']:.3f} s"
-                        f"  idle {told['idle']:5.1f}  peak {told.get('peak', 0):5.1f} MiB")
+                    measured = turn(PersistentCluster(args.directory, keys, program, flags, name), args)
+                    results.setdefault((name, keys), []).append(measured)
+                    progress(f"{name:9} {keys:9} keys  {measured.get('rate', 0):8.0f}/s  start {measured['start']:.3f} s"
+                        f"  idle {measured['idle']:5.1f}  peak {measured.get('peak', 0):5.1f} MiB")
     show(results, args)
 
 

@@ -14,7 +14,7 @@ import socket
 import statistics
 import time
 
-from clusters import Trouble, add_flags, run, say, systems
+from clusters import BenchError, add_flags, run, progress, systems
 from memory import anonymous_bytes
 from report import median, ms, ratio, render
 
@@ -51,10 +51,10 @@ def receive(connection, mark):
     while not data.rstrip().endswith(b"}"):
         part = connection.recv(65536)
         if not part:
-            raise Trouble(f"a connection was closed after {data!r}")
+            raise BenchError(f"a connection was closed after {data!r}")
         data += part
     if mark not in data:
-        raise Trouble(f"expected {mark!r} in {data!r}")
+        raise BenchError(f"expected {mark!r} in {data!r}")
 
 
 def time_puts(writer, request, watchers, seconds):
@@ -71,7 +71,7 @@ def time_puts(writer, request, watchers, seconds):
                 ready = poll.poll(60, len(connections))
                 took = (time.monotonic() - begun) * 1e6
                 if not ready:
-                    raise Trouble(f"{missing} clients have received nothing for 60 s")
+                    raise BenchError(f"{missing} clients have received nothing for 60 s")
                 for number, _ in ready:
                     if connections[number] is writer:
                         receive(writer, b"200 OK")
@@ -116,7 +116,7 @@ def main():
     most = max(map(sum, rows.values())) + 200
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if hard < most:
-        raise Trouble(f"{most} file descriptors are needed: raise ulimit -n, or lower --watchers")
+        raise BenchError(f"{most} file descriptors are needed: raise ulimit -n, or lower --watchers")
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     args.holdfast_flags += f" --max-connections={most * 3 // 2}"
     args.against_flags += f" --max-connections={most * 3 // 2}"
@@ -126,7 +126,7 @@ def main():
         for name, make in list(systems(args).items()) * args.rounds:
             with make(args.nodes) as cluster:
                 results.setdefault(name, []).append(measure(cluster, same, others, args.seconds))
-            say(f"{row:10} {name:9} p50 {ms(results[name][-1]['p50_us'])} ms")
+            progress(f"{row:10} {name:9} p50 {ms(results[name][-1]['p50_us'])} ms")
         for name, runs in results.items():
             lines.append([row, name, *(ms(median(runs, what)) for what in TIMES),
                           f"{median(runs, 'bytes') / 2**20:.1f}"])

@@ -1,4 +1,4 @@
-/* wire.c - a wire between two places that takes its time.
+/* A network link with latency and limited bandwidth between two namespaces.
  *
  *   wire DELAY_US MBIT
  *
@@ -33,7 +33,7 @@ struct packet {
 };
 
 /* One direction.  Full: what comes is dropped, as a router does. */
-struct way {
+struct direction {
     int from, to;
     struct packet packets[QUEUE_PACKETS];
     size_t first, count, bytes;
@@ -41,7 +41,7 @@ struct way {
 };
 
 static uint64_t delay_us, mbit;
-static struct way out, back;
+static struct direction out, back;
 
 static void fail(const char *what)
 {
@@ -61,40 +61,40 @@ static int open_tun(const char *name)
     return fd;
 }
 
-static void take(struct way *way)
+static void enqueue(struct direction *direction)
 {
     char bytes[PACKET_MAX];
     ssize_t size;
-    while ((size = read(way->from, bytes, sizeof bytes)) > 0) {
-        if (way->count == QUEUE_PACKETS || way->bytes + (size_t)size > QUEUE_BYTES)
+    while ((size = read(direction->from, bytes, sizeof bytes)) > 0) {
+        if (direction->count == QUEUE_PACKETS || direction->bytes + (size_t)size > QUEUE_BYTES)
             continue;
-        struct packet *packet = &way->packets[(way->first + way->count) % QUEUE_PACKETS];
-        uint64_t now = clock_monotonic_us(), begins = way->free_us > now ? way->free_us : now;
-        way->free_us = begins + (mbit > 0 ? (uint64_t)size * 8 / mbit : 0);
-        *packet = (struct packet){ way->free_us + delay_us, (size_t)size, malloc((size_t)size) };
+        struct packet *packet = &direction->packets[(direction->first + direction->count) % QUEUE_PACKETS];
+        uint64_t now = clock_monotonic_us(), begins = direction->free_us > now ? direction->free_us : now;
+        direction->free_us = begins + (mbit > 0 ? (uint64_t)size * 8 / mbit : 0);
+        *packet = (struct packet){ direction->free_us + delay_us, (size_t)size, malloc((size_t)size) };
         if (packet->bytes == NULL)
             fail("malloc");
         memcpy(packet->bytes, bytes, (size_t)size);
-        way->count++;
-        way->bytes += (size_t)size;
+        direction->count++;
+        direction->bytes += (size_t)size;
     }
     if (size < 0 && errno != EAGAIN && errno != EIO) /* EIO: the device is not up yet */
         fail("read");
 }
 
 /* Hands over what is due; when the next is, or UINT64_MAX. */
-static uint64_t give(struct way *way)
+static uint64_t deliver(struct direction *direction)
 {
-    while (way->count > 0) {
-        struct packet *packet = &way->packets[way->first];
+    while (direction->count > 0) {
+        struct packet *packet = &direction->packets[direction->first];
         if (packet->due_us > clock_monotonic_us())
             return packet->due_us;
-        if (write(way->to, packet->bytes, packet->size) < 0 && errno != EIO && errno != ENOBUFS)
+        if (write(direction->to, packet->bytes, packet->size) < 0 && errno != EIO && errno != ENOBUFS)
             fail("write");
         free(packet->bytes);
-        way->first = (way->first + 1) % QUEUE_PACKETS;
-        way->count--;
-        way->bytes -= packet->size;
+        direction->first = (direction->first + 1) % QUEUE_PACKETS;
+        direction->count--;
+        direction->bytes -= packet->size;
     }
     return UINT64_MAX;
 }
@@ -113,14 +113,14 @@ int main(int argc, char **argv)
     if (unshare(CLONE_NEWNET) != 0)
         fail("unshare");
     int far_end = open_tun("far");
-    out = (struct way){ .from = near_end, .to = far_end };
-    back = (struct way){ .from = far_end, .to = near_end };
+    out = (struct direction){ .from = near_end, .to = far_end };
+    back = (struct direction){ .from = far_end, .to = near_end };
     puts("ready");
     fflush(stdout);
     for (;;) {
-        take(&out);
-        take(&back);
-        uint64_t next_out = give(&out), next_back = give(&back);
+        enqueue(&out);
+        enqueue(&back);
+        uint64_t next_out = deliver(&out), next_back = deliver(&back);
         uint64_t next = next_out < next_back ? next_out : next_back, now = clock_monotonic_us();
         struct pollfd ends[] = { { near_end, POLLIN, 0 }, { far_end, POLLIN, 0 } };
         uint64_t left = next > now ? next - now : 0;

@@ -8,7 +8,7 @@ import unittest
 
 from upstream import HERE, isolated, need
 from support import npm
-from support.cluster import CALM, PROGRAM, Cluster, main
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, main
 
 PYTHON = "/usr/bin/python3" # the one that sees Debian's packages
 # In Debian 12, tooz passes an argument that etcd3gw's class takes, but its function does not.
@@ -46,7 +46,7 @@ class Clients(unittest.TestCase):
 
     def test_etcd3_of_npm(self):
         package = npm.package("etcd3", "1.1.2")
-        with Cluster(3, environment=CALM) as cluster:
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
             subprocess.run(["node", f"{HERE}/etcd3_client.js", package,
                             *(node.url for node in cluster.nodes)], timeout=120, check=True)

@@ -15,7 +15,7 @@ import tempfile
 import unittest
 
 from upstream import HERE, SOURCE, go_build, isolated, need
-from support.cluster import BUG, PROGRAM, main, number
+from support.cluster import BUG, PROGRAM, env_int, main
 
 
 def exceptions(names):
@@ -67,7 +67,7 @@ class EndToEnd(unittest.TestCase):
             chosen = list(filter(re.compile(os.environ.pop("HOLDFAST_E2E")).search, names))
         else:
             chosen = sorted(set(names) - exceptions(names))
-        with concurrent.futures.ThreadPoolExecutor(number("HOLDFAST_JOBS", 1)) as pool:
+        with concurrent.futures.ThreadPoolExecutor(env_int("HOLDFAST_JOBS", 1)) as pool:
             failed = [name for name, good in zip(chosen, pool.map(self.passes, chosen)) if not good]
         print(f"of {len(names)} tests, {len(chosen)} ran and {len(chosen) - len(failed)} passed")
         self.assertTrue(chosen)

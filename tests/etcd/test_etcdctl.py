@@ -120,7 +120,7 @@ def record(url):
 class SameOutput(unittest.TestCase):
     maxDiff = None
 
-    def test_commands(self):
+    def test_etcdctl_prints_the_same_as_with_etcd(self):
         with real_etcd() as url, single_node() as node, \
                 concurrent.futures.ThreadPoolExecutor() as pool:
             theirs, ours = pool.map(record, [url, node.url])

@@ -27,7 +27,7 @@ class Guide(unittest.TestCase):
         self.paste(add)
         wait_for("the new node votes", self.cluster.start_node(start).votes, 60)
 
-    def test_import(self):
+    def test_the_guides_import_commands_work(self):
         etcd = Etcdctl(self.enterContext(real_etcd())).wait_ready()
         etcd("put", "greeting", "hello")
         self.assertEqual(self.node.request("DELETE", "/kv/ready").status, 200)

@@ -10,7 +10,7 @@ import tempfile
 import unittest
 
 from upstream import Etcdctl, real_etcd, running, single_node
-from support.cluster import CALM, PATIENCE, PROGRAM, Cluster, main, wait_for
+from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, main, wait_for
 from support.grpc_client import GRANT, PUT, TXN, Channel
 
 
@@ -56,7 +56,7 @@ class Import(unittest.TestCase):
         channel.call(TXN, success=[{"request_put": {"key": b"t%d" % i}} for i in range(900)])
         channel.call(PUT, key=b"\0", value=b"\0\xff")
         etcd("put", b"\xff" * 511, stdin=os.urandom(1 << 19).hex())
-        with Cluster(3, "--timeout=30s", environment=CALM) as cluster:
+        with Cluster(3, "--timeout=30s", environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_leader()
             command = ["etcd-import", etcd.url, "--timeout=60s",
                        f"--endpoints={','.join(node.url for node in cluster.nodes)}"]

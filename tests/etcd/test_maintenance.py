@@ -7,7 +7,7 @@ import subprocess
 import unittest
 
 from upstream import Etcdctl, single_node
-from support.cluster import CALM, PROGRAM, Cluster, Node, main, wait_for
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Node, main, wait_for
 from support.grpc_client import Channel, Method, Status
 
 SNAPSHOT = Method("/etcdserverpb.Maintenance/Snapshot", "Empty", "SnapshotResponse")
@@ -24,7 +24,7 @@ def hash_of(ctl, *flags):
 
 class Maintenance(unittest.TestCase):
     def test_a_member_is_added_started_promoted_moved_and_removed(self):
-        with Cluster(2, environment=CALM) as cluster:
+        with Cluster(2, environment=STABLE_LEADER) as cluster:
             old = cluster.wait_ready()
             ctl = Etcdctl(old.url)
             new = Node(cluster, "new", cluster.ports.take(), cluster.ports.take())
@@ -80,7 +80,7 @@ class Maintenance(unittest.TestCase):
             copy.start()
             self.assertEqual(hash_of(Etcdctl(copy.url).wait_ready()), saved)
 
-    def test_abandoned_snapshots_free_their_place_and_do_not_delay_a_stop(self):
+    def test_abandoned_snapshots_are_released_and_do_not_delay_a_stop(self):
         def begin(channel):
             with contextlib.suppress(Status):
                 return channel.call(SNAPSHOT)["remaining_bytes"]
@@ -119,7 +119,7 @@ class Maintenance(unittest.TestCase):
             for command in "get a", "endpoint status", "member remove 1":
                 self.assertIn("user name is empty", ctl.run(*command.split()).stderr)
 
-    def test_health(self):
+    def test_the_grpc_health_check_responds(self):
         with single_node() as node, channel_to(node) as channel:
             self.assertEqual(channel.call(HEALTH), {"status": 1})
             with self.assertRaisesRegex(Status, "unknown service"):

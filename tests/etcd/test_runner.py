@@ -12,7 +12,7 @@ import pathlib
 import unittest
 
 from upstream import go_build, running
-from support.cluster import Cluster, main, number, wait_for
+from support.cluster import Cluster, env_int, main, wait_for
 
 RUNNERS = { # with their flags, and how a line of progress begins
     "lock-racer": ([], "finished "),
@@ -23,7 +23,7 @@ RUNNERS = { # with their flags, and how a line of progress begins
 
 
 class Runner(unittest.TestCase):
-    def test_while_leaders_are_killed(self):
+    def test_etcd_runner_finds_no_violation_while_leaders_are_killed(self):
         program = go_build("etcd-runner", "functional/cmd/etcd-runner", "build")
         with Cluster(3) as cluster, contextlib.ExitStack() as stack:
             cluster.wait_ready()
@@ -57,7 +57,7 @@ class Runner(unittest.TestCase):
             for name, (flags, _) in RUNNERS.items():
                 start(name, *flags)
             wait_for_progress()
-            for _ in range(number("HOLDFAST_ROUNDS", 10)):
+            for _ in range(env_int("HOLDFAST_ROUNDS", 10)):
                 leader = cluster.wait_ready()
                 leader.kill()
                 cluster.wait_ready()

@@ -10,7 +10,7 @@ import sys
 
 # The transitions between the roles of Raft call each other (become_follower, become_leader ...): taking
 # them apart makes them harder to read.
-MAY_HAVE_CIRCLES = {"libraft.a"}
+MAY_HAVE_CYCLES = {"libraft.a"}
 
 
 def uses(archive):
@@ -30,8 +30,8 @@ def uses(archive):
             for member, names in wanted.items()}
 
 
-def find_circle(graph):
-    """The shortest circle, as a list that ends where it began, or None."""
+def find_cycle(graph):
+    """The shortest cycle, as a list that ends where it began, or None."""
     best = None
     for start in graph:
         before, queue = {start: None}, [start]
@@ -56,13 +56,13 @@ def find_circle(graph):
 def check(archives):
     complaints = []
     for archive in archives:
-        if os.path.basename(archive) in MAY_HAVE_CIRCLES:
+        if os.path.basename(archive) in MAY_HAVE_CYCLES:
             continue
         graph = uses(archive)
-        circle = find_circle(graph)
-        if circle:
-            steps = ", ".join(f"{a}.c uses {graph[a][b]} of {b}.c" for a, b in zip(circle, circle[1:]))
-            complaints.append(f"{os.path.basename(archive)}: a circle: {steps}.  Return the news, hand over a "
+        cycle = find_cycle(graph)
+        if cycle:
+            steps = ", ".join(f"{a}.c uses {graph[a][b]} of {b}.c" for a, b in zip(cycle, cycle[1:]))
+            complaints.append(f"{os.path.basename(archive)}: a cycle: {steps}.  Return a result, pass a "
                               "callback, or put what both need into a third file")
     return complaints
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""includes: arrows between the layers only go down.
+"""includes: a layer includes only the layers below it.
 
 Each folder of src holds a file `.may_include`, one rule a line:
 
@@ -71,14 +71,14 @@ def check_file(top, path, rules, owner):
         elif not rules.allows(header):
             whose = f", which belongs to src/{owner[header]}" if header in owner else ""
             complaints.append(
-                f"{where}: src/{rules.folder} may not include <{header}>{whose}: let the news travel "
+                f"{where}: src/{rules.folder} may not include <{header}>{whose}: pass information "
                 "upward as a return value, a completion or a callback, or move the code to the "
-                f"floor where it belongs (rules: src/{rules.folder}/.may_include)")
+                f"layer where it belongs (rules: src/{rules.folder}/.may_include)")
     return complaints
 
 
 def find_cycle(all_rules, owner):
-    """The names of folders that include each other in a ring, or None."""
+    """The names of folders that include each other in a cycle, or None."""
     below = {rules.folder: {owner[h] for h in owner if owner[h] != rules.folder and rules.allows(h)}
              for rules in all_rules}
 
@@ -86,20 +86,20 @@ def find_cycle(all_rules, owner):
         if folder in path:
             return path[path.index(folder):] + [folder]
         for other in sorted(below[folder]):
-            ring = walk(other, path + [folder])
-            if ring:
-                return ring
+            cycle = walk(other, path + [folder])
+            if cycle:
+                return cycle
         return None
 
     for folder in sorted(below):
-        ring = walk(folder, [])
-        if ring:
-            return ring
+        cycle = walk(folder, [])
+        if cycle:
+            return cycle
     return None
 
 
 def check(top):
-    complaints, looked_at, all_rules, owner = [], 0, [], {}
+    complaints, checked, all_rules, owner = [], 0, [], {}
     for folder in sorted(os.listdir(os.path.join(top, "src"))):
         if not os.path.isdir(os.path.join(top, "src", folder)):
             continue
@@ -113,18 +113,18 @@ def check(top):
         if os.path.relpath(header, "include") not in owner:
             complaints.append(f"{header}: no folder owns it: add `owns {os.path.basename(header)}` to "
                               "the .may_include of the folder whose contract it is")
-    ring = find_cycle(all_rules, owner)
-    if ring:
-        complaints.append("the rules allow a ring of includes: " + " -> ".join(ring)
-                          + ": take one arrow out of a .may_include")
+    cycle = find_cycle(all_rules, owner)
+    if cycle:
+        complaints.append("the rules allow a cycle of includes: " + " -> ".join(cycle)
+                          + ": remove one rule from a .may_include")
     for rules in all_rules:
         paths = sources.files(top, [os.path.join("src", rules.folder)], (".c", ".h"))
         paths += sorted(p for p in (os.path.join("include", h) for h in rules.owns)
                         if os.path.exists(os.path.join(top, p)))
-        looked_at += len(paths)
+        checked += len(paths)
         for path in paths:
             complaints += check_file(top, path, rules, owner)
-    return complaints, looked_at
+    return complaints, checked
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 """names: no two modules of the program define the same global name.
 
 The archives are linked in order, so of two functions with one name the linker silently takes the
-first, and the other module calls a stranger.
+first, and the other module calls the wrong function.
 """
 import os
 import subprocess

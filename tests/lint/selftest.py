@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The structural checks find what they are there to find."""
+"""Each structural check detects the violations that it exists for."""
 import os
 import subprocess
 import tempfile
@@ -55,15 +55,15 @@ class Includes(unittest.TestCase):
         for word in words:
             self.assertIn(word, found[0])
 
-    def test_a_tree_that_obeys_is_silent(self):
+    def test_a_valid_tree_has_no_complaints(self):
         self.assertEqual(self.complaints(layers()), [])
 
-    def test_an_arrow_upward_is_found(self):
+    def test_an_include_of_a_higher_layer_is_found(self):
         tree = layers()
         tree.write("src/base/b.c", "#include <holdfast/storage.h>\n")
         self.expect(tree, "src/base/b.c:1", "belongs to src/storage", "completion or a callback")
 
-    def test_a_library_on_the_wrong_floor_is_found(self):
+    def test_a_library_in_the_wrong_layer_is_found(self):
         tree = layers()
         tree.write("src/base/b.c", "  # include <lmdb.h>\n")
         self.expect(tree, "src/base/b.c:1", "<lmdb.h>")
@@ -101,7 +101,7 @@ class Includes(unittest.TestCase):
         tree.write("src/new/n.c", "")
         self.expect(tree, "src/new", ".may_include")
 
-    def test_a_ring_of_rules_is_found(self):
+    def test_a_cycle_of_rules_is_found(self):
         tree = layers()
         tree.write("src/base/.may_include", "owns err.h\nholdfast/storage.h libc\n")
         self.expect(tree, "base -> storage -> base")
@@ -116,7 +116,7 @@ class Size(unittest.TestCase):
     def function(lines):
         return "static int\nlong_one(void)\n{\n" + "    x();\n" * lines + "}\n"
 
-    def test_the_longest_that_is_allowed(self):
+    def test_a_function_of_70_lines_is_allowed(self):
         self.assertEqual(self.complaints(self.function(70) * 10), [])
 
     def test_a_function_of_71_lines(self):
@@ -129,7 +129,7 @@ class Size(unittest.TestCase):
         body = "/*\n}\n*/\n" + "    x(\"{\");\n" * 68
         self.assertIn("71 lines", self.complaints("int f(void)\n{\n" + body + "}\n")[0])
 
-    def test_tables_are_no_functions(self):
+    def test_tables_are_not_functions(self):
         table = "static const int t[] = {\n" + "    1,\n" * 200 + "};\nstruct s {\n" + "    int a;\n" * 99
         self.assertEqual(self.complaints(table + "};\n"), [])
 
@@ -163,7 +163,7 @@ class Circles(unittest.TestCase):
         self.assertEqual(self.complaints(
             low="int low(void) { return 1; }\n", high="int low(void);\nint high(void) { return low(); }\n"), [])
 
-    def test_a_circle_of_three_is_found(self):
+    def test_a_cycle_of_three_is_found(self):
         found = self.complaints(
             a="int b(void);\nint a(void) { return b(); }\n", b="int c(void);\nint b(void) { return c(); }\n",
             c="int a(void);\nint c(void) { return a(); }\n")
@@ -239,11 +239,11 @@ class DocPaths(unittest.TestCase):
                        "tests/include.am": "TOOLS = %D%/sim/tool\n"})
         return doc_paths.check(tree.top)[0]
 
-    def test_what_exists_is_accepted(self):
+    def test_existing_paths_and_links_are_accepted(self):
         self.assertEqual(self.complaints("`src/node`, src/node/core.c. `node/core.c: step`, `src/*/*.c`, tests/sim/tool, "
                                          "/etc/other.sh, [a](../../README.md#try-it-now), [b](https://example.org/a.md)"), [])
 
-    def test_what_is_missing_is_found(self):
+    def test_missing_paths_and_links_are_found(self):
         for text in ("`src/raft`", "see src/core.c.", "`gone.c`", "`src/*/*.h`", "tests/sim/gone", "`core.c: step, gone`",
                      "[a](README.md)", "[a](gone.png)", "[a](../../README.md#gone)", "[a](#gone)"):
             found = self.complaints(f"\n{text}")

@@ -1,4 +1,4 @@
-"""What the structural checks share: which files there are, and how to read C without its words."""
+"""What the structural checks share: which files there are, and how to strip comments and strings from C."""
 import os
 import re
 import sys
@@ -35,14 +35,14 @@ def without_comments(text):
     return token.sub(blank, text)
 
 
-def finish(name, complaints, looked_at):
+def finish(name, complaints, checked):
     """Prints what was found and ends the check."""
     for complaint in complaints:
         print(complaint)
-    if not looked_at:
-        print(f"{name}: found nothing to look at below {TOP}; this check would prove nothing")
+    if not checked:
+        print(f"{name}: found no files below {TOP}; this check would prove nothing")
         sys.exit(1)
     if complaints:
         print(f"{name}: {len(complaints)} complaint(s)")
         sys.exit(1)
-    print(f"{name}: {looked_at} file(s), all well")
+    print(f"{name}: {checked} file(s), all well")

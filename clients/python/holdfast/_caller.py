@@ -37,9 +37,9 @@ class Request:
     body: bytes | Json | None = None
     keyed: bool = False  # needs an Idempotency-Key to be repeated safely
     key: str | None = None  # chosen by the application, which may use it again
-    once: bool = False  # cannot be repeated safely
+    no_retry: bool = False  # cannot be repeated safely
     streams: bool = False
-    wait: float = 0.0  # the node may hold the response back for so long
+    wait: float = 0.0  # the node may hold the response back for this long
     timeout: float | None = None
     sent_key: str | None = None  # the Idempotency-Key, once `send` has chosen it
 
@@ -101,33 +101,34 @@ class Caller:
         request.sent_key = headers.get("Idempotency-Key")
         timeout = self.timeout if request.timeout is None else request.timeout
         deadline = now() + request.wait + timeout
-        patience, pause, in_doubt = min(_ATTEMPT_S, timeout / 3), _PAUSE_MIN_S, False
+        attempt_s, pause, maybe_applied = min(_ATTEMPT_S, timeout / 3), _PAUSE_MIN_S, False
         while True:
             node, begun = self.nodes.current, now()
             if request.keyed:
                 window = request.wait + timeout + _WINDOW_SLACK_S
                 request.query["idempotency_window"] = duration(
-                    _WINDOW_FULL_S if in_doubt or request.key else min(window, _WINDOW_FULL_S))
+                    _WINDOW_FULL_S if maybe_applied or request.key else min(window, _WINDOW_FULL_S))
             try:
-                response = await self._attempt(node, request, headers, patience, deadline)
+                response = await self._attempt(node, request, headers, attempt_s, deadline)
             except Error as error:
-                in_doubt = in_doubt or error.outcome == "unknown"
-                if request.keyed and not request.key and not in_doubt and _refuses_keys(error):
+                maybe_applied = maybe_applied or error.outcome == "unknown"
+                if request.keyed and not request.key and not maybe_applied and _refuses_keys(error):
                     del request.query["idempotency_window"]
-                    return await self.send(replace(request, keyed=False, once=True))
+                    return await self.send(replace(request, keyed=False, no_retry=True))
                 transient = isinstance(error, Unavailable)
                 if transient:
                     self.nodes.failed(node)
-                if not transient or now() + pause >= deadline or (in_doubt and request.once):
-                    self._finished(request, headers, in_doubt)
-                    if in_doubt and not _is_stored(error):
+                unsafe = maybe_applied and request.no_retry
+                if not transient or now() + pause >= deadline or unsafe:
+                    self._finished(request, headers, maybe_applied)
+                    if maybe_applied and not _is_stored(error):
                         error.outcome = "unknown"
                     raise
             else:
-                self._finished(request, headers, in_doubt)
+                self._finished(request, headers, maybe_applied)
                 return response
-            if now() - begun >= patience:
-                patience *= 2
+            if now() - begun >= attempt_s:
+                attempt_s *= 2
             await self.closed.wait_until(now() + random.uniform(pause / 2, pause))
             pause = min(2 * pause, _PAUSE_MAX_S)
 
@@ -139,8 +140,8 @@ class Caller:
                 done.append(self._done.popleft())
         return {"Idempotency-Key": key} | ({"Idempotency-Done": " ".join(done)} if done else {})
 
-    def _finished(self, request: Request, headers: dict[str, str], in_doubt: bool) -> None:
-        if request.keyed and request.key is None and not in_doubt:
+    def _finished(self, request: Request, headers: dict[str, str], maybe_applied: bool) -> None:
+        if request.keyed and request.key is None and not maybe_applied:
             self._done.append(headers["Idempotency-Key"])
 
     async def _connect(self, node: Endpoint, deadline: float) -> Connection:
@@ -154,19 +155,19 @@ class Caller:
             raise Unavailable({"code": code, "message": f"{node.authority}: {problem}"}) from None
 
     async def _attempt(self, node: Endpoint, request: Request, headers: dict[str, str],
-                       patience: float, deadline: float) -> Response:
+                       attempt_s: float, deadline: float) -> Response:
         if self.closed.is_set():
             raise Error({"code": "closed", "message": "the client is closed"})
         data = request.encode({"Host": node.authority} | headers)
         sent = now()
-        soon = min(sent + patience, deadline)
-        idle = None if request.once else self.nodes.take_idle(node)
+        soon = min(sent + attempt_s, deadline)
+        idle = None if request.no_retry else self.nodes.take_idle(node)
         connection, keep = idle or await self._connect(node, soon), False
         try:
             with contextlib.suppress(ConnectionError):  # a refusal can arrive before the body left
                 await connection.stream.send(data, soon)
-            if request.wait or request.once:
-                await self._await_head(node, connection, patience, deadline)
+            if request.wait or request.no_retry:
+                await self._await_head(node, connection, attempt_s, deadline)
             else:
                 await connection.read_head(soon)
             status = connection.status
@@ -175,7 +176,7 @@ class Caller:
             if request.streams and status == 200:
                 keep = True
                 return Response(node, connection, None, sent)
-            body = await connection.read_body(min(now() + patience, deadline))
+            body = await connection.read_body(min(now() + attempt_s, deadline))
             is_json = body and "json" in connection.headers.get("content-type", "")
             answer = json.loads(body) if is_json else body
             keep = connection.headers.get("connection") != "close" and not self.closed.is_set()
@@ -188,7 +189,7 @@ class Caller:
             self.nodes.keep_idle(node, connection)
         if status == 307 and "redirect" not in request.query:
             request.query["redirect"] = 0  # credentials go only to nodes that `Nodes` accepts
-            return await self._attempt(node, request, headers, patience, deadline)
+            return await self._attempt(node, request, headers, attempt_s, deadline)
         if status < 300:
             return Response(node, connection, answer, sent)
         if isinstance(answer, dict) and isinstance(answer.get("error"), dict):
@@ -196,14 +197,14 @@ class Caller:
         details = _unanswered(request, f"{node.authority}: status {status}: {body[:200]!r}")
         raise Unavailable(details, status) if status >= 500 else Error(details, status)
 
-    async def _await_head(self, node: Endpoint, connection: Connection, patience: float,
+    async def _await_head(self, node: Endpoint, connection: Connection, attempt_s: float,
                           deadline: float) -> None:
         """Waits for a slow response for as long as the node shows that it is running."""
         while now() < deadline:
             with contextlib.suppress(TimeoutError):
-                return await connection.read_head(min(now() + patience, deadline))
+                return await connection.read_head(min(now() + attempt_s, deadline))
             try:
-                await self._attempt(node, Request("GET", "/livez"), {}, 2 * patience, deadline)
+                await self._attempt(node, Request("GET", "/livez"), {}, 2 * attempt_s, deadline)
             except Error:
                 break
         await connection.read_head(now())

@@ -89,8 +89,8 @@ class AsyncClient(BaseClient):
                   idempotency_key: str | None = None) -> int:
         """Sets a key and returns its revision. `if_revision=0`: only if it is absent."""
         query = {"key": key, "if_revision": if_revision, "ttl": duration(ttl), "lease": lease}
-        answer = await self._write("PUT", "/kv", query, to_bytes(value), idempotency_key)
-        return int(answer["revision"])
+        response = await self._write("PUT", "/kv", query, to_bytes(value), idempotency_key)
+        return int(response["revision"])
 
     async def delete(self, key: Data, *, if_revision: int | None = None,
                      idempotency_key: str | None = None) -> bool:
@@ -106,14 +106,14 @@ class AsyncClient(BaseClient):
 
     async def delete_prefix(self, prefix: Data, *, idempotency_key: str | None = None) -> int:
         """Deletes all keys under a prefix atomically, and returns their number."""
-        answer = await self._write("DELETE", "/kv", {"prefix": prefix}, None, idempotency_key)
-        return int(answer["deleted"])
+        response = await self._write("DELETE", "/kv", {"prefix": prefix}, None, idempotency_key)
+        return int(response["deleted"])
 
     async def add(self, key: Data, by: int = 1, *, idempotency_key: str | None = None) -> int:
         """Adds to a counter, and returns its new value."""
         body = {"operations": [op.add(key, by)]}
-        answer = await self._write("POST", "/batch", {}, body, idempotency_key)
-        return int(answer["results"][0]["value"])
+        response = await self._write("POST", "/batch", {}, body, idempotency_key)
+        return int(response["results"][0]["value"])
 
     async def list(self, prefix: Data | None = None, *, start: Data | None = None,
                    end: Data | None = None, limit: int | None = None, reverse: bool = False,
@@ -153,8 +153,8 @@ class AsyncClient(BaseClient):
 
     async def request(self, /, method: str, path: str, body: Json | None = None,
                       **query: Data | int) -> Any:
-        """Any other request; returns its JSON. A write in doubt is not repeated."""
-        return await self._caller.call(Request(method, path, query, body, once=method != "GET"))
+        """Any other request; returns its JSON. A write with an unknown outcome is not repeated."""
+        return await self._caller.call(Request(method, path, query, body, no_retry=method != "GET"))
 
     def watch(self, prefix: Data | None = None, *, key: Data | None = None,
               start: Data | None = None, end: Data | None = None, from_revision: int | None = None,

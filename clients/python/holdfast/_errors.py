@@ -19,8 +19,8 @@ class Error(Exception):
 
     def __str__(self) -> str:
         hint = f" ({self.hint})" if self.hint else ""
-        doubt = "; the write may have been applied" if self.outcome == "unknown" else ""
-        return f"{self.code}: {self.message}{hint}{doubt}"
+        warning = "; the write may have been applied" if self.outcome == "unknown" else ""
+        return f"{self.code}: {self.message}{hint}{warning}"
 
 
 class Unavailable(Error):

@@ -127,7 +127,7 @@ class AsyncLock(AsyncLease):
             query = {"ttl": duration(self.ttl), "wait": duration(wait or None)}
             request = Request("POST", "/" + self.key, query, self._body, keyed=True, wait=wait)
             try:
-                answer = await self._caller.call(request)
+                response = await self._caller.call(request)
             except _INTERRUPTS:
                 await self._withdraw(request.sent_key)
                 raise
@@ -135,8 +135,8 @@ class AsyncLock(AsyncLease):
                 if now() >= begun + self._wait or error.code == "tls":
                     raise
             else:
-                self.token = answer["token"]
-                return str(answer["lease"])
+                self.token = response["token"]
+                return str(response["lease"])
 
     async def _withdraw(self, key: str | None) -> None:
         """A copy of the request that does not wait leaves the queue, or gets the lock."""

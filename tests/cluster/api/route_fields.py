@@ -72,8 +72,8 @@ def sizes(limit):
     return choice(others=["", "x" * limit, "x" * (limit + 1)])
 
 
-def duration(least_ms, most_ms):
-    return choice([f"{least_ms}ms", f"{most_ms}ms"], ["", f"{least_ms - 1}ms", f"{most_ms + 1}ms"])
+def duration(min_ms, max_ms):
+    return choice([f"{min_ms}ms", f"{max_ms}ms"], ["", f"{min_ms - 1}ms", f"{max_ms + 1}ms"])
 
 
 def address(scheme=""):
@@ -275,25 +275,25 @@ def etcd_operations():
 
 # ---- variations
 
-def fields_of(schema, tree, place=()):
-    """(place, title of the object, name, schema, value) for all fields of the objects in `tree`."""
+def fields_of(schema, tree, location=()):
+    """(location, title of the object, name, schema, value) for all fields of the objects in `tree`."""
     for name, member in schema["properties"].items():
-        value = tree.get(name, MISSING if place else {})
+        value = tree.get(name, MISSING if location else {})
         member = resolve(member, value)
-        if place:
-            yield place + (name,), schema["title"], name, member, value
+        if location:
+            yield location + (name,), schema["title"], name, member, value
         if isinstance(value, dict):
-            yield from fields_of(member, value, place + (name,))
+            yield from fields_of(member, value, location + (name,))
         for i, element in enumerate(value if isinstance(value, list) else []):
             items = resolve(member["items"], element)
             if isinstance(element, dict):
-                yield from fields_of(items, element, place + (name, i))
+                yield from fields_of(items, element, location + (name, i))
             else:
-                yield place + (name, i), schema["title"], name + "[]", items, element
+                yield location + (name, i), schema["title"], name + "[]", items, element
 
 
 def variations(operation, bases):
-    """For each valid request a list of (place, Value).  A field is varied wherever a request has it; if none has, it
+    """For each valid request a list of (location, Value).  A field is varied wherever a request has it; if none has, it
     is added to the first object of its type."""
     fields = [list(fields_of(operation.schema, base)) for base in bases]
     covered = {(title, name) for some in fields for _, title, name, _, value in some if value is not MISSING}
@@ -305,22 +305,22 @@ def variations(operation, bases):
             found.append((("method",), Value("HEAD", "HEAD")))
         if operation.message is None and "body" in base:
             found += [(("size",), one) for one in BODY_SIZE()]
-        for place, title, name, schema, value in some:
+        for location, title, name, schema, value in some:
             if value is MISSING and (title, name) in covered:
                 continue
             covered.add((title, name))
-            if value is not MISSING and place[0] != "path" and isinstance(place[-1], str):
-                found.append((place, Value("missing", MISSING)))
+            if value is not MISSING and location[0] != "path" and isinstance(location[-1], str):
+                found.append((location, Value("missing", MISSING)))
             assert value is not MISSING or "items" not in schema, f"a request for {operation.name} needs {name}"
-            found += [(place, one) for one in values_for(operation.name, title, name, schema)(value, place[0] == "body")]
+            found += [(location, one) for one in values_for(operation.name, title, name, schema)(value, location[0] == "body")]
         yield found
 
 
-def vary(base, place, value):
+def vary(base, location, value):
     request = parent = copy.deepcopy(base)
-    for step in place[:-1]:
+    for step in location[:-1]:
         parent = parent.setdefault(step, {}) if isinstance(parent, dict) else parent[step]
-    last = place[-1]
+    last = location[-1]
     if value.value is MISSING:
         del parent[last]
         return request

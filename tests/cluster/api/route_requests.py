@@ -18,13 +18,13 @@ def body(**fields):
     return {"body": fields}
 
 
-def once():
+def idempotency():
     return {"query": {"idempotency_window": "1s"}, "headers": {"Idempotency-Key": fresh()}}
 
 
 def repeatable(request):
     """The same with an idempotency key."""
-    return {**request, **{part: {**request.get(part, {}), **fields} for part, fields in once().items()}}
+    return {**request, **{part: {**request.get(part, {}), **fields} for part, fields in idempotency().items()}}
 
 
 def lock_release(f):

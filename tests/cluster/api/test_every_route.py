@@ -23,13 +23,13 @@ from route_fields import (ACCEPTED, MAX, OPENAPI, REFUSED, etcd_operations, fres
                           variations, vary)
 from route_requests import CHANGE_MEMBERS, ETCD, LEARNER, REST, USE_NOTHING_UP
 from support import grpc_client
-from support.cluster import CALM, main, wait_for
+from support.cluster import STABLE_LEADER, main, wait_for
 from support.secure_cluster import SecureCluster
 
 SELECTED = re.compile(os.environ.get("HOLDFAST_ROUTES", ""))
 ROOT_PASSWORD = "secret"
 GRPC_INVALID, GRPC_OUT_OF_RANGE, GRPC_INTERNAL, GRPC_DATA_LOSS = 3, 11, 13, 15
-# `status` is HTTP's or gRPC's.  `invalid`: refused for its form or size.  `fault`: what is wrong with the answer.
+# `status` is HTTP's or gRPC's.  `invalid`: refused for its form or size.  `fault`: what is wrong with the response.
 Reply = collections.namedtuple("Reply", "status ok invalid text fault", defaults=(None,))
 
 
@@ -73,7 +73,7 @@ class Rest:
         self.http.request(method, target, content, {**self.credential, **headers})
         return self.http.getresponse()
 
-    def send(self, operation, request, _patient=False):
+    def send(self, operation, request, _wait_for_leader=False):
         def quote(value):
             return urllib.parse.quote(str(value), safe="", encoding="latin-1")
         target = operation.path.format(**{name: quote(value) for name, value in request.get("path", {}).items()})
@@ -106,7 +106,7 @@ class Rest:
 
 
 class Gateway(Rest):
-    def send(self, operation, request, patient=False):
+    def send(self, operation, request, wait_for_leader=False):
         def scalar(kind, value):
             return with_base64(value, True) if kind == "bytes" else value
         content = json.dumps(convert(operation.message, request.get("body", {}), scalar))
@@ -114,7 +114,7 @@ class Gateway(Rest):
             content += '{"progress_request":{}}' # so that there is always a response
         headers = {"Grpc-Metadata-" + name: value for name, value in request.get("headers", {}).items()}
         response = self.exchange("POST", "/v3" + operation.gateway, content, headers)
-        if response.chunked and operation.name == "Observe" and not patient: # silent without a leader
+        if response.chunked and operation.name == "Observe" and not wait_for_leader: # silent without a leader
             self.close()
             return Reply(0, True, False, "")
         if response.chunked and operation.name in ("Watch", "Observe"):
@@ -123,13 +123,13 @@ class Gateway(Rest):
         else:
             text = response.read().splitlines()[-1]
         try:
-            answer = json.loads(text)
-            if response.status == 200 and "error" not in answer:
+            reply = json.loads(text)
+            if response.status == 200 and "error" not in reply:
                 return grpc_reply(0, "")
-            error = answer["error"] if response.status == 200 else answer
+            error = reply["error"] if response.status == 200 else reply
             return grpc_reply(error["grpc_code" if response.status == 200 else "code"], error["message"])
         except (ValueError, KeyError, TypeError):
-            return Reply(response.status, False, False, text[:300], "a malformed answer")
+            return Reply(response.status, False, False, text[:300], "a malformed response")
 
 
 class Grpc:
@@ -140,7 +140,7 @@ class Grpc:
     def close(self):
         self.channel.close()
 
-    def send(self, operation, request, patient=False):
+    def send(self, operation, request, wait_for_leader=False):
         def scalar(_kind, value):
             return value.encode("latin-1") if isinstance(value, str) else value
         method = grpc_client.Method(operation.path, operation.message, None)
@@ -150,7 +150,7 @@ class Grpc:
             stream.send(progress_request={})
         stream.end()
         awaited = stream
-        if operation.name == "Observe" and not patient: # silent without a leader: wait for a later read instead
+        if operation.name == "Observe" and not wait_for_leader: # silent without a leader: wait for a later read instead
             awaited = self.channel.open(grpc_client.RANGE, **self.credential).send(key=b"k").end()
         while awaited.status is None and not (operation.name in ("Watch", "Observe") and awaited.input):
             self.channel.read_frame()
@@ -179,7 +179,7 @@ class Fixture(SecureCluster):
 
     def __init__(self, secure):
         super().__init__(3, lambda node: self.features(node) if secure else [], "--timeout=30s", "--history-size=16MiB")
-        self.environment, self.everything = CALM, secure
+        self.environment, self.everything = STABLE_LEADER, secure
         self.leader_node = self.node = self.admin = self.lease = self.guest = self.collector = None
         if secure:
             self.collector = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Collector)
@@ -281,18 +281,18 @@ class Fixture(SecureCluster):
 
 # ---- the test
 
-def describe(where, place, value):
-    return f"{where}, {'.'.join(map(str, place))} {value.label}"
+def describe(where, location, value):
+    return f"{where}, {'.'.join(map(str, location))} {value.label}"
 
 
 class EveryRoute(unittest.TestCase):
     def setUp(self):
         self.faults, self.sent = [], 0
 
-    def send(self, client, where, operation, request, verdict=None, patient=False):
+    def send(self, client, where, operation, request, verdict=None, wait_for_leader=False):
         self.sent += 1
         try:
-            reply = client.send(operation, request, patient)
+            reply = client.send(operation, request, wait_for_leader)
         except (OSError, http.client.HTTPException) as problem:
             raise AssertionError(f"{where}: no answer: {problem!r}") from None
         fault = reply.fault
@@ -312,30 +312,30 @@ class EveryRoute(unittest.TestCase):
                 fixture.restore_members()
             return make(fixture)
         base = make(fixture)
-        reply = self.send(client, where, operation, base, patient=True)
+        reply = self.send(client, where, operation, base, wait_for_leader=True)
         if not (reply.status == base["expect"] if "expect" in base else reply.ok):
             self.faults.append(f"{where}: the valid request failed: {reply.status} {reply.text}")
-        judged, base = not reply.invalid, renew(base, reply)
-        for place, value in changes:
-            request = vary(base, place, value)
-            base = renew(base, self.send(client, describe(where, place, value), operation, request, judged and value.verdict))
+        has_verdict, base = not reply.invalid, renew(base, reply)
+        for location, value in changes:
+            request = vary(base, location, value)
+            base = renew(base, self.send(client, describe(where, location, value), operation, request, has_verdict and value.verdict))
         fixture.clean_up(operation)
 
     def try_as_other(self, client, where, operation, base, changes):
         self.send(client, where, operation, base)
-        for place, value in changes:
-            self.send(client, describe(where, place, value), operation, vary(base, place, value))
+        for location, value in changes:
+            self.send(client, describe(where, location, value), operation, vary(base, location, value))
 
     def try_operation(self, fixture, operation, makers, identities):
-        ways = [Rest] if operation.message is None else [Grpc, Gateway] if operation.gateway else [Grpc]
+        transports = [Rest] if operation.message is None else [Grpc, Gateway] if operation.gateway else [Grpc]
         nodes = {"leader": fixture.leader_node, "follower": next(n for n in fixture.nodes if n is not fixture.leader_node)}
         bases = [make(fixture) for make in makers]
         all_changes = list(variations(operation, bases))
-        for identity, role, way in itertools.product(identities, nodes, ways):
+        for identity, role, transport in itertools.product(identities, nodes, transports):
             fixture.node = nodes[role]
-            with contextlib.closing(way(fixture.node, identities[identity])) as client:
+            with contextlib.closing(transport(fixture.node, identities[identity])) as client:
                 for i, changes in enumerate(all_changes):
-                    where = f"{operation.name} #{i + 1} by {way.__name__}, {identity} at the {role}"
+                    where = f"{operation.name} #{i + 1} by {transport.__name__}, {identity} at the {role}"
                     if identity == "root" or not fixture.everything:
                         self.try_as_root(fixture, client, where, operation, makers[i], changes)
                     else: # most are refused early: each goes to one of the two nodes
@@ -357,7 +357,7 @@ class EveryRoute(unittest.TestCase):
         self.assertEqual([node.stop() for node in fixture.nodes], [0, 0, 0], "the nodes exit cleanly, without leaks")
         self.assertEqual(len(self.faults), 0, "no answer is wrong (see above)")
 
-    def test_with_tls_authentication_audit_log_tracing_and_threads(self):
+    def test_all_routes_with_tls_auth_audit_tracing_and_threads(self):
         with Fixture(True) as fixture:
             fixture.prepare()
             self.try_all(fixture, {"guest": fixture.guest, "anonymous": None, "root": fixture.token})
@@ -365,7 +365,7 @@ class EveryRoute(unittest.TestCase):
             with open(fixture.leader_node.file("audit"), encoding="utf-8") as audit:
                 self.assertTrue([json.loads(line) for line in audit], "the audit log has lines, all of them JSON")
 
-    def test_with_none_of_these(self):
+    def test_all_routes_without_optional_features(self):
         with Fixture(False) as fixture:
             fixture.prepare()
             self.try_all(fixture, {"anonymous": None})

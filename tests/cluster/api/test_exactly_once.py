@@ -16,14 +16,15 @@ import time
 import unittest
 import concurrent.futures
 
-from support.cluster import CALM, PATIENCE, Cluster, SharedCluster, ask, holdfast, main, number, wait_for
+from support.cluster import (PATIENCE, STABLE_LEADER, Cluster, SharedCluster, ask, env_int, holdfast, main,
+                             wait_for)
 from support.commands import output_of
 
-INCREMENTS = number("HOLDFAST_INCREMENTS", 1000)
+INCREMENTS = env_int("HOLDFAST_INCREMENTS", 1000)
 CLIENT = os.path.join(os.environ.get("top_builddir", "."), "tests/cluster/api/counting-client")
 
 
-class Cutter(socketserver.ThreadingTCPServer):
+class FlakyProxy(socketserver.ThreadingTCPServer):
     """A proxy that cuts every `every`th transfer on average.  What it had just read is lost, or
     passed on in part, or delivered late: after the client has repeated it and moved on."""
     daemon_threads, request_queue_size = True, 256
@@ -67,52 +68,52 @@ def start(test, *command, stdout=subprocess.PIPE):
 
 class Counting(SharedCluster):
     def proxies(self, every):
-        cutters = [Cutter(node, every) for node in self.cluster.nodes]
-        for cutter in cutters:
-            self.addCleanup(cutter.server_close)
-            self.addCleanup(cutter.shutdown)
-        return cutters
+        proxy_list = [FlakyProxy(node, every) for node in self.cluster.nodes]
+        for proxy in proxy_list:
+            self.addCleanup(proxy.server_close)
+            self.addCleanup(proxy.shutdown)
+        return proxy_list
 
-    def count(self, key, commands, expected, cutters):
+    def count(self, key, commands, expected, proxy_list):
         for process in [start(self, *command, stdout=subprocess.DEVNULL) for command in commands]:
             self.assertEqual(process.wait((200 + INCREMENTS / 20) * PATIENCE), 0)
         found = int(ask(self.cluster.nodes[0], "GET", f"/kv/{key}?raw").body)
-        cuts, replays = sum(c.cuts for c in cutters), sum(c.replays for c in cutters)
+        cuts, replays = sum(c.cuts for c in proxy_list), sum(c.replays for c in proxy_list)
         print(f"{key}: counter {found} of {expected}, {cuts} cuts, {replays} answers replayed")
         self.assertEqual(found, expected)
         self.assertGreater(replays, 0)
 
     @unittest.skipUnless(shutil.which("curl"), "curl is not installed")
-    def test_curl(self):
-        cutters, commands, clients = self.proxies(50), [], 50
+    def test_curl_increments_are_applied_once(self):
+        proxy_list, commands, clients = self.proxies(50), [], 50
         for client in range(clients):
             path = os.path.join(self.cluster.directory, f"curl{client}")
             with open(path, "w", encoding="ascii") as file:
                 file.write("next\n".join(
-                    f'url = {cutters[i % 3].url}/batch\nheader = "Idempotency-Key: curl-{i}"\n'
+                    f'url = {proxy_list[i % 3].url}/batch\nheader = "Idempotency-Key: curl-{i}"\n'
                     'data = {"operations":[{"type":"add","key":"curl"}]}\nnoproxy = *\n'
                     "retry = 20\nretry-all-errors\nretry-delay = 1\nfail\n"
                     for i in range(client, INCREMENTS, clients)))
             commands.append(["curl", "-q", "--silent", "--fail-early", "--config", path])
-        self.count("curl", commands, INCREMENTS, cutters)
+        self.count("curl", commands, INCREMENTS, proxy_list)
 
     def library(self, how, clients, each, every):
-        cutters = self.proxies(every)
-        command = [CLIENT, ",".join(c.url for c in cutters), how, f"library-{how}", str(each)]
-        self.count(f"library-{how}", [command] * clients, clients * each, cutters)
+        proxy_list = self.proxies(every)
+        command = [CLIENT, ",".join(c.url for c in proxy_list), how, f"library-{how}", str(each)]
+        self.count(f"library-{how}", [command] * clients, clients * each, proxy_list)
 
     def stored(self):
         self.cluster.wait_applied()
         return ask(self.cluster.nodes[0], "GET", "/stats").json()["raft"]["idempotency_keys"]
 
-    def test_library(self):
+    def test_libholdfast_increments_are_applied_once(self):
         before = self.stored()
         self.library("add", 10, INCREMENTS // 10, 25)
         self.assertLess(self.stored() - before, INCREMENTS / 2, "most keys are acknowledged")
 
-    def test_python(self):
-        cutters, each = self.proxies(25), INCREMENTS // 20
-        options = {"nodes": cutters, "follow_leader": False}
+    def test_python_increments_are_applied_once(self):
+        proxy_list, each = self.proxies(25), INCREMENTS // 20
+        options = {"nodes": proxy_list, "follow_leader": False}
 
         async def add(db):
             return [await db.add("python") for _ in range(each)]
@@ -126,14 +127,14 @@ class Counting(SharedCluster):
                 self.cluster.client(**options) as db:
             threads = pool.map(lambda _: [db.add("python") for _ in range(each)], range(10))
             values = sum([*asyncio.run(tasks()), *threads], [])
-        self.count("python", [], 20 * each, cutters)
-        self.assertEqual(len(set(values)), 20 * each, "each increment got its own answer")
+        self.count("python", [], 20 * each, proxy_list)
+        self.assertEqual(len(set(values)), 20 * each, "each increment got its own response")
         self.assertLess(self.stored() - before, INCREMENTS * 0.8, "keys are acknowledged")
 
-    def test_library_under_a_lock(self):
+    def test_libholdfast_increments_under_a_lock_are_applied_once(self):
         self.library("lock", 5, max(15, INCREMENTS // 500), 10)
 
-    def test_the_command_line_takes_a_key(self):
+    def test_the_command_line_accepts_an_idempotency_key(self):
         for node in self.cluster.nodes:
             output_of("batch", "add", "job", "1", "--idempotency-key=job-7", f"--endpoints={node.url}",
                 "--timeout=60s")
@@ -143,7 +144,7 @@ class Counting(SharedCluster):
 class Renewing(unittest.TestCase):
     def test_a_lease_is_renewed_until_it_is_lost(self):
         ttl_ms = int(8000 * PATIENCE)
-        with Cluster(1, environment=CALM) as cluster:
+        with Cluster(1, environment=STABLE_LEADER) as cluster:
             node = cluster.wait_ready()
             first, second = (start(self, CLIENT, node.url, "hold", k, str(ttl_ms)) for k in "ab")
             leases = ["/leases/" + each.stdout.readline().strip() for each in (first, second)]

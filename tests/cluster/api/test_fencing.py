@@ -16,7 +16,7 @@ import sys
 import threading
 import unittest
 
-from support.cluster import PATIENCE, Cluster, main, number, wait_for
+from support.cluster import PATIENCE, Cluster, env_int, main, wait_for
 
 WORKERS = 20
 WORKER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "fenced_worker.py")
@@ -28,8 +28,8 @@ class Session(socketserver.StreamRequestHandler):
             for line in self.rfile:
                 pid, token, verb, value = line.decode().split()
                 with self.server.mutex:
-                    answer = self.server.serve(int(pid), int(token), verb, int(value))
-                self.wfile.write(f"{answer}\n".encode())
+                    response = self.server.serve(int(pid), int(token), verb, int(value))
+                self.wfile.write(f"{response}\n".encode())
 
 
 class Counter(socketserver.ThreadingTCPServer):
@@ -122,7 +122,7 @@ class Fencing(unittest.TestCase):
                 for _ in range(WORKERS):
                     self.start_worker()
                 wait_for("each worker had the lock", lambda: len(counter.clients) == WORKERS, 180)
-                for i in range(number("HOLDFAST_FENCING_ROUNDS", 1)):
+                for i in range(env_int("HOLDFAST_FENCING_ROUNDS", 1)):
                     self.run_round(i)
             finally:
                 statuses = {self.kill_worker(pid) for pid in list(self.workers)}

@@ -1,4 +1,4 @@
-"""Nodes whose clients are served by threads beside the loop (--http-threads): nothing else is different."""
+"""With --http-threads, worker threads serve the clients, and the node behaves the same."""
 import concurrent.futures
 import contextlib
 import hashlib
@@ -6,9 +6,9 @@ import signal
 import threading
 import unittest
 
-from support.cluster import CALM, PATIENCE, Cluster, main, wait_for
-from support.commands import start_in_vain
-from support.hostile import dial, drain, many, many_descriptors, push
+from support.cluster import PATIENCE, STABLE_LEADER, Cluster, main, wait_for
+from support.commands import failed_start
+from support.hostile import dial, drain, many, push, raise_descriptor_limit
 from support.load import Load
 
 THREADS = 3
@@ -16,13 +16,13 @@ FLAG = f"--http-threads={THREADS}"
 
 
 def connections(node, n):
-    """So many at a time, so that each thread has some."""
+    """Opens n connections, so that each worker has some."""
     stack = contextlib.ExitStack()
     return stack, [stack.enter_context(contextlib.closing(node.connect())) for _ in range(n)]
 
 
 def pipeline(port, stop):
-    """Asks for what a thread can answer alone, without a pause."""
+    """Pipelines requests that a worker can serve without the main loop."""
     request = b"GET /version HTTP/1.1\r\nHost: a\r\n\r\n" * 100
     with dial(port) as connection:
         connection.setblocking(False)
@@ -34,7 +34,7 @@ def pipeline(port, stop):
 
 
 class HttpThreads(unittest.TestCase):
-    def test_who_asks_without_a_pause_holds_up_nobody(self):
+    def test_a_pipelining_client_does_not_starve_others(self):
         with Cluster(1, "--http-threads=1") as cluster:
             node, stop = cluster.wait_ready(), threading.Event()
             greedy = [threading.Thread(target=pipeline, args=(node.http_port, stop)) for _ in range(8)]
@@ -50,9 +50,9 @@ class HttpThreads(unittest.TestCase):
                 for thread in greedy:
                     thread.join()
 
-    def test_threads_answer_to_the_end_of_a_stop(self):
-        """What they look at must be there until they have ended; freed memory is overwritten here."""
-        many_descriptors()
+    def test_workers_respond_correctly_during_shutdown(self):
+        """Data that workers read must outlive them; MALLOC_PERTURB_ overwrites freed memory."""
+        raise_descriptor_limit()
         with Cluster(1, FLAG, environment={"MALLOC_PERTURB_": "165"}) as cluster:
             for _ in range(3):
                 node = cluster.wait_ready()
@@ -68,9 +68,9 @@ class HttpThreads(unittest.TestCase):
                     self.assertEqual(node.process.wait(20 * PATIENCE), 0)
                     for connection in waiting:
                         connection.setblocking(True)
-                        answer = drain(connection)
-                        if answer: # else it ended before
-                            self.assertIn(b"\r\nHoldfast-Node: node1\r\n", answer)
+                        response = drain(connection)
+                        if response: # else it ended before
+                            self.assertIn(b"\r\nHoldfast-Node: node1\r\n", response)
                 node.start()
 
     def test_nothing_is_lost_when_nodes_stop_and_die(self):
@@ -90,27 +90,27 @@ class HttpThreads(unittest.TestCase):
             cluster.wait_ready()
             load.verify(self)
 
-    def test_each_thread_sees_all(self):
-        """What was acknowledged on one connection is there on every other, on each node; and no answer's revision
-        is older than what it tells of."""
-        with Cluster(3, FLAG, environment=CALM) as cluster:
+    def test_writes_are_visible_on_every_worker(self):
+        """An acknowledged write is visible on every connection of every node, and Holdfast-Revision is never behind
+        it."""
+        with Cluster(3, FLAG, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             stacks = [connections(node, 8) for node in cluster.nodes]
-            everyone = [c for _, some in stacks for c in some]
-            for i, writer in enumerate(everyone):
-                answer = writer.request("PUT", "/kv/k", b"%d" % i, {"Content-Type": "application/octet-stream"})
-                self.assertEqual(answer.status, 200, answer)
-                revision = answer.json()["revision"]
-                if answer.headers["Holdfast-Node"] == leader.name: # a follower may apply it later
-                    self.assertGreaterEqual(int(answer.headers["Holdfast-Revision"]), revision)
-                for reader in everyone:
-                    answer = reader.request("GET", "/kv/k?raw")
-                    self.assertEqual(answer.body, b"%d" % i)
-                    self.assertGreaterEqual(int(answer.headers["Holdfast-Revision"]), revision)
+            all_connections = [c for _, some in stacks for c in some]
+            for i, writer in enumerate(all_connections):
+                response = writer.request("PUT", "/kv/k", b"%d" % i, {"Content-Type": "application/octet-stream"})
+                self.assertEqual(response.status, 200, response)
+                revision = response.json()["revision"]
+                if response.headers["Holdfast-Node"] == leader.name: # a follower may apply it later
+                    self.assertGreaterEqual(int(response.headers["Holdfast-Revision"]), revision)
+                for reader in all_connections:
+                    response = reader.request("GET", "/kv/k?raw")
+                    self.assertEqual(response.body, b"%d" % i)
+                    self.assertGreaterEqual(int(response.headers["Holdfast-Revision"]), revision)
             for stack, _ in stacks:
                 stack.close()
 
-    def test_counters_are_the_sum(self):
+    def test_counters_are_summed_over_workers(self):
         with Cluster(1, FLAG) as cluster:
             node = cluster.wait_ready()
             before = node.request("GET", "/stats").json()["requests"]["by_route"]
@@ -130,19 +130,19 @@ class HttpThreads(unittest.TestCase):
             wait_for("the connections are gone",
                      lambda: node.request("GET", "/stats").json()["connections"]["open"] <= 2)
 
-    def test_routes_that_ask_the_node(self):
-        with Cluster(3, FLAG, environment=CALM) as cluster:
+    def test_routes_that_need_the_main_loop_work(self):
+        with Cluster(3, FLAG, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             for node in cluster.nodes:
                 for path in ("/status", "/stats", "/cluster/info", "/cluster/members", "/health", "/livez",
                              "/readyz?verbose", "/version", "/"):
-                    answer = node.request("GET", path)
-                    self.assertEqual(answer.status, 200, f"{path}: {answer}")
+                    response = node.request("GET", path)
+                    self.assertEqual(response.status, 200, f"{path}: {response}")
                 self.assertEqual(node.request("GET", "/leader").status, 200 if node is leader else 503)
                 if node is not leader:
-                    answer = node.request("PUT", "/kv/a?redirect", b'{"value":"1"}')
-                    self.assertEqual(answer.status, 307, answer)
-                    self.assertEqual(answer.headers["Location"], f"{leader.url}/kv/a")
+                    response = node.request("PUT", "/kv/a?redirect", b'{"value":"1"}')
+                    self.assertEqual(response.status, 307, response)
+                    self.assertEqual(response.headers["Location"], f"{leader.url}/kv/a")
             follower = next(n for n in cluster.nodes if n is not leader)
             self.assertEqual(leader.request("POST", "/cluster/leader", b'{"to":"%s"}' % follower.name.encode()).status,
                              200)
@@ -154,15 +154,15 @@ class HttpThreads(unittest.TestCase):
                 self.assertEqual(node.put(f"k{i}", bytes(10000)).status, 200)
             with Load(cluster, writers=2) as load:
                 for _ in range(6):
-                    answer = wait_for("a snapshot is given",
+                    response = wait_for("a snapshot is given",
                                       lambda: (a := node.request("GET", "/snapshot")).status == 200 and a)
-                    self.assertEqual(len(answer.body), int(answer.headers["Content-Length"]))
-                    self.assertGreater(len(answer.body), 2 * 1000 * 1000)
+                    self.assertEqual(len(response.body), int(response.headers["Content-Length"]))
+                    self.assertGreater(len(response.body), 2 * 1000 * 1000)
                     node.request("GET", "/livez")
                 load.wait_progress(10)
             load.verify(self)
 
-    def test_large_values_both_ways(self):
+    def test_large_values_round_trip(self):
         with Cluster(1, FLAG) as cluster:
             node = cluster.wait_ready()
 
@@ -178,10 +178,10 @@ class HttpThreads(unittest.TestCase):
         with Cluster(1, FLAG) as cluster:
             node = cluster.wait_ready()
             port = cluster.ports.take()
-            code, said = start_in_vain("--id=second", f"--http-addr={node.http_addr}", f"--raft-addr=127.0.0.1:{port}",
+            code, output = failed_start("--id=second", f"--http-addr={node.http_addr}", f"--raft-addr=127.0.0.1:{port}",
                                        f"--data-dir={cluster.directory}/second", FLAG)
-            self.assertEqual(code, 2, said)
-            self.assertIn("is in use by another process", said)
+            self.assertEqual(code, 2, output)
+            self.assertIn("is in use by another process", output)
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ import os
 import time
 import unittest
 
-from support.cluster import CALM, Cluster, SharedCluster, ask, main, wait_for
+from support.cluster import STABLE_LEADER, Cluster, SharedCluster, ask, main, wait_for
 from support.commands import output_of
 
 
@@ -13,12 +13,12 @@ def add(counter):
     return "POST", "/batch", {"operations": [{"type": "add", "key": counter}]}
 
 
-def sum_of(answer):
-    return int(answer.json()["results"][0]["value"])
+def sum_of(response):
+    return int(response.json()["results"][0]["value"])
 
 
 class Repetitions(SharedCluster):
-    def everywhere(self, status, method, path, body=None):
+    def check_replayed(self, status, method, path, body=None):
         key = os.urandom(32).hex()
         first = ask(self.cluster.nodes[0], method, path, body, key)
         self.assertEqual(first.status, status, first)
@@ -29,26 +29,26 @@ class Repetitions(SharedCluster):
             self.assertEqual(again.headers["Idempotency-Replayed"], "true")
         return first.json()
 
-    def test_every_write_gets_its_first_answer(self):
-        self.everywhere(200, "PUT", "/kv/a?ttl=1h&if_revision=0", {"value": "1"})
-        self.everywhere(200, *add("between"))
-        self.everywhere(412, "PUT", "/kv/between?if_revision=0", {"value": "1"})
-        self.everywhere(200, "POST", "/txn", {"if": [{"key": "a", "exists": False}],
+    def test_a_retried_write_gets_the_original_response(self):
+        self.check_replayed(200, "PUT", "/kv/a?ttl=1h&if_revision=0", {"value": "1"})
+        self.check_replayed(200, *add("between"))
+        self.check_replayed(412, "PUT", "/kv/between?if_revision=0", {"value": "1"})
+        self.check_replayed(200, "POST", "/txn", {"if": [{"key": "a", "exists": False}],
                                               "else": [{"type": "list", "prefix": "b"}]})
-        self.everywhere(200, "DELETE", "/kv/a")
-        self.everywhere(404, "DELETE", "/kv/a")
-        self.everywhere(200, "DELETE", "/kv?prefix=b")
-        lease = self.everywhere(201, "POST", "/leases", {"ttl": "1h"})["lease"]
-        self.everywhere(200, "DELETE", f"/leases/{lease}")
-        lease = self.everywhere(200, "POST", "/locks/l?ttl=1h", {"value": "me"})["lease"]
-        self.everywhere(409, "POST", "/locks/l", {"value": "other"})
-        self.everywhere(404, "DELETE", f"/locks/another?lease={lease}")
-        self.everywhere(200, "DELETE", f"/locks/l?lease={lease}")
-        self.everywhere(201, "PUT", "/auth/roles/r",
+        self.check_replayed(200, "DELETE", "/kv/a")
+        self.check_replayed(404, "DELETE", "/kv/a")
+        self.check_replayed(200, "DELETE", "/kv?prefix=b")
+        lease = self.check_replayed(201, "POST", "/leases", {"ttl": "1h"})["lease"]
+        self.check_replayed(200, "DELETE", f"/leases/{lease}")
+        lease = self.check_replayed(200, "POST", "/locks/l?ttl=1h", {"value": "me"})["lease"]
+        self.check_replayed(409, "POST", "/locks/l", {"value": "other"})
+        self.check_replayed(404, "DELETE", f"/locks/another?lease={lease}")
+        self.check_replayed(200, "DELETE", f"/locks/l?lease={lease}")
+        self.check_replayed(201, "PUT", "/auth/roles/r",
                         {"permissions": [{"prefix": "", "access": "read"}]})
-        self.everywhere(200, "DELETE", "/auth/roles/r")
+        self.check_replayed(200, "DELETE", "/auth/roles/r")
 
-    def test_a_retry_gets_the_time_that_it_is_promised(self):
+    def test_a_replayed_grant_has_its_full_ttl(self):
         nodes = self.cluster.nodes
         for request, ended in ((("POST", "/leases", {"ttl": "1h"}, "grant"), "no_such_lease"),
                                (("POST", "/locks/time?ttl=1h", None, "lock"), "locked")):
@@ -64,18 +64,18 @@ class Repetitions(SharedCluster):
             ask(nodes[0], "DELETE", f"/leases/{lease}")
             self.assertEqual(ask(nodes[2], *request).code(), ended)
 
-    def test_another_request_with_the_same_key(self):
+    def test_reusing_a_key_for_another_request_is_rejected(self):
         node, one = self.cluster.nodes[1], {"value": "1"}
         self.assertEqual(ask(node, "PUT", "/kv/x", one, "used").status, 200)
         for *request, headers in (("PUT", "/kv/x", {"value": "2"}, {}), ("PUT", "/kv/y", one, {}),
                                   ("PUT", "/kv/x?ttl=1h", one, {}), ("POST", "/locks/x", one, {}),
                                   ("PUT", "/kv/x", one, {"If-Match": "*"}),
                                   ("DELETE", "/kv/x", None, {})):
-            answer = ask(node, *request, "used", headers)
-            self.assertEqual((answer.status, answer.code()), (422, "idempotency_key_reused"))
+            response = ask(node, *request, "used", headers)
+            self.assertEqual((response.status, response.code()), (422, "idempotency_key_reused"))
         self.assertEqual(ask(node, "GET", "/kv/x").json()["version"], 1)
 
-    def test_malformed_headers(self):
+    def test_malformed_headers_are_rejected(self):
         node = self.cluster.nodes[0]
         for key in ("", "a b", "k" * 65, "é"):
             self.assertEqual(ask(node, *add("never"), key).status, 400, key)
@@ -83,7 +83,7 @@ class Repetitions(SharedCluster):
             self.assertEqual(ask(node, *add("never"), "k", {"Idempotency-Done": done}).status, 400)
         self.assertEqual(ask(node, "DELETE", "/kv/never?idempotency_window=1m").status, 400)
 
-    def test_keys_end_by_acknowledgement_or_time(self):
+    def test_keys_are_dropped_when_acknowledged_or_expired(self):
         node = self.cluster.nodes[2]
         self.assertEqual(sum_of(ask(node, *add("n"), "one")), 1)
         self.assertEqual(sum_of(ask(node, *add("n"), "two", {"Idempotency-Done": "none one"})), 2)
@@ -91,7 +91,7 @@ class Repetitions(SharedCluster):
         short = "POST", "/batch?idempotency_window=1s", add("m")[2], "short"
         wait_for("the window ends", lambda: sum_of(ask(node, *short)) > 1, 60, 0.1)
 
-    def test_copies_of_a_request_share_their_place_at_a_lock(self):
+    def test_retries_of_a_lock_request_share_one_queue_position(self):
         nodes = self.cluster.nodes
         holder = ask(nodes[0], "POST", "/locks/q?ttl=1h", {"value": "first"}, "holder").json()
         request = "POST", "/locks/q?ttl=1h&wait=100s", {"value": "second"}, "waiter"
@@ -99,17 +99,17 @@ class Repetitions(SharedCluster):
             copies = [pool.submit(ask, node, *request) for node in nodes]
             waiters = wait_for("it waits", lambda: ask(nodes[0], "GET", "/locks/q").json()["waiters"])
             ask(nodes[0], "DELETE", f"/leases/{holder['lease']}")
-            answers = [copy.result().json() for copy in copies]
-        self.assertEqual((len(waiters), answers), (1, answers[:1] * 3))
-        self.assertGreater(answers[0]["token"], holder["token"])
-        ask(nodes[0], "DELETE", f"/leases/{answers[0]['lease']}")
+            responses = [copy.result().json() for copy in copies]
+        self.assertEqual((len(waiters), responses), (1, responses[:1] * 3))
+        self.assertGreater(responses[0]["token"], holder["token"])
+        ask(nodes[0], "DELETE", f"/leases/{responses[0]['lease']}")
         self.assertEqual(ask(nodes[1], *request).status, 409)
         self.assertFalse(ask(nodes[1], "GET", "/locks/q").json()["held"])
 
 
-class OwnCluster(unittest.TestCase):
+class SeparateClusters(unittest.TestCase):
     def test_each_identity_has_its_own_keys(self):
-        cluster = Cluster(1, environment=CALM)
+        cluster = Cluster(1, environment=STABLE_LEADER)
         cluster.token, path = "the-root-token-of-this-test", os.path.join(cluster.directory, "root")
         with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
             file.write(cluster.token)
@@ -120,17 +120,17 @@ class OwnCluster(unittest.TestCase):
             app = {"Authorization": "Bearer " + ask(node, *create).json()["token"]}
             again = ask(node, *create)
             self.assertEqual((again.code(), again.outcome()), ("token_exists", "applied"))
-            sums = [sum_of(ask(node, *add("n"), "k", who)) for who in (None, app, None, app)]
+            sums = [sum_of(ask(node, *add("n"), "k", credential)) for credential in (None, app, None, app)]
             self.assertEqual(sums, [1, 2, 1, 2])
             ask(node, *add("other"), "other", {**app, "Idempotency-Done": "k"})
             self.assertEqual(sum_of(ask(node, *add("n"), "k")), 1)
             ask(node, "DELETE", "/auth/tokens/app")
             self.assertEqual(ask(node, *add("other"), "other", app).status, 401)
 
-    def test_failover_backup_and_restore(self):
+    def test_keys_survive_failover_backup_and_restore(self):
         requests = [(*add("n"), "increment"), ("POST", "/leases", {"ttl": "1h"}, "grant"),
                     ("POST", "/locks/jobs?ttl=1h", {"value": "me"}, "lock")]
-        with Cluster(3, environment=CALM) as cluster:
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             first = [ask(leader, *request).json() for request in requests]
             ask(leader, "PUT", f"/kv/bound?lease={first[1]['lease']}", {"value": "1"})
@@ -140,7 +140,7 @@ class OwnCluster(unittest.TestCase):
             ask(node, "PUT", "/kv/brief?ttl=2s", {"value": "1"})
             file = os.path.join(cluster.directory, "backup")
             output_of("backup", file, f"--endpoints={node.url}", "--timeout=60s")
-            restored = Cluster(3, environment=CALM)
+            restored = Cluster(3, environment=STABLE_LEADER)
             for each in restored.nodes:
                 output_of("restore", file, *each.flags())
         node = restored.nodes[0]

@@ -18,7 +18,7 @@ import unittest
 import http.client
 
 from support.chaos_cluster import ChaosCluster, seeded
-from support.cluster import PATIENCE, SEED, main, number, wait_for
+from support.cluster import PATIENCE, SEED, env_int, main, wait_for
 from support.disk_faults import WALL_MS
 
 STRICT = "HOLDFAST_STRICT" in os.environ
@@ -33,8 +33,8 @@ class Holders:
 
     def ask(self, rng, method, path, body=None):
         with contextlib.suppress(OSError, http.client.HTTPException):
-            answer = rng.choice(self.cluster.nodes).request(method, path, body, timeout=12)
-            return answer.json() if answer.status < 300 else None
+            response = rng.choice(self.cluster.nodes).request(method, path, body, timeout=12)
+            return response.json() if response.status < 300 else None
         return None
 
     def hold_one(self, rng):
@@ -115,7 +115,7 @@ def jump_clocks(cluster):
 class LeaseTimes(unittest.TestCase):
     def test_no_lease_ends_early(self):
         def faults():
-            for i in range(number("HOLDFAST_LEASE_ROUNDS", 4)):
+            for i in range(env_int("HOLDFAST_LEASE_ROUNDS", 4)):
                 (jump_clocks, kill_leader, pause)[i % 3](cluster)
                 cluster.wait_ready(60)
                 time.sleep(random.uniform(0, TTL))

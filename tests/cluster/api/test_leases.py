@@ -7,9 +7,9 @@ from support.cluster import SharedCluster, main, wait_for
 
 
 def grant(node, ttl):
-    answer = node.request("POST", "/leases", json.dumps({"ttl": ttl}))
-    assert answer.status == 201, answer
-    return answer.json()["lease"]
+    response = node.request("POST", "/leases", json.dumps({"ttl": ttl}))
+    assert response.status == 201, response
+    return response.json()["lease"]
 
 
 def bind(node, key, lease, value="1"):
@@ -22,7 +22,7 @@ def keep(node, lease):
 
 
 class Leases(SharedCluster):
-    def test_a_key_ends_after_its_time(self):
+    def test_a_key_expires_after_its_ttl(self):
         node = self.cluster.nodes[0]
         begun = time.monotonic()
         self.assertEqual(node.put("ttl/a", b"1", "?ttl=1500ms").status, 200)
@@ -34,7 +34,7 @@ class Leases(SharedCluster):
         self.assertGreaterEqual(time.monotonic() - begun, 1.5)
         self.assertEqual(node.get("ttl/a", "?consistency=stale").status, 404)
 
-    def test_each_put_decides_anew(self):
+    def test_each_put_replaces_the_ttl(self):
         node = self.cluster.nodes[1]
         for query in "?ttl=1s", "?ttl=1h", "?ttl=1s":
             self.assertEqual(node.put("put/renewed", b"1", query).status, 200)
@@ -60,29 +60,29 @@ class Leases(SharedCluster):
         shown = nodes[2].request("GET", f"/leases/{lease}").json()
         self.assertEqual((len(shown["keys"]), shown["keys_b64"]), (3, ["a2VwdC//"]))
 
-    def test_a_revoked_lease_takes_its_keys_in_one_revision(self):
+    def test_revoking_a_lease_deletes_its_keys_in_one_revision(self):
         nodes = self.cluster.nodes
         lease = grant(nodes[1], "1h")
         revision = max(bind(nodes[0], f"revoked/{i}", lease) for i in range(5))
-        answer = nodes[2].request("DELETE", f"/leases/{lease}")
-        self.assertEqual(answer.json(), {"lease": lease, "deleted": 5, "revision": answer.json()["revision"]})
+        response = nodes[2].request("DELETE", f"/leases/{lease}")
+        self.assertEqual(response.json(), {"lease": lease, "deleted": 5, "revision": response.json()["revision"]})
         changes = nodes[2].request("GET", f"/watch?prefix=revoked/&from_revision={revision + 1}&wait=5s").json()["changes"]
         self.assertEqual([[event["type"] for event in change["events"]] for change in changes], [["delete"] * 5])
         for method, path in ("DELETE", ""), ("GET", ""), ("POST", "/keepalive"):
-            answer = nodes[0].request(method, f"/leases/{lease}{path}")
-            self.assertEqual((answer.status, answer.code()), (404, "no_such_lease"))
-        answer = nodes[0].put("revoked/x", b"1", f"?lease={lease}")
-        self.assertEqual((answer.status, answer.code()), (404, "no_such_lease"))
+            response = nodes[0].request(method, f"/leases/{lease}{path}")
+            self.assertEqual((response.status, response.code()), (404, "no_such_lease"))
+        response = nodes[0].put("revoked/x", b"1", f"?lease={lease}")
+        self.assertEqual((response.status, response.code()), (404, "no_such_lease"))
 
-    def test_what_is_wrong_is_said(self):
+    def test_invalid_ttls_and_leases_are_rejected(self):
         node = self.cluster.nodes[0]
         for query in "?ttl=10ms", "?ttl=400h", "?ttl=x", "?lease=x", "?lease=0123456789abcdef&ttl=3s":
             self.assertEqual(node.put("wrong", b"1", query).status, 400, query)
         self.assertEqual(node.put("k" * 501, b"1", "?ttl=30s").status, 413)
         for body in "{}", '{"ttl":5}', '{"ttl":"0s"}', "":
-            answer = node.request("POST", "/leases", body)
-            self.assertEqual(answer.status, 400, body)
-            self.assertIn("curl", answer.json()["error"]["hint"])
+            response = node.request("POST", "/leases", body)
+            self.assertEqual(response.status, 400, body)
+            self.assertIn("curl", response.json()["error"]["hint"])
 
 
 if __name__ == "__main__":

@@ -17,8 +17,8 @@ def take(node, name, value, ttl="30s", wait=None, timeout=60):
     return node.request("POST", f"/locks/{urllib.parse.quote(name, '')}{query}", json.dumps({"value": value}), timeout=timeout)
 
 
-def release(node, name, answer):
-    return node.request("DELETE", f"/locks/{urllib.parse.quote(name, '')}?lease={answer.json()['lease']}")
+def release(node, name, response):
+    return node.request("DELETE", f"/locks/{urllib.parse.quote(name, '')}?lease={response.json()['lease']}")
 
 
 class Locks(SharedCluster):
@@ -41,7 +41,7 @@ class Locks(SharedCluster):
 
     def test_waiters_are_served_in_order(self):
         nodes, served, threads = self.cluster.nodes, [], []
-        answer = take(nodes[0], "queue", "first")
+        response = take(nodes[0], "queue", "first")
 
         def wait_and_pass_on(i):
             own = take(nodes[i % 3], "queue", str(i), wait="50s")
@@ -55,13 +55,13 @@ class Locks(SharedCluster):
         self.assertEqual(self.waiters("queue"), [str(i) for i in range(8)])
         self.assertEqual(take(nodes[1], "queue", "late", wait="200ms").code(), "locked")
         self.assertEqual(self.waiters("queue"), [str(i) for i in range(8)])
-        release(nodes[0], "queue", answer)
+        release(nodes[0], "queue", response)
         for thread in threads:
             thread.join()
         self.assertEqual([(i, status) for i, status, _ in served], [(i, 200) for i in range(8)])
         self.assertEqual(sorted(token for _, _, token in served), [token for _, _, token in served])
 
-    def test_a_queue_longer_than_a_page_and_a_waiter_that_hangs_up(self):
+    def test_a_long_queue_advances_past_a_disconnected_waiter(self):
         node = self.cluster.nodes[0]
         holder, waiters = take(node, "long", "first", ttl="5m"), [node.connect(60) for _ in range(2)]
         for i, waiter in enumerate(waiters):
@@ -84,7 +84,7 @@ class Locks(SharedCluster):
         wait_for("it waits", lambda: self.waiters(name) == queue)
         return waiter
 
-    def test_a_waiter_that_hangs_up_keeps_its_place_only_if_it_retries(self):
+    def test_a_disconnected_waiter_keeps_its_position_only_if_it_retries(self):
         nodes = self.cluster.nodes
         holder = take(nodes[0], "retry", "first", ttl="5m")
         broken = self.queue_up(nodes[0], "retry", "back", ["back"])
@@ -96,7 +96,7 @@ class Locks(SharedCluster):
         release(nodes[0], "retry", holder)
         self.assertEqual(again.http.getresponse().status, 200)
 
-    def test_a_copy_without_wait_withdraws_a_request(self):
+    def test_a_retry_without_wait_withdraws_a_request(self):
         nodes = self.cluster.nodes
         holder = take(nodes[0], "withdraw", "first", ttl="5m")
         self.queue_up(nodes[0], "withdraw", "early", ["early"])
@@ -109,7 +109,7 @@ class Locks(SharedCluster):
         release(nodes[0], "withdraw", holder)
         self.assertEqual(json.load(late.http.getresponse()), withdraw("late").json())
 
-    def test_a_holder_that_is_gone_loses_the_lock(self):
+    def test_an_expired_holder_loses_the_lock(self):
         nodes = self.cluster.nodes
         begun = time.monotonic()
         first = take(nodes[0], "gone", "first", ttl="1s")
@@ -143,14 +143,14 @@ class Locks(SharedCluster):
         self.assertGreater(int(done.stdout), 1)
         self.assertFalse(self.held("run"))
         self.assertEqual(self.run_command("lock", "run", "--", "/nothing/here").returncode, 127)
-        answer = take(self.cluster.nodes[0], "run", "other")
+        response = take(self.cluster.nodes[0], "run", "other")
         for wait in "--wait=200ms", "--wait=0":
             done = self.run_command("lock", "run", wait, "--", "true")
             self.assertEqual(done.returncode, 1, done)
         self.assertIn('the holder is "other"', done.stderr)
-        release(self.cluster.nodes[0], "run", answer)
+        release(self.cluster.nodes[0], "run", response)
 
-    def test_an_interrupted_command_gives_up_its_place_or_the_lock(self):
+    def test_an_interrupted_command_leaves_the_queue_or_unlocks(self):
         for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
             holder = self.start_command("lock", "interrupt", "--ttl=5m")
             holder.stdout.readline()
@@ -186,13 +186,13 @@ class Locks(SharedCluster):
         process = self.start_command("lock", name, "--ttl=12s", "--", "sh", "-c", script)
         return process, f"/proc/{int(process.stdout.readline())}"
 
-    def test_descendants_end_with_a_signal(self):
+    def test_a_signal_terminates_descendant_processes(self):
         process, grandchild = self.start_family("family")
         process.terminate()
         self.assertEqual(process.wait(20 * PATIENCE), 128 + signal.SIGTERM)
         self.assertFalse(os.path.exists(grandchild))
 
-    def test_descendants_end_with_the_lock(self):
+    def test_losing_the_lock_terminates_descendant_processes(self):
         process, grandchild = self.start_family("orphans")
         self.revoke("orphans")
         self.assertEqual(process.wait(20 * PATIENCE), 3)
@@ -205,7 +205,7 @@ class Locks(SharedCluster):
         self.assertEqual(process.wait(20 * PATIENCE), 9)
         self.assertFalse(self.held("signals"))
 
-    def test_the_command_ends_with_the_lock(self):
+    def test_losing_the_lock_terminates_the_command(self):
         process = self.start_command("lock", "lost", "--ttl=12s", "--", "sh", "-c", "trap '' TERM; echo ready; while :; do sleep 0.05; done")
         self.assertEqual(process.stdout.readline(), "ready\n")
         self.assertTrue(self.held("lost"))
@@ -218,7 +218,7 @@ class Locks(SharedCluster):
                  if node.request("GET", f"/leases/{each['lease']}").json().get("keys") == ["locks/" + name]]
         self.assertEqual(self.run_command("lease", "revoke", *lease).returncode, 0)
 
-    def test_leases_by_the_command(self):
+    def test_lease_subcommands(self):
         lease = self.run_command("lease", "grant", "30s").stdout.strip()
         self.assertIn("30", self.run_command("lease", "keepalive", lease).stdout)
         self.assertEqual(self.run_command("put", "by-lease", "1", "--lease=" + lease).returncode, 0)

@@ -66,15 +66,15 @@ class OpenApi(SharedCluster):
         if body is not None or takes.get("required"):
             Validator(takes["content"]["application/json"]["schema"]).validate(body)
         target = path.format(**given["path"]) + "?" + urllib.parse.urlencode(given["query"])
-        answer = self.node.request(method, target, body and json.dumps(body), given["header"], 60)
-        self.assertIn(answer.status, [status] if status else [200, 503], (name, answer))
+        reply = self.node.request(method, target, body and json.dumps(body), given["header"], 60)
+        self.assertIn(reply.status, [status] if status else [200, 503], (name, reply))
         self.called.add(name)
-        response = operation["responses"].get(str(answer.status), operation["responses"]["default"])
-        if answer.body:
-            media = response["content"][answer.headers.get_content_type()]
+        response = operation["responses"].get(str(reply.status), operation["responses"]["default"])
+        if reply.body:
+            media = response["content"][reply.headers.get_content_type()]
             if "schema" in media:
-                Validator(media["schema"]).validate(answer.json())
-                return answer.json()
+                Validator(media["schema"]).validate(reply.json())
+                return reply.json()
         return None
 
     def use_keys(self, call):

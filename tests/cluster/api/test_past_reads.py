@@ -4,7 +4,7 @@ import base64
 import json
 import unittest
 
-from support.cluster import CALM, Cluster, main
+from support.cluster import STABLE_LEADER, Cluster, main
 
 LARGE = "abcdefgh"  # keys with 900 kB each
 
@@ -16,15 +16,15 @@ def encode(text):
 class PastReads(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cluster = Cluster(1, environment=CALM)
+        cluster = Cluster(1, environment=STABLE_LEADER)
         cls.addClassCleanup(cluster.close)
         cluster.start()
         cls.node = cluster.wait_ready()
 
     def ask(self, method, path, body=None):
-        answer = self.node.request(method, path, body, timeout=60)
-        self.assertEqual(answer.status, 200, answer)
-        return answer.json()
+        response = self.node.request(method, path, body, timeout=60)
+        self.assertEqual(response.status, 200, response)
+        return response.json()
 
     def put(self, key, value):
         return self.ask("PUT", f"/kv/{key}?raw", value)["revision"]

@@ -21,43 +21,43 @@ class QuickStart(SharedCluster):
 
     def test_one_leader_and_two_followers(self):
         def states():
-            said = [node.status() for node in self.cluster.nodes]
-            return all(said) and sorted(s["state"] for s in said) == ["follower", "follower", "leader"]
+            statuses = [node.status() for node in self.cluster.nodes]
+            return all(statuses) and sorted(s["state"] for s in statuses) == ["follower", "follower", "leader"]
         wait_for("one node says leader, two say follower", states)
 
     def test_put_get_delete(self):
         for node in self.each():
             key = f"hello-{node.name}"
-            answer = node.request("PUT", f"/kv/{key}", b'{"value":"world"}',
+            response = node.request("PUT", f"/kv/{key}", b'{"value":"world"}',
                                   {"Content-Type": "application/x-www-form-urlencoded"})
-            self.assertEqual(answer.status, 200, answer)
-            put = answer.json()
+            self.assertEqual(response.status, 200, response)
+            put = response.json()
             self.assertEqual((put["key"], put["version"], put["created"]), (key, 1, True))
             for reader in self.cluster.nodes:
-                answer = reader.request("GET", f"/kv/{key}")
-                self.assertEqual(answer.status, 200, answer)
-                self.assertEqual(answer.json()["value"], "world")
-                self.assertEqual(answer.headers["ETag"], f'"{put["revision"]}"')
-            answer = node.request("DELETE", f"/kv/{key}")
-            self.assertEqual(answer.status, 200, answer)
-            self.assertEqual(answer.json()["deleted"], 1)
+                response = reader.request("GET", f"/kv/{key}")
+                self.assertEqual(response.status, 200, response)
+                self.assertEqual(response.json()["value"], "world")
+                self.assertEqual(response.headers["ETag"], f'"{put["revision"]}"')
+            response = node.request("DELETE", f"/kv/{key}")
+            self.assertEqual(response.status, 200, response)
+            self.assertEqual(response.json()["deleted"], 1)
             for reader in self.cluster.nodes:
-                answer = reader.request("GET", f"/kv/{key}")
-                self.assertEqual((answer.status, answer.code()), (404, "key_not_found"), answer)
+                response = reader.request("GET", f"/kv/{key}")
+                self.assertEqual((response.status, response.code()), (404, "key_not_found"), response)
             self.assertEqual(node.request("DELETE", f"/kv/{key}").status, 404)
 
-    def test_batch(self):
+    def test_a_batch_works_at_each_node(self):
         for node in self.each():
             body = ('{"operations":[{"type":"set","key":"a","value":"1"},'
                     '{"type":"get","key":"a"},{"type":"delete","key":"b"}]}')
-            answer = node.request("POST", "/batch", body,
+            response = node.request("POST", "/batch", body,
                                   {"Content-Type": "application/x-www-form-urlencoded"})
-            self.assertEqual(answer.status, 200, answer)
-            results = answer.json()["results"]
+            self.assertEqual(response.status, 200, response)
+            results = response.json()["results"]
             self.assertEqual([r["type"] for r in results], ["set", "get", "delete"])
             self.assertEqual(results[1]["value"], "1", "a get sees the set before it")
 
-    def test_list(self):
+    def test_paged_lists_work_at_each_node(self):
         for node in self.each():
             for i in range(3):
                 self.assertEqual(node.put(f"app/{node.name}/{i}", b"x").status, 200)
@@ -66,12 +66,12 @@ class QuickStart(SharedCluster):
             rest = node.request("GET", f"/kv?prefix=app/{node.name}/&limit=2&cursor={page['cursor']}").json()
             self.assertEqual((rest["count"], rest["more"]), (1, False))
 
-    def test_documents_that_jq_takes(self):
+    def test_status_routes_return_json_objects(self):
         for node in self.each():
             for path in ("/cluster/info", "/status", "/stats", "/health", "/version"):
-                answer = node.request("GET", path)
-                self.assertEqual(answer.status, 200, (path, answer))
-                self.assertIsInstance(answer.json(), dict, path)
+                response = node.request("GET", path)
+                self.assertEqual(response.status, 200, (path, response))
+                self.assertIsInstance(response.json(), dict, path)
             members = node.request("GET", "/cluster/info").json()["members"]
             self.assertEqual(len(members), 3)
             self.assertEqual([m["role"] for m in members].count("leader"), 1)
@@ -88,11 +88,11 @@ class QuickStart(SharedCluster):
     def test_redirect_on_request(self):
         leader = self.cluster.wait_leader()
         follower = next(node for node in self.cluster.nodes if node is not leader)
-        answer = follower.request("PUT", "/kv/redirected?redirect", b'{"value":"x"}')
-        self.assertEqual(answer.status, 307, answer)
-        self.assertEqual(answer.headers["Location"].split("?")[0], f"{leader.url}/kv/redirected")
+        response = follower.request("PUT", "/kv/redirected?redirect", b'{"value":"x"}')
+        self.assertEqual(response.status, 307, response)
+        self.assertEqual(response.headers["Location"].split("?")[0], f"{leader.url}/kv/redirected")
 
-    def test_leader_for_load_balancers(self):
+    def test_only_the_leader_returns_200_on_the_leader_route(self):
         leader = self.cluster.wait_leader()
         for node in self.each():
             self.assertEqual(node.request("GET", "/leader").status, 200 if node is leader else 503)

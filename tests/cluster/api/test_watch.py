@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Watching keys: every change of them comes, once, in order, whole, from every node, and nothing else does."""
+"""A watch delivers every change of its keys once, in order and in whole revisions, from any node."""
 import json
 import os
 import socket
@@ -10,7 +10,7 @@ import unittest
 import urllib.parse
 
 from support.chaos_cluster import ChaosCluster
-from support.cluster import CALM, PATIENCE, PROGRAM, Cluster, SharedCluster, main, wait_for
+from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, main, wait_for
 from support.watcher import Watch
 
 
@@ -33,7 +33,7 @@ def poll(node, **parameters):
 
 
 class Watching(SharedCluster):
-    def test_changes_come_as_they_happen_on_every_node(self):
+    def test_every_node_streams_changes(self):
         nodes = self.cluster.nodes
         watches = [Watch(node, prefix="live/", previous="") for node in nodes]
         first = put(nodes[0], "live/a", "1")
@@ -50,7 +50,7 @@ class Watching(SharedCluster):
                               {"type": "put", "key": "live/b", "value": "3", "create_revision": second, "version": 1},
                               {"type": "delete", "key": "live/b", "previous": "3"}])])
 
-    def test_only_the_keys_that_were_asked_for(self):
+    def test_a_watch_delivers_only_its_range(self):
         node = self.cluster.nodes[0]
         asked = {"key": ({"key": "r/b"}, ["r/b"]), "prefix": ({"prefix": "r/b"}, ["r/b", "r/b0", "r/bb"]),
                  "range": ({"start": "r/b0", "end": "r/c"}, ["r/b0", "r/bb"]), "rest": ({"start": "r/c"}, ["r/c", "r/end"]),
@@ -62,7 +62,7 @@ class Watching(SharedCluster):
             with watches[name] as watch:
                 self.assertEqual([events[0]["key"] for _, events in watch.take(len(expected))], expected, name)
 
-    def test_a_watch_goes_on_at_another_node(self):
+    def test_a_watch_resumes_at_another_node(self):
         written = [put(self.cluster.nodes[i % 3], f"hop/{i}") for i in range(60)]
         got, begin = [], written[0]
         for i in range(6):
@@ -71,7 +71,7 @@ class Watching(SharedCluster):
                 begin = watch.revision + 1
         self.assertEqual([revision for revision, _ in got], written)
 
-    def test_a_quiet_watch_says_how_far_it_is(self):
+    def test_an_idle_watch_reports_progress(self):
         node = self.cluster.nodes[1]
         with Watch(node, key="quiet", heartbeat="100ms") as watch:
             self.assertEqual(set(watch.line()), {"revision"})
@@ -82,22 +82,22 @@ class Watching(SharedCluster):
                 return line["revision"] >= revision
             wait_for("a heartbeat has the new revision", has_passed)
 
-    def test_a_long_poll_is_answered_with_the_first_changes(self):
+    def test_a_long_poll_returns_the_first_changes(self):
         node = self.cluster.nodes[2]
         revision = put(node, "poll/a")
-        answer = poll(node, prefix="poll/", from_revision=revision, wait="10s").json()
-        self.assertEqual(names((c["revision"], c["events"]) for c in answer["changes"]), [(revision, [("put", "poll/a")])])
-        following = answer["revision"] + 1
+        response = poll(node, prefix="poll/", from_revision=revision, wait="10s").json()
+        self.assertEqual(names((c["revision"], c["events"]) for c in response["changes"]), [(revision, [("put", "poll/a")])])
+        following = response["revision"] + 1
         self.assertEqual(poll(node, prefix="poll/", from_revision=following, wait="100ms").json()["changes"], [])
-        answers = []
-        waiting = threading.Thread(target=lambda: answers.append(
+        responses = []
+        waiting = threading.Thread(target=lambda: responses.append(
             poll(node, prefix="poll/", from_revision=following, wait="10s").json()))
         waiting.start()
         revision = put(node, "poll/b")
         waiting.join()
-        self.assertEqual([change["revision"] for change in answers[0]["changes"]], [revision])
+        self.assertEqual([change["revision"] for change in responses[0]["changes"]], [revision])
 
-    def test_a_large_revision_comes_in_lines_that_say_so(self):
+    def test_a_large_revision_is_split_into_marked_lines(self):
         node, value = self.cluster.nodes[0], "v" * 100
         for i in range(0, 20000, 1000):
             batch(node, *({"type": "set", "key": f"many/{j:05}-{'k' * 100}", "value": value} for j in range(i, i + 1000)))
@@ -112,8 +112,8 @@ class Watching(SharedCluster):
             keys = [event["key"] for line in lines for event in line.get("events", [])]
             self.assertEqual(keys, [f"many/{i:05}-{'k' * 100}" for i in range(20000)])
             self.assertEqual(one.next(), (revision, [{"type": "delete", "key": f"many/00007-{'k' * 100}"}]))
-        answer = poll(node, prefix="many/", from_revision=revision, wait="5s").json()
-        self.assertEqual([len(change["events"]) for change in answer["changes"]], [20000])
+        response = poll(node, prefix="many/", from_revision=revision, wait="5s").json()
+        self.assertEqual([len(change["events"]) for change in response["changes"]], [20000])
 
     def test_a_reader_that_stops_reading_costs_no_memory_and_misses_nothing(self):
         node, n = self.cluster.nodes[0], 60
@@ -123,7 +123,7 @@ class Watching(SharedCluster):
             self.assertLess(held, 2 << 20)
             self.assertEqual([revision for revision, _ in watch.take(n)], written)
 
-    def test_server_sent_events_are_the_same_and_resume(self):
+    def test_server_sent_events_deliver_changes_and_resume(self):
         node, accept = self.cluster.nodes[0], {"Accept": "text/event-stream"}
         with Watch(node, accept, prefix="sse/", initial="") as watch:
             self.assertEqual(watch.headers["Content-Type"], "text/event-stream")
@@ -145,7 +145,7 @@ class Watching(SharedCluster):
                 pass
             self.assertEqual(int(got["id"]), next_revision)
 
-    def test_the_past_can_be_read(self):
+    def test_old_revisions_can_be_read(self):
         nodes = self.cluster.nodes
         first = put(nodes[0], "then/a", "1")
         put(nodes[0], "then/b", "1")
@@ -153,8 +153,8 @@ class Watching(SharedCluster):
         third = nodes[0].request("DELETE", "/kv?prefix=then/").json()["revision"]
         for node in nodes:
             def value(key, revision):
-                answer = node.request("GET", f"/kv/then/{key}?revision={revision}")
-                return answer.json()["value"] if answer.status == 200 else answer.status
+                response = node.request("GET", f"/kv/then/{key}?revision={revision}")
+                return response.json()["value"] if response.status == 200 else response.status
             self.assertEqual([value("a", revision) for revision in (first - 1, first, second, third)], [404, "1", "2", 404])
             self.assertEqual(value("b", second), "1")
             listed = node.request("GET", f"/kv?prefix=then/&revision={second}").json()
@@ -177,7 +177,7 @@ class Watching(SharedCluster):
         self.assertEqual(kvs, [(f"list/{i:04}", "old") for i in range(3000)])
         self.assertEqual((len(pages), len({revision for _, revision in pages})), (5, 1))
 
-    def test_initial_gives_what_there_is_and_then_every_change(self):
+    def test_initial_sends_existing_keys_and_then_every_change(self):
         node, state = self.cluster.nodes[1], {}
         for i in range(0, 2500, 500):
             batch(node, *({"type": "set", "key": f"sync/{j:04}", "value": "0"} for j in range(i, i + 500)))
@@ -216,7 +216,7 @@ class Watching(SharedCluster):
         with Watch(node, key="singl", initial="") as watch:
             self.assertTrue(watch.line()["synced"])
 
-    def test_old_clients_get_the_same_until_the_connection_closes(self):
+    def test_http_1_0_clients_get_an_unchunked_stream(self):
         node = self.cluster.nodes[0]
         with socket.create_connection(("127.0.0.1", node.http_port), 10 * PATIENCE) as connection:
             connection.sendall(b"GET /watch?key=old HTTP/1.0\r\n\r\n")
@@ -227,17 +227,17 @@ class Watching(SharedCluster):
             revision = put(node, "old")
             self.assertEqual(json.loads(file.readline())["revision"], revision)
 
-    def test_what_makes_no_sense_is_refused(self):
+    def test_invalid_parameters_are_rejected(self):
         node = self.cluster.nodes[0]
         for query in ["key=a&prefix=b", "from_revision=0", "from_revision=x", "heartbeat=1ms", "wait=1h", "limit=3",
                       "wait=1s&heartbeat=1s", "key=", "initial&wait=1s", "initial&from_revision=3"]:
-            answer = node.request("GET", f"/watch?{query}")
-            self.assertEqual((answer.status, answer.code()), (400, "bad_request"), query)
+            response = node.request("GET", f"/watch?{query}")
+            self.assertEqual((response.status, response.code()), (400, "bad_request"), query)
 
 
-class Past(unittest.TestCase):
-    def test_changes_are_there_after_restarts_and_on_a_node_that_got_a_snapshot(self):
-        with Cluster(3, "--log-keep=10", "--flush-interval=200ms", environment=CALM) as cluster:
+class History(unittest.TestCase):
+    def test_history_survives_restarts_and_snapshots(self):
+        with Cluster(3, "--log-keep=10", "--flush-interval=200ms", environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
             behind = cluster.followers()[0]
             written = [put(cluster.wait_leader(), f"past/{i % 10}", str(i)) for i in range(50)]
@@ -260,7 +260,7 @@ class Past(unittest.TestCase):
                 with Watch(node, prefix="past/", from_revision=written[0]) as watch:
                     self.assertEqual([revision for revision, _ in watch.take(len(written))], written, node.name)
 
-    def test_what_is_not_kept_any_more_is_said_to_be_compacted(self):
+    def test_watching_from_a_compacted_revision_fails(self):
         with Cluster(1, "--history-size=20000", "--flush-interval=100ms") as cluster:
             node = cluster.wait_ready()
             written = [put(node, "a", "x" * 100) for _ in range(300)]
@@ -268,17 +268,17 @@ class Past(unittest.TestCase):
             node.stop()
             node.start()
             cluster.wait_ready()
-            answer = node.request("GET", f"/watch?from_revision={written[0]}")
-            self.assertEqual((answer.status, answer.code()), (410, "compacted"))
-            oldest = answer.json()["error"]["oldest_revision"]
+            response = node.request("GET", f"/watch?from_revision={written[0]}")
+            self.assertEqual((response.status, response.code()), (410, "compacted"))
+            oldest = response.json()["error"]["oldest_revision"]
             self.assertTrue(written[100] < oldest < written[-1], oldest)
             with Watch(node, from_revision=oldest, key="a") as watch:
                 self.assertEqual(watch.next()[0], oldest)
 
 
-class Hops(unittest.TestCase):
-    def test_holdfast_watch_goes_on_when_its_node_dies(self):
-        with Cluster(3, environment=CALM) as cluster:
+class Failover(unittest.TestCase):
+    def test_the_watch_command_resumes_when_its_node_dies(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
             written = [put(cluster.wait_leader(), "hops/first")]
             endpoints = ",".join(node.url for node in cluster.nodes)
@@ -298,7 +298,7 @@ class Hops(unittest.TestCase):
                 watch.terminate()
             self.assertEqual([line["revision"] for line in got], written)
 
-    def test_watches_end_on_a_node_that_is_cut_off(self):
+    def test_watches_end_on_a_partitioned_node(self):
         with ChaosCluster(3) as cluster:
             node = cluster.wait_ready(60)
             others = [other for other in cluster.nodes if other is not node]
@@ -318,8 +318,8 @@ class Hops(unittest.TestCase):
                     pass
 
 
-class Ends(unittest.TestCase):
-    def test_a_node_that_stops_says_so(self):
+class Termination(unittest.TestCase):
+    def test_a_stopping_node_ends_watches_with_an_error(self):
         for threads in [(), ("--http-threads=2",)]:
             with Cluster(1, *threads) as cluster:
                 node = cluster.wait_ready()
@@ -341,7 +341,7 @@ class Ends(unittest.TestCase):
             for watch in watches:
                 watch.close()
 
-    def test_clients_that_leave_are_forgotten(self):
+    def test_disconnected_watchers_are_released(self):
         with Cluster(1, "--http-threads=1") as cluster:
             node = cluster.wait_ready()
             for _ in range(200):
@@ -351,11 +351,11 @@ class Ends(unittest.TestCase):
             put(node, "a")
 
 
-class Allowed(unittest.TestCase):
+class Permissions(unittest.TestCase):
     ROOT = "0123456789abcdef0123456789abcdef"
 
     def setUp(self):
-        self.cluster = Cluster(1, "--auth", environment=CALM)
+        self.cluster = Cluster(1, "--auth", environment=STABLE_LEADER)
         path = os.path.join(self.cluster.directory, "root-token")
         with open(os.open(path, os.O_CREAT | os.O_WRONLY, 0o600), "w") as file:
             file.write(self.ROOT + "\n")
@@ -364,7 +364,7 @@ class Allowed(unittest.TestCase):
         wait_for("the node leads", self.leads)
 
     def tearDown(self):
-        self.cluster.close_well()
+        self.cluster.close_and_check_logs()
 
     def leads(self):
         try:

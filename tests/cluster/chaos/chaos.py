@@ -1,13 +1,13 @@
-"""chaos: real nodes, real disks, real clients, and everything that one machine can do to them.
+"""Injects faults into a cluster of real nodes under load, and checks that it stays correct.
 
     tests/run tests/cluster/chaos/chaos.py [--nodes 3|5] [--seconds N] [--seed N]
         [--faults NAME,...] [--options NAME,...] [--namespaces]
 
-Eight clients write down all that they ask and are told.  Faults come alone and mixed.  At the end
-all nodes must have converged to the same content, and holdfast-linear must find the history
-linearizable.  Meanwhile clients watch (chaos_watchers.py), and no node's revision may go backwards
-(chaos_revisions.py).  The seed also chooses the nodes' options (chaos_options.py).  A run in which too little happened fails: see `Run.gates`.  The seed is printed;
-after a failure all logs and the history are kept and named."""
+Eight clients record their requests and responses while faults are injected, alone and combined.  At the end
+all nodes must have the same content, and holdfast-linear must find the history linearizable.  Meanwhile clients
+watch (chaos_watchers.py), and no node's revision may go backwards (chaos_revisions.py).  The seed also chooses
+the nodes' options (chaos_options.py).  A run in which too little happened fails: see `Run.check_coverage`.
+The seed is printed; after a failure all logs and the history are kept."""
 import argparse
 import bisect
 import collections
@@ -24,7 +24,7 @@ import chaos_faults
 import chaos_members
 import chaos_options
 import chaos_wipes
-from chaos_clients import Crowd
+from chaos_clients import ClientPool
 from chaos_revisions import Revisions
 from chaos_watchers import Watchers
 from support import disk_faults as disk, namespaces
@@ -34,30 +34,30 @@ from support.cluster import PATIENCE, SEED, wait_for
 LINEAR = os.environ.get("HOLDFAST_LINEAR", os.path.join(disk.BUILD, "tests", "linear", "holdfast-linear"))
 BEFORE_FIRST_FAULT = 300
 WATCHERS = int(os.environ.get("HOLDFAST_WATCHERS", 5))
-ROUNDS_LEAST = 8 # in half a minute; slow machines and instrumented nodes get up to four times as long
-HEAL_S, HEAL_LOOKS = 4.0, 5
+ROUNDS_MIN = 8 # in half a minute; slow machines and instrumented nodes get up to four times as long
+HEAL_S, HEAL_SAMPLES = 4.0, 5
 ALL = chaos_faults.ALL + chaos_members.MEMBERS + chaos_wipes.WIPES + chaos_members.SNAPSHOTS
 
 
 class Run:
-    def __init__(self, cluster, seconds, seed, kinds, storm=False, lying=False):
+    def __init__(self, cluster, seconds, seed, kinds, short_log=False, lying=False):
         self.cluster, self.seconds, self.kinds = cluster, seconds, kinds
-        self.seed, self.storm, self.lying = seed, storm, lying
+        self.seed, self.short_log, self.lying = seed, short_log, lying
         self.rng = seeded(seed, "faults")
-        self.marks = collections.Counter()
+        self.counts = collections.Counter()
         self.problems = []
-        self.rounds, self.deck = 0, self.first_deck()
+        self.rounds, self.upcoming = 0, self.initial_order()
         self.membership = chaos_members.Membership(self, len(cluster.nodes))
         self.started = time.monotonic()
 
     def count(self, what, by=1):
-        self.marks[what] += by
+        self.counts[what] += by
 
     def problem(self, what):
         self.problems.append(what)
-        self.say("PROBLEM: " + what)
+        self.log("PROBLEM: " + what)
 
-    def say(self, what):
+    def log(self, what):
         print(f"{time.monotonic() - self.started:8.2f} {what}", flush=True)
 
     # ---- faults
@@ -68,30 +68,31 @@ class Run:
     def wipes_disks(self):
         return any(kind in chaos_wipes.WIPES for kind in self.kinds)
 
-    def first_deck(self):
-        """Also the shortest run has a change of the members, a lost disk and a snapshot."""
-        deck = list(self.kinds)
-        self.rng.shuffle(deck)
+    def initial_order(self):
+        """The shuffled faults, arranged so that even a short run has a membership change, a lost disk and a
+        snapshot."""
+        upcoming = list(self.kinds)
+        self.rng.shuffle(upcoming)
         for early in (chaos_members.FINISHED, chaos_wipes.WIPES, chaos_members.SNAPSHOTS):
-            kinds = [kind for kind in deck if kind in early]
+            kinds = [kind for kind in upcoming if kind in early]
             if kinds:
-                deck.remove(kinds[0])
-                deck.insert(len(deck) - self.rng.randrange(min(3, len(deck) + 1)), kinds[0])
-        return deck
+                upcoming.remove(kinds[0])
+                upcoming.insert(len(upcoming) - self.rng.randrange(min(3, len(upcoming) + 1)), kinds[0])
+        return upcoming
 
     def draw(self):
-        """One fault alone, or up to three at once.  Each kind comes before one comes again."""
+        """Picks one to three faults. Every kind is used before any is repeated."""
         n = 1 if self.rng.random() < 0.5 else self.rng.choice((2, 3))
         drawn = []
         while len(drawn) < n:
-            if not self.deck:
-                self.deck = list(self.kinds)
-                self.rng.shuffle(self.deck)
-            drawn.append(self.deck.pop())
+            if not self.upcoming:
+                self.upcoming = list(self.kinds)
+                self.rng.shuffle(self.upcoming)
+            drawn.append(self.upcoming.pop())
         return [kind(self) for kind in drawn]
 
     def check_processes(self):
-        """None ends of itself, but with the status that a fault explains."""
+        """A node may exit only with a status that an injected fault explains."""
         for node in self.cluster.nodes:
             process = node.process # other threads start nodes, too
             status = process.poll()
@@ -102,17 +103,17 @@ class Run:
                 self.problem(f"{node.name} ended with status {status}")
             else:
                 self.count(f"ended with status {status}")
-            process.ended_by_us = True # told once
+            process.ended_by_us = True # report it only once
 
-    def relieve(self):
+    def heal(self):
         self.cluster.heal_all()
         for node in self.cluster.nodes + self.cluster.leaving:
             if node.running():
                 node.resume()
         self.check_processes()
         for node in self.cluster.nodes + self.cluster.leaving:
-            node.faults.calm()
-        # One that is dying of its disk must not be taken for alive.
+            node.faults.clear()
+        # A node whose disk has failed is about to exit: wait for that.
         for node in self.cluster.nodes:
             if node.expected_status and node.running() and node.faults.get(disk.FAILED) > node.failed_before:
                 try:
@@ -133,17 +134,17 @@ class Run:
             self.count(fault.name)
             if len(faults) > 1:
                 time.sleep(self.rng.uniform(0, 0.3))
-        self.say(" + ".join(map(repr, faults)))
+        self.log(" + ".join(map(repr, faults)))
         self.count("alone" if len(faults) == 1 else "mixed")
         end = time.monotonic() + chaos_faults.ELECTION_S * PATIENCE * 10 ** self.rng.uniform(-0.5, 1)
         while time.monotonic() < end:
             time.sleep(self.rng.uniform(0.02, 0.15))
             for fault in faults:
-                fault.turn()
+                fault.tick()
             self.check_processes()
         for fault in faults:
             fault.end()
-        self.relieve()
+        self.heal()
         for fault in faults:
             fault.finish()
         self.rounds += 1
@@ -153,17 +154,17 @@ class Run:
 
     # ---- the run
 
-    def act(self):
-        """What is done to the cluster while the clients ask."""
-        begun, least = time.monotonic(), min(ROUNDS_LEAST, self.seconds / 4)
-        while not self.problems and not self.crowd.shared.problems:
+    def inject_faults(self):
+        """Injects rounds of faults while the clients run."""
+        begun, min_rounds = time.monotonic(), min(ROUNDS_MIN, self.seconds / 4)
+        while not self.problems and not self.pool.shared.problems:
             passed = time.monotonic() - begun
-            if passed > self.seconds and (self.rounds >= least or passed > 4 * self.seconds):
+            if passed > self.seconds and (self.rounds >= min_rounds or passed > 4 * self.seconds):
                 return
             self.round()
 
-    def play(self):
-        """False: there is nothing to judge any more."""
+    def execute(self):
+        """Runs the test. Returns False if it has already failed."""
         cluster = self.cluster
         if self.wipes_disks():
             chaos_wipes.wipe_at_first_start(self)
@@ -171,42 +172,42 @@ class Run:
         for node in cluster.nodes:
             node.faults.set(disk.UNDO, 1)
             node.faults.set(disk.LIE, int(self.lying))
-        if self.storm:
-            chaos_members.write_ballast(cluster.wait_leader())
+        if self.short_log:
+            chaos_members.write_large_values(cluster.wait_leader())
         with Watchers(cluster, WATCHERS, self.seed) as watchers, Revisions(cluster) as revisions:
-            if not self.play_with(cluster):
+            if not self.run_clients(cluster):
                 return False
             self.last_write()
             watchers.catch_up()
         self.problems += watchers.problems[:5] + revisions.problems[:5]
         self.count("revisions observed", revisions.observed)
-        self.say(f"{len(watchers.truth)} revisions came to {WATCHERS} watchers, who hopped "
+        self.log(f"{len(watchers.truth)} revisions came to {WATCHERS} watchers, which changed nodes "
                  f"{sum(watcher.hops for watcher in watchers.all)} times")
         self.converge()
         self.read_all()
         return True
 
-    def play_with(self, cluster):
-        with Crowd(cluster, self.seed) as crowd:
-            self.crowd = crowd
+    def run_clients(self, cluster):
+        with ClientPool(cluster, self.seed) as pool:
+            self.pool = pool
             wait_for(f"{BEFORE_FIRST_FAULT} requests are answered before the first fault",
-                     lambda: crowd.answered() >= BEFORE_FIRST_FAULT, 60)
-            self.say(f"{crowd.answered()} requests were answered, the faults begin")
-            self.act()
-            self.say("all is healed")
+                     lambda: pool.answered() >= BEFORE_FIRST_FAULT, 60)
+            self.log(f"{pool.answered()} requests were answered, the faults begin")
+            self.inject_faults()
+            self.log("all is healed")
             if self.problems:
                 return False
             cluster.wait_ready(60)
-            self.look_at_healed()
-        self.problems += crowd.shared.problems[:5]
+            self.sample_after_healing()
+        self.problems += pool.shared.problems[:5]
         return True
 
-    def look_at_healed(self):
-        """How the clients fare now; on a machine that is busy with other things it may take more looks."""
-        for _ in range(HEAL_LOOKS):
-            before = self.crowd.snapshot()
+    def sample_after_healing(self):
+        """Measures the clients' success rate after healing; a busy machine may need several samples."""
+        for _ in range(HEAL_SAMPLES):
+            before = self.pool.snapshot()
             time.sleep(HEAL_S * PATIENCE)
-            after = self.crowd.snapshot()
+            after = self.pool.snapshot()
             healed = {name: after[name] - before[name] for name in after}
             self.healed, self.all_healed = healed["ok"] + healed["condition"], sum(healed.values())
             if self.serves():
@@ -217,17 +218,17 @@ class Run:
 
     def last_write(self):
         for node in self.cluster.nodes:
-            answer = node.put("the-last-write", node.name.encode())
-            if answer.status != 200:
-                self.problem(f"after all is healed a write through {node.name} fails: {answer}")
+            response = node.put("the-last-write", node.name.encode())
+            if response.status != 200:
+                self.problem(f"after all is healed a write through {node.name} fails: {response}")
 
     def listing(self, node, how):
         found, cursor = {}, ""
         while True:
-            answer = node.request("GET", f"/kv?limit=1000{how}{cursor}")
-            if answer.status != 200:
-                raise AssertionError(f"list at {node.name}: {answer}")
-            page = answer.json()
+            response = node.request("GET", f"/kv?limit=1000{how}{cursor}")
+            if response.status != 200:
+                raise AssertionError(f"list at {node.name}: {response}")
+            page = response.json()
             for kv in page["kvs"]:
                 found[kv.pop("key")] = kv
             if not page["more"]:
@@ -235,18 +236,18 @@ class Run:
             cursor = "&cursor=" + page["cursor"]
 
     def converge(self):
-        """The members are those asked for, have applied the same, and have the same content."""
+        """Checks that the membership is as intended, and that all nodes have the same index and content."""
         self.membership.check()
 
         def same_index():
-            said = [node.status() for node in self.cluster.nodes]
-            return all(said) and len({(s["applied_index"], s["commit_index"], s["revision"], s["keys"],
-                                       s["log_last_index"]) for s in said}) == 1 and said
-        said = wait_for("all nodes have applied the same entries", same_index, 60)
+            statuses = [node.status() for node in self.cluster.nodes]
+            return all(statuses) and len({(s["applied_index"], s["commit_index"], s["revision"], s["keys"],
+                                       s["log_last_index"]) for s in statuses}) == 1 and statuses
+        statuses = wait_for("all nodes have applied the same entries", same_index, 60)
         lasting = {"clock_wrong", "network_slow"} # clocks stay wrong, and recovery takes time
-        if len({s["digest"] for s in said}) != 1 or any(set(s["alarms"]) - lasting for s in said):
-            self.problem(f"at entry {said[0]['applied_index']} the nodes tell these digests and alarms: "
-                         f"{[(s['name'], s['digest'], s['alarms']) for s in said]}")
+        if len({s["digest"] for s in statuses}) != 1 or any(set(s["alarms"]) - lasting for s in statuses):
+            self.problem(f"at entry {statuses[0]['applied_index']} the nodes report these digests and alarms: "
+                         f"{[(s['name'], s['digest'], s['alarms']) for s in statuses]}")
         first = self.listing(self.cluster.nodes[0], "&consistency=stale")
         for node in self.cluster.nodes[1:]:
             other = self.listing(node, "&consistency=stale")
@@ -257,14 +258,14 @@ class Run:
         self.keys = len(first)
 
     def read_all(self):
-        """The end of the history: each key that was ever named, read once more."""
+        """Completes the history with a final read of every key."""
         call = time.monotonic_ns()
         found = self.listing(self.cluster.nodes[-1], "")
         done = time.monotonic_ns()
         self.history = os.path.join(self.cluster.directory, "history.jsonl")
         named = set()
         with open(self.history, "w", encoding="ascii") as out:
-            for client in self.crowd.clients:
+            for client in self.pool.clients:
                 with open(client.path, encoding="ascii") as file:
                     for line in file:
                         out.write(line)
@@ -277,19 +278,18 @@ class Run:
                                   version=found[key]["version"])
                 out.write(json.dumps(record) + "\n")
 
-    # ---- what must have held
+    # ---- checks
 
     def linearizable(self):
         begin = time.monotonic()
         checked = subprocess.run([LINEAR, self.history], capture_output=True, text=True, check=False)
         self.checked = checked.stdout.strip().split("\n")[-1]
-        self.say(f"{self.checked} ({time.monotonic() - begin:.1f} s)")
+        self.log(f"{self.checked} ({time.monotonic() - begin:.1f} s)")
         if checked.returncode != 0:
             self.problem(f"holdfast-linear, status {checked.returncode}:\n{checked.stdout}{checked.stderr}")
 
     def revisions(self):
-        """The store counts its changes: of two writes the later one, by the clients' clock, has the
-        higher revision, on whatever key; and no two have the same."""
+        """Revisions are unique, and follow the real-time order of writes across all keys."""
         writes, seen = [], {}
         with open(self.history, encoding="ascii") as file:
             for line in file:
@@ -314,12 +314,12 @@ class Run:
                 self.problem(f"a write of revision {revision} began after revision {highest[earlier - 1]} "
                              f"was acknowledged:\n{seen[revision]}{seen[highest[earlier - 1]]}")
                 return
-        self.say(f"{len(writes)} acknowledged changes have revisions in the order of time")
+        self.log(f"{len(writes)} acknowledged changes have revisions in the order of time")
 
     def terms(self):
         """Terms in which a node led, from the logs; two leaders in one term are a bug."""
         leaders = collections.defaultdict(set)
-        for node in self.cluster.everyone:
+        for node in self.cluster.all_nodes:
             if not node.process:
                 continue
             for term in re.findall(r"became leader term=(\d+)", node.log()):
@@ -330,23 +330,23 @@ class Run:
         return len(leaders)
 
     def snapshots_installed(self):
-        return sum(node.log().count("installed a snapshot") for node in self.cluster.everyone if node.process)
+        return sum(node.log().count("installed a snapshot") for node in self.cluster.all_nodes if node.process)
 
-    def gates(self):
+    def check_coverage(self):
         """A run in which nothing happened proves nothing."""
-        outcomes = self.crowd.shared.outcomes
-        counters = {name: sum(node.faults.get(slot) for node in self.cluster.everyone)
+        outcomes = self.pool.shared.outcomes
+        counters = {name: sum(node.faults.get(slot) for node in self.cluster.all_nodes)
                     for name, slot in (("flushes", disk.SYNCS), ("refused by the disk", disk.FAILED),
                                        ("connections led through the proxy", disk.CONNECTS),
                                        ("readings of the wall clock", disk.WALL_READS))}
         terms = self.terms()
         installed = self.snapshots_installed()
-        self.say(f"{sum(outcomes.values())} operations: {outcomes}; {self.crowd.shared.kinds}")
-        self.say(f"{self.rounds} rounds of faults: {dict(self.marks)}")
-        self.say(f"{installed} snapshots installed; {len(self.cluster.nodes)} members at the end: "
+        self.log(f"{sum(outcomes.values())} operations: {outcomes}; {self.pool.shared.kinds}")
+        self.log(f"{self.rounds} rounds of faults: {dict(self.counts)}")
+        self.log(f"{installed} snapshots installed; {len(self.cluster.nodes)} members at the end: "
                  f"{' '.join(node.name for node in self.cluster.nodes)}")
-        self.say(f"{terms} leaders; {counters}; {self.keys} keys at the end")
-        self.say(f"after healing {self.healed} of {self.all_healed} requests were answered")
+        self.log(f"{terms} leaders; {counters}; {self.keys} keys at the end")
+        self.log(f"after healing {self.healed} of {self.all_healed} requests were answered")
         wanted = [
             (self.rounds >= self.seconds / 8 / PATIENCE, "enough rounds of faults"),
             (outcomes["ok"] >= 40 * self.seconds / PATIENCE, "enough requests are answered"),
@@ -354,70 +354,71 @@ class Run:
             (self.serves(), "most requests are answered after healing"),
             (outcomes["unknown"] + outcomes["failed"] > 0, "some requests meet a fault"),
             (outcomes["condition"] > 0, "some conditions fail"),
-            (self.marks["revisions observed"] > 100, "the nodes report their revisions"),
-            (counters["flushes"] > 100, "the disks are ours"),
+            (self.counts["revisions observed"] > 100, "the nodes report their revisions"),
+            (counters["flushes"] > 100, "disk calls are intercepted"),
             (self.cluster.network.kind != "proxy" or counters["connections led through the proxy"] > 0,
-             "the network is ours"),
-            (not self.storm or installed > 0, "a snapshot is installed"),
-            (not self.changes_members() or self.marks["changes of the members finished"] > 0,
-             "a change of the members comes to its end"),
-            (not self.wipes_disks() or self.marks["disks wiped"] > 1, "a disk is lost while clients write"),
+             "peer traffic passes the proxy"),
+            (not self.short_log or installed > 0, "a snapshot is installed"),
+            (not self.changes_members() or self.counts["changes of the members finished"] > 0,
+             "a membership change completes"),
+            (not self.wipes_disks() or self.counts["disks wiped"] > 1, "a disk is lost while clients write"),
         ]
         if self.rounds > 3 * len(self.kinds): # long enough for all
-            wanted += [(self.marks[kind.name] > 0, f"'{kind.name}' happens") for kind in self.kinds]
-            wanted += [(not self.marks["power of all"] or self.marks["of them lost"] > 0, "writes get lost"),
-                       (not self.marks["failing disk"] or self.marks["ended with status 74"] > 0,
-                        "nodes end by their disks")]
+            wanted += [(self.counts[kind.name] > 0, f"'{kind.name}' happens") for kind in self.kinds]
+            wanted += [(not self.counts["all lose power"] or self.counts["of them lost"] > 0, "writes get lost"),
+                       (not self.counts["failing disk"] or self.counts["ended with status 74"] > 0,
+                        "nodes exit on disk errors")]
         for good, what in wanted:
             if not good:
                 self.problem(f"this run proves nothing, it lacks: {what}")
 
-    def judge(self):
+    def check(self):
         self.linearizable()
         self.revisions()
-        self.gates()
+        self.check_coverage()
 
 
-def is_storm(kinds, seed):
-    """Snapshots all the time; in some runs rather joiners that get the log from its beginning."""
+def choose_log_keep(kinds, seed):
+    """The value for --log-keep. A small one forces frequent snapshots; 0 keeps the default, so joiners replay the
+    log."""
     if not any(kind in chaos_members.SNAPSHOTS for kind in kinds):
         return 0
-    rng = seeded(seed, "storm")
+    rng = seeded(seed, "log-keep")
     return rng.choice((50, 100, 300)) if len(kinds) < len(ALL) or rng.random() < 0.8 else 0
 
 
-def play(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Proxy, options=None):
-    """What was wrong."""
-    log_keep = is_storm(kinds, seed)
+def execute(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Proxy, options=None):
+    """Runs one chaos test and returns its problems."""
+    log_keep = choose_log_keep(kinds, seed)
     if not log_keep:
         kinds = tuple(kind for kind in kinds if kind not in chaos_members.SNAPSHOTS)
-    places = nodes + 2 if any(kind in chaos_members.MEMBERS + chaos_wipes.WIPES for kind in kinds) else nodes
+    slots = nodes + 2 if any(kind in chaos_members.MEMBERS + chaos_wipes.WIPES for kind in kinds) else nodes
     options = chaos_options.draw(seed) if options is None else options
     print(f"chaos: {nodes} nodes, {seconds} s, seed {seed}, network: {network.kind}, log-keep: {log_keep}, "
           f"options: {','.join(options) or 'none'}", flush=True)
-    cluster = cluster_for(nodes, places, log_keep, network)
+    cluster = cluster_for(nodes, slots, log_keep, network)
     with chaos_options.applied(cluster, options):
-        return play_on(cluster, lambda cluster: Run(cluster, seconds, seed, kinds, log_keep > 0, lying), keep)
+        return execute_on(cluster, lambda cluster: Run(cluster, seconds, seed, kinds, log_keep > 0, lying), keep)
 
 
-def cluster_for(nodes, places, log_keep, network=Proxy):
-    flags = (f"--log-keep={log_keep}", *chaos_members.STORM) if log_keep else ()
-    return ChaosCluster(nodes, "--log-level=info", *flags, network=network, places=places)
+def cluster_for(nodes, slots, log_keep, network=Proxy):
+    flags = (f"--log-keep={log_keep}", *chaos_members.SNAPSHOT_FLAGS) if log_keep else ()
+    return ChaosCluster(nodes, "--log-level=info", *flags, network=network, slots=slots)
 
 
-def play_on(cluster, new_run, keep=True):
+def execute_on(cluster, new_run, keep=True):
     with cluster:
         run = new_run(cluster)
         try:
-            if run.play():
-                run.judge()
+            if run.execute():
+                run.check()
         except (AssertionError, OSError, http.client.HTTPException) as error:
             run.check_processes()
             run.problem(repr(error))
         run.membership.over.set()
         if run.problems and keep:
             cluster.keep = True
-            cluster.tell()
+            cluster.print_logs()
             print(f"FAILED: {len(cluster.nodes)} nodes, seed {run.seed}, kept in {cluster.directory}")
             for problem in run.problems[:10]:
                 print("  " + problem)
@@ -443,7 +444,7 @@ def main():
     parser.add_argument("--options", type=chaos_options.named,
                         help=f"instead of random ones: none, or some of {','.join(chaos_options.ALL)}")
     parser.add_argument("--lying-disks", action="store_true",
-                        help="flushes do nothing: with 'power of all' the run must fail")
+                        help="flushes do nothing: with 'all lose power' the run must fail")
     parser.add_argument("--namespaces", action="store_true",
                         help="nodes in network namespaces instead of behind a proxy")
     options = parser.parse_args()
@@ -452,7 +453,7 @@ def main():
         if why_not:
             print(f"SKIPPED: no network namespaces here: {why_not}")
             return 77
-    problems = play(options.nodes, options.seconds, options.seed, named(options.faults),
+    problems = execute(options.nodes, options.seconds, options.seed, named(options.faults),
                     lying=options.lying_disks, options=options.options,
                     network=namespaces.Namespaces if options.namespaces else Proxy)
     return 1 if problems else 0

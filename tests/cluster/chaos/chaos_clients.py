@@ -1,7 +1,7 @@
-"""Clients that write down all they ask and are told, as JSON lines for holdfast-linear.
+"""Clients that record every request and its outcome, as JSON lines for holdfast-linear.
 
-Each speaks HTTP or gRPC by itself, for it must know whether a byte of a request left.  An operation is
-`ok`, `condition` (refused, the answer says why), `failed` (certainly not done) or `unknown`."""
+They use raw HTTP or gRPC, because they must know whether a request was sent.  An operation is
+`ok`, `condition` (refused, the response has the reason), `failed` (certainly not done) or `unknown`."""
 import json
 import socket
 import threading
@@ -13,16 +13,16 @@ from support.cluster import PATIENCE
 
 TIMEOUT_S = 0.2
 KEYS = 10
-# Operations with an unknown outcome stay open for ever, and the checker has to try all of them at
-# each place; so the keys are changed for fresh ones after so many operations.
+# Operations with an unknown outcome stay open forever, and the checker must try each at every position. So the
+# clients move to fresh keys after this many operations.
 OPS_PER_EPOCH, UNKNOWN_PER_EPOCH = 2500, 25
 
 
 class NotSent(Exception):
-    """No byte of the request left."""
+    """No byte of the request was sent."""
 
 
-class Wire:
+class HttpConnection:
     """One keep-alive connection."""
 
     def __init__(self, node):
@@ -44,7 +44,7 @@ class Wire:
             self.socket = None
             raise NotSent(str(error)) from error
 
-    def ask(self, method, target, body, timeout_s):
+    def send(self, method, target, body, timeout_s):
         """Status and body."""
         deadline = time.monotonic() + timeout_s
         if self.socket is None:
@@ -56,7 +56,7 @@ class Wire:
         try:
             self.socket.settimeout(max(0.001, deadline - time.monotonic()))
             self.socket.sendall(head.encode() + b"\r\n" + (body or b""))
-            return self.answer(deadline)
+            return self.read_response(deadline)
         except OSError:
             self.close()
             raise
@@ -71,7 +71,7 @@ class Wire:
             raise ConnectionResetError("closed by the server")
         self.rest += got
 
-    def answer(self, deadline):
+    def read_response(self, deadline):
         while b"\r\n\r\n" not in self.rest:
             self.more(deadline)
         head, self.rest = self.rest.split(b"\r\n\r\n", 1)
@@ -91,7 +91,7 @@ class Shared:
 
     def __init__(self, cluster):
         self.cluster, self.directory = cluster, cluster.directory
-        self.ending = threading.Event()
+        self.stopping = threading.Event()
         self.lock = threading.Lock()
         self.epoch = 0
         self.in_epoch = {"ok": 0, "condition": 0, "failed": 0, "unknown": 0}
@@ -110,30 +110,30 @@ class Shared:
 
 
 class Client(threading.Thread):
-    wire_class = Wire
+    connection_class = HttpConnection
 
     def __init__(self, shared, nodes, number, seed, pause_s):
         super().__init__(daemon=True)
         self.shared, self.number, self.pause_s = shared, number, pause_s
         self.rng = seeded(seed, "client", number)
-        self.wires = [self.wire_class(node) for node in nodes]
+        self.connections = [self.connection_class(node) for node in nodes]
         self.revisions = {} # what was last seen of a key
         self.writes = 0
         self.path = f"{shared.directory}/history.{number}.jsonl"
 
     def run(self):
         with open(self.path, "w", encoding="ascii") as self.file:
-            while not self.shared.ending.is_set():
+            while not self.shared.stopping.is_set():
                 try:
-                    self.one()
+                    self.send_random_request()
                 except Exception as error: # pylint: disable=broad-except
                     self.shared.problems.append(f"client {self.number}: {error!r}")
                     raise
                 time.sleep(self.rng.random() * 2 * self.pause_s)
-        for wire in self.wires:
-            wire.close()
+        for connection in self.connections:
+            connection.close()
 
-    # ---- what to ask
+    # ---- choosing requests
 
     def key(self, i=None):
         return f"k{self.rng.randrange(KEYS) if i is None else i}.{self.shared.epoch}"
@@ -146,7 +146,7 @@ class Client(threading.Thread):
         """Mostly what was seen last, sometimes nonsense."""
         return self.revisions.get(key, 0) if self.rng.random() < 0.9 else self.rng.randrange(100)
 
-    def one(self):
+    def send_random_request(self):
         choice = self.rng.random()
         if choice < 0.30:
             self.read()
@@ -174,22 +174,22 @@ class Client(threading.Thread):
         """Half of the time the server is to give up before the client does."""
         return [f"timeout={int(TIMEOUT_S * PATIENCE * 700)}ms"] if self.rng.random() < 0.5 else []
 
-    # ---- asking
+    # ---- sending
 
-    def ask(self, record, method, target, query, body, judge):
-        """Asks, lets `judge(status, answer)` fill in the record, and writes it down."""
-        wire = self.wires[self.rng.choice(self.shared.cluster.occupied())]
+    def send(self, record, method, target, query, body, on_response):
+        """Sends the request, lets `on_response(status, body)` fill in the record, and appends it to the history."""
+        connection = self.connections[self.rng.choice(self.shared.cluster.occupied())]
         target += "?" + "&".join(query) if query else ""
         record["process"] = self.number
-        record["node"] = self.wires.index(wire) + 1
+        record["node"] = self.connections.index(connection) + 1
         record["call"] = time.monotonic_ns()
         try:
-            status, answer = wire.ask(method, target, body, TIMEOUT_S * PATIENCE)
+            status, response = connection.send(method, target, body, TIMEOUT_S * PATIENCE)
             record["return"] = time.monotonic_ns()
             record["status"] = status
-            judge(status, json.loads(answer))
+            on_response(status, json.loads(response))
         except NotSent:
-            time.sleep(0.01) # the node is down: there is no hurry
+            time.sleep(0.01) # the node is down: back off
             record["outcome"] = "failed"
             record["return"] = time.monotonic_ns()
         except OSError:
@@ -200,28 +200,28 @@ class Client(threading.Thread):
         self.shared.count(record["op"], record["outcome"])
         self.file.write(json.dumps(record, separators=(",", ":")) + "\n")
 
-    def error(self, record, status, answer):
-        outcome = answer.get("error", {}).get("outcome")
+    def error(self, record, status, response):
+        outcome = response.get("error", {}).get("outcome")
         known = {"not_applied": "failed", "unknown": "unknown"}
         if outcome not in known or status < 500 and status != 429:
-            self.shared.problems.append(f"client {self.number}: {status} {answer} to {record}")
+            self.shared.problems.append(f"client {self.number}: {status} {response} to {record}")
         record["outcome"] = known.get(outcome, "unknown")
-        record["code"] = answer.get("error", {}).get("code")
+        record["code"] = response.get("error", {}).get("code")
 
     def read(self, *how):
         record = {"op": "get", "key": self.key(), "how": "".join(how)}
 
-        def judge(status, answer):
+        def on_response(status, response):
             if status == 200:
-                record.update(outcome="ok", value=answer["value"], revision=answer["revision"],
-                              version=answer["version"])
-                self.revisions[record["key"]] = answer["revision"]
-            elif status == 404 and answer["error"]["code"] == "key_not_found":
+                record.update(outcome="ok", value=response["value"], revision=response["revision"],
+                              version=response["version"])
+                self.revisions[record["key"]] = response["revision"]
+            elif status == 404 and response["error"]["code"] == "key_not_found":
                 record["outcome"] = "ok"
                 self.revisions.pop(record["key"], None)
             else:
-                self.error(record, status, answer)
-        self.ask(record, "GET", f"/kv/{record['key']}", self.time_limit() + list(how), None, judge)
+                self.error(record, status, response)
+        self.send(record, "GET", f"/kv/{record['key']}", self.time_limit() + list(how), None, on_response)
 
     def write(self, record):
         key = record["key"]
@@ -229,32 +229,32 @@ class Client(threading.Thread):
         if "expected" in record:
             query.append(f"if_revision={record['expected']}")
 
-        def judge(status, answer):
+        def on_response(status, response):
             if status == 200:
                 record["outcome"] = "ok"
                 if record["op"] == "delete":
-                    record["found"] = answer["deleted"] == 1
-                    record["store_revision"] = answer["revision"]
+                    record["found"] = response["deleted"] == 1
+                    record["store_revision"] = response["revision"]
                     self.revisions.pop(key, None)
                 else:
-                    record.update(revision=answer["revision"], version=answer["version"])
-                    self.revisions[key] = answer["revision"]
-            elif status == 404 and record["op"] == "delete" and answer["error"]["code"] == "key_not_found":
+                    record.update(revision=response["revision"], version=response["version"])
+                    self.revisions[key] = response["revision"]
+            elif status == 404 and record["op"] == "delete" and response["error"]["code"] == "key_not_found":
                 record.update(outcome="ok", found=False)
             elif status == 412:
-                self.refused(record, answer, key)
+                self.refused(record, response, key)
             else:
-                self.error(record, status, answer)
+                self.error(record, status, response)
         if record["op"] == "delete":
-            self.ask(record, "DELETE", f"/kv/{key}", query, None, judge)
+            self.send(record, "DELETE", f"/kv/{key}", query, None, on_response)
         else:
             body = json.dumps({"value": record["value"]}).encode()
-            self.ask(record, "PUT", f"/kv/{key}", query, body, judge)
+            self.send(record, "PUT", f"/kv/{key}", query, body, on_response)
 
-    def refused(self, record, answer, key):
-        record.update(outcome="condition", failed_op=answer["error"].get("operation", 0),
-                      failed_revision=answer["error"]["revision"])
-        self.revisions[key] = answer["error"]["revision"]
+    def refused(self, record, response, key):
+        record.update(outcome="condition", failed_op=response["error"].get("operation", 0),
+                      failed_revision=response["error"]["revision"])
+        self.revisions[key] = response["error"]["revision"]
 
     def batch(self):
         """Over a key and its neighbour, so that the checker's problems stay small."""
@@ -263,64 +263,64 @@ class Client(threading.Thread):
         for _ in range(self.rng.randrange(1, 5)):
             kind = self.rng.choice(("set", "set", "get", "delete"))
             step = {"op": kind, "key": self.key(pair + self.rng.randrange(2))}
-            ask = {"type": kind, "key": step["key"]}
+            operation = {"type": kind, "key": step["key"]}
             if kind == "set":
-                step["value"] = ask["value"] = self.value()
+                step["value"] = operation["value"] = self.value()
             if kind != "get" and self.rng.random() < 0.2:
-                step["expected"] = ask["if_revision"] = self.expect(step["key"])
+                step["expected"] = operation["if_revision"] = self.expect(step["key"])
             steps.append(step)
-            asked.append(ask)
+            asked.append(operation)
         record = {"op": "batch", "ops": steps}
 
-        def judge(status, answer):
+        def on_response(status, response):
             if status == 200:
-                record.update(outcome="ok", store_revision=answer["revision"])
-                for step, result in zip(steps, answer["results"], strict=True):
-                    self.learn(step, result)
+                record.update(outcome="ok", store_revision=response["revision"])
+                for step, result in zip(steps, response["results"], strict=True):
+                    self.record_result(step, result)
             elif status == 412:
-                self.refused(record, answer, answer["error"]["key"])
+                self.refused(record, response, response["error"]["key"])
             else:
-                self.error(record, status, answer)
+                self.error(record, status, response)
         body = json.dumps({"operations": asked}).encode()
-        self.ask(record, "POST", "/batch", self.time_limit(), body, judge)
+        self.send(record, "POST", "/batch", self.time_limit(), body, on_response)
 
     def addition(self, by, i):
-        """To a counter, which each key shares with its neighbour; nobody writes text to it."""
+        """An add to the counter that two neighbouring keys share; it only ever holds numbers."""
         step = {"op": "add", "key": f"n{i // 2}.{self.shared.epoch}", "by": str(by)}
         return step, {"type": "add", "key": step["key"], "by": by}
 
     def count_up(self):
-        step, ask = self.addition(self.rng.randrange(-3, 10), self.rng.randrange(KEYS))
+        step, operation = self.addition(self.rng.randrange(-3, 10), self.rng.randrange(KEYS))
 
-        def judge(status, answer):
+        def on_response(status, response):
             if status == 200:
                 step["outcome"] = "ok"
-                self.learn(step, answer["results"][0])
+                self.record_result(step, response["results"][0])
             else:
-                self.error(step, status, answer)
-        self.ask(step, "POST", "/batch", self.time_limit(), json.dumps({"operations": [ask]}).encode(), judge)
+                self.error(step, status, response)
+        self.send(step, "POST", "/batch", self.time_limit(), json.dumps({"operations": [operation]}).encode(), on_response)
 
     def txn(self):
-        """Takes a key that nobody has, or counts how often that failed; and gives one up that is known."""
+        """Creates an absent key or deletes a present one; increments a counter if the comparison fails."""
         i, value = self.rng.randrange(KEYS), self.value()
         key = self.key(i)
         present = self.rng.random() < 0.5
-        step, ask = self.addition(1, i)
+        step, operation = self.addition(1, i)
         taken = {"op": "delete", "key": key} if present else {"op": "set", "key": key, "value": value}
         record = {"op": "txn", "if": [{"op": "compare", "key": key, "found": present}], "then": [taken], "else": [step]}
         asked = {"type": "delete", "key": key} if present else {"type": "set", "key": key, "value": value}
-        body = {"if": [{"key": key, "exists": present}], "then": [asked], "else": [ask]}
+        body = {"if": [{"key": key, "exists": present}], "then": [asked], "else": [operation]}
 
-        def judge(status, answer):
+        def on_response(status, response):
             if status == 200:
-                record.update(outcome="ok", succeeded=answer["succeeded"])
-                self.learn(taken if answer["succeeded"] else step, answer["results"][0])
+                record.update(outcome="ok", succeeded=response["succeeded"])
+                self.record_result(taken if response["succeeded"] else step, response["results"][0])
             else:
-                self.error(record, status, answer)
-        self.ask(record, "POST", "/txn", self.time_limit(), json.dumps(body).encode(), judge)
+                self.error(record, status, response)
+        self.send(record, "POST", "/txn", self.time_limit(), json.dumps(body).encode(), on_response)
 
     @staticmethod
-    def learn(step, result):
+    def record_result(step, result):
         if step["op"] == "delete":
             step["found"] = result["deleted"] == 1
         elif step["op"] in ("set", "add") or result["found"]:
@@ -329,11 +329,11 @@ class Client(threading.Thread):
                 step["value"] = result["value"]
 
 
-class GrpcWire(Wire):
-    """The same by etcd's API.  An error is translated to what REST would have said."""
+class GrpcConnection(HttpConnection):
+    """The same through etcd's API, with errors translated to their REST form."""
     NOT_APPLIED = ("no leader", "too many requests", "server stopped", "space exceeded", "not capable")
 
-    def ask(self, method, target, body, timeout_s):
+    def send(self, method, target, body, timeout_s):
         if self.socket is not None and self.socket.going_away:
             self.close()
         try:
@@ -341,8 +341,8 @@ class GrpcWire(Wire):
         except OSError as error:
             raise NotSent(str(error)) from error
         try:
-            answer = self.socket.open(body[0], **self.headers).send(**body[1]).end().receive()
-            return 200, json.dumps(answer, default=bytes.decode)
+            response = self.socket.open(body[0], **self.headers).send(**body[1]).end().receive()
+            return 200, json.dumps(response, default=bytes.decode)
         except grpc_client.Status as status:
             code, text = status.args
             outcome = "not_applied" if method == "GET" or text.endswith(self.NOT_APPLIED) else "unknown"
@@ -353,9 +353,9 @@ class GrpcWire(Wire):
 
 
 class GrpcClient(Client):
-    wire_class = GrpcWire
+    connection_class = GrpcConnection
 
-    def one(self):
+    def send_random_request(self):
         kind = self.rng.choice(("get", "get", "get", "set", "set", "cas", "delete"))
         record = {"op": kind, "key": self.key()}
         key = {"key": record["key"].encode()}
@@ -367,17 +367,17 @@ class GrpcClient(Client):
             record["expected"] = self.expect(record["key"])
             call = grpc_client.TXN, {"compare": [{**key, "target": 2, "mod_revision": record["expected"]}],
                                      "success": [{"request_put": call[1]}], "failure": [{"request_range": key}]}
-        self.ask(record, "GET" if kind == "get" else "POST", "", [], call,
-                 lambda status, answer: self.judge(record, status, answer))
+        self.send(record, "GET" if kind == "get" else "POST", "", [], call,
+                 lambda status, response: self.on_response(record, status, response))
 
-    def judge(self, record, status, answer):
+    def on_response(self, record, status, response):
         if status != 200:
-            self.error(record, status, answer)
+            self.error(record, status, response)
             return
-        result = answer["responses"][0].popitem()[1] if record["op"] == "cas" else answer
-        item, revision = result.get("kvs", [{}])[0], answer["header"]["revision"]
+        result = response["responses"][0].popitem()[1] if record["op"] == "cas" else response
+        item, revision = result.get("kvs", [{}])[0], response["header"]["revision"]
         record["outcome"] = "ok"
-        if record["op"] == "cas" and not answer.get("succeeded"):
+        if record["op"] == "cas" and not response.get("succeeded"):
             record.update(outcome="condition", failed_op=0, failed_revision=item.get("mod_revision", 0))
         elif record["op"] == "delete":
             record.update(found="deleted" in result, store_revision=revision)
@@ -388,12 +388,12 @@ class GrpcClient(Client):
         self.revisions[record["key"]] = record.get("revision", item.get("mod_revision", 0))
 
 
-class Crowd:
-    """The clients of a run, for the length of a `with`."""
+class ClientPool:
+    """A context manager that runs the clients."""
 
     def __init__(self, cluster, seed, clients=8, pause_s=0.004):
         self.shared = Shared(cluster)
-        self.clients = [(GrpcClient if n % 2 else Client)(self.shared, cluster.places, n, seed, pause_s)
+        self.clients = [(GrpcClient if n % 2 else Client)(self.shared, cluster.slots, n, seed, pause_s)
                         for n in range(clients)]
 
     def __enter__(self):
@@ -402,7 +402,7 @@ class Crowd:
         return self
 
     def __exit__(self, *_):
-        self.shared.ending.set()
+        self.shared.stopping.set()
         for client in self.clients:
             client.join(30)
 

@@ -1,7 +1,6 @@
 """The faults of a chaos run: each begins, lasts, and is undone.
 
-Whatever is drawn comes from the run's seed.  What the machine makes of it (who leads at that
-moment) does not, so a seed repeats the faults, not the run."""
+All random choices come from the run's seed.  Timing does not, so a seed repeats the faults, not the run."""
 import contextlib
 import signal
 import time
@@ -23,29 +22,29 @@ class Fault:
 
     def __init__(self, run):
         self.run, self.cluster, self.rng = run, run.cluster, run.rng
-        self.told = []
+        self.targets = []
 
     def leader_or_any(self, chance=0.6):
         leader = self.cluster.leader() if self.rng.random() < chance else None
         return leader or self.rng.choice(self.cluster.nodes)
 
-    def tell(self, *nodes):
-        self.told += [node.name for node in nodes]
+    def add_targets(self, *nodes):
+        self.targets += [node.name for node in nodes]
 
     def begin(self):
         raise NotImplementedError
 
-    def turn(self):
-        """Now and then while it lasts."""
+    def tick(self):
+        """Called periodically while the fault lasts."""
 
     def end(self):
-        """The run itself heals links, wakes the paused, calms disks and starts the dead, after this."""
+        """Called before the run heals links, resumes and restarts nodes, and clears disk faults."""
 
     def finish(self):
-        """When all is healed."""
+        """Called after everything is healed."""
 
     def __repr__(self):
-        return self.name + (f"({' '.join(self.told)})" if self.told else "")
+        return self.name + (f"({' '.join(self.targets)})" if self.targets else "")
 
 
 # ---- processes
@@ -58,9 +57,9 @@ class Kill(Fault):
 
     def begin(self):
         victims = self.victims()
-        self.tell(*victims)
+        self.add_targets(*victims)
         if self.power:
-            # A slow disk has more on its way to it.
+            # A slow disk has more unflushed writes.
             for node in victims:
                 node.faults.set(disk.SYNC_DELAY_MS, self.rng.choice((5, 20, 60)))
             time.sleep(0.1)
@@ -94,11 +93,11 @@ class KillAll(Kill):
 
 
 class PowerOne(KillOne):
-    name, power = "power of one", True
+    name, power = "one loses power", True
 
 
 class PowerAll(KillAll):
-    name, power = "power of all", True
+    name, power = "all lose power", True
 
 
 class Restart(Fault):
@@ -106,7 +105,7 @@ class Restart(Fault):
 
     def begin(self):
         node = self.leader_or_any()
-        self.tell(node)
+        self.add_targets(node)
         if node.running():
             node.resume()
             status = node.stop(10)
@@ -125,12 +124,12 @@ class Pause(Fault):
             nodes[0] = self.leader_or_any(1.0)
         self.paused = set(nodes)
         self.until = time.monotonic() + ELECTION_S * PATIENCE * 10 ** self.rng.uniform(-1, 1)
-        self.tell(*self.paused)
+        self.add_targets(*self.paused)
         for node in self.paused:
             if node.running():
                 node.pause()
 
-    def turn(self):
+    def tick(self):
         if time.monotonic() > self.until:
             for node in self.paused:
                 if node.running():
@@ -144,7 +143,7 @@ class IsolateLeader(Fault):
 
     def begin(self):
         node = self.leader_or_any(1.0)
-        self.tell(node)
+        self.add_targets(node)
         self.cluster.isolate(node)
 
 
@@ -154,7 +153,7 @@ class Split(Fault):
     def begin(self):
         nodes = shuffled(self.rng, self.cluster.nodes)
         at = self.rng.randrange(1, len(nodes))
-        self.tell(*nodes[:at])
+        self.add_targets(*nodes[:at])
         self.cluster.cut_between(nodes[:at], nodes[at:])
 
 
@@ -163,12 +162,12 @@ class OneLink(Fault):
 
     def begin(self):
         a, b = some_of(self.rng, self.cluster.nodes, 2)
-        self.tell(a, b)
+        self.add_targets(a, b)
         self.cluster.cut_between([a], [b])
 
 
 class OneWay(Fault):
-    """A node is heard by nobody, or hears nobody; or one does not hear one other."""
+    """An asymmetric partition: a node cannot send to, or receive from, one or all of the others."""
     name = "one way"
 
     def begin(self):
@@ -177,7 +176,7 @@ class OneWay(Fault):
         if self.rng.random() < 0.4:
             others = [self.rng.choice(others)]
         to = self.rng.random() < 0.5
-        self.tell(node, *others)
+        self.add_targets(node, *others)
         for other in others:
             self.cluster.network.cut(*((node, other) if to else (other, node)))
 
@@ -189,7 +188,7 @@ class Flapping(Fault):
         self.links = some_of(self.rng, self.cluster.pairs(), self.rng.choice((2, 4)))
         self.cut = False
 
-    def turn(self):
+    def tick(self):
         self.cut = not self.cut
         for a, b in self.links:
             if self.cut:
@@ -200,13 +199,13 @@ class Flapping(Fault):
                 self.cluster.network.heal(a, b)
 
 
-class FarAway(Fault):
-    """Some are so far that several exchanges are under way at a time."""
+class Latency(Fault):
+    """Adds enough latency that several messages are in flight."""
     name = "far away"
 
     def begin(self):
         nodes = some_of(self.rng, self.cluster.nodes, self.rng.choice((1, len(self.cluster.nodes) // 2 + 1)))
-        self.tell(*nodes)
+        self.add_targets(*nodes)
         for node in nodes:
             for other in self.cluster.nodes:
                 if other is not node:
@@ -222,29 +221,29 @@ class SlowDisk(Fault):
 
     def begin(self):
         nodes = [self.leader_or_any()] if self.rng.random() < 0.7 else self.cluster.nodes
-        self.tell(*nodes)
+        self.add_targets(*nodes)
         for node in nodes:
             node.faults.set(disk.SYNC_DELAY_MS, self.rng.choice((5, 20, 100, 500)))
 
 
 class BadDisk(Fault):
-    """The node must end with its documented status, and come back when the disk does."""
+    """The node must exit with its documented status, and recover once the disk works."""
 
-    def spoil(self, node):
+    def break_disk(self, node):
         raise NotImplementedError
 
     def begin(self):
         nodes = {self.leader_or_any()} if self.rng.random() < 0.8 else set(self.cluster.nodes)
-        self.tell(*nodes)
+        self.add_targets(*nodes)
         for node in nodes:
             node.expected_status = (STATUS_IO, STATUS_START)
-            self.spoil(node)
+            self.break_disk(node)
 
 
 class FailingDisk(BadDisk):
     name = "failing disk"
 
-    def spoil(self, node):
+    def break_disk(self, node):
         calls = self.rng.choice((disk.CALL_SYNC, disk.CALL_PAGES, disk.CALL_META))
         files = self.rng.choice((disk.FILE_LOG, disk.FILE_STATE, disk.FILE_LOG | disk.FILE_STATE))
         node.faults.fail(calls, files, skip=self.rng.randrange(20), short=self.rng.random() < 0.2)
@@ -253,17 +252,17 @@ class FailingDisk(BadDisk):
 class FullDisk(BadDisk):
     name = "full disk"
 
-    def spoil(self, node):
+    def break_disk(self, node):
         node.faults.set(disk.ROOM_BYTES, 4096)
 
 
 class WallClock(Fault):
-    """It stays where it jumped to."""
+    """The wall clock jumps, and keeps the offset."""
     name = "wall clock"
 
     def begin(self):
         node = self.leader_or_any()
-        self.tell(node)
+        self.add_targets(node)
         seconds = self.rng.choice((-86400 * 365, -3600, -1, 1, 3600, 86400 * 365 * 10))
         node.faults.set(disk.WALL_MS, seconds * 1000)
 
@@ -277,7 +276,7 @@ class Overload(Fault):
 
     def begin(self):
         node = self.leader_or_any()
-        self.tell(node)
+        self.add_targets(node)
         self.attacks = contextlib.ExitStack()
         self.attacks.enter_context(overload.repeating(
             node, 1, lambda connection, _: overload.fill(connection, overload.MANY, self.KEYS)))
@@ -285,11 +284,11 @@ class Overload(Fault):
             self.attacks.enter_context(attack(node, connections // 16 + 1, self.KEYS))
 
     def finish(self):
-        """Not before: a node that is paused answers nobody."""
+        """Only after healing, because a paused node does not respond."""
         self.attacks.close()
 
 
 PROCESS = (KillOne, KillMajority, KillAll, PowerOne, PowerAll, Restart, Pause, Pause)
-NETWORK = (IsolateLeader, IsolateLeader, Split, OneLink, OneWay, OneWay, Flapping, FarAway)
+NETWORK = (IsolateLeader, IsolateLeader, Split, OneLink, OneWay, OneWay, Flapping, Latency)
 DISK = (SlowDisk, FailingDisk, FullDisk)
 ALL = PROCESS + NETWORK + DISK + (WallClock, Overload)

@@ -1,7 +1,7 @@
-"""Faults that change who belongs to the cluster, and that break snapshots off.
+"""Faults that change the membership or interrupt snapshot transfers.
 
-Each runs in a thread of its own while other faults hurt the nodes.  A change is asked for again
-until it is so; when all is healed it must come to its end in a bounded time."""
+Each runs in its own thread, concurrently with other faults.  A change is retried until it takes effect,
+and must complete within a bounded time after healing."""
 import http.client
 import json
 import random
@@ -11,82 +11,82 @@ import time
 from chaos_faults import Fault
 from support.cluster import PATIENCE, wait_for
 
-ENDED_WELL = (0, 77) # told that it was removed; or it knew when it was started again
+REMOVED_STATUSES = (0, 77) # removed while running; or restarted after its removal
 FINISH_S = 60.0
-KEYS_OF_BALLAST, BALLAST = 24, 128 * 1024
-STORM = ("--flush-interval=100ms", "--snapshot-rate=4MiB")
+LARGE_KEYS, LARGE_VALUE_SIZE = 24, 128 * 1024
+SNAPSHOT_FLAGS = ("--flush-interval=100ms", "--snapshot-rate=4MiB")
 
 
-def addresses(told):
-    return [address for _, address in told]
+def addresses(current):
+    return [address for _, address in current]
 
 
-class GivenUp(Exception):
+class RunEnded(Exception):
     """The run is over."""
 
 
 class Membership:
-    """Who is to be in the cluster, one wish after the other."""
+    """Tracks the intended membership, and applies one change at a time."""
 
     def __init__(self, run, base):
         self.run, self.cluster, self.base = run, run.cluster, base
         self.lock = threading.Lock()
         self.over = threading.Event()
-        self.last = None # what was asked last, and what came of it
+        self.last = None # the last request and its result
 
-    def ask(self, rng, method, path, body=None):
-        """Of any node, as a person would: the answer, or None."""
+    def send(self, rng, method, path, body=None):
+        """Sends the request to a random running node. Returns the response, or None."""
         running = [node for node in self.cluster.nodes if node.running()]
         if not running:
             return None
         node = rng.choice(running)
         try:
-            answer = node.request(method, path, json.dumps(body) if body else None, timeout=4.0)
-            self.last = f"{method} {path} of {node.name}: {answer}"
-            return answer
+            response = node.request(method, path, json.dumps(body) if body else None, timeout=4.0)
+            self.last = f"{method} {path} of {node.name}: {response}"
+            return response
         except (OSError, http.client.HTTPException) as error:
             self.last = f"{method} {path} of {node.name}: {error!r}"
             return None
 
     def listed(self):
-        """The members, as a leader tells them; None: nobody does, or a change is under way."""
+        """The leader's member list; None without a leader, or during a change."""
         for node in self.cluster.running():
             try:
-                answer = node.request("GET", "/cluster/members", timeout=2.0)
-                said = answer.json() if answer.status == 200 else {}
+                response = node.request("GET", "/cluster/members", timeout=2.0)
+                reply = response.json() if response.status == 200 else {}
             except (OSError, http.client.HTTPException, ValueError):
                 continue
-            if said.get("from_leader"):
-                return None if said["change_under_way"] else said["members"]
+            if reply.get("from_leader"):
+                return None if reply["change_under_way"] else reply["members"]
         return None
 
-    def told(self):
+    def roles(self):
         """(Name, raft address) to role.
-        One address may have two members: a dead one, and who is to replace it there."""
+        One address may have two members: a dead one and its replacement."""
         listed = self.listed()
         return None if listed is None else \
             {(member["name"] or "", member["raft_addr"]): member["role"] for member in listed}
 
     def pause(self):
         if self.over.wait(0.1):
-            raise GivenUp
+            raise RunEnded
 
-    def until(self, true):
-        while not true():
+    def until(self, condition):
+        while not condition():
             self.pause()
 
     def settle(self, rng):
-        """Until the last change is committed: what is so already is confirmed only then."""
+        """Waits until the last change is committed: only then is a no-op promotion confirmed."""
         def confirmed():
-            answer = self.ask(rng, "POST", f"/cluster/members/{rng.choice(self.cluster.nodes).raft_addr}/promote")
-            return answer is not None and answer.status == 200
+            response = self.send(rng, "POST", f"/cluster/members/{rng.choice(self.cluster.nodes).raft_addr}/promote")
+            return response is not None and response.status == 200
         self.until(confirmed)
 
-    # ---- wishes; with the lock
+    # ---- changes; the caller holds the lock
 
-    def come(self, rng, instead_of=None, at=None, how=()):
-        """A new node asks to be let in."""
-        node = self.cluster.new_life(rng.choice(self.cluster.vacant()) if at is None else at)
+    def start_joiner(self, rng, instead_of=None, at=None, how=()):
+        """Starts a new node with --join."""
+        node = self.cluster.new_node(rng.choice(self.cluster.vacant()) if at is None else at)
         flags = [f"--join={','.join(n.raft_addr for n in self.cluster.nodes)}", *how]
         if instead_of is not None:
             flags.append(f"--replace={instead_of.name}")
@@ -95,25 +95,25 @@ class Membership:
         return node
 
     def join(self, rng, instead_of=None, at=None, how=(), promote=False):
-        node = self.come(rng, instead_of, at, how)
+        node = self.start_joiner(rng, instead_of, at, how)
 
         def is_voter():
-            told = self.told()
-            role = told and told.get((node.name, node.raft_addr))
+            current = self.roles()
+            role = current and current.get((node.name, node.raft_addr))
             if promote and role == "learner":
-                self.ask(rng, "POST", f"/cluster/members/{node.name}/promote")
+                self.send(rng, "POST", f"/cluster/members/{node.name}/promote")
             return role in ("voter", "leader") and \
-                (instead_of is None or (instead_of.name, instead_of.raft_addr) not in told)
+                (instead_of is None or (instead_of.name, instead_of.raft_addr) not in current)
         self.until(is_voter)
         return node
 
-    def let_go(self, node):
-        """From now on it is not to be a member; the faults leave it alone."""
+    def mark_leaving(self, node):
+        """Marks the node as leaving, so that other faults skip it."""
         with self.cluster.lock:
             self.cluster.nodes = [other for other in self.cluster.nodes if other is not node]
             self.cluster.leaving = self.cluster.leaving + [node]
 
-    def take_back(self, node):
+    def mark_member(self, node):
         with self.cluster.lock:
             self.gone(node)
             self.cluster.nodes = self.cluster.nodes + [node]
@@ -122,31 +122,31 @@ class Membership:
         self.cluster.leaving = [other for other in self.cluster.leaving if other is not node]
 
     def leave(self, rng, node):
-        self.let_go(node)
+        self.mark_leaving(node)
 
         def is_out():
-            told = self.told()
-            if told is not None and node.raft_addr not in addresses(told):
+            current = self.roles()
+            if current is not None and node.raft_addr not in addresses(current):
                 return True
-            # A node that has just come may not have told all the others its name yet.
-            self.ask(rng, "DELETE", f"/cluster/members/{rng.choice((node.name, node.raft_addr))}")
+            # A new node's name may not have reached all members yet.
+            self.send(rng, "DELETE", f"/cluster/members/{rng.choice((node.name, node.raft_addr))}")
             return False
         self.until(is_out)
         if not node.running() and node.expected_status is None and rng.random() < 0.5:
-            node.start() # it does not know
+            node.start() # it does not know that it was removed
         self.until(lambda: not node.running())
-        if node.process.poll() not in ENDED_WELL and not node.process.ended_by_us and not node.expected_status:
+        if node.process.poll() not in REMOVED_STATUSES and not node.process.ended_by_us and not node.expected_status:
             self.run.problem(f"{node.name} was removed and ended with status {node.process.poll()}")
         self.gone(node)
 
     def replace(self, rng, victim):
-        """It dies and stays dead; another one takes its place, perhaps at the very same address."""
-        self.let_go(victim)
+        """Kills the victim and replaces it with a new node, sometimes at the same address."""
+        self.mark_leaving(victim)
         if victim.running():
             victim.kill()
         self.gone(victim)
-        # The address of a dead member can be taken by nobody but who replaces it.
-        others = [place for place in self.cluster.vacant() if place != victim.number]
+        # Only its replacement may use a dead member's address.
+        others = [slot for slot in self.cluster.vacant() if slot != victim.number]
         self.join(rng, victim, victim.number if not others or rng.random() < 0.4 else rng.choice(others))
 
     # ---- at the end
@@ -156,26 +156,26 @@ class Membership:
         asked = sorted((node.name, node.raft_addr) for node in self.cluster.nodes)
 
         def as_asked():
-            told = self.told()
-            return told and sorted(told) == asked and set(told.values()) == {"leader", "voter"}
+            current = self.roles()
+            return current and sorted(current) == asked and set(current.values()) == {"leader", "voter"}
         try:
             wait_for("the members are as asked", as_asked, 30)
         except AssertionError:
-            self.run.problem(f"these were to be the members: {asked}; these are: {self.told()}")
+            self.run.problem(f"these were to be the members: {asked}; these are: {self.roles()}")
 
 
 class Background(Fault):
-    """A fault that takes its time; the others go on meanwhile."""
+    """A fault that runs in its own thread."""
 
     def begin(self):
         self.own = random.Random(self.rng.random())
-        self.ending, self.thread = threading.Event(), threading.Thread(target=self.guarded, daemon=True)
+        self.stopping, self.thread = threading.Event(), threading.Thread(target=self.guarded, daemon=True)
         self.thread.start()
 
     def guarded(self):
         try:
             self.work()
-        except GivenUp:
+        except RunEnded:
             pass
         except Exception as error: # pylint: disable=broad-except
             self.run.problem(f"{self.name}: {error!r}")
@@ -188,12 +188,12 @@ class Background(Fault):
         end = time.monotonic() + FINISH_S * PATIENCE
         while self.thread.is_alive() and time.monotonic() < end and not self.run.problems:
             self.thread.join(0.2)
-            self.cluster.heal_all() # it may have cut somebody off only now
+            self.cluster.heal_all() # the thread may have isolated a node just now
             self.run.check_processes()
         if self.thread.is_alive():
             self.run.membership.over.set()
-            self.run.problem(f"'{self!r}' has come to no end though all is healed; "
-                             f"members: {self.run.membership.told()}")
+            self.run.problem(f"'{self!r}' has not completed after healing; "
+                             f"members: {self.run.membership.roles()}")
 
 
 # ---- members
@@ -206,7 +206,7 @@ class Change(Background):
             self.change(members, self.own)
             members.settle(self.own)
             self.run.count("changes of the members finished")
-            self.run.say(f"   done in {time.monotonic() - begun:.1f} s: {self!r}")
+            self.run.log(f"   done in {time.monotonic() - begun:.1f} s: {self!r}")
 
     def change(self, members, rng):
         raise NotImplementedError
@@ -221,9 +221,9 @@ class MemberJoins(Change):
 
     def change(self, members, rng):
         if not self.cluster.vacant():
-            self.tell(node := self.any_member(rng, 0))
+            self.add_targets(node := self.any_member(rng, 0))
             members.leave(rng, node)
-        self.tell(members.join(rng))
+        self.add_targets(members.join(rng))
 
 
 class MemberLeaves(Change):
@@ -232,13 +232,13 @@ class MemberLeaves(Change):
 
     def change(self, members, rng):
         if len(self.cluster.nodes) <= members.base:
-            self.tell(members.join(rng))
-        self.tell(node := self.any_member(rng, self.leader_chance))
-        self.keep_from_it(rng, node)
+            self.add_targets(members.join(rng))
+        self.add_targets(node := self.any_member(rng, self.leader_chance))
+        self.disturb(rng, node)
         members.leave(rng, node)
 
-    def keep_from_it(self, rng, node):
-        """Who is dead or cut off does not hear that it is removed."""
+    def disturb(self, rng, node):
+        """A dead or isolated node does not learn of its removal."""
         how = rng.random()
         if how < 0.25 and node.running():
             node.kill()
@@ -250,7 +250,7 @@ class LeaderLeaves(MemberLeaves):
     name = "leader leaves"
     leader_chance = 1.0
 
-    def keep_from_it(self, rng, node):
+    def disturb(self, rng, node):
         pass
 
 
@@ -258,67 +258,67 @@ class MemberReplaced(Change):
     name = "member replaced"
 
     def change(self, members, rng):
-        self.tell(node := self.any_member(rng, 0.5))
+        self.add_targets(node := self.any_member(rng, 0.5))
         members.replace(rng, node)
 
 
-class LeaderAsked(Background):
+class LeaderTransfer(Background):
     """The leadership is handed over on request; while nodes die it may stay where it is."""
     name = "leader transfer"
 
     def work(self):
         to = self.own.choice(self.cluster.nodes)
-        self.tell(to)
+        self.add_targets(to)
         body = {"to": to.name} if self.own.random() < 0.7 else None
-        answer = self.run.membership.ask(self.own, "POST", "/cluster/leader", body)
-        if answer is not None and answer.status == 200:
+        response = self.run.membership.send(self.own, "POST", "/cluster/leader", body)
+        if response is not None and response.status == 200:
             self.run.count("leaderships handed over")
 
 
 class TwoChanges(Background):
-    """Two clients at once expect a learner each, which never comes.  Who is accepted as the second
-    must know of the first."""
+    """Two clients each add a learner that never starts. If both succeed, the second must have seen the first."""
     name = "two changes"
 
     def work(self):
         members = self.run.membership
         with members.lock:
-            answers = [None, None]
-            nobodies = self.cluster.nobodies
+            responses = [None, None]
+            unused_addrs = self.cluster.unused_addrs
 
             def one(i, rng):
-                answers[i] = members.ask(rng, "POST", "/cluster/members",
-                                         {"raft_addr": nobodies[i], "learner": True})
+                responses[i] = members.send(rng, "POST", "/cluster/members",
+                                         {"raft_addr": unused_addrs[i], "learner": True})
             threads = [threading.Thread(target=one, args=(i, random.Random(self.own.random()))) for i in (0, 1)]
             for thread in threads:
                 thread.start()
             for thread in threads:
                 thread.join()
-            self.judge(nobodies, answers)
-            self.withdraw(members, nobodies)
+            self.check(unused_addrs, responses)
+            self.withdraw(members, unused_addrs)
 
-    def judge(self, nobodies, answers):
-        accepted = [answer for answer in answers if answer is not None and answer.status == 200]
+    def check(self, unused_addrs, responses):
+        accepted = [response for response in responses if response is not None and response.status == 200]
         self.run.count(f"of two changes {len(accepted)} accepted")
-        for answer in answers:
-            if answer is not None and answer.code() == "change_under_way":
+        for response in responses:
+            if response is not None and response.code() == "change_under_way":
                 self.run.count("changes refused since another was under way")
-        know_both = [answer for answer in accepted
-                     if {m["raft_addr"] for m in answer.json()["members"]} >= set(nobodies)]
+        know_both = [response for response in accepted
+                     if {m["raft_addr"] for m in response.json()["members"]} >= set(unused_addrs)]
         if len(accepted) == 2 and not know_both:
-            self.run.problem(f"two changes at once were accepted: {answers}")
+            self.run.problem(f"two changes at once were accepted: {responses}")
 
-    def withdraw(self, members, nobodies):
-        """Also one whose end is unknown: until a while after nobody would still carry it out."""
+    def withdraw(self, members, unused_addrs):
+        """Removes both learners. Keeps checking for a while, because a request with an unknown outcome may still
+        apply."""
         quiet = 0
 
         def withdrawn():
             nonlocal quiet
-            told = members.told()
-            here = [address for address in nobodies if told is None or address in addresses(told)]
+            current = members.roles()
+            here = [address for address in unused_addrs if current is None or address in addresses(current)]
             quiet = 0 if here else quiet + 1
-            for address in here if told is not None else []:
-                members.ask(self.own, "DELETE", f"/cluster/members/{address}")
+            for address in here if current is not None else []:
+                members.send(self.own, "DELETE", f"/cluster/members/{address}")
             return quiet > 3
         members.until(withdrawn)
 
@@ -329,10 +329,10 @@ class SnapshotCut(Background):
     """A follower misses more than the log keeps, and while it fetches the state it or the sender dies."""
     name = "snapshot cut short"
 
-    def wait(self, true, seconds):
+    def wait(self, condition, seconds):
         end = time.monotonic() + seconds * PATIENCE
-        while not self.ending.is_set() and time.monotonic() < end:
-            if true():
+        while not self.stopping.is_set() and time.monotonic() < end:
+            if condition():
                 return True
             time.sleep(0.02)
         return False
@@ -343,38 +343,38 @@ class SnapshotCut(Background):
         if leader is None or not nodes:
             return
         away = self.own.choice(nodes)
-        self.tell(away)
+        self.add_targets(away)
         if away.running():
             away.kill()
         missed = (leader.status() or {}).get("log_last_index", 0)
         self.wait(lambda: (leader.status() or {}).get("log_first_index", 0) > missed, 5)
-        if not self.ending.is_set():
+        if not self.stopping.is_set():
             self.cluster.revive(away)
         if not self.wait(lambda: (away.status() or {}).get("snapshot_fetch"), 3):
             return
-        self.ending.wait(self.own.uniform(0, 0.5))
+        self.stopping.wait(self.own.uniform(0, 0.5))
         self.run.count("snapshots cut short", bool((away.status() or {}).get("snapshot_fetch")))
         victim = self.own.choice((away, leader))
-        self.tell(victim)
+        self.add_targets(victim)
         if victim.running():
             victim.kill()
 
     def end(self):
         """The run is about to start the dead."""
-        # A transfer is let come to its middle, for some seconds.
+        # Give the transfer some seconds to get under way.
         self.thread.join(8 * PATIENCE)
-        self.ending.set()
+        self.stopping.set()
         self.thread.join()
 
 
-def write_ballast(node):
-    """So much that a snapshot is more than a moment's work."""
-    for i in range(KEYS_OF_BALLAST):
-        answer = node.put(f"ballast/{i}", bytes([97 + i]) * BALLAST)
-        if answer.status != 200:
-            raise AssertionError(f"ballast {i}: {answer}")
+def write_large_values(node):
+    """Writes enough data that a snapshot transfer takes a while."""
+    for i in range(LARGE_KEYS):
+        response = node.put(f"ballast/{i}", bytes([97 + i]) * LARGE_VALUE_SIZE)
+        if response.status != 200:
+            raise AssertionError(f"ballast {i}: {response}")
 
 
-MEMBERS = (MemberJoins, MemberLeaves, LeaderLeaves, MemberReplaced, LeaderAsked, TwoChanges)
+MEMBERS = (MemberJoins, MemberLeaves, LeaderLeaves, MemberReplaced, LeaderTransfer, TwoChanges)
 FINISHED = (MemberJoins, MemberLeaves, LeaderLeaves, MemberReplaced)
 SNAPSHOTS = (SnapshotCut,)

@@ -20,7 +20,7 @@ def tls(cluster, _cleanup):
     """A cluster key between the nodes, and https for clients."""
     holdfast(cluster, "keygen", "cluster.key")
     holdfast(cluster, "cert", "init")
-    holdfast(cluster, "cert", "issue", "node", *{node.host for node in cluster.places})
+    holdfast(cluster, "cert", "issue", "node", *{node.host for node in cluster.slots})
     cluster.tls = ssl.create_default_context(cafile=f"{cluster.directory}/ca.crt")
     return [f"--cluster-key-file={cluster.directory}/cluster.key",
             f"--tls-cert={cluster.directory}/node.crt", f"--tls-key={cluster.directory}/node.key"]
@@ -76,8 +76,8 @@ def admit_clients(cluster, leader):
     if cluster.token is None:
         return
     role = {"permissions": [{"prefix": "", "access": "write"}]}
-    answer = leader.request("PUT", "/auth/roles/client", json.dumps(role))
-    assert answer.status < 300, answer
-    answer = leader.request("POST", "/auth/tokens", json.dumps({"name": "client", "roles": ["client"]}))
-    assert answer.status < 300, answer
-    cluster.client_headers = {"authorization": f"Bearer {answer.json()['token']}"}
+    response = leader.request("PUT", "/auth/roles/client", json.dumps(role))
+    assert response.status < 300, response
+    response = leader.request("POST", "/auth/tokens", json.dumps({"name": "client", "roles": ["client"]}))
+    assert response.status < 300, response
+    cluster.client_headers = {"authorization": f"Bearer {response.json()['token']}"}

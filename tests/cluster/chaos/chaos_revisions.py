@@ -1,5 +1,4 @@
-"""One observer for each address asks again and again which revision the node there shows.  It must never go backwards,
-whatever happens to the node in between."""
+"""Polls the revision at each address. It must never go backwards, whatever happens to the node."""
 import http.client
 import itertools
 import json
@@ -7,12 +6,12 @@ import threading
 
 from support.cluster import PATIENCE
 
-QUESTIONS = (
-    ("/status", "GET", None, lambda answer: answer.json()["revision"]),
-    ("/livez", "GET", None, lambda answer: answer.headers["Holdfast-Revision"]),
+REQUESTS = (
+    ("/status", "GET", None, lambda response: response.json()["revision"]),
+    ("/livez", "GET", None, lambda response: response.headers["Holdfast-Revision"]),
     ("/v3/kv/range", "POST", json.dumps({"key": "eA==", "serializable": True}),
-     lambda answer: answer.json()["header"]["revision"]),
-    ("/v3/maintenance/status", "POST", "{}", lambda answer: answer.json()["header"].get("revision")),
+     lambda response: response.json()["header"]["revision"]),
+    ("/v3/maintenance/status", "POST", "{}", lambda response: response.json()["header"].get("revision")),
 )
 
 
@@ -22,7 +21,7 @@ class Revisions:
     def __init__(self, cluster):
         self.cluster, self.ended = cluster, threading.Event()
         self.problems, self.observed = [], 0
-        self.threads = [threading.Thread(target=self.observe, args=(node,), daemon=True) for node in cluster.places]
+        self.threads = [threading.Thread(target=self.observe, args=(node,), daemon=True) for node in cluster.slots]
 
     def __enter__(self):
         for thread in self.threads:
@@ -36,15 +35,15 @@ class Revisions:
 
     def observe(self, node):
         connection, highest = node.connect(timeout=0.3), 0
-        for path, method, body, revision_of in itertools.cycle(QUESTIONS):
+        for path, method, body, revision_of in itertools.cycle(REQUESTS):
             if self.ended.wait(0.02):
                 break
             try:
-                answer = connection.request(method, path, body, self.cluster.client_headers)
+                response = connection.request(method, path, body, self.cluster.client_headers)
             except (OSError, http.client.HTTPException):
                 connection.close()
                 continue
-            revision = revision_of(answer) if answer.status == 200 else None
+            revision = revision_of(response) if response.status == 200 else None
             if revision is None:
                 continue
             self.observed += 1

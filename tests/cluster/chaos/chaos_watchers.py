@@ -1,5 +1,5 @@
-"""Clients that watch all keys during chaos, and hop from node to node: each revision comes to each of them once, in order,
-and the same to all."""
+"""Clients that watch all keys during chaos, and move between nodes. Each must receive every revision once, in order,
+with the same events."""
 import http.client
 import json
 import threading
@@ -13,31 +13,31 @@ HOP_S = 3.0
 
 
 class Watcher(threading.Thread):
-    def __init__(self, crowd, number, seed):
+    def __init__(self, pool, number, seed):
         super().__init__(daemon=True)
-        self.crowd, self.name, self.rng = crowd, f"watcher {number}", seeded(seed, f"watcher {number}")
+        self.pool, self.name, self.rng = pool, f"watcher {number}", seeded(seed, f"watcher {number}")
         self.next, self.hops = 2, 0  # revision 1 is the empty store
 
     def see(self, node, line):
         revision, events = line["revision"], line.get("events")
         if events is None:
             if revision >= self.next:
-                self.crowd.problem(f"{self.name}: {node.name} is at {revision}, and never told of {self.next}")
+                self.pool.problem(f"{self.name}: {node.name} is at {revision}, and never sent {self.next}")
             return
         if revision != self.next:
-            self.crowd.problem(f"{self.name}: {node.name} tells of {revision}, expected {self.next}")
-        if self.crowd.truth.setdefault(revision, events) != events:
-            self.crowd.problem(f"{self.name}: {node.name} tells of other changes in {revision}")
+            self.pool.problem(f"{self.name}: {node.name} sent {revision}, expected {self.next}")
+        if self.pool.truth.setdefault(revision, events) != events:
+            self.pool.problem(f"{self.name}: {node.name} sent other changes in {revision}")
         self.next = revision + 1
 
     def follow(self, node):
         until = time.monotonic() + self.rng.uniform(0, HOP_S)
-        with Watch(node, self.crowd.cluster.client_headers, from_revision=self.next, heartbeat="200ms", timeout=3) as watch:
+        with Watch(node, self.pool.cluster.client_headers, from_revision=self.next, heartbeat="200ms", timeout=3) as watch:
             if watch.status == 410:
-                self.crowd.compacted += 1
+                self.pool.compacted += 1
                 self.next = json.loads(watch.response.read())["error"]["oldest_revision"]
             part = []
-            while watch.status == 200 and time.monotonic() < until and not self.crowd.ended.is_set():
+            while watch.status == 200 and time.monotonic() < until and not self.pool.ended.is_set():
                 line = watch.line()
                 if line is None or "error" in line:
                     return
@@ -47,8 +47,8 @@ class Watcher(threading.Thread):
                     part = []
 
     def run(self):
-        while not self.crowd.ended.is_set():
-            node = self.rng.choice(self.crowd.cluster.nodes)
+        while not self.pool.ended.is_set():
+            node = self.rng.choice(self.pool.cluster.nodes)
             self.hops += 1
             try:
                 self.follow(node)
@@ -79,7 +79,7 @@ class Watchers:
         self.ended.set()
 
     def catch_up(self):
-        """All that was written comes to all of them."""
+        """Waits until every watcher has received every revision."""
         revision = wait_for("the leader reports its revision",
                             lambda: (self.cluster.wait_leader().status() or {}).get("revision"))
         wait_for("the watchers have seen everything",

@@ -9,22 +9,22 @@ import unittest
 
 import chaos
 import chaos_faults
-from support.cluster import SEED, main, number
+from support.cluster import SEED, env_int, main
 
 
 class Chaos(unittest.TestCase):
     def test_three_nodes_stay_linearizable_and_converge(self):
-        self.assertEqual(chaos.play(3, number("HOLDFAST_CHAOS_SECONDS", 28), SEED), [])
+        self.assertEqual(chaos.execute(3, env_int("HOLDFAST_CHAOS_SECONDS", 28), SEED), [])
 
     def test_five_nodes_stay_linearizable_and_converge(self):
-        seconds = number("HOLDFAST_CHAOS_SECONDS_FIVE", 0)
+        seconds = env_int("HOLDFAST_CHAOS_SECONDS_FIVE", 0)
         if seconds == 0:
             self.skipTest("HOLDFAST_CHAOS_SECONDS_FIVE is 0")
-        self.assertEqual(chaos.play(5, seconds, SEED), [])
+        self.assertEqual(chaos.execute(5, seconds, SEED), [])
 
-    def test_three_nodes_whose_packets_get_lost(self):
+    def test_three_nodes_stay_linearizable_with_packet_loss(self):
         """By network namespaces, where that is allowed."""
-        seconds = number("HOLDFAST_CHAOS_SECONDS_NAMESPACES", 0)
+        seconds = env_int("HOLDFAST_CHAOS_SECONDS_NAMESPACES", 0)
         if seconds == 0:
             self.skipTest("HOLDFAST_CHAOS_SECONDS_NAMESPACES is 0")
         program = os.path.join(os.path.dirname(os.path.abspath(__file__)), "chaos.py")
@@ -34,10 +34,10 @@ class Chaos(unittest.TestCase):
             self.skipTest("network namespaces are not allowed here")
         self.assertEqual(status, 0)
 
-    def test_disks_that_lie_about_flushes_are_found_out(self):
+    def test_disks_that_ignore_fsync_are_detected(self):
         """Proves that a power loss here loses what was not flushed."""
-        problems = chaos.play(3, 15, SEED, (chaos_faults.PowerAll,), lying=True, keep=False)
-        self.assertTrue(problems, "all nodes lost what they had said was flushed, and nobody noticed")
+        problems = chaos.execute(3, 15, SEED, (chaos_faults.PowerAll,), lying=True, keep=False)
+        self.assertTrue(problems, "all nodes lost flushed data, and the checker missed it")
 
 
 if __name__ == "__main__":

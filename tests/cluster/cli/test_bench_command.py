@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""holdfast bench on real nodes: what it counts is what happened, and it leaves nothing behind."""
+"""holdfast bench on real nodes: its counts are accurate, and it deletes its keys."""
 import json
 import os
 import pty
@@ -10,7 +10,7 @@ import subprocess
 import time
 import unittest
 
-from support.cluster import CALM, PATIENCE, PROGRAM, Cluster, SharedCluster, main, wait_for
+from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, main, wait_for
 
 LATENCIES = ("requests", "mean_us", "p50_us", "p90_us", "p99_us", "p999_us", "max_us")
 
@@ -21,7 +21,7 @@ def command(cluster, *flags):
 
 
 def begin(test, cluster, *flags, **more):
-    """The same, not waited for."""
+    """Starts the benchmark without waiting for it."""
     process = subprocess.Popen(command(cluster, *flags), **{"stdout": subprocess.PIPE, "stderr": subprocess.PIPE,
                                                              "text": True, **more})
     test.addCleanup(process.communicate)
@@ -37,9 +37,9 @@ def count(node, prefix=""):
     return node.request("GET", f"/kv?prefix={prefix}&count_only=1").json()["count"]
 
 
-class Sums:
+class ResultChecks:
     def check(self, result):
-        """What must hold for the sums of any result."""
+        """Checks that the totals of a result are consistent."""
         self.assertEqual(result["requests"], result["succeeded"] + result["failed"])
         self.assertEqual(result["failed"], sum(kind["requests"] for kind in result["failures"]))
         for failure in result["failures"]:
@@ -60,10 +60,10 @@ class Sums:
         self.assertGreater(result["elapsed_us"], 0)
 
 
-class Loads(SharedCluster, Sums):
+class Loads(SharedCluster, ResultChecks):
     def setUp(self):
         self.node = self.cluster.nodes[0]
-        self.node.request("DELETE", "/kv?prefix=bench/")  # what a test that failed has left
+        self.node.request("DELETE", "/kv?prefix=bench/")  # left over by a failed test
         for key in ("bench", "bench.", "bench0", "a", "z"):  # beside the prefix
             self.assertEqual(self.node.put(key, key.encode()).status, 200)
         self.all = count(self.node)
@@ -83,7 +83,7 @@ class Loads(SharedCluster, Sums):
         self.assertEqual((result["failed"], result["failures"]), (0, []))
         return result
 
-    def test_put(self):
+    def test_put_load(self):
         before = self.node.status()["revision"]
         result = self.run_json("--requests=2000", "--seed=7")
         self.assertEqual(result["load"], "put")
@@ -97,7 +97,7 @@ class Loads(SharedCluster, Sums):
         self.cluster.wait_applied()
         self.assertGreater(self.node.status()["revision"], before)
 
-    def test_what_it_counts_is_what_the_store_has(self):
+    def test_reported_writes_match_the_store(self):
         for flags in (["--load=put"], ["--load=mixed", "--reads=40"], ["--load=batch", "--batch=7"]):
             with self.subTest(flags=flags):
                 result = self.run_json("--requests=600", "--value-size=10", "--keep", *flags)
@@ -115,7 +115,7 @@ class Loads(SharedCluster, Sums):
         self.assertEqual(made[0], made[1])
         self.assertLess(made[0], 300)
 
-    def test_get(self):
+    def test_get_load(self):
         for kind in ("linearizable", "lease", "stale"):
             with self.subTest(consistency=kind):
                 result = self.run_json("--load=get", "--requests=1000", f"--consistency={kind}")
@@ -128,18 +128,18 @@ class Loads(SharedCluster, Sums):
             return [node.request("GET", "/stats").json()["latency_us"]["read"]["count"]
                     for node in self.cluster.nodes]
         before = reads()
-        # How many is a matter of how quick each is: clients take the next request when they are free.
+        # The split depends on each node's speed: clients take the next request when they are free.
         self.run_json("--load=get", "--requests=3000", "--clients=9", "--consistency=stale")
         for had, has in zip(before, reads()):
             self.assertGreater(has - had, 100)
 
-    def test_mixed(self):
+    def test_mixed_load(self):
         result = self.run_json("--load=mixed", "--reads=50", "--requests=1000", "--value-size=1KiB")
         self.assertEqual((result["reads_percent"], result["value_bytes"]), (50, 1024))
         self.assertEqual(result["sets"], result["write_latency"]["requests"])
         self.assertTrue(350 < result["sets"] < 650, result["sets"])
 
-    def test_batch(self):
+    def test_batch_load(self):
         result = self.run_json("--load=batch", "--batch=20", "--requests=100")
         self.assertEqual((result["batch_sets"], result["sets"], result["succeeded"]), (20, 2000, 100))
 
@@ -148,26 +148,26 @@ class Loads(SharedCluster, Sums):
             result = self.run_json("--load=mixed", "--requests=20", "--keys=5", f"--value-size={size}")
             self.assertEqual(result["keys_made"], 5)
 
-    def test_a_rate_is_kept(self):
+    def test_the_requested_rate_is_kept(self):
         result = self.run_json("--rate=200", "--requests=300")
         self.assertEqual((result["rate_wanted_per_second"], result["succeeded"], result["unsent"]),
                          (200, 300, 0))
         self.assertGreaterEqual(result["elapsed_us"], 1490000)  # the last is due then
 
-    def test_what_waits_for_a_client_waits_from_when_it_was_due(self):
+    def test_latency_is_measured_from_the_scheduled_time(self):
         result = self.run_json("--clients=1", "--rate=1000000", "--seconds=1")
         self.assertGreater(result["unsent"], 0)
         self.assertEqual(result["requests"] + result["unsent"], 1000000)
         # The last ones of a second, at a rate that nothing can serve, were due at its beginning.
         self.assertGreater(result["latency"]["max_us"], 500000)
 
-    def test_time_and_requests_whichever_ends_first(self):
+    def test_the_run_ends_at_the_first_of_seconds_and_requests(self):
         self.assertEqual(self.run_json("--seconds=60", "--requests=100")["succeeded"], 100)
         result = self.run_json("--seconds=1", "--requests=1000000000")
         self.assertTrue(0 < result["succeeded"] < 1000000000)
         self.assertGreaterEqual(result["elapsed_us"], 1000000)
 
-    def test_text(self):
+    def test_text_output(self):
         ran = bench(self.cluster, "--load=mixed", "--requests=1000", "--seed=3")
         self.assertEqual((ran.returncode, ran.stderr),
                          (0, 'writes keys under "bench/", and deletes them at the end\n'))
@@ -182,7 +182,7 @@ class Loads(SharedCluster, Sums):
         self.assertLessEqual(max(len(line) for line in ran.stdout.splitlines()), 80)
         self.assertTrue(ran.stdout.endswith("deleted 500 keys\n"))
 
-    def test_a_prefix_of_ones_own(self):
+    def test_a_custom_prefix(self):
         prefix = "load \"1\"/\u00e4"
         ran = bench(self.cluster, "--requests=50", "--keep", f"--prefix={prefix}", "--output=json")
         self.assertEqual(ran.returncode, 0, ran.stderr)
@@ -198,7 +198,7 @@ class Loads(SharedCluster, Sums):
         self.assertEqual(ran.returncode, 0, ran.stderr)  # all of them were written anew, and are its own now
         self.assertEqual(count(self.node), self.all)
 
-    def test_keys_of_others_are_not_deleted_unasked(self):
+    def test_existing_keys_are_not_deleted_without_force(self):
         self.assertEqual(self.node.put("bench/mine", b"x").status, 200)
         ran = bench(self.cluster, "--requests=10")
         self.assertEqual((ran.returncode, ran.stdout), (2, ""))
@@ -207,7 +207,7 @@ class Loads(SharedCluster, Sums):
         self.assertEqual(count(self.node, "bench/"), 1)
         self.node.request("DELETE", "/kv/bench/mine")
 
-    def test_by_force_only_what_was_written_goes(self):
+    def test_force_deletes_only_the_keys_that_it_wrote(self):
         others = ("bench/mine", "bench/0", "bench/00000500", "bench/00000499x")
         for key in others:
             self.assertEqual(self.node.put(key, key.encode()).status, 200)
@@ -218,8 +218,8 @@ class Loads(SharedCluster, Sums):
             self.assertEqual(self.node.get(key).body, key.encode())
             self.node.request("DELETE", f"/kv/{key}")
 
-    def test_what_is_wrong_is_refused_before_anything_is_written(self):
-        for flags, said in ((["--clients=0"], "--clients"), (["--keys=10000001"], "--keys"),
+    def test_invalid_flags_are_rejected_before_any_write(self):
+        for flags, output in ((["--clients=0"], "--clients"), (["--keys=10000001"], "--keys"),
                             (["--nonsense"], 'has no flag --nonsense'), (["--load=x"], "--load"),
                             (["--seconds=now"], "--seconds"), (["--prefix="], "an empty prefix"),
                             (["--prefix=" + 504 * "p"], "--prefix has more than 503 bytes"),
@@ -227,13 +227,13 @@ class Loads(SharedCluster, Sums):
             with self.subTest(flags=flags):
                 ran = bench(self.cluster, *flags)
                 self.assertEqual((ran.returncode, ran.stdout, ran.stderr.count("\n")), (2, "", 1))
-                self.assertIn(said, ran.stderr)
+                self.assertIn(output, ran.stderr)
 
-    def test_more_keys_than_a_delete_takes(self):
+    def test_cleanup_handles_more_keys_than_one_delete_allows(self):
         result = self.run_json("--load=get", "--keys=150001", "--value-size=0", "--requests=1", "--timeout=30s")
         self.assertEqual((result["keys_made"], result["keys_deleted"]), (150001, 150001))
 
-    def test_in_the_shell(self):
+    def test_bench_runs_in_the_shell(self):
         endpoints = ",".join(node.url for node in self.cluster.nodes)
         ran = subprocess.run([PROGRAM, "shell", f"--endpoints={endpoints}"], capture_output=True, text=True,
                              input="bench --requests=50 --keys=10\nget a\n", timeout=60 * PATIENCE)
@@ -245,7 +245,7 @@ class Loads(SharedCluster, Sums):
         wait_for("the load runs", lambda: count(self.node, "bench/") > 50)
         process.send_signal(number)
 
-    def test_an_interrupt_ends_the_load_not_what_follows(self):
+    def test_an_interrupt_stops_the_load_but_not_the_report_or_cleanup(self):
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             process = begin(self, self.cluster, "--seconds=600", "--output=json")
             self.interrupt(process, number)
@@ -257,7 +257,7 @@ class Loads(SharedCluster, Sums):
             self.assertGreater(result["succeeded"], 50)
             self.assertGreater(result["keys_deleted"], 50)
 
-    def test_clients_that_wait_for_their_time_are_interrupted_too(self):
+    def test_rate_limited_clients_are_interrupted_too(self):
         process = begin(self, self.cluster, "--seconds=600", "--rate=1")
         wait_for("the load runs", lambda: count(self.node, "bench/") > 0)
         process.send_signal(signal.SIGINT)
@@ -265,21 +265,21 @@ class Loads(SharedCluster, Sums):
         self.assertEqual(process.returncode, 0, err)
         self.assertIn("until it was interrupted", out)
 
-    def test_on_a_terminal(self):
-        """A line that is written anew each second, one more when it is interrupted; then the end."""
+    def test_progress_is_shown_on_a_terminal(self):
+        """The progress line is redrawn each second, and an interrupt adds a line."""
         ours, theirs = pty.openpty()
         process = begin(self, self.cluster, "--seconds=600", stderr=theirs)
         os.close(theirs)
-        said = b""
+        output = b""
 
         def shown(pattern):
-            nonlocal said
+            nonlocal output
             while select.select([ours], [], [], 0)[0]:
                 try:
-                    said += os.read(ours, 4096)
+                    output += os.read(ours, 4096)
                 except OSError:
                     return True
-            return re.search(pattern, said)
+            return re.search(pattern, output)
 
         wait_for("the progress is shown", lambda: shown(rb"\r\d+ of 600 s  \d+/s  p50 [\d.]+\S+  p99 [\d.]+\S+  "
                                                         rb"failed 0\x1b\[K"))
@@ -307,8 +307,8 @@ class Loads(SharedCluster, Sums):
         self.assertIn("interrupted before the load began", err)
 
 
-class Trouble(unittest.TestCase, Sums):
-    def test_a_leader_dies(self):
+class Failures(unittest.TestCase, ResultChecks):
+    def test_the_load_continues_when_the_leader_dies(self):
         with Cluster(3) as cluster:
             leader = cluster.wait_ready()
             process = begin(self, cluster, "--seconds=6", "--load=mixed", "--reads=50", "--output=json",
@@ -323,14 +323,14 @@ class Trouble(unittest.TestCase, Sums):
             self.assertIn(process.returncode, (0, 1), err)
             self.assertEqual(process.returncode == 1, result["failed"] > 0)
             self.check(result)
-            self.assertGreater(result["retries"] + result["failed"], 0, "nobody has noticed")
+            self.assertGreater(result["retries"] + result["failed"], 0, "the clients saw no failover")
             # The seconds before it died are not all that succeeded.
             self.assertGreaterEqual(result["elapsed_us"], 6000000)
             self.assertGreater(result["succeeded"], 200)
             cluster.wait_ready()
             self.assertEqual(count(cluster.running()[0], "bench/"), 0)
 
-    def test_a_leader_dies_while_keys_are_made(self):
+    def test_preloading_continues_when_the_leader_dies(self):
         with Cluster(3) as cluster:
             leader = cluster.wait_ready()
             process = begin(self, cluster, "--load=get", "--keys=100000", "--requests=1000", "--output=json",
@@ -343,7 +343,7 @@ class Trouble(unittest.TestCase, Sums):
             result = json.loads(out)
             self.assertEqual((result["keys_made"], result["keys_deleted"]), (100000, 100000))
 
-    def test_a_second_interrupt_ends_at_once(self):
+    def test_a_second_interrupt_exits_immediately(self):
         with Cluster(1) as cluster:
             cluster.wait_ready()
             process = begin(self, cluster, "--seconds=600", "--timeout=600s")
@@ -351,15 +351,15 @@ class Trouble(unittest.TestCase, Sums):
             cluster.nodes[0].pause()
             process.send_signal(signal.SIGINT)
             with self.assertRaises(subprocess.TimeoutExpired):
-                process.wait(0.5)  # for the answers to what is under way
+                process.wait(0.5)  # for the responses to what is under way
             process.send_signal(signal.SIGINT)
             _, err = process.communicate(timeout=10 * PATIENCE)
             self.assertEqual(process.returncode, -signal.SIGINT)
             self.assertTrue(err.endswith("holdfast: aborted; keys may be left under \"bench/\"; to delete "
                                          "them: holdfast delete --prefix=bench/\n"), err)
 
-    def test_a_cluster_that_stands_still_is_seen_with_a_rate(self):
-        with Cluster(3, environment=CALM) as cluster:
+    def test_a_stall_shows_in_the_latency_at_a_fixed_rate(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
             process = begin(self, cluster, "--seconds=4", "--rate=200", "--output=json", "--timeout=20s",
                             "--clients=4")
@@ -375,15 +375,15 @@ class Trouble(unittest.TestCase, Sums):
             # Of 800 about 200 were due in that second, though four clients only waited for four.
             self.assertGreater(result["latency"]["p90_us"], 100000)
 
-    def test_no_cluster(self):
+    def test_an_unreachable_cluster_exits_with_status_3(self):
         with Cluster(1) as cluster:
             cluster.nodes[0].kill()
             ran = bench(cluster, "--timeout=300ms", "--output=json")
             self.assertEqual(ran.returncode, 3)
             self.assertIn("error", json.loads(ran.stdout))
 
-    def test_a_cluster_that_is_lost(self):
-        """Nothing can be deleted then, and that is said."""
+    def test_leftover_keys_are_reported_when_the_cluster_is_lost(self):
+        """The keys cannot be deleted then, and the command reports that."""
         with Cluster(1) as cluster:
             cluster.wait_ready()
             process = begin(self, cluster, "--seconds=3", "--output=json", "--timeout=1s")

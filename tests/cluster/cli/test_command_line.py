@@ -46,13 +46,13 @@ class Commands(unittest.TestCase):
             self.assertEqual((code, err), (0, ""), command)
             self.assertIn(f"usage: holdfast {command}", out)
 
-    def test_without_a_command(self):
+    def test_no_command_prints_the_usage(self):
         code, out, _ = run()
         self.assertEqual(code, 2)
         self.assertIn("usage:", out)
 
-    def test_unknown_commands_and_modes(self):
-        for arguments, says in ((["sevrer"], 'did you mean "server"?'), (["quit"], "holdfast help"),
+    def test_unknown_commands_and_modes_get_advice(self):
+        for arguments, expected_text in ((["sevrer"], 'did you mean "server"?'), (["quit"], "holdfast help"),
                                 (["rm", "k"], "use: holdfast delete"), (["keys"], "holdfast list --keys-only"),
                                 (["put", "k"], "put takes KEY VALUE|-; see: holdfast help put"),
                                 (["put", "k", "a", "b"], "needs quotes"),
@@ -67,10 +67,10 @@ class Commands(unittest.TestCase):
             with self.subTest(arguments=arguments):
                 code, _, err = run(*arguments)
                 self.assertEqual(code, 2, err)
-                self.assertIn(says, err)
+                self.assertIn(expected_text, err)
                 self.assertEqual(err.count("\n"), 1, err)
 
-    def test_version(self):
+    def test_version_lists_the_program_and_its_libraries(self):
         code, out, _ = run("version")
         self.assertEqual(code, 0)
         self.assertRegex(out, r"holdfast \d+\.\d+\.\d+\nlmdb \d.*\nlibevent \d.*\nlibcurl \d")
@@ -103,7 +103,7 @@ class Client(SharedCluster):
         self.assertEqual(run("delete", "greeting", environment=self.environment)[0], 0)
         self.assertEqual(run("get", "greeting", environment=self.environment)[0], 1)
 
-    def test_flags_may_stand_before_the_command(self):
+    def test_flags_may_precede_the_command(self):
         endpoints = self.environment["HOLDFAST_ENDPOINTS"]
         for flags in ([f"--endpoints={endpoints}"], ["--endpoints", endpoints, "--output", "text"],
                       ["-timeout=5s", "--only-endpoints", f"-endpoints={endpoints}"]):
@@ -113,7 +113,7 @@ class Client(SharedCluster):
                 self.assertRegex(out, "^(created|updated), revision")
                 self.assertEqual(run(*flags, "get", "a"), (0, "1\n", ""))
 
-    def test_negative_numbers_are_no_flags(self):
+    def test_negative_numbers_are_not_flags(self):
         for value in ("-5", "-0.5", "-.5", "-1e9"):
             for words in (["put", "number", value], ["put", "--timeout=5s", value, "x", "--output=json"],
                           ["batch", "set", "number", value]):
@@ -123,7 +123,7 @@ class Client(SharedCluster):
         code, out, err = run("shell", stdin="put number -7\nget number\n", environment=self.environment)
         self.assertEqual((code, out.splitlines()[-1]), (0, "-7"), err)
 
-    def test_no_cluster(self):
+    def test_an_unreachable_cluster_exits_with_status_3(self):
         port = self.cluster.ports.take()
         code, _, err = run("get", "k", "--timeout=300ms", f"--endpoints=http://127.0.0.1:{port}")
         self.assertEqual(code, 3, err)

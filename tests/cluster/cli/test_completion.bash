@@ -27,7 +27,7 @@ expect() { # what is offered, then the words
     fi
 }
 
-# ---- every command and every flag that the program tells of
+# ---- every command and every flag that the program's help lists
 commands=$("$program" help | sed -n 's/^  \([a-z]*\)  *[a-z].*/\1/p' | sort -u)
 offered=$(offer holdfast "")
 for command in $commands; do
@@ -39,7 +39,7 @@ for command in $commands; do
             { echo "flag $flag of $command is not completed"; failed=1; }
     done
 done
-[[ $(wc -w <<<"$commands") -ge 10 ]] || { echo "the program tells of too few commands: $commands"; failed=1; }
+[[ $(wc -w <<<"$commands") -ge 10 ]] || { echo "the program lists too few commands: $commands"; failed=1; }
 
 # ---- values
 expect "json " holdfast get --output = j

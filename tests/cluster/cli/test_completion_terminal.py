@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
-"""The completion in a real bash at a terminal: what tab puts into the line is the key, whatever it holds,
-and nothing of it is run."""
+"""Completion in an interactive bash: tab inserts the exact key, whatever it contains, and never executes part of it."""
 import os
 import pty
 import select
@@ -11,14 +10,14 @@ import unittest
 
 from support.cluster import PATIENCE, TOP, main
 
-# Stands in for a cluster with one key, and tells what it is asked.
+# Stands in for a cluster with one key, and records its arguments.
 FAKE = r"""#!/bin/bash
 dir=${0%/*}
 if [[ $1 == list && $2 == --keys-only ]]; then
     cat "$dir/keys"
 else
-    printf '%s\0' "$@" >"$dir/told.new"
-    mv "$dir/told.new" "$dir/told"
+    printf '%s\0' "$@" >"$dir/arguments.new"
+    mv "$dir/arguments.new" "$dir/arguments"
 fi
 """
 
@@ -53,9 +52,9 @@ class Bash:
             self.screen += os.read(self.terminal, 65536).decode(errors="replace")
         self.screen = self.screen[self.screen.index(text) + len(text):]
 
-    def tell(self, line):
+    def type_line(self, line):
         """The arguments that holdfast gets when this is typed."""
-        path = os.path.join(self.dir, "told")
+        path = os.path.join(self.dir, "arguments")
         if os.path.exists(path):
             os.unlink(path)
         os.write(self.terminal, line.encode() + b"\n")
@@ -75,24 +74,24 @@ class Completion(unittest.TestCase):
     KEYS = ("zz;echo pwned>pwned", "zz$(touch pwned)", "zz`touch pwned`", "zz a 'b' \"c\"", "zz\\n", "zz&touch pwned",
             "zz:1", "zz=1", "zz@1", "zzä", "zz/1", "zz%41", "zz*", "zz'", 'zz"', "zz\n1")
 
-    def test_a_key_is_completed_as_it_is(self):
+    def test_a_key_is_completed_verbatim(self):
         bash = Bash()
         self.addCleanup(bash.close)
         for key in self.KEYS:
             bash.write("keys", encode(key) + "\n")
             typed = ["z", "'z", '"z'] + [key[:3]] * (key[2] in ":=@/")
             for word in typed:
-                self.assertEqual(bash.tell(f"holdfast get {word}\t"), ["get", key], word)
-            self.assertEqual(bash.tell("holdfast list --prefix=z\t"), ["list", f"--prefix={key}"])
+                self.assertEqual(bash.type_line(f"holdfast get {word}\t"), ["get", key], word)
+            self.assertEqual(bash.type_line("holdfast list --prefix=z\t"), ["list", f"--prefix={key}"])
         self.assertFalse(os.path.exists(os.path.join(bash.dir, "pwned")), "the shell ran a part of a key")
 
-    def test_a_file_is_completed_as_it_is(self):
+    def test_a_file_name_is_completed_verbatim(self):
         bash = Bash()
         self.addCleanup(bash.close)
         bash.write("file;touch pwned", "")
         for line in ("holdfast backup fi\t", "holdfast restore 'fi\t"):
-            self.assertEqual(bash.tell(line)[1], "file;touch pwned")
-        self.assertEqual(bash.tell("holdfast batch --file=fi\t"), ["batch", "--file=file;touch pwned"])
+            self.assertEqual(bash.type_line(line)[1], "file;touch pwned")
+        self.assertEqual(bash.type_line("holdfast batch --file=fi\t"), ["batch", "--file=file;touch pwned"])
         self.assertFalse(os.path.exists(os.path.join(bash.dir, "pwned")), "the shell ran a part of a name")
 
 

@@ -15,21 +15,21 @@ from support.cluster import PATIENCE, PROGRAM, main, wait_for
 
 
 class Demo:
-    """A demo that runs, and what it has said so far."""
+    """A running demo and its output so far."""
 
     def __init__(self, *flags):
         self.process = subprocess.Popen([PROGRAM, "demo", *flags], stdout=subprocess.PIPE,
                                         stderr=subprocess.STDOUT, text=True, stdin=subprocess.DEVNULL)
-        self.said = ""
+        self.output = ""
         self.reader = threading.Thread(target=self.read, daemon=True)
         self.reader.start()
 
     def read(self):
         for line in self.process.stdout:
-            self.said += line
+            self.output += line
 
     def __enter__(self):
-        self.wait_said("Ctrl-C stops the cluster")
+        self.wait_output("Ctrl-C stops the cluster")
         return self
 
     def __exit__(self, *_):
@@ -37,11 +37,11 @@ class Demo:
             self.interrupt()
         self.process.stdout.close()
 
-    def wait_said(self, words):
-        wait_for(f"the demo says: {words}", lambda: words in self.said or self.process.poll() is not None,
+    def wait_output(self, words):
+        wait_for(f"the demo prints: {words}", lambda: words in self.output or self.process.poll() is not None,
                  40)
-        if words not in self.said:
-            raise AssertionError(f"the demo ended; it said:\n{self.said}")
+        if words not in self.output:
+            raise AssertionError(f"the demo ended; its output:\n{self.output}")
 
     def interrupt(self, number=signal.SIGINT):
         self.process.send_signal(number)
@@ -51,13 +51,13 @@ class Demo:
 
     def nodes(self):
         return {name: (url, int(pid)) for name, url, pid in
-                re.findall(r"(node\d)  (http://\S+)   process (\d+)", self.said)}
+                re.findall(r"(node\d)  (http://\S+)   process (\d+)", self.output)}
 
     def directory(self):
-        return re.search(r"their data is in (\S+)", self.said).group(1)
+        return re.search(r"their data is in (\S+)", self.output).group(1)
 
     def leader(self):
-        return re.search(r"running; (\w+) leads", self.said).group(1)
+        return re.search(r"running; (\w+) leads", self.output).group(1)
 
 
 def gone(pid):
@@ -70,14 +70,14 @@ def gone(pid):
 
 def http(method, url, body=None):
     request = urllib.request.Request(url, data=body, method=method)
-    with urllib.request.urlopen(request, timeout=10 * PATIENCE) as answer:
-        return answer.read()
+    with urllib.request.urlopen(request, timeout=10 * PATIENCE) as response:
+        return response.read()
 
 
 class DemoTest(unittest.TestCase):
     def test_nodes_are_killed_paused_and_started_on_the_web_page(self):
         with Browser() as browser, Demo() as demo:
-            page = re.search(r"in a browser:\s+(\S+)", demo.said).group(1)
+            page = re.search(r"in a browser:\s+(\S+)", demo.output).group(1)
             browser.open(page)
 
             def leaders():
@@ -114,13 +114,13 @@ class DemoTest(unittest.TestCase):
             click(third, "connect")
             wait_role(third, "follower", "leader")
             self.assertIn("votes for node", browser.text("#events"))
-            self.assertEqual([line for line in browser.complaints() if "Failed to load" not in line], [])
+            self.assertEqual([line for line in browser.console_messages() if "Failed to load" not in line], [])
             for headers in ({"Origin": "http://evil.example"}, {"Host": "evil.example:8000"}):
                 request = urllib.request.Request(f"{page}/nodes/node1/kill", method="POST", headers=headers)
                 with self.assertRaises(urllib.error.HTTPError) as refused:
                     urllib.request.urlopen(request, timeout=10)
                 self.assertEqual(refused.exception.code, 403)
-            self.assertEqual(demo.interrupt(), 0, demo.said)
+            self.assertEqual(demo.interrupt(), 0, demo.output)
 
     def test_the_tour(self):
         ran = subprocess.run([PROGRAM, "demo", "--tour"], capture_output=True, text=True,
@@ -130,13 +130,13 @@ class DemoTest(unittest.TestCase):
         directory = re.search(r"their data is in (\S+)", ran.stdout).group(1)
         self.assertFalse(os.path.exists(directory), "a directory of its own is removed")
 
-    def test_it_stays_and_restarts_what_is_killed(self):
+    def test_killed_nodes_are_restarted(self):
         with Demo() as demo:
             nodes = demo.nodes()
             self.assertEqual(len(nodes), 3)
             http("PUT", nodes["node1"][0] + "/kv/hello", b'{"value":"world"}')
             os.kill(nodes[demo.leader()][1], signal.SIGKILL)
-            demo.wait_said(f"{demo.leader()} was restarted")
+            demo.wait_output(f"{demo.leader()} was restarted")
             for url, _ in nodes.values():
                 wait_for(f"{url} answers", lambda url=url: self.reads(url), 30)
             directory = demo.directory()
@@ -152,13 +152,13 @@ class DemoTest(unittest.TestCase):
         except OSError:
             return False
 
-    def test_a_directory_of_ones_own_is_kept(self):
+    def test_a_given_directory_is_kept(self):
         folder = tempfile.mkdtemp(prefix="holdfast-test-")
         self.addCleanup(shutil.rmtree, folder, ignore_errors=True)
         with Demo("--dir", folder, "--nodes=1") as demo:
             http("PUT", demo.nodes()["node1"][0] + "/kv/hello", b'{"value":"world"}')
             self.assertEqual(demo.interrupt(signal.SIGHUP), 0)
-            self.assertIn(f"kept in {folder}", demo.said)
+            self.assertIn(f"kept in {folder}", demo.output)
         with Demo("--dir", folder, "--nodes=1") as demo:
             self.assertTrue(self.reads(demo.nodes()["node1"][0]), "it is still there")
         ran = subprocess.run([PROGRAM, "demo", "--dir", folder], capture_output=True, text=True,

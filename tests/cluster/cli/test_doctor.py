@@ -1,5 +1,5 @@
-"""holdfast doctor: says in words what is wrong with a data directory or a cluster, and nothing of one
-that is well."""
+"""holdfast doctor explains what is wrong with a data directory or a cluster, and reports no problem for a healthy
+one."""
 import json
 import os
 import shutil
@@ -9,7 +9,7 @@ import tempfile
 import threading
 import unittest
 
-from support.cluster import CALM, PROGRAM, Cluster, Node, main, wait_for
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Node, main, wait_for
 from support.disk_faults import flip
 
 ROWS = "VERSION=3\nformat=print\ntype=btree\nHEADER=END\n {}\n {}\nDATA=END\n"
@@ -32,7 +32,7 @@ def problems(found):
 class Directory(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(1, "--flush-interval=100ms", environment=CALM).start()
+        cls.cluster = Cluster(1, "--flush-interval=100ms", environment=STABLE_LEADER).start()
         node = cls.cluster.wait_ready()
         for i in range(30):
             assert node.put(f"key{i}", b"value-%04d" % i).status == 200
@@ -44,7 +44,7 @@ class Directory(unittest.TestCase):
 
     @classmethod
     def tearDownClass(cls):
-        cls.cluster.close_well()
+        cls.cluster.close_and_check_logs()
 
     def setUp(self):
         self.copy = tempfile.mkdtemp(prefix="holdfast-test-")
@@ -52,11 +52,11 @@ class Directory(unittest.TestCase):
         self.path = os.path.join(self.copy, "node1")
         shutil.copytree(self.data, self.path)
 
-    def look(self, expect=1):
+    def run_doctor(self, expect=1):
         return doctor(f"--data-dir={self.path}", expect=expect)
 
     def expect_problem(self, about, *words):
-        found = problems(self.look())
+        found = problems(self.run_doctor())
         self.assertTrue([f for f in found if f[1] == about and all(word in f[2] for word in words)],
                         f"no problem of {about} with {words} in {found}")
         return found
@@ -65,15 +65,15 @@ class Directory(unittest.TestCase):
         subprocess.run(["mdb_load", "-f", "/dev/stdin", "-s", "meta", os.path.join(self.path, environment)],
                        input=ROWS.format(key, value), text=True, check=True, timeout=30)
 
-    def test_a_sound_one_running_and_stopped(self):
+    def test_a_healthy_directory_has_no_problems_running_or_stopped(self):
         stopped = doctor(f"--data-dir={os.path.dirname(self.data)}", "--id=node1")
         for found, runs in ((self.running, "a node is running here"), (stopped, "no node is running here")):
             self.assertEqual([f for f in found if f[0] == "problem"], [])
-            said = "\n".join(f[2] for f in found)
+            output = "\n".join(f[2] for f in found)
             for word in (runs, "31 keys", "the digest matches", "entries, 1 to", "node node1"):
-                self.assertIn(word, said)
+                self.assertIn(word, output)
 
-    def test_a_damaged_entry_is_named(self):
+    def test_a_corrupt_log_entry_is_reported(self):
         flip(os.path.join(self.path, "log", "data.mdb"), b"value-0013")
         shown = subprocess.run([PROGRAM, "inspect", "log", f"--data-dir={self.path}", "--output=json"],
                                capture_output=True, text=True, timeout=30)
@@ -81,12 +81,12 @@ class Directory(unittest.TestCase):
         found = self.expect_problem("log", f"entry {index} does not match its checksum", "replace this member")
         self.assertEqual(len(found), 1, "nothing else is wrong")
 
-    def test_a_damaged_value_is_named(self):
+    def test_a_corrupt_value_is_reported(self):
         flip(os.path.join(self.path, "state", "data.mdb"), b"value-0007")
         self.expect_problem("state", 'key "key7" does not match its checksum')
 
     @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
-    def test_rows_that_contradict_what_is_there(self):
+    def test_inconsistent_metadata_is_reported(self):
         for environment, key, value, about, words in (
                 ("state", "digest", "0000000000000001", "state", ("0000000000000001", "data has changed")),
                 ("state", "keys", "30", "state", ("31 keys", "count is 30")),
@@ -103,12 +103,12 @@ class Directory(unittest.TestCase):
                 self.expect_problem(about, *words)
 
     @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
-    def test_a_log_that_begins_behind_the_state(self):
+    def test_a_gap_between_state_and_log_is_reported(self):
         self.set_row("log", "base_index", "5000")
         self.expect_problem("log", "begins after entry 5000", "entries are missing between them")
 
-    def test_pages_that_lead_nowhere(self):
-        """LMDB itself fails on them, or the kernel for it; that is said, too."""
+    def test_corrupt_pages_are_reported(self):
+        """LMDB returns an error or crashes on them; doctor reports both."""
         for byte in (b"\xff", b"\x04"):
             with self.subTest(byte=byte), open(os.path.join(self.path, "log", "data.mdb"), "r+b") as file:
                 size = os.fstat(file.fileno()).st_size
@@ -139,8 +139,8 @@ class Directory(unittest.TestCase):
         self.set_row("state", "configuration", "nonsense")
         self.expect_refused_by_both("cannot be loaded")
 
-    def test_a_state_that_is_being_written_is_sound(self):
-        with Cluster(1, "--flush-interval=10ms", environment=CALM) as cluster:
+    def test_a_state_that_is_being_written_verifies(self):
+        with Cluster(1, "--flush-interval=10ms", environment=STABLE_LEADER) as cluster:
             node, done = cluster.wait_ready(), threading.Event()
 
             def write():
@@ -164,22 +164,22 @@ class Directory(unittest.TestCase):
                 done.set()
                 writer.join()
 
-    def test_what_is_missing_or_cut_off(self):
+    def test_truncated_and_missing_files_are_reported(self):
         with open(os.path.join(self.path, "state", "data.mdb"), "r+b") as file:
             file.truncate(8192)
         self.expect_problem("state", "")
         shutil.rmtree(os.path.join(self.path, "state"))
         self.expect_problem("directory", "state/data.mdb is missing")
 
-    def test_what_a_crash_leaves_is_no_problem(self):
+    def test_leftovers_of_a_crash_are_not_problems(self):
         os.mkdir(os.path.join(self.path, "creating"))
         os.mkdir(os.path.join(self.path, "snapshot.incoming"))
         open(os.path.join(self.path, "letter"), "w", encoding="utf-8").close()
-        said = "\n".join(f[2] for f in self.look(0))
+        output = "\n".join(f[2] for f in self.run_doctor(0))
         for word in ("creating/", "progress of a snapshot download", "letter does not belong to Holdfast"):
-            self.assertIn(word, said)
+            self.assertIn(word, output)
 
-    def test_what_is_no_data_directory(self):
+    def test_a_path_that_is_not_a_data_directory_is_rejected(self):
         with tempfile.TemporaryDirectory() as empty:
             self.assertEqual(doctor(f"--data-dir={empty}", expect=2), [])
         self.assertEqual(doctor(f"--data-dir={empty}", expect=2), [])
@@ -195,31 +195,31 @@ class Lone(Node):
 
 class Online(unittest.TestCase):
     def setUp(self):
-        self.cluster = Cluster(3, environment=CALM)
+        self.cluster = Cluster(3, environment=STABLE_LEADER)
 
     def ask(self, expect, *nodes):
         return doctor("--endpoints=" + ",".join(node.url for node in nodes or self.cluster.nodes), expect=expect)
 
-    def well(self):
+    def is_healthy(self):
         ran = subprocess.run([PROGRAM, "doctor", f"--endpoints={self.cluster.nodes[0].url}"],
                              capture_output=True, text=True, timeout=60)
         return ran.returncode == 0 and "nothing is wrong" in ran.stdout
 
-    def test_a_cluster_that_is_well_then_one_node_is_gone_then_two(self):
+    def test_quorum_is_reported_as_nodes_fail(self):
         with self.cluster as cluster:
             leader = cluster.wait_ready()
             cluster.wait_applied()
-            wait_for("one endpoint is enough to find that all is well", self.well)
+            wait_for("one endpoint is enough to find the cluster healthy", self.is_healthy)
             found = self.ask(0)
             self.assertIn(("ok", "quorum", "3 of 3 voters are up: 1 may fail; "), found)
 
             lone = Lone(cluster, "lone", cluster.ports.take(), cluster.ports.take()).start()
-            wait_for("a node that was to join has begun a cluster", lambda: (lone.status() or {}).get("leader"))
+            wait_for("a node that was to join has bootstrapped its own cluster", lambda: (lone.status() or {}).get("leader"))
             found = self.ask(1, lone, *cluster.nodes) # though it is the first that answers
             self.assertIn(("ok", "quorum", "3 of 3 voters are up: 1 may fail; "), found)
-            (_, about, said), = problems(found)
+            (_, about, output), = problems(found)
             self.assertEqual(about, "lone")
-            self.assertIn("to add it to this cluster, stop it, move its data directory away", said)
+            self.assertIn("to add it to this cluster, stop it, move its data directory away", output)
             lone.kill()
 
             gone = cluster.followers()[0]

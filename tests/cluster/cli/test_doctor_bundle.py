@@ -6,14 +6,14 @@ import subprocess
 import tempfile
 import unittest
 
-from support.cluster import CALM, PROGRAM, Cluster, main
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, main
 
 
 class Bundle(unittest.TestCase):
-    def test_a_guarded_cluster_with_a_dead_node(self):
+    def test_the_bundle_reports_a_dead_node_and_no_secrets(self):
         folder = self.enterContext(tempfile.TemporaryDirectory())
         token, path = f"{folder}/root.token", f"{folder}/bundle.json"
-        cluster = Cluster(3, "--auth", f"--root-token-file={token}", environment=CALM)
+        cluster = Cluster(3, "--auth", f"--root-token-file={token}", environment=STABLE_LEADER)
         cluster.token = "private-root-token-of-this-test"
         with open(os.open(token, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as file:
             file.write(cluster.token)

@@ -1,4 +1,4 @@
-"""holdfast inspect: what stands in the directory of a node, running or stopped, for people and programs."""
+"""holdfast inspect shows the data directory of a running or stopped node, as text or JSON."""
 import base64
 import json
 import os
@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 import unittest
 
-from support.cluster import CALM, PROGRAM, Cluster, main, wait_for
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, main, wait_for
 from support.disk_faults import flip
 
 BINARY = b'\x00\xff"key'
@@ -31,7 +31,7 @@ def lines(*arguments, expect=0):
 class Inspect(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(1, "--flush-interval=100ms", environment=CALM).start()
+        cls.cluster = Cluster(1, "--flush-interval=100ms", environment=STABLE_LEADER).start()
         cls.node = cls.cluster.wait_ready()
         cls.where = f"--data-dir={os.path.dirname(cls.node.data)}"
         for i in range(5):
@@ -46,7 +46,7 @@ class Inspect(unittest.TestCase):
 
     @classmethod
     def tearDownClass(cls):
-        cls.cluster.close_well()
+        cls.cluster.close_and_check_logs()
 
     def test_every_entry_of_a_running_node_is_shown(self):
         entries = lines("inspect", "log", self.where)
@@ -59,24 +59,24 @@ class Inspect(unittest.TestCase):
         self.assertEqual(base64.b64decode(binary["value_b64"]), b"\xfe\x00")
         self.assertTrue(all(entry["time"].endswith("Z") and entry["term"] for entry in entries))
 
-    def test_the_log_for_people(self):
+    def test_the_log_as_text(self):
         shown = holdfast("inspect", "log", self.where, f"--id={self.node.name}")
         self.assertIn('set "key4" = 10 B "value-0004"', shown)
         self.assertIn('set "\\x00\\xff\\"key" = 2 B "\\xfe\\x00"', shown)
         self.assertIn(f'is "{self.node.name}", raft {self.node.raft_addr}', shown)
 
-    def test_ranges(self):
+    def test_index_ranges_select_entries(self):
         last = self.status["log_last_index"]
         shown = lambda *flags: [entry["index"] for entry in lines("inspect", "log", self.where, *flags)]
         self.assertEqual(shown("--from=2", "--to=4"), [2, 3, 4])
         self.assertEqual(shown("--from=2", "--limit=1"), [2])
         self.assertEqual(shown(f"--from={last}", f"--to={last + 100}"), [last])
-        for flags, says in (((f"--from={last + 1}",), f"1 to {last}"), (("--from=4", "--to=3"), "is after"),
+        for flags, expected_text in (((f"--from={last + 1}",), f"1 to {last}"), (("--from=4", "--to=3"), "is after"),
                             (("--from=x",), "not a whole number"), (("--from=0",), "out of range"),
                             (("--prefix=a",), "inspect state"), (("--form=1",), "--from")):
-            self.assertIn(says, holdfast("inspect", "log", self.where, *flags, expect=2))
+            self.assertIn(expected_text, holdfast("inspect", "log", self.where, *flags, expect=2))
 
-    def test_the_state(self):
+    def test_the_state_lists_keys_and_members(self):
         items = lines("inspect", "state", self.where)
         self.assertEqual(len(items), self.status["keys"])
         self.assertEqual(base64.b64decode(items[0]["key_b64"]), BINARY, "in the order of the bytes")
@@ -90,7 +90,7 @@ class Inspect(unittest.TestCase):
         self.assertIn('"key2"  revision', holdfast("inspect", "state", self.where))
         self.assertIn("one of", holdfast("inspect", "state", self.where, "--table=x", expect=2))
 
-    def test_what_the_environments_say_of_themselves(self):
+    def test_meta_shows_both_lmdb_environments(self):
         status = wait_for("all is on the disk", lambda: self.on_disk(self.node))
         log, state = lines("inspect", "meta", self.where)
         self.assertEqual((log["environment"], log["rows"]["name"]), ("log", self.node.name))
@@ -100,7 +100,7 @@ class Inspect(unittest.TestCase):
         self.assertLess(log["used_bytes"], log["map_bytes"])
         self.assertIn(self.status["id"], holdfast("inspect", "meta", self.where))
 
-    def test_the_same_when_it_is_stopped_and_what_is_damaged(self):
+    def test_a_stopped_node_is_shown_and_corruption_is_marked(self):
         before = lines("inspect", "log", self.where)
         copy = os.path.join(self.cluster.directory, "copy")
         self.assertEqual(self.node.stop(), 0)
@@ -122,7 +122,7 @@ class Inspect(unittest.TestCase):
         self.assertIn('"key4"  revision', shown)
         self.assertIn("1 damaged", shown)
 
-    def test_what_is_no_data_directory(self):
+    def test_a_path_that_is_not_a_data_directory_is_rejected(self):
         with tempfile.TemporaryDirectory() as empty:
             self.assertIn("no node has ever started", holdfast("inspect", "meta", f"--data-dir={empty}", expect=2))
             with open(os.path.join(empty, "letter"), "w", encoding="utf-8") as file:

@@ -48,7 +48,7 @@ class Examples(SharedCluster):
         self.addCleanup(program.end)
         return program
 
-    def test_registry(self):
+    def test_the_registry_example_drops_dead_instances(self):
         follower = self.launch("registry.py", "follow", "web")
         self.launch("registry.py", "announce", "web", "a:80", "600")
         second = self.launch("registry.py", "announce", "web", "b:80", TTL)
@@ -56,7 +56,7 @@ class Examples(SharedCluster):
         second.end()
         wait_for("the dead instance is dropped", lambda: follower.lines[-1] == "web: a:80", 120)
 
-    def test_election(self):
+    def test_the_election_example_fences_a_paused_leader(self):
         first = self.launch("election.py", "one", TTL)
         old = int(first.prints(r"one leads with token (\d+)")[1])
         first.send_signal(signal.SIGSTOP)
@@ -70,7 +70,7 @@ class Examples(SharedCluster):
             while (change := watch.next(120)).revision < last:
                 self.assertEqual(change.events[0].text, "two")
 
-    def test_configuration(self):
+    def test_the_configuration_example_sees_whole_revisions(self):
         self.db.put("shop/a", "1")
         program = self.launch("configuration.py", "shop/")
         program.prints('{"a": "1"}')
@@ -79,7 +79,7 @@ class Examples(SharedCluster):
         program.prints('{"b": "2"}')
         self.assertEqual(program.lines, ['{"a": "1"}', '{"a": "2", "b": "2"}', '{"b": "2"}'])
 
-    def test_jobs(self):
+    def test_the_jobs_example_runs_each_job_once(self):
         self.assertEqual(self.launch("jobs.py", "submit", "3600", *["0"] * 20).wait(), 0)
         doomed = self.launch("jobs.py", "work", "doomed", TTL)
         number = doomed.prints(r"claimed (0+1)")[1]
@@ -94,7 +94,7 @@ class Examples(SharedCluster):
         self.assertEqual(len(claims), len(set(claims)))
         self.assertIn("claimed " + number, claims)
 
-    def test_readme(self):
+    def test_the_code_in_the_readme_runs(self):
         with open(os.path.join(PYTHON_CLIENT, "README.md"), encoding="utf-8") as file:
             code = "".join(re.findall(r"```python\n(.*?)```", file.read(), re.S))
         printed = subprocess.check_output([sys.executable, "-c", code], text=True, timeout=300,

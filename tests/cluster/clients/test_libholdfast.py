@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""libholdfast on a cluster whose leaders die: what it says of each write is true.
+"""libholdfast reports the true outcome of each write while leaders die.
 
 HOLDFAST_ROUNDS: how many leaders are killed (3)."""
 import json
@@ -8,9 +8,9 @@ import subprocess
 import time
 import unittest
 
-from support.cluster import PATIENCE, PROGRAM, Cluster, main, number, wait_for
+from support.cluster import PATIENCE, PROGRAM, Cluster, env_int, main, wait_for
 
-ROUNDS = number("HOLDFAST_ROUNDS", 3)
+ROUNDS = env_int("HOLDFAST_ROUNDS", 3)
 
 
 class Shell:
@@ -21,15 +21,15 @@ class Shell:
             [PROGRAM, "shell", "--output=json", "--timeout=10s", "--endpoints=" + ",".join(endpoints)],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
 
-    def say(self, line):
+    def execute(self, line):
         self.process.stdin.write(line + "\n")
         self.process.stdin.flush()
         return json.loads(self.process.stdout.readline())
 
     def put(self, key, value):
         """applied, not_applied or unknown"""
-        answer = self.say(f"put {key} {value}")
-        return answer["error"]["outcome"] if "error" in answer else "applied"
+        response = self.execute(f"put {key} {value}")
+        return response["error"]["outcome"] if "error" in response else "applied"
 
     def close(self):
         self.process.stdin.close()
@@ -39,14 +39,14 @@ class Shell:
 
 class Client(unittest.TestCase):
     def test_outcomes_are_true_while_leaders_die(self):
-        said = {}
+        outcomes = {}
         with Cluster(3) as cluster:
             shell = Shell(*(node.url for node in cluster.nodes))
             for turn in range(ROUNDS):
                 leader = cluster.wait_ready()
                 for i in range(120):
                     key = f"k{turn}-{i}"
-                    said[key] = shell.put(key, "v" + key)
+                    outcomes[key] = shell.put(key, "v" + key)
                     if i == 40:
                         leader.kill()
                 leader.start()
@@ -54,17 +54,17 @@ class Client(unittest.TestCase):
             cluster.wait_applied()
             self.assertEqual(shell.close() in (0, 3, 4), True)
             for node in cluster.nodes:
-                for key, outcome in said.items():
-                    answer = node.get(key, "?raw&consistency=stale")
-                    there = answer.status == 200 and answer.body == b"v" + key.encode()
+                for key, outcome in outcomes.items():
+                    response = node.get(key, "?raw&consistency=stale")
+                    there = response.status == 200 and response.body == b"v" + key.encode()
                     if outcome == "applied":
-                        self.assertTrue(there, f"{key} was acknowledged and is lost on {node.name}: {answer}")
+                        self.assertTrue(there, f"{key} was acknowledged and is lost on {node.name}: {response}")
                     elif outcome == "not_applied":
-                        self.assertEqual(answer.status, 404, f"{key} was said not to be applied: {answer}")
-        ends = list(said.values())
+                        self.assertEqual(response.status, 404, f"{key} was reported as not applied: {response}")
+        ends = list(outcomes.values())
         print(f"{ROUNDS} leaders killed: {ends.count('applied')} applied, "
               f"{ends.count('not_applied')} not applied, {ends.count('unknown')} unknown")
-        # A death, or an election on a busy machine, may meet the write that is on its way.
+        # A kill, or an election on a busy machine, may hit the write in flight.
         self.assertGreaterEqual(ends.count("applied"), len(ends) * 9 // 10)
 
     def test_a_handle_outlives_its_only_endpoint(self):
@@ -78,10 +78,10 @@ class Client(unittest.TestCase):
             began = time.monotonic()
             self.assertEqual(shell.put("c", "3"), "applied")
             self.assertLess(time.monotonic() - began, 9 * PATIENCE)
-            self.assertEqual(shell.say("get a")["value"], "1")
+            self.assertEqual(shell.execute("get a")["value"], "1")
             self.assertEqual(shell.close(), 0)
 
-    def test_a_node_that_cannot_serve_holds_up_no_command(self):
+    def test_an_unavailable_endpoint_does_not_delay_commands(self):
         lonely = Cluster(3)
         self.addCleanup(lonely.close)
         lonely.nodes[0].start() # waits for the other two, and has no leader
@@ -109,10 +109,10 @@ class Client(unittest.TestCase):
             wait_for("a follower redirects", lambda: follower.put("x", "1").status == 307)
             shell = Shell(follower.url)
             self.assertEqual(shell.put("k", "v"), "applied")
-            self.assertEqual(shell.say("get k")["value"], "v")
+            self.assertEqual(shell.execute("get k")["value"], "v")
             self.assertEqual(shell.close(), 0)
 
-    def test_any_node_will_do_without_discovery(self):
+    def test_any_single_endpoint_works_without_discovery(self):
         with Cluster(3) as cluster:
             cluster.wait_ready()
             for node in cluster.nodes:

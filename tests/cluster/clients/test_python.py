@@ -53,7 +53,7 @@ class Requests(SharedCluster):
         self.assertEqual(db.delete_prefix("t/"), 2)
         self.assertEqual(db.get("t/a", revision=first).text, "x")
 
-    def test_lists_and_watches_join_their_parts(self):
+    def test_lists_and_watches_reassemble_pages(self):
         db, keys = self.db, [f"many/{i:04}{'k' * 480}" for i in range(3000)]
         for i in range(0, len(keys), 1000):
             db.batch(op.put(key, "v") for key in keys[i:i + 1000])
@@ -124,7 +124,7 @@ class Requests(SharedCluster):
             asyncio.run(cancel())
             self.assertEqual(waiters(), [])
 
-    def test_asyncio(self):
+    def test_the_asyncio_client_locks_and_watches(self):
         async def increment(db):
             async with db.lock("async", ttl=600):
                 await db.put("async", str(int((await db.get("async")).value) + 1))
@@ -145,7 +145,7 @@ class Faults(unittest.TestCase):
     def test_watches_and_writes_move_to_other_nodes(self):
         with ChaosCluster(3, "--redirect") as cluster:
             node = cluster.nodes[0]
-            for hurt, heal in ((node.kill, node.start), (node.pause, node.resume),
+            for inject, heal in ((node.kill, node.start), (node.pause, node.resume),
                                (lambda: cluster.isolate(node), cluster.heal_all)):
                 cluster.wait_ready(60)
                 with cluster.client(follow_leader=False) as db, \
@@ -153,7 +153,7 @@ class Faults(unittest.TestCase):
                         reader.watch("n", heartbeat=0.1) as watch, \
                         concurrent.futures.ThreadPoolExecutor() as pool:
                     first = db.add("n")
-                    hurt()
+                    inject()
                     seen = pool.submit(lambda: [watch.next(LONG).events[0] for _ in range(3)])
                     self.assertEqual([db.add("n"), db.add("n")], [first + 1, first + 2])
                     self.assertEqual([int(event.value) - first for event in seen.result()],
@@ -173,8 +173,8 @@ class Faults(unittest.TestCase):
                 waiting.result(LONG)
                 self.assertGreater(waiter.token, first.token)
 
-    def test_without_an_answer_the_outcome_is_truthful_and_leases_are_given_up(self):
-        with Cluster(1) as cluster, cluster.client() as db, cluster.client(timeout=0.3) as hasty:
+    def test_an_unresponsive_node_gives_true_outcomes_and_lost_leases(self):
+        with Cluster(1) as cluster, cluster.client() as db, cluster.client(timeout=0.3) as short_timeout:
             node = cluster.wait_ready(60)
             lease = db.lease(1)
             lease.acquire()
@@ -182,7 +182,7 @@ class Faults(unittest.TestCase):
             self.assertTrue(lease.wait_lost(LONG))
             for outcome in "unknown", "not_applied":
                 with self.assertRaises(holdfast.Unavailable) as caught:
-                    hasty.put("a", "1")
+                    short_timeout.put("a", "1")
                 self.assertEqual(caught.exception.outcome, outcome)
                 node.kill()
 
@@ -244,7 +244,7 @@ class Package(unittest.TestCase):
             self.assertIn(f"holdfast-{version}.dist-info", os.listdir(site))
 
     @unittest.skipUnless(shutil.which("mypy"), "mypy is not installed")
-    def test_types(self):
+    def test_type_annotations_pass_mypy(self):
         subprocess.run(["mypy", "--strict", f"--cache-dir={os.devnull}", "clients/python/holdfast",
                         "examples/python"], cwd=TOP, check=True)
 

@@ -8,10 +8,10 @@ import shutil
 import subprocess
 import unittest
 
-from support.cluster import Cluster, Connection, main, number, wait_for
+from support.cluster import Cluster, Connection, env_int, main, wait_for
 from support.grpc_client import COMPACT, DELETE, GRANT, PUT, RANGE, REVOKE, TXN, WATCH, Channel, Status
 
-REQUESTS = number("HOLDFAST_ETCD_REQUESTS", 1500)
+REQUESTS = env_int("HOLDFAST_ETCD_REQUESTS", 1500)
 # Few enough for etcd's sorting to be stable.
 KEYS = [b"a", b"a\0", b"ab", b"b", b"c", b"\xff"]
 VALUES = [b"", b"1", b"2", b"\0\xff"]
@@ -150,8 +150,8 @@ class SameAsEtcd(unittest.TestCase):
             ("/v3/kv/lease/revoke", '{"ID":"1"}'), ("/v3/lease/timetolive", '{"ID":"1"}'),
             ("/v3/lease/grant", '{"ID":"9007199254740993","TTL":5}'),
         ]:
-            answers = [connection.request("POST", path, body) for connection in connections]
-            self.assertEqual(*((each.status, without_ids(json.loads(each.body))) for each in answers), body)
+            responses = [connection.request("POST", path, body) for connection in connections]
+            self.assertEqual(*((each.status, without_ids(json.loads(each.body))) for each in responses), body)
         for connection in connections:
             connection.close()
 

@@ -1,16 +1,16 @@
 """Watchers and leases by gRPC for a long time: no event is lost, no lease ends, and memory stays level.
 
-HOLDFAST_SOAK_SECONDS: how long (2).  From 600 on there are 1,000 watchers and 10,000 leases, and memory is judged."""
+HOLDFAST_SOAK_SECONDS: how long (2).  From 600 on there are 1,000 watchers and 10,000 leases, and memory is checked."""
 import itertools
 import random
 import time
 import unittest
 
-from support.cluster import Cluster, main, number
+from support.cluster import Cluster, env_int, main
 from support.grpc_client import GRANT, KEEP, PUT, RANGE, REVOKE, WATCH, Channel
-from support.hostile import MEMORY_COUNTS, MIB, private_bytes
+from support.hostile import CHECK_MEMORY, MIB, private_bytes
 
-SECONDS = number("HOLDFAST_SOAK_SECONDS", 2)
+SECONDS = env_int("HOLDFAST_SOAK_SECONDS", 2)
 LONG = SECONDS >= 600
 WATCHERS = 1000 if LONG else 100
 LEASES = 10 * WATCHERS
@@ -18,14 +18,14 @@ AT_A_TIME, TTL_S = 200, 900
 
 
 class Soak(unittest.TestCase):
-    def write(self, places):
-        """Each place gets a new lease for its key; the old lease is revoked."""
-        old = [self.leases[place] for place in places if place in self.leases]
-        for place, call in [(place, self.writer.start(GRANT, TTL=TTL_S)) for place in places]:
-            self.leases[place] = call.receive()["ID"]
-        puts = [(place % WATCHERS, self.writer.start(PUT, key=b"%d/%d" % (place % WATCHERS, place),
-                                                     value=bytes(1000), lease=self.leases[place]))
-                for place in places]
+    def write(self, slots):
+        """Gives each slot's key a new lease, and revokes the old lease."""
+        old = [self.leases[slot] for slot in slots if slot in self.leases]
+        for slot, call in [(slot, self.writer.start(GRANT, TTL=TTL_S)) for slot in slots]:
+            self.leases[slot] = call.receive()["ID"]
+        puts = [(slot % WATCHERS, self.writer.start(PUT, key=b"%d/%d" % (slot % WATCHERS, slot),
+                                                     value=bytes(1000), lease=self.leases[slot]))
+                for slot in slots]
         due, seen = sorted((watcher, call.receive()["header"]["revision"]) for watcher, call in puts), []
         while len(seen) < len(due):
             response = self.watch.receive()
@@ -47,16 +47,16 @@ class Soak(unittest.TestCase):
                 self.watch.send(create_request={"key": b"%d/" % i, "range_end": b"%d0" % i}).receive()
             for first in range(0, LEASES, AT_A_TIME):
                 self.write(range(first, first + AT_A_TIME))
-            end, places = time.monotonic() + SECONDS, itertools.cycle(range(LEASES))
+            end, slots = time.monotonic() + SECONDS, itertools.cycle(range(LEASES))
             while time.monotonic() < end:
-                for place in itertools.islice(places, AT_A_TIME):
-                    keep.send(ID=self.leases[place])
+                for slot in itertools.islice(slots, AT_A_TIME):
+                    keep.send(ID=self.leases[slot])
                 self.assertEqual({keep.receive().get("TTL") for _ in range(AT_A_TIME)}, {TTL_S})
                 self.write(random.sample(range(LEASES), 50))
                 memory.append(max(private_bytes(node.process.pid) for node in cluster.nodes))
-                time.sleep(0.5) # not a wait for anything: the pace
+                time.sleep(0.5) # paces the load
             self.assertEqual(self.writer.call(RANGE, key=b"0", range_end=b":", count_only=1)["count"], LEASES)
-            if LONG and MEMORY_COUNTS:
+            if LONG and CHECK_MEMORY:
                 peaks = [max(memory[i * len(memory) // 4:(i + 1) * len(memory) // 4]) / MIB for i in range(4)]
                 print(f"{50 * len(memory)} events; MiB in each quarter:", *(f"{peak:.1f}" for peak in peaks))
                 self.assertLess(peaks[3], 1.1 * peaks[1])

@@ -5,8 +5,8 @@ import threading
 import unittest
 
 from support import grpc_client as g, overload
-from support.cluster import CALM, Cluster, SharedCluster, main, wait_for
-from support.hostile import MEMORY_COUNTS, MIB, private_bytes
+from support.cluster import STABLE_LEADER, Cluster, SharedCluster, main, wait_for
+from support.hostile import CHECK_MEMORY, MIB, private_bytes
 
 
 class WithChannels(unittest.TestCase):
@@ -69,7 +69,7 @@ class OneNode(WithChannels, SharedCluster):
         before = private_bytes(pid)
         revisions = [writer.call(g.PUT, key=b"slow", value=bytes(50_000))["header"]["revision"]
                      for _ in range(40)]
-        if MEMORY_COUNTS:
+        if CHECK_MEMORY:
             self.assertLess(private_bytes(pid) - before, 50 * MIB, "of 100 MB that are due")
         watch.widen()
         seen = [[] for _ in range(50)]
@@ -79,17 +79,17 @@ class OneNode(WithChannels, SharedCluster):
         self.assertEqual(seen, [revisions] * 50)
 
     def test_progress_comes_after_all_events_up_to_it_and_before_the_others(self):
-        writer, ending = self.connect(), threading.Event()
+        writer, stopping = self.connect(), threading.Event()
         start = writer.call(g.PUT, key=b"p/0")["header"]["revision"]
         watch = self.watch(self.connect(), *({"key": b"p/%d" % i} for i in range(6)))
 
         def write():
-            for i in itertools.takewhile(lambda _: not ending.is_set(), itertools.count()):
+            for i in itertools.takewhile(lambda _: not stopping.is_set(), itertools.count()):
                 writer.call(g.PUT, key=b"p/%d" % (i % 5))
         thread = threading.Thread(target=write)
         thread.start()
         self.addCleanup(thread.join)
-        self.addCleanup(ending.set)
+        self.addCleanup(stopping.set)
         seen = []
         while len(seen) < 300:
             watch.send(progress_request={})
@@ -97,7 +97,7 @@ class OneNode(WithChannels, SharedCluster):
                 seen += [event["kv"]["mod_revision"] for event in response["events"]]
             self.assertEqual(sorted(seen), list(range(start + 1, response["header"]["revision"] + 1)))
 
-    def test_locks_go_in_order_and_a_cancelled_waiter_leaves(self):
+    def test_locks_are_granted_in_order_and_a_cancelled_waiter_leaves(self):
         channel, calls = self.connect(), []
 
         def wait_for_queue(n):
@@ -134,7 +134,7 @@ class OneNode(WithChannels, SharedCluster):
         self.assertEqual(won["key"], b"long/a2")
         self.assertGreaterEqual(won["header"]["revision"], released)
 
-    def test_giving_up_spares_the_key_of_a_retry(self):
+    def test_cancelling_a_lock_call_keeps_the_key_of_its_retry(self):
         channel = self.connect()
         holder, lease = channel.call(g.LOCK, name=b"r"), channel.call(g.GRANT, TTL=600)["ID"]
         first, retry, other = (channel.start(g.LOCK, name=b"r", lease=each) for each in (lease, lease, 0))
@@ -145,7 +145,7 @@ class OneNode(WithChannels, SharedCluster):
         channel.call(g.UNLOCK, key=holder["key"])
         self.assertEqual(retry.receive()["key"], b"r/%x" % lease)
 
-    def test_a_full_lease_and_a_response_above_the_share_of_a_thread(self):
+    def test_a_lease_at_its_key_limit_and_a_response_above_a_workers_budget(self):
         channel = self.connect()
         lease = int(self.cluster.nodes[0].request("POST", "/leases", '{"ttl":"1h"}').json()["lease"], 16)
         self.assertLess(lease, 1 << 63, "etcdctl takes no negative id")
@@ -202,7 +202,7 @@ class OneNode(WithChannels, SharedCluster):
                 written.receive()
         self.assertEqual(channel.call(g.RANGE, key=b"gone")["kvs"][0]["version"], 30)
 
-    def test_a_response_counts_until_its_last_byte_is_read(self):
+    def test_a_response_counts_against_the_memory_limit_until_it_is_read(self):
         self.connect().call(g.PUT, key=b"tail", value=bytes(MIB))
         channel = self.connect(window=MIB)
         for _ in range(200):
@@ -212,7 +212,7 @@ class OneNode(WithChannels, SharedCluster):
             stream.input.clear()
         self.assertIsNotNone(stream.status, "200 MiB were held")
         channel.close()
-        wait_for("there is room again", lambda: self.cluster.nodes[0].get("tail").status == 200)
+        wait_for("the memory is released", lambda: self.cluster.nodes[0].get("tail").status == 200)
 
     def test_previous_values_cost_little_more_than_events(self):
         channel, costs = self.connect(), []
@@ -233,7 +233,7 @@ class OneNode(WithChannels, SharedCluster):
         for _ in range(400):
             last = channel.open(g.PUT).send_bytes(g.prefixed(bytes(MIB))[:-1])
         self.assert_ends(last, 8, "memory")
-        if MEMORY_COUNTS:
+        if CHECK_MEMORY:
             self.assertLess(private_bytes(node.process.pid) - before, 300 * MIB)
         self.assertIn("header", self.connect().call(g.PUT, key=b"small"))
         channel.close()
@@ -247,7 +247,7 @@ class WithThreads(OneNode):
         cls.cluster.start()
 
 
-class Endings(WithChannels):
+class Termination(WithChannels):
     def test_a_stop_ends_streams_and_a_compaction_survives_it(self):
         with Cluster(1) as cluster:
             node = cluster.wait_ready()
@@ -263,8 +263,8 @@ class Endings(WithChannels):
             watch = self.watch(self.connect(node), {"key": b"a", "start_revision": revision - 1})
             self.assertEqual(watch.receive()["compact_revision"], revision)
 
-    def test_without_a_leader(self):
-        with Cluster(3, environment=CALM) as cluster:
+    def test_without_a_leader_only_serializable_reads_succeed(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
             cluster.wait_applied()
             channel = self.connect(cluster.nodes[0])

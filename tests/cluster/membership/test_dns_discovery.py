@@ -1,5 +1,5 @@
-"""Nodes that find each other by a name in DNS: all are started by the same line, a cluster begins when the
-expected number see each other, later ones join, and never is there a cluster of one by accident."""
+"""Discovery by DNS: all nodes have the same flags, bootstrap once the expected number see each other, and join
+afterwards. No node bootstraps alone by accident."""
 import http.client
 import json
 import unittest
@@ -11,14 +11,14 @@ from support.members import members, wait_members
 NAME = "holdfast.test"
 
 
-class Finder(Node):
-    """A node that is told nothing but a name; on a loopback address of its own, as a pod has one."""
+class DiscoveringNode(Node):
+    """A node that knows only a DNS name, on its own loopback address like a pod."""
 
-    def __init__(self, cluster, name, host, dns, *extra, place=None, port=None, expect=3):
+    def __init__(self, cluster, name, host, dns, *extra, source=None, port=None, expect=3):
         super().__init__(cluster, name, cluster.ports.take(), port or cluster.raft_port)
         self.raft_host, self.raft_addr = host, f"{host}:{self.raft_port}"
         self.words = [f"--id={name}", f"--raft-addr={self.raft_addr}", f"--http-addr={self.http_addr}",
-                      f"--discover={place or f'dns:{NAME}:{cluster.raft_port}'}", dns.flag,
+                      f"--discover={source or f'dns:{NAME}:{cluster.raft_port}'}", dns.flag,
                       *([f"--expect={expect}"] if expect else []),
                       "--data-dir=" + cluster.directory + "/data", *extra]
         cluster.nodes.append(self)
@@ -36,15 +36,15 @@ class Finder(Node):
         finally:
             connection.close()
 
-    def wait_says(self, sentence, seconds=30):
-        wait_for(f"{self.name} says: {sentence}", lambda: sentence in self.log(), seconds)
+    def wait_logged(self, sentence, seconds=30):
+        wait_for(f"{self.name} logs: {sentence}", lambda: sentence in self.log(), seconds)
 
 
 def hosts(*numbers):
     return [f"127.0.7.{n}" for n in numbers]
 
 
-def begin(dns):
+def empty_cluster(dns):
     cluster = Cluster(0)
     cluster.raft_port = free_on(hosts(*range(1, 7)))
     dns.addresses[NAME] = []
@@ -56,17 +56,17 @@ def clusters(nodes):
 
 
 class Discover(unittest.TestCase):
-    def test_three_begin_together_a_fourth_joins_and_all_restart_by_the_same_line(self):
-        with Dns() as dns, begin(dns) as cluster:
+    def test_three_nodes_bootstrap_a_fourth_joins_and_all_restart_without_dns(self):
+        with Dns() as dns, empty_cluster(dns) as cluster:
             dns.addresses[NAME] = hosts(1, 2, 3)
-            first = [Finder(cluster, f"node{i}", f"127.0.7.{i}", dns).start() for i in (1, 2, 3)]
+            first = [DiscoveringNode(cluster, f"node{i}", f"127.0.7.{i}", dns).start() for i in (1, 2, 3)]
             wait_members(cluster, ["node1", "node2", "node3"])
             self.assertEqual(first[0].put("key", b"value").status, 200)
             dns.addresses[NAME] = hosts(1, 2, 3, 4)
-            fourth = Finder(cluster, "node4", "127.0.7.4", dns).start()
+            fourth = DiscoveringNode(cluster, "node4", "127.0.7.4", dns).start()
             wait_members(cluster, ["node1", "node2", "node3", "node4"])
             self.assertEqual(len(clusters(cluster.nodes)), 1)
-            # Their directories tell them who they are: DNS may be gone.
+            # Their data directories have the membership, so DNS is not needed.
             dns.silent, asked = True, dns.asked
             for node in cluster.nodes:
                 self.assertEqual(node.stop(), 0)
@@ -76,75 +76,75 @@ class Discover(unittest.TestCase):
             self.assertEqual(fourth.get("key").body, b"value")
             self.assertEqual(dns.asked, asked)
 
-    def test_one_or_two_of_three_wait_and_say_so(self):
-        with Dns() as dns, begin(dns) as cluster:
+    def test_too_few_nodes_wait_and_log_why(self):
+        with Dns() as dns, empty_cluster(dns) as cluster:
             dns.addresses[NAME] = hosts(1)
-            one = Finder(cluster, "node1", "127.0.7.1", dns).start()
-            one.wait_says("1 of 3 expected addresses found")
+            one = DiscoveringNode(cluster, "node1", "127.0.7.1", dns).start()
+            one.wait_logged("1 of 3 expected addresses found")
             dns.addresses[NAME] = hosts(1, 2)
-            Finder(cluster, "node2", "127.0.7.2", dns).start()
-            one.wait_says("2 of 3 expected addresses found")
-            # The third address is there before the third node: nobody begins without its word.
+            DiscoveringNode(cluster, "node2", "127.0.7.2", dns).start()
+            one.wait_logged("2 of 3 expected addresses found")
+            # The third address appears before its node: bootstrap waits for that node.
             dns.addresses[NAME] = hosts(1, 2, 3)
-            one.wait_says("127.0.7.3:%d does not answer yet" % cluster.raft_port)
+            one.wait_logged("127.0.7.3:%d does not answer yet" % cluster.raft_port)
             self.assertIn("waits", one.whois())
-            Finder(cluster, "node3", "127.0.7.3", dns).start()
+            DiscoveringNode(cluster, "node3", "127.0.7.3", dns).start()
             wait_members(cluster, ["node1", "node2", "node3"])
 
-    def test_more_than_expected_wait_and_say_so(self):
-        with Dns() as dns, begin(dns) as cluster:
+    def test_too_many_nodes_wait_and_log_why(self):
+        with Dns() as dns, empty_cluster(dns) as cluster:
             dns.addresses[NAME] = hosts(1, 2, 3, 4)
-            nodes = [Finder(cluster, f"node{i}", f"127.0.7.{i}", dns).start() for i in (1, 2, 3, 4)]
+            nodes = [DiscoveringNode(cluster, f"node{i}", f"127.0.7.{i}", dns).start() for i in (1, 2, 3, 4)]
             for node in nodes:
-                node.wait_says("found 4 addresses, more than the 3 expected")
+                node.wait_logged("found 4 addresses, more than the 3 expected")
             self.assertEqual(clusters(nodes), {None})
-            # A node that waits ends in order.
+            # A waiting node stops gracefully.
             self.assertEqual(nodes[3].stop(), 0)
             dns.addresses[NAME] = hosts(1, 2, 3)
             wait_members(cluster, ["node1", "node2", "node3"])
 
-    def test_nodes_that_see_different_sets_begin_nothing(self):
-        with Dns() as dns, Dns() as other, begin(dns) as cluster:
+    def test_nodes_that_see_different_sets_do_not_bootstrap(self):
+        with Dns() as dns, Dns() as other, empty_cluster(dns) as cluster:
             dns.addresses[NAME], other.addresses[NAME] = hosts(1, 2, 3), hosts(2, 3, 4)
-            one = Finder(cluster, "node1", "127.0.7.1", dns).start()
-            two = Finder(cluster, "node2", "127.0.7.2", dns).start()
-            three = Finder(cluster, "node3", "127.0.7.3", other).start()
-            four = Finder(cluster, "node4", "127.0.7.4", other).start()
-            one.wait_says("is not ready for the same set of nodes yet")
-            four.wait_says("is not ready for the same set of nodes yet")
+            one = DiscoveringNode(cluster, "node1", "127.0.7.1", dns).start()
+            two = DiscoveringNode(cluster, "node2", "127.0.7.2", dns).start()
+            three = DiscoveringNode(cluster, "node3", "127.0.7.3", other).start()
+            four = DiscoveringNode(cluster, "node4", "127.0.7.4", other).start()
+            one.wait_logged("is not ready for the same set of nodes yet")
+            four.wait_logged("is not ready for the same set of nodes yet")
             self.assertEqual(clusters([one, two, three, four]), {None})
-            # When the views are one again there is one cluster, which the fourth joins.
+            # Once the views agree there is one cluster, which the fourth node joins.
             other.addresses[NAME] = hosts(1, 2, 3)
-            wait_for("node1 begins", lambda: clusters([one, two, three]) not in ({None}, set()) and
+            wait_for("node1 bootstraps", lambda: clusters([one, two, three]) not in ({None}, set()) and
                      None not in clusters([one, two, three]), 40)
             wait_members(cluster, ["node1", "node2", "node3", "node4"], 40)
             self.assertEqual(len(clusters(cluster.nodes)), 1)
 
     def test_without_expect_a_node_only_joins(self):
-        with Dns() as dns, begin(dns) as cluster:
+        with Dns() as dns, empty_cluster(dns) as cluster:
             dns.addresses[NAME] = hosts(1)
-            joiner = Finder(cluster, "node1", "127.0.7.1", dns, expect=0).start()
-            joiner.wait_says("start its first nodes with --expect=N")
-            # --expect=1 is the word for a cluster of one.
+            joiner = DiscoveringNode(cluster, "node1", "127.0.7.1", dns, expect=0).start()
+            joiner.wait_logged("start its first nodes with --expect=N")
+            # --expect=1 explicitly asks for a cluster of one.
             dns.addresses[NAME] = hosts(2)
-            Finder(cluster, "node2", "127.0.7.2", dns, expect=1).start()
+            DiscoveringNode(cluster, "node2", "127.0.7.2", dns, expect=1).start()
             wait_members(cluster, ["node1", "node2"])
 
-    def test_services_name_the_ports_too(self):
-        with Dns() as dns, begin(dns) as cluster:
+    def test_srv_records_supply_the_ports(self):
+        with Dns() as dns, empty_cluster(dns) as cluster:
             ports = [free_on(hosts(1)) for _ in range(3)]
             dns.addresses["one.test"] = hosts(1)
             dns.services["_raft._tcp.holdfast.test"] = [("one.test", port) for port in ports]
             for i, port in enumerate(ports):
-                Finder(cluster, f"node{i + 1}", "127.0.7.1", dns, port=port,
-                       place="dns-srv:_raft._tcp.holdfast.test").start()
+                DiscoveringNode(cluster, f"node{i + 1}", "127.0.7.1", dns, port=port,
+                       source="dns-srv:_raft._tcp.holdfast.test").start()
             wait_members(cluster, ["node1", "node2", "node3"])
 
-    def test_a_first_member_that_comes_late_takes_its_place(self):
-        with Dns() as dns, begin(dns) as cluster:
+    def test_a_late_founding_member_completes_the_bootstrap(self):
+        with Dns() as dns, empty_cluster(dns) as cluster:
             dns.addresses[NAME] = hosts(1, 2, 3, 4)
-            nodes = [Finder(cluster, f"node{i}", f"127.0.7.{i}", dns) for i in (1, 2, 3)]
-            for node in nodes[:2]: # as if they had begun, and the third had died in the last moment
+            nodes = [DiscoveringNode(cluster, f"node{i}", f"127.0.7.{i}", dns) for i in (1, 2, 3)]
+            for node in nodes[:2]: # as if they had bootstrapped, and the third had died just before
                 node.words = [word for word in node.words if not word.startswith(("--disc", "--exp", "--dns"))]
                 node.words.append("--peers=" + ",".join(n.raft_addr for n in nodes))
                 node.start()
@@ -152,19 +152,19 @@ class Discover(unittest.TestCase):
                      nodes[0].status().get("waiting_for") == [nodes[2].raft_addr])
             nodes[2].start()
             wait_members(cluster, ["node1", "node2", "node3"])
-            nodes[2].wait_says("all nodes are ready: creating the cluster")
+            nodes[2].wait_logged("all nodes are ready: creating the cluster")
 
-    def test_a_first_member_that_lost_its_disk_is_told_that_its_place_is_taken(self):
-        with Dns() as dns, begin(dns) as cluster:
+    def test_a_founding_member_with_an_empty_disk_is_refused(self):
+        with Dns() as dns, empty_cluster(dns) as cluster:
             dns.addresses[NAME] = hosts(1, 2, 3)
-            nodes = [Finder(cluster, f"node{i}", f"127.0.7.{i}", dns).start() for i in (1, 2, 3)]
+            nodes = [DiscoveringNode(cluster, f"node{i}", f"127.0.7.{i}", dns).start() for i in (1, 2, 3)]
             wait_members(cluster, ["node1", "node2", "node3"])
             lost = nodes[2]
             self.assertEqual(lost.stop(), 0)
-            lost.words[0] = "--id=node5" # its directory is another: an empty one
+            lost.words[0] = "--id=node5" # a new id means an empty directory
             lost.start()
             self.assertNotEqual(lost.process.wait(30 * PATIENCE), 0)
-            lost.wait_says("the cluster refuses this node")
+            lost.wait_logged("the cluster refuses this node")
             cluster.nodes.remove(lost)
             self.assertEqual(sorted(members(cluster)), ["node1", "node2", "node3"])
 

@@ -5,7 +5,7 @@ import re
 import subprocess
 import unittest
 
-from support.cluster import CALM, PROGRAM, Cluster, Connection, Node, main, wait_for
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Connection, Node, main, wait_for
 from support.dns import Dns, free_on
 
 MANIFEST = os.path.join(os.environ.get("top_srcdir", "."), "examples", "kubernetes", "holdfast.yaml")
@@ -45,7 +45,7 @@ class Pod(Node):
 
 class Kubernetes(unittest.TestCase):
     def test_the_manifest_starts_a_cluster_and_a_fourth_pod_joins(self):
-        with Dns() as dns, Cluster(0, environment=CALM) as cluster:
+        with Dns() as dns, Cluster(0, environment=STABLE_LEADER) as cluster:
             hosts = [f"127.0.9.{i}" for i in range(1, 5)]
             cluster.http_port, cluster.raft_port = free_on(hosts), free_on(hosts)
             cluster.key = cluster.directory + "/cluster.key"
@@ -55,10 +55,10 @@ class Kubernetes(unittest.TestCase):
 
             def members():
                 try:
-                    said = pods[0].request("GET", "/cluster/members").json()["members"]
+                    listed = pods[0].request("GET", "/cluster/members").json()["members"]
                 except OSError:
                     return None
-                return sorted(member["name"] or "" for member in said if member["role"] in ("voter", "leader"))
+                return sorted(member["name"] or "" for member in listed if member["role"] in ("voter", "leader"))
             wait_for("three pods are a cluster", lambda: members() == [pod.name for pod in pods], 40)
             for path in re.findall(r"path: (/\w+),", manifest()):
                 self.assertEqual(pods[1].request("GET", path).status, 200, path)

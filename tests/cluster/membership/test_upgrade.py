@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The two versions of wire.h.  The cluster version rises in a rolling upgrade to holdfast-newer, which is this
-program claiming to support version 2.  Data and peers of another format version are refused with a way across."""
+program claiming to support version 2.  Data and peers of another format version are refused with migration advice."""
 import contextlib
 import glob
 import json
@@ -12,7 +12,8 @@ import threading
 import unittest
 
 from support import peer_protocol
-from support.cluster import CALM, PATIENCE, PROGRAM, Cluster, Connection, Node, holdfast, main, wait_for
+from support.cluster import (PATIENCE, PROGRAM, STABLE_LEADER, Cluster, Connection, Node, holdfast, main,
+                             wait_for)
 
 NEWER = os.path.join(os.environ.get("top_builddir", "."), "tests/cluster/membership/holdfast-newer")
 IMPORT = re.compile(r"run: holdfast (etcd-import \S+ \S+)")
@@ -85,8 +86,8 @@ class Versions(unittest.TestCase):
 
 
 class ClusterVersion(Versions):
-    def test_it_rises_when_the_last_member_is_upgraded(self):
-        with Cluster(3, environment=CALM) as cluster:
+    def test_the_cluster_version_rises_when_the_last_member_is_upgraded(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
             last = cluster.nodes[-1]
             with Writer(cluster) as writer:
@@ -134,8 +135,8 @@ class ClusterVersion(Versions):
         wait_for("the others refuse it", lambda: "supports only 1: install the version that node" in node.log())
         self.assertIsNone(node.status()["leader"])
 
-    def test_a_member_can_go_back_until_then(self):
-        with Cluster(3, environment=CALM) as cluster:
+    def test_a_member_can_be_downgraded_before_the_version_rises(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             node = cluster.followers()[0]
             self.assertEqual(node.stop(), 0)
@@ -149,7 +150,7 @@ class ClusterVersion(Versions):
             cluster.wait_ready()
             self.assertEqual(versions(cluster), {1})
 
-    def test_an_older_program_refuses_its_files(self):
+    def test_an_older_program_refuses_newer_files(self):
         with Cluster(0) as cluster:
             node = Node(cluster, "one", cluster.ports.take(), cluster.ports.take())
             cluster.nodes.append(node)
@@ -203,16 +204,16 @@ class FormatVersion(Versions):
             for version in peer_protocol.FORMAT_VERSION - 1, peer_protocol.FORMAT_VERSION + 1:
                 body = peer_protocol.envelope(int(status["cluster_id"], 16), 4711, int(status["id"], 16), bytes(16), version)
                 with contextlib.closing(Connection(node.raft_port)) as connection:
-                    answer = connection.request("POST", "/raft/control", body,
+                    response = connection.request("POST", "/raft/control", body,
                                                 {"Content-Type": "application/octet-stream"})
-                self.assertEqual(answer.status, 409)
-                self.assertRegex(answer.body.decode(), IMPORT)
+                self.assertEqual(response.status, 409)
+                self.assertRegex(response.body.decode(), IMPORT)
             for stated in {}, {"format_version": peer_protocol.FORMAT_VERSION + 1}:
                 with contextlib.closing(Connection(node.raft_port)) as connection:
-                    answer = connection.request("POST", "/cluster/members",
+                    response = connection.request("POST", "/cluster/members",
                                                 json.dumps({"raft_addr": "127.0.0.1:1", **stated}))
-                self.assertEqual(answer.status, 400)
-                self.assertIn(b"install the version that the other nodes run", answer.body)
+                self.assertEqual(response.status, 400)
+                self.assertIn(b"install the version that the other nodes run", response.body)
 
 
 if __name__ == "__main__":

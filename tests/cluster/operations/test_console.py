@@ -6,10 +6,10 @@ import tempfile
 import unittest
 
 from support.browser import Browser
-from support.cluster import CALM, Cluster, main, number, wait_for
+from support.cluster import STABLE_LEADER, Cluster, env_int, main, wait_for
 
 # Texts whose contrast with their background is below what WCAG 2 asks for (AA).
-PALE = """
+LOW_CONTRAST = """
 const parse = color => color.match(/[\\d.]+/g).map(Number);
 const light = ([r, g, b]) => [r, g, b].map(v => v / 255).map(v => v <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4)
     .reduce((sum, v, i) => sum + v * [0.2126, 0.7152, 0.0722][i], 0);
@@ -37,7 +37,7 @@ def picture(browser, name):
 def freeze(browser):
     """Ends the page's refreshing, which would replace elements during a check."""
     browser.run("refresh = () => window.frozen = true")
-    wait_for("the page stands still", lambda: browser.run("return window.frozen"))
+    wait_for("the page stops refreshing", lambda: browser.run("return window.frozen"))
 
 
 def open_console(browser, node):
@@ -52,7 +52,7 @@ class Console(unittest.TestCase):
                                    ".filter(e => e.checkVisibility())"):
             name = browser.command("GET", f"element/{next(iter(element.values()))}/computedlabel")
             self.assertNotEqual(name, "", "a control has no name for a screen reader")
-        self.assertEqual(browser.run(PALE), [])
+        self.assertEqual(browser.run(LOW_CONTRAST), [])
 
     def edit_keys(self, browser, node):
         wait_for("the keys are listed", lambda: "No keys" in browser.text("#keys"))
@@ -75,7 +75,7 @@ class Console(unittest.TestCase):
         browser.click(browser.find_text("#editor button", "Close"))
 
     def test_keys_are_browsed_and_a_new_leader_is_shown(self):
-        with Cluster(3, environment=CALM) as cluster, Browser(height=1250) as browser:
+        with Cluster(3, environment=STABLE_LEADER) as cluster, Browser(height=1250) as browser:
             leader = cluster.wait_ready()
             leader.request("DELETE", "/kv?prefix=")
             follower = next(node for node in cluster.nodes if node is not leader)
@@ -90,12 +90,12 @@ class Console(unittest.TestCase):
             wait_for("and the missing one", lambda: f"{leader.name} does not answer" in (browser.text("#trouble") or ""))
             wait_for("which nobody reaches", lambda: browser.text("#links").count("no answer") == 2)
             picture(browser, "console-member-lost.png")
-            self.assertEqual([line for line in browser.complaints() if "412" not in line], [])
+            self.assertEqual([line for line in browser.console_messages() if "412" not in line], [])
             with self.subTest("axe-core"):
                 freeze(browser)
-                self.assertEqual(browser.barriers(), [])
+                self.assertEqual(browser.accessibility_violations(), [])
                 browser.click(browser.find("#new-key"))
-                self.assertEqual(browser.barriers(), [])
+                self.assertEqual(browser.accessibility_violations(), [])
 
     @staticmethod
     def open_key(browser, key):
@@ -110,7 +110,7 @@ class Console(unittest.TestCase):
         wait_for("the editor closes", lambda: browser.text("#editor") is None)
 
     def test_saving_changes_only_what_was_edited(self):
-        with Cluster(1, environment=CALM) as cluster, Browser() as browser:
+        with Cluster(1, environment=STABLE_LEADER) as cluster, Browser() as browser:
             node = cluster.wait_ready()
             browser.open(f"http://{node.http_addr}/ui")
             for value in ("one\r\ntwo\r\n", "one\rtwo", "\n\na\r\ntwo\r\n\r\nb\rc\n\n", "\ufefftwo ü😀\t",
@@ -149,17 +149,17 @@ class Console(unittest.TestCase):
         except OSError:
             return False
 
-    def test_a_token_opens_a_guarded_cluster(self):
+    def test_a_token_signs_in_to_a_cluster_with_auth(self):
         with tempfile.TemporaryDirectory() as folder, Browser() as browser:
             path = os.path.join(folder, "root.token")
             secret = "a-root-token-of-this-test"
             with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as file:
                 file.write(secret + "\n")
-            with Cluster(3, "--auth", f"--root-token-file={path}", environment=CALM) as cluster:
+            with Cluster(3, "--auth", f"--root-token-file={path}", environment=STABLE_LEADER) as cluster:
                 node = cluster.nodes[0]
                 wait_for("the node is ready", lambda: self.is_ready(node))
                 browser.open(f"http://{node.http_addr}/ui")
-                wait_for("the console asks who one is", lambda: browser.text("#sign-in"))
+                wait_for("the console asks for a token", lambda: browser.text("#sign-in"))
                 browser.click(browser.find("#sign-in"))
                 browser.write(browser.find("#question-input"), secret)
                 browser.click(browser.find("#question-yes"))
@@ -171,11 +171,11 @@ class Console(unittest.TestCase):
                 self.save(browser, "guarded", "old", "new")
                 self.assertEqual(node.request("GET", "/kv/guarded?raw", None, root).body, b"new")
 
-    def test_large_folders_open_at_once(self):
-        with Cluster(3, environment=CALM) as cluster, Browser(width=420, dark=True) as browser:
+    def test_large_folders_open_with_few_requests(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster, Browser(width=420, dark=True) as browser:
             node = cluster.wait_ready()
             node.request("DELETE", "/kv?prefix=")
-            for first in range(0, number("HOLDFAST_CONSOLE_KEYS", 5000), 1000):
+            for first in range(0, env_int("HOLDFAST_CONSOLE_KEYS", 5000), 1000):
                 sets = ",".join(f'{{"type":"set","key":"a/{i}","value":"1"}}' for i in range(first, first + 1000))
                 self.assertEqual(node.request("POST", "/batch", f'{{"operations":[{sets}]}}'.encode()).status, 200)
             node.put("b", "1")

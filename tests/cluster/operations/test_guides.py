@@ -34,7 +34,7 @@ class Guides(unittest.TestCase):
         self.assertEqual(self.node.put("app/new", b"x").status, 200)
         self.assertIn(("put", "app/new"), events)
 
-    def test_clients(self):
+    def test_the_commands_of_the_client_guide_work(self):
         (commands,) = blocks(CLIENTS, "The command line")
         self.assertRegex(self.paste(commands), r"(?ms)^hello$.*^only one at a time$.* leader .*^0 failed")
         batch, stale, repeated, reports = blocks(CLIENTS, "HTTP")

@@ -7,7 +7,7 @@ import subprocess
 import time
 import unittest
 
-from support.cluster import CALM, Cluster, Connection, Ports, main, wait_for
+from support.cluster import STABLE_LEADER, Cluster, Connection, Ports, main, wait_for
 from support.watcher import Watch
 
 EXAMPLES = os.path.join(os.environ.get("top_srcdir", "."), "examples", "load-balancers")
@@ -55,7 +55,7 @@ class LoadBalancers(unittest.TestCase):
     def serve(self, example, command):
         if shutil.which(command[0]) is None:
             self.skipTest(f"{command[0]} is not installed")
-        with Cluster(3, environment=CALM) as cluster:
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             balancer = Balancer(cluster, example, command)
             try:
@@ -71,15 +71,15 @@ class LoadBalancers(unittest.TestCase):
                 return None
 
         def serves():
-            answer = put("first")
-            return answer is not None and answer.status == 200
+            response = put("first")
+            return response is not None and response.status == 200
         wait_for("a write passes the balancer", serves)
 
         def get(key):
             """A balancer takes nodes out of service during an election."""
             def answered():
-                answer = balancer.request("GET", f"/kv/{key}?raw")
-                return answer.status < 500 and answer
+                response = balancer.request("GET", f"/kv/{key}?raw")
+                return response.status < 500 and response
             return wait_for("a read passes the balancer", answered)
 
         def watches():
@@ -91,21 +91,21 @@ class LoadBalancers(unittest.TestCase):
         killed, deadline = False, time.monotonic() + 60
         while len(acknowledged) < 300 and time.monotonic() < deadline:
             key = f"key{len(acknowledged)}"
-            answer = put(key)
-            if answer is not None and answer.status == 200:
+            response = put(key)
+            if response is not None and response.status == 200:
                 acknowledged.append(key)
             if len(acknowledged) == 100 and not killed:
                 killed = True
                 leader.kill()
         self.assertEqual(len(acknowledged), 300, "writes go on with the next leader")
         for key in acknowledged:
-            answer = get(key)
-            self.assertEqual((answer.status, answer.body), (200, key.encode()))
+            response = get(key)
+            self.assertEqual((response.status, response.body), (200, key.encode()))
 
-    def test_haproxy(self):
+    def test_haproxy_serves_through_a_failover(self):
         self.serve("haproxy.cfg", ["haproxy", "-db", "-f"])
 
-    def test_nginx(self):
+    def test_nginx_serves_through_a_failover(self):
         self.serve("nginx.conf", ["nginx", "-g", "daemon off; pid nginx.pid; error_log stderr;", "-p", ".", "-c"])
 
 

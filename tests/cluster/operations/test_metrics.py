@@ -10,7 +10,7 @@ import tempfile
 import unittest
 import urllib.parse
 
-from support.cluster import CALM, Cluster, Connection, Ports, main, metrics, series, wait_for
+from support.cluster import STABLE_LEADER, Cluster, Connection, Ports, main, metrics, series, wait_for
 from support.watcher import Watch
 
 TOP = os.environ.get("top_srcdir", ".")
@@ -59,12 +59,12 @@ class Prometheus:
         try:
             connection = Connection(self.port)
             try:
-                answer = connection.request("GET", "/api/v1/query?query=" + urllib.parse.quote(expression))
+                response = connection.request("GET", "/api/v1/query?query=" + urllib.parse.quote(expression))
             finally:
                 connection.close()
         except OSError:
             return None
-        return answer.json()["data"]["result"] if answer.status == 200 else None
+        return response.json()["data"]["result"] if response.status == 200 else None
 
     def close(self):
         self.process.terminate()
@@ -73,8 +73,8 @@ class Prometheus:
 
 
 class Metrics(unittest.TestCase):
-    def test_every_series_is_there_from_the_start_and_in_the_manual(self):
-        with Cluster(3, environment=CALM) as cluster:
+    def test_every_series_exists_from_the_start_and_is_documented(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             wait_for("all members have a name", lambda: 'member="127.' not in metrics(leader))
             first = metrics(leader)
@@ -98,7 +98,7 @@ class Metrics(unittest.TestCase):
 
     def test_watches_leases_and_reloaded_limits_are_counted(self):
         config = self.enterContext(tempfile.NamedTemporaryFile())
-        with Cluster(1, f"--config={config.name}", environment=CALM) as cluster:
+        with Cluster(1, f"--config={config.name}", environment=STABLE_LEADER) as cluster:
             node = cluster.wait_ready()
 
             def value(name):
@@ -134,9 +134,9 @@ class Metrics(unittest.TestCase):
         need("promtool")
         with Cluster(1) as cluster:
             text = metrics(cluster.wait_ready())
-        for arguments, said in ((["check", "metrics"], text), (["check", "config", "prometheus.yml"], None),
+        for arguments, stdin_text in ((["check", "metrics"], text), (["check", "config", "prometheus.yml"], None),
                                 (["test", "rules", "holdfast-alerts-test.yml"], None)):
-            end = subprocess.run(["promtool", *arguments], input=said, cwd=EXAMPLES, text=True, check=False,
+            end = subprocess.run(["promtool", *arguments], input=stdin_text, cwd=EXAMPLES, text=True, check=False,
                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
             self.assertEqual(end.returncode, 0, end.stdout)
         self.assertIn("SUCCESS", end.stdout)
@@ -147,15 +147,15 @@ class Metrics(unittest.TestCase):
             panels = json.load(file)["panels"]
         queries = [target["expr"].replace("$__rate_interval", "10s") for panel in panels for target in panel["targets"]]
         self.assertGreater(len(queries), 10)
-        with Cluster(3, environment=CALM) as cluster:
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             prometheus = Prometheus(cluster)
             try:
                 for query in queries:
-                    def answers():
+                    def has_data():
                         leader.put("a", "1")
                         return prometheus.query(query)
-                    wait_for(f"Prometheus has data for {query}", answers, 60, 0.2)
+                    wait_for(f"Prometheus has data for {query}", has_data, 60, 0.2)
                 cluster.followers()[0].kill()
                 wait_for("the alert HoldfastNodeDown is pending",
                          lambda: prometheus.query('ALERTS{alertname="HoldfastNodeDown"}'), 60, 0.2)

@@ -1,11 +1,11 @@
-"""What an operator meets: addresses behind NAT, logs for machines, lost members, old members."""
+"""Operational details: addresses behind NAT, JSON logs, and the log lines for a lost quorum."""
 import json
 import shutil
 import socket
 import subprocess
 import unittest
 
-from support.cluster import CALM, PROGRAM, Cluster, main, wait_for
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, main, wait_for
 
 
 def events(node):
@@ -19,9 +19,9 @@ def events(node):
 
 
 class Addresses(unittest.TestCase):
-    def test_listens_elsewhere_than_others_connect_to(self):
-        """As in a container: the address that the others use is not this machine's; a proxy stands there."""
-        with Cluster(3, environment=CALM) as cluster:
+    def test_the_listen_address_may_differ_from_the_advertised_one(self):
+        """As in a container: the advertised address is not local."""
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             moved = cluster.followers()[0]
             moved.stop()
@@ -37,13 +37,13 @@ class Addresses(unittest.TestCase):
                 return [member["http_addr"] for member in members if member["name"] == moved.name] == [outside]
             wait_for("the others know the address for clients", announced)
 
-    def test_advice_where_an_address_is_not_of_this_machine(self):
+    def test_a_non_local_address_gets_advice(self):
         ran = subprocess.run([PROGRAM, "server", "--http-addr=192.0.2.7:8155", "--data-dir=/nonexistent"],
                              capture_output=True, text=True, check=False)
         self.assertEqual(ran.returncode, 2)
         self.assertIn("add --http-listen=0.0.0.0:8155", ran.stderr)
 
-    def test_a_name_that_means_loopback(self):
+    def test_a_host_name_that_resolves_to_loopback_gets_advice(self):
         name = socket.gethostname()
         try:
             if not socket.gethostbyname(name).startswith("127."):
@@ -52,16 +52,16 @@ class Addresses(unittest.TestCase):
             self.skipTest("this machine's name is not known")
         with Cluster(1) as cluster:
             node = cluster.wait_ready()
-            self.assertNotIn("loopback", node.log(), "an address in figures is meant so")
+            self.assertNotIn("loopback", node.log(), "a numeric loopback address is intentional")
             node.kill()
             shutil.rmtree(node.data)
             node.start(f"--raft-addr={name}:{node.raft_port}")
-            wait_for("it says what helps", lambda: f"add --raft-listen=0.0.0.0:{node.raft_port}" in node.log())
+            wait_for("it logs advice", lambda: f"add --raft-listen=0.0.0.0:{node.raft_port}" in node.log())
 
 
 class Logs(unittest.TestCase):
-    def test_for_machines(self):
-        with Cluster(3, "--log-format=json", "--log-level=debug", environment=CALM) as cluster:
+    def test_json_logs_have_one_valid_object_per_line(self):
+        with Cluster(3, "--log-format=json", "--log-level=debug", environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             leader.kill()
             cluster.wait_ready()
@@ -78,25 +78,25 @@ class Logs(unittest.TestCase):
                 if shutil.which("jq"):
                     subprocess.run(["jq", "-e", ".message", node.log_path], check=True, stdout=subprocess.DEVNULL)
 
-    def test_a_lost_majority(self):
+    def test_losing_and_regaining_quorum_is_logged_once_each(self):
         with Cluster(3) as cluster:
             cluster.wait_ready()
             left, *others = cluster.nodes
-            def told(text):
+            def logged(text):
                 return [line for line in left.log().splitlines() if text in line]
             for times in (1, 2):
                 for other in others:
                     other.kill()
-                wait_for("it says so", lambda: len(told("the majority is lost")) == times)
-                line = told("the majority is lost")[-1]
+                wait_for("it is logged", lambda: len(logged("the majority is lost")) == times)
+                line = logged("the majority is lost")[-1]
                 self.assertIn(" warn ", line)
                 self.assertIn("seen=1 of=3 needed=2", line)
                 for other in others:
                     self.assertIn(other.raft_addr, line.split("silent=")[1])
                     other.start()
-                wait_for("and when it is back", lambda: len(told("the majority is back")) == times)
+                wait_for("and when it is back", lambda: len(logged("the majority is back")) == times)
                 cluster.wait_ready()
-                self.assertEqual(len(told("the majority is lost")), times, "once for each event")
+                self.assertEqual(len(logged("the majority is lost")), times, "once for each event")
 
 
 if __name__ == "__main__":

@@ -28,7 +28,7 @@ class Service(unittest.TestCase):
         except TimeoutError:
             return report in self.reports
 
-    def test_ready_alive_and_stopping(self):
+    def test_sd_notify_reports_ready_watchdog_and_stopping(self):
         environment = {"NOTIFY_SOCKET": self.path, "WATCHDOG_USEC": "1500000"}
         with Cluster(1, environment=environment) as cluster:
             node = cluster.nodes[0]

@@ -1,5 +1,5 @@
-"""What keeps a node from starting is said in one sentence, with exit status 2; and nodes whose
-members differ, or whose directory was wiped, are noticed on both sides."""
+"""A node that cannot start prints one sentence and exits with status 2. Mismatched peer lists and wiped directories
+are detected on both sides."""
 import contextlib
 import os
 import shutil
@@ -9,52 +9,52 @@ import tempfile
 import unittest
 
 from support.cluster import PATIENCE, PROGRAM, Cluster, Node, main, wait_for
-from support.commands import start_in_vain
+from support.commands import failed_start
 
 
-class OneSentence(unittest.TestCase):
+class StartupErrors(unittest.TestCase):
     def setUp(self):
         self.folder = tempfile.mkdtemp(prefix="holdfast-test-")
         self.addCleanup(shutil.rmtree, self.folder, ignore_errors=True)
-        # Nothing here gets so far as to listen; port 1 needs no care.
+        # No test here gets as far as listening, so the ports do not matter.
         self.base = ["--http-addr=127.0.0.1:1", "--raft-addr=127.0.0.1:2", f"--data-dir={self.folder}"]
 
-    def refused(self, *flags, says, environment=None, status=2):
-        code, said = start_in_vain(*flags, environment=environment)
-        self.assertEqual(code, status, said)
-        self.assertEqual(said.count("\n"), 1, f"one line: {said}")
-        self.assertTrue(said.startswith("holdfast: "), said)
-        self.assertIn(says, said)
+    def refused(self, *flags, expected_text, environment=None, status=2):
+        code, output = failed_start(*flags, environment=environment)
+        self.assertEqual(code, status, output)
+        self.assertEqual(output.count("\n"), 1, f"one line: {output}")
+        self.assertTrue(output.startswith("holdfast: "), output)
+        self.assertIn(expected_text, output)
 
-    def test_flags(self):
-        self.refused("--idd=x", says="did you mean --id?")
-        self.refused("-raft-adr=localhost:1", says="did you mean --raft-addr?")
-        self.refused("--zzz", says="server has no flag --zzz")
-        self.refused("--id", says="needs a value")
-        self.refused("--id=a b", says="not a valid node name")
-        self.refused("--election-timeout=fast", says="150-300ms")
-        self.refused("--heartbeat-interval=1s", says="election timeout")
-        self.refused("--peers=localhost:1,localhost:1", says="listed twice")
-        self.refused("--http-addr=localhost", says="--http-addr")
-        self.refused("--http-addr=localhost:99999", says="--http-addr")
-        self.refused("--storage=floppy", says="lmdb, memory")
-        self.refused("now", says="unexpected argument")
+    def test_invalid_flags(self):
+        self.refused("--idd=x", expected_text="did you mean --id?")
+        self.refused("-raft-adr=localhost:1", expected_text="did you mean --raft-addr?")
+        self.refused("--zzz", expected_text="server has no flag --zzz")
+        self.refused("--id", expected_text="needs a value")
+        self.refused("--id=a b", expected_text="not a valid node name")
+        self.refused("--election-timeout=fast", expected_text="150-300ms")
+        self.refused("--heartbeat-interval=1s", expected_text="election timeout")
+        self.refused("--peers=localhost:1,localhost:1", expected_text="listed twice")
+        self.refused("--http-addr=localhost", expected_text="--http-addr")
+        self.refused("--http-addr=localhost:99999", expected_text="--http-addr")
+        self.refused("--storage=floppy", expected_text="lmdb, memory")
+        self.refused("now", expected_text="unexpected argument")
 
-    def test_configuration_file(self):
+    def test_an_invalid_configuration_file(self):
         path = os.path.join(self.folder, "c.conf")
         with open(path, "w", encoding="utf-8") as file:
             file.write("# fine\nid = n1\nelection-timout = 1s\n")
-        self.refused(f"--config={path}", says=f"{path}:3: there is no option election-timout; "
+        self.refused(f"--config={path}", expected_text=f"{path}:3: there is no option election-timout; "
                                               "did you mean election-timeout?")
-        self.refused(f"--config={self.folder}/none", says="No such file")
-        self.refused(*self.base, says="HOLDFAST_LOG_LEVEL: log-level:",
+        self.refused(f"--config={self.folder}/none", expected_text="No such file")
+        self.refused(*self.base, expected_text="HOLDFAST_LOG_LEVEL: log-level:",
                      environment={"HOLDFAST_LOG_LEVEL": "shout"})
 
-    def test_address_of_nobody_here(self):
+    def test_a_non_local_address(self):
         self.refused(f"--data-dir={self.folder}", "--http-addr=192.0.2.1:8001", "--raft-addr=127.0.0.1:9",
-                     says="192.0.2.1:8001")
+                     expected_text="192.0.2.1:8001")
 
-    def test_address_that_is_taken(self):
+    def test_an_address_in_use(self):
         with socket.socket() as other:
             other.bind(("127.0.0.1", 0))
             other.listen()
@@ -66,7 +66,7 @@ class OneSentence(unittest.TestCase):
                     flags = dict.fromkeys(flags, f"127.0.0.1:{free.getsockname()[1]}")
                 flags[flag] = taken
                 self.refused(*(f"{name}={value}" for name, value in flags.items()),
-                             f"--data-dir={self.folder}", says=f"{flag}: the address {taken} is in use")
+                             f"--data-dir={self.folder}", expected_text=f"{flag}: the address {taken} is in use")
             self.assertEqual(os.listdir(self.folder), [], "nothing was left behind")
 
     def free_addresses(self):
@@ -76,25 +76,25 @@ class OneSentence(unittest.TestCase):
             return [f"--http-addr=127.0.0.1:{a.getsockname()[1]}",
                     f"--raft-addr=127.0.0.1:{b.getsockname()[1]}"]
 
-    def test_data_directory_that_cannot_be(self):
-        self.refused(*self.free_addresses(), "--data-dir=/proc/holdfast", says="/proc/holdfast")
+    def test_a_data_directory_that_cannot_be_created(self):
+        self.refused(*self.free_addresses(), "--data-dir=/proc/holdfast", expected_text="/proc/holdfast")
         path = os.path.join(self.folder, "file")
         with open(path, "w", encoding="utf-8") as file:
             file.write("x")
-        self.refused(*self.free_addresses(), f"--data-dir={path}", says=path)
+        self.refused(*self.free_addresses(), f"--data-dir={path}", expected_text=path)
 
-    def test_data_directory_that_is_not_ours(self):
+    def test_a_data_directory_with_foreign_files(self):
         os.mkdir(os.path.join(self.folder, "node1"))
         with open(os.path.join(self.folder, "node1", "letter.txt"), "w", encoding="utf-8") as file:
             file.write("dear diary")
-        self.refused(*self.free_addresses(), f"--data-dir={self.folder}", says=f"{self.folder}/node1")
+        self.refused(*self.free_addresses(), f"--data-dir={self.folder}", expected_text=f"{self.folder}/node1")
         self.assertTrue(os.path.exists(os.path.join(self.folder, "node1", "letter.txt")))
 
     def test_read_only_data_directory(self):
         os.chmod(self.folder, 0o500)
         if os.access(os.path.join(self.folder), os.W_OK):
             self.skipTest("root writes everywhere")
-        self.refused(*self.free_addresses(), f"--data-dir={self.folder}", says=self.folder)
+        self.refused(*self.free_addresses(), f"--data-dir={self.folder}", expected_text=self.folder)
 
     def test_full_disk(self):
         mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", self.folder],
@@ -106,21 +106,21 @@ class OneSentence(unittest.TestCase):
                 with open(os.path.join(self.folder, "filler"), "wb", buffering=0) as file:
                     while file.write(b"x" * 4096):
                         pass
-            self.refused(*self.free_addresses(), f"--data-dir={self.folder}", says=self.folder)
+            self.refused(*self.free_addresses(), f"--data-dir={self.folder}", expected_text=self.folder)
         finally:
             subprocess.run(["umount", self.folder], check=False)
 
 
-class OfAnotherNode(unittest.TestCase):
-    def test_in_use(self):
+class Conflicts(unittest.TestCase):
+    def test_a_data_directory_in_use(self):
         with Cluster(1) as cluster:
             node = cluster.wait_ready()
             http, raft = cluster.ports.take(), cluster.ports.take()
-            code, said = start_in_vain("--id=node1", f"--data-dir={cluster.directory}/data",
+            code, output = failed_start("--id=node1", f"--data-dir={cluster.directory}/data",
                                        f"--http-addr=127.0.0.1:{http}", f"--raft-addr=127.0.0.1:{raft}")
-            self.assertEqual(code, 2, said)
-            self.assertIn(f"{cluster.directory}/data/node1", said)
-            self.assertIn("in use", said)
+            self.assertEqual(code, 2, output)
+            self.assertIn(f"{cluster.directory}/data/node1", output)
+            self.assertIn("in use", output)
             self.assertEqual(node.put("k", b"v").status, 200, "the first goes on")
 
     def test_another_nodes_directory(self):
@@ -129,31 +129,31 @@ class OfAnotherNode(unittest.TestCase):
             node.kill()
             other = cluster.ports.take()
             base = ["--id=node1", f"--data-dir={cluster.directory}/data", f"--http-addr={node.http_addr}"]
-            code, said = start_in_vain(*base, f"--raft-addr=127.0.0.1:{other}")
-            self.assertEqual(code, 2, said)
-            self.assertIn(node.raft_addr, said, "it names whose directory it is")
-            self.assertIn(f"127.0.0.1:{other}", said, "and who asked for it")
+            code, output = failed_start(*base, f"--raft-addr=127.0.0.1:{other}")
+            self.assertEqual(code, 2, output)
+            self.assertIn(node.raft_addr, output, "it names whose directory it is")
+            self.assertIn(f"127.0.0.1:{other}", output, "and the address that was given")
             node.start(f"--peers=127.0.0.1:{other}")
-            cluster.wait_ready() # a node with data knows its members: the flag is not looked at
+            cluster.wait_ready() # a node with data knows its members: the flag is ignored
 
-    def test_unequal_peers_are_noticed_on_both_sides(self):
+    def test_mismatched_peer_lists_are_logged_on_both_sides(self):
         with Cluster(3) as cluster:
             cluster.wait_ready()
-            # A new node has some of them for its first members.
+            # A new node lists some of them in its --peers.
             first, second, _ = cluster.nodes
-            stranger = Node(cluster, "node4", cluster.ports.take(), cluster.ports.take())
-            cluster.nodes.append(stranger)
+            outsider = Node(cluster, "node4", cluster.ports.take(), cluster.ports.take())
+            cluster.nodes.append(outsider)
             odd = cluster.ports.take()
-            stranger.launch([PROGRAM, "server"] + [flag if not flag.startswith("--peers=") else
+            outsider.launch([PROGRAM, "server"] + [flag if not flag.startswith("--peers=") else
                                                    f"--peers={first.raft_addr},127.0.0.1:{odd}"
-                                                   for flag in stranger.flags()])
-            wait_for("the stranger is told what its members should be", lambda:
-                     f"127.0.0.1:{odd}" in stranger.log() and second.raft_addr in stranger.log()
-                     and "another cluster" in stranger.log() + first.log())
+                                                   for flag in outsider.flags()])
+            wait_for("the outsider logs both peer lists", lambda:
+                     f"127.0.0.1:{odd}" in outsider.log() and second.raft_addr in outsider.log()
+                     and "another cluster" in outsider.log() + first.log())
             wait_for("the members see it too", lambda: "another cluster" in first.log())
             self.assertEqual(first.put("k", b"v").status, 200, "the cluster goes on")
 
-    def test_memory_storage_forgets_and_is_refused(self):
+    def test_a_restarted_node_with_memory_storage_is_refused(self):
         with Cluster(3, "--storage=memory") as cluster:
             cluster.wait_ready()
             cluster.wait_applied()

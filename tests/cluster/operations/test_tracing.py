@@ -6,7 +6,7 @@ import subprocess
 import unittest
 
 from support import npm
-from support.cluster import CALM, Cluster, main, wait_for
+from support.cluster import STABLE_LEADER, Cluster, main, wait_for
 from support.otlp_collector import Collector
 
 TRACE, CALLER = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
@@ -27,19 +27,19 @@ console.log(JSON.stringify(plain, ids("base64", "hex")));
 
 
 class Tracing(unittest.TestCase):
-    def test_a_callers_trace_goes_on(self):
-        with Collector() as collector, Cluster(1, f"--trace-collector={collector.url}", environment=CALM) as cluster:
+    def test_a_callers_trace_is_continued(self):
+        with Collector() as collector, Cluster(1, f"--trace-collector={collector.url}", environment=STABLE_LEADER) as cluster:
             node = cluster.wait_ready()
-            answer = node.request("PUT", "/kv/secret?raw", b"value", {"traceparent": f"00-{TRACE}-{CALLER}-01"})
-            said = re.fullmatch(f"00-{TRACE}-([0-9a-f]{{16}})-01", answer.headers["traceparent"])
-            self.assertTrue(said, answer.headers["traceparent"])
+            response = node.request("PUT", "/kv/secret?raw", b"value", {"traceparent": f"00-{TRACE}-{CALLER}-01"})
+            context = re.fullmatch(f"00-{TRACE}-([0-9a-f]{{16}})-01", response.headers["traceparent"])
+            self.assertTrue(context, response.headers["traceparent"])
             wait_for("the spans arrive", lambda: len(collector.of(TRACE)) == 5)
             spans = {span["name"]: span for span in collector.of(TRACE)}
             root = spans["PUT /kv/{key}"]
-            self.assertEqual((root["spanId"], root["parentSpanId"], root["kind"]), (said[1], CALLER, 2))
+            self.assertEqual((root["spanId"], root["parentSpanId"], root["kind"]), (context[1], CALLER, 2))
             self.assertEqual(root["attributes"]["http.response.status_code"], "200")
             for stage in STAGES:
-                self.assertEqual((spans[stage]["parentSpanId"], spans[stage]["kind"]), (said[1], 1))
+                self.assertEqual((spans[stage]["parentSpanId"], spans[stage]["kind"]), (context[1], 1))
                 self.assertGreaterEqual(int(spans[stage]["startTimeUnixNano"]), int(root["startTimeUnixNano"]))
             self.assertNotIn("secret", json.dumps(collector.spans))
             # Not sampled by the caller; malformed: none of them is sent.
@@ -50,9 +50,9 @@ class Tracing(unittest.TestCase):
             self.assertNotIn("GET /version", [span["name"] for span in collector.spans])
             self.assertEqual(collector.wrong, [])
 
-    def test_a_forwarded_write_goes_on_at_the_leader(self):
+    def test_a_forwarded_write_is_traced_at_the_leader(self):
         with Collector() as collector, \
-                Cluster(3, f"--trace-collector={collector.url}", environment=CALM) as cluster:
+                Cluster(3, f"--trace-collector={collector.url}", environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
 
             def children(parent):
@@ -75,7 +75,7 @@ class Tracing(unittest.TestCase):
     def test_spans_match_the_published_schema(self):
         codec = npm.package("@opentelemetry/otlp-transformer", "0.57.2")
         with Collector() as collector, Cluster(1, f"--trace-collector={collector.url}",
-                                               "--trace-rate=1000000", environment=CALM) as cluster:
+                                               "--trace-rate=1000000", environment=STABLE_LEADER) as cluster:
             cluster.wait_ready().get("a", "?min_revision=99&timeout=10ms")
             wait_for("a failed read is traced", lambda: any("status" in s for s in collector.spans))
         sent = {"resourceSpans": collector.resources}
@@ -83,15 +83,15 @@ class Tracing(unittest.TestCase):
                               input=json.dumps({**sent, "unknown": 1}), stdout=subprocess.PIPE)
         self.assertEqual(json.loads(back.stdout), sent)
 
-    def test_a_collector_that_is_gone_costs_nothing(self):
+    def test_a_failing_collector_does_not_affect_requests(self):
         with Collector() as collector, Cluster(1, f"--trace-collector={collector.url}", "--trace-rate=1000000",
-                                               environment=CALM) as cluster:
+                                               environment=STABLE_LEADER) as cluster:
             node = cluster.wait_ready()
             wait_for("requests begin traces", lambda: collector.spans)
             collector.status = 503
             for i in range(100):
                 self.assertEqual(node.put(f"key{i}", "1").status, 200)
-            wait_for("it says so", lambda: "the trace collector does not accept spans" in node.log())
+            wait_for("it is logged", lambda: "the trace collector does not accept spans" in node.log())
             self.assertEqual(node.stop(5), 0)
             self.assertEqual(collector.wrong, [])
 

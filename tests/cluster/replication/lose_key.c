@@ -1,6 +1,5 @@
-/* lose_key.c - makes the state in a data directory that of a node which has applied something
- * differently: lose-key DIRECTORY KEY deletes the key, and counts and digest go with it.  The node
- * must be down. */
+/* Simulates a diverged node. `lose-key DIRECTORY KEY` deletes the key from the state of a
+ * stopped node, and updates the key count and the digest to match. */
 #include <holdfast/statemachine.h>
 
 #include <inttypes.h>
@@ -22,7 +21,7 @@ static struct state_store *open_store(const char *directory)
     exit(1);
 }
 
-/* The digest of what is there, whatever the row `digest` says. */
+/* Computes the digest from the data, ignoring the stored one. */
 static uint64_t digest_of(struct state_store *store, uint64_t *keys)
 {
     struct statemachine *sm;
@@ -78,7 +77,7 @@ int main(int argc, char **argv)
         return 1;
     }
     snprintf(text, sizeof text, "%016" PRIx64, digest);
-    struct state_change tell = change_of(TABLE_META, "digest", text);
-    write_all(argv[1], &tell, 1);
+    struct state_change new_digest = change_of(TABLE_META, "digest", text);
+    write_all(argv[1], &new_digest, 1);
     return 0;
 }

@@ -1,18 +1,18 @@
 """A stopped follower that missed many writes catches up under load, without an election.
 
 HOLDFAST_WRITES: how many it misses (8,000; 100,000 in check-long).
-HOLDFAST_STRICT: with default timeouts (check-long); else with patient ones, since a busy machine
+HOLDFAST_STRICT: with default timeouts (check-long); else with longer ones, since a busy machine
 may stop a whole process for longer than the default election timeout."""
 import json
 import threading
 import time
 import unittest
 
-from support.cluster import Cluster, main, number, wait_for
+from support.cluster import Cluster, env_int, main, wait_for
 from support.load import Load
 
-WRITES = number("HOLDFAST_WRITES", 8000)
-TIMEOUTS = () if number("HOLDFAST_STRICT", 0) else ("--election-timeout=1s-2s",
+WRITES = env_int("HOLDFAST_WRITES", 8000)
+TIMEOUTS = () if env_int("HOLDFAST_STRICT", 0) else ("--election-timeout=1s-2s",
                                                     "--heartbeat-interval=100ms")
 CONNECTIONS = 16  # each write is an entry; several at a time, or it would take long
 
@@ -23,9 +23,9 @@ def write_many(node, count):
         connection = node.connect(timeout=30)
         for i in range(share):
             body = json.dumps({"value": "v" * 100})
-            answer = connection.request("PUT", f"/kv/missed/{threading.get_ident()}/{i}", body)
-            if answer.status != 200:
-                problems.append(answer)
+            response = connection.request("PUT", f"/kv/missed/{threading.get_ident()}/{i}", body)
+            if response.status != 200:
+                problems.append(response)
                 return
         connection.close()
 
@@ -39,21 +39,21 @@ def write_many(node, count):
 
 
 class CatchUp(unittest.TestCase):
-    def test_a_follower_that_was_away(self):
+    def test_a_lagging_follower_catches_up_without_an_election(self):
         with Cluster(3, *TIMEOUTS) as cluster:
             leader = cluster.wait_ready()
             term = leader.status()["term"]
-            away = cluster.followers()[0]
-            self.assertEqual(away.stop(), 0)
+            lagging = cluster.followers()[0]
+            self.assertEqual(lagging.stop(), 0)
             self.assertEqual(write_many(leader, WRITES), [])
             missed = leader.status()["commit_index"]
             with Load(cluster, writers=2, pause=0.002) as load:
                 load.wait_progress(10)
                 began = time.monotonic()
-                away.start()
+                lagging.start()
 
                 def caught_up():
-                    status = away.status()
+                    status = lagging.status()
                     return status and status["applied_index"] >= missed
                 wait_for(f"it has applied the {WRITES} entries it missed", caught_up, 120)
                 print(f"caught up with {WRITES} entries in {time.monotonic() - began:.1f} s")

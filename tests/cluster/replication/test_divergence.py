@@ -1,25 +1,25 @@
-"""A node that has come to other data than the others, on real processes: it says so, serves nobody,
-does not lead, also after a restart; the others go on, with its vote."""
+"""A node whose state has diverged raises an alarm, serves no client and does not lead, also after a restart. It
+still votes, so the others continue."""
 import os
 import subprocess
 import unittest
 
-from support.cluster import CALM, Cluster, main, wait_for
+from support.cluster import STABLE_LEADER, Cluster, main, wait_for
 
 LOSE_KEY = os.path.join(os.environ.get("top_builddir", "."), "tests/cluster/replication/lose-key")
 
 
-class StateDiffers(unittest.TestCase):
+class Divergence(unittest.TestCase):
     def setUp(self):
-        self.cluster = Cluster(3, environment=CALM)
+        self.cluster = Cluster(3, environment=STABLE_LEADER)
 
     def agreed(self):
-        """All that run have the same digest at the same index, and no alarm."""
+        """Waits until all running nodes have the same digest at the same index, and no alarm."""
         def same():
-            said = [node.status() for node in self.cluster.running()]
-            return all(said) and not any(s["alarms"] for s in said) and \
-                len({(s["applied_index"], s["digest"]) for s in said}) == 1
-        wait_for("all nodes tell the same digest", same)
+            statuses = [node.status() for node in self.cluster.running()]
+            return all(statuses) and not any(s["alarms"] for s in statuses) and \
+                len({(s["applied_index"], s["digest"]) for s in statuses}) == 1
+        wait_for("all nodes report the same digest", same)
 
     def lose(self, node, key):
         """The node is stopped, its state altered, and it is started again."""
@@ -35,12 +35,12 @@ class StateDiffers(unittest.TestCase):
 
     def expect_no_service(self, node):
         for query in ("?raw", "?raw&consistency=lease", "?raw&consistency=stale"):
-            answer = node.get("kept", query)
-            self.assertEqual((answer.status, answer.code()), (503, "state_differs"), answer)
-        for answer in (node.put("new", b"x"), node.request("GET", "/kv?consistency=stale"),
+            response = node.get("kept", query)
+            self.assertEqual((response.status, response.code()), (503, "state_differs"), response)
+        for response in (node.put("new", b"x"), node.request("GET", "/kv?consistency=stale"),
                        node.request("DELETE", "/kv/kept")):
-            self.assertEqual((answer.status, answer.code()), (503, "state_differs"), answer)
-            self.assertTrue(answer.json()["error"]["hint"])
+            self.assertEqual((response.status, response.code()), (503, "state_differs"), response)
+            self.assertTrue(response.json()["error"]["hint"])
         self.assertEqual(node.request("GET", "/health").json()["code"], "state_differs")
         ready = node.request("GET", "/readyz")
         self.assertEqual((ready.status, b"[-]state differs" in ready.body), (503, True), ready)
@@ -50,41 +50,41 @@ class StateDiffers(unittest.TestCase):
         self.assertEqual(node.put("kept", b"v").status, 200)
         self.assertEqual(node.get("kept").body, b"v")
 
-    def test_a_follower_that_lost_a_key(self):
+    def test_a_diverged_follower_stops_serving_but_still_votes(self):
         with self.cluster as cluster:
             leader = cluster.wait_ready()
             for key in ("kept", "lost"):
                 self.assertEqual(leader.put(key, b"v").status, 200)
             cluster.wait_applied()
             self.agreed()
-            odd, other = cluster.followers()
-            self.lose(odd, "lost")
-            self.expect_alarm(odd)
+            diverged, other = cluster.followers()
+            self.lose(diverged, "lost")
+            self.expect_alarm(diverged)
             self.expect_service(leader)
             self.expect_service(other)
 
-            self.assertEqual(odd.stop(), 0)
-            odd.start()
-            wait_for("it answers", odd.status)
-            self.expect_no_service(odd)
+            self.assertEqual(diverged.stop(), 0)
+            diverged.start()
+            wait_for("it answers", diverged.status)
+            self.expect_no_service(diverged)
 
-            # With one down, nothing goes without the odd one's log and vote.
+            # With one node down, the quorum needs the diverged node's log and vote.
             leader.kill()
             self.assertIs(cluster.wait_leader(), other)
             wait_for("the last one serves", lambda: other.put("kept", b"v").status == 200)
             self.expect_service(other)
-            self.expect_no_service(odd)
+            self.expect_no_service(diverged)
             leader.start()
             wait_for("the first one serves", lambda: leader.status() and leader.put("kept", b"v").status == 200)
 
-    def test_a_leader_that_lost_a_key(self):
+    def test_a_diverged_leader_steps_down_and_stops_serving(self):
         with self.cluster as cluster:
             leader = cluster.wait_ready()
             self.assertEqual(leader.put("kept", b"v").status, 200)
             self.assertEqual(leader.put("lost", b"v").status, 200)
             cluster.wait_applied()
             self.agreed()
-            for node in cluster.nodes:  # all down, so that who is odd may lead again
+            for node in cluster.nodes:  # stop all, so that the diverged node can be elected again
                 self.assertEqual(node.stop(), 0)
             subprocess.run([LOSE_KEY, leader.data, "lost"], check=True, timeout=30,
                            stderr=subprocess.DEVNULL)

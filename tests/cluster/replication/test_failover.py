@@ -1,4 +1,4 @@
-"""How long the cluster is away after kill -9 of the leader, with default timeouts.
+"""How long the cluster is unavailable after kill -9 of the leader, with default timeouts.
 
 HOLDFAST_ROUNDS: how often (4; 20 in check-long)."""
 import http.client
@@ -6,9 +6,9 @@ import statistics
 import time
 import unittest
 
-from support.cluster import PATIENCE, Cluster, main, number
+from support.cluster import PATIENCE, Cluster, env_int, main
 
-ROUNDS = number("HOLDFAST_ROUNDS", 4)
+ROUNDS = env_int("HOLDFAST_ROUNDS", 4)
 MEDIAN_MS_MAX = 3000 * PATIENCE  # the aim is 1,000; a test shares its machine with others
 
 

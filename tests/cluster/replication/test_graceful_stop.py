@@ -1,4 +1,4 @@
-"""An orderly stop: the leader hands over, what is on its way is answered, nothing is lost."""
+"""Graceful shutdown: the leader hands over, requests in flight complete, and nothing is lost. Also SIGHUP."""
 import signal
 import subprocess
 import time
@@ -9,7 +9,7 @@ from support.load import Load
 
 
 class Stop(unittest.TestCase):
-    def test_a_leader_hands_over(self):
+    def test_a_stopping_leader_hands_over(self):
         with Cluster(3) as cluster:
             leader = cluster.wait_ready()
             with Load(cluster) as load:
@@ -33,20 +33,20 @@ class Stop(unittest.TestCase):
             self.assertIn(f"applied={applied} ", node.log().split("stopped")[1])
             self.assertEqual(node.get("k").body, b"v")
 
-    def test_sigint_is_an_orderly_stop_too(self):
+    def test_sigint_also_stops_gracefully(self):
         with Cluster(1) as cluster:
             node = cluster.wait_ready()
             node.process.send_signal(signal.SIGINT)
             self.assertEqual(node.process.wait(20), 0)
 
-    def test_a_second_signal_ends_at_once(self):
+    def test_a_second_signal_exits_immediately(self):
         with Cluster(3, "--stop-timeout=60s") as cluster:
             leader = cluster.wait_ready()
             for node in cluster.nodes:
                 if node is not leader:
                     node.kill()
-            # It cannot hand over to anybody, so an orderly stop would take its full minute, or
-            # until it notices that it leads nobody.
+            # No follower can take over, so a graceful stop would last until its timeout or until the leader steps
+            # down.
             leader.process.send_signal(signal.SIGTERM)
             wait_for("it began to stop", lambda: "stopping" in leader.log())
             began = time.monotonic()
@@ -54,7 +54,7 @@ class Stop(unittest.TestCase):
             self.assertEqual(leader.process.wait(20), 0)
             self.assertLess(time.monotonic() - began, 5)
 
-    def test_a_node_without_its_cluster_stops_in_time(self):
+    def test_a_node_without_quorum_stops_within_its_timeout(self):
         with Cluster(3, "--stop-timeout=1s") as cluster:
             alone = cluster.wait_ready()
             for node in cluster.nodes:
@@ -70,7 +70,7 @@ class Stop(unittest.TestCase):
             self.assertIn('slow request route="GET /kv/{key}" status=504', node.log())
             self.assertNotIn("secret-key", node.log())
 
-    def test_sighup_reads_the_log_level_anew(self):
+    def test_sighup_reloads_the_configuration(self):
         with Cluster(1) as cluster:
             path = cluster.directory + "/holdfast.conf"
 
@@ -87,14 +87,14 @@ class Stop(unittest.TestCase):
             self.assertEqual(node.log(), "")
             configure("log-level = info\n")
             node.process.send_signal(signal.SIGHUP)
-            wait_for("it says so", lambda: "reloaded the options changed=log-level" in node.log())
+            wait_for("it is logged", lambda: "reloaded the options changed=log-level" in node.log())
             configure("log-level = loud\n")
             node.process.send_signal(signal.SIGHUP)
-            wait_for("it says what is wrong", lambda: ":1: log-level:" in node.log())
-            answer = node.request("POST", "/admin/reload")
-            self.assertEqual((answer.status, answer.code()), (400, "bad_request"))
-            self.assertIn(":1: log-level:", answer.json()["error"]["message"])
-            # What flags say goes before the file; a new port needs a restart.
+            wait_for("it logs the error", lambda: ":1: log-level:" in node.log())
+            response = node.request("POST", "/admin/reload")
+            self.assertEqual((response.status, response.code()), (400, "bad_request"))
+            self.assertIn(":1: log-level:", response.json()["error"]["message"])
+            # Flags take precedence over the file; some options need a restart.
             configure("log-level = info\ntimeout = 4s\nmax-timeout = 6s\nquota = 1GiB\nhttp-threads = 2\nid = other\n")
             self.assertEqual(node.request("POST", "/admin/reload").json(),
                              {"changed": ["quota", "timeout", "max-timeout"], "needs_restart": ["http-threads"], "files": [], "refused": None})
@@ -103,9 +103,9 @@ class Stop(unittest.TestCase):
             self.assertEqual(node.request("POST", "/admin/reload").json(),
                              {"changed": [], "needs_restart": ["http-threads"], "files": [], "refused": None})
             configure("log-level = info\nquota = 2GiB\n")
-            said = subprocess.run([PROGRAM, "reload", f"--endpoints={node.http_addr}"], stdout=subprocess.PIPE,
+            output = subprocess.run([PROGRAM, "reload", f"--endpoints={node.http_addr}"], stdout=subprocess.PIPE,
                                   stderr=subprocess.STDOUT, text=True, check=False).stdout
-            self.assertEqual(said, f"{node.http_addr}: changed quota, timeout, max-timeout\n")
+            self.assertEqual(output, f"{node.http_addr}: changed quota, timeout, max-timeout\n")
             self.assertEqual(node.put("k", b"v").status, 200)
 
 

@@ -7,11 +7,11 @@ import random
 import time
 import unittest
 
-from support.cluster import Cluster, main, number
+from support.cluster import Cluster, env_int, main
 from support.load import Load
 
-ROUNDS = number("HOLDFAST_ROUNDS", 3)
-ROUNDS_ALONE = number("HOLDFAST_ROUNDS_ALONE", 8)
+ROUNDS = env_int("HOLDFAST_ROUNDS", 3)
+ROUNDS_ALONE = env_int("HOLDFAST_ROUNDS_ALONE", 8)
 ONLY = os.environ.get("HOLDFAST_ONLY", "")
 
 
@@ -34,10 +34,10 @@ class KillAll(unittest.TestCase):
             load.verify(self)
 
     @unittest.skipIf(ONLY == "alone", "not asked for")
-    def test_three_nodes(self):
+    def test_three_nodes_lose_no_acknowledged_write(self):
         self.kill_all(3, ROUNDS)
 
-    def test_one_node_alone(self):
+    def test_a_single_node_loses_no_acknowledged_write(self):
         self.kill_all(1, ROUNDS_ALONE)
 
 

@@ -4,10 +4,10 @@ HOLDFAST_SECONDS: how long (12; 60 in check-long)."""
 import time
 import unittest
 
-from support.cluster import Cluster, main, number
+from support.cluster import Cluster, env_int, main
 from support.load import Load
 
-SECONDS = number("HOLDFAST_SECONDS", 12)
+SECONDS = env_int("HOLDFAST_SECONDS", 12)
 EVERY = 3.0
 
 

@@ -1,6 +1,5 @@
-"""A read that waits in the socket of a stopped leader never returns a value older than one that was
-acknowledged elsewhere (B40), whether it asks for `linearizable` or for `lease`; nor does one in the socket of
-a stopped follower return as fresh what is not.  The same if the leader's whole machine was suspended.
+"""A linearizable or lease read queued at a paused leader never returns a value older than one acknowledged elsewhere
+(B40 in docs/internals/TESTING.md), also if its whole machine was suspended. A paused follower respects max_stale.
 
 HOLDFAST_PAUSED_ROUNDS: how often (5; 30 in check-long)."""
 import http.client
@@ -10,16 +9,16 @@ import time
 import unittest
 
 from support.chaos_cluster import seeded
-from support.cluster import PATIENCE, SEED, Cluster, main, number, wait_for
+from support.cluster import PATIENCE, SEED, Cluster, env_int, main, wait_for
 from support.disk_faults import SUSPENDED_MS, Faults
 
-ROUNDS = number("HOLDFAST_PAUSED_ROUNDS", 5)
-HOWS = ("linearizable", "lease")
+ROUNDS = env_int("HOLDFAST_PAUSED_ROUNDS", 5)
+CONSISTENCIES = ("linearizable", "lease")
 MAX_STALE = 0.3 * PATIENCE
 
 
 class Suspended:
-    """Stops a node as a suspended machine does: of its clocks only the one for that runs on."""
+    """Pauses a node like a suspended machine: of its monotonic clocks, only CLOCK_BOOTTIME advances."""
 
     def __init__(self, cluster):
         for node in cluster.nodes:
@@ -37,24 +36,24 @@ class Suspended:
 
 
 class Reading(threading.Thread):
-    """One GET that is sent now; what it is told, and the least that it may be told."""
+    """One GET, sent immediately: its result, and the lowest value that is correct."""
 
-    def __init__(self, node, key, how, least):
+    def __init__(self, node, key, consistency, minimum):
         super().__init__(daemon=True)
-        self.how, self.least, self.value, self.problem = how, least, None, None
+        self.consistency, self.minimum, self.value, self.problem = consistency, minimum, None, None
         # The kernel completes the connection and takes the request, whatever the process does.
         self.connection = http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=20 * PATIENCE)
-        self.connection.request("GET", f"/kv/{key}?raw&timeout=5s&consistency={how}")
+        self.connection.request("GET", f"/kv/{key}?raw&timeout=5s&consistency={consistency}")
         self.start()
 
     def run(self):
         try:
-            answer = self.connection.getresponse()
-            body = answer.read()
-            if answer.status == 200:
+            response = self.connection.getresponse()
+            body = response.read()
+            if response.status == 200:
                 self.value = int(body)
             else:
-                self.problem = answer.status
+                self.problem = response.status
         except (OSError, http.client.HTTPException) as error:
             self.problem = repr(error)
         finally:
@@ -85,24 +84,24 @@ class PausedLeader(unittest.TestCase):
         stop.pause(leader) if stop else leader.pause()
         try:
             # All of these reads arrive in the process after it goes on, hence after the write.
-            readings = [Reading(leader, key, how, new) for how in HOWS]
+            readings = [Reading(leader, key, consistency, new) for consistency in CONSISTENCIES]
             time.sleep(rng.uniform(0, 0.3))
             self.write_elsewhere(cluster, leader, key, new)
-            readings += [Reading(leader, key, how, new) for how in HOWS]
+            readings += [Reading(leader, key, consistency, new) for consistency in CONSISTENCIES]
             time.sleep(rng.choice((0, 0.05, rng.uniform(0, 1))))
         finally:
             stop.resume(leader) if stop else leader.resume()
-        readings += [Reading(leader, key, how, new) for how in HOWS]
+        readings += [Reading(leader, key, consistency, new) for consistency in CONSISTENCIES]
         for reading in readings:
             reading.join(30 * PATIENCE)
             counts["answered" if reading.value is not None else "refused"] += 1
             if reading.value is not None:
                 self.assertGreaterEqual(
-                    reading.value, reading.least,
-                    f"round {i}: a {reading.how} read at the leader of term {term}, which was stopped, "
-                    f"returned {reading.value} after {reading.least} was acknowledged elsewhere")
+                    reading.value, reading.minimum,
+                    f"round {i}: a {reading.consistency} read at the leader of term {term}, which was stopped, "
+                    f"returned {reading.value} after {reading.minimum} was acknowledged elsewhere")
 
-    def test_no_old_value(self):
+    def test_a_paused_leader_never_serves_a_stale_read(self):
         rng, counts = seeded(SEED, "paused"), {"answered": 0, "refused": 0}
         cluster = Cluster(3)
         suspended = Suspended(cluster)
@@ -112,8 +111,8 @@ class PausedLeader(unittest.TestCase):
         print(f"{ROUNDS} rounds: {counts}")
         self.assertGreater(counts["answered"], ROUNDS, "most reads are answered; else nothing is proved")
 
-    def test_max_stale(self):
-        """What the leader said while a follower stood still is no news when that goes on."""
+    def test_a_paused_follower_respects_max_stale(self):
+        """Heartbeats that queued up while a follower was paused do not make its data fresh."""
         with Cluster(3) as cluster:
             for i in range(ROUNDS):
                 leader = cluster.wait_ready()
@@ -124,16 +123,16 @@ class PausedLeader(unittest.TestCase):
                 follower.pause()
                 try:
                     self.assertEqual(leader.put("key", str(2 * i + 1)).status, 200)
-                    how = f"stale&max_stale={int(1000 * MAX_STALE)}ms"
+                    consistency = f"stale&max_stale={int(1000 * MAX_STALE)}ms"
                     time.sleep(2 * MAX_STALE)
-                    readings = [Reading(follower, "key", how, 2 * i + 1) for _ in range(4)]
+                    readings = [Reading(follower, "key", consistency, 2 * i + 1) for _ in range(4)]
                 finally:
                     follower.resume()
-                readings += [Reading(follower, "key", how, 2 * i + 1) for _ in range(20)]
+                readings += [Reading(follower, "key", consistency, 2 * i + 1) for _ in range(20)]
                 for reading in readings:
                     reading.join(30 * PATIENCE)
                     if reading.value is not None:
-                        self.assertGreaterEqual(reading.value, reading.least, f"round {i}: older than max_stale")
+                        self.assertGreaterEqual(reading.value, reading.minimum, f"round {i}: older than max_stale")
 
 
 if __name__ == "__main__":

@@ -4,7 +4,7 @@ import contextlib
 import unittest
 
 from support import grpc_client
-from support.cluster import CALM, Cluster, main, wait_for
+from support.cluster import STABLE_LEADER, Cluster, main, wait_for
 from support.grpc_client import RANGE, WATCH, Channel
 from support.watcher import Watch
 
@@ -31,8 +31,8 @@ class Restart(unittest.TestCase):
         wait_for("it runs", leader.start().status)
         return leader, revision
 
-    def test_a_lone_survivor_serves_only_explicitly_stale_reads(self):
-        with Cluster(3, "--timeout=1s", environment=CALM) as cluster:
+    def test_a_restarted_node_without_quorum_serves_only_explicitly_stale_reads(self):
+        with Cluster(3, "--timeout=1s", environment=STABLE_LEADER) as cluster:
             node, revision = self.crash_with_unflushed_writes(cluster)
             status = node.request("GET", "/status")
             self.assertEqual([status.json()[name] for name in ("catching_up", "revision", "keys")], [True, None, None])
@@ -58,7 +58,7 @@ class Restart(unittest.TestCase):
                 self.assertEqual(watch.status, 200)
 
     def test_requests_wait_until_the_node_has_caught_up(self):
-        with Cluster(3, "--timeout=60s", environment=CALM) as cluster:
+        with Cluster(3, "--timeout=60s", environment=STABLE_LEADER) as cluster:
             node, revision = self.crash_with_unflushed_writes(cluster)
             with channel_to(node) as channel:
                 read = channel.start(RANGE, key=b"key", serializable=1)
@@ -73,7 +73,7 @@ class Restart(unittest.TestCase):
                 self.assertEqual(node.status()["revision"], revision)
 
     def test_progress_is_not_reported_behind_the_start_of_a_watcher(self):
-        with Cluster(1, environment=CALM) as cluster:
+        with Cluster(1, environment=STABLE_LEADER) as cluster:
             node = cluster.wait_ready()
             revision = node.status()["revision"]
             with channel_to(node) as channel:
@@ -81,8 +81,8 @@ class Restart(unittest.TestCase):
                 stream.send(progress_request={}).send(create_request={"key": b"b"})
                 self.assertEqual([stream.receive().get("created") for _ in range(2)], [1, 1])
                 node.put("c", b"")
-                answer = stream.send(progress_request={}).receive()
-                self.assertEqual((answer["watch_id"], answer["header"]["revision"]), (-1, revision + 1))
+                response = stream.send(progress_request={}).receive()
+                self.assertEqual((response["watch_id"], response["header"]["revision"]), (-1, revision + 1))
 
 
 if __name__ == "__main__":

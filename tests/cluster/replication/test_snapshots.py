@@ -1,5 +1,5 @@
-"""A follower that has missed more than the log keeps gets the state whole, under full load; and
-however its sender or it is killed meanwhile, all nodes end with the same content.
+"""A follower that is behind the start of the log receives a snapshot under load. All nodes converge even if the
+sender or the receiver is killed during the transfer.
 
 HOLDFAST_MISSED: writes that it misses (20,000; 1,000,000 in the long form).
 HOLDFAST_ROUNDS_SNAPSHOT: kills at random moments of a transfer (5; 50).
@@ -11,12 +11,12 @@ import threading
 import time
 import unittest
 
-from support.cluster import CALM, Cluster, main, number, wait_for
+from support.cluster import STABLE_LEADER, Cluster, env_int, main, wait_for
 from support.load import read_all
 
-MISSED = number("HOLDFAST_MISSED", 20000)
-ROUNDS = number("HOLDFAST_ROUNDS_SNAPSHOT", 5)
-STRICT = number("HOLDFAST_STRICT", 0)
+MISSED = env_int("HOLDFAST_MISSED", 20000)
+ROUNDS = env_int("HOLDFAST_ROUNDS_SNAPSHOT", 5)
+STRICT = env_int("HOLDFAST_STRICT", 0)
 KEEP = 1000
 BATCH = 50  # keys in one write where only the content counts
 VALUE = 500
@@ -24,16 +24,16 @@ WRITERS = 4
 
 
 class Client(threading.Thread):
-    """Single writes to whoever leads, one after the other; notes how long each took."""
+    """Sends single writes to the current leader, and records their latencies."""
 
     def __init__(self, cluster, name):
         super().__init__(daemon=True)
         self.cluster, self.name_of_client = cluster, name
-        self.ending, self.took, self.problems = threading.Event(), [], []
+        self.stopping, self.took, self.problems = threading.Event(), [], []
 
     def run(self):
         connection, i = None, 0
-        while not self.ending.is_set():
+        while not self.stopping.is_set():
             try:
                 if connection is None:
                     leader = self.cluster.leader()
@@ -42,12 +42,12 @@ class Client(threading.Thread):
                         continue
                     connection = leader.connect(timeout=10)
                 began = time.monotonic()
-                answer = connection.request("PUT", f"/kv/load/{self.name_of_client}/{i % 500}",
+                response = connection.request("PUT", f"/kv/load/{self.name_of_client}/{i % 500}",
                                             b"x" * 200, {"Content-Type": "application/octet-stream"})
-                if answer.status == 200:
+                if response.status == 200:
                     self.took.append((began, time.monotonic() - began))
-                elif answer.outcome() is None:
-                    self.problems.append(answer)
+                elif response.outcome() is None:
+                    self.problems.append(response)
                 i += 1
             except (OSError, http.client.HTTPException):
                 if connection is not None:
@@ -68,7 +68,7 @@ class Clients:
 
     def __exit__(self, *_):
         for client in self.clients:
-            client.ending.set()
+            client.stopping.set()
         for client in self.clients:
             client.join(30)
 
@@ -77,22 +77,22 @@ class Clients:
         return (1000 * took[int(0.99 * len(took))], len(took)) if took else (0.0, 0)
 
 
-def value_of(key, turn=0):
-    return f"{key}:{turn}:".ljust(VALUE, "v")
+def value_of(key, round_number=0):
+    return f"{key}:{round_number}:".ljust(VALUE, "v")
 
 
-def write_keys(node, first, count, batch=BATCH, turn=0):
+def write_keys(node, first, count, batch=BATCH, round_number=0):
     """`count` keys, from `first` on; over some connections."""
     problems = []
 
     def worker(begin, end):
         connection = node.connect(timeout=30)
         for i in range(begin, end, batch):
-            operations = [{"type": "set", "key": f"w{k:08d}", "value": value_of(k, turn)}
+            operations = [{"type": "set", "key": f"w{k:08d}", "value": value_of(k, round_number)}
                           for k in range(i, min(i + batch, end))]
-            answer = connection.request("POST", "/batch", json.dumps({"operations": operations}))
-            if answer.status != 200:
-                problems.append(answer)
+            response = connection.request("POST", "/batch", json.dumps({"operations": operations}))
+            if response.status != 200:
+                problems.append(response)
                 return
         connection.close()
 
@@ -138,12 +138,12 @@ class Snapshots(unittest.TestCase):
         self.assertEqual(len(revisions), 1, "one revision everywhere")
         return contents[0]
 
-    def test_a_follower_far_behind_gets_the_state_whole(self):
+    def test_a_follower_behind_the_log_receives_a_snapshot(self):
         flags = (f"--log-keep={KEEP}", "--flush-interval=200ms")
-        with Cluster(3, *flags, environment=CALM) as cluster:
+        with Cluster(3, *flags, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
-            away = cluster.followers()[0]
-            self.assertEqual(away.stop(), 0)
+            lagging = cluster.followers()[0]
+            self.assertEqual(lagging.stop(), 0)
             missed_from = leader.status()["log_last_index"]
             # one write in ten holds ten keys: as many entries, and a state worth fetching
             self.assertEqual(write_keys(leader, 0, MISSED, batch=1 if MISSED <= 20000 else 10), [])
@@ -154,11 +154,11 @@ class Snapshots(unittest.TestCase):
                 time.sleep(3)
                 usual, n = clients.p99_ms(begun + 0.5, time.monotonic())
                 since = time.monotonic()
-                away.start()
-                wait_for("it has installed a snapshot", lambda: fetched(away), 300, every=0.05)
+                lagging.start()
+                wait_for("it has installed a snapshot", lambda: fetched(lagging), 300, every=0.05)
                 until = time.monotonic()
                 during, m = clients.p99_ms(since, until)
-            took = snapshots(away)
+            took = snapshots(lagging)
             mib = took["bytes_in"] / 2**20
             seconds = max(took["install_ms_total"], 1) / 1000
             print(f"{MISSED} writes missed: {mib:.1f} MiB fetched and installed in {seconds:.2f} s "
@@ -172,33 +172,33 @@ class Snapshots(unittest.TestCase):
             content = self.assert_same_content(cluster)
             self.assertEqual(len(content), MISSED)
 
-    def test_kills_at_any_moment_of_a_transfer(self):
+    def test_a_transfer_survives_kills_at_any_moment(self):
         flags = (f"--log-keep={KEEP}", "--flush-interval=100ms", "--snapshot-rate=4MiB")
-        with Cluster(3, *flags, environment=CALM) as cluster:
+        with Cluster(3, *flags, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             total, again, resumed, interrupted = 10000, 3000, 0, 0
             self.assertEqual(write_keys(leader, 0, total), [])
-            for turn in range(1, ROUNDS + 1):
+            for round_number in range(1, ROUNDS + 1):
                 leader = cluster.wait_ready(60)
-                away = cluster.followers()[0]
-                away.kill()
+                lagging = cluster.followers()[0]
+                lagging.kill()
                 missed_from = leader.status()["log_last_index"]
-                self.assertEqual(write_keys(leader, 0, again, batch=1, turn=turn), [])
+                self.assertEqual(write_keys(leader, 0, again, batch=1, round_number=round_number), [])
                 wait_for("the log no longer holds what it missed",
                          lambda: compacted_beyond(leader, missed_from), 60)
-                away.start()
-                wait_for("it fetches", lambda: (away.status() or {}).get("snapshot_fetch")
-                         or fetched(away), 60)
+                lagging.start()
+                wait_for("it fetches", lambda: (lagging.status() or {}).get("snapshot_fetch")
+                         or fetched(lagging), 60)
                 # a transfer takes about two seconds at this rate; verifying and installing belong to it
                 time.sleep(random.uniform(0, 3))
-                interrupted += not fetched(away)
-                victim = random.choice((away, leader))
+                interrupted += not fetched(lagging)
+                victim = random.choice((lagging, leader))
                 victim.kill()
                 victim.start()
-                wait_for(f"round {turn}: it is up to date again",
-                         lambda: (away.status() or {}).get("applied_index", 0) >= missed_from + again, 120)
-                resumed += snapshots(away)["resumed"]
-                print(f"round {turn}: {'sender' if victim is leader else 'receiver'} killed; "
+                wait_for(f"round {round_number}: it is up to date again",
+                         lambda: (lagging.status() or {}).get("applied_index", 0) >= missed_from + again, 120)
+                resumed += snapshots(lagging)["resumed"]
+                print(f"round {round_number}: {'sender' if victim is leader else 'receiver'} killed; "
                       f"resumed so far {resumed}")
             print(f"{ROUNDS} kills, {interrupted} in the middle of a transfer, {resumed} resumed")
             content = self.assert_same_content(cluster)
@@ -206,25 +206,25 @@ class Snapshots(unittest.TestCase):
             for k in range(0, total, 97):
                 self.assertEqual(content[f"w{k:08d}"], value_of(k, ROUNDS if k < again else 0).encode())
 
-    def test_a_killed_receiver_goes_on_near_where_it_stopped(self):
+    def test_a_killed_receiver_resumes_the_transfer(self):
         """What it has flushed, every 32 MiB, is not sent again."""
         if MISSED <= 20000:
             self.skipTest("only in the long form, for it needs a large state: HOLDFAST_MISSED")
         flags = (f"--log-keep={KEEP}", "--flush-interval=200ms", "--snapshot-rate=24MiB")
-        with Cluster(3, *flags, environment=CALM) as cluster:
+        with Cluster(3, *flags, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
-            away = cluster.followers()[0]
-            away.kill()
+            lagging = cluster.followers()[0]
+            lagging.kill()
             missed_from = leader.status()["log_last_index"]
             self.assertEqual(write_keys(leader, 0, 100000), [])
             wait_for("the log no longer holds what it missed",
                      lambda: compacted_beyond(leader, missed_from), 60)
-            away.start()
-            wait_for("more than 32 MiB have come", lambda: fetched_bytes(away) > 40 << 20, 60)
-            away.kill()
-            away.start()
-            wait_for("it has installed a snapshot", lambda: fetched(away), 120)
-            took = snapshots(away)
+            lagging.start()
+            wait_for("more than 32 MiB have come", lambda: fetched_bytes(lagging) > 40 << 20, 60)
+            lagging.kill()
+            lagging.start()
+            wait_for("it has installed a snapshot", lambda: fetched(lagging), 120)
+            took = snapshots(lagging)
             print(f"{took['bytes_in'] / 2**20:.1f} MiB were fetched after the kill")
             self.assertEqual(took["resumed"], 1)
             self.assertEqual(len(self.assert_same_content(cluster)), 100000)

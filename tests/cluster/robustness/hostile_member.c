@@ -1,9 +1,9 @@
-/* hostile_member.c - takes the place of a member that is down, with its identity and its address, and
- * says what no correct node would say, on real connections:
+/* Impersonates a stopped member, with its identity and address, and sends messages that no
+ * correct node would send:
  *
  *     hostile-member DATA-DIR SECONDS SEED [--lies] [--cluster-key-file=FILE]
  *
- * It sends to all other first members.  At the end it prints what it has sent, and why it was
+ * It sends to all other founding members.  At the end it prints what it has sent, and why it was
  * refused. */
 #include "tests/support/hostile.h"
 
@@ -20,7 +20,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { TURN_US = 2000, FRAMES_MAX = 12, DAMAGED_IN = 300, REASONS_MAX = 16 };
+enum { TICK_US = 2000, FRAMES_MAX = 12, DAMAGED_IN = 300, REASONS_MAX = 16 };
 
 struct program {
     struct event_base *base;
@@ -37,7 +37,7 @@ static void die(const char *what, const char *why)
     exit(1);
 }
 
-/* ---- what the others say */
+/* ---- receiving */
 
 static enum verdict on_body(void *arg, const struct envelope *envelope, struct blob *body,
                             struct slice frames, char *why)
@@ -70,7 +70,7 @@ static void on_refused(void *arg, raft_id peer, const char *why)
         snprintf(p->reasons[p->n_reasons++], REFUSAL_MAX, "%s", why);
 }
 
-/* ---- what it says */
+/* ---- sending */
 
 static struct blob *damage(struct hostile *h, struct blob *frame)
 {
@@ -80,7 +80,7 @@ static struct blob *damage(struct hostile *h, struct blob *frame)
     return damaged;
 }
 
-static void on_turn(evutil_socket_t fd, short what, void *arg)
+static void on_tick(evutil_socket_t fd, short what, void *arg)
 {
     struct program *p = arg;
     struct hostile *h = &p->hostile;
@@ -101,7 +101,7 @@ static void on_end(evutil_socket_t fd, short what, void *arg)
     event_base_loopbreak(((struct program *)arg)->base);
 }
 
-/* ---- the beginning */
+/* ---- setup */
 
 static struct tls *open_tls(const char *key_file)
 {
@@ -128,8 +128,8 @@ static struct transport *join(struct program *p, const struct identity *own, con
     return transport;
 }
 
-/* The first members, by their addresses. */
-static void meet(struct program *p, const struct identity *own, uint64_t seed)
+/* Registers the founding members as peers. */
+static void add_peers(struct program *p, const struct identity *own, uint64_t seed)
 {
     char members[META_TEXT_MAX], *rest = members;
     raft_id ids[HOSTILE_IDS] = { own->id };
@@ -174,15 +174,15 @@ int main(int argc, char **argv)
     log_set_level(LOG_LEVEL_ERROR);
     p.base = event_base_new();
     struct transport *transport = join(&p, &own, key_file);
-    meet(&p, &own, strtoull(argv[3], NULL, 10));
+    add_peers(&p, &own, strtoull(argv[3], NULL, 10));
     p.hostile.lies = lies;
     struct network_events events = { .on_body = on_body, .on_unreachable = on_unreachable,
                                      .on_refused = on_refused, .arg = &p };
     transport_start(transport, &events);
-    struct event *turn = add_timer(&p, on_turn, EV_PERSIST, TURN_US);
+    struct event *tick = add_timer(&p, on_tick, EV_PERSIST, TICK_US);
     struct event *end = add_timer(&p, on_end, 0, strtol(argv[2], NULL, 10) * 1000000);
     event_base_dispatch(p.base);
-    event_free(turn);
+    event_free(tick);
     event_free(end);
     printf("sent %llu frames, heard %llu bodies, was refused %llu times\n",
            (unsigned long long)p.sent, (unsigned long long)p.bodies, (unsigned long long)p.refused);

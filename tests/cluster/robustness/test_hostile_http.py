@@ -1,4 +1,4 @@
-"""Clients that mean harm, beside one that behaves well: it must hardly notice.
+"""Hostile HTTP clients must barely affect a well-behaved one.
 
 HOLDFAST_HOSTILE_CONNECTIONS: slow and idle connections at a time (2,000).
 HOLDFAST_HOSTILE_SECONDS: the length of those attacks that could go on for ever (1)."""
@@ -8,12 +8,12 @@ import subprocess
 import time
 import unittest
 
-from support.cluster import CALM, PROGRAM, Cluster, SharedCluster, main, number
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, SharedCluster, env_int, main
 from support.hostile import (BODY_MAX, MIB, Bystander, cpu_seconds, descriptors, dial, drain, many, push,
-                             reset, split_answers, talk, with_descriptors)
+                             reset, response_statuses, send_raw, with_descriptors)
 
-N = number("HOLDFAST_HOSTILE_CONNECTIONS", 2000)
-SECONDS = number("HOLDFAST_HOSTILE_SECONDS", 1)
+N = env_int("HOLDFAST_HOSTILE_CONNECTIONS", 2000)
+SECONDS = env_int("HOLDFAST_HOSTILE_SECONDS", 1)
 HOST = b"Host: a\r\n"
 GET = b"GET /kv/well/1?raw HTTP/1.1\r\n" + HOST + b"\r\n"
 CHUNKED = b"PUT /kv/hostile HTTP/1.1\r\n" + HOST + b"Transfer-Encoding: chunked\r\n\r\n"
@@ -41,7 +41,7 @@ class Attacks(SharedCluster):
         return self.bystander.watch(self, name, seconds, connections)
 
     def drip(self, name, first, byte):
-        """Each of them is open, and says a little now and then."""
+        """Keeps many connections open, each sending a byte now and then."""
         with self.watch(name, SECONDS, N), many(self.port, N) as connections:
             for connection in connections:
                 push(connection, first)
@@ -49,7 +49,7 @@ class Attacks(SharedCluster):
                 for connection in connections:
                     push(connection, byte)
                 time.sleep(SECONDS / 4)
-            self.assertEqual(self.leader.get("well/1").status, 200, "there is room for one more")
+            self.assertEqual(self.leader.get("well/1").status, 200, "a new connection is served")
 
     # ---- slow and idle
 
@@ -66,7 +66,7 @@ class Attacks(SharedCluster):
         self.drip("idle connections", GET, b"")
 
     def test_bodies_that_never_end(self):
-        """Nearly whole, all of them: together more than the node may keep."""
+        """Almost complete bodies that together exceed the node's memory limit."""
         block = b"x" * 65536
         with self.watch("unfinished bodies", SECONDS, N // 10), many(self.port, N // 10) as connections:
             for connection in connections:
@@ -76,10 +76,10 @@ class Attacks(SharedCluster):
                     push(connection, block)
             self.assertEqual(self.leader.put("small", b"s" * 1000).status, 200, "small writes go on")
 
-    # ---- without end, without measure
+    # ---- unbounded requests
 
     def endless(self, name, first, again, status):
-        """Sends until the node has had enough; it must say so, and take little."""
+        """Sends until the node rejects the request, which must use little memory."""
         until = time.monotonic() + SECONDS / 4
         with self.watch(name):
             while time.monotonic() < until:
@@ -92,10 +92,10 @@ class Attacks(SharedCluster):
                             sent += len(again)
                     except OSError:
                         pass
-                    answers = split_answers(drain(connection))
-                    self.assertIn(answers, ([status], []), name) # a reset may overtake the answer
+                    responses = response_statuses(drain(connection))
+                    self.assertIn(responses, ([status], []), name) # a reset may overtake the response
 
-    def test_endless(self):
+    def test_unbounded_request_parts_are_rejected(self):
         block = 65536
         for name, first, again, status in (
                 ("endless chunk size", CHUNKED, b"0" * block, 400),
@@ -109,12 +109,12 @@ class Attacks(SharedCluster):
             with self.subTest(name):
                 self.endless(name, first, again, status)
 
-    # ---- numbers
+    # ---- floods
 
     def test_pipelined_requests(self):
         with self.watch("pipelined requests"):
-            self.assertEqual(talk(self.port, GET * 2000), [200] * 2000)
-            self.assertEqual(talk(self.port, (b"HEAD" + GET[3:]) * 200, range(200)), [200] * 200)
+            self.assertEqual(send_raw(self.port, GET * 2000), [200] * 2000)
+            self.assertEqual(send_raw(self.port, (b"HEAD" + GET[3:]) * 200, range(200)), [200] * 200)
 
     def test_floods_of_connections(self):
         with self.watch("open and close", SECONDS):
@@ -133,7 +133,7 @@ class Attacks(SharedCluster):
                 push(connection, request * 1000)
             time.sleep(1)
 
-    def test_resets_and_half_closed(self):
+    def test_resets_and_half_closed_connections(self):
         with self.watch("resets", SECONDS):
             for first in (GET[:20], GET, GET * 3, put(b"hostile", 1000) + b"a" * 500, CHUNKED + b"5\r\nab",
                           b"GET /kv/big HTTP/1.1\r\n" + HOST + b"\r\n"):
@@ -143,13 +143,13 @@ class Attacks(SharedCluster):
                     if random.random() < 0.5:
                         time.sleep(0.002)
                     reset(connection)
-            self.assertEqual(talk(self.port, GET), [200], "half closed, and answered")
+            self.assertEqual(send_raw(self.port, GET), [200], "half closed, and answered")
             with dial(self.port) as connection: # half closed in the middle of a request
                 connection.sendall(put(b"hostile", 1000) + b"a" * 500)
                 connection.shutdown(socket.SHUT_WR)
-                self.assertNotIn(200, split_answers(drain(connection)))
+                self.assertNotIn(200, response_statuses(drain(connection)))
 
-    def test_expectations_without_a_body(self):
+    def test_expect_100_continue_without_a_body(self):
         n = 200
         with self.watch("expectations", SECONDS, n), many(self.port, n) as connections:
             for connection in connections:
@@ -159,17 +159,17 @@ class Attacks(SharedCluster):
 
 
 class Limits(unittest.TestCase):
-    """What nodes may have is little, and strangers want it all."""
+    """Nodes with low limits, and anonymous clients that try to exhaust them."""
 
     def test_too_few_descriptors_to_start(self):
-        said = subprocess.run([*with_descriptors(30), PROGRAM, "server", "--data-dir=/nonexistent"],
+        ran = subprocess.run([*with_descriptors(30), PROGRAM, "server", "--data-dir=/nonexistent"],
                               capture_output=True, text=True, check=False)
-        self.assertEqual(said.returncode, 2)
-        self.assertRegex(said.stderr, r"is limited to 30 file descriptors, but the node needs \d+")
-        self.assertIn("ulimit -n", said.stderr)
+        self.assertEqual(ran.returncode, 2)
+        self.assertRegex(ran.stderr, r"is limited to 30 file descriptors, but the node needs \d+")
+        self.assertIn("ulimit -n", ran.stderr)
 
     def test_a_limit_of_64_descriptors(self):
-        with Cluster(3, wrapper=with_descriptors(64), environment=CALM) as cluster:
+        with Cluster(3, wrapper=with_descriptors(64), environment=STABLE_LEADER) as cluster:
             bystander = Bystander(cluster)
             leader, pid = bystander.leader, bystander.leader.process.pid
             with bystander.watch(self, "64 descriptors", SECONDS), many(leader.http_port, 100), \
@@ -178,12 +178,12 @@ class Limits(unittest.TestCase):
                 self.assertLess(descriptors(pid), 64)
             bystander.close()
             self.assertNotIn("accepting paused", leader.log(), "clients cannot take them all")
-            self.still_when_full(leader)
+            self.check_idle_at_limit(leader)
             for node in cluster.nodes:
                 self.assertEqual(node.put("after", b"it").status, 200)
 
-    def still_when_full(self, node):
-        """It does not run in circles for those whom it cannot accept."""
+    def check_idle_at_limit(self, node):
+        """The node does not spin on connections that it cannot accept."""
         pid = node.process.pid
         with many(node.http_port, 100), many(node.raft_port, 100):
             began, cpu = time.monotonic(), cpu_seconds(pid)
@@ -192,9 +192,9 @@ class Limits(unittest.TestCase):
         print(f"at the limit: {used:.2f} of a processor")
         self.assertLess(used, 0.3)
 
-    def test_the_limit_of_connections(self):
-        """Those who do nothing make room; who is at work stays."""
-        with Cluster(1, "--max-connections=64", environment=CALM) as cluster:
+    def test_idle_connections_are_evicted_at_the_connection_limit(self):
+        """Idle connections are evicted; active ones stay."""
+        with Cluster(1, "--max-connections=64", environment=STABLE_LEADER) as cluster:
             bystander = Bystander(cluster)
             node = bystander.node
             with bystander.watch(self, "the limit of connections", SECONDS), many(node.http_port, 150):
@@ -204,8 +204,8 @@ class Limits(unittest.TestCase):
             bystander.close()
 
 
-# What could be understood in two ways: each must end in one answer and a closed connection, or be
-# understood in the one right way.  INNER would delete what must stay, if anybody took it for a request.
+# Ambiguous requests. Each must get one error and a closed connection, or be parsed in the one correct way. INNER
+# deletes the canary key if it is ever parsed as a request.
 INNER = b"DELETE /kv/canary HTTP/1.1\r\n" + HOST + b"\r\n"
 
 
@@ -251,17 +251,17 @@ SMUGGLING = {
     "HTTP/1.10": (request(H, CL, body=INNER).replace(b"1.1", b"1.10", 1), [400]),
     "HTTP/2": (b"GET / HTTP/2.0\r\n\r\n" + INNER, [505]),
     "HTTP/0.9": (b"GET /kv/canary\r\n" + INNER, [400]),
-    "a TLS greeting": (b"\x16\x03\x01\x02\x00\x01\x00" + INNER, [400]),
+    "a TLS ClientHello": (b"\x16\x03\x01\x02\x00\x01\x00" + INNER, [400]),
     "chunk with an extension": (request(H, TE, body=b"1;a=b\r\nx\r\n" + NONE + INNER), [400]),
     "chunk size with 0x": (request(H, TE, body=b"0x1\r\nx\r\n" + NONE + INNER), [400]),
     "chunk size with plus": (request(H, TE, body=b"+1\r\nx\r\n" + NONE + INNER), [400]),
     "chunk size negative": (request(H, TE, body=b"-1\r\nx\r\n" + NONE + INNER), [400]),
     "chunk size with a space": (request(H, TE, body=b"1 \r\nx\r\n" + NONE + INNER), [400]),
     "chunk size that overflows": (request(H, TE, body=b"10000000000000001\r\nx\r\n" + NONE + INNER), [400, 413]),
-    "chunk longer than said": (request(H, TE, body=b"1\r\nxy\r\n" + NONE + INNER), [400]),
+    "chunk longer than its size": (request(H, TE, body=b"1\r\nxy\r\n" + NONE + INNER), [400]),
     "chunk with a bare line feed": (request(H, TE, body=b"1\nx\n0\n\n" + INNER), [400]),
     "trailers": (request(H, TE, body=b"0\r\nContent-Length: 9\r\n\r\n" + INNER), [400]),
-    # understood in the one right way
+    # valid, and parsed in the one correct way
     "a request in a body": (request(H, CL, body=INNER), [200]),
     "a request in a chunk": (request(H, TE, body=b"%x\r\n%s\r\n%s" % (len(INNER), INNER, NONE)), [200]),
     "GET with a body": (request(H, CL, method=b"GET", target=b"/kv/canary", body=INNER), [200]),
@@ -282,7 +282,7 @@ for wrong in (b"+%d", b"-%d", b"0x%x", b"%d ,", b"%d.0", b"%de0", b"% d", b"%d a
 class Smuggling(SharedCluster):
     NODES = 1
 
-    def test_nothing_is_understood_in_two_ways(self):
+    def test_no_request_can_be_smuggled(self):
         node = self.cluster.nodes[0]
         self.assertEqual(node.put("canary", b"sings").status, 200)
         for name, (data, expected) in SMUGGLING.items():
@@ -290,14 +290,14 @@ class Smuggling(SharedCluster):
             for cut in (None, 1, data.find(b"\r\n") + 1, len(data) - len(INNER)):
                 with self.subTest(name, cut=cut):
                     head = (0,) if data.startswith(b"HEAD") else ()
-                    answers = self.told(node.http_port, data, cut, head)
-                    self.assertEqual(len(answers), 1, f"{answers}: one answer, then the end")
-                    self.assertIn(answers[0], expected)
+                    responses = self.send_split(node.http_port, data, cut, head)
+                    self.assertEqual(len(responses), 1, f"{responses}: one response, then a close")
+                    self.assertIn(responses[0], expected)
         self.assertEqual(node.get("canary").body, b"sings")
 
-    def told(self, port, data, cut, heads):
+    def send_split(self, port, data, cut, heads):
         if cut is None or not 0 < cut < len(data):
-            return talk(port, data, heads)
+            return send_raw(port, data, heads)
         with dial(port) as connection:
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             connection.sendall(data[:cut])
@@ -307,7 +307,7 @@ class Smuggling(SharedCluster):
                 connection.shutdown(socket.SHUT_WR)
             except OSError:
                 pass
-            return split_answers(drain(connection), heads)
+            return response_statuses(drain(connection), heads)
 
 
 if __name__ == "__main__":

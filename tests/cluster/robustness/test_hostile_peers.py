@@ -1,4 +1,4 @@
-"""Garbage and replayed messages on the port where nodes meet, beside a client that behaves well.
+"""Garbage and replayed messages on the raft port must barely affect a well-behaved client.
 
 HOLDFAST_HOSTILE_SECONDS: the length of each attack (2)."""
 import multiprocessing
@@ -10,23 +10,23 @@ import time
 import unittest
 
 from support.chaos_cluster import ChaosCluster, seeded
-from support.cluster import CALM, SEED, main, number, wait_for
-from support.hostile import (MEMORY_COUNTS, MIB, Bystander, dial, drain, many, private_bytes, push,
-                             split_answers, talk)
+from support.cluster import SEED, STABLE_LEADER, env_int, main, wait_for
+from support.hostile import (CHECK_MEMORY, MIB, Bystander, dial, drain, many, private_bytes, push,
+                             response_statuses, send_raw)
 from support.load import Load
-from support.peer_protocol import (BODY_MAX, Body, damaged, exchange, greeting, recorded, shuffled_for_ever,
+from support.peer_protocol import (BODY_MAX, Body, damaged, exchange, handshake, recorded, shuffled_for_ever,
                                    streamed)
 
-SECONDS = number("HOLDFAST_HOSTILE_SECONDS", 2)
-PAUSE_S = 0.001 # between replayed bodies: faster, it is the attack that takes the processors
-LINES_MAX = 100 # what an attack of any length may add to a node's log, and some for what it also does
+SECONDS = env_int("HOLDFAST_HOSTILE_SECONDS", 2)
+PAUSE_S = 0.001 # between replayed bodies; any faster, and the attack itself would use up the CPUs
+LINES_MAX = 100 # log lines that an attack of any length may cause
 
 
-def replay(ports, exchanges, seed, ending):
-    """Says again and again what was once said, to whom it was said."""
+def replay(ports, exchanges, seed, stopping):
+    """Replays recorded bodies to their original receivers, in a loop."""
     connections, n = {}, 0
     for receiver, path, body in shuffled_for_ever(exchanges, seed):
-        if ending.is_set():
+        if stopping.is_set():
             for each in connections.values():
                 each.close()
             return
@@ -52,15 +52,15 @@ def replay(ports, exchanges, seed, ending):
 class Peers(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = ChaosCluster(3, environment=CALM)
+        cls.cluster = ChaosCluster(3, environment=STABLE_LEADER)
         cls.folder = os.path.join(cls.cluster.directory, "recorded")
         os.mkdir(cls.folder)
-        cls.cluster.network.tell(f"record {cls.folder}")
+        cls.cluster.network.command(f"record {cls.folder}")
         cls.cluster.start()
         cls.leader = cls.cluster.wait_ready()
-        with Load(cls.cluster, writers=4) as load: # all that nodes say: entries, forwards, reads
+        with Load(cls.cluster, writers=4) as load: # produces entries, forwarded writes and reads
             load.wait_progress(200)
-        cls.cluster.network.tell("record")
+        cls.cluster.network.command("record")
         cls.exchanges = recorded(cls.folder)
         cls.bodies = [body for _, _, body in cls.exchanges]
         cls.bystander = Bystander(cls.cluster)
@@ -69,18 +69,18 @@ class Peers(unittest.TestCase):
     @classmethod
     def tearDownClass(cls):
         cls.bystander.close()
-        cls.cluster.close_well()
+        cls.cluster.close_and_check_logs()
 
     def setUp(self):
         self.lines = [len(node.log().splitlines()) for node in self.cluster.nodes]
 
     def tearDown(self):
         for node, before in zip(self.cluster.nodes, self.lines):
-            said = node.log().splitlines()[before:]
-            self.assertLess(len(said), LINES_MAX, f"{node.name} fills its log: {said[-3:]}")
-        wait_for("all members hear of each other", self.all_well)
+            new_lines = node.log().splitlines()[before:]
+            self.assertLess(len(new_lines), LINES_MAX, f"{node.name} fills its log: {new_lines[-3:]}")
+        wait_for("all members hear of each other", self.is_healthy)
 
-    def all_well(self):
+    def is_healthy(self):
         for node in self.cluster.nodes:
             if node.request("GET", "/readyz").status != 200:
                 return False
@@ -91,28 +91,28 @@ class Peers(unittest.TestCase):
     def watch(self, name, connections=0):
         return self.bystander.watch(self, name, SECONDS, connections)
 
-    def test_recording_holds_all_kinds(self):
+    def test_the_recording_has_all_message_kinds(self):
         kinds = {body[76] for body in self.bodies if len(body) >= 88}
         self.assertLessEqual({1, 2, 6}, kinds, "raft messages, forwards, questions")
 
-    def test_nearly_right_bodies(self):
+    def test_corrupted_bodies_are_rejected(self):
         rng = seeded(SEED, "damaged")
         with self.watch("damaged bodies"):
             until = time.monotonic() + SECONDS
             while time.monotonic() < until:
                 for name, body in damaged(self.bodies, rng):
                     path = rng.choice((b"/raft/control", b"/raft/bulk"))
-                    # With an address a node greets who is unknown to it; it must not greet itself.
+                    # Given an address, a node connects back to an unknown sender; it must not connect to itself.
                     address = b"Holdfast-Raft-Addr: 127.0.0.1:1\r\n" if name == "oneself" else b""
-                    answers = talk(self.port, exchange(path, body, headers=address))
+                    responses = send_raw(self.port, exchange(path, body, headers=address))
                     with self.subTest(name):
-                        self.assertEqual(len(answers), 1, answers)
-                        self.assertIn(answers[0], (200, 409) if name in (
+                        self.assertEqual(len(responses), 1, responses)
+                        self.assertIn(responses[0], (200, 409) if name in (
                             "a body cut short", "a frame of another kind", "more frames than there are",
                             "bytes behind the last frame") else (409,))
 
-    def test_a_stranger_cannot_tell_a_node_to_stop(self):
-        """Only members know who was removed or replaced."""
+    def test_a_non_member_cannot_make_a_node_stop(self):
+        """Only members may report a removal or replacement."""
         good = next(Body(body) for receiver, _, body in self.exchanges if Body(body).receiver == self.own_id())
         for word in "replaced", "removed":
             with socket.create_server(("127.0.0.1", 0)) as server, dial(self.port) as connection:
@@ -123,7 +123,7 @@ class Peers(unittest.TestCase):
                     % server.getsockname()[1])))
                 caller, _ = server.accept()
                 caller.recv(4096)
-                why = f"{word}: by a stranger".encode()
+                why = f"{word}: by a non-member".encode()
                 caller.sendall(b"HTTP/1.1 409 Conflict\r\nContent-Length: %d\r\n\r\n" % len(why) + why)
                 wait_for("the refusal is logged", lambda: why.decode() in self.leader.log())
                 caller.close()
@@ -132,8 +132,8 @@ class Peers(unittest.TestCase):
     def own_id(self):
         return int(self.leader.status()["id"], 16)
 
-    def test_streams_that_go_wrong(self):
-        """A greeting that is accepted, and then anything; whoever speaks in a peer's name does not disturb it."""
+    def test_garbage_after_a_valid_handshake(self):
+        """A valid handshake followed by garbage must not disturb the impersonated peer."""
         rng = seeded(SEED, "streams")
         to_leader = [body for receiver, _, body in self.exchanges if receiver == self.cluster.nodes.index(self.leader)]
         with self.watch("streams"):
@@ -143,7 +143,7 @@ class Peers(unittest.TestCase):
                 endings = [streamed(body), streamed(body)[:rng.randrange(1, 60)], rng.randbytes(500), b"\0" * 4000,
                            struct.pack("<I", BODY_MAX + 1), streamed(rng.choice(to_leader)) * 3]
                 with dial(self.port) as connection:
-                    connection.sendall(greeting(b"/raft/bulk", rng.choice(to_leader)))
+                    connection.sendall(handshake(b"/raft/bulk", rng.choice(to_leader)))
                     self.assertEqual(connection.recv(12), b"HTTP/1.1 101")
                     push(connection, rng.choice(endings))
 
@@ -152,20 +152,20 @@ class Peers(unittest.TestCase):
         to_leader = next(body for receiver, _, body in self.exchanges
                          if receiver == self.cluster.nodes.index(self.leader))
         with self.watch("pings"), dial(self.port) as connection:
-            connection.sendall(greeting(b"/raft/bulk", to_leader))
+            connection.sendall(handshake(b"/raft/bulk", to_leader))
             self.assertEqual(connection.recv(12), b"HTTP/1.1 101")
             for _ in range(256):
                 connection.sendall(bytes(65536))
 
     def test_half_sent_bodies_on_streams(self):
-        """Many streams in the name of one member, each with all of a large body but its end."""
+        """Many streams claim to be one member, each with an almost complete large body."""
         to_leader = next(body for receiver, _, body in self.exchanges
                          if receiver == self.cluster.nodes.index(self.leader))
         pid, block = self.leader.process.pid, bytes(65536)
-        before, most = private_bytes(pid), 0
+        before, peak = private_bytes(pid), 0
         with many(self.port, 40) as connections:
             for connection in connections:
-                connection.sendall(greeting(b"/raft/bulk", to_leader))
+                connection.sendall(handshake(b"/raft/bulk", to_leader))
                 self.assertEqual(connection.recv(12), b"HTTP/1.1 101")
                 connection.sendall(struct.pack("<I", BODY_MAX))
                 for _ in range(BODY_MAX // len(block) - 1):
@@ -173,9 +173,9 @@ class Peers(unittest.TestCase):
                         connection.sendall(block)
                     except OSError:
                         break
-                most = max(most, private_bytes(pid) - before)
-        print(f"half-sent bodies: {most / MIB:.0f} MiB")
-        self.assertLess(most, 128 * MIB if MEMORY_COUNTS else 1 << 40)
+                peak = max(peak, private_bytes(pid) - before)
+        print(f"half-sent bodies: {peak / MIB:.0f} MiB")
+        self.assertLess(peak, 128 * MIB if CHECK_MEMORY else 1 << 40)
 
     def test_garbage_instead_of_http(self):
         rng = seeded(SEED, "garbage")
@@ -185,19 +185,19 @@ class Peers(unittest.TestCase):
                 data = rng.randbytes(rng.randrange(1, 3000))
                 if rng.random() < 0.3:
                     data = exchange(b"/raft/bulk", data)[:rng.randrange(1, 200)]
-                answers = talk(self.port, data)
-                self.assertIn(answers, ([], [400], [409], [414], [431]), data[:40])
+                responses = send_raw(self.port, data)
+                self.assertIn(responses, ([], [400], [409], [414], [431]), data[:40])
             for path, method, status in ((b"/kv/a", b"POST", 404), (b"/raft/bulk", b"PUT", 405)):
                 data = exchange(path, b"a").replace(b"POST", method)
-                self.assertEqual(talk(self.port, data), [status])
+                self.assertEqual(send_raw(self.port, data), [status])
 
     def test_bodies_that_are_too_large(self):
         block = b"x" * 65536
         with self.watch("large bodies", 40):
             with dial(self.port) as connection:
                 connection.sendall(exchange(b"/raft/bulk", b"", BODY_MAX + 1))
-                self.assertEqual(split_answers(drain(connection)), [413])
-            self.assertEqual(talk(self.port, exchange(b"/raft/bulk", block * (BODY_MAX // len(block)))), [409])
+                self.assertEqual(response_statuses(drain(connection)), [413])
+            self.assertEqual(send_raw(self.port, exchange(b"/raft/bulk", block * (BODY_MAX // len(block)))), [409])
             with many(self.port, 40) as connections: # nearly whole, and together too much
                 for connection in connections:
                     push(connection, exchange(b"/raft/bulk", b"", BODY_MAX))
@@ -211,21 +211,21 @@ class Peers(unittest.TestCase):
             for i, connection in enumerate(connections):
                 push(connection, (b"", b"POST /raft", exchange(b"/raft/bulk", b"", 10000))[i % 3])
             follower = self.cluster.followers()[0]
-            # Who has to connect anew is let in, though strangers have taken every place.
+            # A peer can reconnect although anonymous connections fill the limit.
             for other in self.cluster.nodes:
                 if other is not follower:
                     self.cluster.network.drop(follower, other)
                     self.cluster.network.drop(other, follower)
-            wait_for("a write gets through the crowd", lambda: follower.put(
-                "through", b"the crowd", "?timeout=1s").status == 200, 10)
-            wait_for("the peers have met again", self.all_well)
+            wait_for("a write succeeds despite the connections", lambda: follower.put(
+                "through", b"1", "?timeout=1s").status == 200, 10)
+            wait_for("the peers have reconnected", self.is_healthy)
 
     def test_replayed_bodies(self):
-        """Said again in any order, while the cluster works: nothing is lost or done twice."""
+        """Messages replayed in any order under load neither lose nor duplicate a write."""
         ports = [node.raft_port for node in self.cluster.nodes]
-        ending = multiprocessing.Event()
+        stopping = multiprocessing.Event()
         replayers = [multiprocessing.Process(target=replay, daemon=True,
-                                             args=(ports, self.exchanges, SEED + i, ending)) for i in range(2)]
+                                             args=(ports, self.exchanges, SEED + i, stopping)) for i in range(2)]
         counts = {f"counter{i}": 0 for i in range(4)}
         for each in replayers:
             each.start()
@@ -235,13 +235,13 @@ class Peers(unittest.TestCase):
                 while time.monotonic() < until:
                     key = random.choice(list(counts))
                     counts[key] += 1
-                    answer = self.cluster.nodes[counts[key] % 3].put(key, b"%d" % counts[key])
-                    self.assertEqual(answer.status, 200, answer)
-                    self.assertEqual(answer.json()["version"], counts[key], "each write is done once")
+                    response = self.cluster.nodes[counts[key] % 3].put(key, b"%d" % counts[key])
+                    self.assertEqual(response.status, 200, response)
+                    self.assertEqual(response.json()["version"], counts[key], "each write is done once")
                 load.wait_progress(20)
                 print(f"replayed bodies: {len(self.exchanges)} recorded, {sum(counts.values())} counted")
         finally:
-            ending.set()
+            stopping.set()
             for each in replayers:
                 each.join(10)
         load.verify(self)

@@ -1,15 +1,15 @@
-"""Legitimate requests in large numbers, next to one client that must hardly notice: see overload.py.
+"""Floods of valid requests (see overload.py) must barely affect another client.
 
 HOLDFAST_OVERLOAD_KEYS: keys in the store (200,000).
 HOLDFAST_OVERLOAD_SECONDS: the length of each attack (2)."""
 import time
 
 from support import overload
-from support.cluster import SharedCluster, main, number, wait_for
+from support.cluster import SharedCluster, env_int, main, wait_for
 from support.hostile import Bystander
 
-KEYS = number("HOLDFAST_OVERLOAD_KEYS", 200_000)
-SECONDS = number("HOLDFAST_OVERLOAD_SECONDS", 2)
+KEYS = env_int("HOLDFAST_OVERLOAD_KEYS", 200_000)
+SECONDS = env_int("HOLDFAST_OVERLOAD_SECONDS", 2)
 
 
 class Overload(SharedCluster):
@@ -26,7 +26,7 @@ class Overload(SharedCluster):
         for name, (attack, connections) in overload.ATTACKS.items():
             with self.subTest(name), bystander.watch(self, name, SECONDS, connections), \
                  attack(leader, connections, KEYS):
-                time.sleep(SECONDS) # not a wait for anything: the length of the attack
+                time.sleep(SECONDS) # the length of the attack
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ SLOW = ("--election-timeout=2s-4s", "--heartbeat-interval=200ms", "--stop-timeou
 
 @unittest.skipUnless(shutil.which("valgrind"), "valgrind is not installed")
 class Valgrind(unittest.TestCase):
-    def test_start_traffic_stop(self):
+    def test_no_errors_or_leaks_during_start_traffic_and_stop(self):
         # 99: an error or a leak.  The map is small because valgrind has little address space.
         wrapper = ["valgrind", "--quiet", "--error-exitcode=99", "--leak-check=full",
                    "--errors-for-leak-kinds=definite,indirect,possible", "--num-callers=30"]
@@ -33,7 +33,7 @@ class Valgrind(unittest.TestCase):
             followers = [node for node in cluster.nodes if node is not leader]
             for node in [leader] + followers:
                 status = node.stop(120)
-                self.assertEqual(status, 0, f"{node.name}: {os.path.basename(node.log_path)} tells")
+                self.assertEqual(status, 0, f"{node.name}: see {os.path.basename(node.log_path)}")
 
 
 if __name__ == "__main__":

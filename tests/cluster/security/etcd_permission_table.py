@@ -14,7 +14,7 @@ def nested(**operation):
     return {"failure": [{"request_txn": {"failure": [operation]}}]}
 
 
-# The method, who may call it besides root, the request.  Roles are for the keys from k up to n.
+# The method, the users that may call it besides root, the request.  Roles are for the keys from k up to n.
 CASES = [
     ("Range", READ, KEY), ("Range", READ, RANGE), ("Range", (), BEYOND),
     ("Range", (), {"key": b"j"}), ("Range", (), {"key": b"n"}),

@@ -15,7 +15,7 @@ ROLES = {
 VALID = [*ROLES, "root", "certificate"]  # the certificate's identity is a reader
 READ, WRITE = "reader writer certificate root".split(), "writer root".split()
 EVERYBODY = INVALID + VALID
-# What is asked, and who is served.  Requests that would harm the node name what is not there.
+# Each request and the identities that may send it. Destructive requests name things that do not exist.
 ALLOWED = {
     "GET /kv/{key}": ("GET", "/kv/a", None, READ),
     "PUT /kv/{key}": ("PUT", "/kv/a", {"value": "1"}, WRITE),

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What the audit log says of every route and every method of etcd's API, allowed or refused."""
+"""The audit log's line for every route and every method of etcd's API, allowed or refused."""
 import contextlib
 import datetime
 import itertools
@@ -7,7 +7,7 @@ import json
 import os
 import time
 
-from support.auth import ROOT, make_token, must, root_file, set_role
+from support.auth import ROOT, expect_status, make_token, root_file, set_role
 from support.cluster import SharedCluster, main, wait_for
 from support.etcd_auth import TABLE, by_gateway, by_grpc, call
 from support.grpc_client import KEEP, WATCH, Channel, Status
@@ -15,7 +15,7 @@ from support.grpc_client import KEEP, WATCH, Channel, Status
 SECRET = "precious"
 LEASE, ABSENT = "0000000000abcdef", "0000000000000123" # no lease and no member has this id
 GRANT = [{"prefix": "p/", "access": "read"}]
-# Who is refused, and whether a request that is served has a line.
+# The identities that are refused, and whether a served request is logged.
 READ, WRITE = ({"anonymous", "guest"}, False), ({"anonymous", "guest"}, True)
 ADMIN = WRITE
 ANY_READ, ANY_WRITE, OPEN = ({"anonymous"}, False), ({"anonymous"}, True), (set(), False)
@@ -112,7 +112,7 @@ class Audit(SharedCluster):
                              *cls.FLAGS)
         cls.cluster.token = ROOT
         cls.node = cls.cluster.start().wait_ready()
-        must(set_role(cls.node, "guest", {"prefix": "own/", "access": "write"}), 201)
+        expect_status(set_role(cls.node, "guest", {"prefix": "own/", "access": "write"}), 201)
         cls.tokens = {"anonymous": None, "guest": make_token(cls.node, "guest", "guest")["token"], "root": ROOT}
         call(cls.node, "LeaseGrant", ROOT, ID=int(LEASE, 16), TTL=3600)
         cls.markers = itertools.count()
@@ -124,7 +124,7 @@ class Audit(SharedCluster):
     def new_lines(self):
         """Since the last call.  A write's line marks their end."""
         marker = f"marker{next(self.markers)}"
-        must(self.node.put(marker, b""), 200)
+        expect_status(self.node.put(marker, b""), 200)
 
         def read():
             with open(self.path, "rb") as file:
@@ -166,8 +166,8 @@ class Audit(SharedCluster):
             return connection.request(method, target, body and json.dumps(body),
                                       {"Authorization": f"Bearer {token}"} if token else {})
 
-    def test_every_route(self):
-        self.assertEqual(sorted(must(self.send(ROOT, "GET", "/"), 200)["routes"]), sorted(ROUTES),
+    def test_every_route_is_audited(self):
+        self.assertEqual(sorted(expect_status(self.send(ROOT, "GET", "/"), 200)["routes"]), sorted(ROUTES),
                          "each route needs a row in ROUTES")
         for route, (kind, target, body, *named) in ROUTES.items():
             self.assertTrue(route.startswith("GET") or kind[1], f"{route} may change something")
@@ -176,7 +176,7 @@ class Audit(SharedCluster):
                     self.send(token, route.split()[0], target, body)
                     self.check(route, identity, kind, *named)
 
-    def test_every_method(self):
+    def test_every_grpc_method_is_audited(self):
         self.assertEqual(sorted(TABLE), sorted(METHODS), "each method needs a row in METHODS")
         for ask in by_grpc, by_gateway:
             for name, (kind, message, *named) in METHODS.items():
@@ -186,26 +186,26 @@ class Audit(SharedCluster):
                         ask(self.node, name, token, message)
                         self.check(method.path[1:], identity, kind, *named)
 
-    def test_what_was_granted(self):
-        must(set_role(self.node, "granted", *GRANT), 201)
+    def test_grants_are_logged_with_their_details(self):
+        expect_status(set_role(self.node, "granted", *GRANT), 201)
         self.expect(role="granted", permissions=GRANT)
         make_token(self.node, "granted", "granted", "guest")
         self.assertEqual(sorted(self.expect(name="granted")["roles"]), ["granted", "guest"])
-        lock = must(self.send(ROOT, "POST", "/locks/granted"), 200)
+        lock = expect_status(self.send(ROOT, "POST", "/locks/granted"), 200)
         self.expect(lock="granted", lease=lock["lease"])
 
     def test_a_refused_transaction_names_its_reads_and_the_missing_permission(self):
         gets = [{"type": "get", "key": f"own/{i}"} for i in range(8)]
-        must(self.send(self.tokens["guest"], "POST", "/txn", {"then": [*gets, {"type": "get", "key": "k"}]}), 403)
+        expect_status(self.send(self.tokens["guest"], "POST", "/txn", {"then": [*gets, {"type": "get", "key": "k"}]}), 403)
         self.expect(operations=[{**get, "type": "read"} for get in gets], cut=True, needs='read on key "k"')
 
-    def test_long_names_are_cut(self):
+    def test_long_names_are_truncated(self):
         for token, limit in (None, 128), (ROOT, 511):
             for size in limit, limit + 1:
                 by_grpc(self.node, "Put", token, {"key": b"k" * size})
                 self.assertEqual("cut" in self.expect(key="k" * limit), size > limit)
 
-    def test_each_refused_watcher_of_a_stream(self):
+    def test_each_refused_watcher_of_a_stream_is_logged(self):
         with contextlib.closing(Channel(("127.0.0.1", self.node.http_port))) as channel:
             stream = channel.open(WATCH, token=self.tokens["guest"])
             self.assertNotIn("canceled", stream.send(create_request={"key": b"own/a"}).receive())
@@ -214,7 +214,7 @@ class Audit(SharedCluster):
                 self.assertIn("canceled", stream.send(create_request=request).receive())
                 self.expect(identity="guest", address="127.0.0.1", start=start, end=end, status=403)
 
-    def test_streams_that_end_with_their_token(self):
+    def test_streams_ended_by_a_revocation_are_logged(self):
         made = make_token(self.node, "brief", "guest")
         with contextlib.closing(self.node.connect()) as connection, \
                 contextlib.closing(Channel(("127.0.0.1", self.node.http_port))) as channel:
@@ -224,7 +224,7 @@ class Audit(SharedCluster):
             renewals.send(**ONE_LEASE[0]).receive()
             self.new_lines()
             before = time.time()
-            must(self.send(ROOT, "DELETE", "/auth/tokens/brief"), 200)
+            expect_status(self.send(ROOT, "DELETE", "/auth/tokens/brief"), 200)
             self.assertIn(b"unauthenticated", watch.read())
             self.assertRaises(Status, renewals.send(**ONE_LEASE[0]).receive)
         refused = [line for line in self.new_lines() if line["status"] == 401]

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Identities in a running cluster: --auth comes node by node, a revoked token ends everywhere at once, and nobody can
-take more than a share."""
+"""Authentication in a running cluster: a rolling switch to --auth, immediate revocation on all nodes, and rate
+limits."""
 import http.client
 import json
 import os
@@ -11,7 +11,7 @@ import threading
 import time
 import unittest
 
-from support.cluster import CALM, Cluster, Connection, main, wait_for
+from support.cluster import STABLE_LEADER, Cluster, Connection, main, wait_for
 from support.watcher import Watch
 
 ROOT = "0123456789abcdef0123456789abcdef"
@@ -26,25 +26,25 @@ def root_file(cluster):
 
 
 def ready(cluster):
-    """Asks as root, if it must."""
+    """Waits until the cluster is ready, using the root token."""
     cluster.headers = AS_ROOT
     cluster.wait_ready()
     cluster.headers = {}
 
 
 def make_token(node, name, *roles):
-    answer = node.request("POST", "/auth/tokens", json.dumps({"name": name, "roles": roles}), AS_ROOT)
-    assert answer.status == 201, answer
-    return {"Authorization": "Bearer " + answer.json()["token"]}
+    response = node.request("POST", "/auth/tokens", json.dumps({"name": name, "roles": roles}), AS_ROOT)
+    assert response.status == 201, response
+    return {"Authorization": "Bearer " + response.json()["token"]}
 
 
 def make_role(node, name, *permissions):
-    answer = node.request("PUT", f"/auth/roles/{name}", json.dumps({"permissions": permissions}), AS_ROOT)
-    assert answer.status in (200, 201), answer
+    response = node.request("PUT", f"/auth/roles/{name}", json.dumps({"permissions": permissions}), AS_ROOT)
+    assert response.status in (200, 201), response
 
 
 class Writer(threading.Thread):
-    """Writes with a token all the time, to any node; what a node that stops cannot take is tried again."""
+    """Writes continuously with a token to random nodes, and retries when a node is down."""
 
     def __init__(self, nodes, headers):
         super().__init__()
@@ -54,25 +54,25 @@ class Writer(threading.Thread):
     def run(self):
         while not self.ends:
             try:
-                answer = random.choice(self.nodes).request("PUT", f"/kv/app/{self.done % 100}", b"x", self.headers, 5)
+                response = random.choice(self.nodes).request("PUT", f"/kv/app/{self.done % 100}", b"x", self.headers, 5)
             except (OSError, http.client.HTTPException):
                 time.sleep(0.01)
                 continue
-            self.done += answer.status == 200
-            if answer.status in (401, 403):
-                self.refused.append(answer)
+            self.done += response.status == 200
+            if response.status in (401, 403):
+                self.refused.append(response)
 
 
 class Rollout(unittest.TestCase):
-    def test_a_running_cluster_is_closed_node_by_node(self):
-        with Cluster(3, environment=CALM) as cluster:
+    def test_auth_is_enabled_by_a_rolling_restart(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
             first = cluster.nodes[0]
             wait_for("all members are known to support roles", lambda: first.request(
                 "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"app/","access":"write"}]}').status == 201)
             token = make_token(first, "writer", "app")
             for node in cluster.nodes:
-                wait_for("an open node says so", lambda node=node: "auth_open" in node.status()["alarms"])
+                wait_for("a node without auth raises an alarm", lambda node=node: "auth_open" in node.status()["alarms"])
             writer = Writer(cluster.nodes, token)
             writer.start()
             try:
@@ -96,8 +96,8 @@ class Rollout(unittest.TestCase):
 
 
 class Revocation(unittest.TestCase):
-    def test_every_node_sees_it_with_the_next_request(self):
-        cluster = Cluster(3, environment=CALM)
+    def test_a_revocation_applies_to_the_next_request_on_every_node(self):
+        cluster = Cluster(3, environment=STABLE_LEADER)
         cluster.extra = root_file(cluster)
         with cluster:
             cluster.headers = AS_ROOT
@@ -107,26 +107,26 @@ class Revocation(unittest.TestCase):
                 "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"app/","access":"write"}]}').status in (200, 201))
             cluster.headers = {}
             for i in range(15):
-                def all_say(method, status):
+                def expect_on_all_nodes(method, status):
                     for node in random.sample(nodes, 3):
                         body = b'{"value":"1"}' if method == "PUT" else None
-                        answer = node.request(method, "/kv/app/a", body, token)
-                        self.assertEqual(answer.status, status, (i, method, node.name, answer))
+                        response = node.request(method, "/kv/app/a", body, token)
+                        self.assertEqual(response.status, status, (i, method, node.name, response))
                 make_role(random.choice(nodes), "app", {"prefix": "app/", "access": "write"})
                 token = make_token(random.choice(nodes), f"short-{i}", "app")
-                all_say("PUT", 200)
-                all_say("GET", 200)
+                expect_on_all_nodes("PUT", 200)
+                expect_on_all_nodes("GET", 200)
                 make_role(random.choice(nodes), "app", {"prefix": "app/", "access": "read"})
-                all_say("PUT", 403)
-                all_say("GET", 200)
-                answer = random.choice(nodes).request("DELETE", f"/auth/tokens/short-{i}", headers=AS_ROOT)
-                self.assertEqual(answer.status, 200, answer)
+                expect_on_all_nodes("PUT", 403)
+                expect_on_all_nodes("GET", 200)
+                response = random.choice(nodes).request("DELETE", f"/auth/tokens/short-{i}", headers=AS_ROOT)
+                self.assertEqual(response.status, 200, response)
                 for node in random.sample(nodes, 3):
-                    answer = node.request(random.choice(("GET", "DELETE")), "/kv/app/a", None, token)
-                    self.assertIn(answer.status, (401, 429), (i, node.name, answer))
+                    response = node.request(random.choice(("GET", "DELETE")), "/kv/app/a", None, token)
+                    self.assertIn(response.status, (401, 429), (i, node.name, response))
 
 
-class Withdrawal(unittest.TestCase):
+class RootTokenRotation(unittest.TestCase):
     def test_a_watch_ends_with_its_root_token(self):
         cluster = Cluster(1)
         cluster.extra = root_file(cluster)
@@ -147,15 +147,15 @@ class Withdrawal(unittest.TestCase):
 class Limits(unittest.TestCase):
     def statuses(self, node, n, headers=None, path="/kv/ready?raw", method="GET", body=None):
         connection = Connection(node.http_port)
-        answers = [connection.request(method, path, body, headers) for _ in range(n)]
+        responses = [connection.request(method, path, body, headers) for _ in range(n)]
         connection.close()
-        for answer in answers:
-            if answer.status == 429:
-                self.assertEqual(answer.code(), "overloaded")
-                self.assertGreaterEqual(int(answer.headers["Retry-After"]), 1)
-        return [answer.status for answer in answers]
+        for response in responses:
+            if response.status == 429:
+                self.assertEqual(response.code(), "overloaded")
+                self.assertGreaterEqual(int(response.headers["Retry-After"]), 1)
+        return [response.status for response in responses]
 
-    def test_an_identity_has_its_own_share(self):
+    def test_each_identity_has_its_own_rate_limit(self):
         cluster = Cluster(1)
         cluster.extra = [*root_file(cluster), "--identity-rate=20"]
         with cluster:
@@ -169,8 +169,8 @@ class Limits(unittest.TestCase):
             self.assertEqual(set(self.statuses(node, 100, path="/livez")), {200})
             wait_for("it may go on", lambda: node.request("GET", "/kv/a", headers=greedy).status == 404)
 
-    def test_invented_tokens_use_up_the_share_of_their_address(self):
-        """Also for the audit log: what is over a limit is counted there, and names of hosts are judged behind it."""
+    def test_forged_tokens_count_against_their_address(self):
+        """Rate-limited requests are only counted in the audit log, and the Host check comes after the limit."""
         cluster = Cluster(1)
         audit = os.path.join(cluster.directory, "audit.log")
         cluster.extra = [*root_file(cluster), "--identity-rate=20", "--request-rate=100", f"--audit-log={audit}"]
@@ -201,7 +201,7 @@ class Limits(unittest.TestCase):
             self.assertGreater(left_out, 300)
             self.assertLess(os.path.getsize(audit), 400 * 1000)
 
-    def test_who_resets_the_connection_is_known_by_address(self):
+    def test_a_client_that_resets_its_connection_is_audited_by_address(self):
         cluster = Cluster(1)
         audit = os.path.join(cluster.directory, "audit.log")
         cluster.extra = [f"--audit-log={audit}"]

@@ -102,7 +102,7 @@ class Certificates(Files):
             with context.wrap_socket(plain, server_hostname=host) as tls:
                 return tls.recv(1000).decode()
 
-    def test_they_work_for_servers_and_clients(self):
+    def test_certificates_work_for_servers_and_clients(self):
         self.run_command("cert", "issue", "billing")
         for host in ("localhost", "127.0.0.1", "node1"):
             self.assertIn("billing", self.connect(self.serve("node1"), "billing", host))
@@ -128,9 +128,9 @@ class Certificates(Files):
     def test_renewing_adds_names(self):
         self.run_command("cert", "issue", "shared", "10.0.0.1", "10.0.0.2")
         self.assertIn("10.0.0.1", self.run_command("cert", "issue", "--renew", "shared", "10.0.0.3"))
-        said = self.run_command("cert", "show", "shared.crt")
+        output = self.run_command("cert", "show", "shared.crt")
         for host in ("shared", "10.0.0.1", "10.0.0.2", "10.0.0.3"):
-            self.assertIn(host, said)
+            self.assertIn(host, output)
 
     def test_renewing_keeps_key_and_names(self):
         before = self.read("node1.key"), self.read("node1.crt")
@@ -165,29 +165,29 @@ class Certificates(Files):
         self.assertIn("holdfast cert init", self.run_command("cert", "issue", "--dir=none", "x", expect=2))
         self.assertNotEqual(self.read("other/ca.crt"), self.read("ca.crt"))
 
-    def test_what_is_no_host(self):
+    def test_invalid_host_names_are_rejected(self):
         for host in ("10.0.0.1:8001", "a b", "DNS:x,IP:1.1.1.1", "https://db1", "-x.de", "", "x" * 300):
             self.assertIn("is not a host", self.run_command("cert", "issue", "x", "--", host, expect=2))
         self.assertFalse(os.path.exists(self.path("x.key")))
 
-    def test_expired(self):
+    def test_show_marks_an_expired_certificate(self):
         self.run_command("cert", "issue", "short", "--ttl=1s")
         time.sleep(1.1)
         self.assertIn("EXPIRED", self.run_command("cert", "show", "short.crt", expect=1))
 
-    def test_show_asks_a_server(self):
+    def test_show_fetches_a_servers_certificate(self):
         out = self.run_command("cert", "show", f"127.0.0.1:{self.serve('node1')}")
         self.assertRegex(out, r'^"node1"\n')
         self.assertIn("days left", out)
 
-    def test_show_says_what_a_port_is(self):
+    def test_show_reports_a_port_without_tls(self):
         with socket.create_server(("127.0.0.1", 0)) as listener:
-            def answer():
+            def response():
                 connection, _ = listener.accept()
                 with connection:
                     connection.recv(1000)
                     connection.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n")
-            thread = threading.Thread(target=answer, daemon=True)
+            thread = threading.Thread(target=response, daemon=True)
             thread.start()
             port = listener.getsockname()[1]
             self.assertIn("does not speak TLS", self.run_command("cert", "show", f"127.0.0.1:{port}", expect=2))

@@ -1,6 +1,6 @@
-"""The command line over TLS: what it sends to whom, and that each mistake is answered with what would be right.
+"""The command line over TLS: where it sends credentials, and that each mistake gets useful advice.
 
-The servers here are no nodes: they answer any GET with one key, and remember what they were sent."""
+The servers here are fakes: they return one key for any GET, and record the tokens that they receive."""
 import http.server
 import json
 import os
@@ -14,7 +14,7 @@ import unittest
 
 from support.cluster import PATIENCE, PROGRAM, main
 
-ANSWER = {"key": "k", "value": "hello", "revision": 5, "create_revision": 5, "version": 1}
+RESPONSE = {"key": "k", "value": "hello", "revision": 5, "create_revision": 5, "version": 1}
 
 
 class Server:
@@ -27,10 +27,10 @@ class Server:
         class Handler(http.server.BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
 
-            def answer(self):
+            def respond(self):
                 self.rfile.read(int(self.headers.get("Content-Length", 0)))
                 server.tokens.append(self.headers.get("Authorization"))
-                body = json.dumps(ANSWER).encode()
+                body = json.dumps(RESPONSE).encode()
                 self.send_response(200)
                 for header, value in server.headers.items():
                     self.send_header(header, value)
@@ -38,7 +38,7 @@ class Server:
                 self.end_headers()
                 self.wfile.write(body)
 
-            do_GET = do_PUT = answer
+            do_GET = do_PUT = respond
 
             def log_message(self, *_):
                 pass
@@ -72,9 +72,9 @@ class ClientTls(unittest.TestCase):
     def setUpClass(cls):
         cls.dir = tempfile.mkdtemp(prefix="holdfast-test-")
         for command in ("init", "init other", "issue node1 localhost", "issue elsewhere 10.9.9.9", "issue billing",
-                        "issue --dir=other stranger localhost", "issue old localhost --ttl=1s"):
+                        "issue --dir=other untrusted localhost", "issue old localhost --ttl=1s"):
             cls.holdfast("cert", *command.split())
-        for name in ("stranger.crt", "stranger.key"):
+        for name in ("untrusted.crt", "untrusted.key"):
             shutil.move(f"{cls.dir}/other/{name}", f"{cls.dir}/{name}")
         with open(f"{cls.dir}/app.token", "w", encoding="utf-8",
                   opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
@@ -114,17 +114,17 @@ class ClientTls(unittest.TestCase):
     def test_a_node_that_is_not_verified_gets_nothing(self):
         while time.monotonic() < self.made + 1.1:
             time.sleep(0.1)
-        for name, flags, says in (
-                ("stranger", ["--cacert=ca.crt"], "another cluster"), ("node1", [], "--cacert=ca.crt"),
+        for name, flags, expected_text in (
+                ("untrusted", ["--cacert=ca.crt"], "another cluster"), ("node1", [], "--cacert=ca.crt"),
                 ("old", ["--cacert=ca.crt"], "has expired"), ("elsewhere", ["--cacert=ca.crt"], "other names")):
             with self.subTest(name=name):
                 node = self.serve(name)
                 began = time.monotonic()
-                self.assertIn(says, self.get(node, *flags, "--token-file=app.token", expect=2))
+                self.assertIn(expected_text, self.get(node, *flags, "--token-file=app.token", expect=2))
                 self.assertLess(time.monotonic() - began, 9 * PATIENCE, "it should not try until its deadline")
                 self.assertEqual(node.tokens, [])
 
-    def test_the_wrong_scheme(self):
+    def test_the_wrong_scheme_gets_advice(self):
         tls, plain = self.serve("node1"), self.serve()
         self.assertIn(f"write https://localhost:{tls.port}", self.get(f"http://localhost:{tls.port}", expect=2))
         out = self.holdfast("put", "k", "v", f"--endpoints=http://localhost:{tls.port}", expect=2)
@@ -136,8 +136,8 @@ class ClientTls(unittest.TestCase):
         node = self.serve("node1", demands="ca.crt")
         self.assertEqual(self.get(node, "--cacert=ca.crt", "--cert=billing.crt", "--key=billing.key"), "hello\n")
         self.assertIn("--cert=", self.get(node, "--cacert=ca.crt", expect=2))
-        self.assertIn("refuses the certificate in stranger.crt",
-                      self.get(node, "--cacert=ca.crt", "--cert=stranger.crt", "--key=stranger.key", expect=2))
+        self.assertIn("refuses the certificate in untrusted.crt",
+                      self.get(node, "--cacert=ca.crt", "--cert=untrusted.crt", "--key=untrusted.key", expect=2))
         self.assertIn("both cert and key", self.get(node, "--cacert=ca.crt", "--cert=billing.crt", expect=2))
         self.assertEqual(len(node.tokens), 1)
 
@@ -145,7 +145,7 @@ class ClientTls(unittest.TestCase):
         for endpoint in ("db1", "http://192.0.2.1:8001", "http://127.evil.example:80", "https://db1,http://db2"):
             self.assertIn("plain text", self.get(endpoint, "--token-file=app.token", expect=2))
 
-    def test_a_leader_named_without_tls_is_asked_with_it(self):
+    def test_a_leader_advertised_as_http_is_still_contacted_by_https(self):
         leader = self.serve("node1")
         node = self.serve("node1", headers={"Holdfast-Leader": f"http://localhost:{leader.port}"})
         ran = subprocess.run([os.path.abspath(PROGRAM), "shell", f"--endpoints={node.url}", "--cacert=ca.crt",
@@ -154,7 +154,7 @@ class ClientTls(unittest.TestCase):
         self.assertEqual(ran.stdout.splitlines(), ["hello"] * 3, ran.stderr)
         self.assertIn("Bearer hf_token-of-app", leader.tokens)
 
-    def test_secrets_that_others_can_read(self):
+    def test_secret_files_that_others_can_read_are_refused(self):
         node = self.serve("node1")
         for name, flags in (("app.token", ["--token-file=app.token"]),
                             ("billing.key", ["--cert=billing.crt", "--key=billing.key"])):
@@ -180,8 +180,8 @@ class ClientTls(unittest.TestCase):
             file.write("tokenfile = x\n")
         self.assertIn("holdfast:5: there is no setting tokenfile", self.holdfast("get", "k", expect=2))
 
-    def test_status_and_doctor_say_why(self):
-        node = self.serve("stranger")
+    def test_status_and_doctor_explain_a_verification_failure(self):
+        node = self.serve("untrusted")
         for command in ("status", "doctor"):
             ran = subprocess.run([os.path.abspath(PROGRAM), command, f"--endpoints={node.url}", "--cacert=ca.crt"],
                                  capture_output=True, text=True, cwd=self.dir, timeout=60 * PATIENCE)

@@ -11,7 +11,7 @@ import unittest
 import concurrent.futures
 
 from etcd_permission_table import KEY
-from support.auth import ROOT, make_token, must, set_role
+from support.auth import ROOT, expect_status, make_token, set_role
 from support.cluster import PROGRAM, Cluster, main, wait_for
 from support.etcd_auth import (BAD_TOKEN, DENIED, FAILED, NO_USER, OK, TABLE, add_user, by_grpc, call, login,
                                start)
@@ -78,7 +78,7 @@ class Auth(unittest.TestCase):
             with self.subTest(command):
                 self.assertEqual(etcdctl(node.url, command), etcdctl(url, command))
 
-    def test_enable_closes_every_node(self):
+    def test_auth_enable_applies_to_every_node(self):
         cluster = start(self, 3)
         first, second, third = sorted(cluster.nodes, key=[cluster.wait_leader()].count)
         watch = self.channel(second).open(WATCH).send(create_request=KEY)
@@ -115,46 +115,46 @@ class Auth(unittest.TestCase):
         self.assertEqual(len(call(nodes[0], "RoleGet", ROOT, role=b"u")["perm"]), 64)
         with self.assertRaisesRegex(Status, "64 permissions"):
             call(nodes[0], "RoleGrantPermission", ROOT, name=b"u", perm={"key": b"more"})
-        for ending in "UserChangePassword", "UserDelete":
+        for revocation in "UserChangePassword", "UserDelete":
             token = login(nodes[0], b"u", b"pw")
             for node in nodes:
                 call(node, "Put", token, **KEY)
             watch = self.channel(nodes[2]).open(WATCH, token=token).send(create_request=KEY)
             watch.receive()
-            status_of(call, nodes[1], ending, ROOT, name=b"u", password=b"pw")
+            status_of(call, nodes[1], revocation, ROOT, name=b"u", password=b"pw")
             for node in nodes:
                 for method in "Put", "Range":
                     self.assertEqual(status_of(call, node, method, token, **KEY), BAD_TOKEN)
             self.assertEqual(status_of(watch.receive), BAD_TOKEN)
 
-    def test_one_model_with_rest(self):
+    def test_etcd_and_rest_share_users_and_roles(self):
         node = start(self, 1).nodes[0]
         add_user(node, b"u", {"permType": 1, "key": b"a", "range_end": b"c"},
                  {"key": b"p/", "range_end": b"p0"})
         call(node, "AuthEnable")
         permissions = [{"start": "a", "end": "c", "access": "write-only"},
                        {"prefix": "p/", "access": "read"}]
-        self.assertEqual(must(node.request("GET", "/auth/roles"), 200)["roles"],
+        self.assertEqual(expect_status(node.request("GET", "/auth/roles"), 200)["roles"],
                          [{"role": "u", "permissions": permissions}])
-        must(set_role(node, "copy", *permissions), 201)
+        expect_status(set_role(node, "copy", *permissions), 201)
         self.assertEqual(*(call(node, "RoleGet", ROOT, role=r)["perm"] for r in (b"u", b"copy")))
         token = make_token(node, "app", "copy")["token"]
         self.assertEqual(call(node, "UserList", ROOT)["users"], ["app", "root", "u"])
-        listed = must(node.request("GET", "/auth/tokens"), 200)["tokens"]
+        listed = expect_status(node.request("GET", "/auth/tokens"), 200)["tokens"]
         self.assertEqual({one["name"] for one in listed if one.get("password")}, {"root", "u"})
         self.assertEqual(login(node, b"app", token.encode()), token)
         call(node, "UserAdd", ROOT, name=b"empty")
         for name, password in (b"u", token), (b"u", ROOT), (b"", token), (b"empty", ""):
             self.assertEqual(status_of(login, node, name, password.encode()), FAILED)
-        must(node.request("DELETE", "/auth/tokens/root"), 400)
+        expect_status(node.request("DELETE", "/auth/tokens/root"), 400)
         self.assertNotIn("auth_open", str(node.status()["alarms"]))
 
     def test_leases_still_expire(self):
         node = start(self, 1).nodes[0]
         call(node, "AuthEnable")
-        must(node.put("long", b"", "?ttl=1h"), 200)
-        self.assertTrue(must(node.get("long", ""), 200)["ttl_ms"])
-        must(node.put("short", b"", "?ttl=1s"), 200)
+        expect_status(node.put("long", b"", "?ttl=1h"), 200)
+        self.assertTrue(expect_status(node.get("long", ""), 200)["ttl_ms"])
+        expect_status(node.put("short", b"", "?ttl=1s"), 200)
         wait_for("the key expires", lambda: node.get("short").status == 404)
 
     def test_a_backup_has_no_credential(self):
@@ -171,7 +171,7 @@ class Auth(unittest.TestCase):
         node, folder = cluster.nodes[0], cluster.directory
         add_user(node, b"u", KEY)
         call(node, "AuthEnable")
-        for words in "init .", "issue node 127.0.0.1", "issue u", "issue stranger":
+        for words in "init .", "issue node 127.0.0.1", "issue u", "issue unknown":
             subprocess.run([os.path.abspath(PROGRAM), "cert", *words.split()], cwd=folder,
                            capture_output=True, check=True)
         node.stop()
@@ -185,10 +185,10 @@ class Auth(unittest.TestCase):
             with contextlib.suppress(ConnectionRefusedError):
                 return by_grpc(node, method, token, KEY, tls)[0]
         wait_for("the certificate may read", lambda: ask("u", "Range") == OK)
-        self.assertEqual((ask("u", "Put"), ask("stranger", "Range"), ask("u", "Put", ROOT)),
+        self.assertEqual((ask("u", "Put"), ask("unknown", "Range"), ask("u", "Put", ROOT)),
                          (DENIED, DENIED, OK))
 
-    def test_floods_of_logins(self):
+    def test_a_flood_of_logins_does_not_block_writes(self):
         for threads in 0, 1:
             node = start(self, 1, "--auth", f"--http-threads={threads}").nodes[0]
             channel = self.channel(node)
@@ -200,7 +200,7 @@ class Auth(unittest.TestCase):
             channel.close()
             self.assertEqual(node.stop(), 0)
 
-    def test_guessing_is_limited(self):
+    def test_password_guessing_is_rate_limited(self):
         channel = self.channel(start(self, 1, "--auth").nodes[0])
         guesses = [channel.start(LOGIN, name=b"root", password=b"%d" % i) for i in range(200)]
         statuses = [status_of(guess.receive) for guess in guesses]

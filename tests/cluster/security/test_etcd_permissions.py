@@ -5,7 +5,7 @@ import json
 import unittest
 
 from etcd_permission_table import ANY, AREAS, CASES, KEY, UNKNOWN
-from support.auth import JSON, ROOT, make_token, must, set_role
+from support.auth import JSON, ROOT, expect_status, make_token, set_role
 from support.cluster import main
 from support.etcd_auth import (BAD_TOKEN, DENIED, FAILED, NO_USER, OK, TABLE, add_user, as_json, by_gateway,
                                by_grpc, call, login, start)
@@ -26,7 +26,7 @@ class Permissions(unittest.TestCase):
             call(node, "AuthEnable")
         tokens = {name: login(node, name.encode(), b"pw") for name in ANY - AREAS | {"root"}}
         for area in AREAS:
-            must(set_role(node, area, {"admin": [area]}), 201)
+            expect_status(set_role(node, area, {"admin": [area]}), 201)
             tokens[area] = make_token(node, area, area)["token"]
         return node, {**tokens, "root token": ROOT}
 
@@ -41,11 +41,11 @@ class Permissions(unittest.TestCase):
                     self.assertIn(status, (BAD_TOKEN, (8, "etcdserver: too many requests")))
                     self.assertEqual(revealed, "")
                 allowed = {*allowed, "root", "root token"}
-                for who in sorted(tokens, key=allowed.__contains__): # the refused ones first
-                    status, said = ask(node, name, tokens[who], message)
-                    self.assertEqual(status == DENIED or DENIED[1] in said, who not in allowed,
-                                     (who, status, said))
-                    self.assertNotIn(status, (NO_USER, BAD_TOKEN), who)
+                for identity in sorted(tokens, key=allowed.__contains__): # the refused ones first
+                    status, content = ask(node, name, tokens[identity], message)
+                    self.assertEqual(status == DENIED or DENIED[1] in content, identity not in allowed,
+                                     (identity, status, content))
+                    self.assertNotIn(status, (NO_USER, BAD_TOKEN), identity)
         return node
 
     def test_every_method_has_a_case(self):
@@ -55,34 +55,34 @@ class Permissions(unittest.TestCase):
         node = self.walk(by_grpc, "--http-threads=2")
         self.assertEqual(by_grpc(node, "Put", None, KEY)[0], OK, "the last case disables auth")
 
-    def test_gateway_with_the_flag(self):
+    def test_gateway_with_the_auth_flag(self):
         node = self.walk(by_gateway, "--auth")
         self.assertEqual(by_gateway(node, "Put", None, KEY)[0], NO_USER, "despite AuthDisable")
         self.assertEqual(by_gateway(node, "Authenticate", None, UNKNOWN), (FAILED, ""))
 
-    def test_a_forged_token_from_an_unsuspected_address(self):
-        """After many wrong tokens the gate checks each one first, which would hide a leak."""
+    def test_a_forged_token_is_refused_from_a_fresh_address(self):
+        """After many wrong tokens the node verifies each one first, which would hide a leak."""
         node, tokens = self.prepare()
         for i, (name, _, message) in enumerate(CASES):
             with self.subTest(method=name), contextlib.closing(node.connect()) as connection:
                 connection.http.source_address = (f"127.0.1.{i + 1}", 0)
                 method, path = TABLE[name]
                 body = json.dumps(as_json(method.request, message))
-                said = connection.request("POST", "/v3" + path, body,
+                content = connection.request("POST", "/v3" + path, body,
                                           {"Authorization": tokens["root"][:20] + "A" * 43}).json()
-                self.assertEqual((said.get("code"), said.get("message")), BAD_TOKEN)
+                self.assertEqual((content.get("code"), content.get("message")), BAD_TOKEN)
 
     def test_an_identity_with_one_key_watches_it_and_cannot_take_all_idempotency_keys(self):
         node, tokens = self.prepare()
         own = {"Authorization": "Bearer " + tokens["other"]}
-        must(node.put("x", b"v" * 1_000_000), 200)
+        expect_status(node.put("x", b"v" * 1_000_000), 200)
         with contextlib.closing(node.connect()) as connection:
             connection.http.request("GET", "/watch?key=x&initial", headers=own)
             self.assertEqual(connection.http.getresponse().status, 200)
         gets = json.dumps({"then": [{"type": "get", "key": "x"}] * 4})
-        answers = [node.request("POST", "/txn", gets, {**own, "Idempotency-Key": str(i)}) for i in range(20)]
-        self.assertEqual(answers[-1].code(), "too_many_idempotency_keys")
-        must(node.request("DELETE", "/kv/x", None, {"Idempotency-Key": "root"}), 200)
+        responses = [node.request("POST", "/txn", gets, {**own, "Idempotency-Key": str(i)}) for i in range(20)]
+        self.assertEqual(responses[-1].code(), "too_many_idempotency_keys")
+        expect_status(node.request("DELETE", "/kv/x", None, {"Idempotency-Key": "root"}), 200)
 
     def test_a_watch_on_one_key_shows_no_later_keys(self):
         node, tokens = self.prepare()
@@ -96,12 +96,12 @@ class Permissions(unittest.TestCase):
     def test_write_only_reads_nothing_by_rest(self):
         node, tokens = self.prepare()
         add = json.dumps({"then": [{"type": "add", "key": "k", "by": 0}]})
-        for who, status in ("writer", 403), ("both", 200):
-            token = {"Authorization": f"Bearer {tokens[who]}"}
-            must(node.request("PUT", "/kv/k?raw", b"1", token), 200)
-            must(node.request("GET", "/kv/k", None, token), status)
-            must(node.request("PUT", "/kv/k?raw", b"1", {**token, "If-Match": "*"}), status)
-            must(node.request("POST", "/txn", add, {**token, **JSON}), status)
+        for identity, status in ("writer", 403), ("both", 200):
+            token = {"Authorization": f"Bearer {tokens[identity]}"}
+            expect_status(node.request("PUT", "/kv/k?raw", b"1", token), 200)
+            expect_status(node.request("GET", "/kv/k", None, token), status)
+            expect_status(node.request("PUT", "/kv/k?raw", b"1", {**token, "If-Match": "*"}), status)
+            expect_status(node.request("POST", "/txn", add, {**token, **JSON}), status)
 
 
 if __name__ == "__main__":

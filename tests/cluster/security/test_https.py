@@ -1,4 +1,4 @@
-"""Clients speak https: certificates that change while the node runs, client certificates, and the plain port for probes."""
+"""HTTPS for clients: reloading certificates, client certificates, and the plain port for probes."""
 import http.client
 import os
 import signal
@@ -8,7 +8,7 @@ import subprocess
 import unittest
 
 from support.cluster import PATIENCE, PROGRAM, main, wait_for
-from support.commands import start_in_vain
+from support.commands import failed_start
 from support.secure_cluster import RELOADED, SecureCluster
 
 
@@ -41,9 +41,9 @@ class Https(unittest.TestCase):
         connection = http.client.HTTPConnection("127.0.0.1", self.cluster.plain_port, timeout=10)
         try:
             connection.request("GET", path)
-            answer = connection.getresponse()
-            answer.text = answer.read().decode()
-            return answer
+            response = connection.getresponse()
+            response.text = response.read().decode()
+            return response
         except OSError:
             return None
         finally:
@@ -61,8 +61,8 @@ class Https(unittest.TestCase):
     @staticmethod
     def ask(connection, method, path, body=None):
         connection.request(method, path, body)
-        answer = connection.getresponse()
-        return answer.status, answer.read().decode(), answer.headers
+        response = connection.getresponse()
+        return response.status, response.read().decode(), response.headers
 
     def reload(self):
         before = self.node.log().count(RELOADED)
@@ -87,7 +87,7 @@ class Https(unittest.TestCase):
         self.assertIn("certificate_expires", self.plain("/health").text)
         wait_for("it warns", lambda: "a certificate expires soon" in self.node.log())
 
-    def test_reload_says_which_file_it_refuses(self):
+    def test_reload_reports_an_invalid_file(self):
         command = [PROGRAM, "reload", f"--endpoints=https://127.0.0.1:{self.node.http_port}",
                    f"--cacert={self.cluster.path('ca.crt')}"]
         ran = subprocess.run(command, capture_output=True, text=True, check=False)
@@ -99,7 +99,7 @@ class Https(unittest.TestCase):
         self.assertIn("refused tls-cert: ", ran.stdout)
         self.assertEqual(self.ask(self.connect(), "PUT", "/kv/a?raw", b"1")[0], 200)
 
-    def test_a_connection_ends_with_its_certificate(self):
+    def test_a_connection_ends_when_its_certificate_expires(self):
         self.issue("short", "--ttl=8s")
         short, alice = self.connect("short"), self.connect("alice")
 
@@ -113,12 +113,12 @@ class Https(unittest.TestCase):
         wait_for("it ends", ended, 30, 0.5)
         self.assertEqual(self.ask(alice, "GET", "/kv/a")[0], 404)
 
-    def test_silent_strangers_keep_no_probe_waiting(self):
-        strangers = [socket.create_connection(("127.0.0.1", self.cluster.plain_port), timeout=10 * PATIENCE) for _ in range(300)]
+    def test_idle_connections_do_not_block_probes(self):
+        idle_clients = [socket.create_connection(("127.0.0.1", self.cluster.plain_port), timeout=10 * PATIENCE) for _ in range(300)]
         self.assertEqual(self.plain("/livez").status, 200)
-        for stranger in strangers:
-            self.assertIn(stranger.recv(1), (b"", b"H"))
-            stranger.close()
+        for idle_client in idle_clients:
+            self.assertIn(idle_client.recv(1), (b"", b"H"))
+            idle_client.close()
 
     def test_the_plain_port_shows_nothing_that_is_stored(self):
         for path in ("/livez", "/readyz", "/leader", "/health", "/metrics"):
@@ -133,14 +133,14 @@ class HttpsOnThreads(Https):
 
 
 class Options(unittest.TestCase):
-    def test_what_goes_together(self):
-        for says, flags in {"give both": ["--tls-cert=a"], "require tls-cert": ["--http-plain=127.0.0.1:1"],
+    def test_incomplete_or_conflicting_tls_flags_are_rejected(self):
+        for expected_text, flags in {"give both": ["--tls-cert=a"], "require tls-cert": ["--http-plain=127.0.0.1:1"],
                             "add tls-client-ca": ["--tls-cert=a", "--tls-key=b", "--tls-client-required"],
                             "not both": ["--peer-cert=a", "--cluster-key-file=b"],
                             "give all three": ["--peer-cert=a", "--peer-key=b"]}.items():
-            code, said = start_in_vain(*flags)
+            code, output = failed_start(*flags)
             self.assertEqual(code, 2)
-            self.assertIn(says, said)
+            self.assertIn(expected_text, output)
 
 
 if __name__ == "__main__":

@@ -8,7 +8,7 @@ import struct
 
 from etcd_permission_table import CASES
 from rest_permission_table import ALLOWED
-from support.auth import JSON, ROOT, make_token, must, root_file, set_role
+from support.auth import JSON, ROOT, expect_status, make_token, root_file, set_role
 from support.cluster import SharedCluster, main
 from support.etcd_auth import DENIED, OK, gateway
 from support.grpc_client import TXN, Channel
@@ -25,7 +25,7 @@ def forge(cursor, key):
     return base64.urlsafe_b64encode(head + struct.pack("<Q", checksum(head, len(head), head[0]))).decode().rstrip("=")
 
 
-class Leaks(SharedCluster):
+class KeyPrivacy(SharedCluster):
     @classmethod
     def start(cls):
         cls.cluster.extra = "--auth", f"--root-token-file={root_file(cls.cluster)}"
@@ -36,13 +36,13 @@ class Leaks(SharedCluster):
                                    ("reader", {"prefix": "", "access": "read"}),
                                    ("operator", {"admin": ["operate", "members"]}),
                                    ("backup", {"admin": ["backup"]})]:
-            must(set_role(cls.leader, name, *permissions), 201)
+            expect_status(set_role(cls.leader, name, *permissions), 201)
             cls.tokens[name] = make_token(cls.leader, name, name)["token"]
         for key, value in [(NAME, VALUE), ("secret/large", "x" * 200_000), ("own/a", ""), ("own/b", ""), ("own/c", "")]:
-            must(cls.leader.put(key, value), 200)
+            expect_status(cls.leader.put(key, value), 200)
         for part in "ab":
             sets = [{"type": "set", "key": f"secret/many/{part}{i}", "value": ""} for i in range(600)]
-            must(cls.leader.request("POST", "/batch", json.dumps({"operations": sets}), JSON), 200)
+            expect_status(cls.leader.request("POST", "/batch", json.dumps({"operations": sets}), JSON), 200)
         cls.cluster.wait_applied()
 
     def ask(self, identity, method, path, body=None):
@@ -67,23 +67,23 @@ class Leaks(SharedCluster):
 
     def test_a_cursor_stays_within_its_list(self):
         for query in "prefix=own/", "start=own/&end=own0", "prefix=own/&order=desc":
-            cursor = must(self.ask("guest", "GET", f"/kv?{query}&limit=1"), 200)["cursor"]
+            cursor = expect_status(self.ask("guest", "GET", f"/kv?{query}&limit=1"), 200)["cursor"]
             for key, status in (b"own", 400), (b"own/", 200), (b"own/\xff", 200), (b"own0", 400), (b"z", 400):
                 with self.subTest(query=query, key=key):
-                    must(self.ask("guest", "GET", f"/kv?{query}&cursor={forge(cursor, key)}"), status)
+                    expect_status(self.ask("guest", "GET", f"/kv?{query}&cursor={forge(cursor, key)}"), status)
 
     def test_only_an_identity_that_may_read_the_whole_state_gets_its_digest(self):
         for identity, token in self.tokens.items():
             with self.subTest(identity=identity):
-                status = must(self.ask(identity, "GET", "/status"), 200)
+                status = expect_status(self.ask(identity, "GET", "/status"), 200)
                 self.assertEqual("digest" in status, identity == "backup")
                 self.assertEqual(gateway(self.leader, "Hash", token, {})[0], OK if identity == "backup" else DENIED)
         self.assertIn("digest", self.leader.status())
 
     def test_no_route_and_no_method_shows_a_foreign_key_its_value_or_the_digest(self):
         def rest(identity, method, path, body):
-            answer = self.ask(identity, method, path, body)
-            return str(answer.headers) + answer.body.decode("latin-1")
+            response = self.ask(identity, method, path, body)
+            return str(response.headers) + response.body.decode("latin-1")
 
         secrets = [form for text in (NAME, VALUE) for form in (text, base64.b64encode(text.encode()).decode())]
         requests = [(rest, identity, method, path, body) for identity in ("guest", "operator")
@@ -92,9 +92,9 @@ class Leaks(SharedCluster):
                      for name, _, message in CASES if name != "LeaseGrant"]
         for request in requests:
             with self.subTest(request=request[1:]):
-                said, digest = str(request[0](*request[1:])), self.leader.status()["digest"]
+                output, digest = str(request[0](*request[1:])), self.leader.status()["digest"]
                 for secret in *secrets, digest, str(int(digest, 16)), f"'hash': {int(digest[8:], 16)}":
-                    self.assertNotIn(secret, said)
+                    self.assertNotIn(secret, output)
 
 
 if __name__ == "__main__":

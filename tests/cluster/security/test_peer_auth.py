@@ -1,4 +1,4 @@
-"""Nodes that prove to each other that they belong together, by a cluster key or by certificates."""
+"""Nodes authenticate each other by a cluster key or by certificates."""
 import os
 import re
 import shutil
@@ -8,7 +8,7 @@ import time
 import unittest
 
 from support.cluster import main
-from support.commands import start_in_vain
+from support.commands import failed_start
 from support.load import Writer
 from support.members import Joiner, wait_members
 from support.secure_cluster import SECONDS, SecureCluster
@@ -26,7 +26,7 @@ def by_certificate(node):
 def keyed(n=3, *extra):
     cluster = SecureCluster(n, by_key, *extra)
     cluster.make("keygen", "cluster.key")
-    cluster.hand_out("cluster.key")
+    cluster.distribute("cluster.key")
     return cluster
 
 
@@ -35,7 +35,7 @@ def certified(n=3, *extra):
     cluster.make("cert", "init", ".")
     cluster.make("cert", "issue", "node", "127.0.0.1")
     for name in ("node.crt", "node.key", "ca.crt"):
-        cluster.hand_out(name)
+        cluster.distribute(name)
     return cluster
 
 
@@ -50,18 +50,18 @@ class Rotation(unittest.TestCase):
             step()
             time.sleep(SECONDS)
         for writer in writers:
-            writer.ending.set()
+            writer.stopping.set()
         for writer in writers:
             writer.join()
             self.assertGreater(len(writer.acknowledged), 10)
             self.assertEqual((writer.unknown, writer.refused, writer.problems), ([], [], []))
         self.assertIs(cluster.leader(), leader)
 
-    def test_of_the_cluster_key_under_load(self):
+    def test_the_cluster_key_rotates_under_load(self):
         with keyed() as cluster:
             def add():
                 cluster.make("keygen", "--add", "cluster.key")
-                cluster.hand_out("cluster.key")
+                cluster.distribute("cluster.key")
 
             def use_everywhere():
                 """A node whose first key was refused by another one tries it again after ten seconds."""
@@ -73,10 +73,10 @@ class Rotation(unittest.TestCase):
                     file.seek(0)
                     file.write(new)
                     file.truncate()
-                cluster.hand_out("cluster.key")
+                cluster.distribute("cluster.key")
             self.check_undisturbed(cluster, [add, use_everywhere, remove])
 
-    def test_of_certificates_and_their_ca_under_load(self):
+    def test_certificates_and_their_ca_rotate_under_load(self):
         with certified() as cluster:
             both = cluster.path("both")
 
@@ -86,36 +86,36 @@ class Rotation(unittest.TestCase):
                         with open(cluster.path(name), encoding="utf-8") as file:
                             out.write(file.read())
                 shutil.copy(both, cluster.path("ca.crt"))
-                cluster.hand_out("ca.crt")
+                cluster.distribute("ca.crt")
 
             def new_certificates():
                 for name in ("node.crt", "node.key"):
                     shutil.copy(cluster.path(f"new/{name}"), cluster.path(name))
                 # Between the two the pair does not match, and the old one stays in use.
-                cluster.hand_out("node.crt", wait=False)
-                cluster.hand_out("node.key")
+                cluster.distribute("node.crt", wait=False)
+                cluster.distribute("node.key")
 
             def forget_the_old():
                 shutil.copy(cluster.path("new/ca.crt"), cluster.path("ca.crt"))
-                cluster.hand_out("ca.crt")
+                cluster.distribute("ca.crt")
             os.mkdir(cluster.path("new"))
             cluster.make("cert", "init", "new")
             cluster.make("cert", "issue", "--dir=new", "node", "127.0.0.1")
             self.check_undisturbed(cluster, [trust_both, new_certificates, forget_the_old])
 
 
-class Strangers(unittest.TestCase):
+class Joining(unittest.TestCase):
     def check_joining(self, cluster, good, bad):
         cluster.wait_ready()
         for i in range(300):
             cluster.nodes[i % 3].put(f"k{i}", b"x" * 1000)
         first = cluster.nodes[0].raft_addr
-        for says, flags in bad.items():
-            code, said = start_in_vain("--id=stranger", f"--raft-addr=127.0.0.1:{cluster.ports.take()}",
+        for expected_text, flags in bad.items():
+            code, output = failed_start("--id=outsider", f"--raft-addr=127.0.0.1:{cluster.ports.take()}",
                                        f"--http-addr=127.0.0.1:{cluster.ports.take()}", f"--join={first}",
-                                       f"--data-dir={cluster.directory}/strangers", *flags)
-            self.assertEqual(code, 2, said)
-            self.assertIn(says, said)
+                                       f"--data-dir={cluster.directory}/outsiders", *flags)
+            self.assertEqual(code, 2, output)
+            self.assertIn(expected_text, output)
         joiner = Joiner(cluster, "node4", *good)
         cluster.nodes.append(joiner)
         joiner.start()
@@ -124,20 +124,20 @@ class Strangers(unittest.TestCase):
         self.assertIn("snapshot", joiner.log()) # which also came by the encrypted links
         self.assertEqual(joiner.get("k299").body, b"x" * 1000)
 
-    def test_with_a_cluster_key(self):
+    def test_joining_needs_the_cluster_key(self):
         with keyed(3, "--log-keep=10", "--flush-interval=50ms") as cluster:
             self.check_joining(cluster, by_key(cluster.nodes[0]), {"--cluster-key-file=FILE": []})
 
-    def test_with_certificates(self):
+    def test_joining_needs_a_valid_certificate(self):
         with certified(3, "--log-keep=10", "--flush-interval=50ms") as cluster:
             cluster.make("cert", "issue", "elsewhere", "db9.example")
             path = cluster.path
             wrong = [f"--peer-cert={path('elsewhere.crt')}", f"--peer-key={path('elsewhere.key')}",
                      f"--peer-ca={path('ca.crt')}"]
             self.check_joining(cluster, by_certificate(cluster.nodes[0]), {
-                "--cluster-key-file=FILE": [], "holdfast cert issue stranger 127.0.0.1": wrong})
+                "--cluster-key-file=FILE": [], "holdfast cert issue outsider 127.0.0.1": wrong})
 
-    def test_nothing_readable_passes_between_nodes(self):
+    def test_the_raft_port_refuses_unauthenticated_connections(self):
         with keyed() as cluster:
             cluster.wait_ready()
             for node in cluster.nodes:
@@ -152,21 +152,21 @@ class Strangers(unittest.TestCase):
 
 
 class Exposed(unittest.TestCase):
-    def test_an_open_raft_port_must_be_asked_for(self):
+    def test_an_exposed_raft_port_needs_credentials_or_insecure(self):
         cluster = SecureCluster(0, by_key)
         self.addCleanup(cluster.close)
         base = ["--id=db1", "--http-addr=192.0.2.7:8001", "--raft-addr=127.0.0.1:9", "--raft-listen=0.0.0.0:9",
                 f"--data-dir={cluster.directory}"]
-        code, said = start_in_vain(*base)
+        code, output = failed_start(*base)
         self.assertEqual(code, 2)
-        self.assertIn("--insecure", said)
+        self.assertIn("--insecure", output)
         # What it advises works.
-        for command in re.findall(r"holdfast ((?:keygen|cert) [^;)]*)", said):
+        for command in re.findall(r"holdfast ((?:keygen|cert) [^;)]*)", output):
             cluster.make(*command.split())
-        for flags in re.findall(r"--cluster-key-file=\S+(?=;)|--peer-cert=.*--peer-ca=[^; ]+", said):
+        for flags in re.findall(r"--cluster-key-file=\S+(?=;)|--peer-cert=.*--peer-ca=[^; ]+", output):
             flags = [flag.replace("=", f"={cluster.directory}/") for flag in flags.split()]
-            _, said = start_in_vain(*base, *flags)
-            self.assertIn("--http-addr: ", said, "it gets as far as the address that no machine has")
+            _, output = failed_start(*base, *flags)
+            self.assertIn("--http-addr: ", output, "it gets as far as the address that no machine has")
 
 
 if __name__ == "__main__":

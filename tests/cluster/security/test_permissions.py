@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Who may do what: every route with every kind of identity, and requests that touch more than they seem to.
+"""Authorization: every route with every kind of identity, and requests that touch more than they seem to.
 
 ALLOWED has a line for each route that `GET /` lists.  A new route needs a line here, or the test fails.
 """
@@ -14,7 +14,7 @@ import unittest
 import http.client
 
 from rest_permission_table import ALLOWED, EVERYBODY, INVALID, ROLES
-from support.cluster import PROGRAM, Answer, Cluster, main, wait_for
+from support.cluster import PROGRAM, Cluster, Response, main, wait_for
 
 ROOT = "0123456789abcdef0123456789abcdef"
 
@@ -41,7 +41,7 @@ class Permissions(unittest.TestCase):
             cls.make_identities()
         except BaseException:
             cls.cluster.keep = True
-            cls.cluster.tell()
+            cls.cluster.print_logs()
             cls.cluster.close()
             raise
 
@@ -49,7 +49,7 @@ class Permissions(unittest.TestCase):
     def tearDownClass(cls):
         for connection in cls.connections.values():
             connection.close()
-        cls.cluster.close_well()
+        cls.cluster.close_and_check_logs()
 
     @classmethod
     def leads(cls):
@@ -61,13 +61,13 @@ class Permissions(unittest.TestCase):
     @classmethod
     def make_identities(cls):
         for name, permissions in ROLES.items():
-            answer = cls.ask("root", "PUT", "/auth/roles/" + name, {"permissions": permissions})
-            assert answer.status == 201, answer
+            response = cls.ask("root", "PUT", "/auth/roles/" + name, {"permissions": permissions})
+            assert response.status == 201, response
         for name, role, more in [*((name, name, {}) for name in ROLES), ("revoked", "writer", {}),
                                  ("expired", "writer", {"ttl": "1ms"}), ("auditor", "reader", {"certificate": True})]:
-            answer = cls.ask("root", "POST", "/auth/tokens", {"name": name, "roles": [role], **more})
-            assert answer.status == 201, answer
-            cls.tokens[name] = answer.json().get("token")
+            response = cls.ask("root", "POST", "/auth/tokens", {"name": name, "roles": [role], **more})
+            assert response.status == 201, response
+            cls.tokens[name] = response.json().get("token")
         assert cls.ask("root", "DELETE", "/auth/tokens/revoked").status == 200
         token = cls.tokens["writer"]
         cls.tokens["unknown"] = "hf_" + "0123456789abcdef" + token[19:]
@@ -100,27 +100,27 @@ class Permissions(unittest.TestCase):
             connection = cls.connections.setdefault(identity, cls.connect(identity))
             try:
                 connection.request(method, path, data, {**cls.headers_of(identity), **(headers or {})})
-                return Answer(connection.getresponse())
+                return Response(connection.getresponse())
             except (http.client.RemoteDisconnected, http.client.CannotSendRequest, ConnectionError):
                 cls.connections.pop(identity).close()
                 if not again:
                     raise
         return None
 
-    def judge(self, identity, method, path, body=None):
+    def classify(self, identity, method, path, body=None):
         """"served", "forbidden" or "unauthenticated"."""
-        answer = self.ask(identity, method, path, body)
-        if answer.status == 401:
-            self.assertEqual(answer.code(), "unauthenticated")
-            self.assertIn("Bearer", answer.headers["WWW-Authenticate"])
+        response = self.ask(identity, method, path, body)
+        if response.status == 401:
+            self.assertEqual(response.code(), "unauthenticated")
+            self.assertIn("Bearer", response.headers["WWW-Authenticate"])
             return "unauthenticated"
-        if answer.status == 403:
-            self.assertEqual((answer.code(), answer.outcome()), ("forbidden", "not_applied"))
+        if response.status == 403:
+            self.assertEqual((response.code(), response.outcome()), ("forbidden", "not_applied"))
             return "forbidden"
-        if answer.status == 429:  # many wrong ones came from this address
-            self.assertGreaterEqual(int(answer.headers["Retry-After"]), 1)
+        if response.status == 429:  # many wrong ones came from this address
+            self.assertGreaterEqual(int(response.headers["Retry-After"]), 1)
             return "unauthenticated"
-        self.assertLess(answer.status, 500, answer)
+        self.assertLess(response.status, 500, response)
         return "served"
 
     # ---- each route
@@ -133,11 +133,11 @@ class Permissions(unittest.TestCase):
                 expected = ("served" if identity in allowed else
                             "unauthenticated" if identity in INVALID else "forbidden")
                 with self.subTest(route=route, identity=identity):
-                    self.assertEqual(self.judge(identity, method, path, body), expected)
+                    self.assertEqual(self.classify(identity, method, path, body), expected)
 
-    def test_unknown_paths_tell_strangers_nothing(self):
-        self.assertEqual(self.judge("none", "GET", "/secret"), "unauthenticated")
-        self.assertEqual(self.judge("none", "PATCH", "/kv/a"), "unauthenticated")
+    def test_unknown_paths_reveal_nothing_to_anonymous_clients(self):
+        self.assertEqual(self.classify("none", "GET", "/secret"), "unauthenticated")
+        self.assertEqual(self.classify("none", "PATCH", "/kv/a"), "unauthenticated")
         self.assertEqual(self.ask("nothing", "GET", "/secret").code(), "no_route")
         self.assertEqual(self.ask("root", "GET", "/raft/whois").code(), "no_route")  # not for clients
 
@@ -145,7 +145,7 @@ class Permissions(unittest.TestCase):
 
     def expect(self, expected, *request):
         with self.subTest(request=request):
-            self.assertEqual(self.judge("app", *request), expected)
+            self.assertEqual(self.classify("app", *request), expected)
 
     def test_lists_need_their_whole_range(self):
         for query, expected in {
@@ -159,7 +159,7 @@ class Permissions(unittest.TestCase):
             for consistency in "linearizable", "stale", "lease":
                 self.expect(expected, "GET", f"/kv?{query}&consistency={consistency}".replace("?&", "?"))
 
-    def test_a_cursor_opens_no_other_range(self):
+    def test_a_cursor_grants_no_other_range(self):
         for i in range(3):
             self.ask("root", "PUT", f"/kv/page{i}", {"value": "1"})
         cursor = self.ask("root", "GET", "/kv?limit=1").json()["cursor"]
@@ -170,7 +170,7 @@ class Permissions(unittest.TestCase):
         for path in "/kv?prefix=", "/kv?prefix=app", "/kv?prefix=conf", "/kv/conf", "/kv?key=conf":
             self.expect("forbidden", "DELETE", path)
 
-    def test_a_batch_needs_what_each_operation_needs(self):
+    def test_a_batch_needs_permission_for_each_operation(self):
         good = {"type": "set", "key": "app/a", "value": "1"}
         self.ask("root", "PUT", "/kv/conf", {"value": "1"})
         self.expect("served", "POST", "/batch", {"operations": [good, {"type": "get", "key": "conf"}]})
@@ -183,8 +183,8 @@ class Permissions(unittest.TestCase):
             self.expect("forbidden", "POST", "/batch", {"operations": [bad, good]})
         self.assertEqual(self.ask("root", "GET", "/kv/app/a").json()["revision"], before, "a refused batch did something")
 
-    def test_a_transaction_needs_what_all_of_it_needs(self):
-        """Also the branch that is not applied, and comparisons behind one that fails: etcd once judged less."""
+    def test_a_transaction_needs_permission_for_all_comparisons_and_branches(self):
+        """Also the branch that is not applied, and comparisons behind one that fails: etcd once checked less."""
         def allowed(**txn):
             self.expect("served", "POST", "/txn", txn)
 
@@ -212,13 +212,13 @@ class Permissions(unittest.TestCase):
             refused(**{"then": [good, bad]})
         self.assertEqual(self.ask("root", "GET", "/kv/app/a").json()["revision"], before, "a refused transaction did something")
 
-    def test_a_failed_condition_tells_nothing_of_a_foreign_key(self):
+    def test_a_failed_condition_reveals_nothing_about_a_forbidden_key(self):
         self.ask("root", "PUT", "/kv/foreign", {"value": "1"})
         for revision in 0, 1, 10**9:
-            answer = self.ask("app", "PUT", f"/kv/foreign?if_revision={revision}", {"value": "2"})
-            self.assertEqual(answer.status, 403)
-            self.assertNotIn("revision", answer.json()["error"])
-            self.assertNotIn("ETag", answer.headers)
+            response = self.ask("app", "PUT", f"/kv/foreign?if_revision={revision}", {"value": "2"})
+            self.assertEqual(response.status, 403)
+            self.assertNotIn("revision", response.json()["error"])
+            self.assertNotIn("ETag", response.headers)
 
     def test_keys_are_bytes_not_paths(self):
         self.ask("root", "PUT", "/kv/secret", {"value": "hidden"})
@@ -232,10 +232,10 @@ class Permissions(unittest.TestCase):
             self.expect(expected, "GET", path)
             self.assertNotIn(b"hidden", self.ask("app", "GET", path).body)
 
-    def test_nobody_gives_more_than_there_is(self):
+    def test_privileges_cannot_be_escalated(self):
         """An administrator of tokens may make one for root: `auth` is as good as everything, and documented so."""
-        answer = self.ask("members", "POST", "/auth/tokens", {"name": "more", "roles": ["root"]})
-        self.assertEqual(answer.status, 403)
+        response = self.ask("members", "POST", "/auth/tokens", {"name": "more", "roles": ["root"]})
+        self.assertEqual(response.status, 403)
         self.assertEqual(self.ask("root", "PUT", "/auth/roles/root", {"permissions": []}).status, 400)
         self.assertEqual(self.ask("root", "DELETE", "/auth/roles/root").status, 400)
 
@@ -248,20 +248,20 @@ class Permissions(unittest.TestCase):
             connection.sendall(text.replace("\n", "\r\n").encode())
             return int(connection.recv(65536).split()[1])
 
-    def test_a_length_is_no_promise_of_memory(self):
+    def test_huge_or_malformed_content_lengths_are_rejected(self):
         for length, status in ("999999999999999", 413), ("-1", 400), ("1e9", 400), ("18446744073709551617", 400):
             head = f"PUT /kv/a HTTP/1.1\nHost: localhost\nContent-Length: {length}\n\n"
             self.assertEqual(self.raw(head), status, length)
 
-    def test_two_credentials_are_none(self):
+    def test_two_authorization_headers_are_rejected(self):
         one = f"Authorization: Bearer {ROOT}\n"
         self.assertEqual(self.raw(f"GET /kv HTTP/1.1\nHost: localhost\n{one}\n"), 200)
         self.assertEqual(self.raw(f"GET /kv HTTP/1.1\nHost: localhost\n{one}{one}\n"), 400)
 
-    def test_no_header_makes_a_client_a_node(self):
+    def test_no_header_lets_a_client_impersonate_a_node(self):
         for headers in {"Holdfast-Cluster": "1"}, {"X-Forwarded-For": "127.0.0.1"}, {"User-Agent": "holdfast-join libholdfast/0.2.0"}:
-            answer = self.ask("none", "POST", "/cluster/members", {"raft_addr": "127.0.0.1:1"}, headers)
-            self.assertIn(answer.status, (401, 429))
+            response = self.ask("none", "POST", "/cluster/members", {"raft_addr": "127.0.0.1:1"}, headers)
+            self.assertIn(response.status, (401, 429))
 
     # ---- the audit log
 

@@ -118,11 +118,11 @@ class SecureCluster(unittest.TestCase):
             self.assertIn(VALUE.encode(), file.read(), "the search would find it")
         # Everything else that speaks to a cluster.
         example = os.path.abspath(os.path.join(os.path.dirname(PROGRAM), "examples", "holdfast-example"))
-        for command, says in (("holdfast status", "leader"), ("holdfast doctor", "nothing is wrong"),
+        for command, expected_text in (("holdfast status", "leader"), ("holdfast doctor", "nothing is wrong"),
                               ("holdfast bench --requests=100 --clients=4", "0 failed"),
                               ("echo get app/greeting | holdfast shell", "hello"),
                               (f"HOLDFAST_TOKEN=$(cat root.token) '{example}' $HOLDFAST_ENDPOINTS", "deleted 2 keys")):
-            self.assertIn(says, self.paste(export + command))
+            self.assertIn(expected_text, self.paste(export + command))
         certificate, fourth = joining.splitlines()
         self.paste(certificate)
         self.start_nodes(fourth, first=3)
@@ -153,8 +153,8 @@ class SecureCluster(unittest.TestCase):
         for n in (1, 2, 3):
             with socket.create_connection((f"10.0.0.{n}", port), timeout=10 * PATIENCE) as plain:
                 plain.sendall(b"GET /kv/app/greeting HTTP/1.1\r\nHost: x\r\n\r\n")
-                answer = plain.recv(10000)
-            self.assertNotIn(b"hello", answer)
+                response = plain.recv(10000)
+            self.assertNotIn(b"hello", response)
         if port == 8001:
             ran = subprocess.run(["openssl", "s_client", "-connect", f"10.0.0.1:{port}", "-CAfile", f"{self.dir}/ca.crt",
                                   "-verify_return_error"], input="", capture_output=True, text=True, check=False,

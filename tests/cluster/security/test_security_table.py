@@ -1,4 +1,4 @@
-"""The table of docs/SECURITY.md: who reaches what.  Each cell is tried against running nodes, and has to be as written there."""
+"""Checks each cell of the access table in docs/SECURITY.md against running nodes."""
 import json
 import os
 import re
@@ -8,12 +8,12 @@ import subprocess
 import time
 import unittest
 
-from support.cluster import CALM, PATIENCE, PROGRAM, TOP, Cluster, Node, main, wait_for
-from support.peer_protocol import FORMAT_VERSION, envelope, greeting
+from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, TOP, Cluster, Node, main, wait_for
+from support.peer_protocol import FORMAT_VERSION, envelope, handshake
 
-SECRET = "value-that-strangers-want"
+SECRET = "the-secret-value"
 COLUMNS = ["client port", "forwarded write", "backup", "raft port", "join", "discover", "snapshot"]
-# What a client shows: a token, or a certificate; and what a node does.
+# For each row: the client's token or certificate, and the peer's credential.
 ROWS = {
     "no credential": ({}, None),
     "wrong key": ({"token": "hf_0123456789abcdef_" + "A" * 43}, "key"),
@@ -47,7 +47,7 @@ def http_request(method, path, body=b"", **headers):
 class Table(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(3, environment=CALM)
+        cls.cluster = Cluster(3, environment=STABLE_LEADER)
         cls.dir = cls.cluster.directory
         for command in ("init", "issue node 127.0.0.1 localhost", "issue guest", "issue old 127.0.0.1 --ttl=1s",
                         "init other", "issue --dir=other node 127.0.0.1"):
@@ -70,7 +70,7 @@ class Table(unittest.TestCase):
 
     @classmethod
     def tearDownClass(cls):
-        cls.cluster.close_well()
+        cls.cluster.close_and_check_logs()
 
     @classmethod
     def write_private(cls, name, text):
@@ -96,30 +96,30 @@ class Table(unittest.TestCase):
     # ---- one request
 
     def ask(self, port, text, cert=None):
-        """The status and all of the answer; "no TLS" if the handshake ended it."""
+        """The status and all of the response; "no TLS" if the handshake ended it."""
         context = ssl.create_default_context(cafile=f"{self.dir}/ca.crt")
         if cert:
             context.load_cert_chain(f"{self.dir}/{cert}.crt", f"{self.dir}/{cert}.key")
-        answer = b""
+        response = b""
         try:
             with socket.create_connection(("127.0.0.1", port), timeout=10 * PATIENCE) as plain:
                 with context.wrap_socket(plain, server_hostname="localhost") as tls:
                     tls.sendall(text)
-                    while b"\r\n\r\n" not in answer:
+                    while b"\r\n\r\n" not in response:
                         part = tls.recv(65536)
                         if not part:
                             break
-                        answer += part
+                        response += part
         except (ssl.SSLError, ConnectionError):
             pass
-        found = re.match(rb"HTTP/1\.1 (\d+)", answer)
-        return (found.group(1).decode() if found else "no TLS"), answer
+        found = re.match(rb"HTTP/1\.1 (\d+)", response)
+        return (found.group(1).decode() if found else "no TLS"), response
 
-    def cell(self, status, answer):
-        """The word for it.  Who is refused learns nothing."""
+    def cell(self, status, response):
+        """The table's word for this result. A refusal must not reveal the secret."""
         if status.startswith(("2", "101")):
             return "served"
-        self.assertNotIn(SECRET.encode(), answer)
+        self.assertNotIn(SECRET.encode(), response)
         return status
 
     def client(self, port, method, path, token=None, cert=None, body=b""):
@@ -131,14 +131,14 @@ class Table(unittest.TestCase):
         leader = next(member for member in info["members"] if member["role"] == "leader")
         return next(node for node in self.cluster.nodes if node.http_addr != leader["http_addr"])
 
-    # ---- the port for the nodes, where an attacker speaks for a member
+    # ---- the raft port, where an attacker impersonates a member
 
-    def greet(self, lane, cert):
+    def open_stream(self, lane, cert):
         info = json.loads(self.run_command("info", "--output=json"))
         to, name = self.cluster.nodes[0], self.cluster.nodes[1].raft_addr
         ids = {member["raft_addr"]: int(member["id"], 16) for member in info["members"]}
         head = envelope(int(info["cluster_id"], 16), ids[name], ids[to.raft_addr], bytes(16))
-        text = greeting(b"/raft/" + lane, head)
+        text = handshake(b"/raft/" + lane, head)
         text = text.replace(b"Host: a\r\n", b"Host: a\r\nHoldfast-Raft-Addr: %s\r\n" % name.encode())
         return self.cell(*self.ask(to.raft_port, text, cert))
 
@@ -158,7 +158,7 @@ class Table(unittest.TestCase):
                             f"--data-dir={cluster.directory}/data", f"--join={cluster.nodes[0].raft_addr}", *flags])
 
     def nodes_with_certificates(self, cert):
-        return [self.greet(b"control", cert), self.join_by_hand(cert), self.discover(cert), self.greet(b"bulk", cert)]
+        return [self.open_stream(b"control", cert), self.join_by_hand(cert), self.discover(cert), self.open_stream(b"bulk", cert)]
 
     def a_member_joins(self):
         """By its certificate; it gets all data as a snapshot, and everything else on the same port."""
@@ -174,11 +174,11 @@ class Table(unittest.TestCase):
         """A cluster with a key: a node with another one, and one without, get no further than the handshake."""
         for name in ("right.key", "wrong.key"):
             self.run_command("keygen", name)
-        with Cluster(1, f"--cluster-key-file={self.dir}/right.key", environment=CALM) as cluster:
+        with Cluster(1, f"--cluster-key-file={self.dir}/right.key", environment=STABLE_LEADER) as cluster:
             member = cluster.wait_ready()
-            said = len(member.log())
-            node = self.join("stranger", cluster, f"--cluster-key-file={self.dir}/wrong.key")
-            wait_for("it is refused", lambda: "does not have the same cluster key" in member.log()[said:], 30)
+            log_size = len(member.log())
+            node = self.join("outsider", cluster, f"--cluster-key-file={self.dir}/wrong.key")
+            wait_for("it is refused", lambda: "does not have the same cluster key" in member.log()[log_size:], 30)
             self.assertEqual(len(member.request("GET", "/cluster/members").json()["members"]), 1)
             node.kill()
             for path in ("/raft/whois", "/raft/control", "/raft/bulk", "/cluster/members"):
@@ -187,7 +187,7 @@ class Table(unittest.TestCase):
             wait_for("the right key opens", lambda: len(member.request("GET", "/cluster/members").json()["members"]) == 2, 30)
         return ["no TLS"] * 4
 
-    def test_each_cell_is_as_written(self):
+    def test_each_cell_matches_the_documented_table(self):
         found = {}
         for row, (client, peer) in ROWS.items():
             node = self.follower()
@@ -198,16 +198,16 @@ class Table(unittest.TestCase):
                       self.a_member_joins() if peer == "node" else self.nodes_with_certificates(peer))
             found[row] = cells
             members = len(re.findall(r"(?m)^.*127\.0\.0\.1", self.run_command("member", "list")))
-            self.assertEqual(members, 4 if peer == "node" else 3, "a stranger is a member")
+            self.assertEqual(members, 4 if peer == "node" else 3, "an unauthorized node has joined")
         lines = [f"| {row} | {' | '.join(cells)} |" for row, cells in found.items()]
         self.assertEqual(documented(), found, "found this:\n" + "\n".join(lines))
 
-    def test_plain_text_is_not_read(self):
+    def test_plain_http_is_refused_on_both_ports(self):
         for port in (self.cluster.nodes[0].http_port, self.cluster.nodes[0].raft_port):
             with socket.create_connection(("127.0.0.1", port), timeout=10 * PATIENCE) as plain:
                 plain.sendall(http_request("GET", "/kv/secret", Authorization=f"Bearer {self.tokens['app']}"))
-                answer = plain.recv(10000)
-            self.assertIn(b"tls_required", answer)
+                response = plain.recv(10000)
+            self.assertIn(b"tls_required", response)
 
 
 if __name__ == "__main__":

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Roles and tokens belong to the cluster: switched on node by node, in backups, gone when revoked."""
+"""Roles and tokens are replicated state: they work during a rolling switch to --auth, and are part of backups."""
 import os
 import shutil
 import unittest
 
-from support.auth import ROOT, make_token, must, root_file, set_role
-from support.cluster import CALM, Cluster, main, wait_for
+from support.auth import ROOT, expect_status, make_token, root_file, set_role
+from support.cluster import STABLE_LEADER, Cluster, main, wait_for
 from support.commands import backup, restore
 
 
@@ -13,21 +13,22 @@ def put(node, key, token):
     return node.request("PUT", f"/kv/{key}?raw", b"v", {"Authorization": f"Bearer {token}"}).status
 
 
-def close_gate(cluster, node):
+def start_with_auth(cluster, node):
     node.start("--auth", f"--root-token-file={root_file(cluster)}")
 
 
 class Tokens(unittest.TestCase):
-    def test_switched_on_node_by_node(self):
-        """Prepared through open gates; who has a token notices nothing, who has none is refused in the end."""
-        with Cluster(3, environment=CALM) as cluster:
+    def test_tokens_work_during_a_rolling_switch_to_auth(self):
+        """Tokens are created while auth is off. Their holders see no errors; anonymous clients are refused in the
+        end."""
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
-            must(set_role(cluster.nodes[1], "app", {"prefix": "app/", "access": "write"}), 201)
+            expect_status(set_role(cluster.nodes[1], "app", {"prefix": "app/", "access": "write"}), 201)
             app = make_token(cluster.nodes[2], "app", "app")["token"]
             cluster.token = ROOT
             for node in cluster.nodes:
                 self.assertEqual(node.stop(), 0)
-                close_gate(cluster, node)
+                start_with_auth(cluster, node)
                 cluster.wait_ready()
                 for other in cluster.nodes:
                     self.assertEqual(put(other, "app/a", app), 200)
@@ -37,23 +38,23 @@ class Tokens(unittest.TestCase):
                 self.assertEqual(node.get("app/a").status, 401)
             cluster.token = ROOT
             self.by_an_administrator(cluster)
-            must(cluster.nodes[0].request("DELETE", "/auth/tokens/app"), 200)
+            expect_status(cluster.nodes[0].request("DELETE", "/auth/tokens/app"), 200)
             for node in cluster.nodes:
                 self.assertEqual(put(node, "app/a", app), 401)
 
     def by_an_administrator(self, cluster):
-        """Who may manage tokens does not need the root token."""
-        must(set_role(cluster.nodes[0], "tokens", {"admin": ["auth"]}), 201)
+        """An identity that may manage tokens does not need the root token."""
+        expect_status(set_role(cluster.nodes[0], "tokens", {"admin": ["auth"]}), 201)
         cluster.token = make_token(cluster.nodes[0], "admin", "tokens")["token"]
         made = make_token(cluster.nodes[1], "made", "app", ttl="1h")
         self.assertEqual(put(cluster.nodes[2], "app/b", made["token"]), 200)
         self.assertEqual(cluster.nodes[2].get("app/b").status, 403)
         cluster.token = ROOT
 
-    def test_a_backup_holds_them(self):
-        with Cluster(3, environment=CALM) as cluster:
+    def test_a_backup_contains_roles_and_tokens(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
-            must(set_role(leader, "app", {"key": "a", "access": "write"}), 201)
+            expect_status(set_role(leader, "app", {"key": "a", "access": "write"}), 201)
             app = make_token(leader, "app", "app")["token"]
             file = os.path.join(cluster.directory, "backup.mdb")
             taken = backup(leader, file)
@@ -64,21 +65,21 @@ class Tokens(unittest.TestCase):
             restore(cluster, file)
             cluster.token = ROOT
             for node in cluster.nodes:
-                close_gate(cluster, node)
+                start_with_auth(cluster, node)
             cluster.wait_ready()
             for node in cluster.nodes:
                 self.assertEqual((put(node, "a", app), put(node, "b", app)), (200, 403))
 
-    def test_a_token_expires_though_nobody_writes(self):
-        with Cluster(3, environment=CALM) as cluster:
+    def test_a_token_expires_in_an_idle_cluster(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.token = ROOT
             cluster.wait_ready()
             for node in cluster.nodes:
                 node.stop()
             for node in cluster.nodes:
-                close_gate(cluster, node)
+                start_with_auth(cluster, node)
             leader = cluster.wait_ready()
-            must(set_role(leader, "app", {"prefix": "", "access": "read"}), 201)
+            expect_status(set_role(leader, "app", {"prefix": "", "access": "read"}), 201)
             app = {"Authorization": "Bearer " + make_token(leader, "app", "app", ttl="2s")["token"]}
             for node in cluster.nodes:
                 wait_for("it has expired",

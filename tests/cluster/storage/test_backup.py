@@ -1,5 +1,4 @@
-"""Backups: taken under load from any node, restored into a new cluster, refused when damaged; and
-what one node that is left makes of a lost majority."""
+"""Backups under load, restores into a new cluster, corrupt files, recovery from a lost majority, and the quota."""
 import hashlib
 import json
 import os
@@ -10,7 +9,7 @@ import signal
 import subprocess
 import unittest
 
-from support.cluster import CALM, PATIENCE, PROGRAM, Cluster, main, wait_for
+from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, main, wait_for
 from support.commands import backup, restore, run
 from support.load import Load
 from support.members import Joiner, members
@@ -20,8 +19,8 @@ def fill(node, keys, size=200):
     for i in range(0, keys, 100):
         operations = [{"type": "set", "key": f"fill/{k:06d}", "value": f"{k}" + "x" * size}
                       for k in range(i, min(keys, i + 100))]
-        answer = node.request("POST", "/batch", json.dumps({"operations": operations}))
-        assert answer.status == 200, answer
+        response = node.request("POST", "/batch", json.dumps({"operations": operations}))
+        assert response.status == 200, response
 
 
 def all_data(node):
@@ -37,10 +36,10 @@ def all_data(node):
 
 
 class Backups(unittest.TestCase):
-    def test_under_load_into_a_new_cluster(self):
-        """What was acknowledged before the backup began is in it; the new cluster goes on from its
-        revision; the same addresses give the same digest."""
-        with Cluster(3, environment=CALM) as cluster:
+    def test_a_backup_under_load_restores_into_a_new_cluster(self):
+        """The backup has all earlier writes, the new cluster continues from its revision, and the digest is the
+        same."""
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             fill(leader, 3000)
             file = os.path.join(cluster.directory, "backup.mdb")
@@ -50,36 +49,36 @@ class Backups(unittest.TestCase):
                 before = {w.key(i): w.value(i) for w in load.writers for i in list(w.acknowledged)}
                 taken = backup(follower, file)
                 self.assertEqual(taken.returncode, 0, taken.stderr)
-            told = json.loads(taken.stdout)
+            report = json.loads(taken.stdout)
             with open(file, "rb") as data:
-                self.assertEqual(hashlib.sha256(data.read()).hexdigest(), told["sha256"])
+                self.assertEqual(hashlib.sha256(data.read()).hexdigest(), report["sha256"])
             check = subprocess.run(["sha256sum", "-c", "backup.mdb.sha256"], cwd=cluster.directory,
                                    capture_output=True)
             self.assertEqual(check.returncode, 0, check.stderr)
             shown = subprocess.run(["mdb_stat", "-n", "-s", "kv", file], capture_output=True, text=True)
-            self.assertIn(f"Entries: {told['keys']}\n", shown.stdout)
+            self.assertIn(f"Entries: {report['keys']}\n", shown.stdout)
 
             for node in cluster.nodes:
                 node.stop()
             old = os.path.join(cluster.directory, "old")
             shutil.move(os.path.join(cluster.directory, "data"), old)
-            said = restore(cluster, file)
-            self.assertEqual(len({s[s.index("new cluster"):].split()[2] for s in said}), 1)
-            # Alone a node elects nobody: its state is what the file holds.
+            output = restore(cluster, file)
+            self.assertEqual(len({s[s.index("new cluster"):].split()[2] for s in output}), 1)
+            # A single node cannot elect a leader, so its state is exactly the backup's.
             first = cluster.nodes[0].start()
             status = wait_for("the node answers", first.status)
             counted = first.request("GET", "/kv?count_only&consistency=stale").json()
             self.assertEqual((status["digest"], counted["revision"], counted["count"], status["applied_index"]),
-                             (told["digest"], told["revision"], told["keys"], told["index"]))
+                             (report["digest"], report["revision"], report["keys"], report["index"]))
             for node in cluster.nodes[1:]:
                 node.start()
             leader = cluster.wait_ready()
             data, _ = all_data(leader)
             for key, value in before.items():
                 self.assertEqual(data[key][0].encode(), value)
-            self.assertGreater(leader.status()["revision"], told["revision"])
+            self.assertGreater(leader.status()["revision"], report["revision"])
             cluster.wait_applied()
-            # A node of the old cluster is told off, though its name and address are right.
+            # A node of the old cluster is refused, though its name and address are right.
             cluster.nodes[2].stop()
             shutil.rmtree(cluster.nodes[2].data)
             shutil.copytree(os.path.join(old, cluster.nodes[2].name), cluster.nodes[2].data)
@@ -87,14 +86,14 @@ class Backups(unittest.TestCase):
             wait_for("it is refused", lambda: "a peer refused this node" in cluster.nodes[2].log())
             self.assertIsNone(cluster.nodes[2].status()["leader"])
 
-    def test_other_addresses(self):
-        """A cluster of other nodes, of another size: all data with all its numbers."""
-        with Cluster(1) as cluster, Cluster(3, environment=CALM) as other:
+    def test_a_backup_restores_into_a_cluster_with_other_addresses(self):
+        """Values, revisions and versions survive a restore into a cluster of another size."""
+        with Cluster(1) as cluster, Cluster(3, environment=STABLE_LEADER) as other:
             leader = cluster.wait_ready()
             fill(leader, 500)
             file = os.path.join(cluster.directory, "backup.mdb")
-            told = backup(leader, file)
-            self.assertEqual(told.returncode, 0, told.stderr)
+            report = backup(leader, file)
+            self.assertEqual(report.returncode, 0, report.stderr)
             data, revision = all_data(leader)
             for node in other.nodes:
                 node.kill()
@@ -119,9 +118,9 @@ class Backups(unittest.TestCase):
             self.assertEqual(other.nodes[0].process.wait(20 * PATIENCE), 77)
             self.assertIn("--replace=node1", other.nodes[0].log())
 
-    def test_a_node_that_was_forgotten(self):
-        """Two get the backup, the third keeps its old data: it is told what to do."""
-        with Cluster(3, environment=CALM) as cluster:
+    def test_a_node_left_out_of_a_restore_logs_advice(self):
+        """Two nodes are restored and the third keeps its old data: it logs what to do."""
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
             file = os.path.join(cluster.directory, "backup")
             self.assertEqual(backup(cluster.nodes[0], file).returncode, 0)
@@ -132,7 +131,7 @@ class Backups(unittest.TestCase):
                 self.assertEqual(run("restore", file, *node.flags()).returncode, 0)
             cluster.start()
             forgotten = cluster.nodes[0]
-            wait_for("it is told to restore", lambda: "restore the same file too" in forgotten.log())
+            wait_for("it advises a restore", lambda: "restore the same file too" in forgotten.log())
             forgotten.kill()
             shutil.rmtree(forgotten.data)
             self.assertEqual(run("restore", file, *forgotten.flags()).returncode, 0)
@@ -140,7 +139,7 @@ class Backups(unittest.TestCase):
             cluster.wait_ready()
 
     def test_damaged_files_are_refused(self):
-        """Bits flipped, cut off, another program's: nothing is touched, and a sentence says why."""
+        """Flipped bits, truncation and foreign files: restore changes nothing and explains why."""
         with Cluster(1) as cluster:
             leader = cluster.wait_ready()
             fill(leader, 2000)
@@ -149,7 +148,7 @@ class Backups(unittest.TestCase):
             with open(good, "rb") as file:
                 whole = file.read()
             bad = os.path.join(cluster.directory, "bad.mdb")
-            flags = [f"--id=x", f"--data-dir={cluster.directory}/new", "--raft-addr=127.0.0.1:1",
+            flags = ["--id=x", f"--data-dir={cluster.directory}/new", "--raft-addr=127.0.0.1:1",
                      "--http-addr=127.0.0.1:2"]
 
             def refused(content, with_sum):
@@ -165,13 +164,13 @@ class Backups(unittest.TestCase):
                 self.assertFalse(os.path.exists(os.path.join(cluster.directory, "new")))
 
             for _ in range(12):
-                place = random.randrange(len(whole) * 8)
+                offset = random.randrange(len(whole) * 8)
                 flipped = bytearray(whole)
-                flipped[place // 8] ^= 1 << place % 8
+                flipped[offset // 8] ^= 1 << offset % 8
                 refused(flipped, True)
-            # Without the sum beside it: the checksums within find what is in a value.
-            place = whole.index(b"1234xxxxxxxx") + 8
-            refused(whole[:place] + b"y" + whole[place + 1:], False)
+            # Without the .sha256 file, the internal checksums detect a corrupt value.
+            offset = whole.index(b"1234xxxxxxxx") + 8
+            refused(whole[:offset] + b"y" + whole[offset + 1:], False)
             for size in (0, 1, 4096, 8192, len(whole) // 2, len(whole) - 4096):
                 refused(whole[:size], False)
             refused(b"not LMDB at all" * 1000, False)
@@ -181,8 +180,8 @@ class Backups(unittest.TestCase):
                            "bytevalue\ntype=btree\nHEADER=END\n 61\n 62\nDATA=END\n", text=True, check=True)
             with open(os.path.join(foreign, "f.mdb"), "rb") as file:
                 refused(file.read(), False)
-            # Two bits that no checksum covers, and that ended the process that wrote the directory: flags
-            # of LMDB's list of free pages, in the newer of the two pages that a file begins with.
+            # Two bits that no checksum covers, and that once crashed restore: flags of LMDB's free list, in the newer
+            # meta page.
             for bit in (2, 4):
                 flipped = bytearray(whole)
                 flipped[4096 + 16 + 28] ^= 1 << bit
@@ -199,7 +198,7 @@ class Backups(unittest.TestCase):
             self.assertEqual(done.returncode, 2)
             self.assertIn("letter", done.stderr)
 
-    def test_a_file_that_is_there(self):
+    def test_an_existing_file_is_overwritten_only_with_force(self):
         with Cluster(1) as cluster:
             leader = cluster.wait_ready()
             file = os.path.join(cluster.directory, "a.mdb")
@@ -220,9 +219,9 @@ class Backups(unittest.TestCase):
             self.assertEqual(gone.returncode, 3)
             self.assertFalse(os.path.exists(os.path.join(cluster.directory, "b.mdb.part")))
 
-    def test_slow_and_lost_readers(self):
-        """A reader that takes its time pins little, hinders no write and no second reader
-        meanwhile; one that goes away leaves nothing behind."""
+    def test_slow_and_disconnected_downloads_hold_no_resources(self):
+        """A slow reader holds little memory and blocks neither writes nor a second reader. A disconnect leaves no
+        file."""
         with Cluster(1) as cluster:
             leader = cluster.wait_ready()
             for i in range(40):
@@ -230,22 +229,22 @@ class Backups(unittest.TestCase):
             folder = os.path.join(leader.data, "snapshot")
             slow = leader.connect(30)
             slow.http.request("GET", "/snapshot")
-            answer = slow.http.getresponse()
-            self.assertEqual(answer.status, 200)
-            answer.read(100000)
+            response = slow.http.getresponse()
+            self.assertEqual(response.status, 200)
+            response.read(100000)
             held = leader.request("GET", "/stats").json()["connections"]["bytes_held"]
             self.assertLessEqual(held, 1024 * 1024)
             self.assertEqual(leader.put("small", b"1").status, 200)
-            self.assertEqual(leader.request("GET", "/snapshot", timeout=60).status, 200, "there is room for a second")
+            self.assertEqual(leader.request("GET", "/snapshot", timeout=60).status, 200, "a second download is allowed")
             wait_for("the second is removed", lambda: len(os.listdir(folder)) == 1)
-            answer.close()
+            response.close()
             slow.close()
-            wait_for("the copy is removed", lambda: os.listdir(folder) == [])
+            wait_for("the snapshot is removed", lambda: os.listdir(folder) == [])
             wait_for("the next may be taken",
                      lambda: leader.request("GET", "/snapshot", timeout=60).status == 200)
 
     def test_an_interrupt_leaves_no_file(self):
-        with Cluster(1, environment=CALM) as cluster:
+        with Cluster(1, environment=STABLE_LEADER) as cluster:
             node = cluster.wait_ready()
             file = os.path.join(cluster.directory, "backup.mdb")
             for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
@@ -258,20 +257,20 @@ class Backups(unittest.TestCase):
                 self.assertFalse(os.path.exists(file + ".part"))
                 node.resume()
 
-    def test_the_node_dies_meanwhile(self):
-        """The file does not appear; a cluster's other node gives it."""
-        with Cluster(3, environment=CALM) as cluster:
+    def test_a_backup_succeeds_after_its_node_dies(self):
+        """The download breaks off, and another node serves the backup."""
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             fill(leader, 5000, 2000)
             follower = cluster.followers()[0]
             file = os.path.join(cluster.directory, "b.mdb")
             connection = follower.connect(30)
             connection.http.request("GET", "/snapshot")
-            answer = connection.http.getresponse()
-            answer.read(1000)
+            response = connection.http.getresponse()
+            response.read(1000)
             follower.kill()
             with self.assertRaises(Exception):
-                if len(answer.read()) + 1000 < int(answer.headers["Content-Length"]):
+                if len(response.read()) + 1000 < int(response.headers["Content-Length"]):
                     raise EOFError
             done = run("backup", file, "--endpoints=" + ",".join(n.http_addr for n in cluster.nodes))
             self.assertEqual(done.returncode, 0, done.stderr)
@@ -280,9 +279,9 @@ class Backups(unittest.TestCase):
 
 
 class LostMajority(unittest.TestCase):
-    def test_one_of_three_goes_on(self):
-        """All that the node had is there; a new one joins; who comes back from the dead is refused."""
-        with Cluster(3, environment=CALM) as cluster:
+    def test_one_survivor_of_three_recovers_the_cluster(self):
+        """The survivor keeps its data, a new node joins, and a returning old member is refused."""
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             fill(leader, 300)
             cluster.wait_applied()
@@ -298,7 +297,7 @@ class LostMajority(unittest.TestCase):
                 done = run("recover", "--yes", *flags)
                 self.assertEqual(done.returncode, 0, done.stderr)
             self.assertIn("already", done.stdout)
-            survivor.launch([PROGRAM, "server", *flags])  # that it always had
+            survivor.launch([PROGRAM, "server", *flags])  # its original flags
             wait_for("it leads", lambda: (survivor.status() or {}).get("state") == "leader")
             found, _ = all_data(survivor)
             self.assertEqual({k: found[k] for k in data}, data)
@@ -308,38 +307,38 @@ class LostMajority(unittest.TestCase):
             cluster.nodes = [survivor, joined]
             wait_for("it is a voter", lambda: (members(cluster) or {}).get(joined.name) == "voter", 60)
             self.assertEqual(all_data(joined)[0]["new"][0], "1")
-            ghost = others[0].launch([PROGRAM, "server", *old_flags])
-            cluster.nodes.append(ghost)
-            told = wait_for("it is told how to join", lambda: re.search('command="(.*)"', ghost.log()))
-            self.assertIsNone(ghost.status()["leader"])
+            old_member = others[0].launch([PROGRAM, "server", *old_flags])
+            cluster.nodes.append(old_member)
+            report = wait_for("it logs how to join", lambda: re.search('command="(.*)"', old_member.log()))
+            self.assertIsNone(old_member.status()["leader"])
             self.assertEqual(survivor.put("still", b"1").status, 200)
-            endpoints = ",".join(node.http_addr for node in (ghost, survivor, joined))
+            endpoints = ",".join(node.http_addr for node in (old_member, survivor, joined))
             found = run("doctor", f"--endpoints={endpoints}").stdout
-            self.assertIn(f"problem  {ghost.name}: still belongs to the old cluster", found)
+            self.assertIn(f"problem  {old_member.name}: still belongs to the old cluster", found)
             self.assertIn("2 of 2 voters", found)
-            ghost.stop()
-            ghost.launch(["sh", "-c", told[1].replace("&& holdfast", f"&& exec '{PROGRAM}'")])
-            wait_for("it is a voter", lambda: (members(cluster) or {}).get(ghost.name) == "voter", 60)
+            old_member.stop()
+            old_member.launch(["sh", "-c", report[1].replace("&& holdfast", f"&& exec '{PROGRAM}'")])
+            wait_for("it is a voter", lambda: (members(cluster) or {}).get(old_member.name) == "voter", 60)
 
 
 class Quota(unittest.TestCase):
     QUOTA = 4 * 1024 * 1024
 
-    def test_writes_end_and_deletes_go_on(self):
+    def test_at_the_quota_writes_are_refused_and_deletes_succeed(self):
         """At the quota writes are refused and deletes are not; after deletes the alarm goes by itself."""
-        with Cluster(3, f"--quota={self.QUOTA}", "--flush-interval=50ms", environment=CALM) as cluster:
+        with Cluster(3, f"--quota={self.QUOTA}", "--flush-interval=50ms", environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             follower = cluster.followers()[0]
-            value, written, answer = b"v" * 50000, 0, None
+            value, written, response = b"v" * 50000, 0, None
             while written < 500:
-                answer = leader.put(f"q/{written}", value)
-                if answer.status != 200:
+                response = leader.put(f"q/{written}", value)
+                if response.status != 200:
                     break
                 written += 1
-            self.assertEqual((answer.status, answer.code(), answer.outcome()),
+            self.assertEqual((response.status, response.code(), response.outcome()),
                              (503, "no_space", "not_applied"))
-            self.assertIn(str(self.QUOTA), answer.json()["error"]["message"])
-            # What waits for the state file is counted twice, and then lies there once.
+            self.assertIn(str(self.QUOTA), response.json()["error"]["message"])
+            # Unflushed data counts twice, so space reappears after a flush.
             def fill_up():
                 nonlocal written
                 while leader.put(f"q/{written}", value).status == 200:

@@ -1,10 +1,10 @@
-"""The files can be looked at with LMDB's own tools while the node runs."""
+"""LMDB's own tools can read the files while the node runs."""
 import shutil
 import signal
 import subprocess
 import unittest
 
-from support.cluster import CALM, PROGRAM, Cluster, SharedCluster, main, wait_for
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, SharedCluster, main, wait_for
 
 
 @unittest.skipUnless(shutil.which("mdb_stat"), "lmdb-utils is not installed")
@@ -31,7 +31,7 @@ class LmdbTools(SharedCluster):
         self.assertEqual(meta["vote"], status["id"], "it voted for itself")
         self.assertEqual((meta["name"], meta["raft_addr"]), (node.name, node.raft_addr))
 
-    def test_the_node_goes_on_serving(self):
+    def test_the_node_keeps_serving(self):
         node = self.cluster.nodes[0]
         self.assertEqual(node.put("after", b"x").status, 200)
         self.assertEqual(node.get("after").body, b"x")
@@ -42,21 +42,21 @@ OCTETS = {"Content-Type": "application/octet-stream"}
 
 @unittest.skipUnless(shutil.which("mdb_dump"), "lmdb-utils is not installed")
 class Readers(unittest.TestCase):
-    """Who reads a running node's files keeps their free pages.  64 MiB are the least that a map has."""
+    """An external reader pins free pages. 64 MiB is the smallest map size."""
 
     def setUp(self):
         self.cluster = Cluster(1, "--log-map-size=64MiB", "--state-map-size=64MiB", "--flush-interval=100ms",
-                               environment=CALM).start()
-        self.addCleanup(self.cluster.close_well)
+                               environment=STABLE_LEADER).start()
+        self.addCleanup(self.cluster.close_and_check_logs)
         self.node = self.cluster.wait_ready()
-        for i in range(8): # more than a pipe holds, so that a tool can be met in its middle
+        for i in range(8): # more than a pipe holds, so that a tool blocks halfway
             self.write(i)
 
     def write(self, i):
         return self.node.request("PUT", f"/kv/key{i % 8}", b"x" * 200_000, OCTETS)
 
     def read_half(self, *command):
-        """A process that waits in the middle of its work, since nobody reads what it writes."""
+        """Starts a tool that blocks halfway, because its output is not read."""
         process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
         self.addCleanup(process.stdout.close)
         self.assertTrue(process.stdout.read(1))
@@ -68,25 +68,25 @@ class Readers(unittest.TestCase):
             yield "mdb_copy", f"{self.node.data}/{name}"
         yield PROGRAM, "doctor", f"--data-dir={self.node.data}"
 
-    def test_dead_ones_keep_nothing(self):
+    def test_killed_readers_pin_no_pages(self):
         """Twenty are killed while they read, and the node writes twice what its map holds."""
         for i, command in enumerate(list(self.tools()) * 4):
             reader = self.read_half(*command)
             reader.kill()
             reader.wait()
             for j in range(32):
-                answer = self.write(i + j)
-                self.assertEqual(answer.status, 200, answer)
+                response = self.write(i + j)
+                self.assertEqual(response.status, 200, response)
         self.assertEqual(self.node.status()["alarms"], [])
 
-    def test_a_stopped_one_is_named(self):
+    def test_a_stalled_reader_is_reported_by_pid(self):
         for name in ("log", "state"):
             with self.subTest(name):
                 reader = self.read_half("mdb_dump", "-a", f"{self.node.data}/{name}")
                 reader.send_signal(signal.SIGSTOP)
-                answer = next(a for a in map(self.write, range(2000)) if a.status != 200)
-                self.assertEqual((answer.code(), answer.outcome()), ("no_space", "not_applied"))
-                self.assertIn(f"process {reader.pid} ", answer.json()["error"]["message"])
+                response = next(a for a in map(self.write, range(2000)) if a.status != 200)
+                self.assertEqual((response.code(), response.outcome()), ("no_space", "not_applied"))
+                self.assertIn(f"process {reader.pid} ", response.json()["error"]["message"])
                 self.assertIn(f"pid={reader.pid}", self.node.log())
                 for i in range(50): # it goes on refusing, and serving
                     self.assertIn(self.node.put("small", b"%d" % i).status, (200, 503))

@@ -1,7 +1,6 @@
-"""Disks that fail, fill up or change what they keep; directories that are not what they should be.
+"""Failing, full and corrupt disks, and wrong data directories.
 
-A node may end of it, with the status that holdfast-server(8) names; what it acknowledged stays true,
-and what is damaged is never served.
+A node may exit with a status from holdfast-server(8), but keeps acknowledged writes and never serves corrupt data.
 
 HOLDFAST_DISK_ROUNDS: how many of the kinds of failing writes (4; all in check-long)."""
 import errno
@@ -16,14 +15,14 @@ from contextlib import ExitStack
 
 from support import disk_faults as disk
 from support.chaos_cluster import ChaosCluster, seeded, some_of
-from support.cluster import PATIENCE, PROGRAM, SEED, main, number, wait_for
+from support.cluster import PATIENCE, PROGRAM, SEED, env_int, main, wait_for
 from support.load import Load
 
 CORRUPT, IO, REFUSED = 65, 74, 77
 CALLS = {"flush": disk.CALL_SYNC, "pages": disk.CALL_PAGES, "meta page": disk.CALL_META}
 FILES = {"log": disk.FILE_LOG, "state": disk.FILE_STATE}
-HOWS = {"EIO": (errno.EIO, False), "ENOSPC": (errno.ENOSPC, False), "short write": (errno.EIO, True)}
-KINDS = [kind for kind in itertools.product(CALLS, FILES, HOWS) if kind[::2] != ("flush", "short write")]
+ERRORS = {"EIO": (errno.EIO, False), "ENOSPC": (errno.ENOSPC, False), "short write": (errno.EIO, True)}
+KINDS = [kind for kind in itertools.product(CALLS, FILES, ERRORS) if kind[::2] != ("flush", "short write")]
 
 
 def ended(node, seconds=20):
@@ -33,18 +32,18 @@ def ended(node, seconds=20):
 
 
 class FailingWrites(unittest.TestCase):
-    """One node alone, so that nobody else can make good for it."""
+    """A single node, so that no replica can hide a loss."""
 
-    def test_each_ends_the_node_and_nothing_of_it_was_acknowledged(self):
+    def test_a_failed_write_stops_the_node_and_is_not_acknowledged(self):
         rng = seeded(SEED, "disk")
-        kinds = some_of(rng, KINDS, number("HOLDFAST_DISK_ROUNDS", 4))
+        kinds = some_of(rng, KINDS, env_int("HOLDFAST_DISK_ROUNDS", 4))
         with ChaosCluster(1, "--flush-interval=100ms") as cluster:
             node = cluster.wait_ready()
             node.faults.set(disk.UNDO, 1)
             with Load(cluster, writers=3) as load:
                 for call, file, how in kinds:
                     load.wait_progress(30)
-                    code, short = HOWS[how]
+                    code, short = ERRORS[how]
                     node.faults.fail(CALLS[call], FILES[file], code, rng.randrange(3), short)
                     with self.subTest(call=call, file=file, how=how):
                         self.assertEqual(ended(node), IO, node.log()[-500:])
@@ -56,31 +55,31 @@ class FailingWrites(unittest.TestCase):
                         if "the state cannot be read" not in words[-1]:
                             self.assertIn("nothing of this write was acknowledged", words[-1])
                             self.assertIn(f"{node.data}/{file}", words[-1])
-                    node.faults.calm()
-                    # The disk has lost what it refused, and what was on its way.
+                    node.faults.clear()
+                    # The failed write and all unflushed writes are lost.
                     node.lose_power(rng, 1.0)
                     node.start()
             cluster.wait_ready()
             load.verify(self)
         print("failed:", ", ".join(" ".join(kind) for kind in kinds))
 
-    def test_a_large_flush_takes_steps_and_fails_with_any_of_them(self):
+    def test_a_large_flush_fails_if_any_of_its_steps_fails(self):
         with ChaosCluster(1) as cluster:
             node = cluster.wait_ready()
             node.faults.fail(disk.CALL_RANGE, disk.FILE_STATE, skip=1)
             value = bytes(1 << 20)
             self.assertEqual(node.put("large", value).status, 200)
             self.assertEqual(ended(node), IO, node.log()[-500:])
-            node.faults.calm()
+            node.faults.clear()
             node.start()
             self.assertEqual(cluster.wait_ready().get("large").body, value)
 
 
-class Damage(unittest.TestCase):
-    """A bit flips in what a stopped node keeps."""
+class Corruption(unittest.TestCase):
+    """A bit flips in a stopped node's files."""
 
     def flip(self, node, name, text):
-        """In every copy of the text: LMDB leaves older copies of pages."""
+        """Flips a bit in every occurrence of the text, because LMDB keeps old copies of pages."""
         path = os.path.join(node.data, name, "data.mdb")
         with open(path, "r+b") as file:
             content = file.read()
@@ -90,12 +89,12 @@ class Damage(unittest.TestCase):
                 at, copies = content.find(text, at + 1), copies + 1
         self.assertGreater(copies, 0, f"{text!r} is in {path}")
 
-    def stops_for_it(self, node, *says):
+    def expect_corruption_exit(self, node, *expected_text):
         self.assertEqual(ended(node), CORRUPT, node.log()[-700:])
-        for word in says:
+        for word in expected_text:
             self.assertIn(word, "".join(node.log().splitlines(True)[-3:]))
 
-    def others_go_on(self, cluster, damaged):
+    def expect_others_serve(self, cluster, damaged):
         cluster.wait_ready()
         for node in cluster.running():
             self.assertIsNot(node, damaged)
@@ -111,7 +110,7 @@ class Damage(unittest.TestCase):
         for i in range(20):
             self.assertEqual(leader.put(f"key{i}", b"value-%04d" % i).status, 200)
 
-    def test_a_log_entry_that_is_to_be_applied(self):
+    def test_a_corrupt_log_entry_is_never_applied(self):
         """Killed before its state was written, it must replay the damaged entry."""
         with ChaosCluster(3, "--flush-interval=60s") as cluster:
             leader = cluster.wait_ready()
@@ -122,32 +121,32 @@ class Damage(unittest.TestCase):
             index = self.first + 13
             self.flip(node, "log", b"value-0013")
             node.start()
-            self.stops_for_it(node, f"log entry {index} ")
-            self.others_go_on(cluster, node)
+            self.expect_corruption_exit(node, f"log entry {index} ")
+            self.expect_others_serve(cluster, node)
 
-    def test_a_log_entry_that_another_needs(self):
-        """It is neither sent nor cut off; who has it whole sends it later."""
+    def test_a_corrupt_log_entry_is_never_replicated(self):
+        """The entry is neither sent nor truncated; a node with an intact copy sends it later."""
         with ChaosCluster(3, "--flush-interval=100ms") as cluster:
             cluster.wait_ready()
-            damaged, behind, whole = cluster.nodes
+            damaged, behind, intact = cluster.nodes
             behind.kill()
             self.fill(cluster.wait_leader())
             cluster.wait_applied()
             index = self.first + 7
-            whole.kill()
+            intact.kill()
             damaged.stop()
             self.flip(damaged, "log", b"value-0007")
             before = os.path.getsize(os.path.join(damaged.data, "log", "data.mdb"))
             damaged.start()
             behind.start()
-            self.stops_for_it(damaged, f"log entry {index} ")
+            self.expect_corruption_exit(damaged, f"log entry {index} ")
             self.assertEqual(os.path.getsize(os.path.join(damaged.data, "log", "data.mdb")), before)
             self.assertEqual(behind.get("key7", "?raw&consistency=stale").status, 404, "it was not sent")
-            whole.start()
-            self.others_go_on(cluster, damaged)
+            intact.start()
+            self.expect_others_serve(cluster, damaged)
 
-    def test_a_value_of_the_state(self):
-        """A read at the damaged node is never answered with it."""
+    def test_a_corrupt_value_is_never_served(self):
+        """The corrupt value is never returned."""
         for consistency in ("stale", "linearizable"):
             with self.subTest(consistency=consistency), \
                  ChaosCluster(3, "--flush-interval=100ms") as cluster:
@@ -160,14 +159,14 @@ class Damage(unittest.TestCase):
                 cluster.wait_ready()
                 self.assertEqual(node.get("key3", f"?raw&consistency={consistency}").body, b"value-0003")
                 try:
-                    answer = node.get("key11", f"?raw&consistency={consistency}")
-                    self.assertEqual((answer.status, answer.code()), (500, "internal"))
+                    response = node.get("key11", f"?raw&consistency={consistency}")
+                    self.assertEqual((response.status, response.code()), (500, "internal"))
                 except OSError:
                     pass # it ended before it could answer
-                self.stops_for_it(node, "key11")
-                self.others_go_on(cluster, node)
+                self.expect_corruption_exit(node, "key11")
+                self.expect_others_serve(cluster, node)
 
-    def test_a_file_that_is_cut_off(self):
+    def test_a_truncated_file_stops_the_node_with_a_message(self):
         """While the node runs, and when it starts again: a sentence, not a SIGBUS."""
         with ChaosCluster(3, "--flush-interval=100ms") as cluster:
             self.fill(cluster.wait_ready())
@@ -180,13 +179,13 @@ class Damage(unittest.TestCase):
                 node.get("key3", "?raw&consistency=stale")
             except OSError:
                 pass
-            self.stops_for_it(node, path, "it ends at byte 8192")
+            self.expect_corruption_exit(node, path, "it ends at byte 8192")
             node.start()
             self.assertEqual(ended(node), CORRUPT)
             self.assertIn("is truncated", node.log())
-            self.others_go_on(cluster, node)
+            self.expect_others_serve(cluster, node)
 
-    def test_a_list_with_a_damaged_value(self):
+    def test_a_list_with_a_corrupt_value_fails(self):
         with ChaosCluster(1, "--flush-interval=100ms") as cluster:
             self.fill(cluster.wait_ready())
             node = cluster.nodes[0]
@@ -195,28 +194,28 @@ class Damage(unittest.TestCase):
             node.start()
             cluster.wait_ready()
             try:
-                answer = node.request("GET", "/kv?prefix=key")
-                self.assertEqual((answer.status, answer.code()), (500, "internal"))
+                response = node.request("GET", "/kv?prefix=key")
+                self.assertEqual((response.status, response.code()), (500, "internal"))
             except OSError:
                 pass
-            self.stops_for_it(node, "key11")
+            self.expect_corruption_exit(node, "key11")
 
 
-class Full(unittest.TestCase):
-    """Too little room: writes are refused in time, all else goes on, and they come back."""
+class DiskFull(unittest.TestCase):
+    """Out of space: writes are refused early, reads and deletes continue, and writes resume once there is space."""
     VALUE = b"v" * 500_000
 
     def fill(self, node, writes=2000):
-        """As fast as it goes, until three in a row are refused; returns how many were taken."""
+        """Writes until three writes in a row are refused; returns how many were accepted."""
         taken, refused = 0, 0
         for i in range(writes):
-            answer = node.put(f"big{i:04d}", self.VALUE)
-            if answer.status == 200:
+            response = node.put(f"big{i:04d}", self.VALUE)
+            if response.status == 200:
                 taken, refused = taken + 1, 0
                 continue
-            self.assertEqual((answer.status, answer.code(), answer.outcome()),
+            self.assertEqual((response.status, response.code(), response.outcome()),
                              (503, "no_space", "not_applied"))
-            self.assertIn("Retry-After", answer.headers)
+            self.assertIn("Retry-After", response.headers)
             refused += 1
             if refused == 3 and taken > 20:
                 return taken
@@ -224,47 +223,47 @@ class Full(unittest.TestCase):
                      or "no_space" in node.status()["alarms"], 5)
         raise AssertionError(f"{taken} of {writes} large writes were taken, and none was refused")
 
-    def reads_and_deletes_go_on(self, node):
+    def expect_reads_and_deletes(self, node):
         self.assertEqual(node.get("big0001").body, self.VALUE)
         self.assertIn("no_space", node.status()["alarms"])
         self.assertEqual(node.request("DELETE", "/kv/big0000").status, 200)
         self.assertEqual(node.get("big0000").status, 404)
 
-    def takes_writes_again(self, node):
+    def wait_writable(self, node):
         wait_for("writes are taken again", lambda: node.put("again", b"x").status == 200, 15)
         wait_for("the alarm ends", lambda: node.status()["alarms"] == [], 15)
 
-    def test_map_of_the_state(self):
+    def test_a_full_state_map_refuses_writes_until_keys_are_deleted(self):
         with ChaosCluster(3, "--state-map-size=64MiB", "--flush-interval=200ms") as cluster:
             leader = cluster.wait_ready()
             self.fill(leader)
-            self.reads_and_deletes_go_on(leader)
+            self.expect_reads_and_deletes(leader)
             leader.kill()
             leader.start()
             leader = cluster.wait_leader()
             wait_for("a new leader serves reads",
                      lambda: leader.get("big0001", timeout=2).body == self.VALUE)
             self.assertEqual(leader.request("DELETE", "/kv?prefix=big").status, 200)
-            self.takes_writes_again(leader)
+            self.wait_writable(leader)
             self.assertEqual(len(cluster.running()), 3, "no node ended")
 
-    def test_map_of_the_log(self):
+    def test_a_full_log_map_frees_space_by_compaction(self):
         with ChaosCluster(1, "--log-map-size=64MiB", "--flush-interval=200ms") as cluster:
             node = cluster.wait_ready()
             refused, written = 0, 0
             while written < 400: # four times what the map holds, over the same few keys
-                answer = node.put(f"big{written % 8:04d}", self.VALUE)
-                if answer.status == 200:
+                response = node.put(f"big{written % 8:04d}", self.VALUE)
+                if response.status == 200:
                     written += 1
                     continue
-                self.assertEqual(answer.code(), "no_space", answer)
-                self.assertEqual(answer.outcome(), "not_applied")
+                self.assertEqual(response.code(), "no_space", response)
+                self.assertEqual(response.outcome(), "not_applied")
                 refused += 1
-                self.assertLess(refused, 2000, "a full log makes room by itself")
+                self.assertLess(refused, 2000, "a full log frees space by itself")
                 time.sleep(0.01)
             print(f"{written} writes of {len(self.VALUE)} bytes went through a log of 64 MiB, "
-                  f"{refused} were told to come again")
-            self.takes_writes_again(node)
+                  f"{refused} were refused and retried")
+            self.wait_writable(node)
             status = node.status()
             self.assertGreater(status["log_first_index"], 300)
             node.kill()
@@ -280,29 +279,29 @@ class Full(unittest.TestCase):
             return leader is node
         wait_for(f"{node.name} leads", leads, every=0.3)
 
-    def test_followers_with_less_room(self):
-        """Writes end while both followers can still store them; nobody ends, all serve reads, and after
-        deletes all goes on."""
+    def test_writes_are_refused_before_smaller_followers_fill_up(self):
+        """Writes are refused before the followers fill up. No node exits, all serve reads, and writes resume after
+        deletes."""
         with ChaosCluster(3, "--flush-interval=200ms") as cluster:
             cluster.wait_ready()
-            roomy, *small = cluster.nodes
+            large, *small = cluster.nodes
             for node in small:
                 self.assertEqual(node.stop(), 0)
                 node.start("--state-map-size=64MiB", "--log-map-size=64MiB")
                 cluster.wait_ready()
-            self.lead(cluster, roomy)
-            taken = self.fill(roomy)
+            self.lead(cluster, large)
+            taken = self.fill(large)
             self.assertGreater(taken, 50)
-            self.assertIn("no_space", roomy.status()["alarms"])
+            self.assertIn("no_space", large.status()["alarms"])
             for node in cluster.nodes:
                 self.assertEqual(node.get("big0001").body, self.VALUE)
             self.lead(cluster, small[0]) # and can be elected
             self.assertEqual(small[1].get("big0001").body, self.VALUE)
             self.assertEqual(small[0].request("DELETE", "/kv?prefix=big").status, 200)
-            self.takes_writes_again(cluster.wait_leader())
+            self.wait_writable(cluster.wait_leader())
             self.assertEqual(len(cluster.running()), 3, "no node ended")
 
-    def test_a_leader_with_less_room_gives_way(self):
+    def test_a_leader_that_runs_out_of_space_hands_over(self):
         with ChaosCluster(3, "--flush-interval=200ms") as cluster:
             cluster.wait_ready()
             small = cluster.nodes[0]
@@ -312,20 +311,20 @@ class Full(unittest.TestCase):
             self.lead(cluster, small)
             refused = 0
             for i in range(250):
-                answer = small.put(f"big{i:04d}", self.VALUE)
-                while answer.status != 200:
-                    self.assertEqual(answer.outcome(), "not_applied")
+                response = small.put(f"big{i:04d}", self.VALUE)
+                while response.status != 200:
+                    self.assertEqual(response.outcome(), "not_applied")
                     refused += 1
                     self.assertLess(refused, 500)
                     time.sleep(0.02)
-                    answer = small.put(f"big{i:04d}", self.VALUE)
+                    response = small.put(f"big{i:04d}", self.VALUE)
             self.assertIsNot(cluster.wait_leader(), small)
             self.assertIn("no_space", small.status()["alarms"])
-            self.assertEqual(small.get("big0249").code(), "no_space", "it says at once what it lacks")
+            self.assertEqual(small.get("big0249").code(), "no_space", "it reports the lack of space immediately")
             self.assertEqual(small.get("big0001", "?raw&consistency=stale").body, self.VALUE)
             self.assertEqual(len(cluster.running()), 3, "no node ended")
 
-    def test_disk(self):
+    def test_a_full_disk_refuses_writes_until_it_grows(self):
         with ChaosCluster(1, "--flush-interval=200ms") as cluster:
             node = cluster.nodes[0]
             wait_for("it runs", node.status)
@@ -340,9 +339,9 @@ class Full(unittest.TestCase):
                 node.start()
                 cluster.wait_ready()
                 self.fill(node)
-                self.reads_and_deletes_go_on(node)
+                self.expect_reads_and_deletes(node)
                 subprocess.run(["mount", "-o", "remount,size=400m", data], check=True)
-                self.takes_writes_again(node)
+                self.wait_writable(node)
                 self.assertEqual(node.get("big0001").body, self.VALUE)
                 node.kill()
             finally:
@@ -351,8 +350,8 @@ class Full(unittest.TestCase):
                 subprocess.run(["umount", data], check=True)
 
 
-class Copies(unittest.TestCase):
-    """The state of a member that is far behind is a copy of another one's, which needs room on that disk."""
+class SnapshotSpace(unittest.TestCase):
+    """A member that is far behind needs a snapshot, which takes space on the sender's disk."""
 
     def small_disk(self, node, disks):
         folder = os.path.join(node.data, "snapshot")
@@ -361,13 +360,13 @@ class Copies(unittest.TestCase):
             self.skipTest("a small disk cannot be mounted: needs root")
         disks.callback(subprocess.run, ["umount", "-l", folder], check=True)
 
-    def test_without_room_is_told_and_another_member_helps(self):
+    def test_no_space_for_a_snapshot_raises_an_alarm_and_another_member_sends_it(self):
         with ChaosCluster(3, "--flush-interval=100ms", "--log-keep=1") as cluster, \
                 ExitStack() as disks, ExitStack() as more:
             leader = cluster.wait_ready()
-            away, other = cluster.followers()
-            last = away.status()["log_last_index"]
-            away.kill()
+            lagging, other = cluster.followers()
+            last = lagging.status()["log_last_index"]
+            lagging.kill()
             self.small_disk(leader, disks)
             self.small_disk(other, more)
 
@@ -375,21 +374,21 @@ class Copies(unittest.TestCase):
                 self.assertEqual(leader.put("key", b"value").status, 200)
                 return all(node.status()["log_first_index"] > last + 10 for node in (leader, other))
             wait_for("the logs begin behind what it has", leave_behind)
-            away.start()
+            lagging.start()
             for node in (leader, other):
-                wait_for("it says that it has no room", lambda: node.status()["alarms"] == ["no_copy_space"])
-            said = subprocess.run([PROGRAM, "doctor", f"--endpoints={leader.http_addr}"], capture_output=True,
+                wait_for("it raises the alarm", lambda: node.status()["alarms"] == ["no_copy_space"])
+            output = subprocess.run([PROGRAM, "doctor", f"--endpoints={leader.http_addr}"], capture_output=True,
                                   text=True, check=False)
-            self.assertEqual(said.returncode, 1, said.stdout)
-            self.assertIn(f"problem  {leader.name}: alarm no_copy_space: the disk", said.stdout)
-            self.assertIn("only 2 have caught up", said.stdout)
+            self.assertEqual(output.returncode, 1, output.stdout)
+            self.assertIn(f"problem  {leader.name}: alarm no_copy_space: the disk", output.stdout)
+            self.assertIn("only 2 have caught up", output.stdout)
             more.close()
-            wait_for("it has caught up", lambda: away.status()["applied_index"] > last + 10)
-            self.assertEqual(away.get("key").body, b"value")
+            wait_for("it has caught up", lambda: lagging.status()["applied_index"] > last + 10)
+            self.assertEqual(lagging.get("key").body, b"value")
 
 
 class Directories(unittest.TestCase):
-    def test_another_members_directory(self):
+    def test_another_members_directory_is_refused(self):
         with ChaosCluster(3) as cluster:
             cluster.wait_ready()
             a, b = cluster.followers()
@@ -402,10 +401,9 @@ class Directories(unittest.TestCase):
             self.assertIn("belongs to the node named " + b.name, a.log().strip().split("\n")[-1])
             cluster.wait_ready()
 
-    def test_an_old_copy(self):
-        """It has forgotten what it acknowledged, so it is not the same voter any more: while the leader
-        that knows it runs, it is refused, for good, and nobody has lost anything.  (What an old copy
-        forgot and nobody else knows is lost; hence holdfast-server(8) forbids to restore one.)"""
+    def test_an_old_copy_of_the_directory_is_refused(self):
+        """An old copy has lost entries that it acknowledged, so a leader that knows this refuses it permanently.
+        (Entries that no other node has would be lost; that is why holdfast-server(8) forbids restoring a copy.)"""
         with ChaosCluster(3) as cluster:
             cluster.wait_ready()
             cluster.wait_applied()
@@ -423,9 +421,9 @@ class Directories(unittest.TestCase):
             for _ in range(2): # also when it is started again
                 old.start()
                 self.assertEqual(ended(old), REFUSED, old.log()[-500:])
-                said = old.log().strip().split("\n")[-1]
-                self.assertIn("was acknowledged here", said)
-                self.assertIn("this is an old copy of the data directory", said)
+                output = old.log().strip().split("\n")[-1]
+                self.assertIn("was acknowledged here", output)
+                self.assertIn("this is an old copy of the data directory", output)
             # The others go on, and what the directory really held is still good.
             leader = cluster.wait_ready()
             for node in cluster.running():

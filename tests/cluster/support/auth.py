@@ -6,10 +6,10 @@ ROOT = "the-root-token-of-this-test"
 JSON = {"Content-Type": "application/json"}
 
 
-def must(answer, status):
-    if answer.status != status:
-        raise AssertionError(f"{status} was expected: {answer}")
-    return answer.json()
+def expect_status(response, status):
+    if response.status != status:
+        raise AssertionError(f"{status} was expected: {response}")
+    return response.json()
 
 
 def set_role(node, name, *permissions):
@@ -17,7 +17,7 @@ def set_role(node, name, *permissions):
 
 
 def make_token(node, name, *roles, **more):
-    return must(node.request("POST", "/auth/tokens", json.dumps({"name": name, "roles": roles, **more}), JSON), 201)
+    return expect_status(node.request("POST", "/auth/tokens", json.dumps({"name": name, "roles": roles, **more}), JSON), 201)
 
 
 def root_file(cluster):

@@ -24,7 +24,7 @@ class Browser:
                                         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.session = ""
         try:
-            wait_for("chromedriver answers", self.answers)
+            wait_for("chromedriver answers", self.is_ready)
             flags = ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
                      f"--window-size={width},{height}", *(["--force-dark-mode"] if dark else [])]
             capabilities = {"goog:chromeOptions": {"binary": shutil.which("chromium"), "args": flags},
@@ -41,7 +41,7 @@ class Browser:
     def __exit__(self, *_):
         self.close()
 
-    def answers(self):
+    def is_ready(self):
         try:
             return self.command("GET", "status")["ready"]
         except OSError:
@@ -50,12 +50,12 @@ class Browser:
     def command(self, method, path, body=None):
         connection = Connection(self.port, timeout=60)
         try:
-            answer = connection.request(method, "/" + "/".join(part for part in (self.session, path) if part),
+            response = connection.request(method, "/" + "/".join(part for part in (self.session, path) if part),
                                         None if method == "GET" else json.dumps(body or {}).encode())
         finally:
             connection.close()
-        value = answer.json()["value"]
-        if answer.status != 200:
+        value = response.json()["value"]
+        if response.status != 200:
             raise AssertionError(f"the browser refuses {method} {path}: {value}")
         return value
 
@@ -66,7 +66,7 @@ class Browser:
         return self.command("POST", "execute/sync", {"script": script, "args": arguments})
 
     def text(self, selector):
-        """What a reader sees there; None: there is no such element, or it is hidden."""
+        """The element's visible text; None if it is absent or hidden."""
         return self.run("const e = document.querySelector(arguments[0]);"
                         "return e && e.checkVisibility() ? e.innerText ?? e.textContent : null", selector)
 
@@ -86,12 +86,12 @@ class Browser:
         self.command("POST", f"element/{element}/clear")
         self.command("POST", f"element/{element}/value", {"text": text})
 
-    def complaints(self):
-        """What the browser's console says."""
+    def console_messages(self):
+        """The messages in the browser's console."""
         return [row["message"] for row in self.command("POST", "se/log", {"type": "browser"})]
 
-    def barriers(self):
-        """What axe-core finds on the page, in the light and in the dark scheme."""
+    def accessibility_violations(self):
+        """The accessibility violations that axe-core finds, in the light and the dark scheme."""
         with open(npm.package("axe-core", "4.10.3") + "/axe.min.js", encoding="utf-8") as file:
             self.run(file.read())
         found = []

@@ -1,12 +1,11 @@
-"""Real nodes on real sockets and disks, for the cluster tests.
+"""Starts, stops and queries clusters of real holdfast processes.
 
     with Cluster(3) as cluster:
         leader = cluster.wait_leader()
         leader.put("key", b"value")
         leader.kill()
 
-A cluster's files live in a directory of its own; it is removed, unless the test failed: then it is
-kept and named.  Nothing here sleeps and hopes: `wait_for` waits for a condition, with a deadline.
+Each cluster has a temporary directory, which is kept and printed if the test fails.
 """
 import http.client
 import json
@@ -30,23 +29,22 @@ import holdfast  # pylint: disable=wrong-import-position
 
 PROGRAM = os.environ.get("HOLDFAST", os.path.join(os.environ.get("top_builddir", "."), "holdfast"))
 SEED = int(os.environ.get("HOLDFAST_SEED", random.randrange(1 << 32)))
-# Sanitizers, valgrind and a busy machine make everything slower; what must never happen still
-# must not, what takes a time may take more.
-# What no log may hold, however the test ends.
+# A test fails if a node's log matches this.
 BUG = re.compile(r"assertion failed|Sanitizer|runtime error:|Segmentation fault")
+# Multiplies all timeouts, for sanitizers, valgrind and busy machines.
 PATIENCE = float(os.environ.get("HOLDFAST_PATIENCE", "1"))
 
 
-# Slow builds, or a test that is not about elections: a process that waits for a processor for
-# longer than the default election timeout is no leader that failed.
+# A process that waits for a CPU for longer than the default election timeout must not cause an election.
 if PATIENCE > 1:
     os.environ.setdefault("HOLDFAST_ELECTION_TIMEOUT", f"{150 * PATIENCE:.0f}-{300 * PATIENCE:.0f}ms")
     os.environ.setdefault("HOLDFAST_HEARTBEAT_INTERVAL", f"{50 * PATIENCE:.0f}ms")
-CALM = {"HOLDFAST_ELECTION_TIMEOUT": f"{600 * PATIENCE:.0f}-{1000 * PATIENCE:.0f}ms"}
+# The environment for tests that are not about elections.
+STABLE_LEADER = {"HOLDFAST_ELECTION_TIMEOUT": f"{600 * PATIENCE:.0f}-{1000 * PATIENCE:.0f}ms"}
 
 
-def number(name, default):
-    """A parameter of a test, from the environment."""
+def env_int(name, default):
+    """An integer parameter of a test, from the environment."""
     return int(os.environ.get(name, default))
 
 
@@ -58,13 +56,12 @@ def wait_for(what, condition, seconds=20.0, every=0.02):
         if value:
             return value
         if time.monotonic() > deadline:
-            raise AssertionError(f"within {seconds * PATIENCE:.0f} s this did not come true: {what}")
+            raise AssertionError(f"within {seconds * PATIENCE:.0f} s this did not happen: {what}")
         time.sleep(every)
 
 
 class Ports:
-    """Free ports that stay ours: bound but not listened on, so that the kernel gives them to
-    nobody else while a node that is to have them is down."""
+    """Reserves free ports. They are bound but not listening, so the kernel does not reuse a stopped node's port."""
 
     def __init__(self):
         self.held = []
@@ -81,8 +78,8 @@ class Ports:
             holder.close()
 
 
-class Answer:
-    """What came back: status, headers, body."""
+class Response:
+    """An HTTP response: status, headers and body."""
 
     def __init__(self, response):
         self.status, self.headers, self.body = response.status, response.headers, response.read()
@@ -117,7 +114,7 @@ class Connection:
 
     def request(self, method, path, body=None, headers=None):
         self.http.request(method, path, body=body, headers=headers or {})
-        return Answer(self.http.getresponse())
+        return Response(self.http.getresponse())
 
     def close(self):
         self.http.close()
@@ -130,7 +127,7 @@ def path_of(key):
 
 
 class Process(subprocess.Popen):
-    ended_by_us = False # not a node's: another thread may be starting its next process
+    ended_by_us = False # per process, because another thread may already be restarting the node
 
 
 class Node:
@@ -177,7 +174,7 @@ class Node:
         self.process.wait()
 
     def stop(self, seconds=20):
-        """An orderly stop; returns the exit status."""
+        """Stops the node gracefully; returns the exit status."""
         self.process.ended_by_us = True
         self.process.send_signal(signal.SIGTERM)
         return self.process.wait(seconds * PATIENCE)
@@ -218,15 +215,15 @@ class Node:
         return self.request("GET", path_of(key) + query, timeout=timeout)
 
     def status(self):
-        """What the node says of itself, or None if it does not answer."""
+        """The node's /status, or None if it does not respond."""
         try:
-            answer = self.request("GET", "/status", timeout=2.0)
-            return answer.json() if answer.status == 200 else None
+            response = self.request("GET", "/status", timeout=2.0)
+            return response.json() if response.status == 200 else None
         except (OSError, http.client.HTTPException, ValueError):
             return None
 
     def votes(self):
-        """It is a voter by its present id, and replaces nobody any more."""
+        """Whether the node is a voter under its current id, with no membership change in progress."""
         status = self.status()
         if status is None:
             return False
@@ -236,7 +233,7 @@ class Node:
 
 
 class Cluster:
-    token = None # shown with every request that has no credential of its own
+    token = None # sent with every request that has no credential of its own
     tls = None   # the clients' ssl.SSLContext, if the nodes speak https
 
     def __init__(self, n, *extra, wrapper=(), keep=False, environment=None):
@@ -255,10 +252,10 @@ class Cluster:
     def __exit__(self, kind, problem, trace):
         if kind is not None:
             self.keep = True
-            self.tell()
+            self.print_logs()
             self.close()
         else:
-            self.close_well()
+            self.close_and_check_logs()
 
     def start(self):
         for node in self.nodes:
@@ -274,19 +271,19 @@ class Cluster:
         if not self.keep:
             shutil.rmtree(self.directory, ignore_errors=True)
 
-    def close_well(self):
-        """Closes; fails if a node's log tells of a bug."""
+    def close_and_check_logs(self):
+        """Closes the cluster; fails if a node's log reports a bug."""
         bugs = [f"{node.name}: {line}" for node in self.nodes if os.path.exists(node.log_path)
                 for line in node.log().splitlines() if BUG.search(line)]
         if bugs:
             self.keep = True
-            self.tell()
+            self.print_logs()
         self.close()
         if bugs:
-            raise AssertionError("the nodes' logs tell of bugs:\n" + "\n".join(bugs[:5]))
+            raise AssertionError("the nodes' logs report bugs:\n" + "\n".join(bugs[:5]))
 
-    def tell(self):
-        """What one wants to know after a failure."""
+    def print_logs(self):
+        """Prints each node's state and the end of its log."""
         print(f"kept: {self.directory}", file=sys.stderr)
         for node in self.nodes:
             ended = node.process.poll() if node.process else "never started"
@@ -309,9 +306,9 @@ class Cluster:
                 "HOLDFAST_ENDPOINTS": ",".join(node.url for node in self.nodes)}
 
     def leader(self):
-        """The node that says it leads in the highest term, or None."""
-        said = [(node.status(), node) for node in self.running()]
-        leaders = [(status["term"], node.name, node) for status, node in said
+        """The node that claims leadership in the highest term, or None."""
+        statuses = [(node.status(), node) for node in self.running()]
+        leaders = [(status["term"], node.name, node) for status, node in statuses
                    if status and status["state"] == "leader"]
         return max(leaders)[2] if leaders else None
 
@@ -334,10 +331,10 @@ class Cluster:
                         status.get("catching_up"):
                     return None
             try:
-                answer = leader.put("ready", b"", timeout=2.0)
+                response = leader.put("ready", b"", timeout=2.0)
             except (OSError, http.client.HTTPException):
                 return None
-            return leader if answer.status == 200 else None
+            return leader if response.status == 200 else None
         return wait_for("all nodes follow one leader that takes writes", ready, seconds)
 
     def followers(self):
@@ -347,11 +344,11 @@ class Cluster:
     def wait_applied(self, seconds=30.0):
         """Every running node has applied what the leader has committed."""
         def applied():
-            said = [node.status() for node in self.running()]
-            if not all(said):
+            statuses = [node.status() for node in self.running()]
+            if not all(statuses):
                 return False
-            newest = max(status["commit_index"] for status in said)
-            return all(status["applied_index"] >= newest and not status.get("catching_up") for status in said)
+            newest = max(status["commit_index"] for status in statuses)
+            return all(status["applied_index"] >= newest and not status.get("catching_up") for status in statuses)
         wait_for("every node has applied what is committed", applied, seconds)
 
 
@@ -365,26 +362,26 @@ class SharedCluster(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(cls.NODES, environment=CALM)
+        cls.cluster = Cluster(cls.NODES, environment=STABLE_LEADER)
         try:
             cls.start()
             cls.cluster.wait_ready()
         except BaseException:
             cls.cluster.keep = True
-            cls.cluster.tell()
+            cls.cluster.print_logs()
             cls.cluster.close()
             raise
 
     @classmethod
     def tearDownClass(cls):
         if cls.cluster.keep:
-            cls.cluster.tell()
-        cls.cluster.close_well()
+            cls.cluster.print_logs()
+        cls.cluster.close_and_check_logs()
 
     def run(self, result=None):
-        troubles = len(result.failures) + len(result.errors)
+        failures = len(result.failures) + len(result.errors)
         super().run(result)
-        if len(result.failures) + len(result.errors) > troubles:
+        if len(result.failures) + len(result.errors) > failures:
             self.cluster.keep = True
 
 
@@ -395,25 +392,25 @@ def series(text):
 
 
 def metrics(node):
-    answer = node.request("GET", "/metrics")
-    assert answer.status == 200, answer
-    return answer.body.decode()
+    response = node.request("GET", "/metrics")
+    assert response.status == 200, response
+    return response.body.decode()
 
 
 def ask(node, method, path, body=None, key=None, headers=None):
-    """Repeats the request until its answer is final."""
+    """Retries the request until its response is final."""
     headers = {**({} if key is None else {"Idempotency-Key": key}), **(headers or {})}
     text = None if body is None else json.dumps(body)
 
     def final():
-        answer = node.request(method, path, text, headers, timeout=120)
-        return answer if answer.status not in (429, 503, 504) else None
+        response = node.request(method, path, text, headers, timeout=120)
+        return response if response.status not in (429, 503, 504) else None
     return wait_for(f"{method} {path} is answered", final, 120)
 
 
 def main():
     print(f"seed {SEED} (HOLDFAST_SEED repeats it)")
     random.seed(SEED)
-    # told to end, it ends its nodes too, as after ^C
+    # On SIGTERM, stop the nodes too, as after Ctrl-C.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     unittest.main(verbosity=2)

@@ -5,8 +5,8 @@ import subprocess
 from support.cluster import PATIENCE, PROGRAM
 
 
-def start_in_vain(*flags, environment=None, preexec=None):
-    """Runs a server that must not start; returns its exit status and what it said."""
+def failed_start(*flags, environment=None, preexec=None):
+    """Runs a server that must fail to start; returns its exit status and stderr."""
     ran = subprocess.run([PROGRAM, "server", *flags], capture_output=True, text=True,
                          timeout=20 * PATIENCE, env={**os.environ, **(environment or {})},
                          preexec_fn=preexec)
@@ -24,15 +24,15 @@ def backup(node, file, *flags):
 
 
 def restore(cluster, file):
-    """For each node of a cluster that has not been started; what was said."""
-    said = []
+    """Restores the backup for each node of a stopped cluster; returns their outputs."""
+    outputs = []
     for node in cluster.nodes:
         first, *others = node.flags()
         done = run("restore", *first.split("="), file, *others) # flags may stand on both sides
         if done.returncode != 0:
             raise AssertionError(done.stderr)
-        said.append(done.stdout)
-    return said
+        outputs.append(done.stdout)
+    return outputs
 
 
 def output_of(*arguments):

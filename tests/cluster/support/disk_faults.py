@@ -1,4 +1,4 @@
-"""What tests/faults/faults.so is told: slow, failing, full, forgetful disks; a jumping wall clock.
+"""Controls tests/faults/faults.so: slow, failing and full disks, power loss, and jumps of the wall clock.
 
 The numbers of the slots are those of tests/faults/faults.h."""
 import errno
@@ -18,7 +18,7 @@ FILE_LOG, FILE_STATE = 1, 2
 
 
 class Faults:
-    """The orders and counters of one node; they outlive its process."""
+    """One node's fault settings and counters, in a shared file that outlives its process."""
 
     def __init__(self, folder):
         self.folder = folder
@@ -44,15 +44,15 @@ class Faults:
         # LD_PRELOAD splits at spaces, which the folder's path may contain.
         folder, name = os.path.split(os.path.abspath(FAULTS))
         libraries = ":".join(filter(None, [folder, os.environ.get("LD_LIBRARY_PATH")]))
-        said = {"LD_PRELOAD": name, "LD_LIBRARY_PATH": libraries, "HOLDFAST_FAULTS": self.path,
+        variables = {"LD_PRELOAD": name, "LD_LIBRARY_PATH": libraries, "HOLDFAST_FAULTS": self.path,
                 "HOLDFAST_FAULTS_UNDO": self.folder,
                 "ASAN_OPTIONS": (asan + ":" if asan else "") + "verify_asan_link_order=0"}
         if routes:
-            said["HOLDFAST_FAULTS_ROUTES"] = ",".join(f"{a}={b}" for a, b in routes.items())
-        return said
+            variables["HOLDFAST_FAULTS_ROUTES"] = ",".join(f"{a}={b}" for a, b in routes.items())
+        return variables
 
-    def calm(self):
-        """No fault any more; the clock stays where it jumped to, as a clock would."""
+    def clear(self):
+        """Clears all disk faults. The wall clock keeps its offset."""
         for slot in (SYNC_DELAY_MS, CALLS, ROOM_BYTES, SKIP, SHORT):
             self.set(slot, 0)
 
@@ -65,8 +65,8 @@ class Faults:
     # ---- power loss
 
     def lose_unflushed(self, data, chance, rng):
-        """Undoes each write that was not flushed with this chance; the process must be dead.
-        Returns how many writes there were, and how many are undone."""
+        """Undoes each unflushed write with probability `chance`; the process must be dead. Returns the numbers of
+        unflushed and of undone writes."""
         seen = undone = 0
         for name in ("log", "state"):
             records = self.records(name)
@@ -75,7 +75,7 @@ class Faults:
             if not records or not os.path.exists(path):
                 continue
             with open(path, "r+b") as file:
-                # Newest first, so that what is undone is what stood there before the oldest of them.
+                # Newest first, so that the oldest content wins.
                 for offset, before in reversed(records):
                     if rng.random() < chance:
                         os.pwrite(file.fileno(), before, offset)
@@ -99,7 +99,7 @@ class Faults:
 
 
 def flip(path, text):
-    """In every copy of the text: LMDB leaves older copies of pages."""
+    """Flips a bit in every occurrence of the text, because LMDB keeps old copies of pages."""
     with open(path, "r+b") as file:
         content = file.read()
         at, copies = content.find(text), 0

@@ -1,4 +1,4 @@
-"""A DNS server of a few lines: what the test puts into `addresses` and `services` is answered at once.
+"""A minimal DNS server that serves the records in `addresses` and `services`.
 
     with Dns() as dns:
         dns.addresses["holdfast.test"] = ["127.0.0.2", "127.0.0.3"]
@@ -42,7 +42,7 @@ class Dns(threading.Thread):
         return [ip.packed for ip in map(ipaddress.ip_address, self.addresses.get(name, []))
                 if ip.version == version] if kind in (A, AAAA) else []
 
-    def answer(self, query):
+    def respond(self, query):
         labels, at = [], 12
         while query[at]:
             labels.append(query[at + 1:at + 1 + query[at]].decode())
@@ -62,7 +62,7 @@ class Dns(threading.Thread):
                 return
             self.asked += 1
             if not self.silent:
-                self.socket.sendto(self.answer(query), sender)
+                self.socket.sendto(self.respond(query), sender)
 
 
 def free_on(hosts):

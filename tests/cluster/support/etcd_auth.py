@@ -6,7 +6,7 @@ import pathlib
 import re
 
 from support.auth import ROOT, root_file
-from support.cluster import CALM, TOP, Cluster, wait_for
+from support.cluster import STABLE_LEADER, TOP, Cluster, wait_for
 from support.grpc_client import TYPES, Channel, Method, Status, encode, prefixed
 
 OK = (0, "")
@@ -49,17 +49,17 @@ def gateway(node, name, token, message):
         connection.http.request("POST", "/v3" + path, json.dumps(as_json(method.request, message)),
                                 {"Authorization": token} if token else {})
         response = connection.http.getresponse()
-        said = json.loads(response.readline())
+        reply = json.loads(response.readline())
         response.close()
-    if isinstance(said.get("error"), dict):
-        return (said["error"]["grpc_code"], said["error"]["message"]), said, response.headers
-    return (said.get("code", 0), said.get("message", "")), said, response.headers
+    if isinstance(reply.get("error"), dict):
+        return (reply["error"]["grpc_code"], reply["error"]["message"]), reply, response.headers
+    return (reply.get("code", 0), reply.get("message", "")), reply, response.headers
 
 
 def by_gateway(node, name, token, message):
-    """The status, and all that was revealed besides."""
-    status, said, headers = gateway(node, name, token, message)
-    rest = [str(value) for key, value in said.items() if key not in ("error", "code", "message")]
+    """The status, and everything else that the response revealed."""
+    status, reply, headers = gateway(node, name, token, message)
+    rest = [str(value) for key, value in reply.items() if key not in ("error", "code", "message")]
     return status, "".join(rest) + headers.get("Holdfast-Revision", "")
 
 
@@ -76,12 +76,12 @@ def by_grpc(node, name, token, message, tls=None):
 def call(node, method, token=None, **message):
     """The response; raises Status.  Repeats the call while there is no leader."""
     def attempt():
-        status, said, _ = gateway(node, method, token, message)
-        return status[0] != 14 and (status, said)
-    status, said = wait_for(f"{method} is served", attempt, 60)
+        status, reply, _ = gateway(node, method, token, message)
+        return status[0] != 14 and (status, reply)
+    status, reply = wait_for(f"{method} is served", attempt, 60)
     if status != OK:
         raise Status(*status)
-    return said
+    return reply
 
 
 def login(node, name, password):
@@ -102,7 +102,7 @@ def add_user(node, name, *permissions):
 
 def start(test, n, *flags):
     """A cluster with the user root and a root token; auth is not enabled yet."""
-    cluster = Cluster(n, environment=CALM if n > 1 else None)
+    cluster = Cluster(n, environment=STABLE_LEADER if n > 1 else None)
     cluster.extra = (f"--root-token-file={root_file(cluster)}", *flags)
     cluster.token = ROOT
     add_user(test.enterContext(cluster).wait_ready(), b"root")

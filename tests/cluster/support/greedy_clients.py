@@ -1,7 +1,7 @@
-"""Clients in large numbers that ask for much and take it as they please, all in one process of their own.
+"""Many clients that request large responses and read them fast or never. They share one separate process.
 
-    with greedy.readers(node, 400):
-        ...                         they are at it"""
+    with greedy_clients.readers(node, 400):
+        ...                         the clients are running"""
 import contextlib
 import json
 import multiprocessing
@@ -11,13 +11,13 @@ import socket
 import time
 import http.client
 
-from support.hostile import many_descriptors
+from support.hostile import raise_descriptor_limit
 
 BIG, SIZE = "greedy", 1 << 20
 
 
 def write_big(node):
-    """As well as can be: an attack may begin while the cluster has other troubles."""
+    """Best effort: another fault may be active."""
     with contextlib.suppress(OSError, http.client.HTTPException):
         node.put(BIG, os.urandom(SIZE // 2).hex().encode())
 
@@ -30,27 +30,27 @@ class Client:
     """One connection; opened again when it ends."""
     buffer = memoryview(bytearray(1 << 20))
 
-    def __init__(self, crowd, request, ahead, reads):
-        self.crowd, self.request, self.ahead, self.reads = crowd, request, ahead, reads
-        self.socket, self.again = None, 0.0
+    def __init__(self, pool, request, pipelined, reads):
+        self.pool, self.request, self.pipelined, self.reads = pool, request, pipelined, reads
+        self.socket, self.retry_at = None, 0.0
 
     def open(self):
         self.socket = socket.socket()
         self.socket.setblocking(False)
-        self.left = None # of the answer's body; None: its head has not come
-        self.socket.connect_ex(("127.0.0.1", self.crowd.port))
-        self.crowd.add(self, select.EPOLLOUT)
+        self.left = None # bytes of the response body; None until the headers arrive
+        self.socket.connect_ex(("127.0.0.1", self.pool.port))
+        self.pool.add(self, select.EPOLLOUT)
 
     def close(self):
-        self.crowd.remove(self)
+        self.pool.remove(self)
         self.socket.close()
-        self.socket, self.again = None, time.monotonic() + 0.2
+        self.socket, self.retry_at = None, time.monotonic() + 0.2
 
     def on_event(self, what):
         try:
             if what & select.EPOLLOUT:
-                self.socket.send(self.request * self.ahead)
-                self.crowd.change(self, select.EPOLLIN if self.reads else 0)
+                self.socket.send(self.request * self.pipelined)
+                self.pool.change(self, select.EPOLLIN if self.reads else 0)
             elif what & select.EPOLLIN:
                 self.read()
             else:
@@ -74,7 +74,7 @@ class Client:
             self.socket.send(self.request)
 
 
-class Crowd:
+class ClientPool:
     def __init__(self, port):
         self.port, self.epoll, self.by_fd = port, select.epoll(), {}
 
@@ -89,11 +89,11 @@ class Crowd:
         del self.by_fd[client.socket.fileno()]
         self.epoll.unregister(client.socket)
 
-    def run(self, clients, ending):
-        while not ending.is_set():
+    def run(self, clients, stopping):
+        while not stopping.is_set():
             now = time.monotonic()
             for client in clients:
-                if client.socket is None and now > client.again:
+                if client.socket is None and now > client.retry_at:
                     client.open()
             until = now + 0.1
             while time.monotonic() < until:
@@ -102,45 +102,45 @@ class Crowd:
                         self.by_fd[fd].on_event(what)
 
 
-def crowd_process(port, n, request, ahead, reads, ending):
-    many_descriptors()
-    crowd = Crowd(port)
-    crowd.run([Client(crowd, request, ahead, reads) for _ in range(n)], ending)
+def run_pool(port, n, request, pipelined, reads, stopping):
+    raise_descriptor_limit()
+    pool = ClientPool(port)
+    pool.run([Client(pool, request, pipelined, reads) for _ in range(n)], stopping)
 
 
 @contextlib.contextmanager
-def crowd_of(node, n, request, ahead=1, reads=True):
-    ending = multiprocessing.Event()
-    process = multiprocessing.Process(target=crowd_process, daemon=True,
-                                      args=(node.http_port, n, request, ahead, reads, ending))
+def pool_of(node, n, request, pipelined=1, reads=True):
+    stopping = multiprocessing.Event()
+    process = multiprocessing.Process(target=run_pool, daemon=True,
+                                      args=(node.http_port, n, request, pipelined, reads, stopping))
     process.start()
     try:
         yield
     finally:
-        ending.set()
+        stopping.set()
         process.join(10)
 
 
 def readers(node, n):
     """Each reads a value of 1 MiB again and again."""
     write_big(node)
-    return crowd_of(node, n, get(f"/kv/{BIG}?raw"))
+    return pool_of(node, n, get(f"/kv/{BIG}?raw"))
 
 
 def unread(node, n):
-    """Each asks for a value of 1 MiB a hundred times at once, and takes nothing."""
+    """Each pipelines 100 reads of 1 MiB, and never reads a response."""
     write_big(node)
-    return crowd_of(node, n, get(f"/kv/{BIG}?raw"), ahead=100, reads=False)
+    return pool_of(node, n, get(f"/kv/{BIG}?raw"), pipelined=100, reads=False)
 
 
 def batches(node, n):
-    """Each sends a batch that returns 4 MiB, and takes nothing."""
+    """Each sends a batch that returns 4 MiB, and never reads the response."""
     write_big(node)
     body = json.dumps({"operations": [{"type": "get", "key": BIG}] * 4})
-    return crowd_of(node, n, f"POST /batch HTTP/1.1\r\nHost: a\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode(),
+    return pool_of(node, n, f"POST /batch HTTP/1.1\r\nHost: a\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode(),
                     reads=False)
 
 
 def waits(node, n):
-    """Each waits for a revision that will not come."""
-    return crowd_of(node, n, get("/kv/a?min_revision=1000000000000&timeout=60s"))
+    """Each waits for a revision that is never reached."""
+    return pool_of(node, n, get("/kv/a?min_revision=1000000000000&timeout=60s"))

@@ -3,7 +3,7 @@ import os
 import re
 import subprocess
 
-from support.cluster import CALM, PATIENCE, PROGRAM, TOP, Cluster, Node
+from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, TOP, Cluster, Node
 
 PATH = f"{os.path.dirname(os.path.abspath(PROGRAM))}:{os.environ['PATH']}"
 
@@ -20,7 +20,7 @@ class ReadmeCluster(Cluster):
     """The three nodes of the README, in a directory that stands for the build directory."""
 
     def __init__(self):
-        super().__init__(0, environment={**CALM, "PATH": PATH})
+        super().__init__(0, environment={**STABLE_LEADER, "PATH": PATH})
         self.free_ports = {}
         self.wrapper = ["env", "-C", self.directory]
         os.symlink(os.path.abspath(PROGRAM), os.path.join(self.directory, "holdfast"))
@@ -31,7 +31,7 @@ class ReadmeCluster(Cluster):
                 self.start_node(line)
             self.wait_ready()
         except BaseException:
-            self.tell()
+            self.print_logs()
             self.close()
             raise
         return self

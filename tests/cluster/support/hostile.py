@@ -1,12 +1,12 @@
-"""Who means harm, and who is watched meanwhile: for the tests of hostile clients and peers.
+"""Helpers for tests with hostile clients and peers: raw connections, and a well-behaved client that measures the
+damage.
 
     bystander = Bystander(cluster)      a well-behaved client, in a process of its own
     with bystander.watch(self, "slow headers"):
         ...                             an attack
 
-What holds after each watch: the client got all it asked for, in about its usual time; no process
-ended or changed, the leader leads on, no node took more memory than holdfast-server(8) allows, and
-all descriptors come back."""
+After each attack this checks that the client's requests succeeded with about their usual latency, no node exited,
+the leader is unchanged, memory stayed within the limits of holdfast-server(8), and all descriptors were released."""
 import contextlib
 import math
 import multiprocessing
@@ -18,38 +18,37 @@ import time
 
 from support.cluster import PATIENCE, path_of, wait_for
 
-# holdfast-server(8), MEMORY: of its own, for what is large and in flight, and for each connection.
+# The limits in holdfast-server(8), MEMORY: the baseline, large requests in flight, and each connection.
 MIB = 1 << 20
 OWN_BYTES = 256 * MIB
 HTTP_BYTES = 128 * MIB
 CONNECTION_BYTES = 64 * 1024
 BODY_MAX = 1536 * 1024
 
-# Ten times the usual p99 may be less than what this machine does now and then to any process, so
-# nothing under one election timeout counts as slow: a cluster that keeps its leader may be so late.
-NOISE_S = 1.0 * PATIENCE # the longest of cluster.CALM
+# A busy machine can exceed ten times the usual p99, so latencies below one election timeout always pass.
+NOISE_S = 1.0 * PATIENCE # the longest election timeout of STABLE_LEADER
 
 
 # Sanitizers keep what was freed.
-MEMORY_COUNTS = PATIENCE == 1
+CHECK_MEMORY = PATIENCE == 1
 
 
 def memory_bound(connections):
     return OWN_BYTES + HTTP_BYTES + connections * CONNECTION_BYTES
 
 
-def many_descriptors():
-    """Lets this process have them: 2,000 connections need as many."""
+def raise_descriptor_limit():
+    """Raises this process's limit of file descriptors to the hard limit."""
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 
 
 def with_descriptors(n):
-    """To be put before a command."""
+    """A command prefix that limits file descriptors to n."""
     return ["sh", "-c", f'ulimit -n {n}; exec "$@"', "sh"]
 
 
-# ---- what a process takes
+# ---- resource usage
 
 def private_bytes(pid):
     with open(f"/proc/{pid}/status", encoding="ascii") as file:
@@ -83,7 +82,7 @@ def reset(connection):
 
 @contextlib.contextmanager
 def many(port, n):
-    """So many connections; closed at the end."""
+    """n connections, closed on exit."""
     connections = []
     try:
         for _ in range(n):
@@ -95,7 +94,7 @@ def many(port, n):
 
 
 def push(connection, data):
-    """Sends what the other side takes at once; False: the other side is gone."""
+    """Sends without blocking; False if the connection is closed."""
     connection.setblocking(False)
     try:
         connection.send(data)
@@ -106,8 +105,8 @@ def push(connection, data):
     return True
 
 
-def split_answers(data, heads=()):
-    """The status of each whole answer.  `heads`: which of them answer a HEAD, from 0."""
+def response_statuses(data, heads=()):
+    """The status of each complete response. `heads` has the indexes of the responses to HEAD."""
     statuses = []
     while data:
         head, end, rest = data.partition(b"\r\n\r\n")
@@ -127,21 +126,20 @@ def split_answers(data, heads=()):
     return statuses
 
 
-def talk(port, data, heads=(), end=True):
-    """Sends all of it, then says that no more comes; returns the statuses of the answers.  It must
-    come to its end."""
+def send_raw(port, data, heads=(), end=True):
+    """Sends the data, half-closes, and returns the statuses of all responses. The server must close the connection."""
     with dial(port) as connection:
         try:
             connection.sendall(data)
             if end:
                 connection.shutdown(socket.SHUT_WR)
         except OSError:
-            pass # refused before it was all sent: the answer may still be read
-        return split_answers(drain(connection), heads)
+            pass # refused before it was all sent: the response may still be read
+        return response_statuses(drain(connection), heads)
 
 
 def drain(connection):
-    """All that comes until the other side ends it."""
+    """Reads until the other side closes the connection."""
     got = []
     try:
         while True:
@@ -154,44 +152,44 @@ def drain(connection):
     return b"".join(got)
 
 
-# ---- the one who behaves well
+# ---- the well-behaved client
 
 def percentile99(latencies):
     return sorted(latencies)[math.ceil(len(latencies) * 0.99) - 1]
 
 
-def behave_well(pipe, node, pids):
-    """Asks one thing after the other on one connection; tells what it saw when told to."""
-    connection, troubles, latencies = None, [], []
-    most, looked, i = {pid: 0 for pid in pids}, 0.0, 0
+def run_bystander(pipe, node, pids):
+    """Sends requests in sequence on one connection, and reports its measurements on demand."""
+    connection, errors, latencies = None, [], []
+    peak, sampled_at, i = {pid: 0 for pid in pids}, 0.0, 0
     while True:
         if pipe.poll(0.002):
             if pipe.recv() == "end":
                 connection.close()
                 return
-            pipe.send((latencies, troubles, most))
-            troubles, latencies, most = [], [], {pid: 0 for pid in pids}
-        if time.monotonic() > looked + 0.03:
-            looked = time.monotonic()
+            pipe.send((latencies, errors, peak))
+            errors, latencies, peak = [], [], {pid: 0 for pid in pids}
+        if time.monotonic() > sampled_at + 0.03:
+            sampled_at = time.monotonic()
             try:
-                most = {pid: max(seen, private_bytes(pid)) for pid, seen in most.items()}
+                peak = {pid: max(seen, private_bytes(pid)) for pid, seen in peak.items()}
             except OSError:
-                troubles.append("a node has ended")
+                errors.append("a node has ended")
         i += 1
         key, value = f"well/{i % 50}", f"{i}".encode() * 20
         began = time.monotonic()
         try:
             if connection is None:
                 connection = node.connect(timeout=10)
-            for answer in (connection.request("PUT", path_of(key), value,
+            for response in (connection.request("PUT", path_of(key), value,
                                               {"Content-Type": "application/octet-stream"}),
                            connection.request("GET", path_of(key) + "?raw")):
-                if answer.status != 200:
-                    troubles.append(str(answer))
-            if answer.body != value:
-                troubles.append(f"wrote {value!r}, read {answer.body!r}")
+                if response.status != 200:
+                    errors.append(str(response))
+            if response.body != value:
+                errors.append(f"wrote {value!r}, read {response.body!r}")
         except Exception as problem: # pylint: disable=broad-except
-            troubles.append(repr(problem))
+            errors.append(repr(problem))
             if connection is not None:
                 connection.close()
             connection = None
@@ -199,30 +197,30 @@ def behave_well(pipe, node, pids):
 
 
 class Bystander:
-    """Its node is the one that is attacked, unless another is named."""
+    """A well-behaved client of the attacked node, which is the leader by default."""
 
     def __init__(self, cluster, node=None, usual_s=2.0):
         self.cluster = cluster
         self.leader = cluster.wait_ready()
         self.node = node or self.leader
         self.pids = [each.process.pid for each in cluster.nodes]
-        many_descriptors()
+        raise_descriptor_limit()
         self.pipe, other = multiprocessing.Pipe()
-        self.process = multiprocessing.Process(target=behave_well, daemon=True,
+        self.process = multiprocessing.Process(target=run_bystander, daemon=True,
                                                args=(other, self.node, self.pids))
         self.process.start()
         time.sleep(0.2)
-        self.tell()
-        time.sleep(usual_s * PATIENCE) # not a wait for anything: the sample's length
-        latencies, troubles, _ = self.tell()
-        if troubles or len(latencies) < 20:
-            raise AssertionError(f"{len(latencies)} requests in peace; {troubles[:3]}")
+        self.collect()
+        time.sleep(usual_s * PATIENCE) # the length of the baseline sample
+        latencies, errors, _ = self.collect()
+        if errors or len(latencies) < 20:
+            raise AssertionError(f"{len(latencies)} requests before the attack; {errors[:3]}")
         self.usual = percentile99(latencies)
         self.own = private_bytes(self.node.process.pid)
         self.figures = []
 
-    def tell(self):
-        self.pipe.send("tell")
+    def collect(self):
+        self.pipe.send("report")
         if not self.pipe.poll(60 * PATIENCE):
             raise AssertionError("the well-behaved client hangs")
         return self.pipe.recv()
@@ -235,40 +233,40 @@ class Bystander:
 
     @contextlib.contextmanager
     def watch(self, test, name, seconds=0.0, connections=0, bound=None):
-        """For at least so long.  `connections`: how many the attack holds at once."""
+        """Measures an attack for at least `seconds`. `connections` is how many the attack holds at once."""
         ours = descriptors(self.node.process.pid)
-        term = wait_for("the leader tells its term", self.leader.status)["term"]
-        self.tell()
+        term = wait_for("the leader reports its term", self.leader.status)["term"]
+        self.collect()
         began = time.monotonic()
         yield
         time.sleep(max(0.0, began + seconds - time.monotonic()))
-        latencies, troubles, most = self.tell()
-        self.judge(test, name, latencies, troubles, most, bound or memory_bound(connections))
-        status = wait_for("the leader tells its state", self.leader.status)
+        latencies, errors, peak = self.collect()
+        self.check(test, name, latencies, errors, peak, bound or memory_bound(connections))
+        status = wait_for("the leader reports its state", self.leader.status)
         test.assertEqual((status["state"], status["term"]), ("leader", term),
-                         f"{name}: the leader leads on\n{self.leader.log()[-2000:]}")
+                         f"{name}: the leader is unchanged\n{self.leader.log()[-2000:]}")
         test.assertEqual([each.process.pid for each in self.cluster.running()], self.pids,
                          f"{name}: no process ended")
-        self.comes_back(name, ours)
+        self.wait_released(name, ours)
 
-    def judge(self, test, name, latencies, troubles, most, bound):
-        test.assertEqual(troubles[:3], [], f"{name}: {len(troubles)} of {len(latencies)} requests of "
+    def check(self, test, name, latencies, errors, peak, bound):
+        test.assertEqual(errors[:3], [], f"{name}: {len(errors)} of {len(latencies)} requests of "
                                            "the well-behaved client failed")
         test.assertGreater(len(latencies), 0, name)
         now = percentile99(latencies)
         self.figures.append(
             f"{name}: p99 {now * 1e3:.1f} ms ({now / self.usual:.1f} times the usual "
             f"{self.usual * 1e3:.1f} ms) of {len(latencies)}, private memory at most "
-            f"{max(most.values()) / MIB:.0f} MiB of {bound / MIB:.0f} MiB allowed")
+            f"{max(peak.values()) / MIB:.0f} MiB of {bound / MIB:.0f} MiB allowed")
         test.assertLessEqual(now, max(10 * self.usual, NOISE_S), self.figures[-1])
-        if MEMORY_COUNTS:
-            test.assertLessEqual(max(most.values()), bound, self.figures[-1])
+        if CHECK_MEMORY:
+            test.assertLessEqual(max(peak.values()), bound, self.figures[-1])
 
-    def comes_back(self, name, ours):
-        """Room for others, at once; and the attack's descriptors soon."""
+    def wait_released(self, name, ours):
+        """New connections are served at once, and the attack's descriptors and memory are released soon."""
         if self.node.get("well/1").status != 200:
             raise AssertionError(f"{name}: a new connection is not served afterwards")
         pid = self.node.process.pid
-        wait_for(f"{name}: the attack's descriptors come back", lambda: descriptors(pid) <= ours + 4, 40)
-        wait_for(f"{name}: its memory comes back",
-                 lambda: private_bytes(pid) <= self.own + 64 * MIB or not MEMORY_COUNTS, 40)
+        wait_for(f"{name}: the attack's descriptors are released", lambda: descriptors(pid) <= ours + 4, 40)
+        wait_for(f"{name}: its memory is released",
+                 lambda: private_bytes(pid) <= self.own + 64 * MIB or not CHECK_MEMORY, 40)

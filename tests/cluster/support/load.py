@@ -1,4 +1,4 @@
-"""A writer of unique values that remembers what it was told, and the check against the nodes."""
+"""Writers that record the outcome of each write, and a check of those outcomes against the nodes."""
 import http.client
 import threading
 import time
@@ -9,15 +9,14 @@ from support.cluster import path_of, wait_for
 class Writer(threading.Thread):
     """Writes key i = value i, each key once, through one node after the other.
 
-    Every answer is believed: `acknowledged` must be readable for ever, `refused` (not_applied) must
-    never appear, the rest may do either."""
+    `acknowledged` writes must stay readable, `refused` (not_applied) ones must never appear, `unknown` ones may."""
 
     def __init__(self, cluster, name, pause=0.0):
         super().__init__(daemon=True)
         self.cluster, self.name_of_writer, self.pause = cluster, name, pause
         self.acknowledged, self.refused, self.unknown = [], [], []
         self.problems = []
-        self.ending = threading.Event()
+        self.stopping = threading.Event()
 
     def key(self, i):
         return f"{self.name_of_writer}/{i:07d}"
@@ -27,14 +26,14 @@ class Writer(threading.Thread):
 
     def run(self):
         connections, i = {}, 0
-        while not self.ending.is_set():
+        while not self.stopping.is_set():
             node = self.cluster.nodes[i % len(self.cluster.nodes)]
             try:
                 if node not in connections:
                     connections[node] = node.connect(timeout=6)
-                answer = connections[node].request("PUT", path_of(self.key(i)), self.value(i),
+                response = connections[node].request("PUT", path_of(self.key(i)), self.value(i),
                                             {"Content-Type": "application/octet-stream"})
-                self.judge(i, answer)
+                self.record(i, response)
             except (OSError, http.client.HTTPException) as problem:
                 never_sent = isinstance(problem, ConnectionRefusedError)
                 (self.refused if never_sent else self.unknown).append(i)
@@ -47,19 +46,19 @@ class Writer(threading.Thread):
         for connection in connections.values():
             connection.close()
 
-    def judge(self, i, answer):
-        if answer.status == 200:
+    def record(self, i, response):
+        if response.status == 200:
             self.acknowledged.append(i)
-        elif answer.outcome() == "not_applied":
+        elif response.outcome() == "not_applied":
             self.refused.append(i)
             time.sleep(0.002)
-        elif answer.outcome() == "unknown":
+        elif response.outcome() == "unknown":
             self.unknown.append(i)
         else:
-            self.problems.append(f"write {i}: {answer}")
+            self.problems.append(f"write {i}: {response}")
 
     def finish(self):
-        self.ending.set()
+        self.stopping.set()
         self.join(30)
 
     def summary(self):
@@ -68,7 +67,7 @@ class Writer(threading.Thread):
 
 
 class Load:
-    """Some writers at once, for the length of a `with`."""
+    """A context manager that runs several writers."""
 
     def __init__(self, cluster, writers=4, pause=0.0):
         self.cluster = cluster
@@ -87,7 +86,7 @@ class Load:
         return sum(len(writer.acknowledged) for writer in self.writers)
 
     def wait_progress(self, writes=50, seconds=20.0):
-        """Until so many more were acknowledged."""
+        """Waits until `writes` more writes are acknowledged."""
         target = self.acknowledged() + writes
         wait_for(f"{writes} more writes are acknowledged", lambda: self.acknowledged() >= target, seconds)
 
@@ -95,15 +94,15 @@ class Load:
         """Every acknowledged write is readable from each node, no refused one is."""
         for writer in self.writers:
             print(f"{writer.name_of_writer}: {writer.summary()}")
-            test.assertEqual(writer.problems[:3], [], "every answer is one of the three")
+            test.assertEqual(writer.problems[:3], [], "every response has an outcome")
         for node in self.cluster.nodes:
             stored = read_all(node)
             for writer in self.writers:
                 lost = [i for i in writer.acknowledged
                         if stored.get(writer.key(i)) != writer.value(i)]
                 test.assertEqual(lost[:5], [], f"{len(lost)} acknowledged writes are not at {node.name}")
-                risen = [i for i in writer.refused if writer.key(i) in stored]
-                test.assertEqual(risen[:5], [], f"{len(risen)} writes were said not to be applied, "
+                present = [i for i in writer.refused if writer.key(i) in stored]
+                test.assertEqual(present[:5], [], f"{len(present)} writes were reported as not applied, "
                                                 f"but are at {node.name}")
         print(f"all {self.acknowledged()} acknowledged writes are at each of "
               f"{len(self.cluster.nodes)} node(s)")

@@ -5,11 +5,11 @@ from support.cluster import Node, wait_for
 
 
 class Joiner(Node):
-    """A node that knows where the cluster is, and nothing else."""
+    """A node that joins with --join."""
 
     def __init__(self, cluster, name, *extra):
         super().__init__(cluster, name, cluster.ports.take(), cluster.ports.take())
-        # Of those that were there first: the very same line each time.
+        # The flags name the current members, and stay the same across restarts.
         self.line = [f"--id={name}", f"--raft-addr={self.raft_addr}", f"--http-addr={self.http_addr}",
                      f"--join={','.join(n.raft_addr for n in cluster.nodes)}",
                      f"--data-dir={os.path.join(cluster.directory, 'data')}", *extra]
@@ -19,19 +19,19 @@ class Joiner(Node):
 
 
 def members(cluster):
-    """Name to role, as the leader has it; None if nobody can tell."""
+    """Maps name to role, from the leader; None without a leader."""
     for node in cluster.running():
         try:
-            answer = node.request("GET", "/cluster/members", timeout=3.0)
-            if answer.status == 200 and answer.json()["from_leader"]:
-                return {m["name"] or m["raft_addr"]: m["role"] for m in answer.json()["members"]}
+            response = node.request("GET", "/cluster/members", timeout=3.0)
+            if response.status == 200 and response.json()["from_leader"]:
+                return {m["name"] or m["raft_addr"]: m["role"] for m in response.json()["members"]}
         except (OSError, ValueError, KeyError):
             pass
     return None
 
 
 def wait_members(cluster, voters, seconds=30.0):
-    """All of them are voters, nobody else is a member."""
+    """Waits until exactly these nodes are members, all of them voters."""
     def as_wanted():
         found = members(cluster)
         return found is not None and sorted(found) == sorted(voters) and \

@@ -1,5 +1,5 @@
-"""Nodes in network namespaces of their own, with this process as their router: what is cut loses real
-packets, and TCP finds out in its own time.  Needs to be allowed to make namespaces (root)."""
+"""Runs each node in its own network namespace, routed by this process, so a partition drops real packets. Needs
+root."""
 import os
 import subprocess
 import sys
@@ -9,8 +9,7 @@ INSIDE = "HOLDFAST_CHAOS_INSIDE"
 
 
 def enter():
-    """Runs this program again in a network namespace, where nothing of it touches the machine's.
-    Returns in there, or with a reason why it cannot be."""
+    """Re-executes this program in a private network namespace. Returns None inside it, or the reason for a failure."""
     if INSIDE in os.environ:
         ip("link set lo up")
         with open("/proc/sys/net/ipv4/ip_forward", "w", encoding="ascii") as file:
@@ -36,9 +35,9 @@ class Namespaces:
     def __init__(self, nodes):
         self.cuts = set()
         for node in nodes:
-            self.place(node)
+            self.add_namespace(node)
 
-    def place(self, node):
+    def add_namespace(self, node):
         """10.77.n.2, behind the router's 10.77.n.1."""
         n = node.number
         # The namespace lives as long as this process; nodes come and go.
@@ -79,7 +78,7 @@ class Namespaces:
         """Connections are not reset here: packets only get lost."""
 
     def delay(self, a, b, ms):
-        """Not every kernel can."""
+        """Not implemented: some kernels lack netem."""
 
     def close(self, nodes=()):
         for node in nodes:

@@ -8,7 +8,7 @@ import http.server
 
 
 class Collector(http.server.ThreadingHTTPServer):
-    """Takes what the protocol allows, and nothing else: unknown members and wrong types are refused."""
+    """Accepts only valid OTLP: unknown members and wrong types are recorded in `wrong`."""
 
     def __init__(self):
         self.spans, self.wrong, self.status = [], [], 200

@@ -1,4 +1,4 @@
-"""Legitimate requests in numbers that could keep a node from everything else.
+"""Floods of valid requests that could starve a node's other clients.
 
 Each attack is a context manager that takes a node and a number of connections and lasts as long as its `with`.
 `ATTACKS` lists them with their full number of connections, for test_overload.py and for the fault `overload` of
@@ -21,24 +21,24 @@ def fill(connection, prefix, n):
     for first in range(0, n, BATCH):
         operations = [{"type": "set", "key": f"{prefix}{i:07d}", "value": "v"}
                       for i in range(first, min(first + BATCH, n))]
-        answer = connection.request("POST", "/batch", json.dumps({"operations": operations}))
-        if answer.status != 200:
-            raise AssertionError(f"a batch of {len(operations)} keys: {answer}")
+        response = connection.request("POST", "/batch", json.dumps({"operations": operations}))
+        if response.status != 200:
+            raise AssertionError(f"a batch of {len(operations)} keys: {response}")
 
 
 @contextlib.contextmanager
 def repeating(node, n, request):
     """Calls `request(connection, number of the connection)` again and again, on `n` connections at a time."""
-    ending = threading.Event()
+    stopping = threading.Event()
 
     def repeat(number):
         connection = node.connect(timeout=60)
-        while not ending.is_set():
+        while not stopping.is_set():
             try:
                 request(connection, number)
             except (OSError, http.client.HTTPException, AssertionError):
                 connection.close() # refused or cut off: an attacker tries again
-                ending.wait(0.05)
+                stopping.wait(0.05)
         connection.close()
 
     threads = [threading.Thread(target=repeat, args=(number,), daemon=True) for number in range(n)]
@@ -47,7 +47,7 @@ def repeating(node, n, request):
     try:
         yield
     finally:
-        ending.set()
+        stopping.set()
         for thread in threads:
             thread.join(60 * PATIENCE)
 

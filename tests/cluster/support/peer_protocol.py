@@ -1,4 +1,4 @@
-"""What nodes say to each other: recorded, taken apart, signed anew.  docs/internals/PROTOCOL.md has the format."""
+"""Records, parses and forges messages between nodes. docs/internals/PROTOCOL.md has the format."""
 import ctypes
 import os
 import random
@@ -27,7 +27,7 @@ class Body:
         self.frames = data[ENVELOPE:]
 
     def signed(self, **changes):
-        """Its bytes, with other fields but a checksum that matches."""
+        """The encoded body with some fields changed, and a valid checksum."""
         fields = {**vars(self), **changes}
         head = struct.pack("<8sHHIQQQ16s", *(fields[name] for name in (
             "magic", "format", "supports", "n_frames", "cluster", "sender", "receiver", "incarnation")))
@@ -46,14 +46,14 @@ def exchange(path, body, length=None, headers=b""):
             b"Content-Length: %d\r\n\r\n" % (path, headers, len(body) if length is None else length)) + body
 
 
-def greeting(path, body):
-    """Asks for a stream in the name of the body's sender."""
+def handshake(path, body):
+    """The request to upgrade to a stream, on behalf of the body's sender."""
     head = Body(body).signed(n_frames=0, frames=b"")
     return exchange(path, head, headers=b"Connection: Upgrade\r\nUpgrade: holdfast\r\n")
 
 
 def streamed(body):
-    """A body as it travels once a greeting was accepted."""
+    """A body as it is framed on an upgraded stream."""
     return struct.pack("<I", len(body)) + body
 
 
@@ -68,7 +68,7 @@ def recorded(folder, senders=None):
             head, _, data = file.read().partition(b"\r\n\r\n")
         if b"Upgrade: holdfast" not in head:
             continue
-        path, data = head.split(b" ")[1], data[ENVELOPE:] # behind the greeting
+        path, data = head.split(b" ")[1], data[ENVELOPE:] # after the handshake
         while len(data) >= 4:
             size = struct.unpack_from("<I", data)[0]
             if 0 < size <= len(data) - 4:
@@ -78,7 +78,7 @@ def recorded(folder, senders=None):
 
 
 def damaged(bodies, rng):
-    """Name and bytes of what is nearly right, made of what was right."""
+    """(name, bytes) of invalid bodies derived from valid ones."""
     body = Body(rng.choice([each for each in bodies if len(each) > ENVELOPE + FRAME_HEADER]))
     good = body.signed()
     at = rng.randrange(len(good))
@@ -101,10 +101,10 @@ def damaged(bodies, rng):
         ("too low a cluster version", body.signed(supports=0)),
         ("another cluster", body.signed(cluster=body.cluster ^ 1)),
         ("another incarnation", body.signed(incarnation=rng.randbytes(16))),
-        ("a stranger", body.signed(sender=rng.getrandbits(64))),
+        ("a non-member", body.signed(sender=rng.getrandbits(64))),
         ("oneself", body.signed(sender=body.receiver)),
         ("another receiver", body.signed(receiver=body.sender)),
-        ("nobody", body.signed(sender=0)),
+        ("sender 0", body.signed(sender=0)),
         ("more frames than there are", body.signed(n_frames=1000)),
         ("more frames than there can be", body.signed(n_frames=0xffffffff)),
         ("a huge frame", framed(size=0xffffffff)),

@@ -5,13 +5,13 @@ import signal
 import subprocess
 import time
 
-from support.cluster import PROGRAM, Cluster, Node, number, wait_for
+from support.cluster import PROGRAM, Cluster, Node, env_int, wait_for
 
-SECONDS = number("HOLDFAST_SECONDS", 1) # of load after each step of a rotation
+SECONDS = env_int("HOLDFAST_SECONDS", 1) # of load after each step of a rotation
 RELOADED = "reloaded certificates and keys"
 
 
-class Secured(Node):
+class SecureNode(Node):
     """Has its own copies of the files."""
 
     def file(self, name):
@@ -26,7 +26,7 @@ class SecureCluster(Cluster):
         super().__init__(0, *extra)
         self.secure = secure
         for i in range(n):
-            self.nodes.append(Secured(self, f"node{i + 1}", self.ports.take(), self.ports.take()))
+            self.nodes.append(SecureNode(self, f"node{i + 1}", self.ports.take(), self.ports.take()))
 
     def make(self, *words):
         """holdfast WORDS in the directory of the cluster."""
@@ -37,7 +37,7 @@ class SecureCluster(Cluster):
     def path(self, name):
         return os.path.join(self.directory, name)
 
-    def hand_out(self, name, wait=True):
+    def distribute(self, name, wait=True):
         """Copies a file to all nodes, one after the other, while they run."""
         for node in self.nodes:
             before = node.log().count(RELOADED) if node.running() else 0

@@ -16,7 +16,7 @@ class Watch:
         http.request("GET", f"/watch?{query}", headers=headers or {})
         self.response = http.getresponse()
         self.status, self.headers = self.response.status, self.response.headers
-        self.revision = None  # everything up to this one has come
+        self.revision = None  # all revisions up to this one have arrived
         self.beats = 0
 
     def __enter__(self):
