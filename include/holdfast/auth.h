@@ -14,19 +14,19 @@
 
 /* ---- credentials */
 
-enum who_kind {
-    WHO_ANYONE = 0,  /* the gate is open: no checks, unless auth is enabled */
-    WHO_NOBODY,      /* no credential */
-    WHO_ROOT,        /* the root token with this `digest`, verified by the gate: full access */
-    WHO_TOKEN,       /* `id`, the secret's SHA-256 `digest`, and the required `name` ("": any) */
-    WHO_CERTIFICATE, /* `name`: the common name of a verified client certificate */
-    WHO_NODE,        /* this node or another member, not a client: may do everything */
+enum credential_kind {
+    CREDENTIAL_UNCHECKED = 0, /* the gate is open: no checks, unless auth is enabled */
+    CREDENTIAL_NONE,          /* no credential */
+    CREDENTIAL_ROOT,  /* the root token with this `digest`, verified by the gate: full access */
+    CREDENTIAL_TOKEN, /* `id`, the secret's SHA-256 `digest`, and the required `name` ("": any) */
+    CREDENTIAL_CERTIFICATE, /* `name`: the common name of a verified client certificate */
+    CREDENTIAL_NODE,        /* this node or another member, not a client: may do everything */
 };
 
 enum { AUTH_DIGEST_SIZE = 32, AUTH_SALT_SIZE = 16 };
 
-struct who {
-    enum who_kind kind;
+struct credential {
+    enum credential_kind kind;
     uint32_t generation; /* of the token's password; set by the node */
     uint64_t id;
     unsigned char digest[AUTH_DIGEST_SIZE];
@@ -145,26 +145,26 @@ struct auth_rights {
     const struct auth_role *roles[TOKEN_ROLES_MAX];
 };
 
-bool auth_may_key(const struct auth_rights *rights, enum auth_access access, struct slice key);
+bool auth_allows_key(const struct auth_rights *rights, enum auth_access access, struct slice key);
 /* All keys with this prefix. */
-bool auth_may_prefix(const struct auth_rights *rights, enum auth_access access,
+bool auth_allows_prefix(const struct auth_rights *rights, enum auth_access access,
                      struct slice prefix);
 /* All keys from `lower` on, up to `upper`, excluded; size 0: no bound.  Several permissions may
  * cover it together. */
-bool auth_may_range(const struct auth_rights *rights, enum auth_access access, struct slice lower,
-                    struct slice upper);
+bool auth_allows_range(const struct auth_rights *rights, enum auth_access access,
+                       struct slice lower, struct slice upper);
 /* All of these areas. */
-bool auth_may_areas(const struct auth_rights *rights, uint32_t areas);
+bool auth_allows_areas(const struct auth_rights *rights, uint32_t areas);
 
 /* The missing permission in the words of the API, to follow "this needs": `write on key "app/a"`,
  * `read on prefix "app/"`, `read on all keys`, `read on keys from "a" to "b"`, `admin on
  * "members"`.  Long keys are truncated; bytes outside printable ASCII appear as \xNN. */
 enum { AUTH_WHY_MAX = 240 };
-void auth_name_key(enum auth_access access, struct slice key, char out[AUTH_WHY_MAX + 1]);
-void auth_name_prefix(enum auth_access access, struct slice prefix, char out[AUTH_WHY_MAX + 1]);
-void auth_name_range(enum auth_access access, struct slice lower, struct slice upper,
+void auth_describe_key(enum auth_access access, struct slice key, char out[AUTH_WHY_MAX + 1]);
+void auth_describe_prefix(enum auth_access access, struct slice prefix, char out[AUTH_WHY_MAX + 1]);
+void auth_describe_range(enum auth_access access, struct slice lower, struct slice upper,
                      char out[AUTH_WHY_MAX + 1]);
-void auth_name_areas(uint32_t areas, char out[AUTH_WHY_MAX + 1]);
+void auth_describe_areas(uint32_t areas, char out[AUTH_WHY_MAX + 1]);
 
 /* ---- what an operation needs besides the keys that it names */
 

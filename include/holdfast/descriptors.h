@@ -10,7 +10,7 @@ enum {
     DESCRIPTORS_OWN = 28,        /* files, the event loop, listeners, name lookups, spares */
     DESCRIPTORS_HTTP_THREAD = 5, /* its loop, its inbox, its listeners */
     DESCRIPTORS_CLIENTS_MIN = 8,
-    DESCRIPTORS_STRANGERS = 8, /* on the raft port, in addition to the peers' */
+    DESCRIPTORS_NON_MEMBERS = 8, /* on the raft port, in addition to the peers' */
     DESCRIPTORS_PEERS_MAX = 256,
 };
 

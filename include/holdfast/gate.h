@@ -38,10 +38,10 @@ bool gate_is_closed(const struct gate *gate); /* `auth` was set */
  * name in a verified client certificate or NULL.  False with a sentence in `why`: the header is
  * malformed, or no such token can exist. */
 bool gate_identify(struct gate *gate, const char *authorization, const char *certificate,
-                   uint64_t now_ms, struct who *out, char *why);
+                   uint64_t now_ms, struct credential *out, char *why);
 
 /* Whether this root token is still in the file.  Used to recheck long-running requests. */
-bool gate_is_root(struct gate *gate, const struct who *who, uint64_t now_ms);
+bool gate_is_root(struct gate *gate, const struct credential *credential, uint64_t now_ms);
 
 /* A random, nonzero id for a token or a lease. */
 uint64_t gate_new_id(void);
@@ -61,10 +61,11 @@ enum err password_check(const struct auth_token *user, struct slice password,
 /* ---- rate limits */
 
 /* Records whether the cluster recognised the token.  Only a recognised token has its own limit. */
-void gate_learn(struct gate *gate, const struct who *who, bool is_known);
+void gate_learn(struct gate *gate, const struct credential *credential, bool is_known);
 /* The rate-limit key of a request: an identity or an address.  A token counts against its address
  * until the cluster has recognised it, since any client can make up tokens. */
-uint64_t gate_sender(const struct gate *gate, const struct who *who, const char *address);
+uint64_t gate_sender(const struct gate *gate, const struct credential *credential,
+                     const char *address);
 /* Milliseconds that this sender must wait; 0: the request is admitted and charged `bytes`. */
 uint64_t gate_admit(struct gate *gate, uint64_t sender, size_t bytes, uint64_t now_ms);
 /* Counts bytes of an answer, which may delay later requests. */

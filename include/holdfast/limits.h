@@ -51,12 +51,12 @@ enum {
     ADDRESS_MAX = 261,                      /* host:port as text: 255 + 1 + 5 */
     PROPOSALS_MAX = 16 * 1024,              /* writes waiting to commit, by number */
     PROPOSALS_BYTES_MAX = 64 * 1024 * 1024, /* the same, by size */
-    WIDE_WRITES_MAX = 1024,                 /* of these, expensive ones of each kind */
-    WIDE_WRITES_BYTES_MAX = 16 * 1024 * 1024,
+    EXPENSIVE_WRITES_MAX = 1024,                 /* of these, expensive ones of each kind */
+    EXPENSIVE_WRITES_BYTES_MAX = 16 * 1024 * 1024,
     LOG_KEEP_BYTES_MAX = 256 * 1024 * 1024, /* of entries kept for slow followers */
     SNAPSHOT_PART_MAX = 1024 * 1024,        /* of a snapshot, in one frame */
-    SNAPSHOT_LATER_MS = 500,                /* a follower's retry delay */
-    SNAPSHOT_NO_ROOM_MS = 1000,             /* the same if the sender has no space for a copy */
+    SNAPSHOT_RETRY_MS = 500,                /* a follower's retry delay */
+    SNAPSHOT_NO_SPACE_MS = 1000,             /* the same if the sender has no space for a copy */
     BACKUPS_MAX = 2,                        /* concurrent state copies for clients */
     READS_MAX = 64 * 1024,                  /* reads waiting for their index */
     AUTH_RECHECKS_MAX = 1024,               /* of those, rechecks of a local access denial */

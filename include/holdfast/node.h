@@ -69,8 +69,8 @@ struct node_host {
     void (*removed)(void *arg, const char *why);
     /* Stored data is unreadable (ERR_CORRUPT, ERR_IO): stop serving.  May be NULL. */
     void (*damaged)(void *arg, enum err err);
-    /* Whether this WHO_ROOT's token is still valid.  NULL: root tokens stay valid. */
-    bool (*is_root)(void *arg, const struct who *who);
+    /* Whether this CREDENTIAL_ROOT's token is still valid.  NULL: root tokens stay valid. */
+    bool (*is_root)(void *arg, const struct credential *credential);
     /* A traced write that a follower forwarded has completed.  May be NULL. */
     void (*traced)(void *arg, const struct op *op, uint64_t took_us);
     void *arg;
@@ -111,7 +111,8 @@ bool node_stopped(const struct node *node);
 
 /* ---- operations (op.h) */
 
-/* Auth is enabled in the applied state: WHO_ANYONE counts as WHO_NOBODY.  Any thread may ask. */
+/* Auth is enabled in the applied state: CREDENTIAL_UNCHECKED counts as CREDENTIAL_NONE.  Any thread
+ * may ask. */
 bool node_auth_enabled(const struct node *node);
 
 /* Clears the op's previous result, and takes the op until `done`. */
@@ -141,7 +142,7 @@ struct node_status {
     uint32_t heartbeat_ms;      /* heartbeat interval of an idle leader */
     uint64_t leader_silence_ms; /* since the leader's last message; 0 on the leader */
     uint64_t log_write_us; /* smoothed latency of log writes; 0: no recent writes */
-    uint8_t ill;                /* bits by enum illness */
+    uint8_t degraded;                /* bits by enum illness */
     uint64_t majority_round_trip_us; /* 0: not known */
     int64_t clock_ahead_ms;     /* relative to the clocks of a majority */
     bool disk_stalled, stopping, no_space;
@@ -152,7 +153,7 @@ struct node_status {
     bool fetching;              /* a snapshot; progress is in the next two */
     uint64_t fetch_bytes, fetch_size;
     uint16_t cluster_version;   /* of the current configuration (wire.h) */
-    bool unborn;                /* the cluster begins once all of its first members have started */
+    bool bootstrapping;         /* the cluster begins once all of its first members have started */
     bool voter, learner;        /* in the active configuration; neither: not a member (yet) */
     raft_index leader_commit;   /* as last reported by the leader; 0: never */
     char leader_http[ADDRESS_MAX + 1]; /* "" if not known */
@@ -198,7 +199,7 @@ struct node_member {
     bool has_vitals;         /* it answers probes, or is this node; else these are 0: */
     uint32_t round_trip_us;  /* from this node */
     int64_t clock_ahead_ms;  /* relative to this node's clock */
-    struct vitals vitals;
+    struct member_health health;
     char name[NODE_NAME_MAX + 1];
     char raft_addr[ADDRESS_MAX + 1], http_addr[ADDRESS_MAX + 1];
 };

@@ -172,7 +172,7 @@ struct count_op {
 struct auth_list_op {
     /* request */
     bool own;          /* only the caller's own token, if any, and its roles */
-    struct slice user; /* with `own`, only for WHO_NODE: the token of this name instead */
+    struct slice user; /* with `own`, only for CREDENTIAL_NODE: the token of this name instead */
 
     struct auth_list *list; /* result */
 };
@@ -298,7 +298,7 @@ struct op {
                             * with ERR_OVERLOADED or ERR_NO_LEADER, unless it may have been applied;
                             * a watch ends as at its deadline */
     uint64_t deadline_ms;  /* on the host's monotonic clock */
-    struct who credential; /* see "Authorization" below */
+    struct credential credential; /* see "Authorization" below */
     struct auth_need need; /* in addition to what the type needs */
     struct read_point read;
     /* Where to store the node's view at completion (node.h); each may be NULL. */
@@ -338,9 +338,9 @@ struct op {
     };
 };
 
-/* Authorization.  WHO_ANYONE is not checked.  WHO_ROOT may do everything while its token is valid.
- * Any other op fails with ERR_UNAUTHENTICATED (unknown or expired token, wrong secret) or
- * ERR_FORBIDDEN unless its identity has these permissions in the state that the op sees:
+/* Authorization.  CREDENTIAL_UNCHECKED is not checked.  CREDENTIAL_ROOT may do everything while its
+ * token is valid. Any other op fails with ERR_UNAUTHENTICATED (unknown or expired token, wrong
+ * secret) or ERR_FORBIDDEN unless its identity has these permissions in the state that the op sees:
  *
  *   GET                     read on the key
  *   LIST, COUNT             read on the query's whole range

@@ -6,7 +6,7 @@
 #ifndef HOLDFAST_OPTIONS_H
 #define HOLDFAST_OPTIONS_H
 
-#include <holdfast/command.h>
+#include <holdfast/command_line.h>
 #include <holdfast/log.h>
 
 enum storage_kind { STORAGE_LMDB, STORAGE_MEMORY };
@@ -89,11 +89,11 @@ extern const struct flag options_table[]; /* into struct options */
 size_t option_size(const struct flag *flag);
 
 /* Reads all four sources.  argv[0] is the command's name; arguments that are not flags move to the
- * front of argv, *argc of them.  FLAGS_WRONG: one sentence in `why` (WHY_MAX bytes) names the
+ * front of argv, *argc of them.  FLAGS_INVALID: one sentence in `why` (WHY_MAX bytes) names the
  * place, be it a flag, a variable or file:line. */
 enum flags_end options_load(int *argc, char **argv, struct options *out, char *why);
 
-/* The same for a command of its own, as command_read does: COMMAND_GOES_ON or its exit status.  The
+/* The same for a command of its own, as command_read does: COMMAND_CONTINUE or its exit status. The
  * groups of `usage` are what --help shows. */
 int options_read(const struct usage *usage, int *argc, char **argv, struct options *out);
 

@@ -16,8 +16,8 @@
 #include <stdint.h>
 
 typedef uint64_t raft_id;     /* 0: none */
-typedef uint64_t raft_life;   /* names one data directory of a server: a wiped disk is another life.
-                                 0: not known */
+typedef uint64_t raft_incarnation; /* names one data directory of a server: a wiped disk is another
+                               life. 0: not known */
 typedef uint64_t raft_term;   /* 0: before the first election */
 typedef uint64_t raft_index;  /* 0: before the first entry */
 typedef uint64_t raft_msec;   /* the caller's monotonic clock, milliseconds */
@@ -54,9 +54,9 @@ enum raft_role { RAFT_FOLLOWER, RAFT_PRECANDIDATE, RAFT_CANDIDATE, RAFT_LEADER }
 struct raft_members {
     uint32_t n;
     bool joint;
-    bool unborn;    /* the first members of a cluster that has no entry yet: each decision needs all
-                     * of them.  The first leader's first entry is the same configuration, born,
-                     * with the lives that voted for it */
+    bool bootstrapping; /* the first members of a cluster that has no entry yet: each decision needs
+                         * all of them.  The first leader's first entry is the same configuration,
+                         * born, with the lives that voted for it */
     uint16_t version; /* the cluster version (wire.h); the core only ensures that it never falls */
     struct raft_member {
         raft_id id;
@@ -64,8 +64,8 @@ struct raft_members {
                            but does not vote */
         bool old_voter; /* joint only: votes in the old configuration */
         bool leaving;   /* joint only: not a member of the new configuration */
-        raft_life life; /* a voter's answers count only from this data directory; 0: from any.  An
-                         * id never gets a second one */
+        raft_incarnation incarnation; /* a voter's answers count only from this data directory; 0:
+                                       * from any.  An id never gets a second one */
     } at[RAFT_MEMBERS_MAX];
 };
 
@@ -102,7 +102,7 @@ struct raft_msg {
     raft_id from, to;  /* to == from: a message to itself; return it by RAFT_RECV once
                           `after` is durable */
     raft_term term;
-    raft_life life;    /* of `from`; the driver knows it from the envelope */
+    raft_incarnation incarnation;    /* of `from`; the driver knows it from the envelope */
     raft_ticket after; /* hold until this write is durable; 0: send now.  Not on the wire */
     union {
         struct { /* pre: asks without raising terms; term is then the term it would campaign in */
@@ -113,7 +113,7 @@ struct raft_msg {
         struct {
             bool pre, granted; /* a granted pre-vote echoes the requested term; a refusal carries
                                 * the voter's */
-            raft_life candidate; /* the life that asked */
+            raft_incarnation candidate; /* the life that asked */
         } vote_reply;
         struct { /* entries prev+1 .. prev+n; the driver fetches and may split them */
             raft_index prev;
@@ -133,13 +133,13 @@ struct raft_msg {
             raft_index commit;
             raft_term commit_term;
             uint64_t round;    /* unique over the leader's life; never reused */
-            uint64_t answers;  /* the follower's newest question that has arrived; 0: none */
+            uint64_t pong;     /* the follower's newest question that has arrived; 0: none */
             uint32_t behind_ms; /* `commit` covers all that was committed this long before that
                                    question was asked */
         } heartbeat;
         struct {
             uint64_t round;
-            uint64_t question;   /* the leader answers it in its next heartbeat */
+            uint64_t ping;       /* the leader answers it in its next heartbeat */
             uint32_t promise_ms; /* the follower votes for no other server for this long after the
                                   * heartbeat, except in a leadership transfer (thesis 6.4.1) */
         } heartbeat_reply;
@@ -295,7 +295,7 @@ struct raft_boot {
 
 struct raft_config {
     raft_id self;
-    raft_life life;          /* 0 only in tests where, as in the paper, no disk is lost */
+    raft_incarnation incarnation; /* 0 only in tests where, as in the paper, no disk is lost */
     raft_msec election_min_ms, election_max_ms; /* randomised for each wait; bounds inclusive */
     raft_msec heartbeat_ms;
     uint32_t batch_entries;  /* maximum entries in one append, <= RAFT_BATCH_MAX */
@@ -319,7 +319,7 @@ enum raft_trace {
     RAFT_TRACE_IGNORED,       /* message type, from, its term, own term */
     RAFT_TRACE_PROBE,         /* peer, match, next: this follower is probed from now on */
     RAFT_TRACE_TRANSFER,      /* to, 1 begun / 2 sent / 3 given up */
-    RAFT_TRACE_TRAIL_FORGOT,  /* new base: more terms than RAFT_RUNS_MAX */
+    RAFT_TRACE_TERMS_DROPPED,  /* new base: more terms than RAFT_RUNS_MAX */
     RAFT_TRACE_MEMBERS,       /* index, members, voters, 1 joint: in use from now on */
     RAFT_TRACE_SNAPSHOT,      /* peer, base: this follower is sent no entries, it needs a
                                * snapshot */
@@ -373,7 +373,7 @@ uint32_t raft_progress(const struct raft *r, struct raft_progress *out);
 /* On a leader: when a majority (in a joint configuration, one of each) had last answered.  The
  * leader's own answer, if it is a voter, counts as given at `now`.  0: not the leader, or no
  * majority has answered yet. */
-raft_msec raft_contact(const struct raft *r, raft_msec now);
+raft_msec raft_quorum_contact(const struct raft *r, raft_msec now);
 
 /* On a leader: until this time no other can be elected, so its committed state may be read without
  * a round of heartbeats (thesis 6.4.1); 0: it has no lease.  Valid until the next step. */
@@ -382,7 +382,7 @@ raft_msec raft_lease(const struct raft *r);
 /* `*commit` covers everything that was committed before the returned time; 0: not known.  The time
  * is when this server sent a question that was answered since, never when a message arrived: a
  * message may have waited while the process was paused. */
-raft_msec raft_fresh(const struct raft *r, raft_msec now, raft_index *commit);
+raft_msec raft_freshness(const struct raft *r, raft_msec now, raft_index *commit);
 
 raft_index raft_last_index(const struct raft *r);
 raft_index raft_first_index(const struct raft *r);

@@ -222,13 +222,13 @@ uint64_t statemachine_next_expiry(const struct statemachine *sm);
 /* Changes whenever permissions change, by a command or a token's expiry.  Local to this node. */
 uint64_t statemachine_auth_version(const struct statemachine *sm);
 
-/* The identity and rights of a WHO_TOKEN or WHO_CERTIFICATE.  False: the token is unknown or
- * expired, or the secret is wrong.  Borrowed until the next apply. */
+/* The identity and rights of a CREDENTIAL_TOKEN or CREDENTIAL_CERTIFICATE.  False: the token is
+ * unknown or expired, or the secret is wrong.  Borrowed until the next apply. */
 struct auth_identity {
     const struct auth_token *token;
     struct auth_rights rights;
 };
-bool statemachine_identify(const struct statemachine *sm, const struct who *who,
+bool statemachine_identify(const struct statemachine *sm, const struct credential *credential,
                            struct auth_identity *out);
 
 bool statemachine_has_identities(const struct statemachine *sm); /* there are any */
@@ -241,7 +241,7 @@ bool statemachine_permits(const struct statemachine *sm, const struct command *c
 /* Each role and token as the command that made it: role_decode, token_decode (wire.h). */
 struct auth_list {
     bool own; /* input: only the caller's own token, if any, and its roles */
-    struct slice user; /* with `own`, only for WHO_NODE: the token of this name instead */
+    struct slice user; /* with `own`, only for CREDENTIAL_NODE: the token of this name instead */
     uint32_t n_roles, n_tokens;
     struct blob *roles[ROLES_MAX], *tokens[TOKENS_MAX]; /* by name; by id */
 };

@@ -25,8 +25,8 @@ enum { TEXT_SIZE_MAX = 32 };
 void text_size(uint64_t bytes, char out[TEXT_SIZE_MAX]);
 
 /* "850µs", "2.71ms", "12.3ms", "1.5s": three digits, without trailing zeros. */
-enum { TEXT_SPAN_MAX = 32 };
-void text_span(uint64_t us, char out[TEXT_SPAN_MAX]);
+enum { TEXT_DURATION_MAX = 32 };
+void text_duration(uint64_t us, char out[TEXT_DURATION_MAX]);
 
 /* A decimal number without leading zeros; 16 hexadecimal digits in lower case.  False: it is
  * something else. */

@@ -49,7 +49,7 @@ struct address_list {
 bool value_addresses(const char *text, struct address_list *out, char *why);
 
 /* Where the other nodes are to be found: "dns:NAME:PORT" (A or AAAA records), "dns-srv:NAME". */
-enum discover_kind { DISCOVER_NOT, DISCOVER_DNS, DISCOVER_SRV };
+enum discover_kind { DISCOVER_NONE, DISCOVER_DNS, DISCOVER_SRV };
 
 struct discover_source {
     enum discover_kind kind;

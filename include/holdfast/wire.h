@@ -76,7 +76,7 @@ enum { CONFIGURATION_SIZE_MAX = 16 * 1024 };
  * flags or an invalid address.  ERR_FOREIGN if its cluster version is not supported. */
 MUST_CHECK enum err configuration_decode(struct slice bytes, struct configuration *out);
 /* The member's index, or -1. */
-int configuration_place(const struct configuration *configuration, raft_id id);
+int configuration_slot(const struct configuration *configuration, raft_id id);
 
 /* ---- commands: the payload of a RAFT_DATA entry */
 
@@ -93,7 +93,7 @@ enum command_type {
     COMMAND_SET_LEASE = 10,
     COMMAND_END_LEASE = 11,  /* it has expired, or was revoked: its keys are deleted */
     COMMAND_KEEP_LEASE = 12, /* answered by the leader; never in the log */
-    COMMAND_ONCE = 13,       /* an idempotency key, then any command but 2, 7, 8, 12 and 13 */
+    COMMAND_IDEMPOTENT = 13,       /* an idempotency key, then any command but 2, 7, 8, 12 and 13 */
     /* For etcd's API: */
     COMMAND_PROGRAM = 16,    /* a batch in which guards decide which operations are skipped */
     COMMAND_COMPACT = 17,    /* its clients may no longer read revisions before this one */
@@ -241,7 +241,7 @@ struct blob *command_encode_expiry(const struct lease_info *lease);
 /* The same, but fails with ERR_CONDITION_FAILED while a key is bound to the lease. */
 struct blob *command_encode_end_unused_lease(uint64_t id);
 /* `look`: reports the remaining time without renewing. */
-struct blob *command_encode_keep_lease(uint64_t id, bool look);
+struct blob *command_encode_keep_lease(uint64_t id, bool readonly);
 
 /* Decode a COMMAND_SET_ROLE or COMMAND_SET_TOKEN; slices borrow from `bytes`.  False if invalid. */
 bool role_decode(struct slice bytes, struct auth_role *out);
@@ -250,47 +250,53 @@ bool edit_decode(struct slice bytes, struct auth_edit *out); /* a COMMAND_EDIT_A
 
 /* ---- idempotency keys */
 
-struct once {
+struct idempotency {
     struct slice key;     /* size 0: the command only acknowledges others */
     struct slice done;    /* keys whose answers are no longer needed, separated by spaces */
     uint64_t fingerprint; /* of the request; a retry has the same one */
     uint32_t window_ms;   /* how long the answer is kept */
 };
-static inline bool once_is_given(const struct once *once)
+static inline bool idempotency_is_given(const struct idempotency *idempotency)
 {
-    return once->key.size > 0 || once->done.size > 0;
+    return idempotency->key.size > 0 || idempotency->done.size > 0;
 }
-bool once_key_valid(struct slice key);
-bool once_done_valid(struct slice done);
-bool once_next_done(struct slice *done, struct slice *key); /* takes the first key off */
+bool idempotency_key_valid(struct slice key);
+bool idempotency_done_valid(struct slice done);
+bool idempotency_next_done(struct slice *done, struct slice *key); /* takes the first key off */
 /* The result may be larger than COMMAND_SIZE_MAX. */
-struct blob *command_encode_once(const struct once *once, struct slice command);
+struct blob *command_encode_idempotent(const struct idempotency *idempotency, struct slice command);
 struct slice command_unwrap(struct slice command); /* without identity and idempotency key */
-bool command_is_repeatable(struct slice command);  /* it has an idempotency key */
+bool command_is_idempotent(struct slice command);  /* it has an idempotency key */
 
-/* Their rows in the state.  The row whose key is ANSWER_ROW alone holds the clock. */
-enum { ANSWER_ROW = 'i', ANSWER_KEY_MAX = 9 + IDEMPOTENCY_KEY_MAX, ANSWER_CLOCK_SIZE = 24 };
-struct answer_row {
+/* Their rows in the state.  The row whose key is IDEMPOTENCY_ROW alone holds the clock. */
+enum {
+    IDEMPOTENCY_ROW = 'i',
+    IDEMPOTENCY_ROW_KEY_MAX = 9 + IDEMPOTENCY_KEY_MAX,
+    IDEMPOTENCY_CLOCK_SIZE = 24
+};
+struct idempotency_row {
     uint64_t owner; /* the token; 0: none */
     struct slice key;
     uint64_t fingerprint;
-    uint64_t since_ms; /* by answer_clock */
+    uint64_t since_ms; /* by idempotency_clock */
     uint32_t window_ms;
     struct slice result; /* for result_decode */
 };
-struct answer_clock {
+struct idempotency_clock {
     uint64_t elapsed_ms; /* at the entry with this term and time stamp: */
     raft_term term;
     uint64_t stamp_ms;
 };
-struct slice answer_row_key(uint64_t owner, struct slice key, unsigned char out[ANSWER_KEY_MAX]);
-struct blob *answer_row_encode(const struct answer_row *row); /* the value */
-bool answer_row_decode(struct slice key, struct slice value, struct answer_row *out);
-void answer_clock_encode(const struct answer_clock *clock, unsigned char out[ANSWER_CLOCK_SIZE]);
-bool answer_clock_decode(struct slice value, struct answer_clock *out);
+struct slice idempotency_row_key(uint64_t owner, struct slice key,
+                                 unsigned char out[IDEMPOTENCY_ROW_KEY_MAX]);
+struct blob *idempotency_row_encode(const struct idempotency_row *row); /* the value */
+bool idempotency_row_decode(struct slice key, struct slice value, struct idempotency_row *out);
+void idempotency_clock_encode(const struct idempotency_clock *clock,
+                              unsigned char out[IDEMPOTENCY_CLOCK_SIZE]);
+bool idempotency_clock_decode(struct slice value, struct idempotency_clock *out);
 
 struct command {
-    enum command_type type;    /* the inner command: never COMMAND_AS or COMMAND_ONCE */
+    enum command_type type;    /* the inner command: never COMMAND_AS or COMMAND_IDEMPOTENT */
     uint64_t as;               /* id of the requesting token; 0: no permission check */
     uint32_t generation;       /* of that token's password, when the command was accepted */
     bool vouched;              /* it is from a node, or from the holder of its root token */
@@ -302,9 +308,9 @@ struct command {
     struct member_info member; /* announce */
     uint64_t revision;         /* compact */
     struct lease_info lease;   /* set lease; end, keep: only the id */
-    bool look;                 /* keep lease: does not renew it */
+    bool readonly;                 /* keep lease: does not renew it */
     bool if_unused;            /* end lease: only if no key is bound to it */
-    struct once once;          /* zeros: it has no idempotency key */
+    struct idempotency idempotency;          /* zeros: it has no idempotency key */
     struct slice subject;      /* set role or token: the command's bytes, for role_decode and
                                 * token_decode, which then succeed; delete: the name or id */
 };
@@ -436,7 +442,7 @@ enum member_change_type {
 struct member_change {
     enum member_change_type type;
     raft_id id;                       /* ADD: the new member; else the affected member */
-    raft_id newcomer;                 /* REPLACE */
+    raft_id new_id;                 /* REPLACE */
     char raft_addr[ADDRESS_MAX + 1];  /* ADD, REPLACE: the newcomer's; MOVE: the new one */
     bool stay_learner;
     bool force;                       /* even if a learner is unresponsive or lagging */
@@ -458,10 +464,10 @@ struct leader_view {
     struct info_member members[MEMBERS_MAX];
 };
 
-enum digest_answer {
-    DIGEST_PASSED = 0, /* that entry was applied too long ago */
+enum digest_status {
+    DIGEST_TOO_OLD = 0, /* that entry was applied too long ago */
     DIGEST_KNOWN = 1,
-    DIGEST_ODD = 2,    /* the sender already knows that its state differs from the majority's */
+    DIGEST_DIVERGED = 2, /* the sender already knows that its state differs from the majority's */
 };
 
 /* A copy of the state as a file. */
@@ -473,18 +479,18 @@ struct snapshot_info {
     uint64_t checksum; /* XXH3 of the whole file, seed 0 */
 };
 
-enum illness { ILL_DISK, ILL_NETWORK, ILL_CLOCK, ILLNESSES };
-const char *illness_name(enum illness illness);
+enum degradation { DEGRADED_DISK, DEGRADED_NETWORK, DEGRADED_CLOCK, DEGRADATIONS };
+const char *degradation_name(enum degradation degradation);
 
 /* A member's recent measurements. */
-struct vitals {
+struct member_health {
     uint32_t log_write_us; /* 0: not known */
-    uint8_t symptoms, ill; /* bits by enum illness: at the last check; persistent */
+    uint8_t symptoms, degraded; /* bits by enum illness: at the last check; persistent */
     uint8_t n;             /* peers that answer it */
     raft_id peer[MEMBERS_MAX];
     uint32_t round_trip_us[MEMBERS_MAX];
 };
-uint32_t vitals_round_trip_us(const struct vitals *vitals, raft_id peer); /* 0: no answer */
+uint32_t health_round_trip_us(const struct member_health *health, raft_id peer); /* 0: no answer */
 
 enum { FORWARD_TRACE_SIZE = 24 }; /* a trace id and a span id */
 
@@ -534,7 +540,7 @@ struct frame {
         } snapshot_open;
         struct {
             uint64_t file;     /* the sender's number for it; 0: later, see wait_ms */
-            uint32_t wait_ms;  /* file 0: retry after this delay; if SNAPSHOT_NO_ROOM_MS or more,
+            uint32_t wait_ms;  /* file 0: retry after this delay; if SNAPSHOT_NO_SPACE_MS or more,
                                 * ask another node */
             struct snapshot_info info;
             struct slice configuration; /* as of info.index, encoded, not decoded yet; may be
@@ -556,7 +562,7 @@ struct frame {
             bool undecided;          /* no digest for `index` has a majority */
         } digest;
         struct {
-            enum digest_answer answer;
+            enum digest_status status;
             uint64_t digest; /* 0 unless known */
         } digest_reply;
         struct {
@@ -566,7 +572,7 @@ struct frame {
         struct {
             uint64_t free_bytes; /* 0: it has no space for client writes */
             raft_index last;     /* of its log at that time: later entries must fit, too */
-            struct vitals vitals;
+            struct member_health health;
         } report;
         struct {
             uint64_t wall_ms;
@@ -596,7 +602,7 @@ MUST_CHECK enum err frame_decode(struct slice *rest, struct frame_scratch *scrat
 /* ---- identity */
 
 /* The core's name for a data directory. */
-raft_life life_of_incarnation(const unsigned char incarnation[INCARNATION_SIZE]);
+raft_incarnation raft_incarnation_of(const unsigned char incarnation[INCARNATION_SIZE]);
 
 /* The Raft id that a static bootstrap gives to a raft address: a hash, never 0. */
 raft_id id_of_address(const char *raft_addr);

@@ -51,7 +51,8 @@ static bool refuse_credential(struct call *call, const char *why, struct problem
 
 static bool is_stranger(const struct call *call)
 {
-    return call->op.credential.kind == WHO_ANYONE || call->op.credential.kind == WHO_NOBODY;
+    return call->op.credential.kind == CREDENTIAL_UNCHECKED ||
+           call->op.credential.kind == CREDENTIAL_NONE;
 }
 
 static bool refuse_stranger(struct problem *problem)
@@ -82,11 +83,13 @@ void admission_explain(const struct call *call, struct problem *problem)
 
 /* ---- before the request is parsed */
 
-bool admission_read_token(const struct call *call, const char *token, struct who *who, char *why)
+bool admission_read_token(const struct call *call, const char *token, struct credential *credential,
+                          char *why)
 {
     char header[512] = "Bearer "; /* anything truncated is too long for a token anyway */
     strncat(header, token, sizeof header - sizeof "Bearer ");
-    return gate_identify(call->front->api->config.gate, header, NULL, call_now_ms(call), who, why);
+    return gate_identify(call->front->api->config.gate, header, NULL, call_now_ms(call), credential,
+                         why);
 }
 
 static bool read_credential(struct call *call, char *why)
@@ -105,8 +108,8 @@ static bool retry_with_credential(struct call *call)
     struct op *op = &call->op;
     char why[WHY_MAX];
     bool repeatable = op_is_read(op) || (op_is_write(op) && op->outcome == OUTCOME_NOT_APPLIED);
-    if (op->credential.kind != WHO_ANYONE || !repeatable || call->front->stopping ||
-        !read_credential(call, why) || op->credential.kind == WHO_NOBODY)
+    if (op->credential.kind != CREDENTIAL_UNCHECKED || !repeatable || call->front->stopping ||
+        !read_credential(call, why) || op->credential.kind == CREDENTIAL_NONE)
         return false;
     op->need.areas = areas_of(call->route->needs);
     call_submit_again(call);
@@ -141,7 +144,8 @@ static bool identify(struct call *call, struct problem *problem)
 {
     char why[WHY_MAX];
     if (call->route != NULL && is_open(call)) {
-        call->op.credential.kind = call_needs_identity(call) ? WHO_NOBODY : WHO_ANYONE;
+        call->op.credential.kind =
+            call_needs_identity(call) ? CREDENTIAL_NONE : CREDENTIAL_UNCHECKED;
         return true;
     }
     call->refused = refused;
@@ -150,7 +154,7 @@ static bool identify(struct call *call, struct problem *problem)
         return true;
     if (!read_credential(call, why))
         return refuse_credential(call, why, problem);
-    return call->op.credential.kind != WHO_NOBODY || refuse_stranger(problem);
+    return call->op.credential.kind != CREDENTIAL_NONE || refuse_stranger(problem);
 }
 
 static bool is_within_limits(struct call *call, struct problem *problem)
@@ -208,10 +212,10 @@ static bool is_suspect(struct call *call)
 
 void admission_handle(struct call *call)
 {
-    enum who_kind kind = call->op.credential.kind;
+    enum credential_kind kind = call->op.credential.kind;
     enum route_needs needs = call->route->needs;
-    if (kind == WHO_ANYONE || kind == WHO_ROOT || kind == WHO_NODE || is_open(call) ||
-        (needs == NEEDS_KEYS && !is_suspect(call))) {
+    if (kind == CREDENTIAL_UNCHECKED || kind == CREDENTIAL_ROOT || kind == CREDENTIAL_NODE ||
+        is_open(call) || (needs == NEEDS_KEYS && !is_suspect(call))) {
         call->route->handle(call);
         return;
     }

@@ -44,21 +44,23 @@ static bool matters(const struct call *call, int status)
 
 static void write_identity(struct json *out, const struct op *op)
 {
-    static const char *const kinds[] = {
-        [WHO_ANYONE] = "anyone", [WHO_NOBODY] = "nobody",           [WHO_ROOT] = "root",
-        [WHO_TOKEN] = "token",   [WHO_CERTIFICATE] = "certificate", [WHO_NODE] = "node"
-    };
+    static const char *const kinds[] = { [CREDENTIAL_UNCHECKED] = "anyone",
+                                         [CREDENTIAL_NONE] = "nobody",
+                                         [CREDENTIAL_ROOT] = "root",
+                                         [CREDENTIAL_TOKEN] = "token",
+                                         [CREDENTIAL_CERTIFICATE] = "certificate",
+                                         [CREDENTIAL_NODE] = "node" };
     const char *name = op->identity != NULL ? op->identity : "";
-    if (op->credential.kind == WHO_ROOT)
+    if (op->credential.kind == CREDENTIAL_ROOT)
         name = AUTH_ROOT;
-    else if (op->credential.kind == WHO_CERTIFICATE && name[0] == '\0')
+    else if (op->credential.kind == CREDENTIAL_CERTIFICATE && name[0] == '\0')
         name = op->credential.name;
     if (name[0] != '\0')
         json_text(out, "identity", name);
     else
         json_null(out, "identity");
     json_text(out, "kind", kinds[op->credential.kind]);
-    if (op->credential.kind == WHO_TOKEN)
+    if (op->credential.kind == CREDENTIAL_TOKEN)
         json_id(out, "token", op->credential.id);
 }
 
@@ -315,7 +317,7 @@ void audit_answer(struct call *call, int status)
 {
     if (!has_log(call))
         return;
-    if (call->dialect != NULL && call->op.credential.kind == WHO_NOBODY && status != 200 &&
+    if (call->dialect != NULL && call->op.credential.kind == CREDENTIAL_NONE && status != 200 &&
         status != 429)
         status = 401; /* etcd has other statuses for unauthenticated clients */
     http_request_peer(call->http, call->address);

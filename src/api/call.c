@@ -133,7 +133,7 @@ static void arrived(struct call *call)
         call->replayed = call->replayed || call->op.write.result->replayed;
     if (call->front->worker && call->op.status != NULL)
         call->front->node = call->node;
-    if (call->op.credential.kind == WHO_TOKEN)
+    if (call->op.credential.kind == CREDENTIAL_TOKEN)
         learn(call);
     bool may = call->op.err != ERR_UNAUTHENTICATED && call->op.err != ERR_FORBIDDEN;
     if (may || call->refused == NULL)
@@ -221,9 +221,9 @@ void call_submit(struct call *call, enum op_type type, void (*finish)(struct cal
 
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *))
 {
-    if (command != NULL && once_is_given(&call->once) && !call->once_sent) {
+    if (command != NULL && idempotency_is_given(&call->idempotency) && !call->once_sent) {
         struct blob *plain = command;
-        command = command_encode_once(&call->once, blob_slice(plain));
+        command = command_encode_idempotent(&call->idempotency, blob_slice(plain));
         call->once_sent = true;
         blob_unref(plain);
     }

@@ -61,7 +61,7 @@ struct call {
     uint64_t started_us;
     struct parameters parameters;
     struct slice key; /* borrowed from the request */
-    struct once once; /* the same; goes with the first write of the call */
+    struct idempotency idempotency; /* the same; goes with the first write of the call */
     bool once_sent;
     bool replayed;    /* that write was a retry */
 
@@ -218,7 +218,8 @@ extern const int reply_statuses[STATUS_SLOTS];
  * unless a rate limit applies. */
 bool admission_begin(struct call *call, bool welcome, struct problem *problem);
 /* gate_identify for a token without "Bearer". */
-bool admission_read_token(const struct call *call, const char *token, struct who *who, char *why);
+bool admission_read_token(const struct call *call, const char *token, struct credential *credential,
+                          char *why);
 /* The node has refused the call's operation: what the identity lacks. */
 void admission_explain(const struct call *call, struct problem *problem);
 /* Calls the handler of the call's route, if the client may use it. */

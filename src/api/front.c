@@ -31,7 +31,7 @@ void front_handle_peer(struct front *front, struct http_request *request)
 {
     struct call *call = call_new(front, request);
     call->from_node = true;
-    call->op.credential.kind = WHO_NODE;
+    call->op.credential.kind = CREDENTIAL_NODE;
     route_request(call, true);
 }
 
@@ -124,7 +124,7 @@ static void on_probe(void *front, struct http_request *request)
 {
     struct call *call = call_new(front, request);
     call->is_probe = true;
-    call->op.credential.kind = WHO_NODE;
+    call->op.credential.kind = CREDENTIAL_NODE;
     if (is_probe(request))
         route_request(call, false);
     else

@@ -28,21 +28,21 @@ bool idempotency_read(struct call *call, struct problem *problem)
         return true;
     struct slice key = header(call, "Idempotency-Key"), done = header(call, "Idempotency-Done");
     bool has_window = (call->parameters.given & PARAM_IDEMPOTENCY) != 0;
-    if ((key.data != NULL || has_window) && !once_key_valid(key))
+    if ((key.data != NULL || has_window) && !idempotency_key_valid(key))
         return problem_set(problem, ERR_BAD_REQUEST, "curl -H \"Idempotency-Key: $(uuidgen)\" ...",
                            "header Idempotency-Key must have 1 to %d visible ASCII characters",
                            IDEMPOTENCY_KEY_MAX);
-    if (!once_done_valid(done))
+    if (!idempotency_done_valid(done))
         return problem_set(problem, ERR_BAD_REQUEST, "",
                            "header Idempotency-Done takes at most %d keys, with one space between "
                            "them", IDEMPOTENCY_DONE_MAX);
-    call->once.done = done;
+    call->idempotency.done = done;
     if (key.size == 0)
         return true;
-    call->once.key = key;
-    call->once.fingerprint = fingerprint(call);
-    call->once.window_ms = call->front->api->defaults.idempotency_window_ms;
-    if (has_window && call->parameters.idempotency_window_ms < call->once.window_ms)
-        call->once.window_ms = (uint32_t)call->parameters.idempotency_window_ms;
+    call->idempotency.key = key;
+    call->idempotency.fingerprint = fingerprint(call);
+    call->idempotency.window_ms = call->front->api->defaults.idempotency_window_ms;
+    if (has_window && call->parameters.idempotency_window_ms < call->idempotency.window_ms)
+        call->idempotency.window_ms = (uint32_t)call->parameters.idempotency_window_ms;
     return true;
 }

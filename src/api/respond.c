@@ -358,7 +358,7 @@ void call_fail_with(struct call *call, const struct failure *failure)
     }
     json_init(&out);
     /* Without a key, retrying a write is not safe while the first one may still be applied. */
-    bool has_key = call->once.key.size > 0;
+    bool has_key = call->idempotency.key.size > 0;
     if (has_key && failure->outcome == OUTCOME_UNKNOWN && problem->hint[0] == '\0')
         hint = "retry the request on any node with the same Idempotency-Key";
     write_error(&out, err_name(err), problem->message, hint,

@@ -29,13 +29,13 @@ static const char *quote(struct slice key, char out[KEY_TEXT_MAX])
     return out;
 }
 
-void auth_name_key(enum auth_access access, struct slice key, char out[AUTH_WHY_MAX + 1])
+void auth_describe_key(enum auth_access access, struct slice key, char out[AUTH_WHY_MAX + 1])
 {
     char text[KEY_TEXT_MAX];
     snprintf(out, AUTH_WHY_MAX + 1, "%s on key %s", name_of(access), quote(key, text));
 }
 
-void auth_name_prefix(enum auth_access access, struct slice prefix, char out[AUTH_WHY_MAX + 1])
+void auth_describe_prefix(enum auth_access access, struct slice prefix, char out[AUTH_WHY_MAX + 1])
 {
     char text[KEY_TEXT_MAX];
     if (prefix.size == 0)
@@ -44,13 +44,13 @@ void auth_name_prefix(enum auth_access access, struct slice prefix, char out[AUT
         snprintf(out, AUTH_WHY_MAX + 1, "%s on prefix %s", name_of(access), quote(prefix, text));
 }
 
-void auth_name_range(enum auth_access access, struct slice lower, struct slice upper,
+void auth_describe_range(enum auth_access access, struct slice lower, struct slice upper,
                      char out[AUTH_WHY_MAX + 1])
 {
     char from[KEY_TEXT_MAX], to[KEY_TEXT_MAX];
     unsigned char end[KEY_SIZE_MAX];
     if (lower.size <= KEY_SIZE_MAX && slice_equal(slice_prefix_end(lower, end), upper))
-        auth_name_prefix(access, lower, out);
+        auth_describe_prefix(access, lower, out);
     else if (upper.size == 0)
         snprintf(out, AUTH_WHY_MAX + 1, "%s on all keys from %s on", name_of(access),
                  quote(lower, from));
@@ -62,7 +62,7 @@ void auth_name_range(enum auth_access access, struct slice lower, struct slice u
                  quote(lower, from), quote(upper, to));
 }
 
-void auth_name_areas(uint32_t areas, char out[AUTH_WHY_MAX + 1])
+void auth_describe_areas(uint32_t areas, char out[AUTH_WHY_MAX + 1])
 {
     size_t at = (size_t)snprintf(out, AUTH_WHY_MAX + 1, "admin on ");
     const char *all = areas == AREA_ALL ? auth_area_name(areas) : NULL;

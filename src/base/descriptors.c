@@ -16,7 +16,7 @@ enum {
 bool descriptors_share(uint64_t limit, uint32_t n_peers, uint32_t http_threads,
                        uint32_t clients_wanted, struct descriptors *out)
 {
-    uint64_t in = LANES_IN * (uint64_t)n_peers + DESCRIPTORS_STRANGERS;
+    uint64_t in = LANES_IN * (uint64_t)n_peers + DESCRIPTORS_NON_MEMBERS;
     uint64_t kept = DESCRIPTORS_OWN + DESCRIPTORS_HTTP_THREAD * (uint64_t)http_threads +
                     LANES_OUT * (uint64_t)n_peers + in;
     out->needed = kept + DESCRIPTORS_CLIENTS_MIN;

@@ -59,13 +59,13 @@ static bool on_look(void *arg, const struct bench_result *result)
 {
     struct progress *progress = arg;
     struct histogram all = result->reads;
-    char until[32] = "", p50[TEXT_SPAN_MAX], p99[TEXT_SPAN_MAX];
+    char until[32] = "", p50[TEXT_DURATION_MAX], p99[TEXT_DURATION_MAX];
     if (is_time(progress)) {
         histogram_merge(&all, &result->writes);
         if (progress->bench->plan.seconds != 0)
             snprintf(until, sizeof until, " of %" PRIu64, progress->bench->plan.seconds);
-        text_span(histogram_quantile(&all, 500), p50);
-        text_span(histogram_quantile(&all, 990), p99);
+        text_duration(histogram_quantile(&all, 500), p50);
+        text_duration(histogram_quantile(&all, 990), p99);
         fprintf(stderr,
                 "\r%" PRIu64 "%s s  %" PRIu64 "/s  p50 %s  p99 %s  failed %" PRIu64 "\033[K",
                 (result->elapsed_us + 500000) / 1000000, until, all.count - progress->shown, p50,

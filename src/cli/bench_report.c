@@ -77,14 +77,14 @@ static void print_sums(const struct bench *bench, const struct bench_result *res
 {
     const struct bench_plan *plan = &bench->plan;
     double seconds = (double)result->elapsed_us / 1e6;
-    char size[TEXT_SIZE_MAX], span[TEXT_SPAN_MAX];
+    char size[TEXT_SIZE_MAX], span[TEXT_DURATION_MAX];
     text_size(plan->value_size, size);
     printf("%s, %" PRIu64 " clients, %" PRIu64 " keys, values of %s, seed %" PRIu64 "\n",
            kinds[plan->kind], plan->clients, plan->keys, size, plan->seed);
-    text_span(bench->made_us, span);
+    text_duration(bench->made_us, span);
     if (bench->made > 0)
         printf("created %" PRIu64 " keys in %s\n", bench->made, span);
-    text_span(result->elapsed_us, span);
+    text_duration(result->elapsed_us, span);
     printf("\n%" PRIu64 " requests succeeded in %s%s, %.1f/s", succeeded, span,
            bench->interrupted ? ", until it was interrupted" : "", (double)succeeded / seconds);
     if (plan->kind == BENCH_BATCH)
@@ -103,12 +103,12 @@ static void print_sums(const struct bench *bench, const struct bench_result *res
 
 static void add_latencies(struct table *table, const char *name, const struct histogram *histogram)
 {
-    char count[24], mean[TEXT_SPAN_MAX], spans[QUANTILES][TEXT_SPAN_MAX];
+    char count[24], mean[TEXT_DURATION_MAX], spans[QUANTILES][TEXT_DURATION_MAX];
     const char *row[3 + QUANTILES] = { name, count, mean };
     snprintf(count, sizeof count, "%" PRIu64, histogram->count);
-    text_span(mean_of(histogram), mean);
+    text_duration(mean_of(histogram), mean);
     for (size_t i = 0; i < QUANTILES; i++) {
-        text_span(histogram_quantile(histogram, quantiles[i].per_mille), spans[i]);
+        text_duration(histogram_quantile(histogram, quantiles[i].per_mille), spans[i]);
         row[3 + i] = spans[i];
     }
     if (histogram->count > 0)
@@ -125,10 +125,10 @@ static void print_buckets(const struct histogram *all)
     int longest = 64 - __builtin_clzll(all->count), full = sizeof bars - 1;
     table_add(&table, (const char *[]) { "UP TO", "REQUESTS", "%", "HISTOGRAM (LOGARITHMIC)" });
     for (size_t i = 0; i < n; i++) {
-        char up_to[TEXT_SPAN_MAX], count[24], percent[24];
+        char up_to[TEXT_DURATION_MAX], count[24], percent[24];
         uint64_t requests = buckets[i].requests;
         int length = requests == 0 ? 0 : 64 - __builtin_clzll(requests);
-        text_span(buckets[i].up_to_us, up_to);
+        text_duration(buckets[i].up_to_us, up_to);
         snprintf(count, sizeof count, "%" PRIu64, requests);
         snprintf(percent, sizeof percent, "%.2f", (double)requests * 100 / (double)all->count);
         table_add(&table, (const char *[]) { up_to, count, percent,

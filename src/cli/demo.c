@@ -42,13 +42,13 @@ static const struct usage usage = {
 static int read_flags(int argc, char **argv, struct demo_flags *flags)
 {
     int status = command_read(&usage, &argc, argv, flags);
-    if (status != COMMAND_GOES_ON)
+    if (status != COMMAND_CONTINUE)
         return status;
     if (flags->dir != NULL && (flags->dir[0] == '\0' || strlen(flags->dir) >= DEMO_PATH_MAX - 64))
         return usage_error("--dir: the path must be 1 to %d bytes", DEMO_PATH_MAX - 65);
     if (flags->tour && flags->nodes < 3)
         return usage_error("--tour kills a node: it needs --nodes=3 or more");
-    return COMMAND_GOES_ON;
+    return COMMAND_CONTINUE;
 }
 
 /* Uses this executable's path, since it may not be installed. */
@@ -184,7 +184,7 @@ int demo_command(int argc, char **argv)
 {
     struct demo_flags flags = { 0 };
     int status = read_flags(argc, argv, &flags);
-    if (status != COMMAND_GOES_ON)
+    if (status != COMMAND_CONTINUE)
         return status;
     /* Taken by sigwait alone; the children get their own mask back. */
     sigset_t watched;

@@ -1,7 +1,7 @@
 /* main.c - finds the subcommand and hands over to it. */
 #include "commands.h"
 
-#include <holdfast/command.h>
+#include <holdfast/command_line.h>
 #include <holdfast/mapped_files.h>
 #include <holdfast/server.h>
 #include <holdfast/tools.h>

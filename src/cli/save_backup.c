@@ -9,7 +9,7 @@
 #include <holdfast/descriptors.h>
 #include <holdfast/json.h>
 #include <holdfast/panic.h>
-#include <holdfast/sums.h>
+#include <holdfast/backup_checksums.h>
 #include <holdfast/text.h>
 
 #include <errno.h>

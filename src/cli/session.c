@@ -80,7 +80,7 @@ int client_command_run(struct session *session, const struct client_command *com
         .arguments_max = command->arguments_max,
     };
     int status = command_read(&usage, &argc, argv, &flags);
-    if (status != COMMAND_GOES_ON)
+    if (status != COMMAND_CONTINUE)
         return status;
     return session->in_shell ? command->run(session, &flags, argc, argv)
                              : run_in_own_session(session, command, &flags, argc, argv);

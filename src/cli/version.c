@@ -15,7 +15,7 @@ int version_command(int argc, char **argv)
                                             "prints the versions of the program and its libraries",
                                         .flags = &none };
     int status = command_read(&usage, &argc, argv, NULL);
-    if (status != COMMAND_GOES_ON)
+    if (status != COMMAND_CONTINUE)
         return status;
     printf("holdfast %s\n"
            "lmdb %s\n"

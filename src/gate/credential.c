@@ -47,7 +47,7 @@ static bool is_base64url(const char *text, size_t size)
     return true;
 }
 
-bool credential_is_token(struct slice secret, struct who *out)
+bool credential_is_token(struct slice secret, struct credential *out)
 {
     const char *text = secret.data;
     if (secret.size != TOKEN_TEXT_SIZE || memcmp(text, "hf_", PREFIX_SIZE) != 0 ||
@@ -120,7 +120,7 @@ enum err password_check(const struct auth_token *user, struct slice password,
 
 /* ---- the header */
 
-static bool read_secret(const char *text, size_t size, struct credential *out, char *why)
+static bool read_secret(const char *text, size_t size, struct authorization *out, char *why)
 {
     for (size_t i = 0; i < size; i++)
         if (text[i] <= ' ' || text[i] > '~')
@@ -137,7 +137,7 @@ static bool read_secret(const char *text, size_t size, struct credential *out, c
     return true;
 }
 
-static bool read_basic(struct slice text, struct credential *out, char *why)
+static bool read_basic(struct slice text, struct authorization *out, char *why)
 {
     unsigned char bytes[BASE64_DECODED_MAX(BASE64_ENCODED_SIZE(BASIC_MAX))];
     size_t size;
@@ -159,7 +159,7 @@ static bool read_basic(struct slice text, struct credential *out, char *why)
     return read_secret((const char *)bytes + name + 1, size - name - 1, out, why);
 }
 
-bool credential_read(const char *authorization, struct credential *out, char *why)
+bool credential_read(const char *authorization, struct authorization *out, char *why)
 {
     size_t scheme = strcspn(authorization, " ");
     const char *rest = authorization + scheme + strspn(authorization + scheme, " ");

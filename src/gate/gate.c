@@ -107,47 +107,48 @@ static bool is_root_name(const char *name)
     return name[0] == '\0' || strcmp(name, AUTH_ROOT) == 0;
 }
 
-bool gate_is_root(struct gate *gate, const struct who *who, uint64_t now_ms)
+bool gate_is_root(struct gate *gate, const struct credential *credential, uint64_t now_ms)
 {
-    return gate->root_tokens != NULL && root_tokens_have(gate->root_tokens, who->digest, now_ms);
+    return gate->root_tokens != NULL &&
+           root_tokens_have(gate->root_tokens, credential->digest, now_ms);
 }
 
 bool gate_identify(struct gate *gate, const char *authorization, const char *certificate,
-                   uint64_t now_ms, struct who *out, char *why)
+                   uint64_t now_ms, struct credential *out, char *why)
 {
-    struct credential credential;
-    *out = (struct who){ .kind = WHO_NOBODY };
+    struct authorization parsed;
+    *out = (struct credential){ .kind = CREDENTIAL_NONE };
     if (authorization == NULL) {
         if (certificate == NULL || certificate[0] == '\0' ||
             strlen(certificate) > IDENTITY_NAME_MAX)
             return true;
-        out->kind = WHO_CERTIFICATE;
+        out->kind = CREDENTIAL_CERTIFICATE;
         memcpy(out->name, certificate, strlen(certificate) + 1);
         return true;
     }
     if (recent_find(slice_text(authorization), out))
         return true;
-    if (!credential_read(authorization, &credential, why))
+    if (!credential_read(authorization, &parsed, why))
         return false;
-    struct slice secret = slice_of(credential.secret, credential.size);
+    struct slice secret = slice_of(parsed.secret, parsed.size);
     bool token = credential_is_token(secret, out);
     if (!token)
         credential_digest(secret, out->digest);
-    bool root = !token && is_root_name(credential.name) && gate_is_root(gate, out, now_ms);
-    explicit_bzero(credential.secret, credential.size);
+    bool root = !token && is_root_name(parsed.name) && gate_is_root(gate, out, now_ms);
+    explicit_bzero(parsed.secret, parsed.size);
     if (!token && !root)
         return reject(why, "this is neither a token of the cluster nor a root token of this node");
-    out->kind = token ? WHO_TOKEN : WHO_ROOT;
-    if (token && credential.name[0] == '\0')
+    out->kind = token ? CREDENTIAL_TOKEN : CREDENTIAL_ROOT;
+    if (token && parsed.name[0] == '\0')
         recent_keep(slice_text(authorization), out);
     if (token)
-        memcpy(out->name, credential.name, strlen(credential.name) + 1);
+        memcpy(out->name, parsed.name, strlen(parsed.name) + 1);
     return true;
 }
 
 /* ---- rate limits */
 
-static uint64_t number_of(const struct gate *gate, enum who_kind kind, const void *bytes,
+static uint64_t number_of(const struct gate *gate, enum credential_kind kind, const void *bytes,
                           size_t size)
 {
     return XXH3_64bits_withSeed(bytes, size, gate->seed + (uint64_t)kind);
@@ -165,42 +166,43 @@ static uint64_t number_of_address(const struct gate *gate, const char *address)
     memcpy(text, address, size);
     text[size] = '\0';
     if (inet_pton(AF_INET, text, ip) == 1)
-        return number_of(gate, WHO_NOBODY, ip, 4);
+        return number_of(gate, CREDENTIAL_NONE, ip, 4);
     if (inet_pton(AF_INET6, text, ip) != 1)
         return 0;
     if (memcmp(ip, mapped, sizeof mapped) == 0)
-        return number_of(gate, WHO_NOBODY, ip + 12, 4);
-    return number_of(gate, WHO_NOBODY, ip, 8);
+        return number_of(gate, CREDENTIAL_NONE, ip + 12, 4);
+    return number_of(gate, CREDENTIAL_NONE, ip, 8);
 }
 
 /* Keyed by the secret, so that knowing a token's id is not enough to use up its limit. */
-static uint64_t number_of_token(const struct gate *gate, const struct who *who)
+static uint64_t number_of_token(const struct gate *gate, const struct credential *credential)
 {
-    return number_of(gate, WHO_TOKEN, who->digest, sizeof who->digest);
+    return number_of(gate, CREDENTIAL_TOKEN, credential->digest, sizeof credential->digest);
 }
 
-void gate_learn(struct gate *gate, const struct who *who, bool is_known)
+void gate_learn(struct gate *gate, const struct credential *credential, bool is_known)
 {
-    if (who->kind == WHO_TOKEN)
-        known_set(gate->known, number_of_token(gate, who), is_known);
+    if (credential->kind == CREDENTIAL_TOKEN)
+        known_set(gate->known, number_of_token(gate, credential), is_known);
 }
 
-uint64_t gate_sender(const struct gate *gate, const struct who *who, const char *address)
+uint64_t gate_sender(const struct gate *gate, const struct credential *credential,
+                     const char *address)
 {
     uint64_t token;
-    switch (who->kind) {
-    case WHO_ROOT:
-        return number_of(gate, who->kind, "", 0);
-    case WHO_TOKEN:
-        token = number_of_token(gate, who);
+    switch (credential->kind) {
+    case CREDENTIAL_ROOT:
+        return number_of(gate, credential->kind, "", 0);
+    case CREDENTIAL_TOKEN:
+        token = number_of_token(gate, credential);
         if (known_has(gate->known, token))
             return token;
         break;
-    case WHO_CERTIFICATE:
-        return number_of(gate, who->kind, who->name, strlen(who->name));
-    case WHO_ANYONE:
-    case WHO_NOBODY:
-    case WHO_NODE:
+    case CREDENTIAL_CERTIFICATE:
+        return number_of(gate, credential->kind, credential->name, strlen(credential->name));
+    case CREDENTIAL_UNCHECKED:
+    case CREDENTIAL_NONE:
+    case CREDENTIAL_NODE:
         break;
     }
     return number_of_address(gate, address);
@@ -258,8 +260,8 @@ uint64_t gate_guesser(const struct gate *gate, const char *address, struct slice
 {
     enum { GROUPS = 16 };
     const uint64_t both[] = { number_of_address(gate, address),
-                              number_of(gate, WHO_NOBODY, name.data, name.size) % GROUPS };
-    return number_of(gate, WHO_NOBODY, both, sizeof both);
+                              number_of(gate, CREDENTIAL_NONE, name.data, name.size) % GROUPS };
+    return number_of(gate, CREDENTIAL_NONE, both, sizeof both);
 }
 
 void gate_count_guess(struct gate *gate, uint64_t guesser, uint64_t now_ms)

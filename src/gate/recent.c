@@ -22,7 +22,7 @@ static void read_words(struct slice authorization, uint64_t words[WORDS])
     memcpy(words, authorization.data, RECENT_HEADER_SIZE);
 }
 
-bool recent_find(struct slice authorization, struct who *out)
+bool recent_find(struct slice authorization, struct credential *out)
 {
     uint64_t words[WORDS], difference = 0;
     if (authorization.size != RECENT_HEADER_SIZE)
@@ -33,18 +33,18 @@ bool recent_find(struct slice authorization, struct who *out)
         difference |= words[i] ^ places[place].header[i];
     if (difference != 0)
         return false;
-    out->kind = WHO_TOKEN;
+    out->kind = CREDENTIAL_TOKEN;
     out->id = places[place].id;
     memcpy(out->digest, places[place].digest, sizeof out->digest);
     return true;
 }
 
-void recent_keep(struct slice authorization, const struct who *who)
+void recent_keep(struct slice authorization, const struct credential *credential)
 {
     if (authorization.size != RECENT_HEADER_SIZE)
         return;
     size_t place = place_of(authorization);
     read_words(authorization, places[place].header);
-    places[place].id = who->id;
-    memcpy(places[place].digest, who->digest, sizeof who->digest);
+    places[place].id = credential->id;
+    memcpy(places[place].digest, credential->digest, sizeof credential->digest);
 }

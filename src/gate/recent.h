@@ -9,7 +9,7 @@
 enum { RECENT_HEADER_SIZE = 7 + TOKEN_TEXT_SIZE };
 
 /* False, and nothing written, if the header was not seen. */
-bool recent_find(struct slice authorization, struct who *out);
-void recent_keep(struct slice authorization, const struct who *who);
+bool recent_find(struct slice authorization, struct credential *out);
+void recent_keep(struct slice authorization, const struct credential *credential);
 
 #endif

@@ -34,7 +34,7 @@ struct root_tokens {
 static bool add_line(struct slice line, const char *path, struct digests *out, char *why)
 {
     const char *text = line.data;
-    struct who who;
+    struct credential credential;
     if (out->n == TOKENS)
         return reject(why, "%.300s contains more than %d tokens", path, TOKENS);
     for (size_t i = 0; i < line.size; i++)
@@ -46,7 +46,7 @@ static bool add_line(struct slice line, const char *path, struct digests *out, c
                       "%.300s: a token must have %d to %d characters, not %zu; to make one: "
                       "holdfast keygen", path,
                       CREDENTIAL_SECRET_MIN, CREDENTIAL_SECRET_MAX, line.size);
-    if (credential_is_token(line, &who))
+    if (credential_is_token(line, &credential))
         return reject(why,
                       "%.300s contains a token issued by the cluster; to make one for root: "
                       "holdfast keygen",

@@ -25,7 +25,7 @@ static uint32_t areas_of(const struct op *op)
 
 static bool is_vouched(const struct op *op)
 {
-    return op->credential.kind == WHO_ROOT || op->credential.kind == WHO_NODE;
+    return op->credential.kind == CREDENTIAL_ROOT || op->credential.kind == CREDENTIAL_NODE;
 }
 
 static bool needs_identity(const struct op *op)
@@ -39,9 +39,9 @@ static bool needs_identity(const struct op *op)
 static enum err judge_range(const struct auth_rights *rights, struct slice lower,
                             struct slice upper, char *why)
 {
-    if (auth_may_range(rights, ACCESS_READ, lower, upper))
+    if (auth_allows_range(rights, ACCESS_READ, lower, upper))
         return OK;
-    auth_name_range(ACCESS_READ, lower, upper, why);
+    auth_describe_range(ACCESS_READ, lower, upper, why);
     return ERR_FORBIDDEN;
 }
 
@@ -49,8 +49,8 @@ static enum err judge_keys(const struct auth_rights *rights, const struct op *op
 {
     unsigned char buf[KEY_SIZE_MAX];
     struct slice lower, upper;
-    if (op->type == OP_GET && !auth_may_key(rights, ACCESS_READ, op->get.key)) {
-        auth_name_key(ACCESS_READ, op->get.key, why);
+    if (op->type == OP_GET && !auth_allows_key(rights, ACCESS_READ, op->get.key)) {
+        auth_describe_key(ACCESS_READ, op->get.key, why);
         return ERR_FORBIDDEN;
     }
     if (op->type == OP_LIST || op->type == OP_COUNT) {
@@ -72,7 +72,7 @@ static enum err judge_lease(struct node *node, const struct auth_rights *rights,
     if (lease == NULL || !statemachine_owns_lease(lease, op->credential.id))
         return OK;
     while ((key = statemachine_lease_key(lease, key)).size > 0) {
-        if (auth_may_key(rights, ACCESS_READ, key))
+        if (auth_allows_key(rights, ACCESS_READ, key))
             continue;
         snprintf(why, AUTH_WHY_MAX + 1, "read on all keys of the lease");
         return ERR_FORBIDDEN;
@@ -83,18 +83,19 @@ static enum err judge_lease(struct node *node, const struct auth_rights *rights,
 enum err access_check(struct node *node, struct op *op)
 {
     struct auth_identity identity;
-    struct who *credential = &op->credential;
+    struct credential *credential = &op->credential;
     if (op->why != NULL) /* from an earlier check */
         op_set_why(op, NULL);
-    if (credential->kind == WHO_NODE)
+    if (credential->kind == CREDENTIAL_NODE)
         return OK;
-    if (credential->kind == WHO_ANYONE)
+    if (credential->kind == CREDENTIAL_UNCHECKED)
         return statemachine_auth_enabled(node->sm) && needs_identity(op) ? ERR_UNAUTHENTICATED : OK;
-    if (credential->kind == WHO_ROOT)
+    if (credential->kind == CREDENTIAL_ROOT)
         return node->host.is_root == NULL || node->host.is_root(node->host.arg, credential)
                    ? OK
                    : ERR_UNAUTHENTICATED;
-    if (credential->kind == WHO_NOBODY || !statemachine_identify(node->sm, credential, &identity))
+    if (credential->kind == CREDENTIAL_NONE ||
+        !statemachine_identify(node->sm, credential, &identity))
         return needs_identity(op) ? ERR_UNAUTHENTICATED : OK;
     memcpy(credential->name, identity.token->name.data, identity.token->name.size);
     credential->name[identity.token->name.size] = '\0';
@@ -105,8 +106,8 @@ enum err access_check(struct node *node, struct op *op)
     char why[AUTH_WHY_MAX + 1];
     uint32_t areas = areas_of(op);
     enum err err = OK;
-    if (!auth_may_areas(&identity.rights, areas)) {
-        auth_name_areas(areas, why);
+    if (!auth_allows_areas(&identity.rights, areas)) {
+        auth_describe_areas(areas, why);
         err = ERR_FORBIDDEN;
     } else if (op->type == OP_LEASE_GET) {
         err = judge_lease(node, &identity.rights, op, why);
@@ -134,7 +135,7 @@ static enum err attach_identity(struct op *op, uint64_t token)
 
 static enum err judge_write(struct node *node, struct op *op)
 {
-    bool judged = op->credential.kind != WHO_ANYONE && !is_vouched(op);
+    bool judged = op->credential.kind != CREDENTIAL_UNCHECKED && !is_vouched(op);
     enum err err = access_check(node, op);
     if (err == OK && is_vouched(op))
         return attach_identity(op, 0);
@@ -153,15 +154,15 @@ void access_explain(struct op *op, uint32_t failed_op)
     if (command.type == COMMAND_END_LEASE)
         snprintf(why, sizeof why, "write on all keys of the lease");
     else if (!command_has_ops(&command))
-        auth_name_areas(command.type == COMMAND_COMPACT ? AREA_OPERATE : AREA_AUTH, why);
+        auth_describe_areas(command.type == COMMAND_COMPACT ? AREA_OPERATE : AREA_AUTH, why);
     else if (failed_op >= command.n)
         return;
     else if (failed->ranged)
-        auth_name_range(access, failed->key, failed->end, why);
+        auth_describe_range(access, failed->key, failed->end, why);
     else if (kv_op_has_prefix(failed))
-        auth_name_prefix(access, failed->key, why);
+        auth_describe_prefix(access, failed->key, why);
     else
-        auth_name_key(access, failed->key, why);
+        auth_describe_key(access, failed->key, why);
     op_set_why(op, why);
 }
 
@@ -179,21 +180,22 @@ static bool is_final(struct node *node, const struct op *op)
     bool reads = op_is_read(op);
     if (reads && op->read.consistency == CONSISTENCY_STALE)
         return op->read.min_revision <= statemachine_revision(node->sm);
-    return op->credential.kind == WHO_ROOT ||
+    return op->credential.kind == CREDENTIAL_ROOT ||
            !(reads || op_is_write(op) || op->type == OP_WATCH || op->type == OP_CHANGE);
 }
 
 enum access access_submit(struct node *node, struct op *op)
 {
-    enum who_kind kind = op->credential.kind;
-    op->identity = kind == WHO_ROOT ? AUTH_ROOT : "";
+    enum credential_kind kind = op->credential.kind;
+    op->identity = kind == CREDENTIAL_ROOT ? AUTH_ROOT : "";
     if (op->type == OP_BACKUP_CLOSE) /* a missing permission must not leak a copy */
         return ACCESS_GRANTED;
-    if (kind == WHO_NOBODY && needs_identity(op))
+    if (kind == CREDENTIAL_NONE && needs_identity(op))
         return refuse(op, ERR_UNAUTHENTICATED);
     enum err err = op_is_write(op) ? judge_write(node, op) : access_check(node, op);
     /* Where there are users, auth may just have been enabled. */
-    bool may_change = kind == WHO_ANYONE ? statemachine_has_identities(node->sm) : !is_vouched(op);
+    bool may_change =
+        kind == CREDENTIAL_UNCHECKED ? statemachine_has_identities(node->sm) : !is_vouched(op);
     if (err == OK)
         return op->type == OP_CHANGE && may_change ? ACCESS_LATER : ACCESS_GRANTED;
     if (err != ERR_UNAUTHENTICATED && err != ERR_FORBIDDEN)

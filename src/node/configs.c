@@ -34,22 +34,22 @@ uint32_t configs_voters(const struct configuration *configuration)
 
 bool configs_unborn(const struct node *node)
 {
-    return configs_current(node)->members.unborn &&
+    return configs_current(node)->members.bootstrapping &&
            raft_last_index(node->raft) == raft_first_index(node->raft) - 1;
 }
 
 bool configs_is_voter(const struct node *node, raft_id id)
 {
     const struct raft_members *members = &configs_current(node)->members;
-    int i = configuration_place(configs_current(node), id);
+    int i = configuration_slot(configs_current(node), id);
     return i >= 0 && (members->at[i].voter || members->at[i].old_voter);
 }
 
 bool configs_is_leaving(const struct node *node)
 {
     raft_id self = node->config.identity.id;
-    return configuration_place(&node->configs->at[0].configuration, self) >= 0 &&
-           configuration_place(configs_current(node), self) < 0;
+    return configuration_slot(&node->configs->at[0].configuration, self) >= 0 &&
+           configuration_slot(configs_current(node), self) < 0;
 }
 
 bool configs_single(const struct node *node)
@@ -61,13 +61,13 @@ bool configs_single(const struct node *node)
     return voters == 1 && configs_is_voter(node, node->config.identity.id);
 }
 
-raft_life configs_life(const struct node *node, raft_id id)
+raft_incarnation configs_life(const struct node *node, raft_id id)
 {
     for (uint32_t i = node->configs->n; i-- > 0;) {
         const struct configuration *configuration = &node->configs->at[i].configuration;
-        int place = configuration_place(configuration, id);
-        if (place >= 0 && configuration->members.at[place].life != 0)
-            return configuration->members.at[place].life;
+        int place = configuration_slot(configuration, id);
+        if (place >= 0 && configuration->members.at[place].incarnation != 0)
+            return configuration->members.at[place].incarnation;
     }
     return 0;
 }
@@ -191,7 +191,7 @@ void configs_complete(struct node *node, const struct raft_members *members,
         bool learner = !members->at[i].voter && !members->at[i].leaving;
         int k = -1;
         for (size_t s = 0; s < 2 && k < 0; s++) {
-            k = configuration_place(sources[s], members->at[i].id);
+            k = configuration_slot(sources[s], members->at[i].id);
             if (k < 0)
                 continue;
             snprintf(out->raft_addr[i], sizeof out->raft_addr[i], "%s",
@@ -238,7 +238,7 @@ static void told_configuration(const struct node_config *config, struct configur
 {
     memset(out, 0, sizeof *out);
     out->members.n = config->n_members;
-    out->members.unborn = config->begins;
+    out->members.bootstrapping = config->begins;
     /* A joining node learns the cluster version from the log. */
     out->members.version = config->begins ? cluster_version_supported() : CLUSTER_VERSION_FIRST;
     for (uint32_t i = 0; i < config->n_members; i++) {

@@ -31,7 +31,7 @@ bool configs_is_leaving(const struct node *node);
 bool configs_is_voter(const struct node *node, raft_id id);
 bool configs_single(const struct node *node); /* this node is the only voter */
 /* The data directory that the log records for this member; 0: none. */
-raft_life configs_life(const struct node *node, raft_id id);
+raft_incarnation configs_life(const struct node *node, raft_id id);
 
 /* Entries from `first` on are erased; then these are appended. */
 void configs_truncate(struct node *node, raft_index first);

@@ -33,11 +33,11 @@ static int64_t known(uint32_t us)
 
 uint32_t diagnosis_majority_us(const struct examination *all, uint32_t member)
 {
-    const struct vitals *vitals = &all->at[member].vitals;
+    const struct member_health *health = &all->at[member].health;
     int64_t trips[MEMBERS_MAX] = { 0 };
     for (uint32_t i = 0; i < all->n; i++)
         if (i != member)
-            trips[i] = known(vitals_round_trip_us(vitals, all->at[i].id));
+            trips[i] = known(health_round_trip_us(health, all->at[i].id));
     int64_t bound = majority_bound(all, trips);
     return bound != UNKNOWN ? (uint32_t)bound : 0;
 }
@@ -65,25 +65,26 @@ uint8_t diagnosis_symptoms(const struct examination *all)
 {
     int64_t disks[MEMBERS_MAX] = { 0 }, trips[MEMBERS_MAX] = { 0 };
     for (uint32_t i = 0; i < all->n; i++) {
-        disks[i] = known(all->at[i].vitals.log_write_us);
+        disks[i] = known(all->at[i].health.log_write_us);
         trips[i] = known(diagnosis_majority_us(all, i));
     }
     bool far = trips[all->self] / 1000 > all->election_min_ms / ELECTION_PART;
     int64_t clock_ms = diagnosis_clock_ms(all);
-    return (uint8_t)(is_slow(all, disks) << ILL_DISK | (far && is_slow(all, trips)) << ILL_NETWORK |
-                     (clock_ms > CLOCK_OFF_MS || clock_ms < -CLOCK_OFF_MS) << ILL_CLOCK);
+    return (uint8_t)(is_slow(all, disks) << DEGRADED_DISK |
+                     (far && is_slow(all, trips)) << DEGRADED_NETWORK |
+                     (clock_ms > CLOCK_OFF_MS || clock_ms < -CLOCK_OFF_MS) << DEGRADED_CLOCK);
 }
 
 void diagnosis_advance(struct course *course, uint8_t symptoms, uint32_t onset_looks)
 {
     /* GCC 12 at -O2 miscompiles a comparison of the two single bits. */
-    unsigned contradicted = course->ill ^ symptoms;
-    for (int i = 0; i < ILLNESSES; i++) {
-        bool ill = course->ill >> i & 1;
+    unsigned contradicted = course->degraded ^ symptoms;
+    for (int i = 0; i < DEGRADATIONS; i++) {
+        bool degraded = course->degraded >> i & 1;
         course->looks[i] = (contradicted >> i & 1) ? course->looks[i] + 1 : 0;
-        if (course->looks[i] < (ill ? RECOVERY_LOOKS : onset_looks))
+        if (course->looks[i] < (degraded ? RECOVERY_LOOKS : onset_looks))
             continue;
-        course->ill ^= (uint8_t)(1 << i);
+        course->degraded ^= (uint8_t)(1 << i);
         course->looks[i] = 0;
     }
 }

@@ -10,7 +10,7 @@
 struct examined {
     raft_id id;
     bool voter;
-    struct vitals vitals;   /* zeros: it does not answer */
+    struct member_health health;   /* zeros: it does not answer */
     int64_t clock_ahead_ms; /* of this node's clock */
 };
 
@@ -30,8 +30,8 @@ uint8_t diagnosis_symptoms(const struct examination *all);
 enum { RECOVERY_LOOKS = 5 };
 
 struct course {
-    uint8_t ill;               /* bits by enum illness */
-    uint32_t looks[ILLNESSES]; /* consecutive checks that contradict `ill` */
+    uint8_t degraded;               /* bits by enum illness */
+    uint32_t looks[DEGRADATIONS]; /* consecutive checks that contradict `ill` */
 };
 
 /* An illness begins after `onset_looks` consecutive checks with its symptom, and ends after

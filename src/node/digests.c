@@ -196,7 +196,8 @@ static void ask_all(struct node *node, bool turn)
     for (uint32_t i = 0; i < node->n_peers; i++) {
         struct peer *peer = &node->peers[i];
         bool agrees = d->decided && votes(peer) && peer->digest.digest == d->agreed.digest;
-        bool knows = peer->digest.answered && peer->digest.answer == DIGEST_ODD; /* it differs */
+        bool knows =
+            peer->digest.answered && peer->digest.answer == DIGEST_DIVERGED; /* it differs */
         if (knows || (d->decided && votes(peer) && !agrees))
             log_odd(peer, d->index);
         if (knows || (agrees && peer->digest.told) || (!turn && (!ended || peer->digest.told)))
@@ -294,7 +295,7 @@ void digest_on_reply(struct node *node, raft_id from, const struct frame *frame)
     struct digests *d = node->digests;
     struct peer *peer = peers_find(node, from);
     if (d->inquiry != 0 && frame->request == d->inquiry) {
-        peer->digest.witness = frame->digest_reply.answer == DIGEST_KNOWN &&
+        peer->digest.witness = frame->digest_reply.status == DIGEST_KNOWN &&
                                frame->digest_reply.digest == d->claimed.digest;
         count_witnesses(node);
         return;
@@ -302,7 +303,7 @@ void digest_on_reply(struct node *node, raft_id from, const struct frame *frame)
     if (node->role != RAFT_LEADER || d->round_term != node->term || frame->request != d->round)
         return;
     peer->digest.answered = true;
-    peer->digest.answer = frame->digest_reply.answer;
+    peer->digest.answer = frame->digest_reply.status;
     peer->digest.digest = frame->digest_reply.digest;
     d->missed = d->missed || !votes(peer);
     decide(node);
@@ -316,9 +317,9 @@ static void answer(struct node *node, raft_id to, uint64_t request, raft_index i
     struct frame frame = { .type = FRAME_DIGEST_REPLY, .request = request };
     uint64_t own;
     if (statemachine_doubt(node->sm) == DOUBT_DIFFERS) {
-        frame.digest_reply.answer = DIGEST_ODD;
+        frame.digest_reply.status = DIGEST_DIVERGED;
     } else if (digest_at(node, index, &own)) {
-        frame.digest_reply.answer = DIGEST_KNOWN;
+        frame.digest_reply.status = DIGEST_KNOWN;
         frame.digest_reply.digest = own;
         keep(node, index, own);
     }

@@ -47,7 +47,7 @@ static int take_entries(const struct frame *frame, struct raft_entry *entries)
 static void note_fresh(struct node *node)
 {
     raft_index commit;
-    uint64_t now = node_now(node), fresh = raft_fresh(node->raft, now, &commit);
+    uint64_t now = node_now(node), fresh = raft_freshness(node->raft, now, &commit);
     reads_note_fresh(node, fresh, commit);
 }
 
@@ -62,7 +62,7 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     static struct raft_entry entries[RAFT_BATCH_MAX];
     struct raft_event event = { .type = RAFT_RECV, .recv.msg = msg };
     struct source source = { 0 };
-    message.life = life_of_incarnation(envelope->incarnation);
+    message.incarnation = raft_incarnation_of(envelope->incarnation);
     if (msg->type == RAFT_APPEND) {
         if (node->n_log_writes >= LOG_WRITES_MAX - ROOM_FOR_APPENDS)
             return; /* the disk is far behind; the leader will send it again */

@@ -93,9 +93,9 @@ static enum err renew(struct node *node, const struct command *command, struct k
     bool ends = lease != NULL && lease->ending == node->term;
     if (lease == NULL || !statemachine_owns_lease(lease, command->as))
         return ERR_NO_LEASE;
-    if (!command->look && (ends || lease->info.single)) /* only a PUT renews a key's TTL */
+    if (!command->readonly && (ends || lease->info.single)) /* only a PUT renews a key's TTL */
         return ERR_NO_LEASE;
-    if (!command->look) {
+    if (!command->readonly) {
         lease->term = node->term;
         statemachine_lease_due(node->sm, lease, now_ms + full_ms(lease));
         node_wake(node);

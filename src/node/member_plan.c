@@ -124,7 +124,7 @@ static void begin(const struct node *node, struct plan *plan)
 
 static void take_out(struct configuration *c, raft_id id)
 {
-    int place = configuration_place(c, id);
+    int place = configuration_slot(c, id);
     if (place < 0)
         return;
     c->members.n--;
@@ -135,7 +135,7 @@ static void take_out(struct configuration *c, raft_id id)
 /* The learner gets a vote, and the member that it replaces leaves. */
 static void promote(struct configuration *c, raft_id id)
 {
-    uint32_t i = (uint32_t)configuration_place(c, id);
+    uint32_t i = (uint32_t)configuration_slot(c, id);
     raft_id old = c->replaces[i];
     c->members.at[i].voter = true;
     c->stays[i] = false;
@@ -228,10 +228,10 @@ static enum err satisfied_if(struct plan *plan, bool satisfied, raft_id id)
 static enum err take_away(struct node *node, struct plan *plan, raft_id id)
 {
     struct configuration *c = &plan->to;
-    int i = configuration_place(c, id);
+    int i = configuration_slot(c, id);
     if (i < 0)
         return satisfied_if(plan, statemachine_was_removed(node->sm, id) ||
-                                      configuration_place(configs_current(node), id) >= 0, id);
+                                      configuration_slot(configs_current(node), id) >= 0, id);
     if (c->members.at[i].voter && configs_voters(c) == 1)
         return because(plan, ERR_QUORUM_AT_RISK,
                        "this is the last voter of the cluster: stop it instead, or add another "
@@ -262,12 +262,12 @@ static enum err check_answered(struct node *node, struct plan *plan, int i)
 static enum err replace(struct node *node, struct plan *plan, const struct member_change *change)
 {
     struct configuration *c = &plan->to;
-    int old = configuration_place(c, change->id);
-    int new = change->newcomer != 0 ? configuration_place(c, change->newcomer) : -1;
+    int old = configuration_slot(c, change->id);
+    int new = change->new_id != 0 ? configuration_slot(c, change->new_id) : -1;
     if (old < 0)
         return satisfied_if(plan, new >= 0 && c->members.at[new].voter, change->id);
     if (new < 0)
-        return add(node, plan, change, change->newcomer, change->id);
+        return add(node, plan, change, change->new_id, change->id);
     if (new == old)
         return because(plan, ERR_BAD_REQUEST, "a member cannot replace itself");
     if (c->replaces[new] == change->id) {
@@ -276,21 +276,21 @@ static enum err replace(struct node *node, struct plan *plan, const struct membe
     }
     if (c->members.at[new].voter)
         return take_away(node, plan, change->id);
-    if (!caught_up(node, change->newcomer) && !change->force)
+    if (!caught_up(node, change->new_id) && !change->force)
         return because(plan, ERR_CHANGE_UNDER_WAY,
                        "the new member is a learner and has not caught up yet");
     enum err err = check_answered(node, plan, new);
     if (err != OK)
         return err;
     c->replaces[new] = change->id;
-    promote(c, change->newcomer);
+    promote(c, change->new_id);
     return OK;
 }
 
 static enum err give_vote(struct node *node, struct plan *plan, const struct member_change *change)
 {
     struct configuration *c = &plan->to;
-    int i = configuration_place(c, change->id);
+    int i = configuration_slot(c, change->id);
     if (i < 0 || c->members.at[i].voter)
         return satisfied_if(plan, i >= 0, change->id);
     if (!reachable(node, change->id) && !change->force)
@@ -316,7 +316,7 @@ enum err plan_change(struct node *node, struct plan *plan, const struct member_c
     begin(node, plan);
     switch (change->type) {
     case MEMBER_ADD:
-        plan->satisfied = change->id != 0 && configuration_place(&plan->to, change->id) >= 0;
+        plan->satisfied = change->id != 0 && configuration_slot(&plan->to, change->id) >= 0;
         return plan->satisfied ? OK : add(node, plan, change, change->id, 0);
     case MEMBER_REMOVE:
         return take_away(node, plan, change->id);
@@ -421,7 +421,7 @@ static bool raise_version(const struct node *node, struct raft_members *wanted)
 
 bool plan_removes_self(const struct node *node, const struct plan *plan)
 {
-    int i = configuration_place(&plan->to, node->config.identity.id);
+    int i = configuration_slot(&plan->to, node->config.identity.id);
     return i < 0 || !plan->to.members.at[i].voter;
 }
 

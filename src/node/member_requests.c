@@ -71,7 +71,7 @@ static void begin_lead(struct node *node, struct op *op, uint64_t now_ms)
     raft_id to = op->change.request->id;
     if (to == node->config.identity.id)
         succeed(node, op);
-    else if (to != 0 && configuration_place(configs_current(node), to) < 0)
+    else if (to != 0 && configuration_slot(configs_current(node), to) < 0)
         refuse(node, op, ERR_NO_MEMBER, "");
     else if (to != 0 && !configs_is_voter(node, to))
         refuse(node, op, ERR_BAD_REQUEST, "a learner cannot lead: promote it first");

@@ -195,7 +195,7 @@ static void start_raft(struct node *node, const struct log_boot *log)
     const struct node_config *config = &node->config;
     struct raft_config raft_config = {
         .self = config->identity.id,
-        .life = life_of_incarnation(config->identity.incarnation),
+        .incarnation = raft_incarnation_of(config->identity.incarnation),
         .election_min_ms = config->election_min_ms,
         .election_max_ms = config->election_max_ms,
         .heartbeat_ms = config->heartbeat_ms,

@@ -57,8 +57,8 @@ static bool is_from_nothing(const struct node *node, uint64_t cluster)
 /* The log records another data directory for it. */
 static bool has_another_disk(const struct node *node, const struct envelope *envelope)
 {
-    raft_life recorded = configs_life(node, envelope->from);
-    return recorded != 0 && recorded != life_of_incarnation(envelope->incarnation);
+    raft_incarnation recorded = configs_life(node, envelope->from);
+    return recorded != 0 && recorded != raft_incarnation_of(envelope->incarnation);
 }
 
 /* Whether another voter has this address.  A sender that claims this node's own address is
@@ -179,11 +179,11 @@ static bool refuse_outdated(const struct node *node, const struct envelope *enve
  * while.  Assumed true until this node sees its own membership. */
 static bool was_here(const struct node *node, raft_id id)
 {
-    if (configuration_place(configs_current(node), node->config.identity.id) < 0)
+    if (configuration_slot(configs_current(node), node->config.identity.id) < 0)
         return true;
     for (uint32_t i = 0; i < node->configs->n; i++) {
         const struct configuration *configuration = &node->configs->at[i].configuration;
-        int place = configuration_place(configuration, id);
+        int place = configuration_slot(configuration, id);
         if (place >= 0 &&
             strcmp(configuration->raft_addr[place], node->config.identity.raft_addr) == 0)
             return true;

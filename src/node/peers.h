@@ -40,7 +40,7 @@ struct peer {
     } pace;
     struct {                    /* digests.c, in this round */
         bool answered;
-        enum digest_answer answer;
+        enum digest_status answer;
         uint64_t digest;
         bool told;              /* it was sent the round's result */
         bool logged;            /* that it differs */
@@ -60,7 +60,7 @@ struct peer {
         uint64_t sent_us, answered_us; /* when the last report left, and the last answered one */
         uint64_t valid_until_ms;       /* of the following */
         struct timings trips;
-        struct vitals vitals;
+        struct member_health health;
         int64_t clock_ahead_ms;
     } probe;
     struct {                    /* member_plan.c, on the leader */

@@ -27,7 +27,7 @@ struct probes {
     struct timings disk;
     uint64_t log_writes, log_total_us; /* the statistics at the last check */
     uint32_t disk_idle_looks;
-    struct vitals own;
+    struct member_health own;
     struct examination all;
     struct course course;
     uint32_t majority_us;
@@ -59,7 +59,7 @@ void probes_start(struct node *node)
 
 void probes_on_report(struct node *node, raft_id from, const struct frame *frame)
 {
-    peers_find(node, from)->probe.vitals = frame->report.vitals;
+    peers_find(node, from)->probe.health = frame->report.health;
     if (frame->request == 0)
         return;
     struct frame reply = { .type = FRAME_REPORT_REPLY, .request = frame->request };
@@ -103,7 +103,7 @@ static void send_report(struct node *node, raft_id to, bool measure)
         frame.request = peer->probe.sent_us = node_now_us(node);
     frame.report.free_bytes = space->free_bytes;
     frame.report.last = space->last;
-    frame.report.vitals = node->probes->own;
+    frame.report.health = node->probes->own;
     peers_send(node, to, LANE_CONTROL, false, &frame);
 }
 
@@ -127,8 +127,8 @@ static void examine(struct node *node, uint32_t self, uint64_t now_ms)
     const struct raft_members *members = &configs_current(node)->members;
     struct probes *probes = node->probes;
     struct examination *all = &probes->all;
-    struct vitals *own = &probes->own;
-    *own = (struct vitals){ .log_write_us = measure_disk(probes, &node->stats.log_us) };
+    struct member_health *own = &probes->own;
+    *own = (struct member_health){ .log_write_us = measure_disk(probes, &node->stats.log_us) };
     *all = (struct examination){ .n = members->n, .self = self,
                                  .election_min_ms = node->config.election_min_ms };
     for (uint32_t i = 0; i < members->n; i++) {
@@ -137,31 +137,31 @@ static void examine(struct node *node, uint32_t self, uint64_t now_ms)
         all->at[i].voter = members->at[i].voter;
         if (peer == NULL || now_ms >= peer->probe.valid_until_ms)
             continue;
-        all->at[i].vitals = peer->probe.vitals;
+        all->at[i].health = peer->probe.health;
         all->at[i].clock_ahead_ms = peer->probe.clock_ahead_ms;
         own->peer[own->n] = peer->id;
         own->round_trip_us[own->n++] = best_sample(&peer->probe.trips);
     }
-    all->at[self].vitals = *own;
+    all->at[self].health = *own;
 }
 
 static void judge(struct probes *probes, uint32_t onset_looks)
 {
-    struct vitals *own = &probes->own;
-    uint8_t before = probes->course.ill;
+    struct member_health *own = &probes->own;
+    uint8_t before = probes->course.degraded;
     probes->majority_us = diagnosis_majority_us(&probes->all, probes->all.self);
     probes->clock_ms = diagnosis_clock_ms(&probes->all);
     own->symptoms = diagnosis_symptoms(&probes->all);
     diagnosis_advance(&probes->course, own->symptoms, onset_looks);
-    own->ill = probes->course.ill;
-    probes->all.at[probes->all.self].vitals = *own;
-    for (int i = 0; i < ILLNESSES; i++) {
-        bool ill = own->ill >> i & 1;
-        if ((own->ill ^ before) >> i & 1)
-            log_write(ill ? LOG_LEVEL_WARN : LOG_LEVEL_INFO,
-                      ill ? "this node is ill" : "this node has recovered",
+    own->degraded = probes->course.degraded;
+    probes->all.at[probes->all.self].health = *own;
+    for (int i = 0; i < DEGRADATIONS; i++) {
+        bool degraded = own->degraded >> i & 1;
+        if ((own->degraded ^ before) >> i & 1)
+            log_write(degraded ? LOG_LEVEL_WARN : LOG_LEVEL_INFO,
+                      degraded ? "this node is ill" : "this node has recovered",
                       "cause=%s log_write_us=%u majority_round_trip_us=%u clock_ahead_ms=%" PRId64,
-                      illness_name((enum illness)i), own->log_write_us, probes->majority_us,
+                      degradation_name((enum degradation)i), own->log_write_us, probes->majority_us,
                       probes->clock_ms);
     }
 }
@@ -170,7 +170,8 @@ static bool can_succeed(const struct node *node, const struct examined *member)
 {
     const struct peer *peer = peers_find(node, member->id);
     struct raft_progress progress;
-    return peer != NULL && member->voter && (member->vitals.symptoms | member->vitals.ill) == 0 &&
+    return peer != NULL && member->voter &&
+           (member->health.symptoms | member->health.degraded) == 0 &&
            !(peer->room.known && peer->room.bytes == 0) &&
            core_progress(node, member->id, &progress) && !progress.snapshot &&
            progress.match + SUCCESSOR_LAG >= node->commit;
@@ -210,7 +211,7 @@ void probes_run(struct node *node, uint64_t now_ms)
     if (now_ms < probes_deadline(node))
         return;
     const struct configuration *current = configs_current(node);
-    int self = configuration_place(current, node->config.identity.id);
+    int self = configuration_slot(current, node->config.identity.id);
     uint32_t every_ms = diagnoses ? (uint32_t)least(illness_ms / ONSET_LOOKS, LOOK_MS) : LOOK_MS;
     every_ms = every_ms > LOOK_LEAST_MS ? every_ms : LOOK_LEAST_MS;
     probes->look_ms = now_ms + every_ms;
@@ -223,7 +224,8 @@ void probes_run(struct node *node, uint64_t now_ms)
     }
     for (uint32_t i = 0; i < current->members.n; i++)
         send_report(node, current->members.at[i].id, diagnoses);
-    if (may_hand_over && (probes->own.ill & probes->own.symptoms) && now_ms >= probes->hand_over_ms)
+    if (may_hand_over && (probes->own.degraded & probes->own.symptoms) &&
+        now_ms >= probes->hand_over_ms)
         hand_over(node, now_ms);
 }
 
@@ -234,7 +236,7 @@ uint64_t probes_deadline(const struct node *node)
 
 void probes_status(const struct node *node, struct node_status *out)
 {
-    out->ill = node->probes->own.ill;
+    out->degraded = node->probes->own.degraded;
     out->majority_round_trip_us = node->probes->majority_us;
     out->clock_ahead_ms = node->probes->clock_ms;
 }
@@ -242,12 +244,12 @@ void probes_status(const struct node *node, struct node_status *out)
 void probes_member(const struct node *node, struct node_member *member)
 {
     const struct examination *all = &node->probes->all;
-    member->round_trip_us = vitals_round_trip_us(&node->probes->own, member->id);
+    member->round_trip_us = health_round_trip_us(&node->probes->own, member->id);
     for (uint32_t i = 0; i < all->n; i++) {
         if (all->at[i].id != member->id)
             continue;
         member->has_vitals = i == all->self || member->round_trip_us > 0;
-        member->vitals = all->at[i].vitals;
+        member->health = all->at[i].health;
         member->clock_ahead_ms = all->at[i].clock_ahead_ms;
     }
 }

@@ -77,8 +77,8 @@ static enum err list(struct node *node, struct list_op *list)
 /* The caller's token; 0 if it may see everything. */
 static uint64_t token_of(const struct op *op)
 {
-    enum who_kind kind = op->credential.kind;
-    return kind == WHO_TOKEN || kind == WHO_CERTIFICATE ? op->credential.id : 0;
+    enum credential_kind kind = op->credential.kind;
+    return kind == CREDENTIAL_TOKEN || kind == CREDENTIAL_CERTIFICATE ? op->credential.id : 0;
 }
 
 static void list_auth(struct node *node, struct auth_list_op *auth, uint64_t token)

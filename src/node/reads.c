@@ -95,7 +95,7 @@ void reads_note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit)
 static uint64_t staleness_of(struct node *node)
 {
     raft_index commit;
-    uint64_t now = node_now(node), fresh = raft_fresh(node->raft, now, &commit);
+    uint64_t now = node_now(node), fresh = raft_freshness(node->raft, now, &commit);
     reads_note_fresh(node, fresh, commit);
     if (node->reads->fresh_ms == 0)
         return UINT64_MAX; /* has never heard of a leader */

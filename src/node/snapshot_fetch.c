@@ -225,7 +225,7 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
         /* Adjust asked_ms so that the retry is due after `wait`. */
         uint64_t late = timeouts(node, ASK_TIMEOUTS);
         uint64_t wait = least(frame->snapshot_open_reply.wait_ms, late);
-        fetch->turn += frame->snapshot_open_reply.wait_ms >= SNAPSHOT_NO_ROOM_MS;
+        fetch->turn += frame->snapshot_open_reply.wait_ms >= SNAPSHOT_NO_SPACE_MS;
         fetch->moved_ms = now + wait; /* the next sender gets a full timeout */
         fetch->asked_ms = now - (late - wait);
         return;

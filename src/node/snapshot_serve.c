@@ -271,7 +271,7 @@ void serve_on_open(struct node *node, raft_id from, const struct frame *frame)
             return;
         *receiver = (struct receiver){ 0 };
     }
-    say_later(node, from, frame->request, SNAPSHOT_LATER_MS);
+    say_later(node, from, frame->request, SNAPSHOT_RETRY_MS);
 }
 
 static struct part *free_part(struct server *s)
@@ -509,7 +509,7 @@ static void on_copied(struct node *node, struct copy *copy)
             end_backup(node, receiver, err);
         } else {
             say_later(node, receiver->follower, receiver->request,
-                      err == ERR_NO_SPACE ? SNAPSHOT_NO_ROOM_MS : SNAPSHOT_LATER_MS);
+                      err == ERR_NO_SPACE ? SNAPSHOT_NO_SPACE_MS : SNAPSHOT_RETRY_MS);
             *receiver = (struct receiver){ 0 };
         }
     }
@@ -539,7 +539,7 @@ static bool is_gone(const struct node *node, const struct receiver *receiver, ui
     return now >= receiver->heard_ms + idle_ms(node) ||
            (core_progress(node, receiver->follower, &progress) &&
             progress.match >= receiver->copy->info.index) ||
-           configuration_place(configs_current(node), receiver->follower) < 0;
+           configuration_slot(configs_current(node), receiver->follower) < 0;
 }
 
 static void sweep(struct node *node, uint64_t now)

@@ -75,9 +75,9 @@ void node_status(const struct node *node, struct node_status *out)
     out->leader_commit = node->role == RAFT_LEADER ? node->commit : node->leader_commit;
     out->compacted = statemachine_compacted(node->sm);
     out->cluster_version = configs_current(node)->members.version;
-    out->unborn = configs_unborn(node);
+    out->bootstrapping = configs_unborn(node);
     out->voter = configs_is_voter(node, out->id);
-    out->learner = !out->voter && configuration_place(configs_current(node), out->id) >= 0;
+    out->learner = !out->voter && configuration_slot(configs_current(node), out->id) >= 0;
     leader_http(node, out->leader_http);
 }
 

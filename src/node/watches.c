@@ -298,7 +298,7 @@ static void look_at(struct node *node, struct op *op, uint64_t now_ms, bool judg
 {
     bool cancelled = atomic_load_explicit(&op->cancelled, memory_order_relaxed);
     /* auth_version does not cover root tokens. */
-    enum err err = judge || op->credential.kind == WHO_ROOT ? access_check(node, op) : OK;
+    enum err err = judge || op->credential.kind == CREDENTIAL_ROOT ? access_check(node, op) : OK;
     if (err != OK)
         expire(node, op, err);
     else if (node->stopping || now_ms == UINT64_MAX)

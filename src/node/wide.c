@@ -122,7 +122,7 @@ enum width width_of(struct statemachine *sm, const struct command *batch)
 
 uint32_t wide_answer_bytes(struct statemachine *sm, const struct command *batch)
 {
-    for (uint32_t i = 0; batch->once.key.size > 0 && i < batch->n; i++)
+    for (uint32_t i = 0; batch->idempotency.key.size > 0 && i < batch->n; i++)
         if (batch->ops[i].type == KV_GET || batch->ops[i].type == KV_LIST)
             return returns_much(sm, batch) ? BATCH_RESULT_MAX : WIDE_BYTES;
     return 0;

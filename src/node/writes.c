@@ -109,7 +109,7 @@ static bool is_full(const struct op_list *wide)
         n++;
         bytes += op->write.command->size;
     }
-    return n >= WIDE_WRITES_MAX || bytes >= WIDE_WRITES_BYTES_MAX;
+    return n >= EXPENSIVE_WRITES_MAX || bytes >= EXPENSIVE_WRITES_BYTES_MAX;
 }
 
 /* Every write passes here before it is proposed, also one that arrived under another leader. */
@@ -475,7 +475,7 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
 static bool is_outdated(const struct node *node, const struct op *op)
 {
     return (op->write.only_term != 0 && op->write.only_term != node->term) ||
-           (op->write.local_only && command_is_repeatable(blob_slice(op->write.command)));
+           (op->write.local_only && command_is_idempotent(blob_slice(op->write.command)));
 }
 
 static void resend_repeatable(struct node *node)
@@ -484,7 +484,7 @@ static void resend_repeatable(struct node *node)
     struct op *op, *next;
     TAILQ_FOREACH_SAFE (op, &w->forwarded, link, next) {
         if (node->leader == 0 || op->write.forwarded.leader == node->leader ||
-            !command_is_repeatable(blob_slice(op->write.command)))
+            !command_is_idempotent(blob_slice(op->write.command)))
             continue;
         TAILQ_REMOVE(&w->forwarded, op, link);
         defer(node, op);

@@ -10,8 +10,8 @@
 bool may_campaign(const struct raft *r)
 {
     bool may = place_votes(r, r->self) || members_leaving(r);
-    return may && !members_know_other_life(r, r->config.self, r->config.life) && !r->stalled &&
-           r->term < RAFT_NUMBER_MAX && r->trail.last < RAFT_NUMBER_MAX;
+    return may && !members_know_other_life(r, r->config.self, r->config.incarnation) &&
+           !r->stalled && r->term < RAFT_NUMBER_MAX && r->trail.last < RAFT_NUMBER_MAX;
 }
 
 /* The only voter need not wait.  But until the change that made it the only voter is committed, the
@@ -107,7 +107,7 @@ static void on_pre_vote(struct raft *r, const struct raft_msg *msg)
     reply->term = granted ? msg->term : r->term;
     reply->vote_reply.pre = true;
     reply->vote_reply.granted = granted;
-    reply->vote_reply.candidate = msg->life;
+    reply->vote_reply.candidate = msg->incarnation;
 }
 
 /* Figure 2, RequestVote RPC.  Whether the two are members of this server's configuration does not
@@ -135,14 +135,14 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 0);
     struct raft_msg *reply = raft_message(r, RAFT_VOTE_REPLY, msg->from);
     reply->vote_reply.granted = granted;
-    reply->vote_reply.candidate = msg->life;
+    reply->vote_reply.candidate = msg->incarnation;
 }
 
 /* RULE (identity): a candidate that lost its disk can reach the same term again.  A late vote for
  * the log that it had then is no vote for the log that it has now (§5.4.1). */
 static bool is_for_other_life(const struct raft *r, const struct raft_msg *msg)
 {
-    return msg->vote_reply.candidate != r->config.life;
+    return msg->vote_reply.candidate != r->config.incarnation;
 }
 
 /* Counts a grant only in the role and the term that requested it: a late pre-vote is not a vote,
@@ -157,7 +157,7 @@ void on_vote_reply(struct raft *r, const struct raft_msg *msg)
         return;
     }
     r->granted[raft_place(r, msg->from)] = true;
-    r->granted_life[raft_place(r, msg->from)] = msg->life;
+    r->granted_life[raft_place(r, msg->from)] = msg->incarnation;
     if (!granted_by_majority(r))
         return;
     if (pre) {

@@ -3,7 +3,7 @@
  *
  * "a server always uses the latest configuration in its log, regardless of whether the entry is
  * committed", §6; when a conflict erases that entry, the server returns to the one before.
- * change.c replaces one by another. */
+ * joint_consensus.c replaces one by another. */
 #include "raft_state.h"
 
 #include "quorum.h"
@@ -23,7 +23,7 @@ static bool member_is_valid(const struct raft_members *m, uint32_t i)
 bool members_are_valid(const struct raft_members *m)
 {
     uint32_t voters = 0, old_voters = 0;
-    if (m->n < 1 || m->n > RAFT_MEMBERS_MAX || (m->unborn && m->joint))
+    if (m->n < 1 || m->n > RAFT_MEMBERS_MAX || (m->bootstrapping && m->joint))
         return false;
     for (uint32_t i = 0; i < m->n; i++) {
         if (!member_is_valid(m, i))
@@ -63,13 +63,14 @@ bool raft_alone(const struct raft *r)
 /* Any entry in the log shows that the cluster is born, here or elsewhere. */
 bool members_unborn(const struct raft *r)
 {
-    return r->members.unborn && r->trail.last == r->trail.base;
+    return r->members.bootstrapping && r->trail.last == r->trail.base;
 }
 
-bool members_know_other_life(const struct raft *r, raft_id id, raft_life life)
+bool members_know_other_life(const struct raft *r, raft_id id, raft_incarnation incarnation)
 {
     uint32_t i = members_find(&r->members, id);
-    return i < r->members.n && r->members.at[i].life != 0 && r->members.at[i].life != life;
+    return i < r->members.n && r->members.at[i].incarnation != 0 &&
+           r->members.at[i].incarnation != incarnation;
 }
 
 bool members_leaving(const struct raft *r)
@@ -255,8 +256,8 @@ raft_index members_settled(const struct raft *r)
 }
 
 /* Drops the oldest when there are too many.  It is never needed again: a leader appends a
- * configuration only when the one before it is committed (change.c), so only the last one of a log
- * can still be erased. */
+ * configuration only when the one before it is committed (joint_consensus.c), so only the last one
+ * of a log can still be erased. */
 static void push(struct raft *r, raft_index index, const struct raft_members *members)
 {
     ASSERT(index > members_latest_index(r));

@@ -64,7 +64,7 @@ const char *raft_trace_name(uint32_t what)
         return "probe";
     case RAFT_TRACE_TRANSFER:
         return "transfer";
-    case RAFT_TRACE_TRAIL_FORGOT:
+    case RAFT_TRACE_TERMS_DROPPED:
         return "trail-forgot";
     case RAFT_TRACE_MEMBERS:
         return "members";

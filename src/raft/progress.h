@@ -11,7 +11,7 @@ enum progress_state {
 };
 
 struct progress {
-    raft_life life;   /* the data directory that the answers came from; 0: none yet */
+    raft_incarnation incarnation;   /* the data directory that the answers came from; 0: none yet */
     raft_index match; /* matchIndex: known to be durable there; never falls in a term */
     raft_index next;  /* nextIndex; always > match */
     enum progress_state state;

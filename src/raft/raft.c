@@ -45,7 +45,7 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
     r->vote = boot->vote;
     r->commit = boot->commit;
     if (forgot)
-        raft_emit(r, RAFT_TRACE_TRAIL_FORGOT, r->trail.base, 0, 0, 0);
+        raft_emit(r, RAFT_TRACE_TERMS_DROPPED, r->trail.base, 0, 0, 0);
     r->role = RAFT_FOLLOWER;
     members_init(r, boot);
     r->question = (config->seed ^ (config->seed >> 31)) | 1; /* unlike those before the restart */
@@ -73,7 +73,7 @@ struct raft_msg *raft_message(struct raft *r, enum raft_msg_type type, raft_id t
     struct raft_msg *msg = &update->msgs[update->n_msgs++];
     *msg = (struct raft_msg){ .type = type,
                               .from = r->config.self,
-                              .life = r->config.life,
+                              .incarnation = r->config.incarnation,
                               .to = to,
                               .term = r->term };
     return msg;
@@ -98,7 +98,7 @@ void raft_trail_append(struct raft *r, raft_term term, uint64_t count)
 {
     if (!trail_append(&r->trail, term, count))
         return;
-    raft_emit(r, RAFT_TRACE_TRAIL_FORGOT, r->trail.base, 0, 0, 0);
+    raft_emit(r, RAFT_TRACE_TERMS_DROPPED, r->trail.base, 0, 0, 0);
     snapshot_if_needed_all(r);
 }
 

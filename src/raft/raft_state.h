@@ -9,7 +9,7 @@
 #include <holdfast/raft.h>
 
 #include "progress.h"
-#include "trail.h"
+#include "raft_terms.h"
 
 #include <string.h>
 
@@ -90,7 +90,8 @@ struct raft {
 
     /* (pre-)candidate: votes granted, by place */
     bool granted[PLACES_MAX];
-    raft_life granted_life[PLACES_MAX]; /* while unborn: the data directory that granted it */
+    raft_incarnation
+        granted_life[PLACES_MAX]; /* while unborn: the data directory that granted it */
 
     /* leader */
     struct progress progress[PLACES_MAX]; /* own place: match is what is durable here */
@@ -130,7 +131,7 @@ bool place_votes(const struct raft *r, uint32_t place);
 bool raft_alone(const struct raft *r); /* no other server votes */
 bool members_unborn(const struct raft *r);
 /* The configuration in use has no member `id`, or not with this data directory. */
-bool members_know_other_life(const struct raft *r, raft_id id, raft_life life);
+bool members_know_other_life(const struct raft *r, raft_id id, raft_incarnation incarnation);
 /* This server loses its vote in a configuration that is not known to be committed. */
 bool members_leaving(const struct raft *r);
 /* The largest number that a majority of the members' values (by place) has reached; if the
@@ -149,7 +150,7 @@ raft_index members_settled(const struct raft *r); /* committed, by what is known
 void members_lead(struct raft *r);            /* a new leader starts with empty progress */
 void members_forget_departed(struct raft *r); /* at each heartbeat */
 
-/* ---- change.c: from one configuration to another */
+/* ---- joint_consensus.c: from one configuration to another */
 enum raft_status on_change(struct raft *r, const struct raft_members *wanted);
 void change_begin_cluster(struct raft *r); /* the first leader's first entry */
 void change_advance(struct raft *r); /* a leader has committed something */
@@ -177,7 +178,7 @@ void campaign(struct raft *r, bool transfer);
 void on_vote(struct raft *r, const struct raft_msg *msg);
 void on_vote_reply(struct raft *r, const struct raft_msg *msg);
 
-/* ---- follow.c: entries and heartbeats received */
+/* ---- follower.c: entries and heartbeats received */
 /* The first index at which a leader's append, heartbeat or snapshot offer contradicts an entry
  * committed here; 0: none. */
 raft_index contradiction(const struct raft *r, const struct raft_msg *msg,
@@ -187,7 +188,7 @@ void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_ent
 void follow(struct raft *r, raft_id leader); /* a message shows that it leads this term */
 void on_heartbeat(struct raft *r, const struct raft_msg *msg);
 
-/* ---- replicate.c: a leader's log to its followers */
+/* ---- replication.c: a leader's log to its followers */
 void replicate_to(struct raft *r, uint32_t place);
 void replicate_to_all(struct raft *r);
 void replicate_probe_again(struct raft *r, uint32_t place);
@@ -201,7 +202,7 @@ enum raft_status on_unreachable(struct raft *r, raft_id peer);
 enum raft_status on_sent(struct raft *r, raft_id peer, raft_index last);
 void append_noop(struct raft *r);
 
-/* ---- lead.c: heartbeats and the check of the quorum */
+/* ---- heartbeat.c: heartbeats and the check of the quorum */
 void heartbeat_all(struct raft *r);
 void lead_tick(struct raft *r);
 raft_msec lead_deadline(const struct raft *r);
@@ -218,7 +219,7 @@ void snapshot_if_needed(struct raft *r, uint32_t place);
 void snapshot_if_needed_all(struct raft *r);
 void snapshot_offer(struct raft *r, uint32_t place);
 
-/* ---- lease.c: promises, and how fresh the state is */
+/* ---- leader_lease.c: promises, and how fresh the state is */
 /* On a leader: a majority still followed it at the returned moment, so its commit index covers
  * everything that was committed before.  0: not known. */
 raft_msec lease_confirmed(const struct raft *r, raft_msec now);
@@ -226,14 +227,14 @@ void lease_ask(struct raft *r, uint32_t place, raft_msec confirmed, struct raft_
 void lease_answered(struct raft *r, uint32_t place, const struct raft_msg *reply);
 void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft_msg *reply);
 
-/* ---- read.c */
+/* ---- read_index.c */
 bool read_knows_commit(const struct raft *r);
 enum raft_status on_read(struct raft *r, uint64_t tag);
 void read_on_commit(struct raft *r);
 void read_release(struct raft *r);
 void read_fail_all(struct raft *r);
 
-/* ---- transfer.c */
+/* ---- leader_transfer.c */
 enum raft_status on_transfer(struct raft *r, raft_id to);
 uint32_t transfer_most_advanced(const struct raft *r); /* a place, or members.n */
 void transfer_advance(struct raft *r);

@@ -101,7 +101,7 @@ static bool is_strangers_reply(const struct raft *r, const struct raft_msg *msg)
 {
     if (!is_reply(msg))
         return false;
-    if (members_know_other_life(r, msg->from, msg->life))
+    if (members_know_other_life(r, msg->from, msg->incarnation))
         return true;
     uint32_t place = raft_place(r, msg->from);
     if (place < r->members.n || place == r->self)

@@ -125,7 +125,7 @@ void become_candidate(struct raft *r)
     election_timer_reset(r);
     struct raft_msg *msg = raft_message(r, RAFT_VOTE_REPLY, r->config.self);
     msg->vote_reply.granted = true;
-    msg->vote_reply.candidate = r->config.life;
+    msg->vote_reply.candidate = r->config.incarnation;
 }
 
 /* Figure 2, State, "Volatile state on leaders: (Reinitialized after election)". */

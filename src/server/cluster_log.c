@@ -115,7 +115,7 @@ static uint64_t heard_window_ms(const struct process *process)
 
 struct electorate {
     uint32_t voters, seen, needed;
-    bool unborn;
+    bool bootstrapping;
     char silent[600]; /* addresses of the others */
 };
 
@@ -137,8 +137,8 @@ static void look_at_voters(const struct process *process, struct electorate *out
                      members[i].raft_addr);
     }
     node_status(process->node, &status);
-    out->unborn = status.unborn;
-    out->needed = status.unborn ? out->voters : out->voters / 2 + 1;
+    out->bootstrapping = status.bootstrapping;
+    out->needed = status.bootstrapping ? out->voters : out->voters / 2 + 1;
 }
 
 /* Since this process started.  Counted by the node, because a short term can fall between two
@@ -168,8 +168,9 @@ static void log_waiting(struct process *process, uint64_t now)
     else if (!had_leader || process->waiting_logged_ms == 0)
         log_write(had_leader ? LOG_LEVEL_WARN : LOG_LEVEL_INFO,
                   e.seen >= e.needed ? "waiting for a leader"
-                  : e.unborn ? "a new cluster starts once all of its initial members are running"
-                             : "waiting for a majority",
+                  : e.bootstrapping
+                      ? "a new cluster starts once all of its initial members are running"
+                      : "waiting for a majority",
                   "seen=%u of=%u needed=%u silent=%s", e.seen, e.voters, e.needed, e.silent);
     process->waiting_logged_ms = now;
 }

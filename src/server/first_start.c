@@ -146,7 +146,7 @@ static bool join_identity(struct process *process, bool *known, char *why)
 {
     const struct options *options = &process->options;
     struct identity *identity = &process->config.identity;
-    bool discovers = options->discover.kind != DISCOVER_NOT;
+    bool discovers = options->discover.kind != DISCOVER_NONE;
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], message[STORAGE_MESSAGE_MAX];
     enum err err = ERR_NOT_FOUND;
     server_data_path(options, path, sizeof path);

@@ -60,7 +60,7 @@ static bool set_from_environment(struct options *out, char *why)
 
 static bool check_beginning(const struct options *out, char *why)
 {
-    bool discovers = out->discover.kind != DISCOVER_NOT, enters = out->join.n > 0 || discovers;
+    bool discovers = out->discover.kind != DISCOVER_NONE, enters = out->join.n > 0 || discovers;
     bool special = out->learner || out->replace[0] != '\0';
     const char *word = out->learner ? "learner" : "replace";
     if (out->peers.n > 0 && out->join.n > 0)
@@ -168,7 +168,7 @@ static enum flags_end find_config(int argc, char **argv, struct options *out, ch
     free(copy);
     if (end == FLAGS_READ && out->config[0] == '\0' && variable != NULL && variable[0] != '\0' &&
         !set_option(out, "HOLDFAST_CONFIG", "config", variable, why))
-        end = FLAGS_WRONG;
+        end = FLAGS_INVALID;
     return end;
 }
 
@@ -177,7 +177,7 @@ static enum flags_end find_config(int argc, char **argv, struct options *out, ch
 static void unset_bootstrap(struct options *out)
 {
     out->peers.n = 0;
-    out->discover.kind = DISCOVER_NOT;
+    out->discover.kind = DISCOVER_NONE;
     out->expect = 0;
     out->dns_server[0] = '\0';
 }
@@ -195,16 +195,16 @@ enum flags_end options_load(int *argc, char **argv, struct options *out, char *w
     memset(out, 0, sizeof *out);
     flags_set_defaults(options_table, 0, out);
     if (config[0] != '\0' && !options_load_file(config, out, why))
-        return FLAGS_WRONG;
+        return FLAGS_INVALID;
     if (join_variable != NULL && is_set(join_variable))
         unset_bootstrap(out);
     if (!set_from_environment(out, why))
-        return FLAGS_WRONG;
+        return FLAGS_INVALID;
     if (flag_joins)
         unset_bootstrap(out);
     end = flags_read(options_table, 0, argc, argv, out, why);
     memcpy(out->config, config, sizeof config);
-    return end != FLAGS_READ || check_together(out, why) ? end : FLAGS_WRONG;
+    return end != FLAGS_READ || check_together(out, why) ? end : FLAGS_INVALID;
 }
 
 int options_read(const struct usage *usage, int *argc, char **argv, struct options *out)

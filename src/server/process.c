@@ -5,7 +5,7 @@
 
 #include <holdfast/address.h>
 #include <holdfast/clock.h>
-#include <holdfast/command.h>
+#include <holdfast/command_line.h>
 #include <holdfast/panic.h>
 #include <holdfast/tls.h>
 
@@ -265,9 +265,9 @@ static void damaged(void *arg, enum err err)
           err_text(err));
 }
 
-static bool is_root(void *arg, const struct who *who)
+static bool is_root(void *arg, const struct credential *credential)
 {
-    return gate_is_root(process_of(arg)->gate, who, clock_monotonic_ms());
+    return gate_is_root(process_of(arg)->gate, credential, clock_monotonic_ms());
 }
 
 static void traced(void *arg, const struct op *op, uint64_t took_us)
@@ -517,9 +517,9 @@ int server_command(int argc, char **argv)
     process->argc = argc;
     process->argv = argv;
     int status = options_read(&usage, &argc, argv, &process->options);
-    if (status == COMMAND_GOES_ON && !server_identity(process, why))
+    if (status == COMMAND_CONTINUE && !server_identity(process, why))
         status = refuse_start(why);
-    if (status == COMMAND_GOES_ON) {
+    if (status == COMMAND_CONTINUE) {
         log_setup((enum log_level)process->options.log_level,
                   (enum log_format)process->options.log_format, process->options.id);
         status = open_all(process);

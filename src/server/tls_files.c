@@ -83,7 +83,7 @@ static bool refuse_exposed(const struct options *options, char *why)
 {
     char host[256];
     host_of(options->raft_addr, host);
-    if (options->join.n > 0 || options->discover.kind != DISCOVER_NOT)
+    if (options->join.n > 0 || options->discover.kind != DISCOVER_NONE)
         return reject(
             why,
             "other machines can reach the raft port of %.80s, and could read and change all "

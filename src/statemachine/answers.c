@@ -21,7 +21,7 @@ struct answer {
     raft_index unsaved_since; /* until this entry is sealed, deleting needs no tombstone; or 0 */
     struct blob *row;
     uint8_t key_size;
-    unsigned char key[ANSWER_KEY_MAX];
+    unsigned char key[IDEMPOTENCY_ROW_KEY_MAX];
 };
 RB_HEAD(answer_keys, answer);
 RB_HEAD(answer_ends, answer);
@@ -32,10 +32,10 @@ struct answers {
     uint64_t n, bytes;
     struct shares own_n, own_bytes;
     bool has_clock;
-    struct answer_clock clock;
+    struct idempotency_clock clock;
 };
 
-static const unsigned char clock_key = ANSWER_ROW;
+static const unsigned char clock_key = IDEMPOTENCY_ROW;
 
 static struct slice key_of(const struct answer *answer)
 {
@@ -60,17 +60,17 @@ RB_GENERATE_INTERNAL(answer_ends, answer, by_end, compare_ends, OWN)
 
 static uint64_t time_at(const struct answers *all, const struct record *entry)
 {
-    const struct answer_clock *clock = &all->clock;
+    const struct idempotency_clock *clock = &all->clock;
     bool runs = entry->term == clock->term && entry->time_ms > clock->stamp_ms;
     return clock->elapsed_ms + (runs ? entry->time_ms - clock->stamp_ms : 0);
 }
 
 static uint64_t clock_item(const struct answers *all)
 {
-    unsigned char value[ANSWER_CLOCK_SIZE];
+    unsigned char value[IDEMPOTENCY_CLOCK_SIZE];
     if (!all->has_clock)
         return 0;
-    answer_clock_encode(&all->clock, value);
+    idempotency_clock_encode(&all->clock, value);
     return digest_item(TABLE_AUTH, slice_of(&clock_key, 1), slice_of(value, sizeof value));
 }
 
@@ -81,11 +81,12 @@ static void tick(struct statemachine *sm, const struct record *entry, uint64_t n
     if (entry->term == all->clock.term && now_ms - all->clock.elapsed_ms < TICK_MS)
         return;
     sm->sum -= clock_item(all);
-    all->clock = (struct answer_clock){ now_ms, entry->term, entry->time_ms };
+    all->clock = (struct idempotency_clock){ now_ms, entry->term, entry->time_ms };
     all->has_clock = true;
     sm->sum += clock_item(all);
-    answer_clock_encode(&all->clock, pending_put(&sm->open, TABLE_AUTH, slice_of(&clock_key, 1),
-                                                 ANSWER_CLOCK_SIZE));
+    idempotency_clock_encode(
+        &all->clock,
+        pending_put(&sm->open, TABLE_AUTH, slice_of(&clock_key, 1), IDEMPOTENCY_CLOCK_SIZE));
 }
 
 /* ---- in memory */
@@ -93,25 +94,25 @@ static void tick(struct statemachine *sm, const struct record *entry, uint64_t n
 static struct answer *find(struct answers *all, uint64_t owner, struct slice key)
 {
     struct answer probe;
-    probe.key_size = (uint8_t)answer_row_key(owner, key, probe.key).size;
+    probe.key_size = (uint8_t)idempotency_row_key(owner, key, probe.key).size;
     return RB_FIND(answer_keys, &all->by_key, &probe);
 }
 
-static struct answer_row row_of(const struct answer *answer)
+static struct idempotency_row row_of(const struct answer *answer)
 {
-    struct answer_row row;
-    bool valid = answer_row_decode(key_of(answer), blob_slice(answer->row), &row);
+    struct idempotency_row row;
+    bool valid = idempotency_row_decode(key_of(answer), blob_slice(answer->row), &row);
     ASSERT(valid);
     return row;
 }
 
-static struct answer *answer_new(const struct answer_row *row)
+static struct answer *answer_new(const struct idempotency_row *row)
 {
     struct answer *answer = memory_new(sizeof *answer);
-    answer->key_size = (uint8_t)answer_row_key(row->owner, row->key, answer->key).size;
+    answer->key_size = (uint8_t)idempotency_row_key(row->owner, row->key, answer->key).size;
     answer->owner = row->owner;
     answer->end_ms = row->since_ms + row->window_ms;
-    answer->row = answer_row_encode(row);
+    answer->row = idempotency_row_encode(row);
     return answer;
 }
 
@@ -167,9 +168,9 @@ static void drop(struct statemachine *sm, struct answer *answer)
 static void replay(struct statemachine *sm, struct answer *answer, const struct command *command,
                    struct command_result *result)
 {
-    struct answer_row row = row_of(answer);
+    struct idempotency_row row = row_of(answer);
     struct command_result first;
-    if (row.fingerprint != command->once.fingerprint ||
+    if (row.fingerprint != command->idempotency.fingerprint ||
         result_decode(row.result, sm->results, &first) != OK) {
         result->err = ERR_KEY_REUSED;
     } else {
@@ -183,11 +184,11 @@ bool answers_find(struct statemachine *sm, const struct record *entry,
                   const struct command *command, struct command_result *result)
 {
     struct answers *all = sm->answers;
-    sm->once = command->once;
+    sm->idempotency = command->idempotency;
     sm->once_owner = command->as;
-    if (command->once.key.size == 0 || sm->batch.paused)
+    if (command->idempotency.key.size == 0 || sm->batch.paused)
         return false;
-    struct answer *answer = find(all, command->as, command->once.key);
+    struct answer *answer = find(all, command->as, command->idempotency.key);
     if (answer != NULL && answer->end_ms >= time_at(all, entry)) {
         replay(sm, answer, command, result);
         return true;
@@ -202,18 +203,19 @@ bool answers_find(struct statemachine *sm, const struct record *entry,
 
 static void remember(struct statemachine *sm, const struct command_result *result, uint64_t now_ms)
 {
-    const struct once *once = &sm->once;
-    struct answer *old = find(sm->answers, sm->once_owner, once->key), *new;
+    const struct idempotency *idempotency = &sm->idempotency;
+    struct answer *old = find(sm->answers, sm->once_owner, idempotency->key), *new;
     if (result->replayed) { /* a repetition may ask for a longer window */
-        struct answer_row row = row_of(old);
-        if (row.window_ms >= once->window_ms)
+        struct idempotency_row row = row_of(old);
+        if (row.window_ms >= idempotency->window_ms)
             return;
-        row.window_ms = once->window_ms;
+        row.window_ms = idempotency->window_ms;
         new = answer_new(&row);
     } else {
         struct blob *bytes = result_encode(result);
-        new = answer_new(&(struct answer_row){ sm->once_owner, once->key, once->fingerprint, now_ms,
-                                               once->window_ms, blob_slice(bytes) });
+        new = answer_new(&(struct idempotency_row) { sm->once_owner, idempotency->key,
+                                                     idempotency->fingerprint, now_ms,
+                                                     idempotency->window_ms, blob_slice(bytes) });
         blob_unref(bytes);
     }
     if (old != NULL)
@@ -226,17 +228,18 @@ void answers_applied(struct statemachine *sm, const struct record *entry,
 {
     struct answers *all = sm->answers;
     struct answer *answer;
-    if (all->n == 0 && !once_is_given(&sm->once))
+    if (all->n == 0 && !idempotency_is_given(&sm->idempotency))
         return;
     uint64_t now_ms = time_at(all, entry);
     tick(sm, entry, now_ms);
-    if (sm->once.key.size > 0 && result->err != ERR_UNAUTHENTICATED &&
+    if (sm->idempotency.key.size > 0 && result->err != ERR_UNAUTHENTICATED &&
         result->err != ERR_KEY_REUSED && result->err != ERR_KEYS_FULL)
         remember(sm, result, now_ms);
-    for (struct slice key; once_next_done(&sm->once.done, &key);)
-        if (!slice_equal(key, sm->once.key) && (answer = find(all, sm->once_owner, key)) != NULL)
+    for (struct slice key; idempotency_next_done(&sm->idempotency.done, &key);)
+        if (!slice_equal(key, sm->idempotency.key) &&
+            (answer = find(all, sm->once_owner, key)) != NULL)
             drop(sm, answer);
-    sm->once = (struct once){ 0 };
+    sm->idempotency = (struct idempotency){ 0 };
     for (int i = 0; i < EXPIRED_PER_ENTRY; i++) {
         answer = RB_MIN(answer_ends, &all->by_end);
         if (answer == NULL || answer->end_ms >= now_ms)
@@ -271,12 +274,12 @@ void answers_init(struct statemachine *sm)
 bool answers_load(struct statemachine *sm, struct slice key, struct slice value)
 {
     struct answers *all = sm->answers;
-    struct answer_row row;
+    struct idempotency_row row;
     if (key.size == 1) {
         all->has_clock = true;
-        return answer_clock_decode(value, &all->clock);
+        return idempotency_clock_decode(value, &all->clock);
     }
-    if (!answer_row_decode(key, value, &row) || find(all, row.owner, row.key) != NULL)
+    if (!idempotency_row_decode(key, value, &row) || find(all, row.owner, row.key) != NULL)
         return false;
     keep(all, answer_new(&row));
     return true;

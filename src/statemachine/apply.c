@@ -439,7 +439,8 @@ static enum err apply_command(struct statemachine *sm, const struct record *entr
         result->err = ERR_BAD_REQUEST;
     else if (!statemachine_admits(sm, &command)) /* nor does it get a stored answer */
         result->err = ERR_UNAUTHENTICATED;
-    else if (once_is_given(&command.once) && answers_find(sm, entry, &command, result))
+    else if (idempotency_is_given(&command.idempotency) &&
+             answers_find(sm, entry, &command, result))
         return OK;
     else if (command.type == COMMAND_END_LEASE)
         result->err = leases_end(sm, &command, &ended);

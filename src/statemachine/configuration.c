@@ -29,9 +29,9 @@ static int write_member(const struct configuration *configuration, uint32_t i, c
                         size_t room)
 {
     const struct raft_member *member = &configuration->members.at[i];
-    char replaces[32] = "", life[32] = "";
-    if (member->life != 0)
-        snprintf(life, sizeof life, ",life=%016" PRIx64, member->life);
+    char replaces[32] = "", incarnation[32] = "";
+    if (member->incarnation != 0)
+        snprintf(incarnation, sizeof incarnation, ",life=%016" PRIx64, member->incarnation);
     if (configuration->replaces[i] != 0)
         snprintf(replaces, sizeof replaces, ",replaces=%016" PRIx64, configuration->replaces[i]);
     return snprintf(out, room, "%016" PRIx64 " %s%s%s%s%s %s\n", member->id,
@@ -39,7 +39,7 @@ static int write_member(const struct configuration *configuration, uint32_t i, c
                     : member->voter ? "voter"
                                     : "learner",
                     member->old_voter ? ",old" : "", configuration->stays[i] ? ",stays" : "",
-                    replaces, life, configuration->raft_addr[i]);
+                    replaces, incarnation, configuration->raft_addr[i]);
 }
 
 static void put_row(struct statemachine *sm, const char *row, raft_index index,
@@ -48,7 +48,7 @@ static void put_row(struct statemachine *sm, const char *row, raft_index index,
     static char text[CONFIGURATION_TEXT_MAX];
     const struct raft_members *members = &configuration->members;
     int size = snprintf(text, sizeof text, "%" PRIu64 " %s\n", index,
-                        members->joint ? "joint" : members->unborn ? "unborn" : "simple");
+                        members->joint ? "joint" : members->bootstrapping ? "unborn" : "simple");
     for (uint32_t i = 0; i < members->n; i++)
         size += write_member(configuration, i, text + size, sizeof text - (size_t)size);
     ASSERT(size > 0 && (size_t)size < sizeof text);
@@ -104,7 +104,7 @@ static bool parse_roles(char *text, struct configuration *out, uint32_t i)
         else if (strcmp(word, "stays") == 0)
             out->stays[i] = true;
         else if (strncmp(word, "life=", 5) == 0) {
-            if (!text_read_id(slice_text(word + 5), &member->life))
+            if (!text_read_id(slice_text(word + 5), &member->incarnation))
                 return false;
         } else if (strncmp(word, "replaces=", 9) != 0 ||
                    !text_read_id(slice_text(word + 9), &out->replaces[i]))
@@ -124,8 +124,8 @@ static bool parse_configuration(struct slice text, uint16_t version, raft_index 
         return false;
     out->members.version = version;
     out->members.joint = strcmp(kind, "joint") == 0;
-    out->members.unborn = strcmp(kind, "unborn") == 0;
-    if (!out->members.joint && !out->members.unborn && strcmp(kind, "simple") != 0)
+    out->members.bootstrapping = strcmp(kind, "unborn") == 0;
+    if (!out->members.joint && !out->members.bootstrapping && strcmp(kind, "simple") != 0)
         return false;
     for (uint32_t i = 0; at < stop; i++) {
         if (i == MEMBERS_MAX || !take(&at, stop, ' ', id, sizeof id) ||
@@ -200,7 +200,7 @@ static void drop_departed(struct statemachine *sm, const struct configuration *b
     bool any = false;
     for (uint32_t i = 0; i < before->members.n; i++) {
         raft_id id = before->members.at[i].id;
-        if (configuration_place(&sm->configuration, id) >= 0)
+        if (configuration_slot(&sm->configuration, id) >= 0)
             continue;
         members_forget(sm, id);
         remember_removed(sm, id);
@@ -229,7 +229,7 @@ enum err configuration_move(struct statemachine *sm, raft_id id, struct slice ra
 {
     if (!sm->configured)
         return OK;
-    int i = configuration_place(&sm->configuration, id);
+    int i = configuration_slot(&sm->configuration, id);
     if (i < 0)
         return ERR_BAD_REQUEST;
     if (slice_equal(slice_text(sm->configuration.raft_addr[i]), raft_addr))
@@ -247,7 +247,7 @@ void statemachine_bootstrap(struct statemachine *sm, const struct configuration 
     sm->configured = sm->bootstrapped = sm->first_known = true;
     /* A restored state still holds the announcements of its original cluster. */
     for (uint32_t i = sm->n_members; i-- > 0;)
-        if (configuration_place(configuration, sm->members[i].id) < 0)
+        if (configuration_slot(configuration, sm->members[i].id) < 0)
             members_forget(sm, sm->members[i].id);
     put_configuration(sm);
     put_row(sm, ROW_FIRST, 0, &sm->first);

@@ -536,24 +536,25 @@ static void fill_identity(const struct identities *all, const struct auth_token 
         out->rights.roles[out->rights.n++] = find_role(all, token->roles[i]);
 }
 
-bool statemachine_identify(const struct statemachine *sm, const struct who *who,
+bool statemachine_identify(const struct statemachine *sm, const struct credential *credential,
                            struct auth_identity *out)
 {
     static const struct token nobody;
     const struct identities *all = sm->identities;
-    struct slice name = slice_text(who->name);
+    struct slice name = slice_text(credential->name);
     const struct token *token = &nobody;
     bool found, valid;
-    if (who->kind == WHO_CERTIFICATE) {
+    if (credential->kind == CREDENTIAL_CERTIFICATE) {
         uint32_t i = name_place(all, name, &found);
         token = found ? all->by_name[i] : token;
         valid = found && (token->token.certificate || token->token.generation != 0);
     } else {
-        uint32_t i = token_place(all, who->id, &found);
+        uint32_t i = token_place(all, credential->id, &found);
         token = found ? all->tokens[i] : token;
         /* Compare even for an unknown token, so that timing reveals nothing. */
-        bool same = auth_same_digest(token->token.digest, who->digest);
-        valid = same && found && who->kind == WHO_TOKEN && !token->token.certificate &&
+        bool same = auth_same_digest(token->token.digest, credential->digest);
+        valid = same && found && credential->kind == CREDENTIAL_TOKEN &&
+                !token->token.certificate &&
                 (name.size == 0 || slice_equal(name, token->token.name));
     }
     if (!valid || has_expired(&token->token, all->clock_ms))
@@ -580,12 +581,12 @@ static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
     if (op->type == KV_SKIP)
         return true;
     bool reveals = op->type == KV_ADD || op->condition != CONDITION_NONE;
-    if (reveals && !auth_may_key(rights, ACCESS_READ, op->key))
+    if (reveals && !auth_allows_key(rights, ACCESS_READ, op->key))
         return false;
     if (op->ranged)
-        return auth_may_range(rights, access, op->key, op->end);
-    return kv_op_has_prefix(op) ? auth_may_prefix(rights, access, op->key)
-                                : auth_may_key(rights, access, op->key);
+        return auth_allows_range(rights, access, op->key, op->end);
+    return kv_op_has_prefix(op) ? auth_allows_prefix(rights, access, op->key)
+                                : auth_allows_key(rights, access, op->key);
 }
 
 bool statemachine_permits(const struct statemachine *sm, const struct command *command)
@@ -609,9 +610,9 @@ enum err identities_judge(const struct statemachine *sm, const struct record *en
     if (command->type == COMMAND_SET_LEASE)
         return OK;
     if (command->type == COMMAND_COMPACT)
-        return auth_may_areas(&identity.rights, AREA_OPERATE) ? OK : ERR_FORBIDDEN;
+        return auth_allows_areas(&identity.rights, AREA_OPERATE) ? OK : ERR_FORBIDDEN;
     if (!command_has_ops(command))
-        return auth_may_areas(&identity.rights, AREA_AUTH) ? OK : ERR_FORBIDDEN;
+        return auth_allows_areas(&identity.rights, AREA_AUTH) ? OK : ERR_FORBIDDEN;
     /* Check the comparisons and both branches: the branch taken reveals what the keys hold. */
     for (uint32_t i = 0; i < command->n; i++) {
         if (may_op(&identity.rights, &command->ops[i]))
@@ -690,7 +691,7 @@ static enum err load_one(struct statemachine *sm, struct slice key, struct slice
     case KEY_CLOCK:
         valid = load_clock(all, key, value);
         break;
-    case ANSWER_ROW:
+    case IDEMPOTENCY_ROW:
         valid = answers_load(sm, key, value);
         break;
     case LEASE_ROW:

@@ -88,7 +88,7 @@ struct statemachine {
 
     /* room for one command and its result */
     struct batch batch;
-    struct once once; /* borrowed from the entry */
+    struct idempotency idempotency; /* borrowed from the entry */
     uint64_t once_owner;
     struct change_list changes; /* complete once the entry is applied */
     struct history history;
@@ -271,7 +271,7 @@ void leases_drop(struct statemachine *sm, uint64_t id); /* fine if it is gone */
 
 void answers_init(struct statemachine *sm);
 void answers_fini(struct statemachine *sm);
-/* A row of TABLE_AUTH whose key begins with ANSWER_ROW.  False: it is invalid. */
+/* A row of TABLE_AUTH whose key begins with IDEMPOTENCY_ROW.  False: it is invalid. */
 bool answers_load(struct statemachine *sm, struct slice key, struct slice value);
 uint64_t answers_sum(const struct statemachine *sm); /* of digest_item over their rows */
 /* Before each part of a command with `once`.  True: it must not be applied, and `result` is set. */

@@ -50,7 +50,7 @@ static struct blob *make_record(const struct recovery *recovery)
     struct configuration alone = { .members = { .n = 1, .version = cluster_version_supported() } };
     alone.members.at[0] =
         (struct raft_member) { .id = recovery->identity.id,
-                               .life = life_of_incarnation(recovery->identity.incarnation),
+                               .incarnation = raft_incarnation_of(recovery->identity.incarnation),
                                .voter = true };
     snprintf(alone.raft_addr[0], sizeof alone.raft_addr[0], "%s", recovery->identity.raft_addr);
     struct blob *payload = configuration_encode(&alone);

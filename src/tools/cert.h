@@ -3,7 +3,7 @@
 #ifndef TOOLS_CERT_H
 #define TOOLS_CERT_H
 
-#include <holdfast/command.h>
+#include <holdfast/command_line.h>
 
 #include <openssl/x509.h>
 

@@ -38,7 +38,7 @@ int cert_command(int argc, char **argv)
 {
     struct cert_asked asked = { .dir = NULL };
     int status = command_read(&usage, &argc, argv, &asked);
-    if (status != COMMAND_GOES_ON)
+    if (status != COMMAND_CONTINUE)
         return status;
     if (strcmp(argv[0], "init") == 0 && argc <= 2)
         return cert_init(&asked, argc == 2 ? argv[1] : asked.dir);

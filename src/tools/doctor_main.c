@@ -52,7 +52,7 @@ int doctor_command(int argc, char **argv)
     struct asked asked = { 0 };
     char path[OPTION_PATH_MAX];
     int status = command_read(&usage, &argc, argv, &asked);
-    if (status != COMMAND_GOES_ON)
+    if (status != COMMAND_CONTINUE)
         return status;
     struct report report = { .out = stdout, .json = asked.json, .progress = isatty(STDERR_FILENO) };
     bool offline = asked.data_dir != NULL || asked.id != NULL;

@@ -158,7 +158,7 @@ int import_command(int argc, char **argv)
     };
     struct import import = { 0 };
     int status = command_read(&usage, &argc, argv, &import);
-    if (status != COMMAND_GOES_ON)
+    if (status != COMMAND_CONTINUE)
         return status;
     status = open_source(&import, argv[0]);
     if (status == COMMAND_OK && !import.dry_run)

@@ -48,7 +48,7 @@ void inspect_write_lease(FILE *out, const struct lease_info *lease);
 void inspect_write_lease_json(struct json *json, const struct lease_info *lease);
 
 /* inspect_answers.c; with `json` nothing is written to `out`. */
-void inspect_write_once(FILE *out, struct json *json, const struct once *once);
+void inspect_write_once(FILE *out, struct json *json, const struct idempotency *idempotency);
 bool inspect_is_answer(const struct look_item *item);
 void inspect_write_answer(FILE *out, struct json *json, const struct look_item *item);
 

@@ -3,32 +3,33 @@
 
 #include <inttypes.h>
 
-void inspect_write_once(FILE *out, struct json *json, const struct once *once)
+void inspect_write_once(FILE *out, struct json *json, const struct idempotency *idempotency)
 {
-    if (json != NULL && once->done.size > 0)
-        json_string(json, "idempotency_done", once->done);
-    if (once->key.size == 0)
+    if (json != NULL && idempotency->done.size > 0)
+        json_string(json, "idempotency_done", idempotency->done);
+    if (idempotency->key.size == 0)
         return;
     if (json != NULL)
-        json_string(json, "idempotency_key", once->key);
+        json_string(json, "idempotency_key", idempotency->key);
     else
-        fprintf(out, "  idempotency key %.*s", (int)once->key.size, (const char *)once->key.data);
+        fprintf(out, "  idempotency key %.*s", (int)idempotency->key.size,
+                (const char *)idempotency->key.data);
 }
 
 bool inspect_is_answer(const struct look_item *item)
 {
     if (item->table != TABLE_AUTH || item->key.size == 0 ||
-        *(const char *)item->key.data != ANSWER_ROW)
+        *(const char *)item->key.data != IDEMPOTENCY_ROW)
         return false;
     if (item->key.size == 1)
-        return answer_clock_decode(item->content, &(struct answer_clock){ 0 });
-    return answer_row_decode(item->key, item->content, &(struct answer_row){ 0 });
+        return idempotency_clock_decode(item->content, &(struct idempotency_clock){ 0 });
+    return idempotency_row_decode(item->key, item->content, &(struct idempotency_row){ 0 });
 }
 
 static void write_clock(FILE *out, struct json *json, struct slice value)
 {
-    struct answer_clock clock;
-    answer_clock_decode(value, &clock);
+    struct idempotency_clock clock;
+    idempotency_clock_decode(value, &clock);
     if (json != NULL)
         json_u64(json, "idempotency_clock_ms", clock.elapsed_ms);
     else
@@ -39,8 +40,8 @@ void inspect_write_answer(FILE *out, struct json *json, const struct look_item *
 {
     static struct kv_result results[BATCH_OPS_MAX];
     struct command_result result;
-    struct answer_row row;
-    if (!answer_row_decode(item->key, item->content, &row)) {
+    struct idempotency_row row;
+    if (!idempotency_row_decode(item->key, item->content, &row)) {
         write_clock(out, json, item->content);
         return;
     }

@@ -330,7 +330,7 @@ static void write_what(FILE *out, const struct decoded *decoded)
         break;
     }
     if (decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH)
-        inspect_write_once(out, NULL, &command->once);
+        inspect_write_once(out, NULL, &command->idempotency);
 }
 
 static void write_json(FILE *out, const struct look_entry *entry, const struct decoded *decoded)
@@ -354,7 +354,7 @@ static void write_json(FILE *out, const struct look_entry *entry, const struct d
         command->as != 0)
         json_id(&json, "by_token", command->as);
     if (decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH)
-        inspect_write_once(out, &json, &command->once);
+        inspect_write_once(out, &json, &command->idempotency);
     if (decoded->kind == BATCH) {
         write_ops_json(&json, "ops", command, 0, command->n);
     } else if (decoded->kind == TXN) {

@@ -95,7 +95,7 @@ int inspect_command(int argc, char **argv)
     struct asked asked = { .inspect = { .to = UINT64_MAX, .limit = UINT64_MAX } };
     struct inspect *inspect = &asked.inspect;
     int status = command_read(&usage, &argc, argv, &asked);
-    if (status != COMMAND_GOES_ON)
+    if (status != COMMAND_CONTINUE)
         return status;
     if (!check(&asked, argv[0]))
         return COMMAND_USAGE;

@@ -147,7 +147,7 @@ static bool decode(const struct look_item *item, struct kv_item *kv, struct comm
     if (is_bound_key(item))
         return true;
     return item->content.size > 0 && type[0] != COMMAND_BATCH && type[0] != COMMAND_AS &&
-           type[0] != COMMAND_TXN && type[0] != COMMAND_ONCE && type[0] != COMMAND_PROGRAM &&
+           type[0] != COMMAND_TXN && type[0] != COMMAND_IDEMPOTENT && type[0] != COMMAND_PROGRAM &&
            type[0] != COMMAND_COMPACT && command_decode(item->content, ops, command) == OK &&
            (item->table == TABLE_AUTH) == (command->type != COMMAND_ANNOUNCE);
 }

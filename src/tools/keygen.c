@@ -4,7 +4,7 @@
  * a running cluster can be changed. */
 #include <holdfast/base64.h>
 #include <holdfast/clock.h>
-#include <holdfast/command.h>
+#include <holdfast/command_line.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/tools.h>
 
@@ -79,7 +79,7 @@ int keygen_command(int argc, char **argv)
     struct asked asked = { .add = false };
     char key[KEY_LINE_MAX];
     int status = command_read(&usage, &argc, argv, &asked);
-    if (status != COMMAND_GOES_ON)
+    if (status != COMMAND_CONTINUE)
         return status;
     if (asked.add && argc == 0)
         return usage_error("--add needs the file that holds the old key, as in: "

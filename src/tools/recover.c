@@ -1,6 +1,6 @@
 /* recover.c - holdfast recover: turns a stopped node into a new cluster of one after the majority
  * is lost. */
-#include <holdfast/command.h>
+#include <holdfast/command_line.h>
 #include <holdfast/server.h>
 #include <holdfast/tools.h>
 
@@ -111,7 +111,7 @@ int recover_command(int argc, char **argv)
     struct options *options = memory_new(sizeof *options);
     bool yes = take_yes(&argc, argv);
     int status = options_read(&usage, &argc, argv, options);
-    if (status == COMMAND_GOES_ON)
+    if (status == COMMAND_CONTINUE)
         status = run(options, yes);
     free(options);
     return status;

@@ -2,9 +2,9 @@
  *
  * All nodes compute the same cluster id, from their addresses and the backup's checksum, so that
  * no node of the old cluster, nor of another restore, is mistaken for one of them. */
-#include <holdfast/command.h>
+#include <holdfast/command_line.h>
 #include <holdfast/server.h>
-#include <holdfast/sums.h>
+#include <holdfast/backup_checksums.h>
 #include <holdfast/text.h>
 #include <holdfast/tools.h>
 #include <holdfast/verify.h>
@@ -120,7 +120,7 @@ static int make(const struct options *options, struct node_config *config, const
 
 static int check_options(const struct options *options)
 {
-    if (options->join.n > 0 || options->discover.kind != DISCOVER_NOT)
+    if (options->join.n > 0 || options->discover.kind != DISCOVER_NONE)
         return usage_error(
             "restore creates a new cluster: name its nodes with --peers; others --join "
             "or --discover it later, without restore");
@@ -165,7 +165,7 @@ int restore_command(int argc, char **argv)
     struct options *options = memory_new(sizeof *options);
     struct node_config *config = memory_new(sizeof *config);
     int status = options_read(&usage, &argc, argv, options);
-    if (status == COMMAND_GOES_ON)
+    if (status == COMMAND_CONTINUE)
         status = run(options, config, argv[0]);
     free(config);
     free(options);

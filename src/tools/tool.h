@@ -3,7 +3,7 @@
 #ifndef TOOLS_TOOL_H
 #define TOOLS_TOOL_H
 
-#include <holdfast/command.h>
+#include <holdfast/command_line.h>
 #include <holdfast/options.h>
 
 /* The directory of one node: that of node `id` in `data_dir`; without an id `data_dir` itself, or

@@ -55,7 +55,7 @@ bool configuration_valid(const struct configuration *configuration)
 struct blob *configuration_encode(const struct configuration *configuration)
 {
     const struct raft_members *members = &configuration->members;
-    ASSERT(configuration_valid(configuration) && !members->unborn);
+    ASSERT(configuration_valid(configuration) && !members->bootstrapping);
     size_t size = HEADER_SIZE;
     for (uint32_t i = 0; i < members->n; i++)
         size += MEMBER_SIZE + strlen(configuration->raft_addr[i]);
@@ -78,7 +78,7 @@ struct blob *configuration_encode(const struct configuration *configuration)
         write_zeros(&writer, 5);
         write_u16(&writer, (uint16_t)address.size);
         write_slice(&writer, address);
-        write_u64(&writer, member->life);
+        write_u64(&writer, member->incarnation);
     }
     ASSERT(writer.left == 0);
     return blob;
@@ -98,12 +98,12 @@ static bool read_member(struct reader *reader, struct configuration *out, uint32
     if (reader->bad || memchr(address.data, '\0', size) != NULL)
         return false;
     memcpy(out->raft_addr[i], address.data, size);
-    member->life = read_u64(reader);
+    member->incarnation = read_u64(reader);
     member->voter = flags & FLAG_VOTER;
     member->old_voter = flags & FLAG_OLD_VOTER;
     member->leaving = flags & FLAG_LEAVING;
     out->stays[i] = flags & FLAG_STAYS;
-    return member->life != 0 || !(member->voter || member->old_voter);
+    return member->incarnation != 0 || !(member->voter || member->old_voter);
 }
 
 enum err configuration_decode(struct slice bytes, struct configuration *out)
@@ -126,7 +126,7 @@ enum err configuration_decode(struct slice bytes, struct configuration *out)
     return reader_ended(&reader) && configuration_valid(out) ? OK : ERR_CORRUPT;
 }
 
-int configuration_place(const struct configuration *configuration, raft_id id)
+int configuration_slot(const struct configuration *configuration, raft_id id)
 {
     for (uint32_t i = 0; i < configuration->members.n; i++)
         if (configuration->members.at[i].id == id)

@@ -218,8 +218,8 @@ static void apply_once(struct fuzz_input *in, uint8_t how)
 {
     char key = (char)('a' + how % 4), done = (char)('a' + how / 4 % 8);
     uint8_t window_ms = fuzz_u8(in);
-    struct once once = { slice_of(&key, 1), slice_of(&done, 1), window_ms % 2, window_ms };
-    struct blob *txn = take_txn(in), *payload = command_encode_once(&once, blob_slice(txn));
+    struct idempotency idempotency = { slice_of(&key, 1), slice_of(&done, 1), window_ms % 2, window_ms };
+    struct blob *txn = take_txn(in), *payload = command_encode_idempotent(&idempotency, blob_slice(txn));
     blob_unref(txn);
     struct command_result a = *machine_apply(&busy, blob_ref(payload));
     check_same_answer(&a, machine_apply(&calm, payload));

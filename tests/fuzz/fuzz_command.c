@@ -49,7 +49,7 @@ static struct blob *encode_auth(const struct command *command)
         return command->if_unused ? command_encode_end_unused_lease(command->lease.id)
                                   : command_encode_expiry(&command->lease);
     case COMMAND_KEEP_LEASE:
-        return command_encode_keep_lease(command->lease.id, command->look);
+        return command_encode_keep_lease(command->lease.id, command->readonly);
     default:
         FUZZ_MUST(command->type == COMMAND_TIME && command->as == 0);
         return command_encode_time();
@@ -87,11 +87,11 @@ static void fuzz_command(struct slice bytes)
         again = command_encode_announce(&command.member);
     }
     FUZZ_MUST(slice_equal(blob_slice(again), command_unwrap(bytes)));
-    FUZZ_MUST(command_is_repeatable(bytes) == (command.once.key.size > 0));
-    if (once_is_given(&command.once)) {
-        struct blob *once = command_encode_once(&command.once, blob_slice(again));
+    FUZZ_MUST(command_is_idempotent(bytes) == (command.idempotency.key.size > 0));
+    if (idempotency_is_given(&command.idempotency)) {
+        struct blob *idempotency = command_encode_idempotent(&command.idempotency, blob_slice(again));
         blob_unref(again);
-        again = once;
+        again = idempotency;
     }
     if (command.as != 0 || command.vouched) {
         struct blob *as = command_encode_as_user(command.as, command.generation, blob_slice(again));

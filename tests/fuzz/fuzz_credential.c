@@ -13,20 +13,20 @@
 static void check_header(const char *header)
 {
     static struct gate *gate;
-    struct who who, again;
-    struct credential credential;
+    struct credential credential, again;
+    struct authorization parsed;
     char why[WHY_MAX] = "";
     if (gate == NULL)
         FUZZ_MUST(gate_open(&(struct gate_config){ .auth = true }, &gate, why));
-    bool good = gate_identify(gate, header, NULL, 1, &who, why);
-    FUZZ_MUST(good || (why[0] != '\0' && who.kind == WHO_NOBODY));
+    bool good = gate_identify(gate, header, NULL, 1, &credential, why);
+    FUZZ_MUST(good || (why[0] != '\0' && credential.kind == CREDENTIAL_NONE));
     if (!good)
         return;
-    FUZZ_MUST(who.kind == WHO_TOKEN && credential_read(header, &credential, why));
-    FUZZ_MUST(credential.size == TOKEN_TEXT_SIZE && strlen(who.name) <= IDENTITY_NAME_MAX);
+    FUZZ_MUST(credential.kind == CREDENTIAL_TOKEN && credential_read(header, &parsed, why));
+    FUZZ_MUST(parsed.size == TOKEN_TEXT_SIZE && strlen(credential.name) <= IDENTITY_NAME_MAX);
     FUZZ_MUST(gate_identify(gate, header, NULL, 1, &again, why)); /* now it is a recent one */
-    FUZZ_MUST(again.kind == who.kind && again.id == who.id && strcmp(again.name, who.name) == 0 &&
-              auth_same_digest(again.digest, who.digest));
+    FUZZ_MUST(again.kind == credential.kind && again.id == credential.id && strcmp(again.name, credential.name) == 0 &&
+              auth_same_digest(again.digest, credential.digest));
 }
 
 static void check_role(struct slice body)

@@ -3,7 +3,7 @@
  * What is accepted is within limits and encodes to the very same bytes. */
 #include "tests/fuzz/fuzz.h"
 
-#include "src/wire/frame.h"
+#include "src/wire/frame/frame.h"
 
 static void check_records(const struct frame *frame)
 {

@@ -28,13 +28,13 @@ static void make_identity(struct gate *gate)
 {
     struct auth_role role = { .name = slice_text("app"), .n = 1 };
     struct auth_token token = { .name = slice_text("app"), .n_roles = 1, .roles = { role.name } };
-    struct who who;
+    struct credential credential;
     char why[WHY_MAX];
     role.permissions[0] = (struct auth_permission){ .scope = SCOPE_PREFIX, .access = ACCESS_WRITE,
                                                     .key = slice_text("app/") };
-    FUZZ_MUST(gate_identify(gate, "Bearer " TOKEN, NULL, 0, &who, why) && who.kind == WHO_TOKEN);
-    token.id = who.id;
-    memcpy(token.digest, who.digest, sizeof token.digest);
+    FUZZ_MUST(gate_identify(gate, "Bearer " TOKEN, NULL, 0, &credential, why) && credential.kind == CREDENTIAL_TOKEN);
+    token.id = credential.id;
+    memcpy(token.digest, credential.digest, sizeof token.digest);
     apply(command_encode_role(&role));
     apply(command_encode_token(&token));
 }

@@ -7,7 +7,7 @@
 #include "tests/fuzz/fuzz.h"
 
 #include "src/raft/raft_state.h"
-#include "src/wire/frame.h"
+#include "src/wire/frame/frame.h"
 
 enum { SELF = 1, PEERS = 3, ENTRIES_MAX = 8, LOG_MAX = 4096 };
 
@@ -141,12 +141,12 @@ static void fill_message(struct fuzz_input *in, struct raft_msg *msg)
         msg->heartbeat.commit = near(in, s.last);
         msg->heartbeat.commit_term = near(in, s.terms[s.last]);
         msg->heartbeat.round = near(in, flags);
-        msg->heartbeat.answers = flags % 4 == 0 ? near(in, s.raft->question) : 0;
+        msg->heartbeat.pong = flags % 4 == 0 ? near(in, s.raft->question) : 0;
         msg->heartbeat.behind_ms = flags;
         return;
     case RAFT_HEARTBEAT_REPLY:
         msg->heartbeat_reply.round = near(in, flags % 16);
-        msg->heartbeat_reply.question = flags % 4;
+        msg->heartbeat_reply.ping = flags % 4;
         msg->heartbeat_reply.promise_ms = flags;
         return;
     case RAFT_SNAPSHOT:

@@ -34,10 +34,10 @@ void core_post(struct core_world *w, uint32_t packet)
     flying[n_flying++] = packet;
 }
 
-void real_run(uint64_t seed, uint64_t *marks)
+void real_run(uint64_t seed, uint64_t *coverage)
 {
     (void)seed;
-    (void)marks;
+    (void)coverage;
 }
 
 static void start(struct core_world *w)
@@ -176,10 +176,10 @@ static void happen(struct core_world *w)
         tell(w, i, action - 13, more);
 }
 
-void core_run(uint64_t seed, uint64_t *marks)
+void core_run(uint64_t seed, uint64_t *coverage)
 {
     struct core_world *w = core_world();
-    core_world_begin(w, seed, marks);
+    core_world_begin(w, seed, coverage);
     n_flying = away = 0;
     start(w);
     for (int step = 0; step < STEPS_MAX && choices.left > 0; step++) {
@@ -198,10 +198,10 @@ void core_run(uint64_t seed, uint64_t *marks)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    uint64_t marks[SIM_MARKS_MAX] = { 0 };
+    uint64_t coverage[SIM_MARKS_MAX] = { 0 };
     struct sim_result result;
     choices = (struct fuzz_input){ data, size };
-    sim_run(SIM_CORE, 1, getenv("FUZZ_TRACE") != NULL ? stderr : NULL, marks, &result);
+    sim_run(SIM_CORE, 1, getenv("FUZZ_TRACE") != NULL ? stderr : NULL, coverage, &result);
     if (result.failed)
         fprintf(stderr, "broken promise: %s\n", result.why);
     FUZZ_MUST(!result.failed);

@@ -90,11 +90,11 @@ static void write_auth_commands(void)
     struct kv_op op = { .type = KV_SET, .key = slice_text("a"), .value = slice_text("1") };
     struct blob *batch = blob_new(command_batch_size(&op, 1));
     command_encode_batch(&op, 1, batch->data);
-    struct once once = { slice_text("key"), slice_text("one two"), 7, 1000 };
+    struct idempotency idempotency = { slice_text("key"), slice_text("one two"), 7, 1000 };
     struct blob *all[] = { command_encode_role(&role), command_encode_token(&token),
                            command_encode_delete_role(role.name), command_encode_delete_token(token.name),
                            command_encode_time(), command_encode_as(token.id, blob_slice(batch)),
-                           command_encode_once(&once, blob_slice(batch)) };
+                           command_encode_idempotent(&idempotency, blob_slice(batch)) };
     static const char *const names[] = { "seed-role", "seed-token", "seed-no-role", "seed-no-token",
                                          "seed-time", "seed-as", "seed-once" };
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {

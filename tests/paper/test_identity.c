@@ -13,22 +13,22 @@ enum { OTHER = 200 };
 static void begin(uint32_t voters)
 {
     bench_init(&b, voters, 0);
-    b.members.unborn = true;
-    b.config.life = LIFE + BENCH_SELF;
+    b.members.bootstrapping = true;
+    b.config.incarnation = LIFE + BENCH_SELF;
     bench_boot(&b, 0, 0, 0, NO_TERMS);
 }
 
-static void grant(raft_id from, raft_life life)
+static void grant(raft_id from, raft_incarnation incarnation)
 {
-    struct raft_msg msg = { .type = RAFT_VOTE_REPLY, .from = from, .life = life, .term = b.u.term };
+    struct raft_msg msg = { .type = RAFT_VOTE_REPLY, .from = from, .incarnation = incarnation, .term = b.u.term };
     msg.vote_reply.granted = true;
-    msg.vote_reply.candidate = b.config.life;
+    msg.vote_reply.candidate = b.config.incarnation;
     bench_recv(&b, msg, NO_TERMS);
 }
 
-static void accept(raft_id from, raft_life life, raft_index match)
+static void accept(raft_id from, raft_incarnation incarnation, raft_index match)
 {
-    struct raft_msg msg = { .type = RAFT_APPEND_REPLY, .from = from, .life = life, .term = b.u.term };
+    struct raft_msg msg = { .type = RAFT_APPEND_REPLY, .from = from, .incarnation = incarnation, .term = b.u.term };
     msg.append_reply.ok = true;
     msg.append_reply.match = match;
     bench_recv(&b, msg, NO_TERMS);
@@ -69,9 +69,9 @@ START_TEST(the_first_entry_records_whose_disks_count)
     ck_assert_uint_ne(b.u.what & RAFT_SAVE_MEMBERS, 0);
     ck_assert_uint_eq(b.u.save.first, 1);
     const struct raft_members *members = raft_members(b.raft, NULL, NULL);
-    ck_assert(!members->unborn);
+    ck_assert(!members->bootstrapping);
     for (uint32_t i = 0; i < 3; i++)
-        ck_assert_uint_eq(members->at[i].life, LIFE + i + 1);
+        ck_assert_uint_eq(members->at[i].incarnation, LIFE + i + 1);
     bench_fini(&b);
 }
 END_TEST
@@ -92,8 +92,8 @@ START_TEST(who_has_lost_its_disk_never_stands)
 {
     bench_init(&b, 3, 0);
     for (uint32_t i = 0; i < 3; i++)
-        b.members.at[i].life = LIFE + i + 1;
-    b.config.life = OTHER + BENCH_SELF;
+        b.members.at[i].incarnation = LIFE + i + 1;
+    b.config.incarnation = OTHER + BENCH_SELF;
     bench_boot(&b, 1, 0, 1, TERMS(1));
     bench_tick(&b, 500);
     ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
@@ -119,13 +119,13 @@ END_TEST
 START_TEST(a_vote_counts_only_for_the_life_that_asked)
 {
     begin(2);
-    struct raft_msg msg = { .type = RAFT_VOTE, .from = 2, .life = LIFE + 2, .term = 1 };
+    struct raft_msg msg = { .type = RAFT_VOTE, .from = 2, .incarnation = LIFE + 2, .term = 1 };
     bench_recv(&b, msg, NO_TERMS);
     ck_assert_uint_eq(bench_sent(&b, RAFT_VOTE_REPLY, 2)->vote_reply.candidate, LIFE + 2);
 
     bench_tick(&b, 500);
     grant(BENCH_SELF, LIFE + BENCH_SELF);
-    msg = (struct raft_msg){ .type = RAFT_VOTE_REPLY, .from = 2, .life = LIFE + 2, .term = 2 };
+    msg = (struct raft_msg){ .type = RAFT_VOTE_REPLY, .from = 2, .incarnation = LIFE + 2, .term = 2 };
     msg.vote_reply.granted = true;
     msg.vote_reply.candidate = OTHER + BENCH_SELF;
     bench_recv(&b, msg, NO_TERMS);
@@ -152,7 +152,7 @@ START_TEST(a_voter_to_be_must_have_answered)
     ck_assert_int_eq(bench_step(&b, event), RAFT_BUSY);
     accept(4, LIFE + 4, 2);
     ck_assert_int_eq(bench_step(&b, event), RAFT_OK);
-    ck_assert_uint_eq(raft_members(b.raft, NULL, NULL)->at[3].life, LIFE + 4);
+    ck_assert_uint_eq(raft_members(b.raft, NULL, NULL)->at[3].incarnation, LIFE + 4);
     bench_fini(&b);
 }
 END_TEST
@@ -185,7 +185,7 @@ START_TEST(a_learner_with_a_new_disk_begins_anew)
     bench_step(&b, event);
     accept(4, LIFE + 4, 2);
     ck_assert_uint_eq(paper_progress(&b, 4).match, 2);
-    struct raft_msg msg = { .type = RAFT_HEARTBEAT_REPLY, .from = 4, .life = OTHER + 4, .term = b.u.term };
+    struct raft_msg msg = { .type = RAFT_HEARTBEAT_REPLY, .from = 4, .incarnation = OTHER + 4, .term = b.u.term };
     bench_recv(&b, msg, NO_TERMS);
     ck_assert_uint_eq(paper_progress(&b, 4).match, 0);
     bench_fini(&b);

@@ -451,7 +451,7 @@ START_TEST(a_lease_rests_on_no_promise_of_a_former_member)
     bench_tick(&b, 10);
     struct raft_msg reply = { .type = RAFT_HEARTBEAT_REPLY, .from = 3, .term = b.u.term };
     reply.heartbeat_reply.round = bench_sent(&b, RAFT_HEARTBEAT, 3)->heartbeat.round;
-    reply.heartbeat_reply.question = 1;
+    reply.heartbeat_reply.ping = 1;
     reply.heartbeat_reply.promise_ms = 10000; /* its --election-timeout is another one */
     bench_recv(&b, reply, NO_TERMS);
     ck_assert_uint_gt(raft_lease(b.raft), b.now + 8000);

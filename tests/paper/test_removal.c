@@ -329,16 +329,16 @@ START_TEST(the_last_contact_is_that_of_both_majorities)
     bench_tick(&b, 5);
     bench_heartbeat_reply(&b, 2, 0);
     raft_msec old = b.now;
-    ck_assert_uint_eq(raft_contact(b.raft, b.now), old);
+    ck_assert_uint_eq(raft_quorum_contact(b.raft, b.now), old);
     bench_change(&b, "1v 4v 5v");
-    ck_assert_uint_eq(raft_contact(b.raft, b.now), 0); /* nobody new has answered yet */
+    ck_assert_uint_eq(raft_quorum_contact(b.raft, b.now), 0); /* nobody new has answered yet */
     bench_tick(&b, 3);
     bench_heartbeat_reply(&b, 4, 0);
-    ck_assert_uint_eq(raft_contact(b.raft, b.now + 7), old);
+    ck_assert_uint_eq(raft_quorum_contact(b.raft, b.now + 7), old);
     bench_heartbeat_reply(&b, 3, 0);
-    ck_assert_uint_eq(raft_contact(b.raft, b.now + 7), b.now);
+    ck_assert_uint_eq(raft_quorum_contact(b.raft, b.now + 7), b.now);
     bench_become_follower_of(&b, 2, 9);
-    ck_assert_uint_eq(raft_contact(b.raft, b.now), 0);
+    ck_assert_uint_eq(raft_quorum_contact(b.raft, b.now), 0);
     bench_fini(&b);
 }
 END_TEST

@@ -114,7 +114,7 @@ static void on_trace(void *arg, struct cluster *c, uint32_t node, uint32_t what,
         say_members(id, c->node[node]->raft, v[0]);
         break;
     case RAFT_TRACE_TERM:
-    case RAFT_TRACE_TRAIL_FORGOT:
+    case RAFT_TRACE_TERMS_DROPPED:
     case RAFT_TRACES:
         break;
     }
@@ -484,7 +484,7 @@ START_TEST(script_tells_what_happens)
         *end = '\0';
         run_line(line);
     }
-    cluster_check_trails(story.c);
+    cluster_check_terms(story.c);
     cluster_free(story.c);
     if (getenv("HOLDFAST_REWRITE") != NULL) {
         file = fopen(path, "w");

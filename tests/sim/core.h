@@ -69,7 +69,7 @@ struct core_transfer {
 struct core_node {
     raft_id id;
     bool up, paused;
-    uint32_t life;             /* events of earlier lives are void */
+    uint32_t boot_id;             /* events of earlier lives are void */
     struct raft *raft;
     struct raft_config config;
     struct sim_clock clock;
@@ -114,7 +114,7 @@ struct core_options {
     uint32_t change;     /* and changes of the members */
     uint32_t spares;     /* nodes that are no members at first */
     bool wild_clocks, keep_writes;
-    bool lives;          /* the cluster is born by all, and data directories are told apart */
+    bool incarnations;          /* the cluster is born by all, and data directories are told apart */
 };
 
 enum core_mark {
@@ -159,7 +159,7 @@ struct core_world {
     uint32_t free_packet;
     struct raft_msg last_grant[CORE_NODES_MAX][CORE_NODES_MAX]; /* candidate, voter */
     uint64_t next_value;
-    uint64_t *marks;
+    uint64_t *coverage;
 
     /* ghosts */
     raft_id leader_of[CORE_TERMS_MAX];
@@ -190,7 +190,7 @@ enum core_event {
 
 /* ---- core_world.c */
 struct core_world *core_world(void); /* one for all runs of this process */
-void core_world_begin(struct core_world *w, uint64_t seed, uint64_t *marks);
+void core_world_begin(struct core_world *w, uint64_t seed, uint64_t *coverage);
 raft_msec core_now(const struct core_world *w, uint32_t node);
 enum raft_status core_world_step(struct core_world *w, uint32_t node, const struct raft_event *event,
                            const struct core_entry *entries);
@@ -218,7 +218,7 @@ uint64_t core_chain_at(const struct core_world *w, const struct core_log *log, r
 raft_index core_known_committed(const struct core_world *w, const struct core_node *n, raft_index commit);
 void core_compact(struct core_world *w);
 void core_fetch(struct core_world *w, uint32_t node);
-void core_open(struct core_world *w, uint32_t to, uint32_t life, uint32_t from);
+void core_open(struct core_world *w, uint32_t to, uint32_t boot_id, uint32_t from);
 void core_fetched(struct core_world *w, uint32_t transfer);
 
 /* ---- core_churn.c */

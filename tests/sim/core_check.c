@@ -72,7 +72,7 @@ static void check_term(struct core_world *w, const struct core_node *n, raft_ter
          "I16: the vote of %" PRIu64 " in term %" PRIu64 " changes from %" PRIu64 " to %" PRIu64, n->id,
          term, vote, u->vote);
     if (u->what & RAFT_NEW_ROLE && u->role == RAFT_CANDIDATE)
-        w->marks[CORE_SPLIT_VOTES] += w->candidates_of[u->term]++ == 1;
+        w->coverage[CORE_SPLIT_VOTES] += w->candidates_of[u->term]++ == 1;
 }
 
 static void check_leader(struct core_world *w, const struct core_node *n)
@@ -83,7 +83,7 @@ static void check_leader(struct core_world *w, const struct core_node *n)
     MUST(w->leader_of[u->term] == 0 || w->leader_of[u->term] == n->id,
          "I1: term %" PRIu64 " is led by %" PRIu64 " and %" PRIu64, u->term, w->leader_of[u->term], n->id);
     w->leader_of[u->term] = n->id;
-    w->marks[CORE_LEADERS]++;
+    w->coverage[CORE_LEADERS]++;
     /* A candidate of the past may learn late that it was elected: it need not hold what a later
      * term has committed meanwhile. */
     raft_index must = w->committed;
@@ -122,8 +122,8 @@ static void check_commit(struct core_world *w, struct core_node *n, raft_index b
         w->committed_at[i] = n->log.at[i];
         w->committed_in[i] = n->update.term;
         w->committed = i;
-        w->marks[CORE_COMMITS]++;
-        w->marks[CORE_OLD_TERM_COMMITS] += n->log.at[i].term < n->update.term;
+        w->coverage[CORE_COMMITS]++;
+        w->coverage[CORE_OLD_TERM_COMMITS] += n->log.at[i].term < n->update.term;
         MUST(core_is_majority(n->config_before, durable_copies(w, i)),
              "I6: %" PRIu64 " commits entry %" PRIu64 ", which no majority has on disk", n->id, i);
     }
@@ -159,7 +159,7 @@ static void check_reads(struct core_world *w, const struct core_node *n)
         const struct raft_read *read = &n->update.reads[i];
         MUST(read->tag < w->n_reads && w->read[read->tag].open, "a read is answered twice");
         w->read[read->tag].open = false;
-        w->marks[read->ok ? CORE_READS_OK : CORE_READS_FAILED]++;
+        w->coverage[read->ok ? CORE_READS_OK : CORE_READS_FAILED]++;
         MUST(!read->ok || read->index >= w->read[read->tag].floor,
              "I8: a read may be served at %" PRIu64 " though %" PRIu64 " was committed", read->index,
              w->read[read->tag].floor);

@@ -59,7 +59,7 @@ bool core_is_majority(const struct raft_members *m, uint32_t set)
         old_voters += m->at[i].old_voter;
         old_have += m->at[i].old_voter && in;
     }
-    if (m->unborn)
+    if (m->bootstrapping)
         return have == voters;
     return have > voters / 2 && (!m->joint || old_have > old_voters / 2);
 }
@@ -103,32 +103,32 @@ struct core_entry core_config_entry(struct core_world *w, const struct core_node
     raft_index last = n->log.at[n->log.last].config;
     MUST(last <= u->commit, "I12: %" PRIu64 " changes the configuration, but the one at %" PRIu64
          " is not committed", n->id, last);
-    MUST(before->unborn || n->log.at[u->commit].term == u->term,
+    MUST(before->bootstrapping || n->log.at[u->commit].term == u->term,
          "I12: %" PRIu64 " changes the configuration before a commit of its term", n->id);
     MUST(majorities_overlap(before, after), "I12: %" PRIu64 " leaves no common majority", n->id);
     MUST(w->n_configs < CORE_CONFIGS_MAX, "the simulator has too few configurations");
     struct core_entry entry = { .term = u->term, .kind = RAFT_MEMBERS,
                                 .value = CONFIG_VALUE + w->n_configs };
     w->configs[w->n_configs++] = *after;
-    w->marks[CORE_BIRTHS] += before->unborn;
-    w->marks[CORE_JOINT_ENTERED] += after->joint;
-    w->marks[CORE_JOINT_LEFT] += before->joint;
-    w->marks[CORE_FINISHED_BY_ANOTHER] += before->joint && entry_at(w, &n->log, last)->term != u->term;
-    w->marks[CORE_LEARNER_CHANGES] += !before->joint && !after->joint;
-    w->marks[CORE_LEADERS_LEAVE] += before->joint && !(core_voters(after) >> core_place(n->id) & 1);
+    w->coverage[CORE_BIRTHS] += before->bootstrapping;
+    w->coverage[CORE_JOINT_ENTERED] += after->joint;
+    w->coverage[CORE_JOINT_LEFT] += before->joint;
+    w->coverage[CORE_FINISHED_BY_ANOTHER] += before->joint && entry_at(w, &n->log, last)->term != u->term;
+    w->coverage[CORE_LEARNER_CHANGES] += !before->joint && !after->joint;
+    w->coverage[CORE_LEADERS_LEAVE] += before->joint && !(core_voters(after) >> core_place(n->id) & 1);
     for (uint32_t i = 0; before->joint && i < before->n; i++)
-        w->marks[CORE_PROMOTIONS] += before->at[i].voter && !before->at[i].old_voter;
+        w->coverage[CORE_PROMOTIONS] += before->at[i].voter && !before->at[i].old_voter;
     return entry;
 }
 
 static bool are_equal(const struct raft_members *a, const struct raft_members *b)
 {
-    if (a->n != b->n || a->joint != b->joint || a->unborn != b->unborn || a->version != b->version)
+    if (a->n != b->n || a->joint != b->joint || a->bootstrapping != b->bootstrapping || a->version != b->version)
         return false;
     for (uint32_t i = 0; i < a->n; i++)
         if (a->at[i].id != b->at[i].id || a->at[i].voter != b->at[i].voter ||
             a->at[i].old_voter != b->at[i].old_voter || a->at[i].leaving != b->at[i].leaving ||
-            a->at[i].life != b->at[i].life)
+            a->at[i].incarnation != b->at[i].incarnation)
             return false;
     return true;
 }
@@ -218,8 +218,8 @@ static enum raft_status change_to(struct core_world *w, uint32_t node, const str
     struct raft_event event = { .type = RAFT_CHANGE };
     event.change.members = members;
     enum raft_status status = core_world_step(w, node, &event, NULL);
-    w->marks[CORE_CHANGES] += status == RAFT_OK;
-    w->marks[CORE_CHANGES_BUSY] += status == RAFT_BUSY;
+    w->coverage[CORE_CHANGES] += status == RAFT_OK;
+    w->coverage[CORE_CHANGES_BUSY] += status == RAFT_BUSY;
     return status;
 }
 

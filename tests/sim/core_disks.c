@@ -8,7 +8,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-static raft_life second_life(raft_id id)
+static raft_incarnation second_life(raft_id id)
 {
     return id + CORE_NODES_MAX;
 }
@@ -18,7 +18,7 @@ static raft_life second_life(raft_id id)
  * (docs/internals/RAFT.md). */
 bool core_may_wipe(const struct core_world *w, uint32_t node)
 {
-    if (!w->options.lives || w->wiped < w->n || core_voters(&w->members) == 1u << node)
+    if (!w->options.incarnations || w->wiped < w->n || core_voters(&w->members) == 1u << node)
         return false;
     raft_index at = w->committed == 0 ? 0 : w->committed_at[w->committed].config;
     const struct raft_members *m = at == 0 ? &w->members : core_config_of(w, &w->committed_at[at]);
@@ -32,9 +32,9 @@ void core_wipe(struct core_world *w, uint32_t node)
         core_crash(w, node, 0);
     TRACE("%10" PRIu64 "  n%u loses its disk", w->now_us, node + 1);
     w->wiped = node;
-    w->marks[CORE_WIPES]++;
-    w->marks[CORE_WIPES_UNBORN] += w->committed == 0;
-    n->config.life = second_life(n->id);
+    w->coverage[CORE_WIPES]++;
+    w->coverage[CORE_WIPES_UNBORN] += w->committed == 0;
+    n->config.incarnation = second_life(n->id);
     n->base_members = w->members;
     n->commit_seen = n->state = 0;
     n->disk_term = 0;
@@ -42,12 +42,12 @@ void core_wipe(struct core_world *w, uint32_t node)
     n->log.last = n->disk.last = n->log.base = n->disk.base = 0;
     memset(&n->log.at[0], 0, sizeof n->log.at[0]);
     memset(&n->disk.at[0], 0, sizeof n->disk.at[0]);
-    sim_heap_add(&w->heap, w->now_us + 1000 * sim_below(&w->random, 400), CORE_RESTART, node, n->life, 0);
+    sim_heap_add(&w->heap, w->now_us + 1000 * sim_below(&w->random, 400), CORE_RESTART, node, n->boot_id, 0);
 }
 
 uint32_t core_vote_slot(const struct core_node *n)
 {
-    return n->config.life == second_life(n->id) ? CORE_NODES_MAX : core_place(n->id);
+    return n->config.incarnation == second_life(n->id) ? CORE_NODES_MAX : core_place(n->id);
 }
 
 uint32_t core_votes_for(const struct core_world *w, const struct raft_members *m, raft_term term,
@@ -56,11 +56,11 @@ uint32_t core_votes_for(const struct core_world *w, const struct raft_members *m
     uint32_t votes = 0;
     for (uint32_t i = 0; i < m->n; i++) {
         uint32_t place = core_place(m->at[i].id);
-        raft_life life = m->at[i].life;
+        raft_incarnation incarnation = m->at[i].incarnation;
         bool first = w->vote_of[term][place] == candidate;
         bool second = place == w->wiped && w->vote_of[term][CORE_NODES_MAX] == candidate;
-        votes |= (uint32_t)((first && life != second_life(m->at[i].id)) ||
-                            (second && life != m->at[i].id))
+        votes |= (uint32_t)((first && incarnation != second_life(m->at[i].id)) ||
+                            (second && incarnation != m->at[i].id))
                  << place;
     }
     return votes;
@@ -70,7 +70,7 @@ uint32_t core_votes_for(const struct core_world *w, const struct raft_members *m
 static bool is_missed(const struct core_world *w, const struct raft_members *m)
 {
     for (uint32_t i = 0; i < m->n; i++)
-        if (core_place(m->at[i].id) == w->wiped && m->at[i].life == m->at[i].id)
+        if (core_place(m->at[i].id) == w->wiped && m->at[i].incarnation == m->at[i].id)
             return true;
     return false;
 }
@@ -89,7 +89,7 @@ bool core_do_without_wiped(struct core_world *w)
         if (i == w->wiped || !((core_say(of[0]) | core_say(of[2])) >> i & 1))
             continue;
         for (int k = 0; k < 3; k++) {
-            if (of[k]->n == 0 || of[k]->unborn || !is_missed(w, of[k]))
+            if (of[k]->n == 0 || of[k]->bootstrapping || !is_missed(w, of[k]))
                 continue;
             missed = true;
             can = can && core_is_majority(of[k], others);
@@ -98,6 +98,6 @@ bool core_do_without_wiped(struct core_world *w)
     if (!missed) /* it is a member like any other: nothing had recorded it */
         return true;
     w->gone |= 1u << w->wiped;
-    w->marks[can ? CORE_WIPED_FOR_GOOD : CORE_WIPED_STUCK]++;
+    w->coverage[can ? CORE_WIPED_FOR_GOOD : CORE_WIPED_STUCK]++;
     return can;
 }

@@ -41,7 +41,7 @@ static void draw_options(struct core_world *w)
     for (int i = 0; i < FAULTS; i++)
         o->weight[i] = sim_swarm(r, 100);
     o->weight[FAULT_HEAL] += 10;
-    o->lives = sim_below(r, 4) != 0;
+    o->incarnations = sim_below(r, 4) != 0;
     o->events = sim_between(r, 500, 2500);
     o->split = sim_below(r, 4) == 0 ? sim_between(r, 1, 3) : 0;
     o->cut = sim_below(r, 4) == 0 ? sim_between(r, 1, 4) : 0;
@@ -75,15 +75,15 @@ static void start_nodes(struct core_world *w)
     config.window = sim_between(r, 1, 6);
     config.pre_vote = sim_below(r, 4) != 0;
     config.check_quorum = sim_below(r, 4) != 0;
-    w->marks[CORE_NO_PRE_VOTE] += !config.pre_vote;
-    w->marks[CORE_NO_CHECK_QUORUM] += !config.check_quorum;
-    w->marks[CORE_LEARNERS] += o->learners;
-    w->marks[CORE_SINGLE] += o->voters == 1;
-    w->marks[CORE_EVEN] += o->voters % 2 == 0;
-    w->marks[CORE_WILD_CLOCKS] += o->wild_clocks;
-    w->marks[CORE_CHURN] += o->change > 0;
+    w->coverage[CORE_NO_PRE_VOTE] += !config.pre_vote;
+    w->coverage[CORE_NO_CHECK_QUORUM] += !config.check_quorum;
+    w->coverage[CORE_LEARNERS] += o->learners;
+    w->coverage[CORE_SINGLE] += o->voters == 1;
+    w->coverage[CORE_EVEN] += o->voters % 2 == 0;
+    w->coverage[CORE_WILD_CLOCKS] += o->wild_clocks;
+    w->coverage[CORE_CHURN] += o->change > 0;
     w->members.n = o->voters + o->learners;
-    w->members.unborn = o->lives;
+    w->members.bootstrapping = o->incarnations;
     w->n = w->wiped = w->members.n + o->spares;
     TRACE("seed=%" PRIu64 " voters=%u learners=%u loss=%u duplicate=%u late=%u delay_us=%u disk_us=%u "
           "pre_vote=%d check_quorum=%d batch=%u window=%u heartbeat_ms=%u wild_clocks=%d",
@@ -98,7 +98,7 @@ static void start_nodes(struct core_world *w)
         if (i >= w->members.n && sim_below(r, 2) == 0)
             n->base_members.n = 0; /* one that was told nothing */
         config.self = n->id;
-        config.life = o->lives ? n->config.life : 0;
+        config.incarnation = o->incarnations ? n->config.incarnation : 0;
         config.trace = n->config.trace;
         config.trace_arg = n->config.trace_arg;
         n->config = config;
@@ -122,7 +122,7 @@ static void lose(struct core_world *w, uint32_t packet)
 {
     struct raft_msg msg = w->packets[packet].msg;
     core_drop(w, packet);
-    w->marks[CORE_LOST]++;
+    w->coverage[CORE_LOST]++;
     /* sometimes the sender is told, as a broken connection tells it */
     if (w->healed || !sim_chance(&w->random, w->options.unreachable))
         return;
@@ -139,14 +139,14 @@ void core_post(struct core_world *w, uint32_t packet)
     uint64_t at = w->now_us + sim_between(r, 50, w->healed ? 4000 : o->delay_us);
     if (!w->healed && sim_chance(r, o->late)) {
         at += sim_below(r, o->late_us);
-        w->marks[CORE_LATE]++;
+        w->coverage[CORE_LATE]++;
     }
     if (!w->healed && sim_chance(r, o->duplicate) && w->free_packet < CORE_PACKETS_MAX) {
         uint32_t copy = w->free_packet;
         w->free_packet = w->packets[copy].next_free;
         w->packets[copy] = w->packets[packet];
         schedule(w, copy, w->now_us + sim_between(r, 50, 10 * o->delay_us));
-        w->marks[CORE_DUPLICATED]++;
+        w->coverage[CORE_DUPLICATED]++;
     }
     schedule(w, packet, at);
 }
@@ -173,7 +173,7 @@ static void crash(struct core_world *w, uint32_t i)
         return;
     uint32_t kept = w->options.keep_writes ? sim_below(&w->random, n->n_writes + 1) : 0;
     core_crash(w, i, kept);
-    sim_heap_add(&w->heap, w->now_us + 1000 * sim_below(&w->random, 400), CORE_RESTART, i, n->life, 0);
+    sim_heap_add(&w->heap, w->now_us + 1000 * sim_below(&w->random, 400), CORE_RESTART, i, n->boot_id, 0);
 }
 
 static void pause_node(struct core_world *w, uint32_t i)
@@ -182,11 +182,11 @@ static void pause_node(struct core_world *w, uint32_t i)
     if (!n->up || n->paused)
         return;
     n->paused = true;
-    w->marks[CORE_PAUSES]++;
+    w->coverage[CORE_PAUSES]++;
     uint32_t timeouts = sim_between(&w->random, 1, 10), part = sim_between(&w->random, 1, 10);
     uint32_t ms = timeouts * ELECTION_MAX_MS / part;
     TRACE("%10" PRIu64 "  n%u is paused for %u ms", w->now_us, i + 1, ms);
-    sim_heap_add(&w->heap, w->now_us + 1000 * ms, CORE_RESUME, i, n->life, 0);
+    sim_heap_add(&w->heap, w->now_us + 1000 * ms, CORE_RESUME, i, n->boot_id, 0);
 }
 
 static void cut_links(struct core_world *w, enum fault how)
@@ -206,16 +206,16 @@ static void cut_links(struct core_world *w, enum fault how)
         w->cut[victim][other] = w->cut[other][victim] = true;
     if (how == FAULT_HEAL)
         memset(w->cut, 0, sizeof w->cut);
-    w->marks[CORE_PARTITIONS] += how == FAULT_ISOLATE || how == FAULT_SPLIT;
-    w->marks[CORE_ONE_WAY] += how == FAULT_DEAF || how == FAULT_MUTE;
-    w->marks[CORE_LINK_CUTS] += how == FAULT_LINK;
+    w->coverage[CORE_PARTITIONS] += how == FAULT_ISOLATE || how == FAULT_SPLIT;
+    w->coverage[CORE_ONE_WAY] += how == FAULT_DEAF || how == FAULT_MUTE;
+    w->coverage[CORE_LINK_CUTS] += how == FAULT_LINK;
 }
 
 static void clog_link(struct core_world *w)
 {
     uint32_t from = sim_below(&w->random, w->n), to = sim_below(&w->random, w->n);
     w->clogged_until[from][to] = w->now_us + 1000 * sim_below(&w->random, 1000);
-    w->marks[CORE_CLOGS]++;
+    w->coverage[CORE_CLOGS]++;
 }
 
 static void tell(struct core_world *w, uint32_t i, enum fault fault)
@@ -227,7 +227,7 @@ static void tell(struct core_world *w, uint32_t i, enum fault fault)
         event.transfer.to = sim_below(&w->random, 2) == 0 ? 0 : 1 + sim_below(&w->random, w->n);
     else
         event.disk.stalled = sim_below(&w->random, 2) == 0;
-    w->marks[CORE_STALLS] += fault == FAULT_STALL;
+    w->coverage[CORE_STALLS] += fault == FAULT_STALL;
     core_world_step(w, i, &event, NULL);
 }
 
@@ -253,7 +253,7 @@ static void disturb(struct core_world *w)
         crash(w, i);
         break;
     case FAULT_CRASH_ALL:
-        w->marks[CORE_CRASHES_OF_ALL]++;
+        w->coverage[CORE_CRASHES_OF_ALL]++;
         for (uint32_t k = 0; k < w->n; k++)
             crash(w, k);
         break;
@@ -302,7 +302,7 @@ static void client(struct core_world *w)
 static void on_node_event(struct core_world *w, const struct sim_event *event)
 {
     struct core_node *n = w->node[event->a];
-    if (event->b != n->life)
+    if (event->b != n->boot_id)
         return; /* of an earlier life */
     if (event->kind == CORE_RESTART) {
         if (!n->up && !((w->minority | w->gone) >> event->a & 1))
@@ -403,7 +403,7 @@ static void draw_minority(struct core_world *w)
                !has_majority(core_config_at(w, n, &n->log, n->update.commit), ~w->minority))
             w->minority &= w->minority - 1;
     }
-    w->marks[CORE_MINORITY_DOWN] += w->minority != 0;
+    w->coverage[CORE_MINORITY_DOWN] += w->minority != 0;
 }
 
 /* What was under way when all got well again has to come to its end. */
@@ -416,7 +416,7 @@ static void note_joint(struct core_world *w)
     bool joint = false;
     for (uint32_t i = 0; i < w->n; i++)
         joint |= core_config_at(w, w->node[i], &w->node[i]->disk, w->node[i]->disk.last)->joint;
-    w->marks[CORE_HEALED_JOINT] += joint;
+    w->coverage[CORE_HEALED_JOINT] += joint;
 }
 
 /* All is well again, but perhaps for a minority that stays away, or one link. */
@@ -562,7 +562,7 @@ static void must_serve_without_a_link(struct core_world *w)
     if (n < 3 || w->minority != 0 || w->gone != 0 || !config->pre_vote || !config->check_quorum ||
         sim_below(&w->random, 2) == 0)
         return;
-    w->marks[CORE_LINK_DOWN]++;
+    w->coverage[CORE_LINK_DOWN]++;
     uint32_t first = sim_below(&w->random, n), from = voter[first];
     uint32_t to = voter[(first + 1 + sim_below(&w->random, n - 1)) % n];
     TRACE("%10" PRIu64 "  the link from n%u to n%u fails", w->now_us, from + 1, to + 1);
@@ -598,7 +598,7 @@ static void retire(struct core_world *w)
         if (core_is_member(members, i + 1))
             continue;
         if (config->pre_vote || config->check_quorum) {
-            w->marks[CORE_REMOVED_RUNNING] += w->node[i]->up;
+            w->coverage[CORE_REMOVED_RUNNING] += w->node[i]->up;
             continue;
         }
         w->gone |= 1u << i;
@@ -646,20 +646,20 @@ static void must_keep_terms(struct core_world *w)
     uint32_t i = sim_below(&w->random, w->n);
     struct core_node *n = w->node[i];
     struct raft_msg lie = { .type = RAFT_HEARTBEAT, .from = i == 0 ? 2 : 1, .to = n->id, .term = last };
-    lie.life = w->node[core_place(lie.from) % w->n]->config.life;
+    lie.incarnation = w->node[core_place(lie.from) % w->n]->config.incarnation;
     struct raft_event event = { .type = RAFT_RECV, .now = core_now(w, i), .recv.msg = &lie };
     if (!n->up)
         return;
     for (uint32_t k = 0; k < 100; k++)
         if (raft_step(n->raft, &event, &n->update) == RAFT_OK)
-            w->marks[CORE_LIES]++;
+            w->coverage[CORE_LIES]++;
     MUST(n->update.term < last / 2, "one member uses up the terms");
 }
 
-void core_run(uint64_t seed, uint64_t *marks)
+void core_run(uint64_t seed, uint64_t *coverage)
 {
     struct core_world *w = core_world();
-    core_world_begin(w, seed, marks);
+    core_world_begin(w, seed, coverage);
     draw_options(w);
     start_nodes(w);
     sim_heap_add(&w->heap, w->now_us + 1, CORE_CLIENT, 0, 0, 0);

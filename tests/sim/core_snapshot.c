@@ -61,8 +61,8 @@ static void compact(struct core_world *w, uint32_t node)
         return;
     if (known > n->state)
         n->state = known;
-    w->marks[CORE_COMPACTIONS]++;
-    w->marks[CORE_COMPACTED_WHOLE] += last == n->log.last;
+    w->coverage[CORE_COMPACTIONS]++;
+    w->coverage[CORE_COMPACTED_WHOLE] += last == n->log.last;
     struct core_write *write = core_write_new(w, n);
     write->ticket = n->issued;
     write->base = last;
@@ -86,7 +86,7 @@ void core_compact(struct core_world *w)
     compact(w, node);
     uint32_t from = sim_below(&w->random, w->n);
     if (!w->healed && from != node && sim_chance(&w->random, w->options.unasked))
-        core_open(w, node, w->node[node]->life, from); /* what was fetched may come when it is not needed */
+        core_open(w, node, w->node[node]->boot_id, from); /* what was fetched may come when it is not needed */
 }
 
 /* ---- fetching */
@@ -95,7 +95,7 @@ static void lost(struct core_world *w, struct core_node *to, const char *why)
 {
     TRACE("%10" PRIu64 "  n%u gets no snapshot: %s", w->now_us, core_place(to->id) + 1, why);
     to->fetching = false;
-    w->marks[CORE_SNAPSHOTS_LOST]++;
+    w->coverage[CORE_SNAPSHOTS_LOST]++;
 }
 
 void core_fetch(struct core_world *w, uint32_t node)
@@ -104,11 +104,11 @@ void core_fetch(struct core_world *w, uint32_t node)
     if (n->fetching && w->now_us < n->fetch_until)
         return;
     n->fetching = true;
-    w->marks[CORE_INSTALLED_TOO_OLD] += n->installed > 0 && n->update.commit == n->installed;
+    w->coverage[CORE_INSTALLED_TOO_OLD] += n->installed > 0 && n->update.commit == n->installed;
     n->fetch_until = w->now_us + 10000 + 2 * w->options.fetch_us;
-    w->marks[CORE_FETCHES]++;
+    w->coverage[CORE_FETCHES]++;
     uint32_t us = sim_between(&w->random, 50, w->healed ? 4000 : w->options.delay_us);
-    sim_heap_add(&w->heap, w->now_us + us, CORE_OPEN, node, n->life, core_place(n->update.leader));
+    sim_heap_add(&w->heap, w->now_us + us, CORE_OPEN, node, n->boot_id, core_place(n->update.leader));
 }
 
 static uint32_t transfer_new(struct core_world *w)
@@ -120,11 +120,11 @@ static uint32_t transfer_new(struct core_world *w)
 }
 
 /* Any state from the log's beginning on will do; who was asked may lead no more. */
-void core_open(struct core_world *w, uint32_t to, uint32_t life, uint32_t from)
+void core_open(struct core_world *w, uint32_t to, uint32_t boot_id, uint32_t from)
 {
     struct core_node *n = w->node[to], *source = w->node[from];
     struct sim_random *r = &w->random;
-    if (n->life != life)
+    if (n->boot_id != boot_id)
         return;
     uint32_t i = transfer_new(w);
     raft_index least = source->log.base, most = source->update.commit;
@@ -136,8 +136,8 @@ void core_open(struct core_world *w, uint32_t to, uint32_t life, uint32_t from)
     struct core_transfer *t = &w->transfers[i];
     raft_index index = sim_below(r, 2) == 0 ? most : least + sim_below(r, (uint32_t)(most - least) + 1);
     index = index == 0 ? most : index;
-    *t = (struct core_transfer){ .used = true, .from = from, .to = to, .from_life = source->life,
-                                 .to_life = life, .index = index, .entry = source->log.at[index] };
+    *t = (struct core_transfer){ .used = true, .from = from, .to = to, .from_life = source->boot_id,
+                                 .to_life = boot_id, .index = index, .entry = source->log.at[index] };
     uint64_t at = w->now_us + sim_between(r, 50, w->healed ? 20000 : w->options.fetch_us + 50);
     t->fails = !w->healed && sim_chance(r, w->options.fetch_loss);
     t->again = !w->healed && sim_chance(r, w->options.duplicate);
@@ -160,14 +160,14 @@ static void install(struct core_world *w, const struct core_transfer *t)
     MUST((status == RAFT_OK) == (news && !leads && term_came),
          "B51: %" PRIu64 " %s a snapshot of %" PRIu64, n->id, status == RAFT_OK ? "takes" : "refuses",
          t->index);
-    w->marks[status == RAFT_OK ? CORE_INSTALLED : CORE_SNAPSHOTS_REFUSED]++;
+    w->coverage[status == RAFT_OK ? CORE_INSTALLED : CORE_SNAPSHOTS_REFUSED]++;
 }
 
 void core_fetched(struct core_world *w, uint32_t i)
 {
     struct core_transfer *t = &w->transfers[i];
     struct core_node *n = w->node[t->to], *source = w->node[t->from];
-    bool same_receiver = n->up && n->life == t->to_life;
+    bool same_receiver = n->up && n->boot_id == t->to_life;
     if (n->up && n->paused) {
         sim_heap_add(&w->heap, w->now_us + 5000, CORE_FETCHED, i, 0, 0);
         return;
@@ -177,15 +177,15 @@ void core_fetched(struct core_world *w, uint32_t i)
     if (t->again) { /* it comes once more, much later, perhaps to another life */
         t->used = t->late = true;
         t->again = false;
-        w->marks[CORE_SNAPSHOTS_LATE]++;
+        w->coverage[CORE_SNAPSHOTS_LATE]++;
         sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, w->options.late_us), CORE_FETCHED, i, 0, 0);
     }
     if (!done.late) {
-        w->marks[CORE_RECEIVER_CRASHED] += !same_receiver;
-        w->marks[CORE_SENDER_CRASHED] += same_receiver && source->life != done.from_life;
+        w->coverage[CORE_RECEIVER_CRASHED] += !same_receiver;
+        w->coverage[CORE_SENDER_CRASHED] += same_receiver && source->boot_id != done.from_life;
         if (!same_receiver)
             return;
-        if (done.fails || source->life != done.from_life) {
+        if (done.fails || source->boot_id != done.from_life) {
             lost(w, n, done.fails ? "it is damaged" : "its sender died");
             return;
         }

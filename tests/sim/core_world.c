@@ -27,7 +27,7 @@ void core_drop(struct core_world *w, uint32_t packet)
 static void on_trace(void *arg, uint32_t what, const uint64_t v[4])
 {
     struct core_world *w = core_world();
-    uint64_t *m = w->marks;
+    uint64_t *m = w->coverage;
     uint32_t node = (uint32_t)(uintptr_t)arg;
     m[CORE_ELECTIONS] += what == RAFT_TRACE_ROLE && v[0] == RAFT_CANDIDATE;
     m[CORE_PRE_ELECTIONS] += what == RAFT_TRACE_ROLE && v[0] == RAFT_PRECANDIDATE;
@@ -65,7 +65,7 @@ void core_disk_start(struct core_world *w, uint32_t node)
         return;
     n->writing = n->n_writes; /* a writer that is free takes all that is queued, as one write */
     uint32_t us = sim_between(&w->random, 20, (w->healed ? 2000 : w->options.disk_us) + 20);
-    sim_heap_add(&w->heap, w->now_us + us, CORE_DISK, node, n->life, 0);
+    sim_heap_add(&w->heap, w->now_us + us, CORE_DISK, node, n->boot_id, 0);
 }
 
 struct core_write *core_write_new(struct core_world *w, struct core_node *n)
@@ -87,8 +87,8 @@ static void save_base(struct core_world *w, struct core_node *n, struct core_wri
     write->base = u->save.base;
     write->keep = u->save.keep;
     write->snapshot = *snapshot;
-    w->marks[CORE_SUFFIX_KEPT] += u->save.keep && n->log.last > u->save.base;
-    w->marks[CORE_SUFFIX_DROPPED] += !u->save.keep && n->log.last > u->save.base;
+    w->coverage[CORE_SUFFIX_KEPT] += u->save.keep && n->log.last > u->save.base;
+    w->coverage[CORE_SUFFIX_DROPPED] += !u->save.keep && n->log.last > u->save.base;
     n->log.base = n->installed = u->save.base;
     n->log.at[n->log.base] = *snapshot;
     if (snapshot->config == 0)
@@ -119,8 +119,8 @@ static void save(struct core_world *w, struct core_node *n, const struct core_en
         write->n = u->save.n;
         if (write->first <= n->log.last) {
             core_check_truncation(w, n, write->first, new);
-            w->marks[CORE_TRUNCATIONS]++;
-            w->marks[CORE_ROLLED_BACK] += n->log.at[n->log.last].config >= write->first;
+            w->coverage[CORE_TRUNCATIONS]++;
+            w->coverage[CORE_ROLLED_BACK] += n->log.at[n->log.last].config >= write->first;
         }
         log_put(w, &n->log, write->first, new, write->n);
         memcpy(write->entries, &n->log.at[write->first], write->n * sizeof *write->entries);
@@ -229,7 +229,7 @@ static void hold(struct core_world *w, struct core_node *n, const struct raft_ms
         MUST(msg->append_reply.match <= n->log.last, "an acknowledgement of what is not there");
         packet->chain = core_chain_at(w, &n->log, msg->append_reply.match);
     }
-    w->marks[CORE_SNAPSHOTS_OFFERED] += msg->type == RAFT_SNAPSHOT;
+    w->coverage[CORE_SNAPSHOTS_OFFERED] += msg->type == RAFT_SNAPSHOT;
     n->held[n->n_held++] = number;
 }
 
@@ -241,7 +241,7 @@ static void hold_split(struct core_world *w, struct core_node *n, const struct r
         hold(w, n, msg);
         return;
     }
-    w->marks[CORE_SPLIT_FRAMES]++;
+    w->coverage[CORE_SPLIT_FRAMES]++;
     struct raft_msg part = *msg;
     for (uint32_t done = 0; done < msg->append.n; done += part.append.n) {
         uint32_t left = msg->append.n - done;
@@ -314,7 +314,7 @@ static void hold_messages(struct core_world *w, uint32_t node)
         struct raft_event sent = { .type = RAFT_SENT };
         sent.sent.peer = cut[i].to;
         sent.sent.last = cut[i].last;
-        w->marks[CORE_CUT_SHORT]++;
+        w->coverage[CORE_CUT_SHORT]++;
         core_world_step(w, node, &sent, NULL);
     }
 }
@@ -361,7 +361,7 @@ void core_timer_set(struct core_world *w, uint32_t node)
     if (due >= n->timer_us)
         return;
     n->timer_us = due;
-    sim_heap_add(&w->heap, due, CORE_TIMER, node, n->life, 0);
+    sim_heap_add(&w->heap, due, CORE_TIMER, node, n->boot_id, 0);
 }
 
 enum raft_status core_propose(struct core_world *w, uint32_t node, uint32_t n)
@@ -391,7 +391,7 @@ enum raft_status core_read(struct core_world *w, uint32_t node)
     enum raft_status status = core_world_step(w, node, &event, NULL);
     if (status != RAFT_OK)
         w->read[event.read.tag].open = false;
-    w->marks[CORE_READS_EARLY] += early && status == RAFT_OK;
+    w->coverage[CORE_READS_EARLY] += early && status == RAFT_OK;
     return status;
 }
 
@@ -413,16 +413,16 @@ void core_crash(struct core_world *w, uint32_t node, uint32_t kept)
     TRACE("%10" PRIu64 "  n%u crashes, %u of %u unfinished writes are kept", w->now_us, node + 1, kept,
           n->n_writes);
     n->up = n->paused = false;
-    n->life++;
+    n->boot_id++;
     while (n->n_held > 0)
         core_drop(w, n->held[--n->n_held]);
-    w->marks[CORE_CRASHES]++;
-    w->marks[CORE_CRASHES_KEPT] += kept > 0;
-    w->marks[CORE_CRASHES_WITH_LOSS] += n->n_writes > kept;
+    w->coverage[CORE_CRASHES]++;
+    w->coverage[CORE_CRASHES_KEPT] += kept > 0;
+    w->coverage[CORE_CRASHES_WITH_LOSS] += n->n_writes > kept;
     for (uint32_t i = 0; i < kept; i++)
         stored(w, n);
     for (uint32_t i = 0; i < n->n_writes; i++)
-        w->marks[CORE_INSTALLS_LOST] +=
+        w->coverage[CORE_INSTALLS_LOST] +=
             (n->writes[(n->first_write + i) % CORE_WRITES_MAX].what & RAFT_SAVE_BASE) != 0;
     n->fetching = false;
     n->n_writes = n->writing = 0;
@@ -506,8 +506,8 @@ struct core_world *core_world(void)
 static void node_forget(struct core_node *n)
 {
     n->up = n->paused = false;
-    n->life = 0;
-    n->config.life = n->id;
+    n->boot_id = 0;
+    n->config.incarnation = n->id;
     n->commit_seen = 0;
     n->timer_us = UINT64_MAX;
     n->disk_term = 0;
@@ -521,12 +521,12 @@ static void node_forget(struct core_node *n)
     memset(&n->disk.at[0], 0, sizeof n->disk.at[0]);
 }
 
-void core_world_begin(struct core_world *w, uint64_t seed, uint64_t *marks)
+void core_world_begin(struct core_world *w, uint64_t seed, uint64_t *coverage)
 {
     w->seed = seed;
     w->random.state = seed;
     w->now_us = 1000000;
-    w->marks = marks;
+    w->coverage = coverage;
     w->healed = false;
     w->minority = w->gone = 0;
     w->wiped = UINT32_MAX;

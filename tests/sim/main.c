@@ -57,8 +57,8 @@ static bool parse(int argc, char **argv, struct arguments *a)
 static int run_one(const struct arguments *a)
 {
     static struct sim_result result;
-    uint64_t marks[SIM_MARKS_MAX] = { 0 };
-    sim_run(a->run.tier, a->seed, a->trace ? stdout : NULL, marks, &result);
+    uint64_t coverage[SIM_MARKS_MAX] = { 0 };
+    sim_run(a->run.tier, a->seed, a->trace ? stdout : NULL, coverage, &result);
     printf("tier=%d seed=%" PRIu64 " events=%" PRIu64 " %s%s\n", (int)a->run.tier, a->seed,
            result.events, result.failed ? "FAILED " : "ok", result.why);
     return result.failed ? 1 : 0;

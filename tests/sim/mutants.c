@@ -17,11 +17,11 @@ struct found {
 static void hunt(const struct planted *p, struct found *found)
 {
     static struct sim_result result;
-    static uint64_t marks[SIM_MARKS_MAX];
+    static uint64_t coverage[SIM_MARKS_MAX];
     mutant_on = p->name;
     for (uint64_t seed = 1; seed <= p->budget; seed++) {
         found->seeds = seed;
-        sim_run(p->tier, seed, NULL, marks, &result);
+        sim_run(p->tier, seed, NULL, coverage, &result);
         if (!result.failed)
             continue;
         found->found = true;

@@ -28,7 +28,7 @@ enum {
 struct real_packet {
     struct blob *body; /* NULL: the place is free */
     uint32_t from, to, next_free;
-    uint32_t life;          /* of the sender */
+    uint32_t boot_id;          /* of the sender */
     bool doubled;           /* there is or was a copy */
     enum lane lane;
 };
@@ -56,7 +56,7 @@ struct real_node {
     bool sick;              /* may become so */
     bool replaced;          /* it has another disk than it began with */
     bool dying;             /* what its ops are told now nobody hears */
-    uint32_t life;
+    uint32_t boot_id;
     uint64_t storm_us;
     uint32_t storm_frames;
     uint64_t timer_us, stalled_until_us, wall_skew_ms;
@@ -124,7 +124,7 @@ struct real_op {
     struct op op;
     TAILQ_ENTRY(real_op) link; /* of all that live */
     uint32_t client, node;
-    uint32_t life;           /* of the node */
+    uint32_t boot_id;           /* of the node */
     bool abandoned;
     uint64_t call;
     uint32_t kind;           /* enum real_kind */
@@ -150,7 +150,7 @@ struct real_world {
     uint64_t seed, now_us, sequence;
     struct sim_random random;
     struct real_options options;
-    uint64_t *marks;
+    uint64_t *coverage;
     struct sim_heap heap;
     struct real_node node[SIM_NODES_MAX];
     struct node_peer peers[MEMBERS_MAX];
@@ -192,7 +192,7 @@ enum real_event { REAL_TIMER, REAL_DELIVER, REAL_DISK, REAL_CLIENT, REAL_FAULT, 
 struct real_world *real_world(void); /* one for all runs of this process */
 
 /* ---- real_world.c */
-void real_begin(struct real_world *w, uint64_t seed, uint64_t *marks);
+void real_begin(struct real_world *w, uint64_t seed, uint64_t *coverage);
 void real_nodes_start(struct real_world *w);
 void real_end(struct real_world *w);
 uint64_t real_local_ms(const struct real_node *m);
@@ -272,7 +272,7 @@ void real_retries_next(struct real_world *w);
 /* ---- real_watches.c */
 uint64_t real_history_bytes(const struct real_world *w); /* of each node */
 void real_watches_begin(struct real_world *w);
-void real_watches_next(struct real_world *w, uint32_t who);
+void real_watches_next(struct real_world *w, uint32_t client_id);
 
 /* ---- real_check.c */
 void real_check_turn(struct real_world *w, uint32_t i);

@@ -176,7 +176,7 @@ void real_auth_committed(struct real_world *w, const struct record *record)
 struct ask {
     struct op op;
     uint32_t node;
-    uint32_t life;
+    uint32_t boot_id;
     uint8_t bits;      /* of reads: what it needs */
 };
 
@@ -188,11 +188,11 @@ static void check_write(struct real_world *w, const struct ask *ask)
     enum err wanted = model.after[result->index].err;
     MUST(result->err == wanted, "I18: entry %" PRIu64 " answers %s at n%u, by the roles it is %s", result->index,
          err_name(result->err), ask->node + 1, err_name(wanted));
-    if (ask->op.credential.kind != WHO_TOKEN)
+    if (ask->op.credential.kind != CREDENTIAL_TOKEN)
         return;
-    w->marks[REAL_JUDGED_WRITES] += wanted == OK;
-    w->marks[REAL_FORBIDDEN_WRITES] += wanted == ERR_FORBIDDEN;
-    w->marks[REAL_REVOKED_WRITES] += wanted == ERR_UNAUTHENTICATED;
+    w->coverage[REAL_JUDGED_WRITES] += wanted == OK;
+    w->coverage[REAL_FORBIDDEN_WRITES] += wanted == ERR_FORBIDDEN;
+    w->coverage[REAL_REVOKED_WRITES] += wanted == ERR_UNAUTHENTICATED;
 }
 
 /* By the state that was read. */
@@ -209,7 +209,7 @@ static void check_read(struct real_world *w, const struct ask *ask)
         wanted = ERR_FORBIDDEN;
     MUST(err == wanted, "I18: a read at entry %" PRIu64 " answers %s at n%u, by the roles it is %s", applied,
          err_name(err), ask->node + 1, err_name(wanted));
-    w->marks[err == OK ? REAL_JUDGED_READS : REAL_REFUSED_READS]++;
+    w->coverage[err == OK ? REAL_JUDGED_READS : REAL_REFUSED_READS]++;
 }
 
 static void done(struct op *op)
@@ -217,7 +217,7 @@ static void done(struct op *op)
     struct real_world *w = real_world();
     struct ask *ask = op->user;
     struct real_node *m = &w->node[ask->node];
-    if (!m->dying && m->life == ask->life) {
+    if (!m->dying && m->boot_id == ask->boot_id) {
         real_check_commit(w, m);
         if (op->type == OP_WRITE)
             check_write(w, ask);
@@ -232,8 +232,8 @@ static struct ask *ask_new(struct real_world *w, uint32_t node, enum op_type typ
 {
     struct ask *ask = memory_new(sizeof *ask);
     ask->node = node;
-    ask->life = w->node[node].life;
-    ask->op = (struct op){ .type = type, .done = done, .user = ask, .credential.kind = WHO_ROOT,
+    ask->boot_id = w->node[node].boot_id;
+    ask->op = (struct op){ .type = type, .done = done, .user = ask, .credential.kind = CREDENTIAL_ROOT,
                            .read.max_stale_ms = UINT64_MAX,
                            .deadline_ms = real_local_ms(&w->node[node]) + sim_between(&w->random, 50, 2000) };
     return ask;
@@ -292,14 +292,14 @@ static struct blob *draw_administration(struct real_world *w, uint32_t node)
 
 /* ---- what identities do */
 
-static struct who draw_who(struct sim_random *r)
+static struct credential draw_who(struct sim_random *r)
 {
     uint32_t i = sim_below(r, TOKENS);
-    struct who who = { .kind = WHO_TOKEN, .id = model.token[i].id };
-    memset(who.digest, 7, sizeof who.digest);
-    if (who.id == 0 || sim_below(r, 8) == 0) /* one that was, or is to come */
-        who.id = model.last_id + i;
-    return who;
+    struct credential credential = { .kind = CREDENTIAL_TOKEN, .id = model.token[i].id };
+    memset(credential.digest, 7, sizeof credential.digest);
+    if (credential.id == 0 || sim_below(r, 8) == 0) /* one that was, or is to come */
+        credential.id = model.last_id + i;
+    return credential;
 }
 
 /* A comparison, and an operation for each way that it may go. */
@@ -362,7 +362,7 @@ void real_auth_begin(struct real_world *w)
     memset(&model, 0, offsetof(struct model, after));
     model.last_id = TOKENS; /* 0 is no id */
     w->options.auth = w->seed % 3 == 1; /* not drawn: the other runs stay what they were */
-    w->marks[REAL_AUTH_RUNS] += w->options.auth;
+    w->coverage[REAL_AUTH_RUNS] += w->options.auth;
     if (w->options.auth)
         plan_next(w);
 }

@@ -77,7 +77,7 @@ void real_check_commit(struct real_world *w, struct real_node *m)
         w->entry[i].term = look.term;
         w->entry[i].committed_in = node->term;
         w->committed = i;
-        w->marks[REAL_COMMITS]++;
+        w->coverage[REAL_COMMITS]++;
         MUST(is_safe(w, node, i) || log_may_be_damaged(w),
              "I6: n%u commits entry %" PRIu64 ", which no majority has on disk", m->self + 1, i);
     }
@@ -179,7 +179,7 @@ static void check_role(struct real_world *w, struct real_node *m)
     raft_id *leader = &w->leader_of[node->term];
     MUST(*leader == 0 || *leader == m->identity.id, "I1: term %" PRIu64 " has two leaders, n%u the second",
          node->term, m->self + 1);
-    w->marks[REAL_LEADERS] += *leader == 0;
+    w->coverage[REAL_LEADERS] += *leader == 0;
     *leader = m->identity.id;
     w->led = node->term > w->led ? node->term : w->led;
     for (uint32_t i = 0; i < w->options.n; i++)
@@ -211,7 +211,7 @@ void real_check_start(struct real_world *w, uint32_t i)
     MUST(m->node->term == m->disk_term, "I16: n%u starts in term %" PRIu64 ", not %" PRIu64, i + 1,
          m->node->term, m->disk_term);
     raft_index applied = statemachine_applied(m->node->sm);
-    w->marks[REAL_REPLAYS] += applied > 0 && applied < m->disk->log.last;
+    w->coverage[REAL_REPLAYS] += applied > 0 && applied < m->disk->log.last;
     MUST(applied <= w->committed, "n%u starts with a state that nobody committed", i + 1);
 }
 
@@ -367,12 +367,12 @@ void real_check_read(struct real_world *w, const struct real_op *op)
     struct statemachine *sm = w->node[op->node].node->sm;
     raft_index applied = statemachine_applied(sm);
     if (op->kind == REAL_GET_STALE) {
-        w->marks[REAL_READS_STALE]++;
+        w->coverage[REAL_READS_STALE]++;
         MUST(op->op.read.staleness_ms <= op->op.read.max_stale_ms, "a read is staler than it may be");
         check_staleness(w, op, applied);
         return;
     }
-    w->marks[op->kind == REAL_GET_LEASE ? REAL_READS_LEASE : REAL_READS_LINEARIZABLE]++;
+    w->coverage[op->kind == REAL_GET_LEASE ? REAL_READS_LEASE : REAL_READS_LINEARIZABLE]++;
     MUST(applied >= op->floor_index,
          "I8: n%u serves a %s read at entry %" PRIu64 " though %" PRIu64 " was acknowledged before",
          op->node + 1, op->kind == REAL_GET_LEASE ? "lease" : "linearizable", applied, op->floor_index);

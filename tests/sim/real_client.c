@@ -76,7 +76,7 @@ static void write_down(struct real_op *op, enum linear_outcome outcome, struct l
         entry.failed_revision = result->failed_revision;
     }
     linear_add(w->history, &entry);
-    w->marks[REAL_HISTORY_OPS]++;
+    w->coverage[REAL_HISTORY_OPS]++;
     TRACE("%10" PRIu64 "  client %u op %" PRIu64 ": %s (%s)", w->now_us, op->client, op->call,
           names[outcome], err_name(op->op.err));
 }
@@ -87,7 +87,7 @@ static void not_answered(struct real_op *op)
     steps_of(op, steps);
     op->op.err = ERR_TIMEOUT;
     write_down(op, LINEAR_UNKNOWN, steps, NULL);
-    real_world()->marks[REAL_UNKNOWN]++;
+    real_world()->coverage[REAL_UNKNOWN]++;
 }
 
 /* ---- answers */
@@ -137,9 +137,9 @@ static void count_write(struct real_world *w, const struct real_op *op, bool app
                                                      [REAL_SET_IF] = REAL_CAS, [REAL_BATCH] = REAL_BATCHES,
                                                      [REAL_COUNT] = REAL_COUNTS, [REAL_TXN] = REAL_TXNS };
     if (applied)
-        w->marks[good[op->kind]]++;
+        w->coverage[good[op->kind]]++;
     else
-        w->marks[op->kind == REAL_BATCH ? REAL_BATCHES_FAILED : REAL_CAS_FAILED]++;
+        w->coverage[op->kind == REAL_BATCH ? REAL_BATCHES_FAILED : REAL_CAS_FAILED]++;
 }
 
 static void again(struct real_world *w, const struct real_op *op);
@@ -157,10 +157,10 @@ static void written(struct real_op *op)
         tell_results(op, result, steps, text);
         real_acked(w, result->index, result->revision);
         count_write(w, op, true);
-        w->marks[REAL_TXNS_ELSE] += result->otherwise;
+        w->coverage[REAL_TXNS_ELSE] += result->otherwise;
         write_down(op, LINEAR_OK, steps, result);
     } else if (op->op.outcome == OUTCOME_UNKNOWN) {
-        w->marks[REAL_UNKNOWN]++;
+        w->coverage[REAL_UNKNOWN]++;
         write_down(op, LINEAR_UNKNOWN, steps, NULL);
     } else if (result != NULL && result->err == ERR_CONDITION_FAILED) {
         w->client[op->client].revision[op->key[result->failed_op]] = result->failed_revision;
@@ -168,8 +168,8 @@ static void written(struct real_op *op)
         count_write(w, op, false);
         write_down(op, LINEAR_CONDITION, steps, result);
     } else {
-        w->marks[REAL_NOT_APPLIED]++;
-        w->marks[REAL_COUNTS_FAILED] += op->op.err == ERR_OUT_OF_RANGE;
+        w->coverage[REAL_NOT_APPLIED]++;
+        w->coverage[REAL_COUNTS_FAILED] += op->op.err == ERR_OUT_OF_RANGE;
         write_down(op, LINEAR_FAILED, steps, NULL);
         if (op->op.err != ERR_SHUTTING_DOWN && sim_below(&w->random, 2) == 0) {
             again(w, op);
@@ -227,7 +227,7 @@ static void done(struct op *base)
             written(op);
         } else {
             if (base->err != OK)
-                w->marks[base->err == ERR_TOO_STALE ? REAL_TOO_STALE : REAL_READS_REFUSED]++;
+                w->coverage[base->err == ERR_TOO_STALE ? REAL_TOO_STALE : REAL_READS_REFUSED]++;
             else if (!read_value(op))
                 return;
             next_soon(w, op->client);
@@ -333,7 +333,7 @@ static void prepare(struct real_world *w, struct real_op *op, uint32_t node, uin
         [REAL_GET] = CONSISTENCY_LINEARIZABLE, [REAL_GET_LEASE] = CONSISTENCY_LEASE,
         [REAL_GET_STALE] = CONSISTENCY_STALE };
     op->node = node;
-    op->life = w->node[node].life;
+    op->boot_id = w->node[node].boot_id;
     op->call = ++w->sequence;
     op->asked_us = w->now_us;
     op->floor_index = w->acked_index;
@@ -404,7 +404,7 @@ static void again(struct real_world *w, const struct real_op *op)
     for (uint32_t i = 0; i < op->n; i++) /* the values moved with it */
         if (copy->kv[i].type == KV_SET)
             copy->kv[i].value = slice_text(copy->value[i]);
-    w->marks[REAL_RETRIES]++;
+    w->coverage[REAL_RETRIES]++;
     w->client[op->client].current = copy;
     sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 50000), REAL_CLIENT, op->client, 0, 0);
 }
@@ -446,7 +446,7 @@ void real_client_gives_up(struct real_world *w, uint32_t client, uint64_t call)
         return;
     MUST(w->node[op->node].paused,
          "I13: n%u has not answered op %" PRIu64 " long after its deadline", op->node + 1, op->call);
-    w->marks[REAL_GIVEN_UP]++;
+    w->coverage[REAL_GIVEN_UP]++;
     leave(w, client);
 }
 
@@ -507,6 +507,6 @@ void real_clients_check(struct real_world *w)
     FILE *out = fmemopen(report, sizeof report - 1, "w");
     enum linear_verdict verdict = linear_check(w->history, out);
     fclose(out);
-    w->marks[REAL_UNDECIDED] += verdict == LINEAR_UNDECIDED;
+    w->coverage[REAL_UNDECIDED] += verdict == LINEAR_UNDECIDED;
     MUST(verdict != LINEAR_BAD, "I8: %s", report);
 }

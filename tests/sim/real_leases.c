@@ -19,7 +19,7 @@ static uint64_t last_id;
 
 struct ask {
     struct op op;
-    uint32_t node, life, slot;
+    uint32_t node, boot_id, slot;
     uint64_t id, sent_us;
 };
 
@@ -41,14 +41,14 @@ static void done(struct op *op)
     struct real_world *w = real_world();
     struct ask *ask = op->user;
     struct real_node *m = &w->node[ask->node];
-    if (!m->dying && m->life == ask->life && op->err == OK && leases[ask->slot].id == ask->id) {
+    if (!m->dying && m->boot_id == ask->boot_id && op->err == OK && leases[ask->slot].id == ask->id) {
         uint64_t until_us = ask->sent_us + real_lease_promised_us(w);
         MUST(op->type != OP_KEEPALIVE || op->keepalive.ttl_ms == TTL_MS, "a keepalive returns another TTL");
         real_check_commit(w, m);
         leases[ask->slot].granted = true;
         if (until_us > leases[ask->slot].until_us)
             leases[ask->slot].until_us = until_us;
-        w->marks[REAL_LEASES_KEPT]++;
+        w->coverage[REAL_LEASES_KEPT]++;
         check(w, ask->slot);
     }
     op_clear(op);
@@ -66,7 +66,7 @@ void real_leases_committed(struct real_world *w, const struct record *record)
         if (leases[i].id != command.lease.id || leases[i].ended_us != 0)
             continue;
         leases[i].ended_us = w->now_us;
-        w->marks[REAL_LEASES_ENDED]++;
+        w->coverage[REAL_LEASES_ENDED]++;
         check(w, i);
     }
 }
@@ -81,7 +81,7 @@ void real_leases_begin(struct real_world *w)
     memset(leases, 0, sizeof leases);
     last_id = 0;
     w->options.leases = w->seed % 3 == 2; /* not drawn, like the roles */
-    w->marks[REAL_LEASE_RUNS] += w->options.leases;
+    w->coverage[REAL_LEASE_RUNS] += w->options.leases;
     if (w->options.leases)
         plan_next(w);
 }
@@ -101,7 +101,7 @@ void real_leases_next(struct real_world *w)
     }
     struct lease_info info = { .id = leases[slot].id, .ttl_ms = TTL_MS };
     struct ask *ask = memory_new(sizeof *ask);
-    *ask = (struct ask){ .node = node, .life = w->node[node].life, .slot = slot, .id = info.id, .sent_us = w->now_us };
+    *ask = (struct ask){ .node = node, .boot_id = w->node[node].boot_id, .slot = slot, .id = info.id, .sent_us = w->now_us };
     ask->op = (struct op){ .type = begins ? OP_WRITE : OP_KEEPALIVE, .done = done, .user = ask,
                            .deadline_ms = real_local_ms(&w->node[node]) + sim_between(&w->random, 50, 2000) };
     if (begins)

@@ -34,12 +34,12 @@ struct wish {
 static void wish_done(struct op *op)
 {
     struct wish *wish = op->user;
-    uint64_t *marks = wish->world->marks;
+    uint64_t *coverage = wish->world->coverage;
     if (op->err == OK)
-        marks[wish->change.type == MEMBER_LEAD ? (uint32_t)REAL_LEADS
+        coverage[wish->change.type == MEMBER_LEAD ? (uint32_t)REAL_LEADS
                                                : REAL_ADDS + (uint32_t)wish->change.type - MEMBER_ADD]++;
-    marks[REAL_CHANGES_UNDER_WAY] += op->err == ERR_CHANGE_UNDER_WAY;
-    marks[REAL_CHANGES_AT_RISK] += op->err == ERR_QUORUM_AT_RISK;
+    coverage[REAL_CHANGES_UNDER_WAY] += op->err == ERR_CHANGE_UNDER_WAY;
+    coverage[REAL_CHANGES_AT_RISK] += op->err == ERR_QUORUM_AT_RISK;
     op_clear(op);
     free(wish);
 }
@@ -50,7 +50,7 @@ static uint32_t draw_node(struct real_world *w, const struct configuration *now,
     uint32_t i = 0;
     for (uint32_t tries = 0; tries < 8; tries++) {
         i = sim_below(&w->random, w->options.n);
-        if (now == NULL || (configuration_place(now, w->peers[i].id) >= 0) == member)
+        if (now == NULL || (configuration_slot(now, w->peers[i].id) >= 0) == member)
             break;
     }
     return i;
@@ -68,7 +68,7 @@ static void draw_change(struct real_world *w, struct member_change *change)
     uint32_t i = draw_node(w, now, change->type != MEMBER_ADD), k = draw_node(w, now, false);
     change->id = w->peers[i].id;
     uint32_t newcomer = change->type == MEMBER_REPLACE ? k : i;
-    change->newcomer = change->type == MEMBER_REPLACE ? w->peers[k].id : 0;
+    change->new_id = change->type == MEMBER_REPLACE ? w->peers[k].id : 0;
     change->stay_learner = change->type == MEMBER_ADD && sim_below(r, 6) == 0;
     snprintf(change->raft_addr, sizeof change->raft_addr, "%s", w->peers[newcomer].raft_addr);
 }
@@ -91,7 +91,7 @@ static void ask(struct real_world *w, uint32_t at, struct wish *wish, uint32_t p
     wish->op = (struct op){ .type = OP_CHANGE, .change.request = &wish->change, .done = wish_done, .user = wish,
                             .deadline_ms = real_local_ms(&w->node[at]) + patience_ms };
     TRACE("%10" PRIu64 "  n%u is asked for change %d of %016" PRIx64 " by %016" PRIx64, w->now_us, at + 1,
-          (int)wish->change.type, wish->change.id, wish->change.newcomer);
+          (int)wish->change.type, wish->change.id, wish->change.new_id);
     node_submit(w->node[at].node, &wish->op);
     real_turn(w, at);
 }
@@ -125,7 +125,7 @@ bool real_is_member(const struct real_world *w, uint32_t i)
     const struct configuration *now = leaders(w);
     if (w->options.churn == 0)
         return true;
-    return now != NULL && configuration_place(now, w->peers[i].id) >= 0;
+    return now != NULL && configuration_slot(now, w->peers[i].id) >= 0;
 }
 
 /* A change under way comes to its end when all is well. */

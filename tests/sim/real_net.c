@@ -81,7 +81,7 @@ static uint32_t packet_new(struct real_world *w, uint32_t from, uint32_t to, enu
         w->packets = memory_grow(w->packets, w->n_packets, sizeof *w->packets);
     }
     w->packets[place] = (struct real_packet){ .body = blob_ref(body), .from = from, .to = to,
-                                              .lane = lane, .life = w->node[from].life };
+                                              .lane = lane, .boot_id = w->node[from].boot_id };
     return place;
 }
 
@@ -135,7 +135,7 @@ static void post(struct real_world *w, uint32_t from, uint32_t to, enum lane lan
     uint64_t at = w->now_us + sim_between(r, 50, w->healed ? 4000 : o->delay_us);
     if (!w->healed && sim_chance(r, o->late)) {
         at += sim_below(r, o->late_us);
-        w->marks[REAL_LATE]++;
+        w->coverage[REAL_LATE]++;
     }
     if (at < w->clogged_until[from][to])
         at = w->clogged_until[from][to];
@@ -147,7 +147,7 @@ static void post(struct real_world *w, uint32_t from, uint32_t to, enum lane lan
         packet = packet_new(w, from, to, lane, body);
         w->packets[packet].doubled = true;
         sim_heap_add(&w->heap, at, REAL_DELIVER, packet, 0, 0);
-        w->marks[REAL_DUPLICATED]++;
+        w->coverage[REAL_DUPLICATED]++;
     }
     blob_unref(body);
 }
@@ -159,8 +159,8 @@ static bool lingers(struct real_world *w, uint32_t i, struct real_outgoing *out)
         return false;
     if (out->until_us <= w->now_us) {
         out->until_us = w->now_us + 1000 * out->linger_ms;
-        sim_heap_add(&w->heap, out->until_us, REAL_LINGERED, i, w->node[i].life, 0);
-        w->marks[REAL_LINGERS]++;
+        sim_heap_add(&w->heap, out->until_us, REAL_LINGERED, i, w->node[i].boot_id, 0);
+        w->coverage[REAL_LINGERS]++;
     }
     return true;
 }
@@ -170,12 +170,12 @@ static bool lingers(struct real_world *w, uint32_t i, struct real_outgoing *out)
 static void repeat_old_forward(struct real_world *w, struct real_node *m)
 {
     struct real_packet *old = &m->forward;
-    if (old->body == NULL || old->life == m->life || m->node == NULL || m->node->role != RAFT_LEADER)
+    if (old->body == NULL || old->boot_id == m->boot_id || m->node == NULL || m->node->role != RAFT_LEADER)
         return;
     uint32_t packet = packet_new(w, old->from, old->to, old->lane, old->body);
     w->packets[packet].doubled = true;
     sim_heap_add(&w->heap, w->now_us + 50, REAL_DELIVER, packet, 0, 0);
-    w->marks[REAL_OLD_FORWARDS]++;
+    w->coverage[REAL_OLD_FORWARDS]++;
     blob_unref(old->body);
     old->body = NULL;
 }
@@ -203,11 +203,11 @@ static void lose(struct real_world *w, uint32_t number)
     const struct real_node *sender = &w->node[packet.from];
     blob_ref(packet.body);
     real_drop_packet(w, number);
-    w->marks[REAL_LOST]++;
+    w->coverage[REAL_LOST]++;
     bool told = w->healed || sim_chance(&w->random, w->options.unreachable);
     /* a connection that was refused: what should have gone over it certainly did not */
-    bool unsent = !packet.doubled && packet.life == sender->life && sim_below(&w->random, 2) == 0;
-    w->marks[REAL_UNSENT] += told && unsent;
+    bool unsent = !packet.doubled && packet.boot_id == sender->boot_id && sim_below(&w->random, 2) == 0;
+    w->coverage[REAL_UNSENT] += told && unsent;
     if (told)
         real_unreachable(w, packet.from, w->peers[packet.to].id, packet.lane, unsent ? packet.body : NULL);
     blob_unref(packet.body);
@@ -223,7 +223,7 @@ static void remember_forward(struct real_node *m, const struct real_packet *pack
         return;
     blob_unref(m->forward.body);
     m->forward = *packet;
-    m->forward.life = m->life;
+    m->forward.boot_id = m->boot_id;
     blob_ref(packet->body);
 }
 

@@ -27,7 +27,7 @@ static uint32_t n_holds;
 
 struct copy {
     struct op op;
-    uint32_t node, life, who;
+    uint32_t node, boot_id, client_id;
     uint64_t request, count;
 };
 
@@ -41,21 +41,21 @@ static void take_lock(struct real_world *w, struct client *client, uint64_t toke
     for (const struct hold *old = holds; old < new; old++)
         MUST(old->token < token ? old->until_us <= new->from_us : new->until_us <= old->from_us,
              "I22: the lock is held with tokens %" PRIu64 " and %" PRIu64, old->token, token);
-    w->marks[REAL_LOCKS_TAKEN]++;
+    w->coverage[REAL_LOCKS_TAKEN]++;
 }
 
 static void answered(struct real_world *w, const struct copy *copy)
 {
-    struct client *client = &clients[copy->who];
+    struct client *client = &clients[copy->client_id];
     const struct command_result *result = copy->op.write.result;
     MUST(result == NULL || result->err == OK, "I21: a repeated write fails with %s",
          err_name(copy->op.err));
-    if (result != NULL && copy->who < COUNTERS)
+    if (result != NULL && copy->client_id < COUNTERS)
         MUST(result->results[0].version == copy->count,
              "I21: after increment %" PRIu64 " the counter is %" PRIu64, copy->count,
              result->results[0].version);
-    w->marks[REAL_REPLAYED] += result != NULL && result->replayed;
-    w->marks[REAL_RESENT] += result != NULL && copy->op.write.resent;
+    w->coverage[REAL_REPLAYED] += result != NULL && result->replayed;
+    w->coverage[REAL_RESENT] += result != NULL && copy->op.write.resent;
     if (copy->request != client->request)
         return;
     if (--client->unanswered == 0)
@@ -65,7 +65,7 @@ static void answered(struct real_world *w, const struct copy *copy)
         client->request = 0;
     if (result == NULL)
         return;
-    if (copy->who < COUNTERS)
+    if (copy->client_id < COUNTERS)
         client->count++;
     else if (client->hold != NULL)
         client->hold = NULL;
@@ -78,7 +78,7 @@ static void done(struct op *op)
     struct real_world *w = real_world();
     struct copy *copy = op->user;
     const struct real_node *m = &w->node[copy->node];
-    bool heard = !m->dying && m->life == copy->life && sim_below(&w->random, 8) != 0;
+    bool heard = !m->dying && m->boot_id == copy->boot_id && sim_below(&w->random, 8) != 0;
     if (heard && op->outcome != OUTCOME_UNKNOWN)
         answered(w, copy);
     op_clear(op);
@@ -87,18 +87,18 @@ static void done(struct op *op)
 
 /* ---- requests */
 
-static struct blob *command_of(const struct real_world *w, uint32_t who)
+static struct blob *command_of(const struct real_world *w, uint32_t client_id)
 {
     static const char *const counters[COUNTERS] = { "count/0", "count/1" };
-    struct client *client = &clients[who];
+    struct client *client = &clients[client_id];
     struct slice lock = slice_text("locks/l");
     struct kv_op ops[] = {
         { .type = KV_COMPARE, .key = lock, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ },
         { .type = KV_SET, .key = lock, .lease = ++last_lease, .ttl_ms = LEASE_TTL_MIN_MS },
     };
-    uint32_t n_if = who >= COUNTERS;
-    if (who < COUNTERS) {
-        ops[0] = (struct kv_op){ .type = KV_ADD, .key = slice_text(counters[who]), .number = 1 };
+    uint32_t n_if = client_id >= COUNTERS;
+    if (client_id < COUNTERS) {
+        ops[0] = (struct kv_op){ .type = KV_ADD, .key = slice_text(counters[client_id]), .number = 1 };
     } else if (client->hold != NULL) {
         ops[0].aspect = ASPECT_REVISION;
         ops[0].number = client->hold->token;
@@ -108,10 +108,10 @@ static struct blob *command_of(const struct real_world *w, uint32_t who)
     }
     char key[NAME_SIZE];
     snprintf(key, sizeof key, "%" PRIu64, client->request);
-    struct once once = { slice_text(key), slice_text(client->done), who, 3600 * 1000 };
+    struct idempotency idempotency = { slice_text(key), slice_text(client->done), client_id, 3600 * 1000 };
     struct blob *txn = blob_new(command_txn_size(ops, n_if + 1));
     command_encode_txn(ops, n_if, 1, 0, txn->data);
-    struct blob *command = command_encode_once(&once, blob_slice(txn));
+    struct blob *command = command_encode_idempotent(&idempotency, blob_slice(txn));
     blob_unref(txn);
     return command;
 }
@@ -131,8 +131,8 @@ void real_retries_begin(struct real_world *w)
 
 void real_retries_next(struct real_world *w)
 {
-    uint32_t node = sim_below(&w->random, w->options.n), who = sim_below(&w->random, CLIENTS);
-    struct client *client = &clients[who];
+    uint32_t node = sim_below(&w->random, w->options.n), client_id = sim_below(&w->random, CLIENTS);
+    struct client *client = &clients[client_id];
     plan_next(w);
     if (!real_is_up(w, node) || w->node[node].paused)
         return;
@@ -147,10 +147,10 @@ void real_retries_next(struct real_world *w)
     }
     client->unanswered++;
     struct copy *copy = memory_new(sizeof *copy);
-    *copy = (struct copy){ .node = node, .life = w->node[node].life, .who = who,
+    *copy = (struct copy){ .node = node, .boot_id = w->node[node].boot_id, .client_id = client_id,
                            .request = client->request, .count = client->count + 1 };
     copy->op = (struct op){ .type = OP_WRITE, .done = done, .user = copy,
-                            .write.command = command_of(w, who) };
+                            .write.command = command_of(w, client_id) };
     copy->op.deadline_ms = real_local_ms(&w->node[node]) + sim_between(&w->random, 50, 1000);
     real_submit_op(w, node, &copy->op);
 }

@@ -135,10 +135,10 @@ static void begin(struct real_world *w)
         clock->local_us = 1000000 + sim_below(&w->random, 5000000);
         clock->rate = clock_rate(w, o->wild_clocks);
     }
-    w->marks[REAL_SINGLE] += o->n == 1;
-    w->marks[REAL_WILD_CLOCKS] += o->wild_clocks;
-    w->marks[REAL_NO_PRE_VOTE] += !o->pre_vote;
-    w->marks[REAL_NO_CHECK_QUORUM] += !o->check_quorum;
+    w->coverage[REAL_SINGLE] += o->n == 1;
+    w->coverage[REAL_WILD_CLOCKS] += o->wild_clocks;
+    w->coverage[REAL_NO_PRE_VOTE] += !o->pre_vote;
+    w->coverage[REAL_NO_CHECK_QUORUM] += !o->check_quorum;
     TRACE("seed=%" PRIu64 " n=%u clients=%u keys=%u loss=%u duplicate=%u late=%u delay_us=%u log_us=%u "
           "state_us=%u election_ms=%u-%u heartbeat_ms=%u pre_vote=%d check_quorum=%d wild_clocks=%d "
           "safety_ms=%u flush_ms=%u lease_hunt=%d timeouts=%u",
@@ -168,7 +168,7 @@ static void crash(struct real_world *w, uint32_t i)
     size_t kept_state = keep ? sim_below(&w->random, (uint32_t)state + 1) : 0;
     real_crash(w, i, kept_log, kept_state);
     uint32_t away_ms = sim_below(&w->random, w->options.lease_hunt ? 20 : 600);
-    sim_heap_add(&w->heap, w->now_us + 1000 * away_ms, REAL_RESTART, i, m->life, 0);
+    sim_heap_add(&w->heap, w->now_us + 1000 * away_ms, REAL_RESTART, i, m->boot_id, 0);
 }
 
 static void pause_node(struct real_world *w, uint32_t i)
@@ -177,11 +177,11 @@ static void pause_node(struct real_world *w, uint32_t i)
     if (!real_is_up(w, i) || m->paused)
         return;
     m->paused = true;
-    w->marks[REAL_PAUSES]++;
+    w->coverage[REAL_PAUSES]++;
     uint32_t timeouts = sim_between(&w->random, 1, 10), part = sim_between(&w->random, 1, 10);
     uint32_t ms = timeouts * w->options.election_max_ms / part;
     TRACE("%10" PRIu64 "  n%u is paused for %u ms", w->now_us, i + 1, ms);
-    sim_heap_add(&w->heap, w->now_us + 1000 * ms, REAL_RESUME, i, m->life, 0);
+    sim_heap_add(&w->heap, w->now_us + 1000 * ms, REAL_RESUME, i, m->boot_id, 0);
 }
 
 static void cut_links(struct real_world *w, enum fault how, uint32_t victim)
@@ -200,9 +200,9 @@ static void cut_links(struct real_world *w, enum fault how, uint32_t victim)
         w->cut[victim][other] = w->cut[other][victim] = true;
     if (how == FAULT_HEAL)
         memset(w->cut, 0, sizeof w->cut);
-    w->marks[REAL_PARTITIONS] += how == FAULT_ISOLATE || how == FAULT_SPLIT;
-    w->marks[REAL_ONE_WAY] += how == FAULT_DEAF || how == FAULT_MUTE;
-    w->marks[REAL_LINK_CUTS] += how == FAULT_LINK;
+    w->coverage[REAL_PARTITIONS] += how == FAULT_ISOLATE || how == FAULT_SPLIT;
+    w->coverage[REAL_ONE_WAY] += how == FAULT_DEAF || how == FAULT_MUTE;
+    w->coverage[REAL_LINK_CUTS] += how == FAULT_LINK;
 }
 
 /* Never so many that the data could be gone. */
@@ -233,14 +233,14 @@ static void corrupt(struct real_world *w, uint32_t i, bool state)
         return;
     TRACE("%10" PRIu64 "  a bit of the %s of n%u flips", w->now_us, state ? "state" : "log", i + 1);
     m->sick = true;
-    w->marks[state ? REAL_CORRUPTED_STATE : REAL_CORRUPTED_LOG]++;
+    w->coverage[state ? REAL_CORRUPTED_STATE : REAL_CORRUPTED_LOG]++;
 }
 
 static void stall(struct real_world *w, uint32_t i)
 {
     w->node[i].stalled_until_us =
         w->now_us + 1000 * sim_below(&w->random, 4 * w->options.election_max_ms);
-    w->marks[REAL_STALLS]++;
+    w->coverage[REAL_STALLS]++;
 }
 
 static enum fault pick_fault(struct real_world *w)
@@ -262,7 +262,7 @@ static void hit(struct real_world *w, enum fault fault, uint32_t i)
         crash(w, i);
         break;
     case FAULT_CRASH_ALL:
-        w->marks[REAL_CRASHES_OF_ALL]++;
+        w->coverage[REAL_CRASHES_OF_ALL]++;
         for (uint32_t k = 0; k < w->options.n; k++)
             crash(w, k);
         break;
@@ -271,7 +271,7 @@ static void hit(struct real_world *w, enum fault fault, uint32_t i)
         break;
     case FAULT_CLOG:
         w->clogged_until[i][other] = w->now_us + 1000 * sim_below(&w->random, 1000);
-        w->marks[REAL_CLOGS]++;
+        w->coverage[REAL_CLOGS]++;
         break;
     case FAULT_STALL:
         stall(w, i);
@@ -344,7 +344,7 @@ static void disk_done(struct real_world *w, uint32_t i, uint32_t queue)
 static void on_node_event(struct real_world *w, const struct sim_event *event)
 {
     struct real_node *m = &w->node[event->a];
-    if (event->b != m->life)
+    if (event->b != m->boot_id)
         return; /* of an earlier life */
     switch ((enum real_event)event->kind) {
     case REAL_RESTART:
@@ -449,7 +449,7 @@ static void send_away(struct real_world *w)
     /* Before the first commit each of the first members may be needed. */
     if (spare == 0 || w->options.churn > 0 || sim_below(&w->random, 3) != 0 || w->committed == 0)
         return;
-    w->marks[REAL_MINORITY_DOWN]++;
+    w->coverage[REAL_MINORITY_DOWN]++;
     while (spare-- > 0) {
         uint32_t i = sim_below(&w->random, n);
         if (w->node[i].gone)
@@ -605,10 +605,10 @@ static void read_all(struct real_world *w)
     statemachine_read_end(sm);
 }
 
-void real_run(uint64_t seed, uint64_t *marks)
+void real_run(uint64_t seed, uint64_t *coverage)
 {
     struct real_world *w = real_world();
-    real_begin(w, seed, marks);
+    real_begin(w, seed, coverage);
     draw_options(w);
     begin(w);
     for (uint64_t end = w->now_us + 1000 * (uint64_t)w->options.safety_ms; w->now_us < end;)

@@ -22,7 +22,7 @@ void real_snapshot_options(struct real_world *w)
     if (sim_below(&dice, 3) == 0) { /* a storm (B56) */
         o->log_keep = 1;
         o->flush_ms = sim_between(&dice, 2, 20);
-        w->marks[REAL_STORMS]++;
+        w->coverage[REAL_STORMS]++;
     }
 }
 
@@ -53,9 +53,9 @@ static void hurt(struct real_world *w, uint32_t i, uint32_t sender)
         break;
     default:
         memory_disk_fill(disk, true);
-        w->marks[REAL_SNAPSHOT_DISK_FULL]++;
+        w->coverage[REAL_SNAPSHOT_DISK_FULL]++;
     }
-    w->marks[REAL_SNAPSHOTS_HURT] += done;
+    w->coverage[REAL_SNAPSHOTS_HURT] += done;
 }
 
 /* Of who fetches or who sends; where a crash hits is as interesting as that it does. */
@@ -72,13 +72,13 @@ void real_snapshot_fault(struct real_world *w, void (*crash)(struct real_world *
     uint32_t sender = from != 0 ? real_place(w, from) : i;
     switch (sim_below(&w->random, 3)) {
     case 0:
-        w->marks[REAL_CRASHES_OF_FETCHER]++;
+        w->coverage[REAL_CRASHES_OF_FETCHER]++;
         if (sim_below(&w->random, 2) == 0) /* what nobody flushed may be on the disk all the same */
             w->node[i].disk->incoming.synced = w->node[i].disk->incoming.size;
         crash(w, i);
         break;
     case 1:
-        w->marks[REAL_CRASHES_OF_SENDER]++;
+        w->coverage[REAL_CRASHES_OF_SENDER]++;
         crash(w, sender);
         break;
     default:
@@ -126,18 +126,18 @@ void real_check_base(struct real_world *w, uint32_t i)
 
 void real_snapshot_start(struct real_world *w, uint32_t i)
 {
-    w->marks[REAL_INSTALLS_PENDING] += pending_install(w->node[i].disk) != 0;
+    w->coverage[REAL_INSTALLS_PENDING] += pending_install(w->node[i].disk) != 0;
 }
 
 /* At the end of a life. */
 void real_snapshot_count(struct real_world *w, const struct node_stats *stats)
 {
-    w->marks[REAL_COMPACTIONS] += stats->compactions;
-    w->marks[REAL_COPIES] += stats->snapshot_copies;
-    w->marks[REAL_PARTS] += stats->snapshot_parts_in;
-    w->marks[REAL_PARTS_REPEATED] += stats->snapshot_parts_repeated;
-    w->marks[REAL_FETCHES_RESUMED] += stats->snapshots_resumed;
-    w->marks[REAL_SNAPSHOTS_SENT] += stats->snapshots_sent;
-    w->marks[REAL_INSTALLS] += stats->snapshots_installed;
-    w->marks[REAL_SNAPSHOTS_REFUSED] += stats->snapshots_damaged;
+    w->coverage[REAL_COMPACTIONS] += stats->compactions;
+    w->coverage[REAL_COPIES] += stats->snapshot_copies;
+    w->coverage[REAL_PARTS] += stats->snapshot_parts_in;
+    w->coverage[REAL_PARTS_REPEATED] += stats->snapshot_parts_repeated;
+    w->coverage[REAL_FETCHES_RESUMED] += stats->snapshots_resumed;
+    w->coverage[REAL_SNAPSHOTS_SENT] += stats->snapshots_sent;
+    w->coverage[REAL_INSTALLS] += stats->snapshots_installed;
+    w->coverage[REAL_SNAPSHOTS_REFUSED] += stats->snapshots_damaged;
 }

@@ -24,7 +24,7 @@ static struct {
 struct look {
     struct op op;
     struct watch_cursor watch;
-    uint32_t node, life, who;
+    uint32_t node, boot_id, client_id;
 };
 
 static void compare(const struct real_world *w, uint64_t revision, uint32_t key)
@@ -51,7 +51,7 @@ static uint64_t look_into(const struct real_world *w, const struct blob *part, b
 
 static void see_all(struct real_world *w, const struct look *look, uint64_t revision, const struct blob *part)
 {
-    uint64_t *next = &watchers[look->who].next;
+    uint64_t *next = &watchers[look->client_id].next;
     MUST(*next == 0 || revision == *next, "I20: n%u tells of revision %" PRIu64 " who waits for %" PRIu64, look->node + 1, revision,
          *next);
     bool touched[REAL_KEYS_MAX] = { false };
@@ -63,7 +63,7 @@ static void see_all(struct real_world *w, const struct look *look, uint64_t revi
     for (uint32_t k = 0; k < w->options.keys; k++)
         compare(w, revision, k);
     *next = revision + 1;
-    w->marks[REAL_WATCHED]++;
+    w->coverage[REAL_WATCHED]++;
 }
 
 /* All from `from` on, up to what the watch has looked at, was changed in these revisions, and in no other. */
@@ -82,9 +82,9 @@ static void see_key(struct real_world *w, const struct look *look, uint64_t from
     MUST(i == look->op.watch.parts.n, "I20: n%u repeats a revision, or tells of one that it has passed", look->node + 1);
 }
 
-static void plan_next(struct real_world *w, uint32_t who)
+static void plan_next(struct real_world *w, uint32_t client_id)
 {
-    sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 30000), REAL_WATCH, who, 0, 0);
+    sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 30000), REAL_WATCH, client_id, 0, 0);
 }
 
 static void done(struct op *op)
@@ -93,24 +93,24 @@ static void done(struct op *op)
     struct look *look = op->user;
     const struct real_node *m = &w->node[look->node];
     struct watch_cursor *watch = &look->watch;
-    uint64_t *next = &watchers[look->who].next, from = *next;
-    watchers[look->who].busy = false;
-    if (!m->dying && m->life == look->life && op->err == OK) {
-        for (uint32_t i = 0; i < op->watch.parts.n && look->who < ALL_KEYS; i++) {
+    uint64_t *next = &watchers[look->client_id].next, from = *next;
+    watchers[look->client_id].busy = false;
+    if (!m->dying && m->boot_id == look->boot_id && op->err == OK) {
+        for (uint32_t i = 0; i < op->watch.parts.n && look->client_id < ALL_KEYS; i++) {
             struct changes_head head = { 0 };
             changes_read_head(blob_slice(op->watch.parts.at[i]), &head);
             see_all(w, look, head.at.revision, op->watch.parts.at[i]);
         }
-        if (look->who >= ALL_KEYS)
-            see_key(w, look, from, look->who % w->options.keys);
+        if (look->client_id >= ALL_KEYS)
+            see_key(w, look, from, look->client_id % w->options.keys);
         MUST(watch->revision >= from, "I20: n%u goes back to revision %" PRIu64, look->node + 1, watch->revision);
-        MUST(look->who >= ALL_KEYS || watch->revision == *next, "I20: n%u has passed revision %" PRIu64 " and said nothing",
+        MUST(look->client_id >= ALL_KEYS || watch->revision == *next, "I20: n%u has passed revision %" PRIu64 " and said nothing",
              look->node + 1, *next);
         *next = watch->revision;
-    } else if (!m->dying && m->life == look->life && op->err == ERR_COMPACTED) {
+    } else if (!m->dying && m->boot_id == look->boot_id && op->err == ERR_COMPACTED) {
         MUST(op->watch.oldest > from, "I20: n%u has revision %" PRIu64 " and refuses it", look->node + 1, from);
         *next = op->watch.oldest;
-        w->marks[REAL_WATCHES_COMPACTED]++;
+        w->coverage[REAL_WATCHES_COMPACTED]++;
     }
     op_clear(op);
     free(look);
@@ -126,29 +126,29 @@ void real_watches_begin(struct real_world *w)
 {
     memset(watchers, 0, sizeof watchers);
     memset(truth, 0, sizeof truth);
-    w->marks[REAL_WATCH_RUNS] += w->options.watches;
+    w->coverage[REAL_WATCH_RUNS] += w->options.watches;
     for (uint32_t i = 0; i < WATCHERS && w->options.watches; i++) {
         watchers[i].next = 2; /* the first that changes something */
         plan_next(w, i);
     }
 }
 
-void real_watches_next(struct real_world *w, uint32_t who)
+void real_watches_next(struct real_world *w, uint32_t client_id)
 {
     uint32_t node = sim_below(&w->random, w->options.n);
-    plan_next(w, who);
-    if (watchers[who].busy || !real_is_up(w, node) || w->node[node].paused)
+    plan_next(w, client_id);
+    if (watchers[client_id].busy || !real_is_up(w, node) || w->node[node].paused)
         return;
-    const char *key = w->key[who % w->options.keys];
+    const char *key = w->key[client_id % w->options.keys];
     struct look *look = memory_new(sizeof *look);
-    *look = (struct look){ .node = node, .life = w->node[node].life, .who = who };
-    look->watch.revision = watchers[who].next;
-    if (who >= ALL_KEYS) { /* a key ends before the same with a zero behind it */
+    *look = (struct look){ .node = node, .boot_id = w->node[node].boot_id, .client_id = client_id };
+    look->watch.revision = watchers[client_id].next;
+    if (client_id >= ALL_KEYS) { /* a key ends before the same with a zero behind it */
         look->watch.lower = slice_text(key);
         look->watch.upper = slice_of(key, strlen(key) + 1);
     }
     look->op = (struct op){ .type = OP_WATCH, .done = done, .user = look, .watch.cursor = &look->watch,
                             .deadline_ms = real_local_ms(&w->node[node]) + sim_between(&w->random, 10, 1000) };
-    watchers[who].busy = true;
+    watchers[client_id].busy = true;
     real_submit_op(w, node, &look->op);
 }

@@ -59,7 +59,7 @@ static void on_removed(void *arg, const char *why)
 {
     struct real_node *m = arg;
     (void)why;
-    real_world()->marks[REAL_TOLD_REMOVED]++;
+    real_world()->coverage[REAL_TOLD_REMOVED]++;
     m->refused = m->removed = true;
 }
 
@@ -77,7 +77,7 @@ static void died(struct real_world *w, uint32_t i, const struct sim_catch *end)
     TRACE("%10" PRIu64 "  n%u ends with status %d: %s", w->now_us, i + 1, end->status, end->sentence);
     MUST(end->status == EXIT_STATUS_CORRUPT && m->sick, "n%u panics without need, status %d: %s", i + 1,
          end->status, end->sentence);
-    w->marks[REAL_CORRUPT_EXITS]++;
+    w->coverage[REAL_CORRUPT_EXITS]++;
     m->gone = true;
     real_crash(w, i, 0, 0);
 }
@@ -131,7 +131,7 @@ static void disk_start(struct real_world *w, uint32_t i)
         if (at < m->stalled_until_us)
             at = m->stalled_until_us;
         m->writing[queue] = true;
-        sim_heap_add(&w->heap, at, REAL_DISK, i, m->life, queue);
+        sim_heap_add(&w->heap, at, REAL_DISK, i, m->boot_id, queue);
     }
 }
 
@@ -144,7 +144,7 @@ static void timer_set(struct real_world *w, uint32_t i)
     if (due >= m->timer_us)
         return;
     m->timer_us = due;
-    sim_heap_add(&w->heap, due, REAL_TIMER, i, m->life, 0);
+    sim_heap_add(&w->heap, due, REAL_TIMER, i, m->boot_id, 0);
 }
 
 bool real_is_up(const struct real_world *w, uint32_t i)
@@ -159,7 +159,7 @@ void real_turn(struct real_world *w, uint32_t i)
         return;
     guarded(w, i, &(struct call){ run_turn, NULL });
     if (m->refused) { /* the server stops, with EXIT_STATUS_REFUSED */
-        w->marks[REAL_REFUSED]++;
+        w->coverage[REAL_REFUSED]++;
         real_crash(w, i, 0, 0);
     }
     if (!real_is_up(w, i))
@@ -352,7 +352,7 @@ void real_restart(struct real_world *w, uint32_t i)
     if (m->node == NULL) {
         TRACE("%10" PRIu64 "  n%u cannot start: %s", w->now_us, i + 1, birth.message);
         MUST(birth.err == ERR_CORRUPT && m->sick, "n%u cannot start: %s", i + 1, birth.message);
-        w->marks[REAL_CORRUPT_EXITS]++;
+        w->coverage[REAL_CORRUPT_EXITS]++;
         m->gone = true;
         memory_disk_crash(m->disk, 0, 0);
         return;
@@ -371,17 +371,17 @@ void real_crash(struct real_world *w, uint32_t i, size_t kept_log, size_t kept_s
     size_t log = memory_disk_unwritten(m->disk, false), state = memory_disk_unwritten(m->disk, true);
     TRACE("%10" PRIu64 "  n%u crashes; of %zu log and %zu state writes %zu and %zu are kept", w->now_us,
           i + 1, log, state, kept_log, kept_state);
-    w->marks[REAL_CRASHES]++;
-    w->marks[REAL_CRASHES_LOST_LOG] += log > kept_log;
-    w->marks[REAL_CRASHES_LOST_STATE] += state > kept_state;
-    w->marks[REAL_CRASHES_KEPT] += kept_log > 0 || kept_state > 0;
+    w->coverage[REAL_CRASHES]++;
+    w->coverage[REAL_CRASHES_LOST_LOG] += log > kept_log;
+    w->coverage[REAL_CRASHES_LOST_STATE] += state > kept_state;
+    w->coverage[REAL_CRASHES_KEPT] += kept_log > 0 || kept_state > 0;
     struct node_stats stats;
     node_stats(m->node, &stats);
-    w->marks[REAL_ELECTIONS] += stats.elections_started;
-    w->marks[REAL_STEP_DOWNS] += stats.step_downs;
-    w->marks[REAL_FLUSHES] += stats.flushes;
-    w->marks[REAL_DIGESTS_AGREED] += stats.digests_agreed;
-    w->marks[REAL_FORWARDS] += stats.forwarded_out;
+    w->coverage[REAL_ELECTIONS] += stats.elections_started;
+    w->coverage[REAL_STEP_DOWNS] += stats.step_downs;
+    w->coverage[REAL_FLUSHES] += stats.flushes;
+    w->coverage[REAL_DIGESTS_AGREED] += stats.digests_agreed;
+    w->coverage[REAL_FORWARDS] += stats.forwarded_out;
     real_snapshot_count(w, &stats);
     m->dying = true;
     real_node_lost(w, i);
@@ -393,7 +393,7 @@ void real_crash(struct real_world *w, uint32_t i, size_t kept_log, size_t kept_s
     memset(m->writing, 0, sizeof m->writing);
     m->timer_us = UINT64_MAX;
     m->stalled_until_us = 0;
-    m->life++;
+    m->boot_id++;
     real_forget_outgoing(m);
     real_check_stored(w, i);
 }
@@ -436,11 +436,11 @@ bool real_may_wipe(const struct real_world *w, uint32_t i)
 
 bool real_is_missed(const struct real_world *w, uint32_t i)
 {
-    raft_life life = life_of_incarnation(w->node[i].identity.incarnation), recorded = 0;
+    raft_incarnation incarnation = raft_incarnation_of(w->node[i].identity.incarnation), recorded = 0;
     for (uint32_t k = 0; k < w->options.n && recorded == 0; k++)
         if (real_is_up(w, k))
             recorded = configs_life(w->node[k].node, w->peers[i].id);
-    return recorded != 0 && recorded != life;
+    return recorded != 0 && recorded != incarnation;
 }
 
 void real_wipe(struct real_world *w, uint32_t i)
@@ -454,7 +454,7 @@ void real_wipe(struct real_world *w, uint32_t i)
     m->commit = m->applied = 0;
     m->disk_term = 0;
     m->disk_vote = 0;
-    w->marks[REAL_WIPES]++;
+    w->coverage[REAL_WIPES]++;
     real_restart(w, i);
 }
 
@@ -481,7 +481,7 @@ uint32_t real_place(const struct real_world *w, raft_id id)
 
 /* ---- the world */
 
-void real_begin(struct real_world *w, uint64_t seed, uint64_t *marks)
+void real_begin(struct real_world *w, uint64_t seed, uint64_t *coverage)
 {
     struct sim_heap heap = w->heap;
     struct real_packet *packets = w->packets;
@@ -491,7 +491,7 @@ void real_begin(struct real_world *w, uint64_t seed, uint64_t *marks)
     sim_heap_clear(&w->heap);
     w->seed = seed;
     w->random.state = seed ^ UINT64_C(0x7265616c); /* other dice than tier 1's for the same seed */
-    w->marks = marks;
+    w->coverage = coverage;
     w->now_us = 1000000;
     w->free_packet = UINT32_MAX;
     w->history = linear_new();

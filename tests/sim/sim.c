@@ -16,7 +16,7 @@ static jmp_buf end_of_run;
 static struct sim_result *running;
 static struct sim_catch *catching;
 
-void sim_run(enum sim_tier tier, uint64_t seed, FILE *trace, uint64_t *marks,
+void sim_run(enum sim_tier tier, uint64_t seed, FILE *trace, uint64_t *coverage,
              struct sim_result *result)
 {
     memset(result, 0, sizeof *result);
@@ -25,9 +25,9 @@ void sim_run(enum sim_tier tier, uint64_t seed, FILE *trace, uint64_t *marks,
     sim_trace_file = trace;
     if (setjmp(end_of_run) == 0) {
         if (tier == SIM_CORE)
-            core_run(seed, marks);
+            core_run(seed, coverage);
         else
-            real_run(seed, marks);
+            real_run(seed, coverage);
     }
     if (result->failed)
         TRACE("FAILED %s", result->why);

@@ -26,10 +26,10 @@ struct sim_result {
 enum sim_tier { SIM_CORE = 1, SIM_NODE = 2 };
 
 /* `trace` may be NULL.  Adds to `marks` (SIM_MARKS_MAX places). */
-void sim_run(enum sim_tier tier, uint64_t seed, FILE *trace, uint64_t *marks,
+void sim_run(enum sim_tier tier, uint64_t seed, FILE *trace, uint64_t *coverage,
              struct sim_result *result);
-void core_run(uint64_t seed, uint64_t *marks);
-void real_run(uint64_t seed, uint64_t *marks);
+void core_run(uint64_t seed, uint64_t *coverage);
+void real_run(uint64_t seed, uint64_t *coverage);
 
 /* An invariant is broken: the run ends here, with this sentence. */
 _Noreturn void sim_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));

@@ -138,7 +138,7 @@ static struct blob *a_configuration(struct hostile *h)
             m->voter = i < VOTERS_MAX && !one_in(h, 3);
             m->old_voter = c.members.joint && i < VOTERS_MAX && one_in(h, 2);
             m->leaving = c.members.joint && !m->voter && one_in(h, 2);
-            m->life = known && !one_in(h, 20) ? h->lives[i] : 1 + hostile_draw(h, 1000);
+            m->incarnation = known && !one_in(h, 20) ? h->incarnations[i] : 1 + hostile_draw(h, 1000);
             c.stays[i] = !m->voter && !m->leaving && one_in(h, 4);
             c.replaces[i] = !m->voter && !m->leaving && one_in(h, 4) ? 7 : 0;
             snprintf(c.raft_addr[i], sizeof c.raft_addr[i], "127.0.0.1:%u", i);
@@ -263,7 +263,7 @@ static void fill_leaders_word(struct hostile *h, struct raft_msg *msg)
         if (msg->heartbeat.commit_term > msg->term)
             msg->heartbeat.commit_term = 0;
         msg->heartbeat.round = about(h, 100);
-        msg->heartbeat.answers = about(h, 100);
+        msg->heartbeat.pong = about(h, 100);
         msg->heartbeat.behind_ms = (uint32_t)about(h, 100);
     } else if (msg->type == RAFT_SNAPSHOT) {
         msg->snapshot.base = about(h, h->lies ? h->last + 5 : 1);
@@ -291,7 +291,7 @@ static void fill_others_word(struct hostile *h, struct raft_msg *msg)
         }
     } else if (msg->type == RAFT_HEARTBEAT_REPLY) {
         msg->heartbeat_reply.round = about(h, 100);
-        msg->heartbeat_reply.question = about(h, 100);
+        msg->heartbeat_reply.ping = about(h, 100);
         msg->heartbeat_reply.promise_ms = (uint32_t)about(h, 1000);
     }
 }
@@ -360,7 +360,7 @@ static struct blob *a_change(struct hostile *h, struct frame *frame)
         change->type = MEMBER_LEAD;
     change->id = an_id(h);
     if (change->type == MEMBER_REPLACE)
-        change->newcomer = an_id(h);
+        change->new_id = an_id(h);
     if (change->type == MEMBER_ADD || change->type == MEMBER_REPLACE || change->type == MEMBER_MOVE)
         snprintf(change->raft_addr, sizeof change->raft_addr, "127.0.0.1:%u",
                  (unsigned)hostile_draw(h, 30));
@@ -439,8 +439,8 @@ static void fill_small(struct hostile *h, struct frame *frame)
         frame->digest.agreed = frame->digest.agreed_index > 0 ? about(h, 1) : 0;
         frame->digest.undecided = one_in(h, 2);
     } else if (frame->type == FRAME_DIGEST_REPLY) {
-        frame->digest_reply.answer = (enum digest_answer)hostile_draw(h, 3);
-        frame->digest_reply.digest = frame->digest_reply.answer == DIGEST_KNOWN ? about(h, 1) : 0;
+        frame->digest_reply.status = (enum digest_status)hostile_draw(h, 3);
+        frame->digest_reply.digest = frame->digest_reply.status == DIGEST_KNOWN ? about(h, 1) : 0;
     }
 }
 
@@ -459,8 +459,8 @@ static void fill_other_small(struct hostile *h, struct frame *frame)
     } else if (frame->type == FRAME_REPORT) {
         frame->report.free_bytes = about(h, 100000);
         frame->report.last = about(h, h->last);
-        frame->report.vitals.log_write_us = (uint32_t)about(h, 1000);
-        frame->report.vitals.n = (uint8_t)hostile_draw(h, MEMBERS_MAX + 1);
+        frame->report.health.log_write_us = (uint32_t)about(h, 1000);
+        frame->report.health.n = (uint8_t)hostile_draw(h, MEMBERS_MAX + 1);
     } else if (frame->type == FRAME_REPORT_REPLY) {
         frame->report_reply.wall_ms = about(h, 0);
     }

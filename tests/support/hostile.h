@@ -11,7 +11,7 @@ enum { HOSTILE_HEARD = 64, HOSTILE_IDS = 8 };
 struct hostile {
     uint64_t random;
     raft_id self, ids[HOSTILE_IDS]; /* the members, itself first */
-    raft_life lives[HOSTILE_IDS];   /* their data directories, if known */
+    raft_incarnation incarnations[HOSTILE_IDS];   /* their data directories, if known */
     uint32_t n_ids;
     /* It also says what Raft has to believe: that it leads, with entries and commits of its own; that it
      * holds what it was sent; that others have its vote.  This may destroy data; all else may not. */

@@ -62,7 +62,7 @@ static void check_role(struct cluster *c, struct cluster_node *n)
          "I1: term %llu is led by %llu and %llu", (unsigned long long)term,
          (unsigned long long)c->leader_of[term], (unsigned long long)n->id);
     c->leader_of[term] = n->id;
-    c->marks.leaders++;
+    c->coverage.leaders++;
     MUST(c, n->log.last >= c->committed, "I4: leader %llu lacks committed entries",
          (unsigned long long)n->id);
     for (raft_index i = n->log.base + 1; i <= c->committed; i++)
@@ -102,7 +102,7 @@ static void check_commit(struct cluster *c, struct cluster_node *n, raft_index b
         }
         c->committed_at[i] = n->log.at[i];
         c->committed = i;
-        c->marks.commits++;
+        c->coverage.commits++;
         MUST(c, is_durable(c, n->config_before, i), "I6: entry %llu is committed but not durable",
              (unsigned long long)i);
     }
@@ -137,10 +137,10 @@ static void check_reads(struct cluster *c, struct cluster_node *n)
         MUST(c, read->tag < c->n_reads && c->read[read->tag].open, "a read is answered twice");
         c->read[read->tag].open = false;
         if (!read->ok) {
-            c->marks.reads_failed++;
+            c->coverage.reads_failed++;
             continue;
         }
-        c->marks.reads_ok++;
+        c->coverage.reads_ok++;
         MUST(c, read->index >= c->read[read->tag].floor,
              "I8: a read may be served at %llu though %llu was committed",
              (unsigned long long)read->index, (unsigned long long)c->read[read->tag].floor);
@@ -240,7 +240,7 @@ static void save(struct cluster *c, struct cluster_node *n, const struct cluster
         if (first <= n->log.last)
             check_truncation(c, n, first, new);
         if (first <= n->log.last)
-            c->marks.truncations++;
+            c->coverage.truncations++;
         log_put(c, &n->log, first, new, count);
     }
     if (u->what & RAFT_SAVE_BASE) {
@@ -350,7 +350,7 @@ static void hold_split(struct cluster *c, struct cluster_node *n, const struct r
 static void on_trace(void *arg, uint32_t what, const uint64_t v[4])
 {
     struct trace_arg *t = arg;
-    struct cluster_marks *m = &t->c->marks;
+    struct cluster_coverage *m = &t->c->coverage;
     m->elections += what == RAFT_TRACE_ROLE && v[0] == RAFT_CANDIDATE;
     m->refusals += what == RAFT_TRACE_APPEND_REFUSED;
     m->probes += what == RAFT_TRACE_PROBE;
@@ -372,7 +372,7 @@ static enum raft_status step(struct cluster *c, uint32_t node, const struct raft
     n->status = raft_step(n->raft, event, &n->update);
     MUST(c, n->update.term >= term, "I16: the term of %llu fell", (unsigned long long)n->id);
     if (n->status == RAFT_INVALID)
-        c->marks.invalid++;
+        c->coverage.invalid++;
     check_ticket(c, n);
     save(c, n, entries);
     check_commit(c, n, commit);
@@ -558,7 +558,7 @@ void cluster_crash(struct cluster *c, uint32_t node, uint32_t kept)
     forget_held(n);
     for (uint32_t i = 0; i < kept; i++)
         cluster_write_one(c, node);
-    c->marks.crashes_with_loss += n->n_writes > 0;
+    c->coverage.crashes_with_loss += n->n_writes > 0;
     for (uint32_t i = 0; i < n->n_writes; i++)
         free(n->writes[i].entries);
     n->n_writes = 0;
@@ -682,7 +682,7 @@ uint32_t cluster_leader(const struct cluster *c)
     return leader;
 }
 
-void cluster_check_trails(struct cluster *c)
+void cluster_check_terms(struct cluster *c)
 {
     for (uint32_t i = 0; i < c->n; i++) {
         const struct cluster_node *n = c->node[i];

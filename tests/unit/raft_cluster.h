@@ -75,7 +75,7 @@ struct cluster_node {
 };
 
 /* Everything that should happen in a long run, counted. */
-struct cluster_marks {
+struct cluster_coverage {
     uint64_t elections, leaders, truncations, refusals, commits, step_downs[4], reads_ok, reads_failed,
         transfers, stale_self, crashes_with_loss, probes, ignored, invalid;
 };
@@ -104,7 +104,7 @@ struct cluster {
         raft_index floor; /* committed when it was asked */
     } read[CLUSTER_READS_MAX];
     uint32_t n_reads;
-    struct cluster_marks marks;
+    struct cluster_coverage coverage;
 
     /* told of each step, if not NULL: after the checks, before anything is released */
     void (*on_step)(void *arg, struct cluster *c, uint32_t node);
@@ -154,6 +154,6 @@ uint32_t cluster_place(const struct cluster *c, raft_id id);
 uint32_t cluster_leader(const struct cluster *c);
 
 /* Checks that every trail says what the log holds. */
-void cluster_check_trails(struct cluster *c);
+void cluster_check_terms(struct cluster *c);
 
 #endif

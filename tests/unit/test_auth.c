@@ -22,24 +22,24 @@ static struct auth_rights rights_of(const char *const *permissions)
 
 static bool may_read(const struct auth_rights *rights, const char *lower, const char *upper)
 {
-    return auth_may_range(rights, ACCESS_READ, slice_text(lower), slice_text(upper));
+    return auth_allows_range(rights, ACCESS_READ, slice_text(lower), slice_text(upper));
 }
 
 START_TEST(keys_and_prefixes)
 {
     struct auth_rights rights = RIGHTS("r app/", "w =app/counter", "w tmp/");
-    ck_assert(auth_may_key(&rights, ACCESS_READ, slice_text("app/a")));
-    ck_assert(auth_may_key(&rights, ACCESS_READ, slice_text("app/")));
-    ck_assert(!auth_may_key(&rights, ACCESS_READ, slice_text("app")));
-    ck_assert(!auth_may_key(&rights, ACCESS_WRITE, slice_text("app/a")));
-    ck_assert(auth_may_key(&rights, ACCESS_WRITE, slice_text("app/counter")));
-    ck_assert(!auth_may_key(&rights, ACCESS_WRITE, slice_text("app/counter2")));
-    ck_assert(auth_may_key(&rights, ACCESS_READ, slice_text("tmp/x"))); /* write includes read */
-    ck_assert(auth_may_prefix(&rights, ACCESS_WRITE, slice_text("tmp/a")));
-    ck_assert(!auth_may_prefix(&rights, ACCESS_WRITE, slice_text("tmp")));
-    ck_assert(!auth_may_prefix(&rights, ACCESS_WRITE, slice_text("app/counter")));
-    ck_assert(!auth_may_prefix(&rights, ACCESS_READ, slice_text("")));
-    ck_assert(!auth_may_areas(&rights, AREA_OPERATE));
+    ck_assert(auth_allows_key(&rights, ACCESS_READ, slice_text("app/a")));
+    ck_assert(auth_allows_key(&rights, ACCESS_READ, slice_text("app/")));
+    ck_assert(!auth_allows_key(&rights, ACCESS_READ, slice_text("app")));
+    ck_assert(!auth_allows_key(&rights, ACCESS_WRITE, slice_text("app/a")));
+    ck_assert(auth_allows_key(&rights, ACCESS_WRITE, slice_text("app/counter")));
+    ck_assert(!auth_allows_key(&rights, ACCESS_WRITE, slice_text("app/counter2")));
+    ck_assert(auth_allows_key(&rights, ACCESS_READ, slice_text("tmp/x"))); /* write includes read */
+    ck_assert(auth_allows_prefix(&rights, ACCESS_WRITE, slice_text("tmp/a")));
+    ck_assert(!auth_allows_prefix(&rights, ACCESS_WRITE, slice_text("tmp")));
+    ck_assert(!auth_allows_prefix(&rights, ACCESS_WRITE, slice_text("app/counter")));
+    ck_assert(!auth_allows_prefix(&rights, ACCESS_READ, slice_text("")));
+    ck_assert(!auth_allows_areas(&rights, AREA_OPERATE));
 }
 END_TEST
 
@@ -51,8 +51,8 @@ START_TEST(a_range_may_be_covered_by_several)
     ck_assert(!may_read(&rights, "a", "d0"));
     ck_assert(!may_read(&rights, "a", ""));
     ck_assert(!may_read(&rights, "", "b"));
-    ck_assert(!auth_may_range(&rights, ACCESS_WRITE, slice_text("a"), slice_text("c")));
-    ck_assert(auth_may_range(&rights, ACCESS_READ, slice_text("a"), slice_of("d\0", 2)));
+    ck_assert(!auth_allows_range(&rights, ACCESS_WRITE, slice_text("a"), slice_text("c")));
+    ck_assert(auth_allows_range(&rights, ACCESS_READ, slice_text("a"), slice_of("d\0", 2)));
     ck_assert(!may_read(&rights, "x", "b")); /* no key at all, but from where nothing may be read */
     rights = RIGHTS("r ");
     ck_assert(may_read(&rights, "", "") && may_read(&rights, "x", "") && may_read(&rights, "", "x"));
@@ -64,28 +64,28 @@ END_TEST
 START_TEST(the_root_role_may_do_everything)
 {
     struct auth_rights rights = { .n = 1, .roles = { auth_root_role() } };
-    ck_assert(auth_may_prefix(&rights, ACCESS_WRITE, slice_text("")));
-    ck_assert(auth_may_areas(&rights, AREA_ALL));
+    ck_assert(auth_allows_prefix(&rights, ACCESS_WRITE, slice_text("")));
+    ck_assert(auth_allows_areas(&rights, AREA_ALL));
     rights.n = 0;
-    ck_assert(!auth_may_key(&rights, ACCESS_READ, slice_text("a")) && auth_may_areas(&rights, 0));
+    ck_assert(!auth_allows_key(&rights, ACCESS_READ, slice_text("a")) && auth_allows_areas(&rights, 0));
 }
 END_TEST
 
 START_TEST(the_missing_permission_has_a_name)
 {
     char why[AUTH_WHY_MAX + 1], end[KEY_SIZE_MAX], longest[KEY_SIZE_MAX];
-    auth_name_key(ACCESS_WRITE, slice_text("a\"\n"), why);
+    auth_describe_key(ACCESS_WRITE, slice_text("a\"\n"), why);
     ck_assert_str_eq(why, "write on key \"a\\x22\\x0a\"");
-    auth_name_range(ACCESS_READ, slice_text("app/"), slice_prefix_end(slice_text("app/"), (void *)end), why);
+    auth_describe_range(ACCESS_READ, slice_text("app/"), slice_prefix_end(slice_text("app/"), (void *)end), why);
     ck_assert_str_eq(why, "read on prefix \"app/\"");
-    auth_name_range(ACCESS_READ, slice_text(""), slice_text(""), why);
+    auth_describe_range(ACCESS_READ, slice_text(""), slice_text(""), why);
     ck_assert_str_eq(why, "read on all keys");
-    auth_name_range(ACCESS_READ, slice_text("a"), slice_text("c"), why);
+    auth_describe_range(ACCESS_READ, slice_text("a"), slice_text("c"), why);
     ck_assert_str_eq(why, "read on keys from \"a\" to \"c\"");
-    auth_name_areas(AREA_ALL, why);
+    auth_describe_areas(AREA_ALL, why);
     ck_assert_str_eq(why, "admin on \"all\"");
     memset(longest, 1, sizeof longest);
-    auth_name_range(ACCESS_WRITE, slice_of(longest, KEY_SIZE_MAX), slice_of("\2", 1), why);
+    auth_describe_range(ACCESS_WRITE, slice_of(longest, KEY_SIZE_MAX), slice_of("\2", 1), why);
     ck_assert_uint_lt(strlen(why), AUTH_WHY_MAX);
     ck_assert_ptr_nonnull(strstr(why, "...\" to \"\\x02\""));
 }

@@ -208,8 +208,8 @@ START_TEST(spans_have_three_digits)
                   { 2713, "2.71ms" }, { 12345, "12.3ms" }, { 999499, "999ms" },
                   { 999500, "1s" }, { 1500000, "1.5s" }, { 86400000000, "86400s" } };
     for (size_t i = 0; i < sizeof spans / sizeof spans[0]; i++) {
-        char text[TEXT_SPAN_MAX];
-        text_span(spans[i].us, text);
+        char text[TEXT_DURATION_MAX];
+        text_duration(spans[i].us, text);
         ck_assert_str_eq(text, spans[i].text);
     }
 }

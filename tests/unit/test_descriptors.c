@@ -17,7 +17,7 @@ START_TEST(everyone_gets_a_share_of_any_limit)
             ck_assert_uint_le(DESCRIPTORS_OWN + 2 * n_peers + share.clients + share.from_peers, limit);
             ck_assert_uint_ge(share.clients, DESCRIPTORS_CLIENTS_MIN);
             ck_assert_uint_le(share.clients, 4096);
-            ck_assert_uint_ge(share.from_peers, 2 * n_peers + DESCRIPTORS_STRANGERS);
+            ck_assert_uint_ge(share.from_peers, 2 * n_peers + DESCRIPTORS_NON_MEMBERS);
             ck_assert_uint_le(share.from_peers, DESCRIPTORS_PEERS_MAX);
         }
     }

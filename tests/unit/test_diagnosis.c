@@ -5,7 +5,7 @@
 
 static void set_link(struct examination *all, uint32_t a, uint32_t b, uint32_t us)
 {
-    all->at[a].vitals.round_trip_us[b] = all->at[b].vitals.round_trip_us[a] = us;
+    all->at[a].health.round_trip_us[b] = all->at[b].health.round_trip_us[a] = us;
 }
 
 /* Voters whose disks and links all take this long; the first one is judged. */
@@ -15,8 +15,8 @@ static struct examination alike(uint8_t n, uint32_t us)
     for (uint32_t i = 0; i < n; i++) {
         all.at[i] = (struct examined){ i + 1, true, { .log_write_us = us, .n = n }, 0 };
         for (uint32_t j = 0; j < n; j++) {
-            all.at[i].vitals.peer[j] = j + 1;
-            all.at[i].vitals.round_trip_us[j] = us;
+            all.at[i].health.peer[j] = j + 1;
+            all.at[i].health.round_trip_us[j] = us;
         }
     }
     return all;
@@ -26,7 +26,7 @@ START_TEST(shared_trouble_is_no_illness)
 {
     for (uint8_t n = 1; n <= 7; n++) {
         struct examination all = alike(n, 900000);
-        all.at[0].vitals.log_write_us *= 4;
+        all.at[0].health.log_write_us *= 4;
         ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
     }
 }
@@ -35,10 +35,10 @@ END_TEST
 START_TEST(a_disk_is_compared_with_a_majority_of_voters)
 {
     struct examination all = alike(3, 200);
-    all.at[0].vitals.log_write_us = 40000;
+    all.at[0].health.log_write_us = 40000;
     ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
-    all.at[0].vitals.log_write_us = 60000;
-    ck_assert_uint_eq(diagnosis_symptoms(&all), 1 << ILL_DISK);
+    all.at[0].health.log_write_us = 60000;
+    ck_assert_uint_eq(diagnosis_symptoms(&all), 1 << DEGRADED_DISK);
     all.at[1].voter = false;
     ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
     all.at[1] = (struct examined){ .id = 2, .voter = true }; /* silent */
@@ -53,7 +53,7 @@ START_TEST(slow_links_count_against_their_common_end)
     ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
     set_link(&all, 0, 2, 90000);
     ck_assert_uint_eq(diagnosis_majority_us(&all, 0), 80000);
-    ck_assert_uint_eq(diagnosis_symptoms(&all), 1 << ILL_NETWORK);
+    ck_assert_uint_eq(diagnosis_symptoms(&all), 1 << DEGRADED_NETWORK);
     all.self = 1;
     ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
     all.self = 0;
@@ -71,7 +71,7 @@ START_TEST(a_clock_is_wrong_if_a_majority_is_on_one_side)
     ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
     all.at[2].clock_ahead_ms = 7000;
     ck_assert_int_eq(diagnosis_clock_ms(&all), -5000);
-    ck_assert_uint_eq(diagnosis_symptoms(&all), 1 << ILL_CLOCK);
+    ck_assert_uint_eq(diagnosis_symptoms(&all), 1 << DEGRADED_CLOCK);
 }
 END_TEST
 
@@ -80,15 +80,15 @@ START_TEST(an_illness_begins_and_ends_slowly)
     struct course course = { 0 };
     for (int look = 1; look <= 600; look++) {
         diagnosis_advance(&course, look % 60 != 0, 60);
-        ck_assert_uint_eq(course.ill, 0);
+        ck_assert_uint_eq(course.degraded, 0);
     }
     for (int look = 0; look < 60; look++)
         diagnosis_advance(&course, 1, 60);
     for (int look = 0; look < RECOVERY_LOOKS; look++) {
-        ck_assert_uint_eq(course.ill, 1);
+        ck_assert_uint_eq(course.degraded, 1);
         diagnosis_advance(&course, 0, 60);
     }
-    ck_assert_uint_eq(course.ill, 0);
+    ck_assert_uint_eq(course.degraded, 0);
 }
 END_TEST
 

@@ -40,12 +40,12 @@ START_TEST(a_header_is_bearer_or_basic)
         { "Basic cm9vdDowMTIzNDU2Nzg5YWJjZGUA", NULL, NULL },     /* and in the token */
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct credential credential;
-        bool good = credential_read(cases[i].header, &credential, why);
+        struct authorization parsed;
+        bool good = credential_read(cases[i].header, &parsed, why);
         ck_assert_msg(good == (cases[i].secret != NULL), "\"%s\": %s", cases[i].header, good ? "accepted" : why);
         if (good) {
-            ck_assert_str_eq(credential.name, cases[i].name);
-            ck_assert_str_eq(credential.secret, cases[i].secret);
+            ck_assert_str_eq(parsed.name, cases[i].name);
+            ck_assert_str_eq(parsed.secret, cases[i].secret);
         }
     }
 }
@@ -55,13 +55,13 @@ START_TEST(a_header_of_any_length_is_read_or_refused)
 {
     for (size_t size = 0; size < 1024; size++) {
         char text[1024 + 32] = "Bearer ", basic[2048] = "Basic ";
-        struct credential credential;
+        struct authorization parsed;
         memset(text + 7, 'x', size);
-        ck_assert(credential_read(text, &credential, why) ==
+        ck_assert(credential_read(text, &parsed, why) ==
                   (size >= CREDENTIAL_SECRET_MIN && size <= CREDENTIAL_SECRET_MAX));
         text[6] = ':';
         basic[6 + base64_encode(BASE64_STANDARD, slice_of(text, size + 7), basic + 6)] = '\0';
-        ck_assert(credential_read(basic, &credential, why) ==
+        ck_assert(credential_read(basic, &parsed, why) ==
                   (size >= CREDENTIAL_SECRET_MIN && size <= CREDENTIAL_SECRET_MAX));
     }
 }
@@ -71,20 +71,20 @@ START_TEST(a_new_token_is_recognised_by_its_text)
 {
     struct auth_token token = { 0 }, other = { 0 };
     char text[TOKEN_TEXT_SIZE + 1], second[TOKEN_TEXT_SIZE + 1];
-    struct who who = { 0 };
+    struct credential credential = { 0 };
     token_make(&token, text);
     token_make(&other, second);
     ck_assert_str_ne(text, second);
-    ck_assert(credential_is_token(slice_text(text), &who));
-    ck_assert(who.id == token.id);
-    ck_assert(auth_same_digest(who.digest, token.digest));
-    ck_assert(!auth_same_digest(who.digest, other.digest));
+    ck_assert(credential_is_token(slice_text(text), &credential));
+    ck_assert(credential.id == token.id);
+    ck_assert(auth_same_digest(credential.digest, token.digest));
+    ck_assert(!auth_same_digest(credential.digest, other.digest));
     text[TOKEN_TEXT_SIZE - 1] = text[TOKEN_TEXT_SIZE - 1] == 'A' ? 'B' : 'A';
-    ck_assert(credential_is_token(slice_text(text), &who));
-    ck_assert(!auth_same_digest(who.digest, token.digest));
+    ck_assert(credential_is_token(slice_text(text), &credential));
+    ck_assert(!auth_same_digest(credential.digest, token.digest));
     text[0] = 'H';
-    ck_assert(!credential_is_token(slice_text(text), &who));
-    ck_assert(!credential_is_token(slice_of(second, TOKEN_TEXT_SIZE - 1), &who));
+    ck_assert(!credential_is_token(slice_text(text), &credential));
+    ck_assert(!credential_is_token(slice_of(second, TOKEN_TEXT_SIZE - 1), &credential));
 }
 END_TEST
 
@@ -101,10 +101,10 @@ static void write_file(const char *text, mode_t mode)
     ck_assert(chmod(fresh, mode) == 0 && rename(fresh, path) == 0);
 }
 
-static enum who_kind kind_of(struct gate *gate, const char *authorization, uint64_t now_ms)
+static enum credential_kind kind_of(struct gate *gate, const char *authorization, uint64_t now_ms)
 {
-    struct who who;
-    return gate_identify(gate, authorization, NULL, now_ms, &who, why) ? who.kind : WHO_ANYONE;
+    struct credential credential;
+    return gate_identify(gate, authorization, NULL, now_ms, &credential, why) ? credential.kind : CREDENTIAL_UNCHECKED;
 }
 
 START_TEST(root_tokens_can_be_changed_without_a_gap)
@@ -113,20 +113,20 @@ START_TEST(root_tokens_can_be_changed_without_a_gap)
     struct gate *gate;
     write_file("# the first\n0123456789abcdef-old\n", 0600);
     ck_assert_msg(gate_open(&config, &gate, why), "%s", why);
-    ck_assert_int_eq(kind_of(gate, "Bearer 0123456789abcdef-old", 10000), WHO_ROOT);
-    ck_assert_int_eq(kind_of(gate, "Bearer 0123456789abcdef-new", 10000), WHO_ANYONE);
+    ck_assert_int_eq(kind_of(gate, "Bearer 0123456789abcdef-old", 10000), CREDENTIAL_ROOT);
+    ck_assert_int_eq(kind_of(gate, "Bearer 0123456789abcdef-new", 10000), CREDENTIAL_UNCHECKED);
     write_file("0123456789abcdef-new\r\n0123456789abcdef-old", 0600);
-    ck_assert_int_eq(kind_of(gate, "Bearer 0123456789abcdef-new", 11000), WHO_ROOT);
-    ck_assert_int_eq(kind_of(gate, "Bearer 0123456789abcdef-old", 11000), WHO_ROOT);
+    ck_assert_int_eq(kind_of(gate, "Bearer 0123456789abcdef-new", 11000), CREDENTIAL_ROOT);
+    ck_assert_int_eq(kind_of(gate, "Bearer 0123456789abcdef-old", 11000), CREDENTIAL_ROOT);
     write_file("0123456789abcdef-new\n", 0600);
     ck_assert(gate_reload(gate, why));
-    ck_assert_int_eq(kind_of(gate, "Bearer 0123456789abcdef-old", 11001), WHO_ANYONE);
+    ck_assert_int_eq(kind_of(gate, "Bearer 0123456789abcdef-old", 11001), CREDENTIAL_UNCHECKED);
     write_file("short\n", 0600); /* a mistake locks nobody out */
-    ck_assert_int_eq(kind_of(gate, "Bearer 0123456789abcdef-new", 13000), WHO_ROOT);
+    ck_assert_int_eq(kind_of(gate, "Bearer 0123456789abcdef-new", 13000), CREDENTIAL_ROOT);
     ck_assert(!gate_reload(gate, why));
     ck_assert_ptr_nonnull(strstr(why, "holdfast keygen"));
     write_file("# none is left\n", 0600); /* the last can be taken back, too */
-    ck_assert_int_eq(kind_of(gate, "Bearer 0123456789abcdef-new", 15000), WHO_ANYONE);
+    ck_assert_int_eq(kind_of(gate, "Bearer 0123456789abcdef-new", 15000), CREDENTIAL_UNCHECKED);
     ck_assert(gate_reload(gate, why));
     gate_close(gate);
 }
@@ -189,7 +189,7 @@ END_TEST
 
 static uint64_t sender_at(struct gate *gate, const char *address)
 {
-    return gate_sender(gate, &(struct who){ .kind = WHO_NOBODY }, address);
+    return gate_sender(gate, &(struct credential){ .kind = CREDENTIAL_NONE }, address);
 }
 
 START_TEST(addresses_of_one_network_count_together)
@@ -209,7 +209,7 @@ START_TEST(an_invented_token_counts_for_its_address)
 {
     struct gate *gate;
     struct auth_token token = { 0 }, invented = { 0 };
-    struct who known = { .kind = WHO_TOKEN }, unknown = known;
+    struct credential known = { .kind = CREDENTIAL_TOKEN }, unknown = known;
     char text[TOKEN_TEXT_SIZE + 1];
     ck_assert(gate_open(&(struct gate_config){ .identity_rate = 1 }, &gate, why));
     uint64_t address = sender_at(gate, "10.0.0.1");
@@ -235,15 +235,15 @@ END_TEST
 START_TEST(all_tokens_of_a_cluster_have_a_share_of_their_own)
 {
     struct gate *gate;
-    struct who who = { .kind = WHO_TOKEN };
+    struct credential credential = { .kind = CREDENTIAL_TOKEN };
     unsigned own = 0;
     ck_assert(gate_open(&(struct gate_config){ .identity_rate = 1 }, &gate, why));
     uint64_t address = sender_at(gate, "10.0.0.1");
     for (int again = 0; again < 2; again++)
         for (unsigned i = 0; i < TOKENS_MAX; i++) {
-            memcpy(who.digest, &i, sizeof i);
-            own += gate_sender(gate, &who, "10.0.0.1") != address;
-            gate_learn(gate, &who, true);
+            memcpy(credential.digest, &i, sizeof i);
+            own += gate_sender(gate, &credential, "10.0.0.1") != address;
+            gate_learn(gate, &credential, true);
         }
     ck_assert_uint_ge(own, TOKENS_MAX - 20);
     gate_close(gate);

@@ -10,20 +10,20 @@
 
 enum { READER = 1, WRITER = 2, ADMIN = 3, PERSON = 4, LATE = 5 }; /* ids of tokens */
 
-static const struct who root = { .kind = WHO_ROOT }, nobody = { .kind = WHO_NOBODY };
+static const struct credential root = { .kind = CREDENTIAL_ROOT }, nobody = { .kind = CREDENTIAL_NONE };
 
-static struct who token(uint64_t id)
+static struct credential token(uint64_t id)
 {
-    struct who who = { .kind = WHO_TOKEN, .id = id };
-    memset(who.digest, (int)id, sizeof who.digest);
-    return who;
+    struct credential credential = { .kind = CREDENTIAL_TOKEN, .id = id };
+    memset(credential.digest, (int)id, sizeof credential.digest);
+    return credential;
 }
 
-static struct who certificate(const char *name)
+static struct credential certificate(const char *name)
 {
-    struct who who = { .kind = WHO_CERTIFICATE };
-    snprintf(who.name, sizeof who.name, "%s", name);
-    return who;
+    struct credential credential = { .kind = CREDENTIAL_CERTIFICATE };
+    snprintf(credential.name, sizeof credential.name, "%s", name);
+    return credential;
 }
 
 /* ---- requests */
@@ -55,11 +55,11 @@ static bool is_done(struct cluster *cluster, void *arg)
     return ((struct request *)arg)->done;
 }
 
-static struct request ask(struct cluster *cluster, uint32_t node, struct who who, enum op_type type)
+static struct request ask(struct cluster *cluster, uint32_t node, struct credential credential, enum op_type type)
 {
     struct request request = { .cluster = cluster, .node = node };
     request.op.type = type;
-    request.op.credential = who;
+    request.op.credential = credential;
     request.op.deadline_ms = cluster_now(cluster) + 5000;
     request.op.read.max_stale_ms = UINT64_MAX;
     request.op.done = on_done;
@@ -74,9 +74,9 @@ static enum err submit(struct request *request)
     return request->op.err;
 }
 
-static enum err submit_command(struct cluster *cluster, uint32_t node, struct who who, struct blob *command)
+static enum err submit_command(struct cluster *cluster, uint32_t node, struct credential credential, struct blob *command)
 {
-    struct request request = ask(cluster, node, who, OP_WRITE);
+    struct request request = ask(cluster, node, credential, OP_WRITE);
     request.op.write.command = command;
     return submit(&request);
 }
@@ -88,41 +88,41 @@ static struct blob *batch(const struct kv_op *ops, uint32_t n)
     return blob;
 }
 
-static struct request write_ops(struct cluster *cluster, uint32_t node, struct who who,
+static struct request write_ops(struct cluster *cluster, uint32_t node, struct credential credential,
                                 const struct kv_op *ops, uint32_t n)
 {
-    struct request request = ask(cluster, node, who, OP_WRITE);
+    struct request request = ask(cluster, node, credential, OP_WRITE);
     request.op.write.command = batch(ops, n);
     submit(&request);
     return request;
 }
 
-static enum err put(struct cluster *cluster, uint32_t node, struct who who, const char *key)
+static enum err put(struct cluster *cluster, uint32_t node, struct credential credential, const char *key)
 {
     struct kv_op op = { .type = KV_SET, .key = slice_text(key), .value = slice_text("v") };
-    struct request request = write_ops(cluster, node, who, &op, 1);
+    struct request request = write_ops(cluster, node, credential, &op, 1);
     return request.op.err;
 }
 
-static enum err get(struct cluster *cluster, uint32_t node, struct who who, const char *key)
+static enum err get(struct cluster *cluster, uint32_t node, struct credential credential, const char *key)
 {
-    struct request request = ask(cluster, node, who, OP_GET);
+    struct request request = ask(cluster, node, credential, OP_GET);
     request.op.get.key = slice_text(key);
     return submit(&request);
 }
 
-static enum err list(struct cluster *cluster, uint32_t node, struct who who, const char *prefix)
+static enum err list(struct cluster *cluster, uint32_t node, struct credential credential, const char *prefix)
 {
-    struct request request = ask(cluster, node, who, OP_LIST);
+    struct request request = ask(cluster, node, credential, OP_LIST);
     request.op.list.query = (struct list_query){ .prefix = slice_text(prefix), .limit = 10 };
     enum err err = submit(&request);
     ck_assert(err == OK || request.returned == 0);
     return err;
 }
 
-static enum err count(struct cluster *cluster, uint32_t node, struct who who, const char *prefix)
+static enum err count(struct cluster *cluster, uint32_t node, struct credential credential, const char *prefix)
 {
-    struct request request = ask(cluster, node, who, OP_COUNT);
+    struct request request = ask(cluster, node, credential, OP_COUNT);
     request.op.count.query.prefix = slice_text(prefix);
     enum err err = submit(&request);
     ck_assert(err == OK || request.returned == 0);
@@ -131,12 +131,12 @@ static enum err count(struct cluster *cluster, uint32_t node, struct who who, co
 
 /* ---- roles and tokens */
 
-static enum err set_role(struct cluster *cluster, struct who who, const char *name,
+static enum err set_role(struct cluster *cluster, struct credential credential, const char *name,
                          struct auth_permission permission)
 {
     static struct auth_role role;
     role = (struct auth_role){ .name = slice_text(name), .n = 1, .permissions = { permission } };
-    return submit_command(cluster, 1, who, command_encode_role(&role));
+    return submit_command(cluster, 1, credential, command_encode_role(&role));
 }
 
 static struct auth_token token_of(uint64_t id, const char *name, const char *role)
@@ -194,7 +194,7 @@ START_TEST(keys_are_judged_by_what_is_read_and_written)
         ck_assert_int_eq(put(cluster, node, token(WRITER), "app/b"), OK);
         ck_assert_int_eq(put(cluster, node, token(WRITER), "apple"), ERR_FORBIDDEN);
         ck_assert_int_eq(put(cluster, node, token(READER), "app/b"), ERR_FORBIDDEN);
-        ck_assert_int_eq(put(cluster, node, (struct who){ 0 }, "apple"), OK); /* an open gate */
+        ck_assert_int_eq(put(cluster, node, (struct credential){ 0 }, "apple"), OK); /* an open gate */
         ck_assert_int_eq(list(cluster, node, token(READER), "app/"), OK);
         ck_assert_int_eq(list(cluster, node, token(READER), "app"), ERR_FORBIDDEN);
         ck_assert_int_eq(list(cluster, node, token(READER), ""), ERR_FORBIDDEN);
@@ -208,12 +208,12 @@ END_TEST
 START_TEST(who_cannot_prove_an_identity_gets_nothing)
 {
     struct cluster *cluster = guarded(2);
-    struct who wrong = token(WRITER), stolen = token(WRITER), misnamed = token(WRITER);
+    struct credential wrong = token(WRITER), stolen = token(WRITER), misnamed = token(WRITER);
     wrong.digest[31] ^= 1;
     stolen.id = ADMIN;
     snprintf(misnamed.name, sizeof misnamed.name, "reads");
-    const struct who all[] = { nobody, wrong, stolen, misnamed, token(99), certificate("nobody"),
-                               certificate("writes"), { .kind = WHO_TOKEN, .id = PERSON } };
+    const struct credential all[] = { nobody, wrong, stolen, misnamed, token(99), certificate("nobody"),
+                               certificate("writes"), { .kind = CREDENTIAL_TOKEN, .id = PERSON } };
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
         uint32_t node = (uint32_t)i % 3;
         ck_assert_int_eq(get(cluster, node, all[i], "app/a"), ERR_UNAUTHENTICATED);
@@ -259,9 +259,9 @@ START_TEST(the_missing_permission_is_named)
 }
 END_TEST
 
-static enum err transfer(struct cluster *cluster, struct who who)
+static enum err transfer(struct cluster *cluster, struct credential credential)
 {
-    struct request request = ask(cluster, 1, who, OP_CHANGE);
+    struct request request = ask(cluster, 1, credential, OP_CHANGE);
     request.op.change.request = &(struct member_change){ .type = MEMBER_LEAD };
     return submit(&request);
 }
@@ -364,7 +364,7 @@ END_TEST
 START_TEST(strangers_are_refused_before_anything_waits)
 {
     struct cluster *cluster = guarded(9);
-    const struct who strangers[] = { token(READER), token(99), certificate("nobody") };
+    const struct credential strangers[] = { token(READER), token(99), certificate("nobody") };
     for (uint32_t i = 0; i < 9; i++) {
         enum err refused = i < 3 ? ERR_FORBIDDEN : ERR_UNAUTHENTICATED;
         uint64_t begun_ms = cluster_now(cluster);

@@ -283,11 +283,11 @@ END_TEST
 /* Two of three differ, the third is down: nobody serves until it can tell who is right. */
 START_TEST(a_member_who_comes_back_decides)
 {
-    for (uint32_t who = 0; who < 2; who++) {
+    for (uint32_t credential = 0; credential < 2; credential++) {
         uint32_t leader;
-        struct cluster *cluster = with_data(3, 8 + who, &leader);
+        struct cluster *cluster = with_data(3, 8 + credential, &leader);
         uint32_t follower = (leader + 1) % 3, away = (leader + 2) % 3;
-        uint32_t odd = who == 0 ? follower : leader, right = who == 0 ? leader : follower;
+        uint32_t odd = credential == 0 ? follower : leader, right = credential == 0 ? leader : follower;
         cluster_crash(cluster, away, 0);
         alter(cluster, odd);
         put_ends(cluster, leader, "2", OK);

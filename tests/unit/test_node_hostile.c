@@ -140,7 +140,7 @@ static struct blob *configuration_of(uint32_t first_id)
 {
     struct configuration c = { .members = { .n = MEMBERS_MAX, .version = CLUSTER_VERSION_FIRST } };
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        c.members.at[i] = (struct raft_member){ .id = first_id + i, .voter = i < VOTERS_MAX, .life = 1 };
+        c.members.at[i] = (struct raft_member){ .id = first_id + i, .voter = i < VOTERS_MAX, .incarnation = 1 };
         snprintf(c.raft_addr[i], sizeof c.raft_addr[i], "nowhere.test:%u", i);
     }
     return configuration_encode(&c);
@@ -226,7 +226,7 @@ static void storm(uint64_t seed, bool lies)
     for (uint32_t i = 0; i < N; i++) {
         struct identity identity;
         memory_disk_identity(cluster_disk(cluster, (evil + i) % N), &identity);
-        h.lives[i] = life_of_incarnation(identity.incarnation);
+        h.incarnations[i] = raft_incarnation_of(identity.incarnation);
     }
     cluster_listen(cluster, evil, hear, &h);
     uint32_t besieged = (evil + 1) % N;

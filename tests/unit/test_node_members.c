@@ -282,7 +282,7 @@ START_TEST(a_dead_node_is_replaced_in_one_step)
     cluster_crash(cluster, dead, 0);
     uint32_t new = cluster_newcomer(cluster, leader);
     struct member_change replace = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, dead),
-                                     .newcomer = cluster_id(cluster, new) };
+                                     .new_id = cluster_id(cluster, new) };
     snprintf(replace.raft_addr, sizeof replace.raft_addr, "%s", cluster_raft_addr(cluster, new));
     must_change(cluster, leader, replace);
     struct node_member members[MEMBERS_MAX];
@@ -309,7 +309,7 @@ START_TEST(a_replacement_is_finished_by_the_next_leader)
     uint32_t new = cluster_newcomer(cluster, leader);
     cluster_crash(cluster, new, 0); /* it does not catch up yet */
     struct member_change replace = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, leader),
-                                     .newcomer = cluster_id(cluster, new) };
+                                     .new_id = cluster_id(cluster, new) };
     snprintf(replace.raft_addr, sizeof replace.raft_addr, "%s", cluster_raft_addr(cluster, new));
     must_change(cluster, leader, replace);
     cluster_crash(cluster, leader, 100);
@@ -328,7 +328,7 @@ START_TEST(a_leader_that_is_replaced_hands_over)
     uint32_t new = join(cluster, leader);
     await(cluster, leader, new, true, true);
     struct member_change replace = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, leader),
-                                     .newcomer = cluster_id(cluster, new) };
+                                     .new_id = cluster_id(cluster, new) };
     must_change(cluster, leader, replace);
     await_told(cluster, leader);
     must_put(cluster, new, "a", "1");
@@ -391,7 +391,7 @@ START_TEST(who_never_came_gets_no_vote_by_force)
     struct member_change promote = { .type = MEMBER_PROMOTE, .id = 77, .force = true };
     ck_assert_int_eq(change(cluster, leader, &promote, &op), ERR_QUORUM_AT_RISK);
     struct member_change replace = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, (leader + 1) % 3),
-                                     .newcomer = 77, .force = true };
+                                     .new_id = 77, .force = true };
     ck_assert_int_eq(change(cluster, leader, &replace, &op), ERR_QUORUM_AT_RISK);
     must_put(cluster, leader, "a", "1");
     cluster_free(cluster);
@@ -451,7 +451,7 @@ START_TEST(who_asks_again_from_its_address_takes_the_place_of_its_earlier_life)
     uint32_t leader = must_lead(cluster);
     uint32_t new = cluster_newcomer(cluster, leader);
     struct member_change lost = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, (leader + 1) % 3),
-                                  .newcomer = 99 };
+                                  .new_id = 99 };
     snprintf(lost.raft_addr, sizeof lost.raft_addr, "%s", cluster_raft_addr(cluster, new));
     must_change(cluster, leader, lost);
     must_change(cluster, leader, about(MEMBER_ADD, cluster, new)); /* with its task */

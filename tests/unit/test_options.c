@@ -299,7 +299,7 @@ START_TEST(flags_and_arguments_may_be_mixed)
     ck_assert_str_eq(out.colour, "-red");
     char *ambiguous[] = { (char[]){ "paint" }, (char[]){ "--co=1" } };
     argc = 2;
-    ck_assert_int_eq(flags_read(table, 0, &argc, ambiguous, &out, why), FLAGS_WRONG);
+    ck_assert_int_eq(flags_read(table, 0, &argc, ambiguous, &out, why), FLAGS_INVALID);
     ck_assert_str_eq(why, "paint has no flag --co; see: holdfast help paint");
 }
 END_TEST

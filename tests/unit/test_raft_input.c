@@ -353,7 +353,7 @@ START_TEST(thousands_of_terms_are_survived)
         ck_assert(bench_sent(&b, RAFT_APPEND_REPLY, 2)->append_reply.ok);
         last += 2;
     }
-    ck_assert_uint_eq(b.traced[RAFT_TRACE_TRAIL_FORGOT], 50);
+    ck_assert_uint_eq(b.traced[RAFT_TRACE_TERMS_DROPPED], 50);
     ck_assert_uint_eq(raft_first_index(b.raft), 101);
     ck_assert_uint_eq(raft_term_at(b.raft, 100), 50);
     ck_assert_uint_eq(raft_term_at(b.raft, 99), 0);

@@ -6,9 +6,9 @@ enum { WINDOW_MS = 10 * 1000, HOUR_MS = 3600 * 1000 };
 static struct blob *keyed(const char *key, const char *done, uint32_t window_ms, struct kv_op op)
 {
     struct blob *plain = batch_of(&op, 1);
-    struct once once = { slice_text(key), slice_text(done), checksum(0, blob_slice(plain)),
+    struct idempotency idempotency = { slice_text(key), slice_text(done), checksum(0, blob_slice(plain)),
                          window_ms };
-    struct blob *command = command_encode_once(&once, blob_slice(plain));
+    struct blob *command = command_encode_idempotent(&idempotency, blob_slice(plain));
     blob_unref(plain);
     return command;
 }

@@ -6,7 +6,7 @@ static struct configuration simple(const raft_id *voters, uint32_t n)
 {
     struct configuration configuration = { .members = { .n = n, .version = 1 } };
     for (uint32_t i = 0; i < n; i++) {
-        configuration.members.at[i] = (struct raft_member){ .id = voters[i], .voter = true, .life = 9 };
+        configuration.members.at[i] = (struct raft_member){ .id = voters[i], .voter = true, .incarnation = 9 };
         snprintf(configuration.raft_addr[i], sizeof configuration.raft_addr[i], "host%u:9001",
                  (unsigned)voters[i]);
     }
@@ -78,7 +78,7 @@ START_TEST(every_part_of_a_configuration_survives)
     struct configuration joint = simple((raft_id[]){ 1, 2, 3, UINT64_MAX }, 4);
     joint.members.joint = true;
     joint.members.at[0].old_voter = true;
-    joint.members.at[1] = (struct raft_member){ .id = 2, .old_voter = true, .leaving = true, .life = 9 };
+    joint.members.at[1] = (struct raft_member){ .id = 2, .old_voter = true, .leaving = true, .incarnation = 9 };
     joint.members.at[3].voter = false;
     joint.stays[3] = true;
     joint.replaces[3] = 2;
@@ -96,7 +96,7 @@ START_TEST(the_largest_configuration_survives)
     struct configuration large = { .members = { .n = MEMBERS_MAX, .joint = true, .version = 1 } };
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         large.members.at[i] = (struct raft_member){ .id = UINT64_MAX - i, .voter = i < VOTERS_MAX,
-                                                    .old_voter = i < VOTERS_MAX, .life = UINT64_MAX };
+                                                    .old_voter = i < VOTERS_MAX, .incarnation = UINT64_MAX };
         memset(large.raft_addr[i], 'a', ADDRESS_MAX);
         memcpy(large.raft_addr[i] + ADDRESS_MAX - 2, ":1", 2);
         large.stays[i] = i >= VOTERS_MAX;

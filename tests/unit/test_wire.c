@@ -203,7 +203,7 @@ START_TEST(encoders_reject_invalid_input_without_asserting)
     expect_encoded(command_encode_token(&(struct auth_token) { 0 }), false);
     expect_encoded(command_encode_edit(&(struct auth_edit) { 0 }), false);
     expect_encoded(command_encode_delete_role(slice_of(bytes, IDENTITY_NAME_MAX + 1)), false);
-    expect_encoded(command_encode_once(&(struct once) { 0 }, slice_of(bytes, 8)), false);
+    expect_encoded(command_encode_idempotent(&(struct idempotency) { 0 }, slice_of(bytes, 8)), false);
 }
 END_TEST
 

@@ -6,9 +6,9 @@ static struct configuration sample(void)
 {
     struct configuration sample = { 0 };
     static const struct raft_member at[4] = {
-        { .id = 1, .voter = true, .old_voter = true, .life = 11 },
-        { .id = 2, .old_voter = true, .leaving = true, .life = 12 },
-        { .id = UINT64_MAX, .voter = true, .life = 13 },
+        { .id = 1, .voter = true, .old_voter = true, .incarnation = 11 },
+        { .id = 2, .old_voter = true, .leaving = true, .incarnation = 12 },
+        { .id = UINT64_MAX, .voter = true, .incarnation = 13 },
         { .id = 4 },
     };
     sample.members.n = 4;
@@ -29,7 +29,7 @@ static void expect_same(const struct configuration *got, const struct configurat
     for (uint32_t i = 0; i < wanted->members.n; i++) {
         const struct raft_member *a = &got->members.at[i], *b = &wanted->members.at[i];
         ck_assert_uint_eq(a->id, b->id);
-        ck_assert_uint_eq(a->life, b->life);
+        ck_assert_uint_eq(a->incarnation, b->incarnation);
         ck_assert_int_eq(a->voter, b->voter);
         ck_assert_int_eq(a->old_voter, b->old_voter);
         ck_assert_int_eq(a->leaving, b->leaving);
@@ -60,7 +60,7 @@ START_TEST(configurations_come_back)
     expect_back(&one);
     one.members.n = MEMBERS_MAX; /* as many as there may be, as long as they may be */
     for (uint32_t i = 1; i < MEMBERS_MAX; i++) {
-        one.members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < VOTERS_MAX, .life = i };
+        one.members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < VOTERS_MAX, .incarnation = i };
         memcpy(one.raft_addr[i], one.raft_addr[0], sizeof one.raft_addr[0]);
     }
     expect_back(&one);
@@ -153,7 +153,7 @@ START_TEST(an_entry_needs_a_supported_version_and_the_life_of_each_voter)
     ck_assert_int_eq(decoding_of(&configuration), ERR_FOREIGN);
     for (int i = 0; i < 3; i++) {
         configuration = sample();
-        configuration.members.at[i].life = 0;
+        configuration.members.at[i].incarnation = 0;
         ck_assert_int_eq(decoding_of(&configuration), ERR_CORRUPT);
     }
 }
@@ -220,7 +220,7 @@ static void expect_change(const struct member_change *change)
     ck_assert_uint_eq(back.change.term, 12);
     ck_assert_int_eq(back.change.change.type, change->type);
     ck_assert_uint_eq(back.change.change.id, change->id);
-    ck_assert_uint_eq(back.change.change.newcomer, change->newcomer);
+    ck_assert_uint_eq(back.change.change.new_id, change->new_id);
     ck_assert_str_eq(back.change.change.raft_addr, change->raft_addr);
     ck_assert_int_eq(back.change.change.stay_learner, change->stay_learner);
     ck_assert_int_eq(back.change.change.force, change->force);
@@ -231,7 +231,7 @@ START_TEST(changes_come_back)
 {
     expect_change(&(struct member_change){ .type = MEMBER_ADD, .id = 5, .stay_learner = true,
                                            .raft_addr = "a:1" });
-    expect_change(&(struct member_change){ .type = MEMBER_REPLACE, .id = 5, .newcomer = UINT64_MAX,
+    expect_change(&(struct member_change){ .type = MEMBER_REPLACE, .id = 5, .new_id = UINT64_MAX,
                                            .raft_addr = "[::1]:65535", .force = true });
     expect_change(&(struct member_change){ .type = MEMBER_LEAD });
 }

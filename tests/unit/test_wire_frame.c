@@ -84,12 +84,12 @@ START_TEST(raft_messages_keep_their_fields)
             ck_assert_uint_eq(got->heartbeat.commit, sent->heartbeat.commit);
             ck_assert_uint_eq(got->heartbeat.commit_term, sent->heartbeat.commit_term);
             ck_assert_uint_eq(got->heartbeat.round, sent->heartbeat.round);
-            ck_assert_uint_eq(got->heartbeat.answers, sent->heartbeat.answers);
+            ck_assert_uint_eq(got->heartbeat.pong, sent->heartbeat.pong);
             ck_assert_uint_eq(got->heartbeat.behind_ms, sent->heartbeat.behind_ms);
             break;
         case RAFT_HEARTBEAT_REPLY:
             ck_assert_uint_eq(got->heartbeat_reply.round, sent->heartbeat_reply.round);
-            ck_assert_uint_eq(got->heartbeat_reply.question, sent->heartbeat_reply.question);
+            ck_assert_uint_eq(got->heartbeat_reply.ping, sent->heartbeat_reply.ping);
             ck_assert_uint_eq(got->heartbeat_reply.promise_ms, sent->heartbeat_reply.promise_ms);
             break;
         case RAFT_SNAPSHOT:
@@ -137,7 +137,7 @@ START_TEST(the_other_frames_keep_their_fields)
     ck_assert_uint_eq(back[15].digest.agreed_index, 99);
     ck_assert_uint_eq(back[15].digest.agreed, 0x0123456789abcdef);
     ck_assert(back[15].digest.undecided);
-    ck_assert_int_eq(back[16].digest_reply.answer, DIGEST_KNOWN);
+    ck_assert_int_eq(back[16].digest_reply.status, DIGEST_KNOWN);
     ck_assert_uint_eq(back[16].digest_reply.digest, UINT64_MAX);
     ck_assert_uint_eq(back[17].acknowledged.term, 9);
     ck_assert_uint_eq(back[17].acknowledged.index, 103);
@@ -175,8 +175,8 @@ START_TEST(extremes_come_back)
     expect_same_again(&frame);
 
     frame = (struct frame){ .type = FRAME_DIGEST_REPLY };
-    for (int answer = DIGEST_PASSED; answer <= DIGEST_ODD; answer++) {
-        frame.digest_reply.answer = (enum digest_answer)answer;
+    for (int answer = DIGEST_TOO_OLD; answer <= DIGEST_DIVERGED; answer++) {
+        frame.digest_reply.status = (enum digest_status)answer;
         expect_same_again(&frame);
     }
 

@@ -180,11 +180,11 @@ static inline void sample_raft_frames(struct samples *samples)
     frames[4].raft.msg.heartbeat.commit = 99;
     frames[4].raft.msg.heartbeat.commit_term = 7;
     frames[4].raft.msg.heartbeat.round = 12345;
-    frames[4].raft.msg.heartbeat.answers = 77;
+    frames[4].raft.msg.heartbeat.pong = 77;
     frames[4].raft.msg.heartbeat.behind_ms = 40;
     frames[5] = sample_msg(RAFT_HEARTBEAT_REPLY);
     frames[5].raft.msg.heartbeat_reply.round = 12345;
-    frames[5].raft.msg.heartbeat_reply.question = 78;
+    frames[5].raft.msg.heartbeat_reply.ping = 78;
     frames[5].raft.msg.heartbeat_reply.promise_ms = 150;
     frames[6] = sample_msg(RAFT_TIMEOUT_NOW);
     frames[7] = sample_msg(RAFT_SNAPSHOT);
@@ -237,7 +237,7 @@ static inline void samples_init(struct samples *samples)
     frames[15].digest.agreed = 0x0123456789abcdef;
     frames[15].digest.undecided = true;
     frames[16] = (struct frame){ .type = FRAME_DIGEST_REPLY, .request = 4 };
-    frames[16].digest_reply.answer = DIGEST_KNOWN;
+    frames[16].digest_reply.status = DIGEST_KNOWN;
     frames[16].digest_reply.digest = UINT64_MAX;
     frames[17] = (struct frame){ .type = FRAME_ACKNOWLEDGED };
     frames[17].acknowledged.term = 9;
@@ -246,7 +246,7 @@ static inline void samples_init(struct samples *samples)
     frames[18].report.free_bytes = 1 << 20;
     frames[18].report.last = 103;
     frames[19] = (struct frame){ .type = FRAME_REPORT, .request = 5 };
-    frames[19].report.vitals = (struct vitals){ 640, 3, 1, 2, { 7, 8 }, { 150, 90000 } };
+    frames[19].report.health = (struct member_health){ 640, 3, 1, 2, { 7, 8 }, { 150, 90000 } };
     frames[20] = (struct frame){ .type = FRAME_REPORT_REPLY, .request = 5 };
     frames[20].report_reply.wall_ms = 1795488714009;
     frames[21] = (struct frame){ .type = FRAME_FORWARD, .request = 6 };

@@ -12,7 +12,7 @@
 #define FAILED ETCD_ERROR(INVALID_ARGUMENT, "authentication failed, invalid user ID or password")
 
 struct login {
-    struct who claimed;     /* by the password, if it has the form of a token */
+    struct credential claimed;     /* by the password, if it has the form of a token */
     struct auth_token user; /* zeros: there is none */
     char name[IDENTITY_NAME_MAX + 1]; /* "" if it is invalid */
     uint64_t guesser;
@@ -29,7 +29,7 @@ static void confirmed(struct call *call)
         rpc_reply(call, &response);
         return;
     }
-    call->op.credential.kind = WHO_NOBODY;
+    call->op.credential.kind = CREDENTIAL_NONE;
     rpc_fail(call, call->op.err == ERR_UNAUTHENTICATED ? FAILED : error_of(call->op.err, NULL));
 }
 
@@ -78,7 +78,7 @@ static void checked(struct call *call)
 static bool is_root(const struct call *call)
 {
     const struct login *login = call->rpc->state;
-    return login->claimed.kind == WHO_ROOT && auth_name_is_root(slice_text(login->name));
+    return login->claimed.kind == CREDENTIAL_ROOT && auth_name_is_root(slice_text(login->name));
 }
 
 static void looked_up(struct call *call)
@@ -87,13 +87,13 @@ static void looked_up(struct call *call)
     const struct auth_list *list = call->op.auth.list;
     struct login *login = call->rpc->state;
     call->front->api->logins--;
-    call->op.credential.kind = call_needs_identity(call) ? WHO_NOBODY : WHO_ANYONE;
+    call->op.credential.kind = call_needs_identity(call) ? CREDENTIAL_NONE : CREDENTIAL_UNCHECKED;
     if (rpc_failed(call, 0))
         return;
     bool is_token = list->n_tokens > 0 && token_decode(blob_slice(list->tokens[0]), &login->user) &&
-                    login->claimed.kind == WHO_TOKEN &&
+                    login->claimed.kind == CREDENTIAL_TOKEN &&
                     auth_same_digest(login->claimed.digest, login->user.digest);
-    if (call->op.credential.kind == WHO_ANYONE)
+    if (call->op.credential.kind == CREDENTIAL_UNCHECKED)
         rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "authentication is not enabled"));
     else if (is_token || is_root(call))
         confirm(call, request->password);
@@ -111,7 +111,7 @@ static void look_up(struct call *call)
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
         return;
     }
-    call->op.credential.kind = WHO_NODE;
+    call->op.credential.kind = CREDENTIAL_NODE;
     call_prepare(call, OP_AUTH_LIST)->auth =
         (struct auth_list_op) { .own = true, .user = slice_text(login->name) };
     call_submit_check(call, looked_up);

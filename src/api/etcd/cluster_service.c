@@ -103,7 +103,7 @@ static void reply_known(struct call *call)
  * knows. */
 void etcd_member_list(struct call *call)
 {
-    bool latest = call_node(call)->leader != 0 && call->op.credential.kind != WHO_NOBODY;
+    bool latest = call_node(call)->leader != 0 && call->op.credential.kind != CREDENTIAL_NONE;
     call_limit_timeout(call);
     read_members(call, latest ? OP_BARRIER : OP_STATUS, reply_known);
 }

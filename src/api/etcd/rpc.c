@@ -103,7 +103,7 @@ static void fail_with(struct call *call, const struct failure *failure)
 {
     enum err err = failure->outcome == OUTCOME_NOT_APPLIED ? failure->problem->err : ERR_TIMEOUT;
     struct rpc_error error = error_of(err, failure->problem->message);
-    if (err == ERR_UNAUTHENTICATED && call->op.credential.kind == WHO_CERTIFICATE)
+    if (err == ERR_UNAUTHENTICATED && call->op.credential.kind == CREDENTIAL_CERTIFICATE)
         error = error_of(ERR_FORBIDDEN, NULL);
     else if (err == ERR_UNAUTHENTICATED && call->http != NULL && credential_of(call) == NULL)
         error = ETCD_NO_USER;

@@ -4,7 +4,7 @@
 #include "services.h"
 
 #include <holdfast/log.h>
-#include <holdfast/sums.h>
+#include <holdfast/backup_checksums.h>
 
 #include <inttypes.h>
 

@@ -30,9 +30,10 @@ void alarms_of(const struct api *api, const struct node_status *status, bool rai
 {
     const struct gate *gate = api->config.gate;
     raised[ALARM_DISK_STALLED] = status->disk_stalled;
-    raised[ALARM_DISK_SLOW] = status->log_write_us > SLOW_DISK_US || (status->ill >> ILL_DISK & 1);
-    raised[ALARM_NETWORK_SLOW] = status->ill >> ILL_NETWORK & 1;
-    raised[ALARM_CLOCK_WRONG] = status->ill >> ILL_CLOCK & 1;
+    raised[ALARM_DISK_SLOW] =
+        status->log_write_us > SLOW_DISK_US || (status->degraded >> DEGRADED_DISK & 1);
+    raised[ALARM_NETWORK_SLOW] = status->degraded >> DEGRADED_NETWORK & 1;
+    raised[ALARM_CLOCK_WRONG] = status->degraded >> DEGRADED_CLOCK & 1;
     raised[ALARM_NO_SPACE] = status->no_space;
     raised[ALARM_QUOTA] = status->at_quota;
     raised[ALARM_NO_COPY_SPACE] = status->no_copy_space;

@@ -139,7 +139,7 @@ static void status_done(struct call *call)
                     api->config.now_ms(api->config.arg) - api->started_ms);
     json_u64(&out, "time_ms", status->wall_ms);
     json_bool(&out, "stopping", status->stopping);
-    if (status->unborn)
+    if (status->bootstrapping)
         write_waiting(&out, call->op.cluster);
     write_fetch(&out, status);
     encryption_write(&out, api, status->wall_ms);
@@ -153,7 +153,8 @@ static void status_done(struct call *call)
  * it.  Admission has verified the identity; a denied operation still returns the status. */
 void info_status(struct call *call)
 {
-    if (call->op.credential.kind == WHO_TOKEN || call->op.credential.kind == WHO_CERTIFICATE) {
+    if (call->op.credential.kind == CREDENTIAL_TOKEN ||
+        call->op.credential.kind == CREDENTIAL_CERTIFICATE) {
         call->op.need.areas = AREA_BACKUP;
         call->refused = NULL;
     }

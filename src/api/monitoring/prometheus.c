@@ -237,11 +237,11 @@ static void put_vitals(FILE *out, const struct node_cluster *cluster)
     begin(out, "member_ill", "gauge",
           "1 while a member reports that its disk, network or clock is bad.");
     for (member = cluster->at; member < end; member++)
-        for (int i = 0; i < ILLNESSES; i++) {
+        for (int i = 0; i < DEGRADATIONS; i++) {
             fputs("holdfast_member_ill{member=\"", out);
             put_label(out, member->name[0] != '\0' ? member->name : member->raft_addr);
-            fprintf(out, "\",cause=\"%s\"} %d\n", illness_name((enum illness)i),
-                    member->vitals.ill >> i & 1);
+            fprintf(out, "\",cause=\"%s\"} %d\n", degradation_name((enum degradation)i),
+                    member->health.degraded >> i & 1);
         }
 }
 

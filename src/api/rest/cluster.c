@@ -37,19 +37,19 @@ static void write_progress(struct json *out, const struct leader_view *info,
 
 static void write_vitals(struct json *out, const struct node_member *member)
 {
-    const struct vitals *vitals = &member->vitals;
+    const struct member_health *health = &member->health;
     if (!member->has_vitals)
         return;
     json_open(out, "ill", '[');
-    for (int i = 0; i < ILLNESSES; i++)
-        if (vitals->ill >> i & 1)
-            json_text(out, NULL, illness_name((enum illness)i));
+    for (int i = 0; i < DEGRADATIONS; i++)
+        if (health->degraded >> i & 1)
+            json_text(out, NULL, degradation_name((enum degradation)i));
     json_close(out, ']');
     json_open(out, "reaches", '[');
-    for (uint32_t i = 0; i < vitals->n; i++) {
+    for (uint32_t i = 0; i < health->n; i++) {
         json_open(out, NULL, '{');
-        json_id(out, "id", vitals->peer[i]);
-        json_u64(out, "round_trip_us", vitals->round_trip_us[i]);
+        json_id(out, "id", health->peer[i]);
+        json_u64(out, "round_trip_us", health->round_trip_us[i]);
         json_close(out, '}');
     }
     json_close(out, ']');

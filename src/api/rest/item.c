@@ -59,7 +59,7 @@ static void reply_item(struct call *call, struct kv_item *item, const uint64_t *
 
 struct kept {
     struct kv_item item;
-    struct who credential;
+    struct credential credential;
     const char *identity;
     unsigned char value[];
 };
@@ -81,7 +81,8 @@ static void ask_for_time(struct call *call)
     *kept = (struct kept) { op->get.item, op->credential, op->identity };
     kept->item.value = slice_of(kept->value, op->get.item.value.size);
     slice_copy(kept->value, op->get.item.value);
-    op->credential = (struct who) { .kind = WHO_NODE }; /* read access to the key covers its TTL */
+    op->credential =
+        (struct credential) { .kind = CREDENTIAL_NODE }; /* read access to the key covers its TTL */
     call_prepare(call, OP_KEEPALIVE)->keepalive =
         (struct keepalive_op) { .lease = kept->item.lease, .query_only = true };
     call_limit_timeout(call);

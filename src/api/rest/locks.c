@@ -253,7 +253,7 @@ static void on_waited(struct call *call, enum lock_wait_result result)
         read_holder(call, attempt_unless_settled);
     else if (result == LOCK_FAILED)
         request_failed(call);
-    else if (call->once.key.size == 0) /* cancelled, and no retry can follow */
+    else if (call->idempotency.key.size == 0) /* cancelled, and no retry can follow */
         call_write(call, command_encode_end_lease(lock->waiter.lease), on_given_up);
     else if (call->hung_up)
         await_retry(call);
@@ -320,7 +320,7 @@ void lock_take(struct call *call)
         lock->waiter.deadline_ms = call_now_ms(call) + parameters->wait_ms;
         lock->waiter.done = on_waited;
         lock->is_last_attempt = parameters->wait_ms == 0;
-        if (lock->is_last_attempt && !once_is_given(&call->once))
+        if (lock->is_last_attempt && !idempotency_is_given(&call->idempotency))
             read_holder(call, grant_lease_if_free);
         else
             grant_lease(call);
@@ -402,7 +402,7 @@ static void release_if_held(struct call *call)
         call_fail_op(call);
     } else if (call->op.err == OK && call->op.get.item.lease == call->parameters.lease) {
         call_write(call, command_encode_end_lease(call->parameters.lease), reply_released);
-    } else if (once_is_given(&call->once)) {
+    } else if (idempotency_is_given(&call->idempotency)) {
         /* An earlier copy may have released it.  Ending a lease that was never granted changes
          * nothing, and returns the stored answer if there is one. */
         call_write(call, command_encode_end_lease(gate_new_id()), reply_released);

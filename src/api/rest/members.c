@@ -124,7 +124,7 @@ static void write_configuration(struct json *out, const char *name,
 /* The id of the affected member.  An id that the leader generated is looked up by address. */
 static raft_id subject_of(const struct member_change *change, const struct configuration *now)
 {
-    raft_id id = change->type == MEMBER_REPLACE ? change->newcomer : change->id;
+    raft_id id = change->type == MEMBER_REPLACE ? change->new_id : change->id;
     for (uint32_t i = 0; id == 0 && i < now->members.n; i++)
         if (strcmp(now->raft_addr[i], change->raft_addr) == 0)
             id = now->members.at[i].id;
@@ -200,7 +200,7 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
     const struct node_member *members = cluster->at;
     for (uint32_t i = 0; i < cluster->n; i++) {
         if (!slice_equal(name, slice_text(members[i].name)) || members[i].id == change->id ||
-            members[i].id == change->newcomer ||
+            members[i].id == change->new_id ||
             (!members[i].voter && strcmp(members[i].raft_addr, change->raft_addr) == 0))
             continue;
         /* A request from the member's own address is from that member, after losing its disk. */
@@ -227,7 +227,7 @@ static bool find_unnamed_self(const struct node_cluster *cluster, const struct j
         return false;
     for (uint32_t i = 0; i < cluster->n; i++) {
         const struct node_member *member = &cluster->at[i];
-        if (member->name[0] == '\0' && member->id != change->newcomer &&
+        if (member->name[0] == '\0' && member->id != change->new_id &&
             strcmp(member->raft_addr, change->raft_addr) == 0) {
             change->id = member->id;
             return true;
@@ -250,7 +250,7 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
     if (change->type == MEMBER_ADD)
         change->id = id;
     else
-        change->newcomer = id;
+        change->new_id = id;
     if (change->type == MEMBER_REPLACE &&
         !find_member(cluster, values[BODY_REPLACE].text, &change->id, problem) &&
         !find_unnamed_self(cluster, values, change)) {
@@ -346,7 +346,7 @@ static bool read_replace(const struct node_cluster *cluster, const struct json_v
         return problem_set(problem, ERR_BAD_REQUEST,
                            "{\"to\": a member} or {\"raft_addr\": where a new one will start}",
                            "the body does not specify a replacement");
-    return find_member(cluster, values[BODY_TO].text, &change->newcomer, problem);
+    return find_member(cluster, values[BODY_TO].text, &change->new_id, problem);
 }
 
 static void promote_or_replace(struct call *call)

@@ -124,11 +124,12 @@ static void reply_whoami(struct call *call, const char *kind, const struct auth_
     struct auth_role role;
     struct json out;
     json_init_object(&out);
-    json_bool(&out, "auth", call->op.credential.kind != WHO_ANYONE);
+    json_bool(&out, "auth", call->op.credential.kind != CREDENTIAL_UNCHECKED);
     if (token != NULL)
         json_string(&out, "identity", token->name);
     else
-        info_member_text(&out, "identity", call->op.credential.kind == WHO_ROOT ? AUTH_ROOT : NULL);
+        info_member_text(&out, "identity",
+                         call->op.credential.kind == CREDENTIAL_ROOT ? AUTH_ROOT : NULL);
     json_text(&out, "kind", kind);
     json_open(&out, "roles", '[');
     for (uint32_t i = 0; token != NULL && i < token->n_roles; i++)
@@ -159,15 +160,16 @@ static void found_own(struct call *call)
     else if (list->n_tokens == 0 || !token_decode(blob_slice(list->tokens[0]), &token))
         call_fail_err(call, ERR_NO_TOKEN, err_text(ERR_NO_TOKEN));
     else
-        reply_whoami(call, call->op.credential.kind == WHO_CERTIFICATE ? "certificate" : "token",
+        reply_whoami(call,
+                     call->op.credential.kind == CREDENTIAL_CERTIFICATE ? "certificate" : "token",
                      &token, list);
 }
 
 void tokens_whoami(struct call *call)
 {
-    if (call->op.credential.kind == WHO_ANYONE)
+    if (call->op.credential.kind == CREDENTIAL_UNCHECKED)
         reply_whoami(call, "anyone", NULL, NULL);
-    else if (call->op.credential.kind == WHO_ROOT)
+    else if (call->op.credential.kind == CREDENTIAL_ROOT)
         reply_whoami(call, "root", NULL, NULL);
     else
         call_read_auth(call, true, found_own);

@@ -47,7 +47,7 @@ static enum verdict on_body(void *arg, const struct envelope *envelope, struct b
     (void)body, (void)why;
     for (uint32_t i = 0; i < h->n_ids; i++)
         if (h->ids[i] == envelope->from)
-            h->lives[i] = life_of_incarnation(envelope->incarnation);
+            h->incarnations[i] = raft_incarnation_of(envelope->incarnation);
     p->bodies++;
     hostile_hears(h, frames);
     return VERDICT_ACCEPTED;

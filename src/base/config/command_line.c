@@ -1,0 +1,67 @@
+/* command_line.c - what all commands do with their command line. */
+#include <holdfast/command_line.h>
+
+#include <errno.h>
+#include <stdarg.h>
+#include <string.h>
+
+int usage_error(const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    fputs("holdfast: ", stderr);
+    vfprintf(stderr, format, args);
+    fputc('\n', stderr);
+    va_end(args);
+    return COMMAND_USAGE;
+}
+
+static void print_usage(const char *name, const struct usage *usage)
+{
+    const char *arguments = usage->arguments;
+    printf("usage: holdfast %s [FLAGS]%s%s\n\n%s\n\n", name, arguments[0] != '\0' ? " " : "",
+           arguments, usage->summary);
+    flags_print(stdout, usage->flags, usage->groups);
+    if (usage->exit_status != NULL)
+        printf("\nexit status: %s\n", usage->exit_status);
+}
+
+int command_check(const struct usage *usage, const char *name, enum flags_end end, const char *why,
+                  int argc, char **argv)
+{
+    switch (end) {
+    case FLAGS_INVALID:
+        return usage_error("%s", why);
+    case FLAGS_HELP:
+        print_usage(name, usage);
+        return COMMAND_OK;
+    case FLAGS_READ:
+        break;
+    }
+    if (argc > usage->arguments_max && usage->arguments_max == 0)
+        return usage_error("unexpected argument \"%s\": %s takes only flags", argv[0], name);
+    if (argc > usage->arguments_max)
+        return usage_error("%s takes %s; an argument with spaces needs quotes", name,
+                           usage->arguments);
+    if (argc < usage->arguments_min)
+        return usage_error("%s takes %s; see: holdfast help %s", name, usage->arguments, name);
+    return COMMAND_CONTINUE;
+}
+
+int command_read(const struct usage *usage, int *argc, char **argv, void *out)
+{
+    const char *name = argv[0];
+    char why[WHY_MAX];
+    flags_set_defaults(usage->flags, usage->groups, out);
+    enum flags_end end = flags_read(usage->flags, usage->groups, argc, argv, out, why);
+    return command_check(usage, name, end, why, *argc, argv);
+}
+
+int command_finish(int status)
+{
+    if (fflush(stdout) == 0 && !ferror(stdout))
+        return status;
+    if (errno != EPIPE)
+        fprintf(stderr, "holdfast: standard output cannot be written: %s\n", strerror(errno));
+    return status == COMMAND_OK ? COMMAND_NOT_FOUND : status;
+}

@@ -1,0 +1,12 @@
+/* command_auth.h - what command.c leaves to command_auth.c. */
+#ifndef WIRE_COMMAND_COMMAND_AUTH_H
+#define WIRE_COMMAND_COMMAND_AUTH_H
+
+#include "../cursor.h"
+
+#include <holdfast/wire.h>
+
+/* Commands about roles and tokens, and COMMAND_TIME.  ERR_CORRUPT: it is none of them. */
+enum err command_decode_auth(struct slice bytes, struct command *out);
+
+#endif

@@ -1,0 +1,86 @@
+/* command_lease.c - commands about leases: all have the same header, and SET_LEASE appends its
+ * details. */
+#include "command_lease.h"
+#include "../cursor.h"
+
+enum { HEADER_SIZE = 16, SET_SIZE = HEADER_SIZE + 16, FLAG_SINGLE = 1, FLAG_READONLY = 1 };
+
+static struct blob *encode(enum command_type type, bool flag, uint64_t id, size_t size,
+                           struct writer *rest)
+{
+    if (id == 0)
+        return NULL;
+    struct blob *blob = blob_new(size);
+    *rest = writer_of(blob->data, size);
+    write_u8(rest, (uint8_t)type);
+    write_u8(rest, flag);
+    write_zeros(rest, 6);
+    write_u64(rest, id);
+    return blob;
+}
+
+struct blob *command_encode_lease(const struct lease_info *lease)
+{
+    struct writer writer;
+    size_t size = SET_SIZE + (lease->granted != 0 ? 8u : 0);
+    if (lease->id == 0 || !lease_ttl_valid(lease->ttl_ms))
+        return NULL;
+    struct blob *blob = encode(COMMAND_SET_LEASE, lease->single, lease->id, size, &writer);
+    write_u64(&writer, lease->ttl_ms);
+    write_u64(&writer, lease->owner);
+    if (lease->granted != 0)
+        write_u64(&writer, lease->granted);
+    return blob;
+}
+
+struct blob *command_encode_end_lease(uint64_t id)
+{
+    struct writer writer;
+    return encode(COMMAND_END_LEASE, false, id, HEADER_SIZE, &writer);
+}
+
+struct blob *command_encode_expiry(const struct lease_info *lease)
+{
+    struct writer writer;
+    if (lease->granted == 0 || lease->id == 0)
+        return command_encode_end_lease(lease->id);
+    struct blob *blob = encode(COMMAND_END_LEASE, false, lease->id, HEADER_SIZE + 8, &writer);
+    write_u64(&writer, lease->granted);
+    return blob;
+}
+
+struct blob *command_encode_end_unused_lease(uint64_t id)
+{
+    struct writer writer;
+    return encode(COMMAND_END_LEASE, true, id, HEADER_SIZE, &writer);
+}
+
+struct blob *command_encode_keep_lease(uint64_t id, bool readonly)
+{
+    struct writer writer;
+    return encode(COMMAND_KEEP_LEASE, readonly, id, HEADER_SIZE, &writer);
+}
+
+enum err command_decode_lease(struct slice bytes, struct command *out)
+{
+    struct reader reader = reader_of(bytes);
+    enum command_type type = (enum command_type)read_u8(&reader);
+    uint8_t flag = read_u8(&reader);
+    read_zeros(&reader, 6);
+    struct lease_info lease = { .id = read_u64(&reader) };
+    if (type == COMMAND_SET_LEASE) {
+        lease.ttl_ms = read_u64(&reader);
+        lease.owner = read_u64(&reader);
+        lease.single = flag == FLAG_SINGLE;
+    }
+    bool may_name_grant = type == COMMAND_SET_LEASE || (type == COMMAND_END_LEASE && flag == 0);
+    if (may_name_grant && reader.left > 0 && (lease.granted = read_u64(&reader)) == 0)
+        return ERR_CORRUPT;
+    *out = (struct command) { .type = type,
+                              .lease = lease,
+                              .readonly = type == COMMAND_KEEP_LEASE && flag == FLAG_READONLY };
+    out->if_unused = type == COMMAND_END_LEASE && flag != 0;
+    bool valid = reader_ended(&reader) && lease.id != 0 && flag <= 1 &&
+                 (type != COMMAND_SET_LEASE || lease_ttl_valid(lease.ttl_ms));
+    return valid ? OK : ERR_CORRUPT;
+}

@@ -1,0 +1,60 @@
+/* envelope.c - the first bytes of every body between nodes: sender and receiver. */
+#include "../cursor.h"
+#include "frame.h"
+
+#include <holdfast/wire.h>
+
+enum { CHECKED_SIZE = ENVELOPE_SIZE - 8, MAGIC_SIZE = 8 };
+
+static const char magic[MAGIC_SIZE] = { 'H', 'O', 'L', 'D', 'F', 'A', 'S', 'T' };
+
+void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE_SIZE])
+{
+    struct writer writer = writer_of(out, ENVELOPE_SIZE);
+    write_slice(&writer, slice_of(magic, MAGIC_SIZE));
+    write_u16(&writer, FORMAT_VERSION);
+    write_u16(&writer, envelope->cluster_version);
+    write_u32(&writer, envelope->n_frames);
+    write_u64(&writer, envelope->cluster);
+    write_u64(&writer, envelope->from);
+    write_u64(&writer, envelope->to);
+    write_slice(&writer, slice_of(envelope->incarnation, INCARNATION_SIZE));
+    write_u64(&writer, checksum(0, slice_of(out, CHECKED_SIZE)));
+}
+
+/* The sentence that says what is wrong, or NULL.  Magic and version come first and stay where they
+ * are in every version, to distinguish other protocols and versions from corruption. */
+static const char *envelope_trouble(struct slice bytes, struct envelope *out)
+{
+    if (bytes.size < ENVELOPE_SIZE)
+        return "the body is too short for an envelope";
+    struct reader reader = reader_of(slice_of(bytes.data, ENVELOPE_SIZE));
+    if (memcmp(read_bytes(&reader, MAGIC_SIZE), magic, MAGIC_SIZE) != 0)
+        return "the body does not begin with a Holdfast envelope";
+    if (read_u16(&reader) != FORMAT_VERSION)
+        return "the sender has another format version than " FORMAT_VERSION_TEXT ", so the two "
+               "cannot share a cluster; " FORMAT_ADVICE;
+
+    out->cluster_version = read_u16(&reader);
+    out->n_frames = read_u32(&reader);
+    out->cluster = read_u64(&reader);
+    out->from = read_u64(&reader);
+    out->to = read_u64(&reader);
+    memcpy(out->incarnation, read_bytes(&reader, INCARNATION_SIZE), INCARNATION_SIZE);
+    if (read_u64(&reader) != checksum(0, slice_of(bytes.data, CHECKED_SIZE)))
+        return "the envelope does not match its checksum";
+    if (out->cluster == 0)
+        return "the envelope names no cluster";
+    if (out->from == 0 || out->to == 0)
+        return "the envelope has no valid sender and receiver";
+    if (out->n_frames > (PEER_BODY_MAX - ENVELOPE_SIZE) / FRAME_HEADER_SIZE)
+        return "the envelope announces more frames than fit into a body";
+    return NULL;
+}
+
+enum err envelope_decode(struct slice bytes, struct envelope *out, const char **why)
+{
+    *out = (struct envelope){ 0 };
+    *why = envelope_trouble(bytes, out);
+    return *why == NULL ? OK : ERR_BAD_REQUEST;
+}
