@@ -15,7 +15,7 @@ noinst_LTLIBRARIES =
 noinst_HEADERS = include/holdfast/address.h include/holdfast/api.h include/holdfast/auth.h include/holdfast/base64.h \
 	include/holdfast/blob.h include/holdfast/changes.h include/holdfast/clock.h include/holdfast/command_line.h include/holdfast/connect.h \
 	include/holdfast/descriptors.h include/holdfast/err.h include/holdfast/hex.h include/holdfast/histogram.h \
-	include/holdfast/gate.h include/holdfast/http.h include/holdfast/http_client.h include/holdfast/json.h include/holdfast/limits.h include/holdfast/log.h include/holdfast/look.h \
+	include/holdfast/admission.h include/holdfast/http.h include/holdfast/http_client.h include/holdfast/json.h include/holdfast/limits.h include/holdfast/log.h include/holdfast/look.h \
 	include/holdfast/mapped_files.h include/holdfast/node.h include/holdfast/op.h \
 	include/holdfast/options.h include/holdfast/panic.h include/holdfast/peer.h \
 	include/holdfast/percent.h include/holdfast/raft.h include/holdfast/secret_file.h include/holdfast/settings.h include/holdfast/server.h \
@@ -24,7 +24,7 @@ noinst_HEADERS = include/holdfast/address.h include/holdfast/api.h include/holdf
 	include/holdfast/grpc.h include/holdfast/values.h include/holdfast/verify.h include/holdfast/wire.h
 
 # Top to bottom: each archive links only what is behind it.
-PROGRAM_ARCHIVES = libcli.a libtools.a libserver.a libapi.a libgate.a libnode.a libstatemachine.a libstorage.a \
+PROGRAM_ARCHIVES = libcli.a libtools.a libserver.a libapi.a libadmission.a libnode.a libstatemachine.a libstorage.a \
 	libpeer.a libhttp.a libtls.a libtrace.a libwire.a libauth.a libraft.a libbase.a
 PROGRAM_LIBS = $(PROGRAM_ARCHIVES) libclient.la libbase.a $(LIBRARY_LIBS)
 
@@ -46,7 +46,7 @@ include src/tls/include.am
 include src/http/include.am
 include src/peer/include.am
 include src/node/include.am
-include src/gate/include.am
+include src/admission/include.am
 include src/api/include.am
 include src/server/include.am
 include src/tools/include.am

@@ -43,8 +43,8 @@ tests:
       - { series: 'holdfast_certificate_expiry_timestamp_seconds{instance="a"}', values: "86400x9" }
       - { series: 'holdfast_certificate_expiry_timestamp_seconds{instance="b"}', values: "0x9" }
       - { series: 'holdfast_certificate_expiry_timestamp_seconds{instance="c"}', values: "9e6x9" }
-      - { series: 'holdfast_member_ill{instance="a",member="c",cause="clock"}', values: "1x9" }
-      - { series: 'holdfast_member_ill{instance="b",member="c",cause="clock"}', values: "1x9" }
+      - { series: 'holdfast_member_degraded{instance="a",member="c",cause="clock"}', values: "1x9" }
+      - { series: 'holdfast_member_degraded{instance="b",member="c",cause="clock"}', values: "1x9" }
       - { series: 'holdfast_state_free_bytes{instance="a"}', values: "1000-10x40" }
       - { series: 'holdfast_state_free_bytes{instance="b"}', values: "1000-1x40" }
     alert_rule_test:
@@ -54,7 +54,7 @@ tests:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations: { summary: "A certificate of a expires within three weeks." }
       - eval_time: 1m
-        alertname: HoldfastMemberIll
+        alertname: HoldfastMemberDegraded
         exp_alerts:
           - exp_labels: { severity: warning, member: c, cause: clock }
             exp_annotations: { summary: "The clock of c is much worse than the others'." }

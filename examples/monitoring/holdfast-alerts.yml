@@ -51,8 +51,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "At this rate {{ $labels.instance }} has no room left in six hours."
-      - alert: HoldfastMemberIll
-        expr: max by (job, member, cause) (holdfast_member_ill) == 1
+      - alert: HoldfastMemberDegraded
+        expr: max by (job, member, cause) (holdfast_member_degraded) == 1
         labels: { severity: warning }
         annotations:
           summary: "The {{ $labels.cause }} of {{ $labels.member }} is much worse than the others'."

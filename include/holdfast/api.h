@@ -4,7 +4,7 @@
 #define HOLDFAST_API_H
 
 #include <holdfast/err.h>
-#include <holdfast/gate.h>
+#include <holdfast/admission.h>
 #include <holdfast/http.h>
 #include <holdfast/node.h>
 #include <holdfast/peer.h>
@@ -41,7 +41,7 @@ struct api_config {
     struct tracer *tracer; /* NULL: requests are not traced */
     api_reload_fn *reload; /* NULL: reloading is not supported */
     void *arg;
-    struct gate *gate;               /* borrowed; NULL: no access control */
+    struct admission *admission;               /* borrowed; NULL: no access control */
     const char *storage;             /* "lmdb" or "memory", as /status shows it */
     const char *lmdb_version;        /* as /version shows it; NULL: not known */
     const char *http_addr;           /* host:port of this node, for clients */
@@ -65,7 +65,7 @@ void api_handle(void *api, struct http_request *request);
 void api_trace_forwarded(struct tracer *tracer, const struct op *op, uint64_t took_us);
 
 /* Updates only the timeouts and slow_ms. */
-void api_tune(struct api *api, const struct api_config *config);
+void api_reconfigure(struct api *api, const struct api_config *config);
 uint16_t api_port(const struct api *api); /* the one listened on */
 /* New requests are answered 503 shutting_down and their connections closed. */
 void api_stop(struct api *api);

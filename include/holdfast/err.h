@@ -34,7 +34,7 @@ enum err {
     ERR_TOKEN_EXISTS,
     /* a lease does not exist, has expired, or belongs to another identity */
     ERR_NO_LEASE,
-    ERR_HELD,        /* another client has the lock */
+    ERR_LOCK_HELD,        /* another client has the lock */
     ERR_KEY_REUSED,  /* the idempotency key belongs to another request */
     ERR_KEYS_FULL,   /* no further idempotency key can be stored */
     /* the history does not reach back to that revision */

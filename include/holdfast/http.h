@@ -37,7 +37,7 @@ struct http_config {
     const struct http_server *port_owner;
     size_t headers_max, body_max;     /* bytes */
     uint32_t connections_max; /* at this limit idle connections are closed, or accepting pauses */
-    uint32_t still_ms;        /* a connection idle for this long may be closed at a limit */
+    uint32_t evict_after_ms;        /* a connection idle for this long may be closed at a limit */
     size_t held_max;          /* total bytes of large bodies and unsent large responses */
     size_t held_max_all;      /* of all threads; a huge response needs only to fit into this */
     uint32_t headers_timeout_ms; /* from the first byte of a request to the end of its headers */
@@ -77,8 +77,8 @@ MUST_CHECK enum err http_server_new(struct event_base *base, const struct http_c
 /* The actual port if the configured one was 0. */
 uint16_t http_server_port(const struct http_server *server);
 /* Pauses accepting; clients wait in the listen backlog. */
-void http_server_hold(struct http_server *server);
-void http_server_unhold(struct http_server *server);
+void http_server_pause(struct http_server *server);
+void http_server_resume(struct http_server *server);
 /* Stops accepting; open connections are closed after their current response. */
 void http_server_stop(struct http_server *server);
 uint32_t http_server_pending(const struct http_server *server); /* unanswered requests */
@@ -87,9 +87,9 @@ void http_server_free(struct http_server *server);              /* closes all co
 struct http_stats {
     uint64_t connections_open, connections_total;
     uint64_t connections_refused; /* how often accepting paused */
-    uint64_t connections_yielded; /* closed at a limit, for others */
+    uint64_t connections_evicted; /* closed at a limit, for others */
     uint64_t bytes_held;          /* of held_max */
-    uint64_t requests, guard_rejections, timeouts, bytes_in, bytes_out;
+    uint64_t requests, rejected_requests, timeouts, bytes_in, bytes_out;
 };
 void http_server_stats(const struct http_server *server, struct http_stats *out);
 
@@ -109,7 +109,7 @@ const char *http_request_header(const struct http_request *request, const char *
 const char *http_request_certificate(const struct http_request *request);
 /* Whether the client's certificate names this host.  True for connections without certificates:
  * plain ones, and those made with a cluster key. */
-bool http_request_names_host(const struct http_request *request, const char *host);
+bool http_request_matches_host(const struct http_request *request, const char *host);
 /* The client's IP address as text, "" if the connection has ended. */
 enum { HTTP_PEER_MAX = 64 };
 void http_request_peer(const struct http_request *request, char out[HTTP_PEER_MAX]);
@@ -144,8 +144,8 @@ enum {
 struct http_stream *http_reply_stream(struct http_request *request, const char *content_type,
                                       const struct http_header *headers, size_t n_headers,
                                       uint64_t size, const struct http_stream_events *events);
-/* Whether this much may be sent now; if not, try again a little later.  See http_reply_has_room. */
-bool http_stream_has_room(struct http_stream *stream, size_t size);
+/* Whether this much may be sent now; if not, try again a little later.  See http_reply_fits. */
+bool http_stream_fits(struct http_stream *stream, size_t size);
 /* Sends a non-empty blob and takes its reference.  False: the client is lagging. */
 bool http_stream_send(struct http_stream *stream, struct blob *bytes);
 /* Ends the response and frees the stream.  If less than the announced size was sent, closes the
@@ -175,7 +175,7 @@ void http_tunnel_close(struct http_tunnel *tunnel);
 /* Whether a response body of this size fits into held_max; idle connections that hold large bodies
  * are closed if necessary.  False: the connection will be closed after its response.  http_reply
  * does not check this itself. */
-bool http_reply_has_room(struct http_request *request, size_t size);
+bool http_reply_fits(struct http_request *request, size_t size);
 /* Marks the connection as a cluster member's: limits of memory do not apply, and it is the last to
  * be closed for others. */
 void http_request_trust(struct http_request *request);
@@ -183,9 +183,10 @@ void http_request_trust(struct http_request *request);
 /* Called from the event loop for a request that has been pending for still_ms or longer.  If the
  * client has disconnected, true closes the connection.  If its connection is needed for others,
  * true promises a response soon, of whatever kind. */
-enum http_hurry { HTTP_HUNG_UP, HTTP_CONNECTION_WANTED };
-typedef bool http_hurry_fn(void *arg, struct http_request *request, enum http_hurry why);
-void http_server_set_hurry(struct http_server *server, http_hurry_fn *hurry); /* none by default */
+enum http_cancel_reason { HTTP_HUNG_UP, HTTP_CONNECTION_NEEDED };
+typedef bool http_cancel_fn(void *arg, struct http_request *request, enum http_cancel_reason why);
+void http_server_set_cancel(struct http_server *server,
+                            http_cancel_fn *hurry); /* none by default */
 
 /* Adds headers to the errors that the server itself reports.  Fills at most `max` places and
  * returns their number; the strings are valid until the next call.  None by default. */

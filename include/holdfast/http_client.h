@@ -14,7 +14,7 @@ struct http_client_request {
     struct evdns_base *dns; /* NULL: looking up a name blocks */
     struct tls *tls;        /* NULL: plain HTTP */
     unsigned key;           /* as for tls_connect */
-    bool any_host;          /* the caller checks the certificate, with tls_names_host */
+    bool any_host;          /* the caller checks the certificate, with tls_matches_host */
     const char *method, *path;
     const char *headers; /* lines that end in CRLF, or "" */
     struct slice body;

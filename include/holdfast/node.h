@@ -146,7 +146,7 @@ struct node_status {
     uint64_t majority_round_trip_us; /* 0: not known */
     int64_t clock_ahead_ms;     /* relative to the clocks of a majority */
     bool disk_stalled, stopping, no_space;
-    bool no_copy_space;         /* for a copy of the state, which a follower needs */
+    bool no_snapshot_space;         /* for a copy of the state, which a follower needs */
     long pinned_by;             /* the process whose pinned pages cause no_space; else 0 */
     bool at_quota;              /* the quota is reached */
     uint64_t quota;             /* 0: no quota */
@@ -178,7 +178,7 @@ struct node_stats {
     struct histogram log_us;        /* on each node: entries handed to the log until they are
                                      * durable */
     struct histogram flush_us, round_trip_us; /* of the state; of probes */
-    uint64_t ill_handovers, watches, leases, leased_keys, leases_expired, history_revisions;
+    uint64_t degraded_handovers, watches, leases, leased_keys, leases_expired, history_revisions;
     uint64_t proposals_waiting, proposals_waiting_bytes, reads_waiting, pending_bytes;
     uint64_t idempotency_keys;
     struct log_stats log;

@@ -23,7 +23,7 @@ struct network;
 struct network_ops {
     /* Queues one encoded frame (takes the reference).  A full queue drops its oldest frame.
      * An `answer` does not linger. */
-    void (*send)(struct network *, raft_id to, enum lane, bool answer, struct blob *frame);
+    void (*send)(struct network *, raft_id to, enum lane, bool urgent, struct blob *frame);
     /* Sends what is queued now instead of at the end of the turn. */
     void (*flush)(struct network *);
     /* From now on a few frames on this peer's bulk lane may be delayed this long for batching. 0:
@@ -66,8 +66,8 @@ struct network_events {
 enum { REFUSAL_MAX = 1024 };
 
 struct network_stats {
-    uint64_t exchanges_out, exchanges_in, frames_out, frames_in, bytes_out, bytes_in;
-    uint64_t frames_dropped, exchanges_failed, refused_in, refused_out;
+    uint64_t bodies_out, bodies_in, frames_out, frames_in, bytes_out, bytes_in;
+    uint64_t frames_dropped, connection_failures, refused_in, refused_out;
 };
 
 /* ---- connections */
@@ -82,7 +82,8 @@ struct transport_config {
     raft_id self;
     unsigned char incarnation[INCARNATION_SIZE];
     uint32_t connect_timeout_ms; /* of a peer connection */
-    uint32_t answer_timeout_ms;  /* closes a connection if the peer answers nothing for this long */
+    uint32_t
+        response_timeout_ms;     /* closes a connection if the peer answers nothing for this long */
     uint32_t connections_max;    /* from other nodes to this one; 0: 256 */
     struct tls *tls;             /* of all connections; NULL: they are plain.  Borrowed */
 };

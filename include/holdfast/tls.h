@@ -52,8 +52,8 @@ unsigned tls_version(const struct tls *tls);
 /* For a socket that evhttp accepts: the server's side. */
 struct bufferevent *tls_accept(struct tls *tls, struct event_base *base);
 /* The client's side, for settings with `both` or a cluster key.  The other side's certificate must
- * name `host`, a name or an IP address; NULL: the caller checks with tls_names_host.  `key` is the
- * index of the cluster key to use, taken modulo their number.  `options` as for
+ * name `host`, a name or an IP address; NULL: the caller checks with tls_matches_host.  `key` is
+ * the index of the cluster key to use, taken modulo their number.  `options` as for
  * bufferevent_socket_new. */
 struct bufferevent *tls_connect(struct tls *tls, struct event_base *base, const char *host,
                                 unsigned key, int options);
@@ -61,7 +61,7 @@ struct bufferevent *tls_connect(struct tls *tls, struct event_base *base, const 
  * yet. */
 unsigned tls_keys(struct tls *tls);
 /* Whether this side's certificate names the host; with a cluster key, always. */
-bool tls_own_names_host(struct tls *tls, const char *host);
+bool tls_own_matches_host(struct tls *tls, const char *host);
 
 /* The functions below may be called with a plain bufferevent: it is open, has no certificate ... */
 bool tls_is_secure(struct bufferevent *bev);
@@ -74,7 +74,7 @@ bool tls_has_expired(struct bufferevent *bev);
  * than IDENTITY_NAME_MAX. */
 bool tls_common_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1]);
 /* Whether the other side's verified certificate names this host; with a cluster key, always. */
-bool tls_names_host(struct bufferevent *bev, const char *host);
+bool tls_matches_host(struct bufferevent *bev, const char *host);
 /* Why the connection failed, a few words; "" if TLS was not the reason.  True: the other side
  * speaks plain HTTP.  Call it only once. */
 bool tls_why_failed(struct bufferevent *bev, char *out, size_t size);
@@ -86,10 +86,10 @@ void tls_write_now(struct bufferevent *bev);
 void tls_write(struct bufferevent *bev, struct evbuffer *bytes);
 /* Input that OpenSSL holds back is read in the next loop turn.  To be called when input was removed
  * or reading enabled: libevent alone would wait for the socket. */
-void tls_read_on(struct bufferevent *bev);
+void tls_resume_reading(struct bufferevent *bev);
 /* Bytes written to the socket so far. */
 uint64_t tls_written(struct bufferevent *bev);
 /* Notifies the peer that no more data will be sent. */
-void tls_say_end(struct bufferevent *bev);
+void tls_close_notify(struct bufferevent *bev);
 
 #endif

@@ -22,7 +22,7 @@ enum { TRACE_PARENT_SIZE = 55 }; /* of the header's value, without NUL */
 bool trace_parse(const char *header, struct trace_context *out);
 void trace_format(const struct trace_context *context, char out[TRACE_PARENT_SIZE + 1]);
 /* Begins a new span in the same trace; `parent` gets the one before. */
-void trace_descend(struct trace_context *context, unsigned char parent[8]);
+void trace_start_child(struct trace_context *context, unsigned char parent[8]);
 static inline bool trace_exists(const struct trace_context *context)
 {
     static const unsigned char none[16];
@@ -53,7 +53,7 @@ void tracer_begin(struct tracer *tracer, const char *header, struct trace_contex
                   unsigned char parent[8]);
 void tracer_add(struct tracer *tracer, struct trace_span span);
 /* Adds a child of the context's span; both times are in microseconds before now. */
-void tracer_add_part(struct tracer *tracer, const struct trace_context *of, const char *name,
+void tracer_add_child(struct tracer *tracer, const struct trace_context *of, const char *name,
                      uint64_t began_us, uint64_t ended_us);
 
 struct tracer_stats {

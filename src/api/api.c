@@ -1,6 +1,6 @@
 /* api.c - starts and stops the server and its fronts. */
 #include "call.h"
-#include "hasher.h"
+#include "security/password_hasher.h"
 
 #include <holdfast/panic.h>
 
@@ -8,21 +8,21 @@
 #include <stdlib.h>
 
 /* The front on the node's loop listens if there is no worker. */
-static enum err open_fronts(struct api *api, char *message)
+static enum err start_workers(struct api *api, char *message)
 {
     unsigned threads = api->config.http_threads;
     bool good = threads == 0 || task_inbox_init(&api->inbox, api->base);
     enum err err = OK;
     for (unsigned i = 0; i <= threads && good && err == OK; i++) {
-        struct front *front = &api->fronts[api->n_fronts++];
-        good = front_init(front, api, i == 0 ? api->base : NULL);
+        struct worker *worker = &api->workers[api->n_workers++];
+        good = worker_init(worker, api, i == 0 ? api->base : NULL);
         if (good && (i > 0 || threads == 0))
-            err = front_listen(front, i > 1 ? &api->fronts[1] : NULL, message);
+            err = worker_listen(worker, i > 1 ? &api->workers[1] : NULL, message);
     }
     if (good && err == OK && api->config.probes_listen != NULL)
-        err = front_listen_probes(&api->fronts[0], message);
+        err = worker_listen_probes(&api->workers[0], message);
     for (unsigned i = 0; i <= threads && good && err == OK; i++)
-        good = front_start(&api->fronts[i]);
+        good = worker_start(&api->workers[i]);
     if (good)
         return err;
     snprintf(message, HTTP_MESSAGE_MAX, "cannot start %u HTTP threads", threads);
@@ -39,15 +39,15 @@ enum err api_new(struct event_base *base, const struct api_config *config, struc
     api->base = base;
     api->node = node;
     api->identity = *node_identity(node);
-    api_tune(api, config);
+    api_reconfigure(api, config);
     api->defaults.redirect = config->redirect;
     api->browsers.own_addr = config->http_addr != NULL ? config->http_addr : "";
     api->browsers.hosts = config->allow_hosts != NULL ? config->allow_hosts : "";
     api->browsers.origins = config->allow_origins != NULL ? config->allow_origins : "";
     api->started_ms = config->now_ms(config->arg);
     api->routes = routes_all(&api->n_routes);
-    api->fronts = memory_new_array(config->http_threads + 1, sizeof *api->fronts);
-    enum err err = open_fronts(api, message);
+    api->workers = memory_new_array(config->http_threads + 1, sizeof *api->workers);
+    enum err err = start_workers(api, message);
     if (err == OK)
         *out = api;
     else
@@ -55,7 +55,7 @@ enum err api_new(struct event_base *base, const struct api_config *config, struc
     return err;
 }
 
-void api_tune(struct api *api, const struct api_config *config)
+void api_reconfigure(struct api *api, const struct api_config *config)
 {
     api->defaults.timeout_ms = config->default_timeout_ms;
     api->defaults.timeout_max_ms = config->max_timeout_ms;
@@ -66,12 +66,12 @@ void api_tune(struct api *api, const struct api_config *config)
 void api_handle(void *arg, struct http_request *request)
 {
     struct api *api = arg;
-    front_handle_peer(&api->fronts[0], request);
+    worker_handle_peer(&api->workers[0], request);
 }
 
 uint16_t api_port(const struct api *api)
 {
-    return http_server_port(api->fronts[api->n_fronts > 1 ? 1 : 0].http);
+    return http_server_port(api->workers[api->n_workers > 1 ? 1 : 0].http);
 }
 
 void api_stop(struct api *api)
@@ -79,23 +79,23 @@ void api_stop(struct api *api)
     if (api->stopping)
         return;
     api->stopping = true;
-    for (unsigned i = 0; i < api->n_fronts; i++)
-        front_stop(&api->fronts[i]);
+    for (unsigned i = 0; i < api->n_workers; i++)
+        worker_stop(&api->workers[i]);
 }
 
 bool api_idle(const struct api *api)
 {
     uint64_t calls = 0;
-    for (unsigned i = 0; i < api->n_fronts; i++)
-        calls += atomic_load_explicit(&api->fronts[i].n_calls, memory_order_relaxed);
+    for (unsigned i = 0; i < api->n_workers; i++)
+        calls += atomic_load_explicit(&api->workers[i].n_calls, memory_order_relaxed);
     return calls == 0;
 }
 
 void api_detach(struct api *api)
 {
     hasher_stop(api);
-    for (unsigned i = 0; i < api->n_fronts; i++)
-        front_join(&api->fronts[i]);
+    for (unsigned i = 0; i < api->n_workers; i++)
+        worker_join(&api->workers[i]);
     if (api->inbox.event != NULL)
         task_inbox_run(&api->inbox); /* tasks still queued for the node */
     api->detached = true;
@@ -107,9 +107,9 @@ void api_free(struct api *api)
         return;
     if (!api->detached)
         api_detach(api);
-    for (unsigned i = 0; i < api->n_fronts; i++)
-        front_fini(&api->fronts[i]);
+    for (unsigned i = 0; i < api->n_workers; i++)
+        worker_fini(&api->workers[i]);
     task_inbox_fini(&api->inbox);
-    free(api->fronts);
+    free(api->workers);
     free(api);
 }

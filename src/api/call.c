@@ -4,9 +4,9 @@
  * folder uses the node.  On the node's own loop both are plain calls.  A worker thread posts them
  * to the loop and gets them back. */
 #include "call.h"
-#include "spans.h"
+#include "monitoring/trace_spans.h"
 
-#include <holdfast/gate.h>
+#include <holdfast/admission.h>
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
@@ -14,33 +14,33 @@
 /* ---- begin and end */
 
 /* Only the front's own thread writes the counter. */
-static void count_calls(struct front *front, int more)
+static void count_calls(struct worker *worker, int more)
 {
-    uint64_t n = atomic_load_explicit(&front->n_calls, memory_order_relaxed);
-    atomic_store_explicit(&front->n_calls, n + (uint64_t)more, memory_order_relaxed);
+    uint64_t n = atomic_load_explicit(&worker->n_calls, memory_order_relaxed);
+    atomic_store_explicit(&worker->n_calls, n + (uint64_t)more, memory_order_relaxed);
 }
 
-struct call *call_new(struct front *front, struct http_request *request)
+struct call *call_new(struct worker *worker, struct http_request *request)
 {
     struct call *call = memory_new(sizeof *call);
-    call->front = front;
+    call->worker = worker;
     if (request == NULL)
         return call;
     call->http = request;
     http_request_set_user(request, call);
-    call->started_us = front->api->config.now_us(front->api->config.arg);
-    if (front->api->config.tracer != NULL)
+    call->started_us = worker->api->config.now_us(worker->api->config.arg);
+    if (worker->api->config.tracer != NULL)
         spans_begin(call);
-    TAILQ_INSERT_TAIL(&front->calls, call, link);
-    count_calls(front, 1);
+    TAILQ_INSERT_TAIL(&worker->calls, call, link);
+    count_calls(worker, 1);
     return call;
 }
 
 struct http_request *call_take_request(struct call *call)
 {
     struct http_request *request = call->http;
-    TAILQ_REMOVE(&call->front->calls, call, link);
-    count_calls(call->front, -1);
+    TAILQ_REMOVE(&call->worker->calls, call, link);
+    count_calls(call->worker, -1);
     call->http = NULL;
     return request;
 }
@@ -48,15 +48,15 @@ struct http_request *call_take_request(struct call *call)
 void call_on_stop(struct call *call, void (*stop)(struct call *))
 {
     if (call->stop != NULL)
-        TAILQ_REMOVE(&call->front->streams, call, link);
+        TAILQ_REMOVE(&call->worker->streams, call, link);
     call->stop = stop;
     if (stop != NULL)
-        TAILQ_INSERT_TAIL(&call->front->streams, call, link);
+        TAILQ_INSERT_TAIL(&call->worker->streams, call, link);
 }
 
-void call_stop_streams(struct front *front)
+void call_stop_streams(struct worker *worker)
 {
-    for (struct call *call; (call = TAILQ_FIRST(&front->streams)) != NULL;) {
+    for (struct call *call; (call = TAILQ_FIRST(&worker->streams)) != NULL;) {
         void (*stop)(struct call *) = call->stop;
         call_on_stop(call, NULL);
         stop(call);
@@ -74,38 +74,38 @@ void call_end(struct call *call)
     if (call->dialect != NULL)
         call->dialect->free(call);
     free(call->location);
-    free(call->room);
-    free(call->more_room);
+    free(call->ctx);
+    free(call->ctx_data);
     free(call);
 }
 
 /* ---- between threads */
 
-static void arrive(struct task *task)
+static void run_task(struct task *task)
 {
     struct call *call = (struct call *)(void *)((char *)task - offsetof(struct call, task));
     call->next(call);
 }
 
-static void go(struct call *call, struct task_outbox *outbox, void (*next)(struct call *))
+static void post_to(struct call *call, struct task_outbox *outbox, void (*next)(struct call *))
 {
     call->next = next;
-    call->task.run = arrive;
+    call->task.run = run_task;
     task_outbox_put(outbox, &call->task);
 }
 
-void call_to_loop(struct call *call, struct front *front, void (*next)(struct call *))
+void call_to_main(struct call *call, struct worker *worker, void (*next)(struct call *))
 {
-    if (front->worker)
-        go(call, &front->to_loop, next);
+    if (worker->has_thread)
+        post_to(call, &worker->to_main, next);
     else
         next(call);
 }
 
-void call_from_loop(struct call *call, struct front *front, void (*next)(struct call *))
+void call_from_main(struct call *call, struct worker *worker, void (*next)(struct call *))
 {
-    if (front->worker)
-        go(call, &front->from_loop, next);
+    if (worker->has_thread)
+        post_to(call, &worker->from_main, next);
     else
         next(call);
 }
@@ -113,36 +113,36 @@ void call_from_loop(struct call *call, struct front *front, void (*next)(struct 
 /* ---- one operation */
 
 /* Reports to the gate whether the node recognised the token. */
-static void learn(const struct call *call)
+static void record_token_validity(const struct call *call)
 {
-    struct gate *gate = call->front->api->config.gate;
+    struct admission *admission = call->worker->api->config.admission;
     bool is_known = call->op.identity != NULL && call->op.identity[0] != '\0';
-    if (gate != NULL && (is_known || call->op.err == ERR_UNAUTHENTICATED))
-        gate_learn(gate, &call->op.credential, is_known);
+    if (admission != NULL && (is_known || call->op.err == ERR_UNAUTHENTICATED))
+        admission_set_verified(admission, &call->op.credential, is_known);
 }
 
-static void arrived(struct call *call)
+static void on_returned(struct call *call)
 {
     call->submitted = false;
     if (call->abandoned) { /* while it was on its way back from the node's thread */
         call_end(call);
         return;
     }
-    call->knows_node = true;
+    call->has_node_status = true;
     if (call->once_sent && op_write_result(&call->op) != NULL)
         call->replayed = call->replayed || call->op.write.result->replayed;
-    if (call->front->worker && call->op.status != NULL)
-        call->front->node = call->node;
+    if (call->worker->has_thread && call->op.status != NULL)
+        call->worker->node = call->node;
     if (call->op.credential.kind == CREDENTIAL_TOKEN)
-        learn(call);
-    bool may = call->op.err != ERR_UNAUTHENTICATED && call->op.err != ERR_FORBIDDEN;
-    if (may || call->refused == NULL)
+        record_token_validity(call);
+    bool allowed = call->op.err != ERR_UNAUTHENTICATED && call->op.err != ERR_FORBIDDEN;
+    if (allowed || call->refused == NULL)
         call->finish(call);
     else
         call->refused(call);
 }
 
-static void completed(struct op *op)
+static void on_op_completed(struct op *op)
 {
     struct call *call = op->user;
     if (call->abandoned) { /* the server may be gone, too */
@@ -150,12 +150,12 @@ static void completed(struct op *op)
         call_end(call);
         return;
     }
-    call_from_loop(call, call->front, arrived);
+    call_from_main(call, call->worker, on_returned);
 }
 
 static void submit(struct call *call)
 {
-    node_submit(call->front->api->node, &call->op);
+    node_submit(call->worker->api->node, &call->op);
 }
 
 struct op *call_prepare(struct call *call, enum op_type type)
@@ -189,7 +189,7 @@ static void submit_with(struct call *call, const struct parameters *parameters,
     op->read.max_stale_ms = parameters->max_stale_ms;
     /* With thousands of watches this would be most of the work; `node` stays as it was. */
     op->status = op->type == OP_WATCH && call->http == NULL ? NULL : &call->node;
-    op->done = completed;
+    op->done = on_op_completed;
     op->user = call;
     call_submit_again(call);
 }
@@ -210,7 +210,7 @@ void call_submit_check(struct call *call, void (*finish)(struct call *))
 void call_submit_again(struct call *call)
 {
     call->submitted = true;
-    call_to_loop(call, call->front, submit);
+    call_to_main(call, call->worker, submit);
 }
 
 void call_submit(struct call *call, enum op_type type, void (*finish)(struct call *))
@@ -278,9 +278,9 @@ void call_change(struct call *call, const struct member_change *change,
     call_submit_op(call, finish);
 }
 
-void call_close_backup(struct front *front, uint64_t id)
+void call_close_backup(struct worker *worker, uint64_t id)
 {
-    struct call *call = call_new(front, NULL);
+    struct call *call = call_new(worker, NULL);
     call_prepare(call, OP_BACKUP_CLOSE)->backup_close.id = id;
     call_submit_op(call, call_end);
 }
@@ -292,7 +292,7 @@ struct blob *call_command(const struct call *call)
 
 uint64_t call_now_ms(const struct call *call)
 {
-    const struct api_config *config = &call->front->api->config;
+    const struct api_config *config = &call->worker->api->config;
     return config->now_ms(config->arg);
 }
 
@@ -304,31 +304,31 @@ void call_limit_timeout(struct call *call)
 
 /* ---- the node's status */
 
-static void refreshed(struct call *call)
+static void on_status_refreshed(struct call *call)
 {
-    call->front->node = call->node;
-    call->front->refreshing = false;
+    call->worker->node = call->node;
+    call->worker->refreshing = false;
     call_end(call);
 }
 
-const struct node_status *call_front_node(struct front *front)
+const struct node_status *worker_node_status(struct worker *worker)
 {
-    if (!front->refreshing && !front->api->detached) {
-        struct call *call = call_new(front, NULL);
-        front->refreshing = true;
-        call_submit(call, OP_STATUS, refreshed);
+    if (!worker->refreshing && !worker->api->detached) {
+        struct call *call = call_new(worker, NULL);
+        worker->refreshing = true;
+        call_submit(call, OP_STATUS, on_status_refreshed);
     }
-    return &front->node;
+    return &worker->node;
 }
 
 const struct node_status *call_node(struct call *call)
 {
-    return call->knows_node ? &call->node : call_front_node(call->front);
+    return call->has_node_status ? &call->node : worker_node_status(call->worker);
 }
 
 bool call_needs_identity(const struct call *call)
 {
-    const struct api *api = call->front->api;
-    return api->config.gate != NULL &&
-           (gate_is_closed(api->config.gate) || api->detached || node_auth_enabled(api->node));
+    const struct api *api = call->worker->api;
+    return api->config.admission != NULL && (admission_requires_auth(api->config.admission) ||
+                                             api->detached || node_auth_enabled(api->node));
 }

@@ -8,13 +8,13 @@
 #ifndef API_CALL_H
 #define API_CALL_H
 
-#include "front.h"
+#include "http_worker.h"
 #include <holdfast/json.h>
 #include "problem.h"
 
 #include <stddef.h>
 
-/* What a client must be allowed to do before a route's handler runs (admission.c). */
+/* What a client must be allowed to do before a route's handler runs (request_checks.c). */
 enum route_needs {
     NEEDS_PROBE = 1,   /* health probes: no credential and no rate limit */
     NEEDS_NOTHING,     /* no credential */
@@ -32,7 +32,7 @@ struct route {
     uint32_t methods;  /* bits of enum http_method */
     const char *path;
     bool prefix;       /* `path` is a prefix */
-    const char *shown; /* for display: "PUT /kv/{key}" */
+    const char *label; /* for display: "PUT /kv/{key}" */
     enum route_class class;
     uint32_t parameters; /* bits of enum parameter_bit */
     void (*handle)(struct call *call);
@@ -53,7 +53,7 @@ struct dialect {
 
 struct call {
     TAILQ_ENTRY(call) link;
-    struct front *front;
+    struct worker *worker;
     struct http_request *http; /* NULL: answered, or there never was one */
     const struct route *route; /* NULL: none matches */
     const struct dialect *dialect; /* NULL: REST */
@@ -73,13 +73,13 @@ struct call {
     atomic_bool abandoned;             /* the result is not needed any more */
     bool hung_up;                      /* the client is known to be gone */
     struct node_status node;           /* when the last op was completed */
-    bool knows_node;                   /* `node` is valid */
-    void *room;                        /* the handler's state; freed with the call */
-    void *more_room;                   /* the same, for data that can be freed earlier */
+    bool has_node_status;                   /* `node` is valid */
+    void *ctx;                        /* the handler's state; freed with the call */
+    void *ctx_data;                   /* the same, for data that can be freed earlier */
     void (*stop)(struct call *);       /* see call_on_stop */
     void (*refused)(struct call *);    /* replaces `finish` if the node denies access; or NULL */
     bool is_probe;                     /* arrived on the probe port, which needs no credential */
-    uint64_t sender;                   /* the rate-limit key, if `is_metered` */
+    uint64_t client_key;                   /* the rate-limit key, if `is_metered` */
     bool is_metered;
     bool is_over_limit;                /* refused by a rate limit */
     char address[HTTP_PEER_MAX];       /* the client's, once answered, if there is an audit log */
@@ -104,7 +104,7 @@ struct call {
 /* ---- call.c: the only way to the node */
 
 /* `request` (NULL: none) is open from now on, until it is taken for its answer. */
-struct call *call_new(struct front *front, struct http_request *request);
+struct call *call_new(struct worker *worker, struct http_request *request);
 struct http_request *call_take_request(struct call *call);
 /* Frees it, now or when its op is completed. */
 void call_end(struct call *call);
@@ -135,7 +135,7 @@ void call_read_auth(struct call *call, bool own, void (*finish)(struct call *));
 void call_change(struct call *call, const struct member_change *change,
                  void (*finish)(struct call *));
 /* Closes a backup in a call of its own. */
-void call_close_backup(struct front *front, uint64_t id);
+void call_close_backup(struct worker *worker, uint64_t id);
 
 /* The command of the call's last write, even if other ops have followed it; or NULL. */
 struct blob *call_command(const struct call *call);
@@ -143,17 +143,17 @@ struct blob *call_command(const struct call *call);
 void call_limit_timeout(struct call *call);
 uint64_t call_now_ms(const struct call *call);
 /* Run `next` on the node's thread when called on `front`'s, and vice versa. */
-void call_to_loop(struct call *call, struct front *front, void (*next)(struct call *));
-void call_from_loop(struct call *call, struct front *front, void (*next)(struct call *));
+void call_to_main(struct call *call, struct worker *worker, void (*next)(struct call *));
+void call_from_main(struct call *call, struct worker *worker, void (*next)(struct call *));
 /* The node's status: as of the call's last op, or else the front's cached copy. */
 const struct node_status *call_node(struct call *call);
-const struct node_status *call_front_node(struct front *front);
+const struct node_status *worker_node_status(struct worker *worker);
 /* By --auth, or because the cluster has auth enabled. */
 bool call_needs_identity(const struct call *call);
 /* For a call whose response is a stream: `stop` is called once when the server stops, and must end
  * the stream, now or soon.  Cancel this with NULL before the call ends. */
 void call_on_stop(struct call *call, void (*stop)(struct call *));
-void call_stop_streams(struct front *front);
+void call_stop_streams(struct worker *worker);
 
 /* ---- respond.c: answers */
 
@@ -168,7 +168,7 @@ struct http_stream *call_reply_stream(struct call *call, const char *content_typ
                                       const struct http_header *more, size_t n_more, uint64_t size,
                                       const struct http_stream_events *events);
 /* For metrics, limits and the audit log; call_reply* do it themselves. */
-void call_note_answer(struct call *call, int status, uint64_t size);
+void call_record_response(struct call *call, int status, uint64_t size);
 /* Counts bytes that are sent after the headers. */
 void call_charge(struct call *call, uint64_t bytes);
 
@@ -203,7 +203,7 @@ void call_write_problem(struct json *out, const struct problem *problem, uint64_
 void call_abandon(struct call *call);
 
 /* Adds the headers common to all responses. */
-void reply_common_headers(const struct front *front, const struct node_status *status,
+void reply_common_headers(const struct worker *worker, const struct node_status *status,
                           struct reply_headers *headers);
 /* The body of an error for which there is no call. */
 size_t reply_error_body(const char *code, const char *message, char *out, size_t size);
@@ -212,18 +212,18 @@ const char *reply_row_name(const struct api *api, size_t row); /* of front->coun
 /* One slot for each status that this server sends; the last one counts the rest. */
 extern const int reply_statuses[STATUS_SLOTS];
 
-/* ---- admission.c: runs before each handler */
+/* ---- request_checks.c: runs before each handler */
 
 /* False with 401 or 429 in `problem`.  If the call is not `welcome`, `problem` keeps its error
  * unless a rate limit applies. */
-bool admission_begin(struct call *call, bool welcome, struct problem *problem);
-/* gate_identify for a token without "Bearer". */
-bool admission_read_token(const struct call *call, const char *token, struct credential *credential,
+bool call_admit(struct call *call, bool origin_ok, struct problem *problem);
+/* admission_identify for a token without "Bearer". */
+bool call_parse_token(const struct call *call, const char *token, struct credential *credential,
                           char *why);
 /* The node has refused the call's operation: what the identity lacks. */
-void admission_explain(const struct call *call, struct problem *problem);
+void call_explain_denial(const struct call *call, struct problem *problem);
 /* Calls the handler of the call's route, if the client may use it. */
-void admission_handle(struct call *call);
+void call_dispatch(struct call *call);
 
 /* ---- etcd/ */
 

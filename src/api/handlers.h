@@ -74,7 +74,7 @@ bool kv_body_is_plain(const struct call *call, struct problem *problem); /* not 
 void batch_write_result(struct json *out, const struct kv_op *op, const struct kv_result *result,
                         uint64_t revision);
 /* The command was applied, but its result cannot be decoded. */
-void batch_fail_damaged(struct call *call);
+void batch_fail_corrupt(struct call *call);
 /* Answers a DELETE of a role or token. */
 void auth_deleted(struct call *call);
 

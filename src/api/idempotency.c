@@ -41,7 +41,7 @@ bool idempotency_read(struct call *call, struct problem *problem)
         return true;
     call->idempotency.key = key;
     call->idempotency.fingerprint = fingerprint(call);
-    call->idempotency.window_ms = call->front->api->defaults.idempotency_window_ms;
+    call->idempotency.window_ms = call->worker->api->defaults.idempotency_window_ms;
     if (has_window && call->parameters.idempotency_window_ms < call->idempotency.window_ms)
         call->idempotency.window_ms = (uint32_t)call->parameters.idempotency_window_ms;
     return true;

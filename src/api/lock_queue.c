@@ -9,7 +9,7 @@ enum { RENEWALS_PER_TTL = 3 };
 /* Follows every operation.  True: the wait has ended. */
 static bool is_interrupted(struct call *call)
 {
-    struct lock_waiter *waiter = call->room;
+    struct lock_waiter *waiter = call->ctx;
     bool is_cancelled = call->op.cancelled || call->hung_up;
     if (!is_cancelled && (call->op.err == OK || call->op.err == ERR_COMPACTED))
         return false;
@@ -24,11 +24,11 @@ static void watch_predecessor(struct call *call);
 
 static void continue_waiting(struct call *call)
 {
-    struct lock_waiter *waiter = call->room;
+    struct lock_waiter *waiter = call->ctx;
     if (is_interrupted(call))
         return;
     bool is_late = waiter->deadline_ms != 0 && call_now_ms(call) >= waiter->deadline_ms;
-    if (is_late || call->front->stopping)
+    if (is_late || call->worker->stopping)
         waiter->done(call, LOCK_TIMED_OUT);
     else if (waiter->watch.lower.size == 0)
         lock_queue_wait(call);
@@ -38,8 +38,8 @@ static void continue_waiting(struct call *call)
 
 static void on_watched(struct call *call)
 {
-    const struct api_config *config = &call->front->api->config;
-    struct lock_waiter *waiter = call->room;
+    const struct api_config *config = &call->worker->api->config;
+    struct lock_waiter *waiter = call->ctx;
     call->started_us = config->now_us(config->arg); /* waiting does not count as a slow request */
     if (call->op.watch.parts.n > 0 || call->op.err == ERR_COMPACTED)
         waiter->watch.lower.size = 0; /* the predecessor may be another key now */
@@ -53,7 +53,7 @@ static void on_watched(struct call *call)
 
 static void watch_predecessor(struct call *call)
 {
-    struct lock_waiter *waiter = call->room;
+    struct lock_waiter *waiter = call->ctx;
     uint64_t now_ms = call_now_ms(call);
     if (waiter->ttl_ms != 0)
         call->parameters.timeout_ms = (uint32_t)(waiter->ttl_ms / RENEWALS_PER_TTL);
@@ -83,7 +83,7 @@ static void examine_key(struct lock_waiter *waiter, const struct kv_item *item)
 
 static void on_listed(struct call *call)
 {
-    struct lock_waiter *waiter = call->room;
+    struct lock_waiter *waiter = call->ctx;
     struct kv_item item;
     if (is_interrupted(call))
         return;
@@ -111,7 +111,7 @@ static void on_listed(struct call *call)
 
 void lock_queue_list(struct call *call, bool keys_only, void (*finish)(struct call *))
 {
-    struct lock_waiter *waiter = call->room;
+    struct lock_waiter *waiter = call->ctx;
     const struct list_query query = {
         .start = waiter->lower, .end = waiter->upper, .limit = PAGE_KEYS_MAX, .keys_only = keys_only
     };
@@ -120,7 +120,7 @@ void lock_queue_list(struct call *call, bool keys_only, void (*finish)(struct ca
 
 void lock_queue_wait(struct call *call)
 {
-    struct lock_waiter *waiter = call->room;
+    struct lock_waiter *waiter = call->ctx;
     waiter->watch = (struct watch_cursor) { 0 };
     waiter->found_own = waiter->found_held = false;
     waiter->predecessor_position = 0;

@@ -42,10 +42,10 @@ struct reading {
     struct problem *problem;
 };
 
-static bool wrong(const struct reading *r, const char *right)
+static bool fail_invalid(const struct reading *r, const char *expected)
 {
     return problem_set(r->problem, ERR_BAD_REQUEST, "", "parameter \"%s\" is %s; it must be %s",
-                       r->name, problem_quote(r->value).text, right);
+                       r->name, problem_quote(r->value).text, expected);
 }
 
 static bool read_flag(const struct reading *r)
@@ -54,7 +54,8 @@ static bool read_flag(const struct reading *r)
     *flag = r->value.size == 0 || slice_equal(r->value, slice_text("1")) ||
             slice_equal(r->value, slice_text("true"));
     return *flag || slice_equal(r->value, slice_text("0")) ||
-           slice_equal(r->value, slice_text("false")) || wrong(r, "1 or 0 (no value means 1)");
+           slice_equal(r->value, slice_text("false")) ||
+           fail_invalid(r, "1 or 0 (no value means 1)");
 }
 
 /* Keys, prefixes and bounds; only a key must not be empty. */
@@ -86,7 +87,7 @@ static bool read_timeout(const struct reading *r)
 {
     uint64_t ms;
     if (!parameters_parse_duration(r->value, &ms) || ms == 0)
-        return wrong(r, "a duration such as 500ms or 30s");
+        return fail_invalid(r, "a duration such as 500ms or 30s");
     if (ms > r->defaults->timeout_max_ms)
         return problem_set(r->problem, ERR_BAD_REQUEST, "",
                            "parameter \"timeout\" is %s; at most %ums are allowed",
@@ -98,7 +99,7 @@ static bool read_timeout(const struct reading *r)
 static bool read_duration(const struct reading *r)
 {
     return parameters_parse_duration(r->value, r->to) ||
-           wrong(r, "a duration such as 500ms or 30s");
+           fail_invalid(r, "a duration such as 500ms or 30s");
 }
 
 /* Between two answers, or until the only one. */
@@ -107,7 +108,7 @@ static bool read_wait(const struct reading *r)
     uint64_t ms;
     if (!parameters_parse_duration(r->value, &ms) || ms < WATCH_HEARTBEAT_MIN_MS ||
         ms > WATCH_WAIT_MAX_MS)
-        return wrong(r, "a duration from 100ms to 10m, such as 30s");
+        return fail_invalid(r, "a duration from 100ms to 10m, such as 30s");
     *(uint32_t *)r->to = (uint32_t)ms;
     return true;
 }
@@ -117,13 +118,13 @@ static bool read_ttl(const struct reading *r)
     uint64_t *ms = r->to;
     return (parameters_parse_duration(r->value, ms) && *ms >= LEASE_TTL_MIN_MS &&
             *ms <= LEASE_TTL_MAX_MS) ||
-           wrong(r, "a duration from 1s to 336h, such as 30s");
+           fail_invalid(r, "a duration from 1s to 336h, such as 30s");
 }
 
 static bool read_lease(const struct reading *r)
 {
     return (text_read_id(r->value, r->to) && r->out->lease != 0) ||
-           wrong(r, "a lease id, as returned by POST /leases");
+           fail_invalid(r, "a lease id, as returned by POST /leases");
 }
 
 static bool read_consistency(const struct reading *r)
@@ -135,7 +136,7 @@ static bool read_consistency(const struct reading *r)
     else if (slice_equal(r->value, slice_text("stale")))
         r->out->consistency = CONSISTENCY_STALE;
     else
-        return wrong(r, "linearizable, lease or stale");
+        return fail_invalid(r, "linearizable, lease or stale");
     return true;
 }
 
@@ -143,27 +144,27 @@ static bool read_revision(const struct reading *r)
 {
     const uint64_t *revision = r->to;
     return (slice_number(r->value, r->to) && *revision > 0 && *revision < UINT64_MAX) ||
-           wrong(r, "a revision above 0, such as 58");
+           fail_invalid(r, "a revision above 0, such as 58");
 }
 
 static bool read_min_revision(const struct reading *r)
 {
-    return slice_number(r->value, r->to) || wrong(r, "a revision, such as 58");
+    return slice_number(r->value, r->to) || fail_invalid(r, "a revision, such as 58");
 }
 
 static bool read_if_revision(const struct reading *r)
 {
     return slice_number(r->value, r->to) ||
-           wrong(r, "a revision, such as 58, or 0 for a key that must not exist");
+           fail_invalid(r, "a revision, such as 58, or 0 for a key that must not exist");
 }
 
 static bool read_limit(const struct reading *r)
 {
     uint64_t limit;
     if (!slice_number(r->value, &limit) || limit == 0 || limit > PAGE_KEYS_MAX) {
-        char right[64];
-        snprintf(right, sizeof right, "a number from 1 to %d", PAGE_KEYS_MAX);
-        return wrong(r, right);
+        char expected[64];
+        snprintf(expected, sizeof expected, "a number from 1 to %d", PAGE_KEYS_MAX);
+        return fail_invalid(r, expected);
     }
     r->out->limit = (uint32_t)limit;
     return true;
@@ -173,7 +174,7 @@ static bool read_order(const struct reading *r)
 {
     r->out->descending = slice_equal(r->value, slice_text("desc"));
     return r->out->descending || slice_equal(r->value, slice_text("asc")) ||
-           wrong(r, "asc or desc");
+           fail_invalid(r, "asc or desc");
 }
 
 #define TO(member) offsetof(struct parameters, member)
@@ -246,7 +247,7 @@ const char *parameters_name(uint32_t bit)
 }
 
 /* Rejects invalid combinations of parameters. */
-static bool check_together(struct parameters *o, struct problem *problem)
+static bool check_combination(struct parameters *o, struct problem *problem)
 {
     if (o->given & PARAM_MAX_STALE) {
         if ((o->given & PARAM_CONSISTENCY) == 0)
@@ -293,7 +294,7 @@ bool parameters_parse(const struct http_request *request, uint32_t accepted,
         if (!table[i].read(&reading))
             return false;
     }
-    return check_together(out, problem);
+    return check_combination(out, problem);
 }
 
 uint64_t parameters_checksum(const struct http_request *request, uint32_t bits)

@@ -1,10 +1,10 @@
 /* respond.c - answers: the headers that each one has, and the one error object. */
-#include "audit_line.h"
+#include "security/audit_line.h"
 #include "call.h"
-#include "encryption.h"
-#include "spans.h"
+#include "monitoring/tls_status.h"
+#include "monitoring/trace_spans.h"
 
-#include <holdfast/gate.h>
+#include <holdfast/admission.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 
@@ -20,34 +20,34 @@ const int reply_statuses[STATUS_SLOTS] = {
 /* At most one line per second, with the number of slow requests that it covers. */
 static void log_slow(struct call *call, int status, uint64_t took_us)
 {
-    struct front *front = call->front;
-    uint64_t now_ms = front->api->config.now_ms(front->api->config.arg);
-    front->slow_requests++;
-    if (now_ms - front->slow_logged_ms < 1000)
+    struct worker *worker = call->worker;
+    uint64_t now_ms = worker->api->config.now_ms(worker->api->config.arg);
+    worker->slow_requests++;
+    if (now_ms - worker->slow_logged_ms < 1000)
         return;
     const struct write_timing timing =
         op_is_write(&call->op) ? call->op.write.timing : (struct write_timing) { 0 };
     log_warn("slow request",
              "route=\"%s\" status=%d took_ms=%" PRIu64 " queue_ms=%" PRIu64 " replicate_ms=%" PRIu64
              " log_ms=%" PRIu64 " requests=%u",
-             call->route != NULL ? call->route->shown : "none", status, took_us / 1000,
+             call->route != NULL ? call->route->label : "none", status, took_us / 1000,
              timing.queue_us / 1000, timing.replicate_us / 1000, timing.log_us / 1000,
-             front->slow_requests);
-    front->slow_logged_ms = now_ms;
-    front->slow_requests = 0;
+             worker->slow_requests);
+    worker->slow_logged_ms = now_ms;
+    worker->slow_requests = 0;
 }
 
 const char *reply_row_name(const struct api *api, size_t row)
 {
     if (row < api->n_routes)
-        return api->routes[row].shown;
+        return api->routes[row].label;
     return row == api->n_routes + ROW_ETCD ? "etcd" : "none";
 }
 
 static void count(struct call *call, int status)
 {
-    struct front *front = call->front;
-    const struct api *api = front->api;
+    struct worker *worker = call->worker;
+    const struct api *api = worker->api;
     size_t route = call->route == NULL ? api->n_routes + ROW_NONE
                    : call->rpc != NULL ? api->n_routes + ROW_ETCD
                                        : (size_t)(call->route - api->routes);
@@ -56,9 +56,9 @@ static void count(struct call *call, int status)
 
     while (slot < STATUS_SLOTS - 1 && reply_statuses[slot] != status)
         slot++;
-    front->counts[route].by_status[slot]++;
+    worker->counts[route].by_status[slot]++;
     uint64_t took_us = api->config.now_us(api->config.arg) - call->started_us;
-    histogram_add(&front->latency[class], took_us);
+    histogram_add(&worker->latency[class], took_us);
     uint32_t slow_ms = api->slow_ms;
     if (slow_ms > 0 && took_us / 1000 >= slow_ms)
         log_slow(call, status, took_us);
@@ -90,12 +90,12 @@ static void add(struct reply_headers *h, const char *name, const char *value)
     h->at[h->n++] = (struct http_header) { name, value };
 }
 
-void reply_common_headers(const struct front *front, const struct node_status *status,
+void reply_common_headers(const struct worker *worker, const struct node_status *status,
                           struct reply_headers *h)
 {
-    add(h, "Holdfast-Node", front->api->identity.name);
+    add(h, "Holdfast-Node", worker->api->identity.name);
     if (status->leader_http[0] != '\0') {
-        stpcpy(stpcpy(h->leader, encryption_scheme(front->api)), status->leader_http);
+        stpcpy(stpcpy(h->leader, api_url_scheme(worker->api)), status->leader_http);
         add(h, "Holdfast-Leader", h->leader);
     }
     if (!status->catching_up)
@@ -103,7 +103,7 @@ void reply_common_headers(const struct front *front, const struct node_status *s
     add(h, "Holdfast-Term", digits_of(status->term, h->term));
 }
 
-static void add_own(const struct call *call, int status, struct reply_headers *h)
+static void add_call_headers(const struct call *call, int status, struct reply_headers *h)
 {
     if (call->is_read) {
         add(h, "Holdfast-Consistency", consistency_name(call->parameters.consistency));
@@ -157,7 +157,7 @@ static void add_own(const struct call *call, int status, struct reply_headers *h
 }
 
 /* Sends an error instead of a response that exceeds the memory limit. */
-static void fail_for_room(struct call *call)
+static void fail_memory_limit(struct call *call)
 {
     struct problem problem;
     struct failure failure = { .problem = &problem, .outcome = OUTCOME_NOT_APPLIED };
@@ -175,31 +175,31 @@ static void fail_for_room(struct call *call)
     call_fail_with(call, &failure);
 }
 
-void call_note_answer(struct call *call, int status, uint64_t size)
+void call_record_response(struct call *call, int status, uint64_t size)
 {
     count(call, status);
     call_charge(call, size);
-    audit_answer(call, status);
+    audit_response(call, status);
 }
 
 static void make_headers(struct call *call, int status, struct reply_headers *headers)
 {
     headers->n = 0;
     if (call->dialect == NULL || status == 200) /* etcd's errors reveal nothing */
-        reply_common_headers(call->front, call_node(call), headers);
-    add_own(call, status, headers);
+        reply_common_headers(call->worker, call_node(call), headers);
+    add_call_headers(call, status, headers);
 }
 
 void call_reply(struct call *call, int status, const char *content_type, struct slice body)
 {
     struct reply_headers headers;
 
-    if (!http_reply_has_room(call->http, body.size)) {
-        fail_for_room(call);
+    if (!http_reply_fits(call->http, body.size)) {
+        fail_memory_limit(call);
         return;
     }
     make_headers(call, status, &headers);
-    call_note_answer(call, status, body.size);
+    call_record_response(call, status, body.size);
     http_reply(call_take_request(call), status, content_type, headers.at, headers.n, body);
     call_end(call);
 }
@@ -217,16 +217,16 @@ struct http_stream *call_reply_stream(struct call *call, const char *content_typ
         add(&headers, "Cache-Control", "no-store");
         add(&headers, "X-Accel-Buffering", "no"); /* disables proxy buffering */
     }
-    call_note_answer(call, 200, size);
+    call_record_response(call, 200, size);
     return http_reply_stream(call_take_request(call), content_type, headers.at, headers.n, size,
                              events);
 }
 
 void call_charge(struct call *call, uint64_t bytes)
 {
-    const struct api_config *config = &call->front->api->config;
+    const struct api_config *config = &call->worker->api->config;
     if (call->is_metered)
-        gate_charge(config->gate, call->sender, bytes, config->now_ms(config->arg));
+        admission_charge(config->admission, call->client_key, bytes, config->now_ms(config->arg));
 }
 
 void call_reply_json(struct call *call, int status, struct json *out)
@@ -364,7 +364,7 @@ void call_fail_with(struct call *call, const struct failure *failure)
     write_error(&out, err_name(err), problem->message, hint,
                 err_retryable(err) && (has_key || failure->outcome == OUTCOME_NOT_APPLIED),
                 failure->outcome, failure);
-    call->front->errors[err]++;
+    call->worker->errors[err]++;
     call_reply_json(call, err_http_status(err), &out);
 }
 
@@ -402,15 +402,15 @@ void call_fail_err(struct call *call, enum err err, const char *message)
 
 /* Locates an operation in the request: `"then", operation 2: `.  A comparison has no number: a
  * request may have written several as one. */
-static void find_operation(const struct call *call, const struct command *command, uint32_t place,
+static void find_operation(const struct call *call, const struct command *command, uint32_t index,
                            struct failure *failure, char where[40])
 {
-    uint32_t behind_then = command->n_if + command->n_then;
-    failure->key = command->ops[place].key;
-    failure->has_operation = place >= command->n_if;
-    failure->operation = place < behind_then ? place - command->n_if : place - behind_then;
+    uint32_t else_index = command->n_if + command->n_then;
+    failure->key = command->ops[index].key;
+    failure->has_operation = index >= command->n_if;
+    failure->operation = index < else_index ? index - command->n_if : index - else_index;
     if (call->is_txn)
-        failure->branch = place < command->n_if ? "if" : place < behind_then ? "then" : "else";
+        failure->branch = index < command->n_if ? "if" : index < else_index ? "then" : "else";
     if (!failure->has_operation)
         snprintf(where, 40, "\"if\": ");
     else if (failure->branch != NULL)
@@ -429,7 +429,7 @@ static void fail_result(struct call *call)
     const struct kv_op *op = NULL;
     char where[40] = "";
 
-    if (command_decode(blob_slice(call->op.write.command), call->front->ops, &command) == OK &&
+    if (command_decode(blob_slice(call->op.write.command), call->worker->ops, &command) == OK &&
         result->failed_op < command.n && result->err != ERR_KEY_REUSED &&
         result->err != ERR_KEYS_FULL)
         op = &command.ops[result->failed_op];
@@ -456,7 +456,7 @@ static void fail_result(struct call *call)
 
 /* Names the reader that pins free pages, or the quota if that may be the cause.  A follower that
  * forwarded the write knows only its own quota. */
-static void say_no_space(const struct call *call, struct problem *problem)
+static void explain_no_space(const struct call *call, struct problem *problem)
 {
     const struct node_status *status = &call->node;
     if (call->is_read) {
@@ -482,13 +482,13 @@ static void say_no_space(const struct call *call, struct problem *problem)
 }
 
 /* 307, to the same target at the leader, without the parameter that brought us here. */
-static void send_to_leader(struct call *call)
+static void redirect_to_leader(struct call *call)
 {
     struct slice target = http_request_target(call->http);
     const char *leader = call->node.leader_http;
     char *location = memory_new(sizeof "https://" + strlen(leader) + target.size);
     size_t used =
-        (size_t)(stpcpy(stpcpy(location, encryption_scheme(call->front->api)), leader) - location);
+        (size_t)(stpcpy(stpcpy(location, api_url_scheme(call->worker->api)), leader) - location);
     const char *from = target.data, *end = from + target.size;
     const char *query = memchr(from, '?', target.size);
     size_t path_size = query != NULL ? (size_t)(query - from) : target.size;
@@ -517,7 +517,7 @@ void call_fail_op(struct call *call)
 {
     const struct op *op = &call->op;
     if (op->elsewhere) {
-        send_to_leader(call);
+        redirect_to_leader(call);
         return;
     }
     if (op_write_result(op) != NULL) {
@@ -533,8 +533,8 @@ void call_fail_op(struct call *call)
     if (op->err == ERR_CORRUPT || op->err == ERR_IO)
         problem_set(&problem, op->err, "", "the stored data could not be read");
     if (op->err == ERR_NO_SPACE)
-        say_no_space(call, &problem);
-    const struct api_config *config = &call->front->api->config;
+        explain_no_space(call, &problem);
+    const struct api_config *config = &call->worker->api->config;
     uint64_t waited_ms = (config->now_us(config->arg) - call->started_us) / 1000;
     if (op->err == ERR_TIMEOUT && op_is_write(op) && op->outcome == OUTCOME_UNKNOWN)
         problem_set(&problem, op->err, "",

@@ -12,9 +12,9 @@ enum { READ_METHODS = HTTP_GET | HTTP_HEAD };
 
 /* The last word is what a client needs; without it, or with a word that call.h does not know, this
  * file does not compile. */
-#define ROUTE(methods, path, prefix, shown, class, parameters, handle, callers, needs)             \
+#define ROUTE(methods, path, prefix, label, class, parameters, handle, callers, needs)             \
     {                                                                                              \
-        methods, path, prefix, shown, class, parameters, handle, callers, NEEDS_##needs            \
+        methods, path, prefix, label, class, parameters, handle, callers, NEEDS_##needs            \
     }
 
 static const struct route table[] = {
@@ -137,10 +137,10 @@ static bool path_matches(const struct route *route, struct slice path, bool from
 enum { NEAR_MAX = 16 }; /* longer words are not compared */
 
 /* The route whose path looks most like this one, or NULL. */
-static const struct route *nearest(struct slice path)
+static const struct route *nearest_route(struct slice path)
 {
     const struct route *near = NULL;
-    size_t least = 3; /* at most two typos */
+    size_t best_distance = 3; /* at most two typos */
 
     for (size_t i = 0; i < ROUTES; i++) {
         struct slice own = slice_text(table[i].path), asked = path;
@@ -155,8 +155,8 @@ static const struct route *nearest(struct slice path)
             table[i].callers == FOR_NODES)
             continue;
         size_t steps = text_distance(asked, own);
-        if (steps < least) {
-            least = steps;
+        if (steps < best_distance) {
+            best_distance = steps;
             near = &table[i];
         }
     }
@@ -166,17 +166,17 @@ static const struct route *nearest(struct slice path)
 static void refuse_path(struct call *call, struct slice path)
 {
     struct problem problem;
-    const struct route *near = nearest(path);
+    const struct route *near = nearest_route(path);
 
     problem_set(&problem, ERR_NO_ROUTE, "", "there is nothing at %s", problem_quote(path).text);
     if (near != NULL)
         snprintf(problem.hint, sizeof problem.hint,
-                 "did you mean %s? GET / lists the available paths", strchr(near->shown, '/'));
+                 "did you mean %s? GET / lists the available paths", strchr(near->label, '/'));
     call_fail(call, &problem);
 }
 
 /* Answers 404 or 405. */
-static void refuse(struct call *call, enum http_method method, struct slice path)
+static void refuse_route(struct call *call, enum http_method method, struct slice path)
 {
     static const struct {
         enum http_method method;
@@ -226,9 +226,9 @@ static const struct route *find_route(struct http_request *request, bool from_no
 }
 
 /* A browser request must come from a page that is allowed to use this node. */
-static bool may_come(struct call *call, struct problem *problem)
+static bool check_origin(struct call *call, struct problem *problem)
 {
-    const struct browser_rules *rules = &call->front->api->browsers;
+    const struct browser_rules *rules = &call->worker->api->browsers;
     const struct browser_headers headers = {
         .host = http_request_header(call->http, "Host"),
         .origin = http_request_header(call->http, "Origin"),
@@ -238,7 +238,7 @@ static bool may_come(struct call *call, struct problem *problem)
     };
     if (headers.origin != NULL && browser_origin_is_allowed(rules, headers.origin))
         call->origin = headers.origin;
-    return browser_may(rules, &headers, problem);
+    return browser_request_allowed(rules, &headers, problem);
 }
 
 /* Whether this is a CORS preflight request from an allowed origin. */
@@ -253,27 +253,27 @@ void route_request(struct call *call, bool from_node)
     struct http_request *request = call->http;
     struct problem problem;
     bool is_grpc = grpc_stream_of(request) != NULL; /* which no browser can send */
-    bool welcome = from_node || is_grpc || may_come(call, &problem);
+    bool origin_ok = from_node || is_grpc || check_origin(call, &problem);
 
     call->route = is_grpc ? NULL : find_route(request, from_node);
     bool is_etcd = call->route == NULL && !from_node && etcd_claim(call);
-    if (call->front->stopping)
+    if (call->worker->stopping)
         call_fail_err(call, ERR_SHUTTING_DOWN,
                       "this node is stopping and does not accept new requests");
-    else if (welcome && !from_node && is_preflight(call))
+    else if (origin_ok && !from_node && is_preflight(call))
         call_reply(call, 204, NULL, (struct slice){ 0 });
-    else if (!from_node && !admission_begin(call, welcome, &problem))
+    else if (!from_node && !call_admit(call, origin_ok, &problem))
         call_fail(call, &problem);
     else if (call->route == NULL && from_node)
         call_fail_err(call, ERR_NO_ROUTE, "this port is for the nodes of the cluster");
     else if (call->route == NULL && is_etcd)
         call_fail_err(call, ERR_NO_ROUTE, "etcd's API has no such method; all methods use POST");
     else if (call->route == NULL)
-        refuse(call, http_request_method(request), http_request_path(request));
-    else if (!parameters_parse(request, call->route->parameters, &call->front->api->defaults,
+        refuse_route(call, http_request_method(request), http_request_path(request));
+    else if (!parameters_parse(request, call->route->parameters, &call->worker->api->defaults,
                                &call->parameters, &problem) ||
              !idempotency_read(call, &problem))
         call_fail(call, &problem);
     else
-        admission_handle(call);
+        call_dispatch(call);
 }

@@ -37,7 +37,7 @@ static const struct {
     [ERR_NO_TOKEN] = { "no_such_token", "there is no such token", 404, false },
     [ERR_TOKEN_EXISTS] = { "token_exists", "another token has this name", 409, false },
     [ERR_NO_LEASE] = { "no_such_lease", "there is no such lease; it may have expired", 404, false },
-    [ERR_HELD] = { "locked", "another client holds the lock", 409, false },
+    [ERR_LOCK_HELD] = { "locked", "another client holds the lock", 409, false },
     [ERR_KEY_REUSED] = { "idempotency_key_reused",
                          "this idempotency key was used for another request", 422, false },
     [ERR_KEYS_FULL] = { "too_many_idempotency_keys", "no more idempotency keys can be stored", 429,

@@ -42,7 +42,7 @@ static bool is_for_sink(const struct sending *sending)
     return status == 200;
 }
 
-static size_t give_sink(struct sending *sending, const char *data, size_t size)
+static size_t write_to_sink(struct sending *sending, const char *data, size_t size)
 {
     const struct holdfast_sink *sink = sending->sink;
     struct exchange *exchange = sending->exchange;
@@ -60,7 +60,7 @@ static size_t on_body(char *data, size_t size, size_t n, void *arg)
     struct buffer *body = &sending->exchange->body;
     size_t bytes = size * n;
     if (is_for_sink(sending))
-        return give_sink(sending, data, bytes);
+        return write_to_sink(sending, data, bytes);
     if (bytes > sending->answer_max || body->size > sending->answer_max - bytes) {
         sending->too_big = true;
         return 0;
@@ -213,10 +213,10 @@ static bool set_options(CURL *curl, const struct request *request, const char *u
            curl_easy_setopt(curl, CURLOPT_URL, url) == CURLE_OK;
 }
 
-static enum exchange_end judge(CURLcode code, const struct sending *sending)
+static enum exchange_end classify_end(CURLcode code, const struct sending *sending)
 {
     if (code == CURLE_OK)
-        return EXCHANGE_ANSWERED;
+        return EXCHANGE_COMPLETED;
     if (sending->too_big)
         return EXCHANGE_TOO_BIG;
     if (sending->times > 0)
@@ -225,17 +225,18 @@ static enum exchange_end judge(CURLcode code, const struct sending *sending)
 }
 
 /* Determines the outcome after curl returns. */
-static void take_end(const struct holdfast *db, const char *node, CURLcode code,
+static void record_outcome(const struct holdfast *db, const char *node, CURLcode code,
                      const struct sending *sending, struct exchange *out)
 {
     long status = 0;
     curl_easy_getinfo(sending->curl, CURLINFO_RESPONSE_CODE, &status);
     out->status = (int)status;
-    out->end = out->body.failed && sending->times == 0 ? EXCHANGE_NO_MEMORY : judge(code, sending);
+    out->end =
+        out->body.failed && sending->times == 0 ? EXCHANGE_NO_MEMORY : classify_end(code, sending);
     out->timed_out = code == CURLE_OPERATION_TIMEDOUT;
     if (out->error[0] == '\0')
         snprintf(out->error, sizeof(out->error), "%s", curl_easy_strerror(code));
-    if (code != CURLE_OK && status == 0 && trust_explain(db, node, code, out)) {
+    if (code != CURLE_OK && status == 0 && tls_explain_failure(db, node, code, out)) {
         out->untrusted = true;
         out->end = EXCHANGE_NOT_SENT;
     }
@@ -264,7 +265,7 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
         buffer_format(&url, "&idempotency_window=%us", request->key->window_s);
     if (headers != NULL && !url.failed && set_options(curl, request, url.data, headers, &sending)) {
         curl_easy_setopt(curl, CURLOPT_USERAGENT, db->user_agent);
-        trust_set_options(curl, db);
+        tls_set_curl_options(curl, db);
         if (request->sink == NULL) {
             curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms);
         } else {
@@ -272,7 +273,7 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
             curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, (long)SILENCE_MAX_S);
         }
         curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)connect_ms);
-        take_end(db, node, curl_easy_perform(curl), &sending, out);
+        record_outcome(db, node, curl_easy_perform(curl), &sending, out);
         /* A later call must not see this call's data. */
         curl_easy_reset(curl);
     }

@@ -49,13 +49,13 @@ static enum holdfast_error take_credentials(struct holdfast *db, const struct ho
         snprintf(why, HOLDFAST_MESSAGE_MAX, "out of memory");
         return HOLDFAST_NO_MEMORY;
     }
-    if (o->token != NULL && !trust_is_token(o->token)) {
+    if (o->token != NULL && !token_is_valid(o->token)) {
         snprintf(why, HOLDFAST_MESSAGE_MAX,
                  "the token has spaces or line breaks, or is longer than %d characters", TOKEN_MAX);
         return HOLDFAST_BAD_ARGUMENT;
     }
     snprintf(db->token, sizeof(db->token), "%s", o->token != NULL ? o->token : "");
-    return trust_check_files(db, why) ? HOLDFAST_OK : HOLDFAST_BAD_ARGUMENT;
+    return tls_files_readable(db, why) ? HOLDFAST_OK : HOLDFAST_BAD_ARGUMENT;
 }
 
 enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_options *options,
@@ -118,7 +118,7 @@ void holdfast_close(struct holdfast *db)
 
 enum holdfast_error holdfast_set_token(struct holdfast *db, const char *token)
 {
-    if (token == NULL || token[0] == '\0' || !trust_is_token(token))
+    if (token == NULL || token[0] == '\0' || !token_is_valid(token))
         return HOLDFAST_BAD_ARGUMENT;
     pthread_mutex_lock(&db->lock);
     bool had = db->token[0] != '\0'; /* otherwise the endpoints were not checked for it */
@@ -166,7 +166,7 @@ struct connection *connection_take(struct holdfast *db)
     return connection;
 }
 
-void connection_give(struct holdfast *db, struct connection *connection)
+void connection_return(struct holdfast *db, struct connection *connection)
 {
     pthread_mutex_lock(&db->lock);
     if (db->n_idle < CONNECTIONS_IDLE_MAX) {

@@ -30,7 +30,7 @@ static bool takes_key(const struct request *request)
     return false;
 }
 
-static void draw_key(char key[OWN_KEY_SIZE + 1])
+static void generate_key(char key[OWN_KEY_SIZE + 1])
 {
     unsigned long long bits[2];
     if (getrandom(bits, sizeof(bits), GRND_NONBLOCK) == sizeof(bits))
@@ -43,7 +43,7 @@ bool write_key_begin(struct holdfast *db, const struct request *request, const c
     if (!takes_key(request))
         return true;
     if (given != NULL && (given[0] == '\0' || strlen(given) > HOLDFAST_IDEMPOTENCY_KEY_MAX ||
-                          !trust_is_token(given)))
+                          !token_is_valid(given)))
         return false;
     out->own = given == NULL;
     out->window_s = out->own && timeout_ms / 1000 < WINDOW_FULL_S
@@ -53,7 +53,7 @@ bool write_key_begin(struct holdfast *db, const struct request *request, const c
     if (given != NULL)
         strcpy(out->key, given);
     else if (!db->keyless)
-        draw_key(out->key);
+        generate_key(out->key);
     char *end = out->done;
     for (int i = 0; out->key[0] != '\0' && i < DONE_PER_WRITE && db->n_done > 0; i++)
         end = stpcpy(stpcpy(end, i > 0 ? " " : ""), db->done[--db->n_done]);
@@ -62,18 +62,18 @@ bool write_key_begin(struct holdfast *db, const struct request *request, const c
     return true;
 }
 
-enum write_key_next write_key_judge(struct write_key *key, const struct holdfast_result *r)
+enum write_key_next write_key_next_step(struct write_key *key, const struct holdfast_result *r)
 {
     if (key->key[0] == '\0')
-        return KEY_NO_OPINION;
+        return KEY_UNDECIDED;
     if (r->outcome == HOLDFAST_UNKNOWN) {
-        key->in_doubt = true;
+        key->outcome_unknown = true;
         key->window_s = WINDOW_FULL_S;
-        return r->error == HOLDFAST_TOO_LARGE ? KEY_NO_OPINION : KEY_SEND_AGAIN;
+        return r->error == HOLDFAST_TOO_LARGE ? KEY_UNDECIDED : KEY_SEND_AGAIN;
     }
     bool full = strcmp(r->code, "too_many_idempotency_keys") == 0;
-    if (!key->own || key->in_doubt || !full)
-        return KEY_NO_OPINION;
+    if (!key->own || key->outcome_unknown || !full)
+        return KEY_UNDECIDED;
     key->key[0] = '\0';
     return KEY_SEND_WITHOUT;
 }
@@ -88,9 +88,9 @@ static bool is_final(const struct holdfast_result *r)
 void write_key_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r)
 {
     explicit_bzero(key->token, strlen(key->token));
-    if (key->in_doubt && !is_final(r))
+    if (key->outcome_unknown && !is_final(r))
         r->outcome = HOLDFAST_UNKNOWN;
-    if (key->key[0] == '\0' || !key->own || key->in_doubt)
+    if (key->key[0] == '\0' || !key->own || key->outcome_unknown)
         return;
     pthread_mutex_lock(&db->lock);
     if (db->n_done < DONE_MAX)

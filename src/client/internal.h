@@ -71,11 +71,11 @@ const char *result_text(struct result *result, const char *text); /* NULL: "" */
 void result_error(struct result *result, enum holdfast_error error, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Moves the contents to `before` and resets the result for a retry, except the attempt count. */
-void result_put_aside(struct result *result, struct result *before);
+void result_save(struct result *result, struct result *before);
 /* Afterwards: prefers an earlier node's response to a failure to reach the next node. */
-void result_prefer_answer(struct result *result, struct result *before);
+void result_prefer_response(struct result *result, struct result *before);
 /* What the caller gets: the result, or a constant NO_MEMORY one in place of a failed one. */
-struct holdfast_result *result_give(struct result *result);
+struct holdfast_result *result_finish(struct result *result);
 /* The same, when a write may have been sent. */
 struct holdfast_result *result_no_memory(enum holdfast_outcome outcome);
 
@@ -113,7 +113,7 @@ bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
 void nodes_learn(struct nodes *nodes, const char *url); /* a member; already accepted */
 void nodes_set_leader(struct nodes *nodes, const char *url);
 /* `ready`: the answer shows that the node can serve. */
-void nodes_on_answer(struct nodes *nodes, const char *url, bool ready, uint64_t now_ms);
+void nodes_on_response(struct nodes *nodes, const char *url, bool ready, uint64_t now_ms);
 void nodes_on_failure(struct nodes *nodes, const char *url, uint64_t now_ms);
 
 /* The nodes that one round of one call has asked. */
@@ -167,7 +167,7 @@ static inline bool request_is_cancelled(const struct request *request)
 }
 
 enum exchange_end {
-    EXCHANGE_ANSWERED,
+    EXCHANGE_COMPLETED,
     EXCHANGE_NOT_SENT, /* nothing of it left this machine */
     EXCHANGE_LOST,     /* it may have arrived; no complete response */
     EXCHANGE_TOO_BIG,  /* the response exceeded the limit and was truncated */
@@ -218,20 +218,20 @@ struct holdfast {
 };
 
 struct connection *connection_take(struct holdfast *db); /* NULL: no memory */
-void connection_give(struct holdfast *db, struct connection *connection);
+void connection_return(struct holdfast *db, struct connection *connection);
 
-/* ---- trust.c: certificates, and messages for verification errors */
+/* ---- tls_errors.c: certificates, and messages for verification errors */
 
 /* Visible characters only: a token becomes a part of a header. */
-bool trust_is_token(const char *token);
+bool token_is_valid(const char *token);
 /* False with a sentence in `why` if a file cannot be read. */
-bool trust_check_files(const struct holdfast *db, char why[HOLDFAST_MESSAGE_MAX]);
-void trust_set_options(CURL *curl, const struct holdfast *db);
+bool tls_files_readable(const struct holdfast *db, char why[HOLDFAST_MESSAGE_MAX]);
+void tls_set_curl_options(CURL *curl, const struct holdfast *db);
 /* `error` and `hint` for a node that expects TLS. */
-void trust_explain_plain(const char *node, struct exchange *out);
+void tls_explain_required(const char *node, struct exchange *out);
 /* After a failed exchange: whether TLS was the reason.  Then nothing was applied, and `error` and
  * `hint` are written. */
-bool trust_explain(const struct holdfast *db, const char *node, CURLcode code,
+bool tls_explain_failure(const struct holdfast *db, const char *node, CURLcode code,
                    struct exchange *out);
 
 /* ---- idempotency.c: the key of one call */
@@ -242,15 +242,15 @@ struct write_key {
     char token[TOKEN_MAX + 1]; /* keys belong to an identity, so all attempts use the same one */
     uint32_t window_s;
     bool own;      /* made by the library */
-    bool in_doubt; /* a copy may have been applied, or may still be */
+    bool outcome_unknown; /* a copy may have been applied, or may still be */
 };
 
 /* *out must be zeroed.  False: `given`, the caller's key or NULL, is malformed. */
 bool write_key_begin(struct holdfast *db, const struct request *request, const char *given,
                      uint32_t timeout_ms, struct write_key *out);
 /* After each attempt. */
-enum write_key_next { KEY_NO_OPINION, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
-enum write_key_next write_key_judge(struct write_key *key, const struct holdfast_result *r);
+enum write_key_next { KEY_UNDECIDED, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
+enum write_key_next write_key_next_step(struct write_key *key, const struct holdfast_result *r);
 /* Sets the outcome to reflect all attempts. */
 void write_key_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r);
 
@@ -267,31 +267,32 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
 /* Remembers the members that an answer to /cluster/info named. */
 void learn_members(struct holdfast *db, struct result *info);
 
-/* ---- answer.c: JSON into results */
+/* ---- response_parser.c: JSON into results */
 
 extern const char *const op_type_names[];
 struct cJSON;
 /* The body parsed, or NULL. */
-struct cJSON *answer_parse(const struct buffer *body);
+struct cJSON *response_parse(const struct buffer *body);
 /* A plain request reached a port that speaks TLS, and was not read any further. */
-bool answer_wants_tls(const struct cJSON *json);
+bool response_requires_tls(const struct cJSON *json);
 /* Parses an error response; false if it is not from Holdfast. */
-bool answer_error(struct result *result, const struct cJSON *json, bool *retryable);
+bool response_read_error(struct result *result, const struct cJSON *json, bool *retryable);
 /* The events of a line of a watch.  False if they are malformed, or memory ran out. */
-bool answer_events(struct result *result, const struct cJSON *json, struct holdfast_change *change);
+bool response_read_events(struct result *result, const struct cJSON *json,
+                          struct holdfast_change *change);
 /* The URL of each member, for learning; the result is unused for that. */
-void answer_members(struct result *result, const struct cJSON *json);
+void response_read_members(struct result *result, const struct cJSON *json);
 /* One for each kind of request; a missing or malformed member is a BROKEN_ANSWER. */
-enum answer_kind {
-    ANSWER_DOCUMENT,
-    ANSWER_GET,
-    ANSWER_PUT,
-    ANSWER_DELETE,
-    ANSWER_LIST,
-    ANSWER_BATCH,
-    ANSWER_STATUS,
-    ANSWER_INFO,
+enum response_kind {
+    RESPONSE_DOCUMENT,
+    RESPONSE_GET,
+    RESPONSE_PUT,
+    RESPONSE_DELETE,
+    RESPONSE_LIST,
+    RESPONSE_BATCH,
+    RESPONSE_STATUS,
+    RESPONSE_INFO,
 };
-void answer_fill(struct result *result, enum answer_kind kind);
+void response_fill(struct result *result, enum response_kind kind);
 
 #endif

@@ -33,7 +33,7 @@ struct holdfast_lease {
     uint64_t until_ms; /* 0: revoked */
 };
 
-static uint64_t least(uint64_t a, uint64_t b)
+static uint64_t min_u64(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
@@ -44,7 +44,7 @@ static struct holdfast_result *fail(enum holdfast_error error, const char *messa
     if (result == NULL)
         return result_no_memory(HOLDFAST_NOT_APPLIED);
     result_error(result, error, "%s", message);
-    return result_give(result);
+    return result_finish(result);
 }
 
 /* ---- renewing */
@@ -59,10 +59,10 @@ static struct holdfast_result *renew(struct holdfast_lease *lease, uint64_t time
     struct result *result = result_new();
     if (result == NULL)
         return result_no_memory(HOLDFAST_NOT_APPLIED);
-    call.timeout_ms = (uint32_t)least(timeout_ms, lease->db->timeout_ms);
+    call.timeout_ms = (uint32_t)min_u64(timeout_ms, lease->db->timeout_ms);
     uint64_t sent_ms = monotonic_ms();
     call_run(lease->db, &request, &call, result);
-    struct holdfast_result *r = result_give(result);
+    struct holdfast_result *r = result_finish(result);
     pthread_mutex_lock(&lease->lock);
     if (r->error == HOLDFAST_OK)
         lease->until_ms = sent_ms + lease->options.ttl_ms;
@@ -73,11 +73,11 @@ static struct holdfast_result *renew(struct holdfast_lease *lease, uint64_t time
 }
 
 /* False: the lease is being closed. */
-static bool rest(struct holdfast_lease *lease, uint64_t ms)
+static bool sleep_unless_closed(struct holdfast_lease *lease, uint64_t ms)
 {
     struct timespec until;
     clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_nsec += (long)least(ms, SLEEP_MAX_MS) * 1000000;
+    until.tv_nsec += (long)min_u64(ms, SLEEP_MAX_MS) * 1000000;
     until.tv_sec += until.tv_nsec / 1000000000;
     until.tv_nsec %= 1000000000;
     pthread_mutex_lock(&lease->lock);
@@ -88,12 +88,12 @@ static bool rest(struct holdfast_lease *lease, uint64_t ms)
     return open;
 }
 
-static void *keep(void *arg)
+static void *renew_loop(void *arg)
 {
     struct holdfast_lease *lease = arg;
     const struct holdfast_lease_options *o = &lease->options;
     uint64_t part = o->ttl_ms / PARTS, pause_ms = 0;
-    while (rest(lease, pause_ms)) {
+    while (sleep_unless_closed(lease, pause_ms)) {
         uint64_t left = holdfast_lease_left_ms(lease);
         if (left <= part) {
             if (o->lost != NULL)
@@ -121,7 +121,7 @@ static struct holdfast_lease *lease_new(struct holdfast *db,
         return NULL;
     lease->db = db;
     if (options != NULL)
-        memcpy(&lease->options, options, (size_t)least(options->size, sizeof(*options)));
+        memcpy(&lease->options, options, (size_t)min_u64(options->size, sizeof(*options)));
     if (lease->options.ttl_ms == 0)
         lease->options.ttl_ms = TTL_MS;
     pthread_mutex_init(&lease->lock, NULL);
@@ -141,7 +141,7 @@ static void lease_free(struct holdfast_lease *lease)
 
 static bool read_grant(struct holdfast_lease *lease, const struct holdfast_result *r)
 {
-    cJSON *json = answer_parse(&((const struct result *)r)->body);
+    cJSON *json = response_parse(&((const struct result *)r)->body);
     const char *id = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "lease"));
     double token = cJSON_GetNumberValue(cJSON_GetObjectItemCaseSensitive(json, "token"));
     bool valid = id != NULL && strlen(id) == ID_SIZE && strspn(id, "0123456789abcdef") == ID_SIZE;
@@ -166,14 +166,15 @@ static struct holdfast_result *start(struct holdfast_lease *lease)
         return fail(HOLDFAST_TIMEOUT, "the first renewal took most of the time to live");
     sigfillset(&all); /* leave signals to the application's threads */
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    int error = pthread_create(&lease->thread, NULL, keep, lease);
+    int error = pthread_create(&lease->thread, NULL, renew_loop, lease);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return error == 0 ? NULL : fail(HOLDFAST_NO_MEMORY, "cannot start a thread to renew the lease");
 }
 
 /* Takes the lease and the answer to its request.  After a failure the lease expires by itself. */
-static struct holdfast_result *hold(struct holdfast_lease *lease, struct holdfast_result *granted,
-                                    struct holdfast_lease **out)
+static struct holdfast_result *start_renewing(struct holdfast_lease *lease,
+                                              struct holdfast_result *granted,
+                                              struct holdfast_lease **out)
 {
     struct holdfast_result *failure = granted;
     if (granted->error == HOLDFAST_OK) {
@@ -200,31 +201,32 @@ struct holdfast_result *holdfast_lease_open(struct holdfast *db,
     if (lease == NULL)
         return result_no_memory(HOLDFAST_NOT_APPLIED);
     snprintf(body, sizeof(body), "{\"ttl\":\"%" PRIu64 "ms\"}", lease->options.ttl_ms);
-    return hold(lease, holdfast_request(db, "POST", "/leases", holdfast_text(body), NULL), out);
+    return start_renewing(lease, holdfast_request(db, "POST", "/leases", holdfast_text(body), NULL),
+                          out);
 }
 
-static struct holdfast_result *ask_for_lock(struct holdfast_lease *lease,
+static struct holdfast_result *request_lock(struct holdfast_lease *lease,
                                             struct holdfast_bytes name, uint64_t wait_ms)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
-    struct buffer at_once = { 0 }, waiting = { 0 }, body = { 0 };
+    struct buffer no_wait = { 0 }, waiting = { 0 }, body = { 0 };
     struct holdfast_bytes value = lease->options.value;
     struct result *result = result_new();
     if (result == NULL)
         return result_no_memory(HOLDFAST_NOT_APPLIED);
-    buffer_text(&at_once, "/locks/");
-    buffer_percent(&at_once, name, false);
-    buffer_format(&at_once, "?ttl=%" PRIu64 "ms", lease->options.ttl_ms);
-    buffer_add(&waiting, at_once.data, at_once.size);
+    buffer_text(&no_wait, "/locks/");
+    buffer_percent(&no_wait, name, false);
+    buffer_format(&no_wait, "?ttl=%" PRIu64 "ms", lease->options.ttl_ms);
+    buffer_add(&waiting, no_wait.data, no_wait.size);
     if (wait_ms >= WAIT_MIN_MS)
         buffer_format(&waiting, "&wait=%" PRIu64 "ms", wait_ms);
     buffer_json_bytes(&body, "value", value.size > 0 ? value : holdfast_text(""));
     buffer_text(&body, "}");
-    call.timeout_ms = (uint32_t)least(wait_ms + lease->db->timeout_ms, UINT32_MAX);
-    result->failed = at_once.failed || waiting.failed || body.failed;
+    call.timeout_ms = (uint32_t)min_u64(wait_ms + lease->db->timeout_ms, UINT32_MAX);
+    result->failed = no_wait.failed || waiting.failed || body.failed;
     if (!result->failed) {
         body.data[0] = '{'; /* in place of the comma before a member */
-        const struct cancel cancel = { lease->options.cancelled, lease->options.arg, at_once.data };
+        const struct cancel cancel = { lease->options.cancelled, lease->options.arg, no_wait.data };
         const struct request request = { .method = "POST",
                                          .target = waiting.data,
                                          .content_type = "application/json",
@@ -236,10 +238,10 @@ static struct holdfast_result *ask_for_lock(struct holdfast_lease *lease,
                                          .cancel = cancel.wanted != NULL ? &cancel : NULL };
         call_run(lease->db, &request, &call, result);
     }
-    buffer_free(&at_once);
+    buffer_free(&no_wait);
     buffer_free(&waiting);
     buffer_free(&body);
-    return result_give(result);
+    return result_finish(result);
 }
 
 /* Frees the lease. */
@@ -254,13 +256,13 @@ static struct holdfast_result *revoke_lease(struct holdfast_lease *lease)
 
 /* Takes the lease and the answer to its request, which may have got the lock meanwhile. */
 static struct holdfast_result *cancel_lock(struct holdfast_lease *lease,
-                                           struct holdfast_result *answer)
+                                           struct holdfast_result *response)
 {
-    if (answer->error == HOLDFAST_OK && read_grant(lease, answer))
+    if (response->error == HOLDFAST_OK && read_grant(lease, response))
         holdfast_result_free(revoke_lease(lease));
     else
         lease_free(lease);
-    holdfast_result_free(answer);
+    holdfast_result_free(response);
     return fail(HOLDFAST_CANCELLED, "the request for the lock was cancelled");
 }
 
@@ -274,13 +276,13 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
         return result_no_memory(HOLDFAST_NOT_APPLIED);
     uint64_t begun_ms = monotonic_ms(), wait_ms = lease->options.wait_ms, left_ms = wait_ms;
     for (;;) {
-        struct holdfast_result *r = ask_for_lock(lease, name, least(left_ms, WAIT_MAX_MS));
+        struct holdfast_result *r = request_lock(lease, name, min_u64(left_ms, WAIT_MAX_MS));
         if (lease->options.cancelled != NULL && lease->options.cancelled(lease->options.arg))
             return cancel_lock(lease, r);
-        left_ms = wait_ms - least(wait_ms, monotonic_ms() - begun_ms);
+        left_ms = wait_ms - min_u64(wait_ms, monotonic_ms() - begun_ms);
         bool later = r->error == HOLDFAST_CONDITION_FAILED || r->error == HOLDFAST_TIMEOUT;
         if (!later || left_ms < WAIT_MIN_MS)
-            return hold(lease, r, out);
+            return start_renewing(lease, r, out);
         holdfast_result_free(r);
     }
 }
@@ -314,5 +316,5 @@ uint64_t holdfast_lease_left_ms(struct holdfast_lease *lease)
     pthread_mutex_lock(&lease->lock);
     uint64_t until_ms = lease->until_ms;
     pthread_mutex_unlock(&lease->lock);
-    return until_ms - least(until_ms, monotonic_ms());
+    return until_ms - min_u64(until_ms, monotonic_ms());
 }

@@ -240,7 +240,7 @@ void nodes_set_leader(struct nodes *nodes, const char *url)
         nodes_learn(nodes, url);
 }
 
-void nodes_on_answer(struct nodes *nodes, const char *url, bool ready, uint64_t now_ms)
+void nodes_on_response(struct nodes *nodes, const char *url, bool ready, uint64_t now_ms)
 {
     struct known_node *node = find_node(nodes, url);
     if (node != NULL) {

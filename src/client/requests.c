@@ -90,10 +90,10 @@ static struct holdfast_result *refuse(struct result *result, enum holdfast_error
     if (result == NULL)
         return result_no_memory(HOLDFAST_NOT_APPLIED);
     result_error(result, error, "%s", text);
-    return result_give(result);
+    return result_finish(result);
 }
 
-static bool key_in_order(struct holdfast_bytes key)
+static bool key_is_valid(struct holdfast_bytes key)
 {
     return key.size > 0 && key.size <= HOLDFAST_KEY_MAX && key.data != NULL;
 }
@@ -110,7 +110,7 @@ static struct holdfast_result *refuse_key(struct holdfast_bytes key)
 /* Runs the request whose target (and body) were written; frees both. */
 static struct holdfast_result *finish(struct holdfast *db, struct request *request,
                                       struct buffer *target, struct buffer *body,
-                                      const struct holdfast_call *call, enum answer_kind kind)
+                                      const struct holdfast_call *call, enum response_kind kind)
 {
     struct result *result = result_new();
     if (result == NULL || target->failed || (body != NULL && body->failed)) {
@@ -120,12 +120,12 @@ static struct holdfast_result *finish(struct holdfast *db, struct request *reque
         request->target = target->data;
         call_run(db, request, call, result);
         if (result->public.error == HOLDFAST_OK && !result->failed)
-            answer_fill(result, kind);
+            response_fill(result, kind);
     }
     buffer_free(target);
     if (body != NULL)
         buffer_free(body);
-    return result == NULL ? result_no_memory(HOLDFAST_NOT_APPLIED) : result_give(result);
+    return result == NULL ? result_no_memory(HOLDFAST_NOT_APPLIED) : result_finish(result);
 }
 
 /* ---- keys and values */
@@ -135,7 +135,7 @@ struct holdfast_result *holdfast_get(struct holdfast *db, struct holdfast_bytes 
 {
     struct holdfast_call c = read_call(call);
     struct buffer target = { 0 };
-    if (!key_in_order(key))
+    if (!key_is_valid(key))
         return refuse_key(key);
     add_key(&target, key);
     add_consistency(&target, &c);
@@ -143,7 +143,7 @@ struct holdfast_result *holdfast_get(struct holdfast *db, struct holdfast_bytes 
                                .takes_timeout = true,
                                .wants_leader = c.consistency != HOLDFAST_STALE,
                                .any_node = c.consistency == HOLDFAST_STALE };
-    return finish(db, &request, &target, NULL, &c, ANSWER_GET);
+    return finish(db, &request, &target, NULL, &c, RESPONSE_GET);
 }
 
 struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes key,
@@ -151,7 +151,7 @@ struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes 
 {
     struct holdfast_call c = read_call(call);
     struct buffer target = { 0 };
-    if (!key_in_order(key))
+    if (!key_is_valid(key))
         return refuse_key(key);
     if (value.data == NULL && value.size > 0)
         return refuse(result_new(), HOLDFAST_BAD_ARGUMENT, "the value has a size but no bytes");
@@ -171,7 +171,7 @@ struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes 
                                .is_write = true,
                                .takes_timeout = true,
                                .wants_leader = true };
-    return finish(db, &request, &target, NULL, &c, ANSWER_PUT);
+    return finish(db, &request, &target, NULL, &c, RESPONSE_PUT);
 }
 
 struct holdfast_result *holdfast_delete(struct holdfast *db, struct holdfast_bytes key,
@@ -179,14 +179,14 @@ struct holdfast_result *holdfast_delete(struct holdfast *db, struct holdfast_byt
 {
     struct holdfast_call c = read_call(call);
     struct buffer target = { 0 };
-    if (!key_in_order(key))
+    if (!key_is_valid(key))
         return refuse_key(key);
     add_key(&target, key);
     add_condition(&target, &c);
     struct request request = {
         .method = "DELETE", .is_write = true, .takes_timeout = true, .wants_leader = true
     };
-    return finish(db, &request, &target, NULL, &c, ANSWER_DELETE);
+    return finish(db, &request, &target, NULL, &c, RESPONSE_DELETE);
 }
 
 struct holdfast_result *holdfast_delete_prefix(struct holdfast *db, struct holdfast_bytes prefix,
@@ -194,14 +194,14 @@ struct holdfast_result *holdfast_delete_prefix(struct holdfast *db, struct holdf
 {
     struct holdfast_call c = read_call(call);
     struct buffer target = { 0 };
-    if (!key_in_order(prefix))
+    if (!key_is_valid(prefix))
         return refuse_key(prefix);
     buffer_text(&target, "/kv");
     add_bytes(&target, "prefix", prefix);
     struct request request = {
         .method = "DELETE", .is_write = true, .takes_timeout = true, .wants_leader = true
     };
-    return finish(db, &request, &target, NULL, &c, ANSWER_DELETE);
+    return finish(db, &request, &target, NULL, &c, RESPONSE_DELETE);
 }
 
 struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast_range *range,
@@ -236,7 +236,7 @@ struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast
                                .takes_timeout = true,
                                .wants_leader = c.consistency != HOLDFAST_STALE,
                                .any_node = c.consistency == HOLDFAST_STALE };
-    return finish(db, &request, &target, NULL, &c, ANSWER_LIST);
+    return finish(db, &request, &target, NULL, &c, RESPONSE_LIST);
 }
 
 /* ---- batches and transactions */
@@ -254,7 +254,7 @@ static struct holdfast_result *post_operations(struct holdfast *db, const char *
                                .is_write = is_write,
                                .takes_timeout = true,
                                .wants_leader = true };
-    return finish(db, &request, &target, body, call, ANSWER_BATCH);
+    return finish(db, &request, &target, body, call, RESPONSE_BATCH);
 }
 
 struct holdfast_result *holdfast_batch_json(struct holdfast *db, struct holdfast_bytes json,
@@ -305,10 +305,10 @@ static bool is_count(struct holdfast_bytes text)
     return text.size < 10;
 }
 
-static bool op_in_order(const struct holdfast_op *op, bool of_txn)
+static bool op_is_valid(const struct holdfast_op *op, bool of_txn)
 {
     bool any_prefix = op->type == HOLDFAST_OP_LIST && op->key.size == 0;
-    return (any_prefix || key_in_order(op->key)) && (int)op->type >= HOLDFAST_OP_SET &&
+    return (any_prefix || key_is_valid(op->key)) && (int)op->type >= HOLDFAST_OP_SET &&
            op->type <= HOLDFAST_OP_LIST && (op->value.size == 0 || op->value.data != NULL) &&
            !(op->conditional && (has_prefix(op) || of_txn)) &&
            (op->type != HOLDFAST_OP_LIST || is_count(op->value));
@@ -319,7 +319,7 @@ static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n
                     const char *of, bool *is_write, char why[HOLDFAST_MESSAGE_MAX])
 {
     for (size_t i = 0; i < n_ops; i++) {
-        if (!op_in_order(&ops[i], strcmp(of, "the batch") != 0)) {
+        if (!op_is_valid(&ops[i], strcmp(of, "the batch") != 0)) {
             snprintf(why, HOLDFAST_MESSAGE_MAX,
                      "operation %zu of %s has no key of 1 to 511 bytes, or its type, value "
                      "or condition is wrong",
@@ -358,7 +358,7 @@ static bool add_comparison(struct buffer *body, const struct holdfast_comparison
     static const char *const relations[] = { "eq", "ne", "lt", "lte", "gt", "gte" };
     enum holdfast_aspect aspect = comparison->aspect;
     bool any_prefix = comparison->is_prefix && comparison->key.size == 0;
-    if ((!any_prefix && !key_in_order(comparison->key)) ||
+    if ((!any_prefix && !key_is_valid(comparison->key)) ||
         (unsigned)aspect > HOLDFAST_HAS_VERSION ||
         (unsigned)comparison->relation > HOLDFAST_GREATER_OR_EQUAL ||
         (comparison->value.size > 0 && comparison->value.data == NULL))
@@ -423,7 +423,7 @@ struct holdfast_result *holdfast_txn(struct holdfast *db, const struct holdfast_
 
 static struct holdfast_result *get_document(struct holdfast *db, const char *path,
                                             const struct holdfast_call *call, bool is_document,
-                                            enum answer_kind kind)
+                                            enum response_kind kind)
 {
     struct holdfast_call c = read_call(call);
     struct buffer target = { 0 };
@@ -437,12 +437,12 @@ static struct holdfast_result *get_document(struct holdfast *db, const char *pat
 
 struct holdfast_result *holdfast_status(struct holdfast *db, const struct holdfast_call *call)
 {
-    return get_document(db, "/status", call, false, ANSWER_STATUS);
+    return get_document(db, "/status", call, false, RESPONSE_STATUS);
 }
 
 struct holdfast_result *holdfast_info(struct holdfast *db, const struct holdfast_call *call)
 {
-    struct holdfast_result *r = get_document(db, "/cluster/info", call, false, ANSWER_INFO);
+    struct holdfast_result *r = get_document(db, "/cluster/info", call, false, RESPONSE_INFO);
     if (r->error == HOLDFAST_OK)
         learn_members(db, (struct result *)r);
     return r;
@@ -451,13 +451,13 @@ struct holdfast_result *holdfast_info(struct holdfast *db, const struct holdfast
 struct holdfast_result *holdfast_document(struct holdfast *db, const char *path,
                                           const struct holdfast_call *call)
 {
-    bool in_order = path != NULL && path[0] == '/';
-    for (const char *p = path; in_order && *p != '\0'; p++)
-        in_order = *p > ' ' && *p < 0x7f && *p != '#';
-    if (!in_order)
+    bool valid = path != NULL && path[0] == '/';
+    for (const char *p = path; valid && *p != '\0'; p++)
+        valid = *p > ' ' && *p < 0x7f && *p != '#';
+    if (!valid)
         return refuse(result_new(), HOLDFAST_BAD_ARGUMENT,
                       "the path of a document must begin with / and be percent-encoded");
-    return get_document(db, path, call, true, ANSWER_DOCUMENT);
+    return get_document(db, path, call, true, RESPONSE_DOCUMENT);
 }
 
 struct holdfast_result *holdfast_request(struct holdfast *db, const char *method, const char *path,
@@ -466,10 +466,10 @@ struct holdfast_result *holdfast_request(struct holdfast *db, const char *method
 {
     struct holdfast_call c = read_call(call);
     struct buffer target = { 0 };
-    bool in_order = path != NULL && path[0] == '/';
-    for (const char *p = path; in_order && *p != '\0'; p++)
-        in_order = *p > ' ' && *p < 0x7f && *p != '#';
-    if (!in_order || (strcmp(method, "POST") != 0 && strcmp(method, "PUT") != 0 &&
+    bool valid = path != NULL && path[0] == '/';
+    for (const char *p = path; valid && *p != '\0'; p++)
+        valid = *p > ' ' && *p < 0x7f && *p != '#';
+    if (!valid || (strcmp(method, "POST") != 0 && strcmp(method, "PUT") != 0 &&
                       strcmp(method, "DELETE") != 0))
         return refuse(result_new(), HOLDFAST_BAD_ARGUMENT,
                       "the method must be POST, PUT or DELETE; the path must begin with / and be "
@@ -483,7 +483,7 @@ struct holdfast_result *holdfast_request(struct holdfast *db, const char *method
                                .takes_timeout = true,
                                .wants_leader = true };
     buffer_text(&target, path);
-    return finish(db, &request, &target, NULL, &c, ANSWER_DOCUMENT);
+    return finish(db, &request, &target, NULL, &c, RESPONSE_DOCUMENT);
 }
 
 struct holdfast_result *holdfast_get_snapshot(struct holdfast *db, const struct holdfast_sink *sink,
@@ -499,7 +499,7 @@ struct holdfast_result *holdfast_get_snapshot(struct holdfast *db, const struct 
         return refuse(result_new(), HOLDFAST_BAD_ARGUMENT, "a snapshot needs a sink");
     buffer_text(&target, "/snapshot");
     add_consistency(&target, &c);
-    return finish(db, &request, &target, NULL, &c, ANSWER_DOCUMENT);
+    return finish(db, &request, &target, NULL, &c, RESPONSE_DOCUMENT);
 }
 
 const char *holdfast_library_version(void)

@@ -49,22 +49,22 @@ static void free_contents(struct result *result)
     buffer_free(&result->body);
 }
 
-void result_put_aside(struct result *result, struct result *before)
+void result_save(struct result *result, struct result *before)
 {
     *before = *result;
     set_blank(result);
     result->public.attempts = before->public.attempts;
 }
 
-static bool is_answer(const struct holdfast_result *r)
+static bool has_response(const struct holdfast_result *r)
 {
     return r->code[0] != '\0';
 }
 
-void result_prefer_answer(struct result *result, struct result *before)
+void result_prefer_response(struct result *result, struct result *before)
 {
     struct holdfast_result *r = &result->public;
-    if (is_answer(&before->public) && !is_answer(r) && r->error != HOLDFAST_OK &&
+    if (has_response(&before->public) && !has_response(r) && r->error != HOLDFAST_OK &&
         r->outcome == HOLDFAST_NOT_APPLIED && !result->failed) {
         struct result newer = *result;
         before->public.attempts = r->attempts;
@@ -121,7 +121,7 @@ struct holdfast_result *result_no_memory(enum holdfast_outcome outcome)
                                          : &no_memory_not_applied;
 }
 
-struct holdfast_result *result_give(struct result *result)
+struct holdfast_result *result_finish(struct result *result)
 {
     if (!result->failed)
         return &result->public;

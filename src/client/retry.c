@@ -40,14 +40,14 @@ static void learn_from(struct call *call, const char *node, const struct exchang
     call->next[0] = '\0';
     uint64_t now = monotonic_ms();
     pthread_mutex_lock(&db->lock);
-    if (exchange->end != EXCHANGE_ANSWERED) {
+    if (exchange->end != EXCHANGE_COMPLETED) {
         if (exchange->end != EXCHANGE_NO_MEMORY && exchange->end != EXCHANGE_TOO_BIG)
             nodes_on_failure(&db->nodes, node, now);
     } else {
         if (exchange->status == 503)
             nodes_on_failure(&db->nodes, node, now);
         else
-            nodes_on_answer(&db->nodes, node, ready, now);
+            nodes_on_response(&db->nodes, node, ready, now);
         if (nodes_accept(&db->nodes, node, exchange->leader, url))
             nodes_set_leader(&db->nodes, url);
         else if (strcmp(db->nodes.leader, node) == 0)
@@ -60,7 +60,7 @@ static void learn_from(struct call *call, const char *node, const struct exchang
 }
 
 /* Nothing was sent. */
-static void say_unreached(struct call *call, const char *node, const struct exchange *exchange)
+static void report_unreachable(struct call *call, const char *node, const struct exchange *exchange)
 {
     if (exchange->untrusted) {
         result_error(call->result, HOLDFAST_UNTRUSTED, "%s", exchange->error);
@@ -73,7 +73,7 @@ static void say_unreached(struct call *call, const char *node, const struct exch
 }
 
 /* No complete response arrived. */
-static enum verdict judge_failure(struct call *call, const char *node,
+static enum verdict handle_failure(struct call *call, const char *node,
                                   const struct exchange *exchange)
 {
     struct result *result = call->result;
@@ -83,7 +83,7 @@ static enum verdict judge_failure(struct call *call, const char *node,
         is_write && exchange->end != EXCHANGE_NOT_SENT ? HOLDFAST_UNKNOWN : HOLDFAST_NOT_APPLIED;
     switch (exchange->end) {
     case EXCHANGE_NOT_SENT:
-        say_unreached(call, node, exchange);
+        report_unreachable(call, node, exchange);
         return CALL_TRY_NEXT;
     case EXCHANGE_TOO_BIG:
         result_error(result, HOLDFAST_TOO_LARGE, "the response from %s is larger than %zu bytes",
@@ -94,7 +94,7 @@ static enum verdict judge_failure(struct call *call, const char *node,
         result->failed = true;
         return CALL_DONE;
     case EXCHANGE_LOST:
-    case EXCHANGE_ANSWERED:
+    case EXCHANGE_COMPLETED:
         break;
     }
     if (exchange->sink_ended) {
@@ -112,7 +112,7 @@ static enum verdict judge_failure(struct call *call, const char *node,
     return stays || result->failed ? CALL_DONE : CALL_TRY_NEXT;
 }
 
-static enum verdict judge_garbage(struct call *call, const char *node, int status)
+static enum verdict handle_invalid_response(struct call *call, const char *node, int status)
 {
     bool is_write = call->request->is_write;
     result_error(call->result, HOLDFAST_BROKEN_ANSWER,
@@ -121,21 +121,21 @@ static enum verdict judge_garbage(struct call *call, const char *node, int statu
     return is_write ? CALL_DONE : CALL_TRY_NEXT;
 }
 
-static enum verdict judge_error(struct call *call, const char *node, cJSON *json,
+static enum verdict handle_error_response(struct call *call, const char *node, cJSON *json,
                                 struct exchange *exchange)
 {
     struct holdfast_result *r = &call->result->public;
     bool retryable = false;
-    if (answer_wants_tls(json) && strncmp(node, "https:", 6) != 0) {
-        trust_explain_plain(node, exchange);
+    if (response_requires_tls(json) && strncmp(node, "https:", 6) != 0) {
+        tls_explain_required(node, exchange);
         exchange->untrusted = true;
         r->outcome = HOLDFAST_NOT_APPLIED;
-        say_unreached(call, node, exchange);
+        report_unreachable(call, node, exchange);
         return CALL_TRY_NEXT;
     }
-    if (!answer_error(call->result, json, &retryable)) {
+    if (!response_read_error(call->result, json, &retryable)) {
         if (!call->request->is_document)
-            return judge_garbage(call, node, exchange->status);
+            return handle_invalid_response(call, node, exchange->status);
         /* Such as /health, whose 503 has its own body format. */
         result_error(call->result, HOLDFAST_SERVER_ERROR, "%s answered %d", node, exchange->status);
     }
@@ -150,7 +150,7 @@ static enum verdict judge_error(struct call *call, const char *node, cJSON *json
     return again ? CALL_TRY_NEXT : CALL_DONE;
 }
 
-static enum verdict judge_answer(struct call *call, const char *node, struct exchange *exchange)
+static enum verdict handle_response(struct call *call, const char *node, struct exchange *exchange)
 {
     struct result *result = call->result;
     struct holdfast_result *r = &result->public;
@@ -173,13 +173,13 @@ static enum verdict judge_answer(struct call *call, const char *node, struct exc
             call->next[0] = '\0';
         return CALL_TRY_NEXT;
     }
-    cJSON *json = answer_parse(&result->body);
+    cJSON *json = response_parse(&result->body);
     enum verdict verdict = CALL_DONE;
     bool any = call->request->is_document || call->request->sink != NULL;
     if (exchange->status < 200 || exchange->status > 299) {
-        verdict = judge_error(call, node, json, exchange);
+        verdict = handle_error_response(call, node, json, exchange);
     } else if (json == NULL && !any) {
-        verdict = judge_garbage(call, node, exchange->status);
+        verdict = handle_invalid_response(call, node, exchange->status);
     } else {
         result_error(result, HOLDFAST_OK, "%s", "");
         r->code = "";
@@ -191,7 +191,7 @@ static enum verdict judge_answer(struct call *call, const char *node, struct exc
 }
 
 /* There is no other node to turn to. */
-static bool is_alone(struct call *call)
+static bool has_single_node(struct call *call)
 {
     pthread_mutex_lock(&call->db->lock);
     bool alone = call->only != NULL || nodes_count(&call->db->nodes) == 1;
@@ -200,7 +200,7 @@ static bool is_alone(struct call *call)
 }
 
 /* Whether to send the request even to a node that is not ready. */
-static bool takes_unready(const struct call *call, uint64_t now)
+static bool accepts_unready_node(const struct call *call, uint64_t now)
 {
     const struct request *request = call->request;
     /* Without ?timeout= a node does not wait for a leader, but responds immediately. */
@@ -209,7 +209,7 @@ static bool takes_unready(const struct call *call, uint64_t now)
 }
 
 /* Records why a node was skipped, unless an earlier response is more informative. */
-static void say_unready(struct call *call, const char *node, const struct exchange *exchange)
+static void report_unready(struct call *call, const char *node, const struct exchange *exchange)
 {
     struct result *result = call->result;
     struct holdfast_result *r = &result->public;
@@ -218,22 +218,22 @@ static void say_unready(struct call *call, const char *node, const struct exchan
         return;
     r->node = result_text(result, node);
     r->outcome = HOLDFAST_NOT_APPLIED;
-    if (exchange->end == EXCHANGE_ANSWERED) {
+    if (exchange->end == EXCHANGE_COMPLETED) {
         r->http_status = exchange->status;
         result_error(result, HOLDFAST_NO_LEADER, "%s has no leader, or is stopping", node);
     } else if (exchange->timed_out) {
         result_error(result, HOLDFAST_TIMEOUT, "%s did not answer in time: %s", node,
                      exchange->error);
     } else {
-        say_unreached(call, node, exchange);
+        report_unreachable(call, node, exchange);
     }
 }
 
 /* Many clients that connect at once keep a node busy with handshakes. */
 static uint32_t time_to_connect(const char *node, uint32_t ms, uint32_t remaining)
 {
-    uint32_t least = strncmp(node, "https:", 6) == 0 ? HANDSHAKE_MS : 0;
-    ms = ms < least ? least : ms;
+    uint32_t min_ms = strncmp(node, "https:", 6) == 0 ? HANDSHAKE_MS : 0;
+    ms = ms < min_ms ? min_ms : ms;
     return ms < remaining ? ms : remaining;
 }
 
@@ -253,10 +253,10 @@ static bool check_node(struct call *call, const char *node, uint64_t now)
         timeout = remaining / 2 + 1;
     exchange_run(db, call->connection, &ready, node, timeout, timeout, &exchange);
     learn_from(call, node, &exchange, true);
-    bool fit = exchange.end == EXCHANGE_ANSWERED &&
-               (exchange.status != 503 || takes_unready(call, now));
+    bool fit = exchange.end == EXCHANGE_COMPLETED &&
+               (exchange.status != 503 || accepts_unready_node(call, now));
     if (!fit)
-        say_unready(call, node, &exchange);
+        report_unready(call, node, &exchange);
     exchange_fini(&exchange);
     return fit;
 }
@@ -267,31 +267,32 @@ static enum verdict try_node(struct call *call, const char *node, uint64_t now)
     uint32_t remaining = (uint32_t)(call->deadline_ms - now), timeout = remaining;
     struct exchange exchange;
     struct result before;
-    bool alone = is_alone(call);
+    bool alone = has_single_node(call);
     struct request request = *call->request;
     request.key = call->key.key[0] != '\0' ? &call->key : NULL;
     bool waits = strncmp(request.target, "/locks/", 7) == 0;
     /* One unresponsive node must not use up the whole timeout of a read or a connect. */
     if (!alone && (!request.is_write || (request.key != NULL && !waits)) && remaining / 2 > 300)
         timeout = remaining / 2;
-    uint32_t connect = !alone && remaining / 4 > 200 ? remaining / 4 : remaining;
-    connect = time_to_connect(node, connect, remaining);
-    exchange_run(db, call->connection, &request, node, timeout, connect, &exchange);
-    result_put_aside(call->result, &before);
+    uint32_t connect_ms = !alone && remaining / 4 > 200 ? remaining / 4 : remaining;
+    connect_ms = time_to_connect(node, connect_ms, remaining);
+    exchange_run(db, call->connection, &request, node, timeout, connect_ms, &exchange);
+    result_save(call->result, &before);
     call->result->public.attempts++;
     call->result->public.node = result_text(call->result, node);
     learn_from(call, node, &exchange, exchange.leader[0] != '\0');
-    enum verdict verdict = exchange.end == EXCHANGE_ANSWERED ? judge_answer(call, node, &exchange)
-                                                             : judge_failure(call, node, &exchange);
+    enum verdict verdict = exchange.end == EXCHANGE_COMPLETED
+                               ? handle_response(call, node, &exchange)
+                               : handle_failure(call, node, &exchange);
     exchange_fini(&exchange);
-    enum write_key_next next = write_key_judge(&call->key, &call->result->public);
-    result_prefer_answer(call->result, &before);
+    enum write_key_next next = write_key_next_step(&call->key, &call->result->public);
+    result_prefer_response(call->result, &before);
     if (next == KEY_SEND_WITHOUT) {
         snprintf(call->next, sizeof(call->next), "%s", node);
         call->wait_ms = 0;
         call->dropped_key = true;
     }
-    return next == KEY_NO_OPINION ? verdict : CALL_TRY_NEXT;
+    return next == KEY_UNDECIDED ? verdict : CALL_TRY_NEXT;
 }
 
 static uint32_t random_below(struct holdfast *db, uint32_t n)
@@ -308,19 +309,20 @@ static uint32_t random_below(struct holdfast *db, uint32_t n)
 /* Exponential backoff between rounds, half of it jitter.  False if the deadline comes first. */
 static bool back_off(struct call *call)
 {
-    uint32_t most = call->rounds < 5 ? (uint32_t)BACKOFF_MIN_MS << call->rounds : BACKOFF_MAX_MS;
-    if (most > BACKOFF_MAX_MS)
-        most = BACKOFF_MAX_MS;
-    uint32_t wait = most / 2 + random_below(call->db, most / 2 + 1);
-    if (wait < call->wait_ms)
-        wait = call->wait_ms;
+    uint32_t max_ms = call->rounds < 5 ? (uint32_t)BACKOFF_MIN_MS << call->rounds : BACKOFF_MAX_MS;
+    if (max_ms > BACKOFF_MAX_MS)
+        max_ms = BACKOFF_MAX_MS;
+    uint32_t pause_ms = max_ms / 2 + random_below(call->db, max_ms / 2 + 1);
+    if (pause_ms < call->wait_ms)
+        pause_ms = call->wait_ms;
     call->wait_ms = 0;
     uint64_t now = monotonic_ms();
-    if (now < call->last_resort_ms && now + wait > call->last_resort_ms)
-        wait = (uint32_t)(call->last_resort_ms - now);
-    if (now + wait >= call->deadline_ms)
+    if (now < call->last_resort_ms && now + pause_ms > call->last_resort_ms)
+        pause_ms = (uint32_t)(call->last_resort_ms - now);
+    if (now + pause_ms >= call->deadline_ms)
         return false;
-    struct timespec time = { .tv_sec = wait / 1000, .tv_nsec = (long)(wait % 1000) * 1000000 };
+    struct timespec time = { .tv_sec = pause_ms / 1000,
+                             .tv_nsec = (long)(pause_ms % 1000) * 1000000 };
     clock_nanosleep(CLOCK_MONOTONIC, 0, &time, NULL); /* cut short by a signal: no harm */
     call->rounds++;
     call->round.n_asked = 0;
@@ -362,7 +364,7 @@ static bool is_ready(struct call *call, const char *node, uint64_t now)
     pthread_mutex_lock(&call->db->lock);
     bool known = nodes_is_ready(&call->db->nodes, node, now);
     pthread_mutex_unlock(&call->db->lock);
-    return known || is_alone(call) || check_node(call, node, now);
+    return known || has_single_node(call) || check_node(call, node, now);
 }
 
 /* Do not retry a write just before the deadline: a known outcome would become unknown. */
@@ -414,7 +416,8 @@ void learn_members(struct holdfast *db, struct result *info)
 
 /* Refreshes the member list when due, but not on the first call, so a single-use handle makes one
  * request.  Errors are ignored. */
-static void ask_members(struct holdfast *db, struct connection *connection, uint64_t deadline_ms)
+static void refresh_members(struct holdfast *db, struct connection *connection,
+                            uint64_t deadline_ms)
 {
     static const struct request request = { .method = "GET", .target = "/cluster/info" };
     uint64_t now = monotonic_ms();
@@ -437,7 +440,7 @@ static void ask_members(struct holdfast *db, struct connection *connection, uint
     bool found = nodes_pick(&db->nodes, &call.round, false, now, node);
     pthread_mutex_unlock(&db->lock);
     if (found && try_node(&call, node, now) == CALL_DONE && result->public.error == HOLDFAST_OK) {
-        answer_fill(result, ANSWER_INFO);
+        response_fill(result, RESPONSE_INFO);
         learn_members(db, result);
     }
     holdfast_result_free(&result->public);
@@ -496,12 +499,13 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
     if (!call_init(&call, asked, only))
         return;
     if (call.only == NULL)
-        ask_members(db, call.connection, call.deadline_ms);
+        refresh_members(db, call.connection, call.deadline_ms);
     run(&call);
-    if (call.key.in_doubt && result->public.error != HOLDFAST_OK && request_is_cancelled(request))
+    if (call.key.outcome_unknown && result->public.error != HOLDFAST_OK &&
+        request_is_cancelled(request))
         withdraw(&call);
     write_key_end(db, &call.key, &result->public);
-    connection_give(db, call.connection);
+    connection_return(db, call.connection);
     if (result->public.error == HOLDFAST_OK) {
         pthread_mutex_lock(&db->lock);
         if (db->learn_at_ms == 0)

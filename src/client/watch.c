@@ -15,13 +15,13 @@ struct watching {
     uint64_t next;        /* the first revision that was not fully received; 0: any */
     bool synced;          /* or nothing to be */
     bool received;        /* a line of this answer */
-    bool enough;          /* at the caller's request */
-    bool garbled;         /* a line was malformed */
+    bool stopped;          /* at the caller's request */
+    bool malformed;         /* a line was malformed */
     bool failed;          /* no memory */
     struct buffer line;
     cJSON *events;        /* of a revision that comes in several lines, or NULL */
     struct result *end;   /* why the node ended the answer, or NULL */
-    bool may_pass;        /* that */
+    bool is_transient;        /* that */
 };
 
 /* ---- lines */
@@ -32,7 +32,7 @@ static bool is_true(const cJSON *json, const char *name)
 }
 
 /* Merges the line's events into those of the preceding lines. */
-static void join(struct watching *w, cJSON *json)
+static void merge_events(struct watching *w, cJSON *json)
 {
     cJSON *more = cJSON_GetObjectItemCaseSensitive(json, "events");
     if (w->events == NULL) {
@@ -50,16 +50,16 @@ static void deliver(struct watching *w, cJSON *json, uint64_t revision)
                                       .synced = is_true(json, "synced") };
     char *text = NULL;
     if (w->events != NULL) { /* the line as it would be in one piece */
-        join(w, json);
+        merge_events(w, json);
         cJSON_DeleteItemFromObjectCaseSensitive(json, "events");
         cJSON_AddItemToObject(json, "events", w->events);
         w->events = NULL;
         text = cJSON_PrintUnformatted(json);
     }
     change.json = text != NULL ? holdfast_text(text) : holdfast_bytes(w->line.data, w->line.size);
-    w->failed = memory == NULL || !answer_events(memory, json, &change) || memory->failed;
+    w->failed = memory == NULL || !response_read_events(memory, json, &change) || memory->failed;
     if (!w->failed)
-        w->enough = !w->watch->changed(w->watch->arg, &change);
+        w->stopped = !w->watch->changed(w->watch->arg, &change);
     if (!change.initial)
         w->next = revision + 1;
     w->synced = w->synced || change.synced;
@@ -76,17 +76,17 @@ static bool on_line(struct watching *w)
     w->received = true;
     if (cJSON_GetObjectItemCaseSensitive(json, "error") != NULL) {
         w->end = result_new();
-        w->garbled = w->end == NULL || !answer_error(w->end, json, &w->may_pass);
+        w->malformed = w->end == NULL || !response_read_error(w->end, json, &w->is_transient);
     } else if (!cJSON_IsNumber(revision)) {
-        w->garbled = true;
+        w->malformed = true;
     } else if (is_true(json, "more")) {
-        join(w, json);
+        merge_events(w, json);
     } else {
         deliver(w, json, (uint64_t)revision->valuedouble);
     }
     cJSON_Delete(json);
     w->line.size = 0;
-    return !w->enough && !w->garbled && !w->failed;
+    return !w->stopped && !w->malformed && !w->failed;
 }
 
 static bool on_begin(void *arg, const struct holdfast_snapshot *unused)
@@ -149,7 +149,7 @@ static struct result *run_once(struct watching *w, struct holdfast *db,
     struct request request = {
         .method = "GET", .takes_timeout = true, .is_stream = true, .sink = &sink
     };
-    w->received = w->garbled = false;
+    w->received = w->malformed = false;
     w->line.size = 0;
     cJSON_Delete(w->events);
     w->events = NULL;
@@ -160,7 +160,7 @@ static struct result *run_once(struct watching *w, struct holdfast *db,
         request.target = target.data;
         call_run(db, &request, call, result);
     }
-    if (result != NULL && w->end != NULL && w->may_pass) { /* continue at another node */
+    if (result != NULL && w->end != NULL && w->is_transient) { /* continue at another node */
         pthread_mutex_lock(&db->lock);
         nodes_on_failure(&db->nodes, result->public.node, monotonic_ms());
         pthread_mutex_unlock(&db->lock);
@@ -169,7 +169,7 @@ static struct result *run_once(struct watching *w, struct holdfast *db,
     return result;
 }
 
-static bool may_pass(enum holdfast_error error)
+static bool is_transient(enum holdfast_error error)
 {
     return error == HOLDFAST_OVERLOADED || error == HOLDFAST_NO_LEADER ||
            error == HOLDFAST_TOO_STALE || error == HOLDFAST_SHUTTING_DOWN ||
@@ -178,27 +178,27 @@ static bool may_pass(enum holdfast_error error)
 }
 
 /* The response has ended.  False: the watch ends too, with *result. */
-static bool goes_on(struct watching *w, struct result **result)
+static bool should_reconnect(struct watching *w, struct result **result)
 {
     struct result *end = w->end;
     w->end = NULL;
     if (w->failed)
         return false;
-    if (w->enough) {
+    if (w->stopped) {
         result_error(*result, HOLDFAST_OK, "%s", "");
         (*result)->public.code = (*result)->public.hint = "";
         (*result)->public.outcome = HOLDFAST_APPLIED;
     }
-    bool again = !w->enough && w->received;
-    if (end != NULL && !w->garbled) {
-        again = again && w->may_pass;
+    bool again = !w->stopped && w->received;
+    if (end != NULL && !w->malformed) {
+        again = again && w->is_transient;
         holdfast_result_free(&(*result)->public);
         *result = end;
     } else if (end != NULL) {
         holdfast_result_free(&end->public);
     } else {
         enum holdfast_error error = (*result)->public.error;
-        again = again && (error == HOLDFAST_OK || w->garbled || may_pass(error));
+        again = again && (error == HOLDFAST_OK || w->malformed || is_transient(error));
     }
     if (again) { /* avoid a busy loop if responses end immediately */
         const struct timespec pause = { .tv_nsec = PAUSE_MS * 1000000 };
@@ -219,7 +219,7 @@ struct holdfast_result *holdfast_watch(struct holdfast *db, const struct holdfas
     struct result *result = copy.changed != NULL ? run_once(&w, db, &c) : result_new();
     if (copy.changed == NULL && result != NULL)
         result_error(result, HOLDFAST_BAD_ARGUMENT, "a watch needs a callback");
-    while (copy.changed != NULL && goes_on(&w, &result)) {
+    while (copy.changed != NULL && should_reconnect(&w, &result)) {
         holdfast_result_free(&result->public);
         result = run_once(&w, db, &c);
     }
@@ -231,5 +231,5 @@ struct holdfast_result *holdfast_watch(struct holdfast *db, const struct holdfas
         return result_no_memory(HOLDFAST_NOT_APPLIED);
     }
     result->public.revision = w.next > 0 ? w.next - 1 : 0;
-    return result_give(result);
+    return result_finish(result);
 }

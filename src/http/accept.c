@@ -20,7 +20,7 @@ void accept_pause(struct http_server *server)
 
 void accept_resume(struct http_server *server)
 {
-    if (!server->paused || server->stopping || server->held_off ||
+    if (!server->paused || server->stopping || server->paused_by_owner ||
         server->stats.connections_open >= server->config.connections_max)
         return;
     server->paused = false;
@@ -28,14 +28,14 @@ void accept_resume(struct http_server *server)
         evconnlistener_enable(evhttp_bound_socket_get_listener(server->sockets[i]));
 }
 
-void http_server_hold(struct http_server *server)
+void http_server_pause(struct http_server *server)
 {
-    server->held_off = true;
+    server->paused_by_owner = true;
     disable(server);
 }
 
-void http_server_unhold(struct http_server *server)
+void http_server_resume(struct http_server *server)
 {
-    server->held_off = false;
+    server->paused_by_owner = false;
     accept_resume(server);
 }

@@ -38,7 +38,7 @@ void http_client_cancel(struct http_client *client)
     if (client == NULL)
         return;
     if (client->bev != NULL) {
-        tls_say_end(client->bev);
+        tls_close_notify(client->bev);
         bufferevent_free(client->bev);
     }
     evbuffer_free(client->request);

@@ -2,7 +2,7 @@
 #include "connection.h"
 
 #include "accept.h"
-#include "secure.h"
+#include "connection_tls.h"
 
 #include <holdfast/panic.h>
 
@@ -26,10 +26,10 @@ void connection_set_phase(struct connection *connection, enum phase phase)
     connection->since_ms = connection->server->now_ms;
 }
 
-void connection_watch_size(struct connection *connection, uint64_t body_size)
+void connection_limit_input(struct connection *connection, uint64_t body_size)
 {
     size_t high = connection->server->config.headers_max + INPUT_SLACK + (size_t)body_size;
-    connection->wide = body_size > 0;
+    connection->watermark_raised = body_size > 0;
     bufferevent_setwatermark(connection->bev, EV_READ, 0, high);
 }
 
@@ -54,7 +54,7 @@ void connection_hold(struct connection *connection, size_t bytes)
     connection->held += bytes;
     held_by_all += bytes;
     server->held += bytes;
-    server->held_most = server->held > server->held_most ? server->held : server->held_most;
+    server->held_peak = server->held > server->held_peak ? server->held : server->held_peak;
     server->stats.bytes_held = server->held;
 }
 
@@ -96,7 +96,7 @@ struct connection *connection_new(struct http_server *server)
     connection->server = server;
     connection->fd = -1;
     connection->since_ms = server->now_ms;
-    connection_watch_size(connection, 0);
+    connection_limit_input(connection, 0);
     TAILQ_INSERT_TAIL(&server->connections, connection, entry);
     defer(connection);
     server->stats.connections_open++;
@@ -115,7 +115,7 @@ static void on_gone(struct evhttp_connection *evcon, void *arg)
     void *lost_arg = connection->lost_arg;
     (void)evcon;
     if (connection->secure)
-        secure_end(connection);
+        connection_tls_close(connection);
     evbuffer_remove_cb_entry(bufferevent_get_input(connection->bev), connection->input_watch);
     connection_release(connection);
     if (connection->request != NULL)
@@ -179,29 +179,29 @@ static void adopt(struct connection *connection)
 
 /* ---- the end */
 
-void connection_cut(struct connection *connection)
+void connection_abort(struct connection *connection)
 {
     connection->evhttp_event(connection->bev, BEV_EVENT_EOF | BEV_EVENT_READING, connection->evcon);
 }
 
-void connection_leave(struct connection *connection)
+void connection_close_gracefully(struct connection *connection)
 {
     connection_drain(connection);
-    connection_set_phase(connection, PHASE_LEAVING);
+    connection_set_phase(connection, PHASE_CLOSING);
     defer(connection);
 }
 
-static void on_leaving_read(struct bufferevent *bev, void *arg)
+static void on_closing_read(struct bufferevent *bev, void *arg)
 {
     (void)bev;
     connection_drain(arg);
 }
 
-static void on_leaving_written(struct bufferevent *bev, void *arg)
+static void on_closing_written(struct bufferevent *bev, void *arg)
 {
     struct connection *connection = arg;
-    if (connection->deaf) {
-        connection_cut(connection);
+    if (connection->input_closed) {
+        connection_abort(connection);
         return;
     }
     /* With TLS the write callbacks are deferred, so there may be more output. */
@@ -210,33 +210,33 @@ static void on_leaving_written(struct bufferevent *bev, void *arg)
     /* If the client still sends, closing now could reset the connection before it reads the
      * response. */
     if (!connection->shut) {
-        tls_say_end(bev);
+        tls_close_notify(bev);
         (void)shutdown(connection->fd, SHUT_WR);
     }
     connection->shut = true;
 }
 
-static void on_leaving_event(struct bufferevent *bev, short what, void *arg)
+static void on_closing_event(struct bufferevent *bev, short what, void *arg)
 {
     struct connection *connection = arg;
     bool unsent = evbuffer_get_length(bufferevent_get_output(bev)) > 0;
     if ((what & BEV_EVENT_EOF) != 0 && unsent) {
-        connection->deaf = true;
+        connection->input_closed = true;
         bufferevent_disable(bev, EV_READ);
         return;
     }
-    connection_cut(connection);
+    connection_abort(connection);
 }
 
 /* Takes the connection away from evhttp. */
 static void take_over(struct connection *connection)
 {
     struct evbuffer *output = bufferevent_get_output(connection->bev);
-    bufferevent_setcb(connection->bev, on_leaving_read, on_leaving_written, on_leaving_event,
+    bufferevent_setcb(connection->bev, on_closing_read, on_closing_written, on_closing_event,
                       connection);
     bufferevent_enable(connection->bev, EV_READ | EV_WRITE);
     if (evbuffer_get_length(output) == 0)
-        on_leaving_written(connection->bev, connection);
+        on_closing_written(connection->bev, connection);
 }
 
 void connection_handle_deferred(struct http_server *server)
@@ -247,7 +247,7 @@ void connection_handle_deferred(struct http_server *server)
         connection->is_deferred = false;
         if (connection->evcon == NULL)
             adopt(connection);
-        if (connection->phase == PHASE_LEAVING)
+        if (connection->phase == PHASE_CLOSING)
             take_over(connection);
     }
 }

@@ -14,7 +14,7 @@ void connection_handle_deferred(struct http_server *server);
 void connection_opened(struct connection *connection);
 void connection_set_phase(struct connection *connection, enum phase phase);
 /* Lets the input grow to a head and a body of this size, and little more. */
-void connection_watch_size(struct connection *connection, uint64_t body_size);
+void connection_limit_input(struct connection *connection, uint64_t body_size);
 /* Discards all input. */
 void connection_drain(struct connection *connection);
 /* Counts bytes of a large body or response until connection_release. */
@@ -22,8 +22,8 @@ void connection_hold(struct connection *connection, size_t bytes);
 void connection_release(struct connection *connection);
 size_t connection_held_by_all(void); /* on all threads */
 /* Closes it once its output is sent and the client had time to read it. */
-void connection_leave(struct connection *connection);
+void connection_close_gracefully(struct connection *connection);
 /* Ends it now: evhttp frees everything. */
-void connection_cut(struct connection *connection);
+void connection_abort(struct connection *connection);
 
 #endif

@@ -12,13 +12,13 @@
 #include <malloc.h>
 
 enum {
-    YIELD_PART = 16,               /* at most 1 in this many connections is closed at a time */
+    EVICT_FRACTION = 16,               /* at most 1 in this many connections is closed at a time */
     QUIET_MS = 10 * 1000,
     QUIET_REQUESTS = 10 * 1000,
     TRIM_BYTES = 8 * 1024 * 1024,  /* give memory back only after a burst above this */
 };
 
-static uint64_t still_ms(const struct connection *connection)
+static uint64_t idle_ms(const struct connection *connection)
 {
     return connection->server->now_ms - connection->since_ms;
 }
@@ -31,45 +31,45 @@ struct wanted {
 };
 
 /* How long it has been idle; 0: it must not be closed. */
-static uint64_t yielding_ms(const struct connection *c, const struct wanted *wanted)
+static uint64_t evictable_idle_ms(const struct connection *c, const struct wanted *wanted)
 {
     if (c == wanted->except || c->is_deferred || c->in_use || c->phase == PHASE_HANDLING ||
         c->trusted != wanted->trusted || (wanted->bytes && c->held == 0) ||
-        still_ms(c) < c->server->config.still_ms)
+        idle_ms(c) < c->server->config.evict_after_ms)
         return 0;
-    return still_ms(c);
+    return idle_ms(c);
 }
 
 /* Closes up to n connections that were idle for more than half of the longest time. */
-static bool yield_some(struct http_server *server, const struct wanted *wanted, uint32_t n)
+static bool evict_idle(struct http_server *server, const struct wanted *wanted, uint32_t n)
 {
     uint64_t longest = 0;
     struct connection *c, *next;
     TAILQ_FOREACH (c, &server->connections, entry) {
-        uint64_t ms = yielding_ms(c, wanted);
+        uint64_t ms = evictable_idle_ms(c, wanted);
         longest = ms > longest ? ms : longest;
     }
     if (longest == 0)
         return false;
     for (c = TAILQ_FIRST(&server->connections); c != NULL && n > 0; c = next) {
         next = TAILQ_NEXT(c, entry);
-        if (yielding_ms(c, wanted) <= longest / 2)
+        if (evictable_idle_ms(c, wanted) <= longest / 2)
             continue;
-        server->stats.connections_yielded++;
+        server->stats.connections_evicted++;
         n--;
-        connection_cut(c);
+        connection_abort(c);
     }
     return true;
 }
 
 static uint64_t waiting_ms(const struct connection *c)
 {
-    bool waits = c->phase == PHASE_HANDLING && c->request != NULL && !c->hurried &&
-                 still_ms(c) >= c->server->config.still_ms;
-    return waits ? still_ms(c) : 0;
+    bool waits = c->phase == PHASE_HANDLING && c->request != NULL && !c->cancelled &&
+                 idle_ms(c) >= c->server->config.evict_after_ms;
+    return waits ? idle_ms(c) : 0;
 }
 
-static void hurry_some(struct http_server *server, uint32_t n)
+static void cancel_oldest_requests(struct http_server *server, uint32_t n)
 {
     uint64_t longest = 0;
     struct connection *c;
@@ -79,10 +79,10 @@ static void hurry_some(struct http_server *server, uint32_t n)
         if (n == 0)
             return;
         if (waiting_ms(c) <= longest / 2 ||
-            !server->hurry(server->arg, c->request, HTTP_CONNECTION_WANTED))
+            !server->cancel(server->arg, c->request, HTTP_CONNECTION_NEEDED))
             continue;
-        c->hurried = c->head.close = true;
-        server->stats.connections_yielded++;
+        c->cancelled = c->head.close = true;
+        server->stats.connections_evicted++;
         n--;
     }
 }
@@ -97,19 +97,19 @@ static bool close_endless(struct http_server *server, uint32_t n)
         next = TAILQ_NEXT(c, entry);
         if (!c->endless || c->is_deferred)
             continue;
-        server->stats.connections_yielded++;
+        server->stats.connections_evicted++;
         ended++;
-        connection_cut(c);
+        connection_abort(c);
     }
     return ended > 0;
 }
 
 void evict_for_connections(struct http_server *server)
 {
-    uint32_t n = server->config.connections_max / YIELD_PART + 1;
-    if (!yield_some(server, &(struct wanted) { 0 }, n) && !close_endless(server, n) &&
-        !yield_some(server, &(struct wanted) { .trusted = true }, n) && server->hurry != NULL)
-        hurry_some(server, n);
+    uint32_t n = server->config.connections_max / EVICT_FRACTION + 1;
+    if (!evict_idle(server, &(struct wanted) { 0 }, n) && !close_endless(server, n) &&
+        !evict_idle(server, &(struct wanted) { .trusted = true }, n) && server->cancel != NULL)
+        cancel_oldest_requests(server, n);
 }
 
 bool evict_for_bytes(struct connection *connection, size_t bytes)
@@ -120,7 +120,7 @@ bool evict_for_bytes(struct connection *connection, size_t bytes)
     if (bytes > BATCH_RESULT_MAX && connection_held_by_all() + bytes <= server->config.held_max_all)
         return true;
     while (server->held + bytes > server->config.held_max && !connection->trusted)
-        if (!yield_some(server, &wanted, 1))
+        if (!evict_idle(server, &wanted, 1))
             return false;
     return true;
 }
@@ -142,12 +142,12 @@ static bool was_quiet(struct http_server *server)
 void evict_trim(struct http_server *server)
 {
     size_t used = server->held + (size_t)server->stats.connections_open * HELD_SMALL;
-    if (used > server->held_most)
-        server->held_most = used;
-    bool after_burst = server->held_most >= TRIM_BYTES && used <= server->held_most / 4;
+    if (used > server->held_peak)
+        server->held_peak = used;
+    bool after_burst = server->held_peak >= TRIM_BYTES && used <= server->held_peak / 4;
     if (!after_burst && !was_quiet(server))
         return;
-    server->held_most = used;
+    server->held_peak = used;
 #ifdef __GLIBC__
     malloc_trim(0);
 #endif

@@ -1,13 +1,13 @@
 /* server.c - the HTTP server: creation, listening, and passing requests to the handler. */
 #include "accept.h"
 #include "connection.h"
-#include "intake.h"
-#include "h2.h"
+#include "request/input_filter.h"
+#include "grpc/h2.h"
 #include "listen.h"
-#include "refuse.h"
-#include "request.h"
+#include "response/error_response.h"
+#include "request/request.h"
 #include "evict.h"
-#include "sweep.h"
+#include "timeouts.h"
 
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
@@ -44,7 +44,7 @@ static void on_accept_error(struct evconnlistener *listener, void *evhttp)
     log_warn("accepting paused", "error=\"%s\" open=%llu", strerror(error),
              (unsigned long long)server->stats.connections_open);
     accept_pause(server);
-    server->starved = true;
+    server->out_of_fds = true;
     event_active(server->defer, EV_TIMEOUT, 0);
 }
 
@@ -54,7 +54,7 @@ static struct bufferevent *on_accepted(struct event_base *base, void *server)
 {
     struct connection *connection = connection_new(server);
     (void)base;
-    intake_watch(connection);
+    input_filter_attach(connection);
     return connection->bev;
 }
 
@@ -63,9 +63,9 @@ static void on_deferred(evutil_socket_t fd, short what, void *arg)
     struct http_server *server = arg;
     (void)fd, (void)what;
     connection_handle_deferred(server);
-    if (server->starved || server->stats.connections_open >= server->config.connections_max)
+    if (server->out_of_fds || server->stats.connections_open >= server->config.connections_max)
         evict_for_connections(server);
-    server->starved = false;
+    server->out_of_fds = false;
 }
 
 /* ---- dispatch */
@@ -171,8 +171,8 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     server->sweep = new_event(server, sweep);
     sweep_tick(server);
     set_up_evhttp(server);
-    server->draft = evbuffer_new();
-    require_memory(server->draft != NULL);
+    server->tls_output = evbuffer_new();
+    require_memory(server->tls_output != NULL);
     start_listening(server, &listeners);
     uint32_t interval_ms = sweep_interval_ms(config);
     struct timeval interval = { interval_ms / 1000, interval_ms % 1000 * 1000 };
@@ -188,9 +188,9 @@ void http_server_set_error_headers(struct http_server *server, http_error_header
     server->error_headers = headers;
 }
 
-void http_server_set_hurry(struct http_server *server, http_hurry_fn *hurry)
+void http_server_set_cancel(struct http_server *server, http_cancel_fn *cancel)
 {
-    server->hurry = hurry;
+    server->cancel = cancel;
 }
 
 uint16_t http_server_port(const struct http_server *server)
@@ -211,7 +211,7 @@ void http_server_stop(struct http_server *server)
     for (struct connection *c = TAILQ_FIRST(&server->connections); c != NULL; c = next) {
         next = TAILQ_NEXT(c, entry);
         if (c->phase == PHASE_IDLE)
-            connection_cut(c);
+            connection_abort(c);
         else if (c->phase == PHASE_H2)
             h2_stop(c);
     }
@@ -241,7 +241,7 @@ void http_server_free(struct http_server *server)
     }
     evhttp_free(server->evhttp);
     ASSERT(TAILQ_EMPTY(&server->connections));
-    evbuffer_free(server->draft);
+    evbuffer_free(server->tls_output);
     event_free(server->defer);
     event_free(server->sweep);
     struct http_server **link = &servers;

@@ -1,13 +1,13 @@
 /* server_state.h - the HTTP server and its connections, as the files of this folder see them.
  *
- * A request's path: bufferevent input -> intake.c (evhttp sees only validated input) -> evhttp's
- * parser -> server.c -> the handler -> reply.c, stream.c or tunnel.c.  Files further down that path
- * use those further up; below all of them are connection.c and accept.c. */
+ * A request's path: bufferevent input -> input_filter.c (evhttp sees only validated input) ->
+ * evhttp's parser -> server.c -> the handler -> reply.c, stream.c or tunnel.c.  Files further down
+ * that path use those further up; below all of them are connection.c and accept.c. */
 #ifndef HTTP_SERVER_STATE_H
 #define HTTP_SERVER_STATE_H
 
-#include "guard.h"
-#include "query.h"
+#include "request/head_parser.h"
+#include "request/query.h"
 
 #include <holdfast/http.h>
 #include <holdfast/tls.h>
@@ -26,7 +26,7 @@ enum phase {
     PHASE_WRITING,  /* the response is being sent */
     PHASE_TUNNEL,   /* no longer HTTP */
     PHASE_H2,       /* HTTP/2 */
-    PHASE_LEAVING,  /* sends its last response, then waits for the client to close */
+    PHASE_CLOSING,  /* sends its last response, then waits for the client to close */
 };
 
 struct connection {
@@ -54,8 +54,8 @@ struct connection {
     bool in_use;      /* H2: its handlers are running, so it must not be closed for others */
     bool editing;     /* we change the input ourselves */
     bool shut;        /* LEAVING: the last response is sent */
-    bool deaf;        /* LEAVING: the client sends no more, but may still read */
-    bool wide;        /* the read watermark is raised for a body */
+    bool input_closed;        /* LEAVING: the client sends no more, but may still read */
+    bool watermark_raised;        /* the read watermark is raised for a body */
     uint64_t unwritten; /* WRITING: output left at the last sweep; TLS: bytes written until then */
 
     unsigned char *partial; /* an incomplete head, hidden from evhttp */
@@ -67,7 +67,7 @@ struct connection {
     size_t held;                 /* its bytes in server->held */
     bool trusted;                /* http_request_trust */
     bool endless;                /* it carries a live stream, or gRPC calls */
-    bool hurried;                /* HANDLING: the handler was asked to answer soon, and will */
+    bool cancelled;                /* HANDLING: the handler was asked to answer soon, and will */
 };
 
 TAILQ_HEAD(connection_list, connection);
@@ -81,21 +81,21 @@ struct http_server {
     http_handler_fn *handler;
     http_error_body_fn *error_body;
     http_error_headers_fn *error_headers; /* or NULL */
-    http_hurry_fn *hurry;                 /* or NULL */
+    http_cancel_fn *cancel;                 /* or NULL */
     void *arg;
 
     struct evhttp_bound_socket *sockets[8];
     unsigned n_sockets;
     uint16_t port;
     bool stopping;
-    bool held_off; /* do not accept yet */
+    bool paused_by_owner; /* do not accept yet */
     bool paused;   /* not accepting: at the limit, or out of descriptors */
-    bool starved;  /* out of descriptors */
+    bool out_of_fds;  /* out of descriptors */
 
     struct connection_list connections, deferred;
     struct connection **by_fd;
     size_t by_fd_size;
-    struct evbuffer *draft; /* empty between calls: a response on its way through TLS */
+    struct evbuffer *tls_output; /* empty between calls: a response on its way through TLS */
     struct event *defer; /* activated by hand: handles `deferred` */
     struct event *sweep; /* the one timer */
     uint64_t now_ms;     /* of the last sweep: precise enough for deadlines */
@@ -105,7 +105,7 @@ struct http_server {
     uint32_t handshakes_failed;
     uint32_t pending;
     size_t held;      /* by connections: large bodies and unsent responses */
-    size_t held_most; /* since memory was last given back */
+    size_t held_peak; /* since memory was last given back */
     uint64_t period_ms, period_requests; /* when the current period of evict.c began */
     struct http_stats stats;
 };

@@ -194,7 +194,7 @@ static void hand_over(struct node *node, uint64_t now_ms)
         return;
     log_warn("handing leadership to a healthy member", "peer=%016" PRIx64, to);
     node->probes->hand_over_ms = now_ms + node->config.illness_ms;
-    node->stats.ill_handovers++;
+    node->stats.degraded_handovers++;
 }
 
 void probes_run(struct node *node, uint64_t now_ms)

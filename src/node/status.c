@@ -62,7 +62,7 @@ void node_status(const struct node *node, struct node_status *out)
         .log_write_us = log_writer_us(node),
         .disk_stalled = node->disk_stalled,
         .stopping = node->stopping,
-        .no_copy_space = serve_lacks_room(node),
+        .no_snapshot_space = serve_lacks_room(node),
     };
     if (out->clock_ms < out->wall_ms)
         out->clock_ms = out->wall_ms;

@@ -15,14 +15,14 @@
 #include <stdlib.h>
 #include <strings.h>
 
-enum { SIZE_SIZE = 4 }; /* of what goes before each body of a stream */
+enum { LENGTH_PREFIX_SIZE = 4 }; /* of what goes before each body of a stream */
 
 static const char json[] = "application/json";
 static const char octets[] = "application/octet-stream";
 
 struct stream {
     TAILQ_ENTRY(stream) link;
-    struct side *side;
+    struct endpoint *endpoint;
     struct http_tunnel *tunnel;
     struct sender sender;
     bool pinged; /* an answer is due */
@@ -63,7 +63,7 @@ void inbound_refuse(struct http_request *request)
     reply_error(request, 404, "no_route", "there is nothing at this path");
 }
 
-static bool is_exchange(struct http_request *request)
+static bool check_method_and_type(struct http_request *request)
 {
     const char *type = http_request_header(request, "Content-Type");
     if (http_request_method(request) != HTTP_POST)
@@ -81,7 +81,7 @@ static bool is_exchange(struct http_request *request)
 /* A flood of pings is dropped in blocks, which is much cheaper than one by one. */
 static void skip_pings(struct evbuffer *input)
 {
-    static const unsigned char pings[64 * SIZE_SIZE];
+    static const unsigned char pings[64 * LENGTH_PREFIX_SIZE];
     unsigned char next[sizeof pings];
     while (evbuffer_copyout(input, next, sizeof next) == sizeof next &&
            memcmp(next, pings, sizeof next) == 0)
@@ -89,15 +89,15 @@ static void skip_pings(struct evbuffer *input)
 }
 
 /* The next body from the stream, or NULL: it is not whole yet, or *wrong is set. */
-static struct blob *next_body(struct stream *stream, struct evbuffer *input, bool *wrong)
+static struct blob *next_body(struct stream *stream, struct evbuffer *input, bool *invalid)
 {
     uint32_t size;
-    while (evbuffer_copyout(input, &size, SIZE_SIZE) == SIZE_SIZE) {
+    while (evbuffer_copyout(input, &size, LENGTH_PREFIX_SIZE) == LENGTH_PREFIX_SIZE) {
         size = le32toh(size);
-        *wrong = size > PEER_BODY_MAX;
-        if (*wrong || evbuffer_get_length(input) < SIZE_SIZE + size)
+        *invalid = size > PEER_BODY_MAX;
+        if (*invalid || evbuffer_get_length(input) < LENGTH_PREFIX_SIZE + size)
             return NULL;
-        evbuffer_drain(input, SIZE_SIZE);
+        evbuffer_drain(input, LENGTH_PREFIX_SIZE);
         if (size > 0) {
             struct blob *body = blob_new(size);
             evbuffer_remove(input, body->data, size);
@@ -115,32 +115,32 @@ static bool on_input(void *arg, struct evbuffer *input)
     struct blob *body;
     raft_id from;
     char why[REFUSAL_MAX];
-    bool wrong = false;
-    while ((body = next_body(stream, input, &wrong)) != NULL)
-        if (body_take(stream->side, body, &stream->sender, &from, why) != VERDICT_ACCEPTED)
+    bool invalid = false;
+    while ((body = next_body(stream, input, &invalid)) != NULL)
+        if (body_deliver(stream->endpoint, body, &stream->sender, &from, why) != VERDICT_ACCEPTED)
             return false; /* the peer's next greeting gets the reason */
     /* One answer for all pings of this turn: any byte tells the peer that this node is alive. */
-    if (stream->pinged && !wrong)
+    if (stream->pinged && !invalid)
         http_tunnel_write(stream->tunnel, slice_of("", 1));
     stream->pinged = false;
     stream->held = evbuffer_get_length(input);
-    return !wrong;
+    return !invalid;
 }
 
 static void on_lost(void *arg)
 {
     struct stream *stream = arg;
-    TAILQ_REMOVE(&stream->side->streams, stream, link);
+    TAILQ_REMOVE(&stream->endpoint->streams, stream, link);
     free(stream);
 }
 
 /* A node has one stream per lane, and perhaps stale ones.  At the limit, close the one that buffers
  * the most; on a tie, the oldest. */
-static void make_room(struct side *side, raft_id from)
+static void limit_streams(struct endpoint *endpoint, raft_id from)
 {
     struct stream *stream, *largest = NULL;
     uint32_t n = 0;
-    TAILQ_FOREACH (stream, &side->streams, link) {
+    TAILQ_FOREACH (stream, &endpoint->streams, link) {
         if (stream->sender.expected != from)
             continue;
         n++;
@@ -153,65 +153,65 @@ static void make_room(struct side *side, raft_id from)
 
 /* A certificate must name the host of the address that the sender says it has, and also the one
  * that this node knows it by: no member can pass for another one. */
-static bool is_named(const struct peer_table *peers, struct http_request *request,
+static bool certificate_matches(const struct peer_table *peers, struct http_request *request,
                      const struct sender *sender, const struct blob *body)
 {
     struct envelope envelope;
-    const char *trouble;
+    const char *error;
     char host[256], ignored[ADDRESS_WHY_MAX];
     uint16_t port;
-    if (envelope_decode(blob_slice(body), &envelope, &trouble) != OK)
+    if (envelope_decode(blob_slice(body), &envelope, &error) != OK)
         return true; /* it will be refused */
     const struct peer_links *peer = peer_table_find(peers, envelope.from);
-    if (peer != NULL && !http_request_names_host(request, peer->address.host))
+    if (peer != NULL && !http_request_matches_host(request, peer->address.host))
         return false;
     return sender->raft_addr[0] == '\0' ||
            (address_parse(sender->raft_addr, true, host, &port, ignored) &&
-            http_request_names_host(request, host));
+            http_request_matches_host(request, host));
 }
 
-static void open_stream(struct side *side, struct http_request *request,
+static void open_stream(struct endpoint *endpoint, struct http_request *request,
                         const struct sender *sender, struct slice envelope)
 {
     static const struct http_header headers[] = { { "Connection", "Upgrade" },
                                                   { "Upgrade", STREAM_PROTOCOL } };
-    make_room(side, sender->expected);
+    limit_streams(endpoint, sender->expected);
     struct stream *stream = memory_new(sizeof *stream);
     struct http_tunnel_events events = { on_input, on_lost, stream };
-    stream->side = side;
+    stream->endpoint = endpoint;
     stream->sender = *sender;
-    stream->tunnel =
-        http_reply_tunnel(request, headers, 2, envelope, SIZE_SIZE + PEER_BODY_MAX, &events);
+    stream->tunnel = http_reply_tunnel(request, headers, 2, envelope,
+                                       LENGTH_PREFIX_SIZE + PEER_BODY_MAX, &events);
     if (stream->tunnel == NULL)
         free(stream);
     else
-        TAILQ_INSERT_TAIL(&side->streams, stream, link);
+        TAILQ_INSERT_TAIL(&endpoint->streams, stream, link);
 }
 
 /* ---- requests */
 
-static void accept_body(struct side *side, struct peer_links *peer, struct http_request *request,
-                        const struct sender *sender)
+static void accept_body(struct endpoint *endpoint, struct peer_links *peer,
+                        struct http_request *request, const struct sender *sender)
 {
     const char *upgrade = http_request_header(request, "Upgrade");
     struct evbuffer *body = evbuffer_new();
     require_memory(body != NULL);
-    body_write(side, peer->address.id, NULL, 0, body);
+    body_write(endpoint, peer->address.id, NULL, 0, body);
     struct slice envelope = slice_of(evbuffer_pullup(body, -1), ENVELOPE_SIZE);
     for (int i = 0; i < LANES; i++)
-        link_rested(&peer->links[i]);
+        link_end_backoff(&peer->links[i]);
     http_request_trust(request);
     if (upgrade != NULL && strcasecmp(upgrade, STREAM_PROTOCOL) == 0)
-        open_stream(side, request, sender, envelope);
+        open_stream(endpoint, request, sender, envelope);
     else
         http_reply(request, 200, octets, NULL, 0, envelope);
     evbuffer_free(body);
 }
 
-void inbound_request(struct side *side, const struct peer_table *peers,
+void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
                      struct http_request *request)
 {
-    if (!is_exchange(request))
+    if (!check_method_and_type(request))
         return;
     char why[REFUSAL_MAX] = "";
     raft_id from;
@@ -220,16 +220,16 @@ void inbound_request(struct side *side, const struct peer_table *peers,
     if (raft_addr != NULL && address_valid(slice_text(raft_addr)))
         snprintf(sender.raft_addr, sizeof sender.raft_addr, "%s", raft_addr);
     struct blob *body = http_request_body_blob(request);
-    if (!is_named(peers, request, &sender, body)) {
+    if (!certificate_matches(peers, request, &sender, body)) {
         blob_unref(body);
-        if (log_due(&side->refusal_logged_ms))
+        if (log_due(&endpoint->refusal_logged_ms))
             log_warn("refused a peer whose certificate does not name its host", "raft_addr=%s",
                      sender.raft_addr);
         reply_error(request, 403, "forbidden",
                     "the certificate of this node does not name the host of its raft address");
         return;
     }
-    enum verdict verdict = body_take(side, body, &sender, &from, why);
+    enum verdict verdict = body_deliver(endpoint, body, &sender, &from, why);
     sender.expected = from; /* of all that follows on this connection */
     struct peer_links *peer = peer_table_find(peers, from);
     if (verdict == VERDICT_REFUSED)
@@ -239,5 +239,5 @@ void inbound_request(struct side *side, const struct peer_table *peers,
     else if (peer == NULL) /* the node accepts it, but has named no address for it */
         reply_error(request, 503, "later", "this node does not know the sender yet");
     else
-        accept_body(side, peer, request, &sender);
+        accept_body(endpoint, peer, request, &sender);
 }

@@ -8,7 +8,7 @@
 
 /* Whether a request is for the peer links, by its path. */
 bool inbound_is_for_peers(const struct http_request *request);
-void inbound_request(struct side *side, const struct peer_table *peers,
+void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
                      struct http_request *request);
 /* A request for another path on a node that serves nothing else. */
 void inbound_refuse(struct http_request *request);

@@ -18,29 +18,30 @@ struct peer_links *peer_table_find(const struct peer_table *peers, raft_id id)
     return NULL;
 }
 
-static struct peer_links *add(struct peer_table *peers, struct side *side, raft_id id)
+static struct peer_links *add(struct peer_table *peers, struct endpoint *endpoint, raft_id id)
 {
     ASSERT(peers->n < PEER_TABLE_MAX);
     struct peer_links *peer = memory_new(sizeof *peer);
     peer->address.id = id;
     for (int i = 0; i < LANES; i++)
-        link_init(&peer->links[i], side, &peer->address, (enum lane)i);
+        link_init(&peer->links[i], endpoint, &peer->address, (enum lane)i);
     peers->at[peers->n++] = peer;
     return peer;
 }
 
-void peer_table_set(struct peer_table *peers, struct side *side, raft_id id, const char *text)
+void peer_table_set(struct peer_table *peers, struct endpoint *endpoint, raft_id id,
+                    const char *text)
 {
     struct peer_links *peer = peer_table_find(peers, id);
     char why[HTTP_MESSAGE_MAX], host[sizeof peer->address.host];
     uint16_t port;
-    ASSERT(id != side->config.self);
+    ASSERT(id != endpoint->config.self);
     if (strlen(text) > ADDRESS_MAX || !address_parse(text, false, host, &port, why)) {
         log_error("a peer's address is not usable", "peer=%016" PRIx64, id);
         return;
     }
     if (peer == NULL)
-        peer = add(peers, side, id);
+        peer = add(peers, endpoint, id);
     else if (strcmp(peer->address.text, text) == 0)
         return;
     snprintf(peer->address.text, sizeof peer->address.text, "%s", text);

@@ -2,7 +2,7 @@
 #ifndef PEER_PEER_TABLE_H
 #define PEER_PEER_TABLE_H
 
-#include "link.h"
+#include "outbound_link.h"
 
 struct peer_links {
     struct address address;
@@ -21,7 +21,8 @@ struct peer_table {
 
 struct peer_links *peer_table_find(const struct peer_table *peers, raft_id id); /* NULL: unknown */
 /* Adds a peer or changes its address (host:port). */
-void peer_table_set(struct peer_table *peers, struct side *side, raft_id id, const char *address);
+void peer_table_set(struct peer_table *peers, struct endpoint *endpoint, raft_id id,
+                    const char *address);
 /* Its links live until peer_table_free_gone: this may be a callback of one of them. */
 void peer_table_forget(struct peer_table *peers, raft_id id);
 void peer_table_free_gone(struct peer_table *peers);

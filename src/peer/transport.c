@@ -14,7 +14,7 @@
 
 enum {
     SERVER_CONNECTIONS_MAX = 256,
-    SERVER_STILL_MS = 600, /* a peer that connects has something to say */
+    SERVER_EVICT_AFTER_MS = 600, /* a peer that connects has something to say */
     SERVER_HEADERS_MAX = 8 * 1024,
     SERVER_HEADERS_TIMEOUT_MS = 5000,
     SERVER_IDLE_TIMEOUT_MS = 600 * 1000,
@@ -24,7 +24,7 @@ static void on_request(void *arg, struct http_request *request)
 {
     struct transport *transport = arg;
     if (inbound_is_for_peers(request))
-        inbound_request(&transport->side, &transport->peers, request);
+        inbound_request(&transport->endpoint, &transport->peers, request);
     else if (transport->handler != NULL)
         transport->handler(transport->handler_arg, request);
     else
@@ -34,17 +34,17 @@ static void on_request(void *arg, struct http_request *request)
 static void on_turn_end(evutil_socket_t fd, short what, void *arg)
 {
     struct transport *transport = arg;
-    const struct network_events *events = &transport->side.events;
+    const struct network_events *events = &transport->endpoint.events;
     (void)fd, (void)what;
     peer_table_free_gone(&transport->peers);
     for (uint32_t i = 0; i < transport->peers.n; i++) {
         for (int lane = 0; lane < LANES; lane++) {
             struct link *link = &transport->peers.at[i]->links[lane];
-            bool lost = link->lost && transport->side.started;
+            bool lost = link->lost && transport->endpoint.started;
             link->lost = link->lost && !lost;
             if (lost)
                 events->on_unreachable(events->arg, link->to->id, link->lane);
-            link_kick(link);
+            link_flush(link);
         }
     }
 }
@@ -56,17 +56,17 @@ static struct transport *transport_of(struct network *network)
     return (struct transport *)(void *)network;
 }
 
-static void send_frame(struct network *network, raft_id to, enum lane lane, bool answer,
+static void send_frame(struct network *network, raft_id to, enum lane lane, bool urgent,
                        struct blob *frame)
 {
     struct transport *transport = transport_of(network);
     struct peer_links *peer = peer_table_find(&transport->peers, to);
     if (peer != NULL && frame->size <= PEER_BODY_MAX - ENVELOPE_SIZE) {
-        link_push(&peer->links[lane], frame, answer);
+        link_push(&peer->links[lane], frame, urgent);
         return;
     }
     log_debug("a frame was not sent", "to=%016" PRIx64 " bytes=%zu", to, frame->size);
-    transport->side.stats.frames_dropped++;
+    transport->endpoint.stats.frames_dropped++;
     blob_unref(frame);
 }
 
@@ -75,7 +75,7 @@ static void flush_now(struct network *network)
     struct peer_table *peers = &transport_of(network)->peers;
     for (uint32_t i = 0; i < peers->n; i++)
         for (int lane = 0; lane < LANES; lane++)
-            link_kick(&peers->at[i]->links[lane]);
+            link_flush(&peers->at[i]->links[lane]);
 }
 
 static void linger(struct network *network, raft_id to, uint32_t ms)
@@ -88,14 +88,14 @@ static void linger(struct network *network, raft_id to, uint32_t ms)
 static void set_peer(struct network *network, raft_id id, const char *address)
 {
     struct transport *transport = transport_of(network);
-    peer_table_set(&transport->peers, &transport->side, id, address);
+    peer_table_set(&transport->peers, &transport->endpoint, id, address);
 }
 
 static void forget_peer(struct network *network, raft_id id)
 {
     struct transport *transport = transport_of(network);
     peer_table_forget(&transport->peers, id);
-    side_wake(&transport->side);
+    endpoint_wake(&transport->endpoint);
 }
 
 static const struct network_ops ops = { .send = send_frame,
@@ -127,32 +127,32 @@ enum err transport_new(struct event_base *base, const struct transport_config *c
         .body_max = PEER_BODY_MAX,
         .connections_max =
             config->connections_max > 0 ? config->connections_max : SERVER_CONNECTIONS_MAX,
-        .still_ms = SERVER_STILL_MS,
+        .evict_after_ms = SERVER_EVICT_AFTER_MS,
         .held_max = PEER_HELD_MAX,
         .headers_timeout_ms = SERVER_HEADERS_TIMEOUT_MS,
-        .body_timeout_ms = config->answer_timeout_ms,
+        .body_timeout_ms = config->response_timeout_ms,
         .idle_timeout_ms = SERVER_IDLE_TIMEOUT_MS,
-        .write_timeout_ms = config->answer_timeout_ms,
+        .write_timeout_ms = config->response_timeout_ms,
         .priority = 0,
         .large_io = true,
         .tls = config->tls,
     };
-    struct side *side = &transport->side;
+    struct endpoint *endpoint = &transport->endpoint;
     transport->network.ops = &ops;
-    side->config = *config;
-    side->base = base;
-    TAILQ_INIT(&side->streams);
-    snprintf(side->raft_addr, sizeof side->raft_addr, "%s", raft_addr);
+    endpoint->config = *config;
+    endpoint->base = base;
+    TAILQ_INIT(&endpoint->streams);
+    snprintf(endpoint->raft_addr, sizeof endpoint->raft_addr, "%s", raft_addr);
     if (http_server_new(base, &http, on_request, inbound_error_body, transport, &transport->server,
                         message) != OK) {
         free(transport);
         return ERR_IO;
     }
-    http_server_hold(transport->server);
-    side->dns = new_resolver(base);
-    side->turn_end = event_new(base, -1, 0, on_turn_end, transport);
-    require_memory(side->turn_end != NULL);
-    event_priority_set(side->turn_end, 0);
+    http_server_pause(transport->server);
+    endpoint->dns = new_resolver(base);
+    endpoint->turn_end = event_new(base, -1, 0, on_turn_end, transport);
+    require_memory(endpoint->turn_end != NULL);
+    event_priority_set(endpoint->turn_end, 0);
     *out = transport;
     return OK;
 }
@@ -169,11 +169,11 @@ uint16_t transport_port(const struct transport *transport)
 
 void transport_start(struct transport *transport, const struct network_events *events)
 {
-    ASSERT(!transport->side.started);
-    transport->side.events = *events;
-    transport->side.started = true;
-    http_server_unhold(transport->server);
-    side_wake(&transport->side);
+    ASSERT(!transport->endpoint.started);
+    transport->endpoint.events = *events;
+    transport->endpoint.started = true;
+    http_server_resume(transport->server);
+    endpoint_wake(&transport->endpoint);
 }
 
 void transport_set_handler(struct transport *transport, http_handler_fn *handler, void *arg)
@@ -184,7 +184,7 @@ void transport_set_handler(struct transport *transport, http_handler_fn *handler
 
 void transport_stats(const struct transport *transport, struct network_stats *out)
 {
-    *out = transport->side.stats;
+    *out = transport->endpoint.stats;
 }
 
 void transport_free(struct transport *transport)
@@ -193,7 +193,7 @@ void transport_free(struct transport *transport)
         return;
     peer_table_fini(&transport->peers);
     http_server_free(transport->server);
-    evdns_base_free(transport->side.dns, 1);
-    event_free(transport->side.turn_end);
+    evdns_base_free(transport->endpoint.dns, 1);
+    event_free(transport->endpoint.turn_end);
     free(transport);
 }

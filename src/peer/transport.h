@@ -8,7 +8,7 @@
 
 struct transport {
     struct network network; /* the first member */
-    struct side side;
+    struct endpoint endpoint;
     struct peer_table peers;
     struct http_server *server;
     http_handler_fn *handler; /* of requests that are not for the peer links; or NULL */

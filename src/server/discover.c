@@ -98,7 +98,7 @@ static bool open_port(struct seeker *seeker, char *why)
         .headers_max = 4096,
         .body_max = 64 * 1024,
         .connections_max = 64,
-        .still_ms = 1000,
+        .evict_after_ms = 1000,
         .held_max = 1024 * 1024,
         .headers_timeout_ms = 2000,
         .body_timeout_ms = 2000,
@@ -171,7 +171,7 @@ static void on_answer(void *arg, const struct http_client_response *response)
         read_answer(&asking->seeker->discovery, blob_slice(response->body), answer);
     if (answer->kind != ANSWER_NONE &&
         !(address_parse(answer->raft_addr, false, host, &port, why) &&
-          tls_names_host(response->connection, host))) {
+          tls_matches_host(response->connection, host))) {
         log_warn("a node's certificate does not name the host of its raft address",
                  "asked=%s raft_addr=%s", answer->contact, answer->raft_addr);
         answer->kind = ANSWER_NONE;

@@ -23,14 +23,14 @@ struct contacts {
 bool discover_look_up(const struct discover_source *source, const char *server,
                       struct contacts *out, char *why);
 
-enum answer_kind {
+enum response_kind {
     ANSWER_NONE,   /* none, or not that of a Holdfast node */
     ANSWER_WAITS,  /* a node that belongs to no cluster yet; also this node itself */
     ANSWER_MEMBER, /* a node with a data directory */
 };
 
 struct answer {
-    enum answer_kind kind;
+    enum response_kind kind;
     char contact[ADDRESS_MAX + 1];   /* the address that was asked */
     char raft_addr[ADDRESS_MAX + 1]; /* its --raft-addr */
     uint64_t nonce;                  /* of a waiting node: random, per process */

@@ -210,7 +210,7 @@ const struct flag options_table[] = {
       AT(batch_entries), .fallback = "100", .min = 1, .max = 1024 },
     { "linger", "DURATION", "delay for followers that are not needed for a commit", flag_duration,
       AT(linger_ms), .fallback = "5ms", .max = 1000, .groups = OPTION_LIVE },
-    { "ill-after", "DURATION", "how long a bad disk, network or clock is tolerated; 0: never",
+    { "degraded-after", "DURATION", "how long a bad disk, network or clock is tolerated; 0: never",
       flag_duration, AT(illness_ms), .fallback = "60s", .max = HOUR_MS, .groups = OPTION_LIVE },
     { "flush-interval", "DURATION", "maximum time before changes are written to the state file",
       flag_duration, AT(flush_ms), .fallback = "20s", .min = 1, .max = 60 * 1000,

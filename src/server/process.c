@@ -220,7 +220,7 @@ static bool open_transport(struct process *process)
         .cluster = identity->cluster,
         .self = identity->id,
         .connect_timeout_ms = PEER_CONNECT_TIMEOUT_MS,
-        .answer_timeout_ms = PEER_ANSWER_TIMEOUT_MS,
+        .response_timeout_ms = PEER_ANSWER_TIMEOUT_MS,
         .connections_max = process->descriptors.from_peers,
         .tls = process->peer_tls,
     };
@@ -267,7 +267,7 @@ static void damaged(void *arg, enum err err)
 
 static bool is_root(void *arg, const struct credential *credential)
 {
-    return gate_is_root(process_of(arg)->gate, credential, clock_monotonic_ms());
+    return admission_is_root(process_of(arg)->admission, credential, clock_monotonic_ms());
 }
 
 static void traced(void *arg, const struct op *op, uint64_t took_us)
@@ -318,7 +318,7 @@ static void network_statistics(void *arg, struct network_stats *out)
 static bool open_gate(struct process *process)
 {
     const struct options *options = &process->options;
-    const struct gate_config config = {
+    const struct admission_config config = {
         .auth = options->auth,
         .root_token_file = options->root_token_file,
         .audit_log = options->audit_log,
@@ -328,7 +328,7 @@ static bool open_gate(struct process *process)
         .identity_bytes = options->identity_bytes,
     };
     char why[WHY_MAX];
-    if (gate_open(&config, &process->gate, why))
+    if (admission_open(&config, &process->admission, why))
         return true;
     refuse_start(why);
     return false;
@@ -349,7 +349,7 @@ static bool open_server(struct process *process)
         .probes_listen = options->http_plain[0] != '\0' ? options->http_plain : NULL,
         .allow_hosts = options->allow_hosts,
         .allow_origins = options->allow_origins,
-        .gate = process->gate,
+        .admission = process->admission,
         .open_discovery = options->open_discovery,
         .redirect = options->redirect,
         .default_timeout_ms = (uint32_t)options->timeout_ms,
@@ -435,7 +435,7 @@ static void warn_of_open_doors(const struct process *process)
                  options->http_listen);
     if (process->client_tls != NULL &&
         address_parse(options->http_addr, true, host, &port, why) &&
-        !tls_own_names_host(process->client_tls, host))
+        !tls_own_matches_host(process->client_tls, host))
         log_warn("clients will refuse this node: its certificate does not name its --http-addr",
                  "host=%s certificate=%s", host, options->tls_cert);
 }
@@ -484,7 +484,7 @@ static void close_all(struct process *process)
     if (process->api != NULL)
         api_free(process->api);
     tracer_free(process->tracer);
-    gate_close(process->gate);
+    admission_close(process->admission);
     if (process->transport != NULL)
         transport_set_handler(process->transport, NULL, NULL);
     if (process->transport != NULL)

@@ -26,7 +26,7 @@ struct process {
     struct transport *transport;
     struct network_events events; /* the node's own */
     struct node *node;
-    struct gate *gate;
+    struct admission *admission;
     struct api *api;
     struct tracer *tracer; /* NULL: without --trace-collector */
 

@@ -21,12 +21,12 @@ static void apply(struct process *process)
                                     .idempotency_window_ms =
                                         (uint32_t)options->idempotency_window_ms,
                                     .slow_ms = (uint32_t)options->slow_ms };
-    api_tune(process->api, &api);
-    const struct gate_config gate = { .request_rate = options->request_rate,
+    api_reconfigure(process->api, &api);
+    const struct admission_config admission = { .request_rate = options->request_rate,
                                       .request_bytes = options->request_bytes,
                                       .identity_rate = options->identity_rate,
                                       .identity_bytes = options->identity_bytes };
-    gate_tune(process->gate, &gate);
+    admission_set_limits(process->admission, &admission);
 }
 
 static void add_name(char *list, size_t size, const char *name)
@@ -70,7 +70,7 @@ bool server_reload(void *arg, struct reloaded *out, char *why)
     server_reload_tls(process, true, out);
     char refused[WHY_MAX];
     size_t used = strlen(out->refused);
-    if (!gate_reload(process->gate, refused))
+    if (!admission_reload(process->admission, refused))
         snprintf(out->refused + used, sizeof out->refused - used, "%sroot-token-file: %s",
                  used > 0 ? "; " : "", refused);
     free(argv);

@@ -72,7 +72,7 @@ static bool check_own_name(const struct process *process, char *why)
     const struct options *options = &process->options;
     char host[256];
     host_of(options->raft_addr, host);
-    return tls_own_names_host(process->peer_tls, host) ||
+    return tls_own_matches_host(process->peer_tls, host) ||
            reject(why,
                   "the certificate %.200s does not name %.100s, the host of raft-addr: issue one "
                   "that does: holdfast cert issue %s %.100s",

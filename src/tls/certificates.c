@@ -42,7 +42,7 @@ static bool use_key(SSL_CTX *context, const char *path, bool *asked, char *why)
     return good;
 }
 
-static bool use_own(SSL_CTX *context, const struct tls_files *files, char *why)
+static bool load_identity(SSL_CTX *context, const struct tls_files *files, char *why)
 {
     bool asked = false;
     if (SSL_CTX_use_certificate_chain_file(context, files->certificate) != 1)
@@ -80,7 +80,7 @@ static int on_verified(int good, X509_STORE_CTX *verification)
     return good;
 }
 
-static bool use_others(SSL_CTX *context, const struct tls_files *files, bool server, char *why)
+static bool load_ca(SSL_CTX *context, const struct tls_files *files, bool server, char *why)
 {
     X509_STORE *store = SSL_CTX_get_cert_store(context);
     if (SSL_CTX_load_verify_file(context, files->ca) != 1)
@@ -111,7 +111,7 @@ static bool use_others(SSL_CTX *context, const struct tls_files *files, bool ser
 }
 
 /* Every client would refuse it. */
-static bool may_serve(SSL_CTX *context, const struct tls_files *files, char *why)
+static bool check_server_purpose(SSL_CTX *context, const struct tls_files *files, char *why)
 {
     if (X509_check_purpose(SSL_CTX_get0_certificate(context), X509_PURPOSE_SSL_SERVER, 0) == 1)
         return true;
@@ -126,8 +126,8 @@ SSL_CTX *certificates_context(const struct tls_files *files, bool server, char *
     SSL_CTX *context = context_new(server, !files->both, why);
     if (context == NULL)
         return NULL;
-    if (use_own(context, files, why) && may_serve(context, files, why) &&
-        (!path_is_set(files->ca) || use_others(context, files, server, why)) &&
+    if (load_identity(context, files, why) && check_server_purpose(context, files, why) &&
+        (!path_is_set(files->ca) || load_ca(context, files, server, why)) &&
         SSL_CTX_set_session_id_context(context, name, sizeof name - 1) == 1)
         return context;
     SSL_CTX_free(context);
@@ -146,14 +146,14 @@ static int64_t expiry_of(const X509 *certificate)
 
 int64_t certificates_expire(const SSL_CTX *context)
 {
-    STACK_OF(X509) *behind = NULL;
+    STACK_OF(X509) *chain = NULL;
     const X509 *own = SSL_CTX_get0_certificate(context);
     if (own == NULL)
         return 0;
     int64_t first = expiry_of(own);
-    SSL_CTX_get0_chain_certs((SSL_CTX *)context, &behind);
-    for (int i = 0; i < sk_X509_num(behind); i++) {
-        int64_t next = expiry_of(sk_X509_value(behind, i));
+    SSL_CTX_get0_chain_certs((SSL_CTX *)context, &chain);
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        int64_t next = expiry_of(sk_X509_value(chain, i));
         first = next < first ? next : first;
     }
     return first;

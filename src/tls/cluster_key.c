@@ -28,29 +28,29 @@ struct cluster_keys {
 };
 
 /* Slots in OpenSSL's objects: the keys of a context, and the name of a connection's key. */
-static int keys_place, name_place;
+static int keys_index, name_index;
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 
-static void free_keys(void *context, void *keys, CRYPTO_EX_DATA *data, int place, long argl,
+static void free_keys(void *context, void *keys, CRYPTO_EX_DATA *data, int slot, long argl,
                       void *arg)
 {
-    (void)context, (void)data, (void)place, (void)argl, (void)arg;
+    (void)context, (void)data, (void)slot, (void)argl, (void)arg;
     if (keys != NULL)
         OPENSSL_clear_free(keys, sizeof(struct cluster_keys));
 }
 
-static void free_name(void *connection, void *name, CRYPTO_EX_DATA *data, int place, long argl,
+static void free_name(void *connection, void *name, CRYPTO_EX_DATA *data, int slot, long argl,
                       void *arg)
 {
-    (void)connection, (void)data, (void)place, (void)argl, (void)arg;
+    (void)connection, (void)data, (void)slot, (void)argl, (void)arg;
     free(name);
 }
 
-static void make_places(void)
+static void make_indexes(void)
 {
-    keys_place = SSL_CTX_get_ex_new_index(0, NULL, NULL, NULL, free_keys);
-    name_place = SSL_get_ex_new_index(0, NULL, NULL, NULL, free_name);
-    require_memory(keys_place >= 0 && name_place >= 0);
+    keys_index = SSL_CTX_get_ex_new_index(0, NULL, NULL, NULL, free_keys);
+    name_index = SSL_get_ex_new_index(0, NULL, NULL, NULL, free_name);
+    require_memory(keys_index >= 0 && name_index >= 0);
 }
 
 /* ---- the file */
@@ -111,12 +111,12 @@ static bool make_session(SSL *connection, const struct cluster_key *key, SSL_SES
         SSL_SESSION_set_cipher(session, cipher) == 1 &&
         SSL_SESSION_set_protocol_version(session, TLS1_3_VERSION) == 1) {
         memcpy(name, key->name, NAME_SIZE);
-        free(SSL_get_ex_data(connection, name_place));
-        if (SSL_set_ex_data(connection, name_place, name) == 1) {
+        free(SSL_get_ex_data(connection, name_index));
+        if (SSL_set_ex_data(connection, name_index, name) == 1) {
             *out = session;
             return true;
         }
-        SSL_set_ex_data(connection, name_place, NULL);
+        SSL_set_ex_data(connection, name_index, NULL);
     }
     free(name);
     SSL_SESSION_free(session);
@@ -125,7 +125,7 @@ static bool make_session(SSL *connection, const struct cluster_key *key, SSL_SES
 
 static const struct cluster_keys *keys_of(const SSL_CTX *context)
 {
-    return SSL_CTX_get_ex_data(context, keys_place);
+    return SSL_CTX_get_ex_data(context, keys_index);
 }
 
 static const struct cluster_key *find(const struct cluster_keys *keys, const void *name)
@@ -138,7 +138,8 @@ static const struct cluster_key *find(const struct cluster_keys *keys, const voi
 
 /* On the server: the client names a key.  An unknown one is not an error for OpenSSL; the handshake
  * fails later, since there is no certificate. */
-static int on_named(SSL *connection, const unsigned char *name, size_t size, SSL_SESSION **out)
+static int on_find_session(SSL *connection, const unsigned char *name, size_t size,
+                           SSL_SESSION **out)
 {
     const struct cluster_keys *keys = keys_of(SSL_get_SSL_CTX(connection));
     const struct cluster_key *key = size == NAME_SIZE ? find(keys, name) : NULL;
@@ -147,7 +148,7 @@ static int on_named(SSL *connection, const unsigned char *name, size_t size, SSL
 }
 
 /* On the client.  `digest` is set when the server asked for another hash. */
-static int on_wanted(SSL *connection, const EVP_MD *digest, const unsigned char **name,
+static int on_use_session(SSL *connection, const EVP_MD *digest, const unsigned char **name,
                      size_t *size, SSL_SESSION **out)
 {
     const struct cluster_keys *keys = keys_of(SSL_get_SSL_CTX(connection));
@@ -160,11 +161,11 @@ static int on_wanted(SSL *connection, const EVP_MD *digest, const unsigned char 
 
 SSL_CTX *cluster_key_context(const char *path, bool server, char *why)
 {
-    pthread_once(&once, make_places);
+    pthread_once(&once, make_indexes);
     struct cluster_keys *keys = OPENSSL_zalloc(sizeof *keys);
     require_memory(keys != NULL);
     SSL_CTX *context = read_keys(path, keys, why) ? context_new(server, false, why) : NULL;
-    if (context == NULL || SSL_CTX_set_ex_data(context, keys_place, keys) != 1) {
+    if (context == NULL || SSL_CTX_set_ex_data(context, keys_index, keys) != 1) {
         OPENSSL_clear_free(keys, sizeof *keys);
         SSL_CTX_free(context);
         return NULL;
@@ -176,18 +177,18 @@ SSL_CTX *cluster_key_context(const char *path, bool server, char *why)
         return NULL;
     }
     if (server) {
-        SSL_CTX_set_psk_find_session_callback(context, on_named);
+        SSL_CTX_set_psk_find_session_callback(context, on_find_session);
     } else {
         /* No certificate is trusted: a server without the key cannot show one instead. */
         SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
-        SSL_CTX_set_psk_use_session_callback(context, on_wanted);
+        SSL_CTX_set_psk_use_session_callback(context, on_use_session);
     }
     return context;
 }
 
 bool cluster_key_context_is(const SSL_CTX *context)
 {
-    pthread_once(&once, make_places);
+    pthread_once(&once, make_indexes);
     return keys_of(context) != NULL;
 }
 
@@ -196,20 +197,20 @@ unsigned cluster_key_count(const SSL_CTX *context)
     return keys_of(context)->n;
 }
 
-void cluster_key_choose(SSL *connection, unsigned place)
+void cluster_key_choose(SSL *connection, unsigned slot)
 {
-    SSL_set_app_data(connection, (void *)(uintptr_t)place);
+    SSL_set_app_data(connection, (void *)(uintptr_t)slot);
 }
 
 bool cluster_key_is_used(const SSL *connection)
 {
-    pthread_once(&once, make_places);
-    return SSL_get_ex_data(connection, name_place) != NULL;
+    pthread_once(&once, make_indexes);
+    return SSL_get_ex_data(connection, name_index) != NULL;
 }
 
 bool cluster_key_accepts(const SSL_CTX *context, const SSL *connection)
 {
     const struct cluster_keys *keys = keys_of(context);
-    const void *name = SSL_get_ex_data(connection, name_place);
+    const void *name = SSL_get_ex_data(connection, name_index);
     return keys != NULL && name != NULL && find(keys, name) != NULL;
 }

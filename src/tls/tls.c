@@ -11,7 +11,7 @@
 
 /* ---- the files */
 
-static void look_at_files(const struct tls *tls, struct stamps *out)
+static void stat_files(const struct tls *tls, struct stamps *out)
 {
     const char *const paths[FILES] = { tls->files.certificate, tls->files.key, tls->files.ca,
                                        tls->files.crl, tls->files.cluster_key };
@@ -59,7 +59,7 @@ static bool read_files(struct tls *tls, char *why)
 enum tls_reload tls_reload(struct tls *tls, bool now, char *why)
 {
     struct stamps stamps;
-    look_at_files(tls, &stamps);
+    stat_files(tls, &stamps);
     bool same = memcmp(&stamps, &tls->loaded, sizeof stamps) == 0;
     bool settled = memcmp(&stamps, &tls->seen, sizeof stamps) == 0;
     tls->seen = stamps;

@@ -33,7 +33,7 @@ SSL_CTX *cluster_key_context(const char *path, bool server, char *why);
 bool cluster_key_context_is(const SSL_CTX *context);
 unsigned cluster_key_count(const SSL_CTX *context);
 /* Selects the key that a client uses. */
-void cluster_key_choose(SSL *connection, unsigned place);
+void cluster_key_choose(SSL *connection, unsigned slot);
 /* The connection was made with a key, whether it is still in use or not. */
 bool cluster_key_is_used(const SSL *connection);
 bool cluster_key_accepts(const SSL_CTX *context, const SSL *connection);

@@ -427,7 +427,7 @@ static void judge_alarms(struct report *report, const struct seen_node *node)
           "delete keys, free space on the disk, stop the process that its /status names as "
           "pinned_by, or "
           "start it with larger maps" },
-        { "no_copy_space",
+        { "no_snapshot_space",
           "the disk of its --data-dir has no room for a copy of the data, without which a "
           "member that is far behind cannot catch up",
           "free the size of the data plus 16 MiB on that disk, or move the directory to a "

@@ -168,7 +168,7 @@ static uint32_t draw_lot(void)
     return (uint32_t)((state >> 24) % 1000000);
 }
 
-void trace_descend(struct trace_context *context, unsigned char parent[8])
+void trace_start_child(struct trace_context *context, unsigned char parent[8])
 {
     memcpy(parent, context->span, sizeof context->span);
     random_bytes(context->span, sizeof context->span);
@@ -179,7 +179,7 @@ void tracer_begin(struct tracer *tracer, const char *header, struct trace_contex
 {
     memset(parent, 0, 8);
     if (header != NULL && trace_parse(header, out)) {
-        trace_descend(out, parent);
+        trace_start_child(out, parent);
         return;
     }
     memset(out, 0, sizeof *out);
@@ -207,13 +207,13 @@ void tracer_add(struct tracer *tracer, struct trace_span span)
     pthread_mutex_unlock(&tracer->mutex);
 }
 
-void tracer_add_part(struct tracer *tracer, const struct trace_context *of, const char *name,
+void tracer_add_child(struct tracer *tracer, const struct trace_context *of, const char *name,
                      uint64_t began_us, uint64_t ended_us)
 {
     struct trace_span span = {
         .context = *of, .name = name, .began_us = began_us, .ended_us = ended_us
     };
-    trace_descend(&span.context, span.parent);
+    trace_start_child(&span.context, span.parent);
     tracer_add(tracer, span);
 }
 

@@ -38,7 +38,7 @@ static const struct {
     { ERR_OUT_OF_RANGE, 29 },
     { ERR_NO_LEASE, 30 },
     { ERR_COMPACTED, 31 },
-    { ERR_HELD, 32 },
+    { ERR_LOCK_HELD, 32 },
     { ERR_KEY_REUSED, 33 },
     { ERR_KEYS_FULL, 34 },
 };

@@ -113,7 +113,7 @@ def main(rounds):
         collector = stack.enter_context(Collector())
         collector.take = lambda _: None
         clusters = {
-            "plain": start(stack, "--ill-after=0s"),
+            "plain": start(stack, "--degraded-after=0s"),
             "metrics": start(stack),
             "traces": start(stack, f"--trace-collector={collector.url}", "--trace-rate=10000"),
             "tokens": start(stack, "--auth", "--root-token-file={}/root"),

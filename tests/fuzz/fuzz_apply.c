@@ -108,7 +108,7 @@ static struct blob *take_announce(struct fuzz_input *in)
 
 /* ---- the three */
 
-static void check_same_answer(const struct command_result *a, const struct command_result *b)
+static void check_same_result(const struct command_result *a, const struct command_result *b)
 {
     struct blob *one = result_encode(a), *other = result_encode(b);
     FUZZ_MUST(slice_equal(blob_slice(one), blob_slice(other)));
@@ -120,12 +120,12 @@ static void apply(struct blob *payload, bool batch)
 {
     struct command_result a = *machine_apply(&busy, blob_ref(payload));
     struct command_result b = *machine_apply(&calm, payload);
-    check_same_answer(&a, &b);
+    check_same_result(&a, &b);
     if (batch) {
         struct command_result wanted = model_apply(&model, blob_slice(payload));
         wanted.index = a.index;
         wanted.term = a.term;
-        check_same_answer(&a, &wanted);
+        check_same_result(&a, &wanted);
     }
     FUZZ_MUST(statemachine_revision(busy.sm) == model.revision);
     FUZZ_MUST(statemachine_keys(busy.sm) == model.n);
@@ -179,12 +179,12 @@ static void apply_as(struct fuzz_input *in, uint64_t token)
     blob_unref(batch);
     struct command_result a = *machine_apply(&busy, blob_ref(payload));
     struct command_result b = *machine_apply(&calm, payload);
-    check_same_answer(&a, &b);
+    check_same_result(&a, &b);
     if (a.err != ERR_FORBIDDEN && a.err != ERR_UNAUTHENTICATED) {
         struct command_result wanted = model_apply(&model, inner);
         wanted.index = a.index;
         wanted.term = a.term;
-        check_same_answer(&a, &wanted);
+        check_same_result(&a, &wanted);
     }
     FUZZ_MUST(statemachine_revision(busy.sm) == model.revision && statemachine_keys(busy.sm) == model.n);
     FUZZ_MUST(statemachine_digest(busy.sm) == statemachine_digest(calm.sm));
@@ -214,7 +214,7 @@ static void apply_auth(struct fuzz_input *in, uint8_t how)
 
 /* ---- idempotency keys: few of them, with short windows.  A repetition changes nothing. */
 
-static void apply_once(struct fuzz_input *in, uint8_t how)
+static void apply_idempotent(struct fuzz_input *in, uint8_t how)
 {
     char key = (char)('a' + how % 4), done = (char)('a' + how / 4 % 8);
     uint8_t window_ms = fuzz_u8(in);
@@ -222,13 +222,13 @@ static void apply_once(struct fuzz_input *in, uint8_t how)
     struct blob *txn = take_txn(in), *payload = command_encode_idempotent(&idempotency, blob_slice(txn));
     blob_unref(txn);
     struct command_result a = *machine_apply(&busy, blob_ref(payload));
-    check_same_answer(&a, machine_apply(&calm, payload));
+    check_same_result(&a, machine_apply(&calm, payload));
     FUZZ_MUST(a.replayed == (a.index < busy.last));
     if (!a.replayed && a.err != ERR_KEY_REUSED) {
         struct command_result wanted = model_apply(&model, command_unwrap(blob_slice(payload)));
         wanted.index = a.index;
         wanted.term = a.term;
-        check_same_answer(&a, &wanted);
+        check_same_result(&a, &wanted);
     }
     FUZZ_MUST(statemachine_revision(busy.sm) == model.revision);
     FUZZ_MUST(statemachine_digest(busy.sm) == statemachine_digest(calm.sm));
@@ -236,7 +236,7 @@ static void apply_once(struct fuzz_input *in, uint8_t how)
 
 /* ---- what is a node's own affair */
 
-static void stir(struct fuzz_input *in)
+static void flush_or_restart(struct fuzz_input *in)
 {
     uint8_t what = fuzz_u8(in);
     switch (what % 4) {
@@ -311,7 +311,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         else if (what < 8)
             apply(take_txn(&in), true);
         else if (what < 12)
-            stir(&in);
+            flush_or_restart(&in);
         else if (what < 14)
             list(&in);
         else if (what == 14)
@@ -319,7 +319,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         else if ((what = fuzz_u8(&in)) < 64)
             apply_bytes(&in);
         else if (what >= 192)
-            apply_once(&in, what);
+            apply_idempotent(&in, what);
         else
             apply_auth(&in, what);
     }

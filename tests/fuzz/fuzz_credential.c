@@ -2,9 +2,9 @@
  *
  * The first line of an input is the header, the rest is a body.  What is accepted keeps its meaning when it is encoded for
  * the log and read again; no header is taken for root unless it holds the root token. */
-#include "src/api/rest/json_in.h"
-#include "src/api/rest/role_json.h"
-#include "src/gate/credential.h"
+#include "src/api/rest/json_reader.h"
+#include "src/api/rest/admin/auth_json.h"
+#include "src/admission/credential.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <holdfast/values.h>
@@ -12,19 +12,19 @@
 
 static void check_header(const char *header)
 {
-    static struct gate *gate;
+    static struct admission *admission;
     struct credential credential, again;
     struct authorization parsed;
     char why[WHY_MAX] = "";
-    if (gate == NULL)
-        FUZZ_MUST(gate_open(&(struct gate_config){ .auth = true }, &gate, why));
-    bool good = gate_identify(gate, header, NULL, 1, &credential, why);
+    if (admission == NULL)
+        FUZZ_MUST(admission_open(&(struct admission_config){ .auth = true }, &admission, why));
+    bool good = admission_identify(admission, header, NULL, 1, &credential, why);
     FUZZ_MUST(good || (why[0] != '\0' && credential.kind == CREDENTIAL_NONE));
     if (!good)
         return;
     FUZZ_MUST(credential.kind == CREDENTIAL_TOKEN && credential_read(header, &parsed, why));
     FUZZ_MUST(parsed.size == TOKEN_TEXT_SIZE && strlen(credential.name) <= IDENTITY_NAME_MAX);
-    FUZZ_MUST(gate_identify(gate, header, NULL, 1, &again, why)); /* now it is a recent one */
+    FUZZ_MUST(admission_identify(admission, header, NULL, 1, &again, why)); /* now it is a recent one */
     FUZZ_MUST(again.kind == credential.kind && again.id == credential.id && strcmp(again.name, credential.name) == 0 &&
               auth_same_digest(again.digest, credential.digest));
 }

@@ -84,7 +84,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 #ifdef HOLDFAST_FUZZING
 /* ---- mutation: most of what libFuzzer makes would end at a checksum */
 
-static void mend_records(uint8_t *at, size_t size, raft_index prev)
+static void fix_record_checksums(uint8_t *at, size_t size, raft_index prev)
 {
     for (raft_index index = prev + 1; size >= 4; index++) {
         size_t length = fuzz_get_u32(at);
@@ -100,7 +100,7 @@ static void mend_records(uint8_t *at, size_t size, raft_index prev)
     }
 }
 
-static void mend_frames(uint8_t *at, size_t size)
+static void fix_frame_checksums(uint8_t *at, size_t size)
 {
     enum { TYPE_AT = 12, PREV_AT = FRAME_HEADER_SIZE + 32, RECORDS_AT = PREV_AT + 32 };
     while (size >= FRAME_HEADER_SIZE) {
@@ -114,7 +114,7 @@ static void mend_frames(uint8_t *at, size_t size)
         if (at[TYPE_AT] == FRAME_RAFT && !frame_raft_measure(body, &checked))
             return;
         if (at[TYPE_AT] == FRAME_RAFT && length > RECORDS_AT)
-            mend_records(at + RECORDS_AT, length - RECORDS_AT, fuzz_get_u32(at + PREV_AT));
+            fix_record_checksums(at + RECORDS_AT, length - RECORDS_AT, fuzz_get_u32(at + PREV_AT));
         fuzz_put_u64(at, checksum(0, slice_of(at + 8, FRAME_HEADER_SIZE - 8 + checked)));
         at += length;
         size -= length;
@@ -128,7 +128,7 @@ size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t max_size, unsi
         return size;
     if (size >= ENVELOPE_SIZE) {
         fuzz_put_u64(data + ENVELOPE_SIZE - 8, checksum(0, slice_of(data, ENVELOPE_SIZE - 8)));
-        mend_frames(data + ENVELOPE_SIZE, size - ENVELOPE_SIZE);
+        fix_frame_checksums(data + ENVELOPE_SIZE, size - ENVELOPE_SIZE);
     }
     return size;
 }

@@ -4,7 +4,7 @@
  * same requests in it and answer the same, once for each, in order; it must end the connection
  * when the client does, and nothing may stay behind.  The first byte of an input chooses when the
  * handler answers, the second how the bytes are cut. */
-#include "src/http/guard.h"
+#include "src/http/request/head_parser.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/pipe.h"
 
@@ -30,7 +30,7 @@ static struct http_server *server;
 
 /* ---- what the server saw and said */
 
-struct story {
+struct transcript {
     uint32_t n_seen, n_answers;
     struct {
         enum http_method method;
@@ -38,10 +38,10 @@ struct story {
     } seen[SEEN_MAX];
     int status[SEEN_MAX];
     size_t size;
-    unsigned char *answers;
+    unsigned char *responses;
 };
 
-static struct story *telling;
+static struct transcript *telling;
 static struct http_request *waiting;
 static bool late;
 
@@ -53,7 +53,7 @@ static uint64_t hash(uint64_t h, struct slice bytes)
     return h + bytes.size;
 }
 
-static void answer(struct http_request *request)
+static void respond(struct http_request *request)
 {
     struct slice body = http_request_body(request);
     http_reply(request, 200, "text/plain", NULL, 0, body);
@@ -72,7 +72,7 @@ static void handle(void *arg, struct http_request *request)
     if (late)
         waiting = request;
     else
-        answer(request);
+        respond(request);
 }
 
 static size_t error_body(void *arg, int status, const char *code, const char *message, char *out,
@@ -95,7 +95,7 @@ static void set_up(void)
                                   .body_timeout_ms = FOREVER_MS,
                                   .idle_timeout_ms = FOREVER_MS,
                                   .write_timeout_ms = FOREVER_MS,
-                                  .still_ms = FOREVER_MS,
+                                  .evict_after_ms = FOREVER_MS,
                                   .held_max = 8 * BODY_MAX,
                                   .priority = 1 };
     char message[HTTP_MESSAGE_MAX];
@@ -109,31 +109,31 @@ static void set_up(void)
 /* ---- the client */
 
 /* Turns the loop until nothing moves any more; false: the server has ended the connection. */
-static bool settle(int fd, struct story *story)
+static bool settle(int fd, struct transcript *transcript)
 {
     struct http_stats before, now;
     bool open = true;
     http_server_stats(server, &before);
     for (int quiet = 0, turns = 0; quiet < QUIET_TURNS; quiet++) {
-        size_t size = story->size;
+        size_t size = transcript->size;
         FUZZ_MUST(turns++ < TURNS_MAX);
         event_base_loop(base, EVLOOP_NONBLOCK);
-        open = pipe_read(fd, story->answers, &story->size, ANSWERS_MAX) && open;
+        open = pipe_read(fd, transcript->responses, &transcript->size, ANSWERS_MAX) && open;
         if (waiting != NULL && quiet > 0) {
             struct http_request *request = waiting;
             waiting = NULL;
-            answer(request);
+            respond(request);
             quiet = -1;
         }
         http_server_stats(server, &now);
-        if (memcmp(&before, &now, sizeof now) != 0 || story->size != size)
+        if (memcmp(&before, &now, sizeof now) != 0 || transcript->size != size)
             quiet = -1;
         before = now;
     }
     return open;
 }
 
-static void send_all(int fd, struct slice bytes, unsigned cut, struct story *story)
+static void send_all(int fd, struct slice bytes, unsigned cut, struct transcript *transcript)
 {
     struct fuzz_input in = { bytes.data, bytes.size };
     uint32_t random = cut * 2654435761u + 1;
@@ -145,7 +145,7 @@ static void send_all(int fd, struct slice bytes, unsigned cut, struct story *sto
         if (sent < 0)
             return; /* the server has enough */
         FUZZ_MUST((size_t)sent == piece.size);
-        if (!settle(fd, story))
+        if (!settle(fd, transcript))
             return;
     }
 }
@@ -158,9 +158,9 @@ static size_t number_after(const char *head, const char *name)
     return at != NULL ? strtoul(at + strlen(name), NULL, 10) : 0;
 }
 
-static void take_apart(struct story *story)
+static void parse_responses(struct transcript *transcript)
 {
-    char *at = (char *)story->answers, *stop = at + story->size;
+    char *at = (char *)transcript->responses, *stop = at + transcript->size;
     *stop = '\0';
     while (at < stop) {
         char *end = strstr(at, "\r\n\r\n");
@@ -171,11 +171,11 @@ static void take_apart(struct story *story)
         at = end + 4;
         if (status == 100) /* whether the client had to wait is its own affair */
             continue;
-        FUZZ_MUST(story->n_answers < SEEN_MAX && (status == 200 || (status >= 400 && status <= 599)));
-        bool head = story->n_answers < story->n_seen &&
-                    story->seen[story->n_answers].method == HTTP_HEAD;
-        story->status[story->n_answers++] = status;
-        FUZZ_MUST(story->n_answers <= story->n_seen || status >= 400);
+        FUZZ_MUST(transcript->n_answers < SEEN_MAX && (status == 200 || (status >= 400 && status <= 599)));
+        bool head = transcript->n_answers < transcript->n_seen &&
+                    transcript->seen[transcript->n_answers].method == HTTP_HEAD;
+        transcript->status[transcript->n_answers++] = status;
+        FUZZ_MUST(transcript->n_answers <= transcript->n_seen || status >= 400);
         if (head || (at == stop && status >= 400))
             continue;
         FUZZ_MUST((size_t)(stop - at) >= length);
@@ -183,43 +183,43 @@ static void take_apart(struct story *story)
     }
 }
 
-static void tell(struct slice bytes, unsigned cut, struct story *story)
+static void run_connection(struct slice bytes, unsigned cut, struct transcript *transcript)
 {
-    static unsigned char answers[ANSWERS_MAX + 1];
+    static unsigned char responses[ANSWERS_MAX + 1];
     struct http_stats before, after;
     int fd = pipe_connect();
-    story->n_seen = story->n_answers = 0;
-    story->size = 0;
-    story->answers = answers;
-    telling = story;
+    transcript->n_seen = transcript->n_answers = 0;
+    transcript->size = 0;
+    transcript->responses = responses;
+    telling = transcript;
     http_server_stats(server, &before);
-    send_all(fd, bytes, cut, story);
-    settle(fd, story);
+    send_all(fd, bytes, cut, transcript);
+    settle(fd, transcript);
     FUZZ_MUST(http_server_pending(server) == 0);
     (void)shutdown(fd, SHUT_WR);
-    FUZZ_MUST(!settle(fd, story));
+    FUZZ_MUST(!settle(fd, transcript));
     close(fd);
-    settle(fd = -1, story);
+    settle(fd = -1, transcript);
     http_server_stats(server, &after);
     FUZZ_MUST(after.connections_open == 0 && after.timeouts == before.timeouts);
-    take_apart(story);
-    uint64_t refused = after.guard_rejections - before.guard_rejections;
-    FUZZ_MUST(refused <= 1 && story->n_answers == story->n_seen + refused);
+    parse_responses(transcript);
+    uint64_t refused = after.rejected_requests - before.rejected_requests;
+    FUZZ_MUST(refused <= 1 && transcript->n_answers == transcript->n_seen + refused);
     telling = NULL;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static struct story whole, pieces;
+    static struct transcript whole, pieces;
     struct fuzz_input in = { data, size };
     unsigned mode = fuzz_u8(&in), cut = fuzz_u8(&in);
     struct slice bytes = slice_of(in.at, in.left);
     if (base == NULL)
         set_up();
     late = false;
-    tell(bytes, 0, &whole);
+    run_connection(bytes, 0, &whole);
     late = mode % 2 != 0;
-    tell(bytes, 1 + cut, &pieces);
+    run_connection(bytes, 1 + cut, &pieces);
     FUZZ_MUST(whole.n_seen == pieces.n_seen && whole.n_answers == pieces.n_answers);
     for (uint32_t i = 0; i < whole.n_seen; i++)
         FUZZ_MUST(whole.seen[i].method == pieces.seen[i].method &&

@@ -3,9 +3,9 @@
  * What is accepted is within limits, and says the same when it is written down anew.  The first
  * byte of an input chooses. */
 #include "src/client/internal.h"
-#include "src/api/rest/batch_in.h"
-#include "src/api/rest/json_in.h"
-#include "src/api/rest/txn_in.h"
+#include "src/api/rest/batch_parser.h"
+#include "src/api/rest/json_reader.h"
+#include "src/api/rest/txn_parser.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <unistr.h>
@@ -26,7 +26,7 @@ static void fuzz_value(struct slice body)
     struct cJSON *tree, *slow_tree;
     struct slice value, slow;
     bool fine = json_read_value(body, &tree, &value, &problem);
-    bool slow_fine = json_read_value_slowly(body, &slow_tree, &slow, &problem);
+    bool slow_fine = json_read_value_general(body, &slow_tree, &slow, &problem);
     FUZZ_MUST(fine == slow_fine);
     if (fine) {
         FUZZ_MUST(slice_equal(value, slow) && value.size <= body.size);
@@ -98,7 +98,7 @@ static void check_command(const struct kv_op *ops, uint32_t n)
     blob_unref(blob);
 }
 
-static void check_written_anew(const struct kv_op *ops, uint32_t n)
+static void check_reencoded(const struct kv_op *ops, uint32_t n)
 {
     static struct kv_op again[BATCH_OPS_MAX];
     struct problem problem;
@@ -115,11 +115,11 @@ static void check_written_anew(const struct kv_op *ops, uint32_t n)
     buffer_free(&text);
 }
 
-static void check_plain(struct slice body, const struct kv_op *ops, uint32_t n)
+static void check_fast_path(struct slice body, const struct kv_op *ops, uint32_t n)
 {
     static struct kv_op plain[BATCH_OPS_MAX];
     uint32_t n_plain;
-    if (!batch_read_plain(body, plain, &n_plain))
+    if (!batch_read_fast(body, plain, &n_plain))
         return;
     FUZZ_MUST(n_plain == n);
     check_same(ops, plain, n);
@@ -138,11 +138,11 @@ static void fuzz_batch(struct slice body)
             FUZZ_MUST(ops[i].key.size > 0 || kv_op_has_prefix(&ops[i]));
         }
         check_command(ops, n);
-        check_written_anew(ops, n);
-        check_plain(body, ops, n);
+        check_reencoded(ops, n);
+        check_fast_path(body, ops, n);
     } else {
         check_problem(&problem);
-        FUZZ_MUST(!batch_read_plain(body, ops, &n));
+        FUZZ_MUST(!batch_read_fast(body, ops, &n));
     }
     json_free(tree);
 }

@@ -183,7 +183,7 @@ static void receive(struct fuzz_input *in)
     step(&event);
 }
 
-static void happen(struct fuzz_input *in)
+static void run_event(struct fuzz_input *in)
 {
     static const enum raft_kind kinds[ENTRIES_MAX] = { RAFT_DATA, RAFT_DATA };
     uint8_t what = fuzz_u8(in) % 16;
@@ -251,6 +251,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct fuzz_input in = { data, size };
     boot(&in);
     while (in.left > 0 && s.last + ENTRIES_MAX < LOG_MAX)
-        happen(&in);
+        run_event(&in);
     return 0;
 }

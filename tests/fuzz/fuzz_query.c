@@ -7,7 +7,7 @@
 #include "src/api/rest/cursor.h"
 #include "src/api/parameters.h"
 #include <holdfast/percent.h>
-#include "src/http/query.h"
+#include "src/http/request/query.h"
 #include "tests/fuzz/fuzz.h"
 
 /* ---- a request that is only these */

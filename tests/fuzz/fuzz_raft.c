@@ -15,14 +15,14 @@ enum {
 };
 
 static struct fuzz_input choices;
-static uint32_t flying[FLYING_MAX], n_flying; /* messages on their way, oldest first */
+static uint32_t in_flight[FLYING_MAX], n_flying; /* messages on their way, oldest first */
 static uint32_t away; /* nodes cut off when messages flow, a set of bits */
 
 static uint32_t take_packet(struct core_world *w, uint32_t at)
 {
-    uint32_t packet = flying[at];
+    uint32_t packet = in_flight[at];
     (void)w;
-    memmove(&flying[at], &flying[at + 1], (--n_flying - at) * sizeof flying[0]);
+    memmove(&in_flight[at], &in_flight[at + 1], (--n_flying - at) * sizeof in_flight[0]);
     return packet;
 }
 
@@ -31,7 +31,7 @@ void core_post(struct core_world *w, uint32_t packet)
 {
     if (n_flying == FLYING_MAX)
         core_drop(w, take_packet(w, 0));
-    flying[n_flying++] = packet;
+    in_flight[n_flying++] = packet;
 }
 
 void real_run(uint64_t seed, uint64_t *coverage)
@@ -93,7 +93,7 @@ static void message(struct core_world *w, uint32_t how, uint32_t at)
     } else if (w->free_packet < CORE_PACKETS_MAX) { /* once more, later */
         uint32_t copy = w->free_packet;
         w->free_packet = w->packets[copy].next_free;
-        w->packets[copy] = w->packets[flying[at]];
+        w->packets[copy] = w->packets[in_flight[at]];
         core_post(w, copy);
     }
 }
@@ -112,7 +112,7 @@ static void crash(struct core_world *w, uint32_t i, uint32_t more)
         core_restart(w, i, more % 2 == 0 ? 0 : n->commit_seen);
 }
 
-static void tell(struct core_world *w, uint32_t i, uint32_t what, uint32_t more)
+static void client_request(struct core_world *w, uint32_t i, uint32_t what, uint32_t more)
 {
     struct raft_event event = { .type = RAFT_TRANSFER };
     if (what == 0) {
@@ -138,13 +138,13 @@ static void flow(struct core_world *w, uint32_t rounds)
 {
     for (uint32_t round = 0; round < rounds; round++) {
         for (uint32_t n = n_flying; n > 0 && n_flying > 0; n--)
-            message(w, is_cut(w, flying[0]) ? 1 : 0, 0);
+            message(w, is_cut(w, in_flight[0]) ? 1 : 0, 0);
         for (uint32_t i = 0; i < w->n; i++)
             disk(w, i);
     }
 }
 
-static void happen(struct core_world *w)
+static void run_event(struct core_world *w)
 {
     uint8_t what = fuzz_u8(&choices), more = fuzz_u8(&choices);
     uint32_t i = (what >> 4) % w->n, action = what % 16;
@@ -173,7 +173,7 @@ static void happen(struct core_world *w)
     else if (action == 12 && w->n_reads + 8 < CORE_READS_MAX)
         core_read(w, i);
     else if (action >= 13)
-        tell(w, i, action - 13, more);
+        client_request(w, i, action - 13, more);
 }
 
 void core_run(uint64_t seed, uint64_t *coverage)
@@ -183,7 +183,7 @@ void core_run(uint64_t seed, uint64_t *coverage)
     n_flying = away = 0;
     start(w);
     for (int step = 0; step < STEPS_MAX && choices.left > 0; step++) {
-        happen(w);
+        run_event(w);
         sim_heap_clear(&w->heap); /* time passes as the input says */
         for (uint32_t i = 0; i < w->n; i++) {
             w->node[i]->timer_us = UINT64_MAX;

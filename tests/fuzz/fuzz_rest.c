@@ -27,7 +27,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     FUZZ_MUST(status.role == RAFT_LEADER && status.applied == status.last);
     FUZZ_MUST(statemachine_walk_digest(node_statemachine(rest_node), &digest) == OK);
     FUZZ_MUST(digest == status.digest);
-    rest_server_check_answers();
+    rest_server_check_responses();
     rest_server_stop();
     return 0;
 }

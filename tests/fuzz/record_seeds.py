@@ -19,7 +19,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../
 from support import grpc_client as grpc
 from support.cluster import Cluster
 
-TOKEN = b"hf_00000000000000a1_" + b"A" * 43  # of fuzz_gate.c
+TOKEN = b"hf_00000000000000a1_" + b"A" * 43  # of fuzz_auth.c
 MESSAGE_TYPES = ["TxnRequest", "WatchRequest", "WatchResponse", "LeaseResponse"]  # fuzz_message.c
 
 TXN = 'mod("a") > "0"\nvalue("a") != "2"\nversion("b") < "3"\n\nput a 2\nget a --prefix\n\ndel a\n\n'

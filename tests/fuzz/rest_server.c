@@ -26,7 +26,7 @@ static struct network network;
 struct api *rest_api;
 static uint64_t now;
 static bool woken, stored;
-unsigned char rest_answers[ANSWERS_MAX + 1];
+unsigned char rest_responses[ANSWERS_MAX + 1];
 size_t rest_answers_size;
 
 /* ---- the node's runner */
@@ -62,10 +62,10 @@ static void refused(void *arg, const char *why)
     abort();
 }
 
-static void send_nothing(struct network *net, raft_id to, enum lane lane, bool answer,
+static void send_nothing(struct network *net, raft_id to, enum lane lane, bool response,
                          struct blob *frame)
 {
-    (void)net, (void)to, (void)lane, (void)answer;
+    (void)net, (void)to, (void)lane, (void)response;
     blob_unref(frame);
 }
 
@@ -149,7 +149,7 @@ void rest_server_limit_turns(int turns, int max)
         usleep(1000);
 }
 
-void rest_server_start(struct gate *gate)
+void rest_server_start(struct admission *admission)
 {
     struct api_config config = { .listen = "",
                                     .default_timeout_ms = 500,
@@ -158,7 +158,7 @@ void rest_server_start(struct gate *gate)
                                     .connections_max = 8,
                                     .now_ms = now_ms,
                                     .now_us = now_us, .cpu_us = now_us,
-                                    .gate = gate,
+                                    .admission = admission,
                                     .storage = "memory" };
     char message[HTTP_MESSAGE_MAX];
     struct node_status status;
@@ -200,7 +200,7 @@ bool rest_server_settle(int fd)
         size_t before = rest_answers_size;
         rest_server_limit_turns(turns++, TURNS_MAX);
         rest_server_turn();
-        open = pipe_read(fd, rest_answers, &rest_answers_size, ANSWERS_MAX) && open;
+        open = pipe_read(fd, rest_responses, &rest_answers_size, ANSWERS_MAX) && open;
         if (rest_answers_size != before || !api_idle(rest_api))
             quiet = -1;
     }
@@ -239,17 +239,17 @@ static void check_json(int status, struct slice body)
     cJSON_Delete(json);
 }
 
-static bool begins_answer(const char *at, const char *stop)
+static bool begins_response(const char *at, const char *stop)
 {
     return at == stop || (stop - at > 9 && memcmp(at, "HTTP/1.1 ", 9) == 0);
 }
 
-void rest_server_check_answers(void)
+void rest_server_check_responses(void)
 {
-    char *at = (char *)rest_answers, *stop = at + rest_answers_size;
+    char *at = (char *)rest_responses, *stop = at + rest_answers_size;
     *stop = '\0';
     while (at < stop) {
-        FUZZ_MUST(begins_answer(at, stop));
+        FUZZ_MUST(begins_response(at, stop));
         char *end = strstr(at, "\r\n\r\n"), *head = at;
         FUZZ_MUST(end != NULL);
         *end = '\0';
@@ -262,8 +262,8 @@ void rest_server_check_answers(void)
             return; /* a stream: it lasts as long as the connection */
         const char *length = strstr(head, "\r\nContent-Length: ");
         size_t size = length != NULL ? strtoul(length + 18, NULL, 10) : 0;
-        if (size == 0 || ((size_t)(stop - at) < size || !begins_answer(at + size, stop))) {
-            FUZZ_MUST(begins_answer(at, stop)); /* to a HEAD */
+        if (size == 0 || ((size_t)(stop - at) < size || !begins_response(at + size, stop))) {
+            FUZZ_MUST(begins_response(at, stop)); /* to a HEAD */
             continue;
         }
         if (strstr(head, "\r\nContent-Type: application/json") != NULL)

@@ -7,10 +7,10 @@
 
 extern struct node *rest_node;
 extern struct api *rest_api;
-extern unsigned char rest_answers[]; /* what the client has received */
+extern unsigned char rest_responses[]; /* what the client has received */
 extern size_t rest_answers_size;
 
-void rest_server_start(struct gate *gate); /* returns when the node leads */
+void rest_server_start(struct admission *admission); /* returns when the node leads */
 void rest_server_stop(void);
 void rest_server_turn(void);
 /* Fails a loop that does not end.  After `max` turns it grants some real time, because passwords are
@@ -19,7 +19,7 @@ void rest_server_limit_turns(int turns, int max);
 /* Turns until everything is answered.  False: the server has ended the connection. */
 bool rest_server_settle(int fd);
 /* Every answer is HTTP with one-line headers; JSON is JSON to the letter, errors have their members. */
-void rest_server_check_answers(void);
+void rest_server_check_responses(void);
 /* An operation of the test's own, until it is done. */
 void rest_server_do(struct op *op);
 

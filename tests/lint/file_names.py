@@ -11,9 +11,8 @@ LAYERED = {
     "configuration.c": {"statemachine", "wire"},
     "idempotency.c": {"api", "client"},
     "leases.c": {"api/rest", "client", "node", "statemachine"},
-    "members.c": {"api/rest", "raft", "statemachine"},
+    "members.c": {"raft", "statemachine"},
     "recover.c": {"storage", "tools"},
-    "reload.c": {"api/rest", "server"},
     "txn.c": {"api/rest", "statemachine"},
     "watch.c": {"api/rest", "client"},
 }

@@ -407,19 +407,19 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("client");
-    TCase *answers = tcase_create("answers"), *endpoints = tcase_create("endpoints");
-    TCase *tokens = tcase_create("tokens"), *cases[] = { answers, endpoints, tokens };
-    tcase_add_test(answers, get_returns_value_and_revisions);
-    tcase_add_test(answers, get_decodes_base64_values);
-    tcase_add_test(answers, put_sends_the_bytes_and_the_condition);
-    tcase_add_test(answers, an_empty_value_is_put);
-    tcase_add_loop_test(answers, any_key_reaches_the_server_unchanged, 0, COUNT(key_cases));
-    tcase_add_test(answers, keys_that_are_none_are_refused_unsent);
-    tcase_add_test(answers, list_returns_a_page_and_its_cursor);
-    tcase_add_test(answers, batch_is_written_and_read);
-    tcase_add_test(answers, errors_carry_code_hint_and_revision);
-    tcase_add_test(answers, status_and_info_are_parsed);
-    tcase_add_test(answers, documents_come_as_they_are);
+    TCase *responses = tcase_create("answers"), *endpoints = tcase_create("endpoints");
+    TCase *tokens = tcase_create("tokens"), *cases[] = { responses, endpoints, tokens };
+    tcase_add_test(responses, get_returns_value_and_revisions);
+    tcase_add_test(responses, get_decodes_base64_values);
+    tcase_add_test(responses, put_sends_the_bytes_and_the_condition);
+    tcase_add_test(responses, an_empty_value_is_put);
+    tcase_add_loop_test(responses, any_key_reaches_the_server_unchanged, 0, COUNT(key_cases));
+    tcase_add_test(responses, keys_that_are_none_are_refused_unsent);
+    tcase_add_test(responses, list_returns_a_page_and_its_cursor);
+    tcase_add_test(responses, batch_is_written_and_read);
+    tcase_add_test(responses, errors_carry_code_hint_and_revision);
+    tcase_add_test(responses, status_and_info_are_parsed);
+    tcase_add_test(responses, documents_come_as_they_are);
     tcase_add_loop_test(endpoints, endpoints_are_read, 0, COUNT(endpoint_cases));
     tcase_add_test(tokens, the_token_is_sent_and_can_be_replaced);
     tcase_add_test(tokens, a_token_keeps_plain_nodes_elsewhere_unknown);

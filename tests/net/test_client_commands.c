@@ -41,7 +41,7 @@ static void teardown(void)
     fake_free(fake);
 }
 
-static size_t slurp(FILE *file, char *text, size_t size)
+static size_t read_file(FILE *file, char *text, size_t size)
 {
     rewind(file);
     size_t n = fread(text, 1, size - 1, file);
@@ -76,8 +76,8 @@ static int run_with(const char *input, size_t input_size, const char *name, ...)
     }
     ck_assert_int_eq(waitpid(pid, &status, 0), pid);
     fclose(in);
-    out_size = slurp(to, out, sizeof out);
-    slurp(errors, err, sizeof err);
+    out_size = read_file(to, out, sizeof out);
+    read_file(errors, err, sizeof err);
     ck_assert_msg(WIFEXITED(status), "%s ended by signal %d: %s", name, WTERMSIG(status), err);
     return WEXITSTATUS(status);
 }
@@ -129,11 +129,11 @@ END_TEST
 
 START_TEST(get_json_prints_the_answer_as_it_came)
 {
-    static const char answer[] = "{\"key\":\"k\",\"value\":\"world\",\"revision\":58,\"more\":[1]}";
-    fake_answer(fake, 200, NULL, answer);
+    static const char response[] = "{\"key\":\"k\",\"value\":\"world\",\"revision\":58,\"more\":[1]}";
+    fake_answer(fake, 200, NULL, response);
     ck_assert_int_eq(run("get", "k", "--output=json"), 0);
-    ck_assert_mem_eq(out, answer, strlen(answer));
-    ck_assert_str_eq(out + strlen(answer), "\n");
+    ck_assert_mem_eq(out, response, strlen(response));
+    ck_assert_str_eq(out + strlen(response), "\n");
 }
 END_TEST
 

@@ -425,7 +425,7 @@ START_TEST(a_redirect_is_followed_with_method_body_and_our_own_path)
 }
 END_TEST
 
-static const char *const bad_places[] = {
+static const char *const bad_locations[] = {
     "Location: ftp://127.0.0.1:1/\r\n",
     "Location: http://user@127.0.0.1:1/\r\n",
     "Location: /kv/k\r\n",
@@ -437,7 +437,7 @@ static const char *const bad_places[] = {
 START_TEST(redirects_that_lead_nowhere_end)
 {
     fake_add(a, (struct fake_step) {
-                    .status = 307, .headers = bad_places[_i], .body = "", .forever = true });
+                    .status = 307, .headers = bad_locations[_i], .body = "", .forever = true });
     open_a(200);
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_NO_LEADER, HOLDFAST_NOT_APPLIED);
@@ -532,7 +532,7 @@ START_TEST(connections_are_kept)
 }
 END_TEST
 
-static void *hammer(void *arg)
+static void *run_requests(void *arg)
 {
     unsigned *good = arg;
     for (int i = 0; i < 40; i++) {
@@ -557,7 +557,7 @@ START_TEST(many_threads_share_a_handle)
     fake_add(b, (struct fake_step) { .status = 200, .body = GET_DONE, .forever = true });
     open_a_b(5000);
     for (int i = 0; i < THREADS; i++)
-        ck_assert_int_eq(pthread_create(&threads[i], NULL, hammer, &good[i]), 0);
+        ck_assert_int_eq(pthread_create(&threads[i], NULL, run_requests, &good[i]), 0);
     for (int i = 0; i < THREADS; i++) {
         pthread_join(threads[i], NULL);
         ck_assert_uint_eq(good[i], 40);
@@ -594,7 +594,7 @@ int main(void)
     tcase_add_test(nodes, the_leader_named_in_an_answer_is_asked_next);
     tcase_add_test(nodes, a_leader_that_is_gone_is_forgotten);
     tcase_add_test(nodes, a_redirect_is_followed_with_method_body_and_our_own_path);
-    tcase_add_loop_test(nodes, redirects_that_lead_nowhere_end, 0, COUNT(bad_places));
+    tcase_add_loop_test(nodes, redirects_that_lead_nowhere_end, 0, COUNT(bad_locations));
     tcase_add_test(nodes, two_nodes_that_point_at_each_other_do_not_trap_a_call);
     tcase_add_test(nodes, a_handle_outlives_its_only_endpoint);
     tcase_add_test(nodes, only_endpoints_means_only_endpoints);

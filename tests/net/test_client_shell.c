@@ -116,7 +116,7 @@ static void type_end(void)
     ck_abort_msg("the shell does not edit its line");
 }
 
-static void answer_greeting(void)
+static void respond_to_greeting(void)
 {
     fake_answer(fake, 200, NULL, "{\"state\":\"follower\",\"version\":\"0.1.0\"}");
 }
@@ -124,7 +124,7 @@ static void answer_greeting(void)
 START_TEST(the_prompt_shows_the_node_and_then_the_leader)
 {
     char leader[128], prompt[128];
-    answer_greeting();
+    respond_to_greeting();
     snprintf(leader, sizeof leader, "Holdfast-Leader: %s\r\n", fake_url(fake));
     fake_answer(fake, 200, leader, "{\"key\":\"k\",\"value\":\"w o r l d\",\"revision\":58}");
     start_shell();
@@ -144,8 +144,8 @@ START_TEST(lines_are_kept_for_the_user_alone)
 {
     struct stat stat_of;
     char text[256] = "";
-    answer_greeting();
-    answer_greeting();
+    respond_to_greeting();
+    respond_to_greeting();
     start_shell();
     expect("> ");
     type("nonsense one\n");
@@ -174,7 +174,7 @@ END_TEST
 
 START_TEST(tab_completes_commands_and_keys)
 {
-    answer_greeting();
+    respond_to_greeting();
     fake_answer(fake, 200, NULL,
                 "{\"kvs\":[{\"key\":\"app/one\",\"revision\":4}],\"count\":1,"
                 "\"more\":false,\"revision\":61}");
@@ -194,7 +194,7 @@ END_TEST
 
 START_TEST(a_batch_is_asked_for_line_by_line)
 {
-    answer_greeting();
+    respond_to_greeting();
     fake_answer(fake, 200, NULL,
                 "{\"revision\":63,\"results\":[{\"type\":\"delete\",\"key\":\"a\",\"ok\":true,"
                 "\"deleted\":1}]}");
@@ -220,7 +220,7 @@ END_TEST
 
 START_TEST(an_interrupt_clears_the_line)
 {
-    answer_greeting();
+    respond_to_greeting();
     fake_answer(fake, 200, NULL, "{\"key\":\"k\",\"value\":\"found it\",\"revision\":58}");
     start_shell();
     expect("> ");

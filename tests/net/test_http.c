@@ -228,7 +228,7 @@ START_TEST(ambiguous_requests_are_refused_and_closed)
     check_refused(nul, sizeof nul - 1, 400);
     check_refused_text("PUT /a HTTP/1.1\r\n" HOST "\r\n", 411);
     check_refused_text("GET /a HTTP/3.0\r\n" HOST "\r\n", 505);
-    ck_assert_uint_eq(stats().guard_rejections, sizeof texts / sizeof texts[0] + 3);
+    ck_assert_uint_eq(stats().rejected_requests, sizeof texts / sizeof texts[0] + 3);
     check_alive();
 }
 END_TEST

@@ -300,20 +300,20 @@ START_TEST(accepting_pauses_at_the_cap_and_goes_on_below_it)
 }
 END_TEST
 
-static uint32_t n_hurried[2];
+static uint32_t n_cancelled[2];
 
-static bool on_hurry(void *arg, struct http_request *request, enum http_hurry why)
+static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_reason why)
 {
     (void)arg, (void)request;
-    n_hurried[why]++;
+    n_cancelled[why]++;
     return true;
 }
 
 START_TEST(a_request_whose_client_has_hung_up_holds_no_connection)
 {
     fixture_restart(HELD);
-    http_server_set_hurry(server, on_hurry);
-    memset(n_hurried, 0, sizeof n_hurried);
+    http_server_set_cancel(server, on_cancel);
+    memset(n_cancelled, 0, sizeof n_cancelled);
     int gone = tool_connect(port), waits = tool_connect(port);
     ck_assert(tool_send_text(base, gone, GET("/hold") GET("/next")));
     wait_held(1);
@@ -321,8 +321,8 @@ START_TEST(a_request_whose_client_has_hung_up_holds_no_connection)
     wait_held(2);
     close(gone);
     wait_open(1);
-    ck_assert_uint_eq(n_hurried[HTTP_HUNG_UP], 1);
-    ck_assert_uint_eq(n_hurried[HTTP_CONNECTION_WANTED], 0);
+    ck_assert_uint_eq(n_cancelled[HTTP_HUNG_UP], 1);
+    ck_assert_uint_eq(n_cancelled[HTTP_CONNECTION_NEEDED], 0);
     reply(held[0], 200, slice_text("nobody reads this"));
     reply(held[1], 200, slice_text("held"));
     tool_read(base, waits, got, sizeof got, "held", WAIT_MS, NULL);
@@ -335,17 +335,17 @@ START_TEST(at_the_cap_the_longest_waits_are_hurried)
 {
     int fds[CONNECTIONS + 1];
     fixture_restart(HELD);
-    http_server_set_hurry(server, on_hurry);
-    memset(n_hurried, 0, sizeof n_hurried);
+    http_server_set_cancel(server, on_cancel);
+    memset(n_cancelled, 0, sizeof n_cancelled);
     for (int i = 0; i < CONNECTIONS; i++) {
         fds[i] = tool_connect(port);
         ck_assert(tool_send_text(base, fds[i], GET("/hold")));
     }
     wait_held(CONNECTIONS);
     fds[CONNECTIONS] = tool_connect(port);
-    for (int i = 0; i < 200 && n_hurried[HTTP_CONNECTION_WANTED] == 0; i++)
+    for (int i = 0; i < 200 && n_cancelled[HTTP_CONNECTION_NEEDED] == 0; i++)
         tool_turn(base, 10);
-    ck_assert_uint_ge(n_hurried[HTTP_CONNECTION_WANTED], 1);
+    ck_assert_uint_ge(n_cancelled[HTTP_CONNECTION_NEEDED], 1);
     for (int i = 0; i < CONNECTIONS; i++) /* those that were asked to hurry close */
         reply(held[i], 200, slice_text("held"));
     exchange(fds[CONNECTIONS], GET("/new"), strlen(GET("/new")), "/new");
@@ -371,7 +371,7 @@ START_TEST(at_the_cap_those_that_are_still_for_longest_make_room)
     fd = tool_connect(port);
     exchange(fd, GET("/new"), strlen(GET("/new")), "/new");
     check_status("one more", 200);
-    ck_assert_uint_ge(stats().connections_yielded, 1);
+    ck_assert_uint_ge(stats().connections_evicted, 1);
     ck_assert_uint_lt(stats().connections_open, CONNECTIONS);
     exchange(fds[1], GET("/moved"), strlen(GET("/moved")), "/moved");
     check_status("the one that moved", 200);
@@ -414,7 +414,7 @@ START_TEST(large_bodies_are_refused_when_all_their_bytes_are_taken)
     ck_assert_ptr_nonnull(strstr(got, "\r\nRetry-After: 1\r\n"));
     ck_assert_ptr_nonnull(strstr(got, "2097152"));
     ck_assert_uint_le(stats().bytes_held, 2 * 1024 * 1024);
-    ck_assert_uint_eq(stats().connections_yielded, 0);
+    ck_assert_uint_eq(stats().connections_evicted, 0);
     /* Small ones are not concerned. */
     small = tool_connect(port);
     exchange(small, POST("/a", "3", "abc"), strlen(POST("/a", "3", "abc")), "abc");
@@ -422,7 +422,7 @@ START_TEST(large_bodies_are_refused_when_all_their_bytes_are_taken)
     /* Who has had time enough makes room. */
     tool_turn(base, STILL_MS + 50);
     int fd = send_part_of_body(1024 * 1024);
-    ck_assert_uint_ge(stats().connections_yielded, 1);
+    ck_assert_uint_ge(stats().connections_evicted, 1);
     ck_assert_uint_le(stats().bytes_held, 2 * 1024 * 1024);
     for (int i = 0; i < 3; i++)
         close(fds[i]);
@@ -440,16 +440,16 @@ START_TEST(an_answer_that_is_not_read_counts_until_it_is)
     int fd = tool_connect(port), other = tool_connect(port);
     ck_assert(tool_send_text(base, other, GET("/hold")));
     wait_held(1);
-    ck_assert(http_reply_has_room(held[0], HELD));
+    ck_assert(http_reply_fits(held[0], HELD));
     ck_assert(tool_send_text(base, fd, GET("/big")));
     tool_read(base, fd, path, 16, NULL, WAIT_MS, NULL);
     ck_assert_uint_ge(stats().bytes_held, BIG / 2);
-    ck_assert(!http_reply_has_room(held[0], HELD));
-    ck_assert(http_reply_has_room(held[0], 16 * 1024));
+    ck_assert(!http_reply_fits(held[0], HELD));
+    ck_assert(http_reply_fits(held[0], 16 * 1024));
     /* It is cut when room is wanted, and it has not moved for long. */
-    for (int i = 0; i < 100 && stats().connections_yielded == 0; i++) {
+    for (int i = 0; i < 100 && stats().connections_evicted == 0; i++) {
         tool_turn(base, 10);
-        (void)http_reply_has_room(held[0], HELD);
+        (void)http_reply_fits(held[0], HELD);
     }
     ck_assert_uint_eq(stats().bytes_held, 0);
     reply(held[0], 200, slice_text("done"));

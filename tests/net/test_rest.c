@@ -43,16 +43,16 @@ START_TEST(a_key_is_put_read_and_deleted)
 {
     rest_expect_body(rest_put(&rest, "/kv/hello", "{\"value\":\"world\"}"), 200,
                      "{\"key\":\"hello\",\"revision\":2,\"version\":1,\"created\":true}");
-    const struct rest_answer *answer = rest_put(&rest, "/kv/hello", "{\"value\":\"again\"}");
-    rest_expect_body(answer, 200,
+    const struct rest_answer *response = rest_put(&rest, "/kv/hello", "{\"value\":\"again\"}");
+    rest_expect_body(response, 200,
                      "{\"key\":\"hello\",\"revision\":3,\"version\":2,\"created\":false}");
-    ck_assert_str_eq(rest_header(answer, "ETag"), "\"3\"");
-    answer = rest_get(&rest, "/kv/hello");
-    rest_expect_body(answer, 200,
+    ck_assert_str_eq(rest_header(response, "ETag"), "\"3\"");
+    response = rest_get(&rest, "/kv/hello");
+    rest_expect_body(response, 200,
                      "{\"key\":\"hello\",\"value\":\"again\",\"revision\":3,\"create_revision\":2,"
                      "\"version\":2}");
-    ck_assert_str_eq(rest_header(answer, "ETag"), "\"3\"");
-    ck_assert_str_eq(rest_header(answer, "Content-Type"), "application/json");
+    ck_assert_str_eq(rest_header(response, "ETag"), "\"3\"");
+    ck_assert_str_eq(rest_header(response, "Content-Type"), "application/json");
     rest_expect_body(rest_delete(&rest, "/kv/hello"), 200,
                      "{\"key\":\"hello\",\"deleted\":1,\"revision\":4}");
     rest_expect_error(rest_delete(&rest, "/kv/hello"), 404, "key_not_found", "not_applied",
@@ -75,11 +75,11 @@ START_TEST(head_is_get_without_the_body)
 {
     rest_put(&rest, "/kv/a", "{\"value\":\"12345\"}");
     size_t size = rest_get(&rest, "/kv/a")->body_size;
-    const struct rest_answer *answer = rest_ask(&rest, "HEAD", "/kv/a", NULL, nothing());
-    rest_expect(answer, 200);
-    ck_assert_uint_eq(answer->body_size, 0);
-    ck_assert_uint_eq(strtoul(rest_header(answer, "Content-Length"), NULL, 10), size);
-    ck_assert_str_eq(rest_header(answer, "ETag"), "\"2\"");
+    const struct rest_answer *response = rest_ask(&rest, "HEAD", "/kv/a", NULL, nothing());
+    rest_expect(response, 200);
+    ck_assert_uint_eq(response->body_size, 0);
+    ck_assert_uint_eq(strtoul(rest_header(response, "Content-Length"), NULL, 10), size);
+    ck_assert_str_eq(rest_header(response, "ETag"), "\"2\"");
     rest_expect(rest_ask(&rest, "HEAD", "/kv/absent", NULL, nothing()), 404);
     rest_expect(rest_ask(&rest, "HEAD", "/kv?key=a", NULL, nothing()), 200);
     rest_expect(rest_ask(&rest, "HEAD", "/leader", NULL, nothing()), 200);
@@ -100,10 +100,10 @@ START_TEST(what_the_client_has_already_is_not_sent_again)
     rest_put(&rest, "/kv/a", "{\"value\":\"1\"}");
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         snprintf(header, sizeof header, "If-None-Match: %s\r\n", rows[i].known);
-        const struct rest_answer *answer = rest_ask(&rest, "GET", "/kv/a", header, nothing());
-        rest_expect(answer, rows[i].status);
-        ck_assert_str_eq(rest_header(answer, "ETag"), "\"2\"");
-        ck_assert(rows[i].status == 200 || answer->body_size == 0);
+        const struct rest_answer *response = rest_ask(&rest, "GET", "/kv/a", header, nothing());
+        rest_expect(response, rows[i].status);
+        ck_assert_str_eq(rest_header(response, "ETag"), "\"2\"");
+        ck_assert(rows[i].status == 200 || response->body_size == 0);
         rest_expect(rest_ask(&rest, "GET", "/kv/a?raw", header, nothing()), rows[i].status);
         rest_expect(rest_ask(&rest, "HEAD", "/kv?key=a", header, nothing()), rows[i].status);
     }
@@ -129,11 +129,11 @@ START_TEST(values_come_back_byte_for_byte)
                                     slice_of(large, VALUE_SIZE_MAX) };
     for (size_t i = 0; i < sizeof values / sizeof values[0]; i++) {
         rest_expect(rest_ask(&rest, "PUT", "/kv/v", stream, values[i]), 200);
-        const struct rest_answer *answer = rest_get(&rest, "/kv/v?raw");
-        rest_expect(answer, 200);
-        ck_assert(slice_equal(slice_of(answer->body, answer->body_size), values[i]));
-        ck_assert_str_eq(rest_header(answer, "Content-Type"), "application/octet-stream");
-        ck_assert_str_eq(rest_header(answer, "X-Content-Type-Options"), "nosniff");
+        const struct rest_answer *response = rest_get(&rest, "/kv/v?raw");
+        rest_expect(response, 200);
+        ck_assert(slice_equal(slice_of(response->body, response->body_size), values[i]));
+        ck_assert_str_eq(rest_header(response, "Content-Type"), "application/octet-stream");
+        ck_assert_str_eq(rest_header(response, "X-Content-Type-Options"), "nosniff");
         rest_expect(rest_get(&rest, "/kv/v"), 200);
     }
     free(large);
@@ -202,13 +202,13 @@ START_TEST(a_key_is_any_bytes)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char body[64];
         snprintf(body, sizeof body, "{\"value\":\"%zu\"}", i);
-        const struct rest_answer *answer = rest_put(&rest, rows[i].path, body);
-        rest_expect(answer, 200);
-        ck_assert_msg(strstr(answer->body, rows[i].shown) != NULL, "%s", answer->body);
-        answer = rest_get(&rest, rows[i].query); /* the two are one key */
-        rest_expect(answer, 200);
-        ck_assert_msg(strstr(answer->body, rows[i].shown) != NULL, "%s", answer->body);
-        ck_assert_uint_eq(strtoul(rest_text(answer, "value"), NULL, 10), i);
+        const struct rest_answer *response = rest_put(&rest, rows[i].path, body);
+        rest_expect(response, 200);
+        ck_assert_msg(strstr(response->body, rows[i].shown) != NULL, "%s", response->body);
+        response = rest_get(&rest, rows[i].query); /* the two are one key */
+        rest_expect(response, 200);
+        ck_assert_msg(strstr(response->body, rows[i].shown) != NULL, "%s", response->body);
+        ck_assert_uint_eq(strtoul(rest_text(response, "value"), NULL, 10), i);
         rest_expect(rest_put(&rest, rows[i].query, body), 200);
         rest_expect(rest_delete(&rest, rows[i].query), 200);
         rest_expect(rest_get(&rest, rows[i].path), 404);
@@ -240,10 +240,10 @@ START_TEST(conditions_guard_put_and_delete)
     rest_expect_error(rest_ask(&rest, "PUT", "/kv/a", any, body), 412, "condition_failed",
                       "not_applied", "does not exist", NULL);
     rest_expect(rest_ask(&rest, "PUT", "/kv/a", absent, body), 200);
-    const struct rest_answer *answer = rest_ask(&rest, "PUT", "/kv/a", absent, body);
-    rest_expect_error(answer, 412, "condition_failed", "not_applied", "exists, with revision 2",
+    const struct rest_answer *response = rest_ask(&rest, "PUT", "/kv/a", absent, body);
+    rest_expect_error(response, 412, "condition_failed", "not_applied", "exists, with revision 2",
                       NULL);
-    ck_assert_double_eq(cJSON_GetObjectItem(rest_member(answer, "error"), "revision")->valuedouble,
+    ck_assert_double_eq(cJSON_GetObjectItem(rest_member(response, "error"), "revision")->valuedouble,
                         2);
     rest_expect(rest_ask(&rest, "PUT", "/kv/a", "If-Match: \"2\"\r\n", body), 200);
     rest_expect_error(rest_ask(&rest, "PUT", "/kv/a", "If-Match: \"2\"\r\n", body), 412,
@@ -254,9 +254,9 @@ START_TEST(conditions_guard_put_and_delete)
     rest_expect(rest_put(&rest, "/kv/b?if_revision=0", "{\"value\":\"2\"}"), 200);
     rest_expect(rest_delete(&rest, "/kv/a?if_revision=4"), 412);
     rest_expect(rest_ask(&rest, "DELETE", "/kv/a", "If-Match: \"5\"\r\n", nothing()), 200);
-    answer = rest_ask(&rest, "DELETE", "/kv/a", "If-Match: \"5\"\r\n", nothing());
-    rest_expect_error(answer, 412, "condition_failed", "not_applied", "does not exist", NULL);
-    ck_assert_double_eq(cJSON_GetObjectItem(rest_member(answer, "error"), "revision")->valuedouble,
+    response = rest_ask(&rest, "DELETE", "/kv/a", "If-Match: \"5\"\r\n", nothing());
+    rest_expect_error(response, 412, "condition_failed", "not_applied", "does not exist", NULL);
+    ck_assert_double_eq(cJSON_GetObjectItem(rest_member(response, "error"), "revision")->valuedouble,
                         0);
 }
 END_TEST
@@ -303,21 +303,21 @@ static void walk(const char *order, bool backward)
     bool more = true;
     snprintf(target, sizeof target, "/kv?prefix=k&limit=7%s", order);
     while (more) {
-        const struct rest_answer *answer = rest_get(&rest, target);
+        const struct rest_answer *response = rest_get(&rest, target);
         const cJSON *item;
-        rest_expect(answer, 200);
-        cJSON_ArrayForEach(item, rest_member(answer, "kvs"))
+        rest_expect(response, 200);
+        cJSON_ArrayForEach(item, rest_member(response, "kvs"))
         {
             char expected[16];
             snprintf(expected, sizeof expected, "k%04u", backward ? 49 - seen : seen);
             ck_assert_str_eq(cJSON_GetObjectItem(item, "key")->valuestring, expected);
             seen++;
         }
-        more = cJSON_IsTrue(rest_member(answer, "more"));
-        ck_assert(more == cJSON_HasObjectItem(answer->json, "cursor"));
+        more = cJSON_IsTrue(rest_member(response, "more"));
+        ck_assert(more == cJSON_HasObjectItem(response->json, "cursor"));
         if (more)
             snprintf(target, sizeof target, "/kv?prefix=k&limit=%u%s&cursor=%s", 3 + pages % 9,
-                     order, rest_text(answer, "cursor"));
+                     order, rest_text(response, "cursor"));
         pages++;
     }
     ck_assert_uint_eq(seen, 50);
@@ -403,13 +403,13 @@ END_TEST
 START_TEST(one_failed_condition_applies_nothing_and_is_named)
 {
     rest_put(&rest, "/kv/b", "{\"value\":\"old\"}");
-    const struct rest_answer *answer =
+    const struct rest_answer *response =
         rest_post(&rest, "/batch",
                   "{\"operations\":[{\"type\":\"set\",\"key\":\"a\",\"value\":\"1\"},"
                   "{\"type\":\"set\",\"key\":\"b\",\"value\":\"2\",\"if_revision\":7}]}");
-    rest_expect_error(answer, 412, "condition_failed", "not_applied",
+    rest_expect_error(response, 412, "condition_failed", "not_applied",
                       "operation 1: key \"b\" has revision 2, not 7", NULL);
-    const cJSON *error = rest_member(answer, "error");
+    const cJSON *error = rest_member(response, "error");
     ck_assert_double_eq(cJSON_GetObjectItem(error, "operation")->valuedouble, 1);
     ck_assert_double_eq(cJSON_GetObjectItem(error, "revision")->valuedouble, 2);
     ck_assert_str_eq(cJSON_GetObjectItem(error, "key")->valuestring, "b");
@@ -483,11 +483,11 @@ END_TEST
 START_TEST(a_transaction_says_what_failed)
 {
     rest_expect(rest_put(&rest, "/kv/a", "{\"value\":\"x\"}"), 200);
-    const struct rest_answer *answer =
+    const struct rest_answer *response =
         rest_post(&rest, "/txn", "{\"if\":[{\"key\":\"a\",\"version\":2}],\"then\":[{\"type\":\"get\",\"key\":\"a\"}],"
                                  "\"else\":[{\"type\":\"set\",\"key\":\"b\",\"value\":\"1\"},{\"type\":\"add\",\"key\":\"a\"}]}");
-    rest_expect_error(answer, 409, "not_an_integer", "not_applied", "\"else\", operation 1", NULL);
-    const cJSON *error = rest_member(answer, "error");
+    rest_expect_error(response, 409, "not_an_integer", "not_applied", "\"else\", operation 1", NULL);
+    const cJSON *error = rest_member(response, "error");
     ck_assert_str_eq(cJSON_GetObjectItem(error, "branch")->valuestring, "else");
     ck_assert_str_eq(cJSON_GetObjectItem(error, "key")->valuestring, "a");
     rest_expect(rest_get(&rest, "/kv/b"), 404);
@@ -502,9 +502,9 @@ START_TEST(a_batch_holds_1024_operations)
         at += sprintf(at, "%s{\"type\":\"set\",\"key\":\"k%u\",\"value\":\"v\"}", i > 0 ? "," : "",
                       i);
     strcpy(at, "]}");
-    const struct rest_answer *answer = rest_post(&rest, "/batch", body);
-    rest_expect(answer, 200);
-    ck_assert_int_eq(cJSON_GetArraySize(rest_member(answer, "results")), BATCH_OPS_MAX);
+    const struct rest_answer *response = rest_post(&rest, "/batch", body);
+    rest_expect(response, 200);
+    ck_assert_int_eq(cJSON_GetArraySize(rest_member(response, "results")), BATCH_OPS_MAX);
     strcpy(at, ",{\"type\":\"get\",\"key\":\"k\"}]}");
     rest_expect_error(rest_post(&rest, "/batch", body), 413, "too_large", "not_applied",
                       "more than 1024 operations", NULL);
@@ -521,17 +521,17 @@ START_TEST(reads_say_how_fresh_they_are)
     for (size_t i = 0; i < 3; i++) {
         char target[64];
         snprintf(target, sizeof target, "/kv/a?consistency=%s", words[i]);
-        const struct rest_answer *answer = rest_get(&rest, target);
-        rest_expect(answer, 200);
-        ck_assert_str_eq(rest_header(answer, "Holdfast-Consistency"), words[i]);
+        const struct rest_answer *response = rest_get(&rest, target);
+        rest_expect(response, 200);
+        ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), words[i]);
     }
-    const struct rest_answer *answer = rest_get(&rest, "/kv/a?max_stale=10s");
-    ck_assert_str_eq(rest_header(answer, "Holdfast-Consistency"), "stale");
-    ck_assert_ptr_nonnull(strstr(rest_header(answer, "Holdfast-Staleness"), "ms"));
+    const struct rest_answer *response = rest_get(&rest, "/kv/a?max_stale=10s");
+    ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), "stale");
+    ck_assert_ptr_nonnull(strstr(rest_header(response, "Holdfast-Staleness"), "ms"));
     rest_expect(rest_get(&rest, "/kv/a?min_revision=2"), 200);
-    answer = rest_get(&rest, "/kv/a?min_revision=3&timeout=50ms");
-    rest_expect_error(answer, 504, "timeout", "not_applied", "50ms", NULL);
-    ck_assert(cJSON_IsTrue(cJSON_GetObjectItem(rest_member(answer, "error"), "retryable")));
+    response = rest_get(&rest, "/kv/a?min_revision=3&timeout=50ms");
+    rest_expect_error(response, 504, "timeout", "not_applied", "50ms", NULL);
+    ck_assert(cJSON_IsTrue(cJSON_GetObjectItem(rest_member(response, "error"), "retryable")));
 }
 END_TEST
 
@@ -555,19 +555,19 @@ END_TEST
 
 START_TEST(a_write_that_is_not_durable_in_time_ends_as_unknown)
 {
-    const struct rest_answer *answer;
+    const struct rest_answer *response;
     for (int tries = 0;; tries++) {
         one_node_hold_disk(one, true);
-        answer = rest_put(&rest, "/kv/a?timeout=30ms", "{\"value\":\"1\"}");
-        if ((answer->status != 429 && answer->status != 503) || tries == 20)
+        response = rest_put(&rest, "/kv/a?timeout=30ms", "{\"value\":\"1\"}");
+        if ((response->status != 429 && response->status != 503) || tries == 20)
             break;
         /* The node itself was writing something, so the write had not begun: once more. */
         one_node_hold_disk(one, false);
         rest_until(&rest, leads, one);
         rest_expect(rest_put(&rest, "/kv/first", "{\"value\":\"1\"}"), 200);
     }
-    rest_expect_error(answer, 504, "timeout", "unknown", "30ms", "read");
-    ck_assert(cJSON_IsFalse(cJSON_GetObjectItem(rest_member(answer, "error"), "retryable")));
+    rest_expect_error(response, 504, "timeout", "unknown", "30ms", "read");
+    ck_assert(cJSON_IsFalse(cJSON_GetObjectItem(rest_member(response, "error"), "retryable")));
     one_node_hold_disk(one, false);
     rest_until(&rest, leads, one);
     rest_expect(rest_get(&rest, "/kv/a"), 200); /* it was applied after all */
@@ -582,53 +582,53 @@ START_TEST(every_answer_carries_the_standing_headers)
                                            "/nowhere",   "/health", "/kv/a?nonsense=1",
                                            "/livez" };
     for (size_t i = 0; i <= sizeof targets / sizeof targets[0]; i++) {
-        const struct rest_answer *answer;
+        const struct rest_answer *response;
         if (i < sizeof targets / sizeof targets[0])
-            answer = rest_get(&rest, targets[i]);
+            response = rest_get(&rest, targets[i]);
         else
             do { /* the guard's; an HTTP thread learns of a new leader within 50 ms */
-                answer = rest_raw(&rest, slice_text("GET /%zz HTTP/1.1\r\nHost: x\r\n\r\n"));
-            } while (rest_header(answer, "Holdfast-Leader")[0] == '\0');
-        ck_assert_str_eq(rest_header(answer, "Holdfast-Node"), "node1");
-        ck_assert_str_eq(rest_header(answer, "Holdfast-Leader"), secure_text("http://node1.example:8001"));
-        ck_assert_str_eq(rest_header(answer, "Holdfast-Revision"), "1");
-        ck_assert_str_ne(rest_header(answer, "Holdfast-Term"), "");
+                response = rest_raw(&rest, slice_text("GET /%zz HTTP/1.1\r\nHost: x\r\n\r\n"));
+            } while (rest_header(response, "Holdfast-Leader")[0] == '\0');
+        ck_assert_str_eq(rest_header(response, "Holdfast-Node"), "node1");
+        ck_assert_str_eq(rest_header(response, "Holdfast-Leader"), secure_text("http://node1.example:8001"));
+        ck_assert_str_eq(rest_header(response, "Holdfast-Revision"), "1");
+        ck_assert_str_ne(rest_header(response, "Holdfast-Term"), "");
     }
 }
 END_TEST
 
 START_TEST(status_tells_of_this_node)
 {
-    const struct rest_answer *answer = rest_get(&rest, "/status");
+    const struct rest_answer *response = rest_get(&rest, "/status");
     char id[17];
-    rest_expect(answer, 200);
+    rest_expect(response, 200);
     snprintf(id, sizeof id, "%016llx", (unsigned long long)id_of_address("node1.example:9001"));
-    ck_assert_str_eq(rest_text(answer, "id"), id);
-    ck_assert_str_eq(rest_text(answer, "leader"), id);
-    ck_assert_str_eq(rest_text(answer, "name"), "node1");
-    ck_assert_str_eq(rest_text(answer, "state"), "leader");
-    ck_assert_str_eq(rest_text(answer, "leader_name"), "node1");
-    ck_assert_str_eq(rest_text(answer, "leader_url"), secure_text("http://node1.example:8001"));
-    ck_assert_str_eq(rest_text(answer, "version"), PACKAGE_VERSION);
-    ck_assert_str_eq(rest_text(answer, "storage"), "memory");
+    ck_assert_str_eq(rest_text(response, "id"), id);
+    ck_assert_str_eq(rest_text(response, "leader"), id);
+    ck_assert_str_eq(rest_text(response, "name"), "node1");
+    ck_assert_str_eq(rest_text(response, "state"), "leader");
+    ck_assert_str_eq(rest_text(response, "leader_name"), "node1");
+    ck_assert_str_eq(rest_text(response, "leader_url"), secure_text("http://node1.example:8001"));
+    ck_assert_str_eq(rest_text(response, "version"), PACKAGE_VERSION);
+    ck_assert_str_eq(rest_text(response, "storage"), "memory");
     static const char *const numbers[] = {
         "term",      "commit_index", "applied_index", "log_first_index", "log_last_index",
         "uptime_ms", "revision",     "keys",          "durable_index"
     };
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-        ck_assert_double_ge(rest_number(answer, numbers[i]), 0);
-    ck_assert(cJSON_IsNull(rest_member(answer, "snapshot_fetch")));
-    ck_assert_int_eq(cJSON_GetArraySize(rest_member(answer, "alarms")), 0);
+        ck_assert_double_ge(rest_number(response, numbers[i]), 0);
+    ck_assert(cJSON_IsNull(rest_member(response, "snapshot_fetch")));
+    ck_assert_int_eq(cJSON_GetArraySize(rest_member(response, "alarms")), 0);
 }
 END_TEST
 
 START_TEST(cluster_info_tells_of_all_members)
 {
-    const struct rest_answer *answer = rest_get(&rest, "/cluster/info");
-    rest_expect(answer, 200);
-    ck_assert_str_eq(rest_text(answer, "leader_name"), "node1");
-    ck_assert_uint_eq(strlen(rest_text(answer, "cluster_id")), 16);
-    const cJSON *members = rest_member(answer, "members"), *member = cJSON_GetArrayItem(members, 0);
+    const struct rest_answer *response = rest_get(&rest, "/cluster/info");
+    rest_expect(response, 200);
+    ck_assert_str_eq(rest_text(response, "leader_name"), "node1");
+    ck_assert_uint_eq(strlen(rest_text(response, "cluster_id")), 16);
+    const cJSON *members = rest_member(response, "members"), *member = cJSON_GetArrayItem(members, 0);
     ck_assert_int_eq(cJSON_GetArraySize(members), 1);
     ck_assert_str_eq(cJSON_GetObjectItem(member, "name")->valuestring, "node1");
     ck_assert_str_eq(cJSON_GetObjectItem(member, "role")->valuestring, "leader");
@@ -641,12 +641,12 @@ START_TEST(cluster_info_tells_of_all_members)
 }
 END_TEST
 
-static double stat_of(const struct rest_answer *answer, const char *group, const char *sub,
+static double stat_of(const struct rest_answer *response, const char *group, const char *sub,
                       const char *name)
 {
-    const cJSON *node = cJSON_GetObjectItem(rest_member(answer, group), sub);
+    const cJSON *node = cJSON_GetObjectItem(rest_member(response, group), sub);
     node = name != NULL && node != NULL ? cJSON_GetObjectItem(node, name) : node;
-    ck_assert_msg(cJSON_IsNumber(node), "%s %s %s in %s", group, sub, name, answer->body);
+    ck_assert_msg(cJSON_IsNumber(node), "%s %s %s in %s", group, sub, name, response->body);
     return node->valuedouble;
 }
 
@@ -657,9 +657,9 @@ START_TEST(stats_count_what_was_done)
     rest_put(&rest, "/kv/a", "nonsense");
     rest_get(&rest, "/kv/absent");
     rest_get(&rest, "/nowhere");
-    const struct rest_answer *answer = rest_get(&rest, "/stats");
-    rest_expect(answer, 200);
-    const cJSON *routes = cJSON_GetObjectItem(rest_member(answer, "requests"), "by_route");
+    const struct rest_answer *response = rest_get(&rest, "/stats");
+    rest_expect(response, 200);
+    const cJSON *routes = cJSON_GetObjectItem(rest_member(response, "requests"), "by_route");
     const cJSON *put = cJSON_GetObjectItem(routes, "PUT /kv/{key}");
     ck_assert_double_eq(cJSON_GetObjectItem(put, "200")->valuedouble, 3);
     ck_assert_double_eq(cJSON_GetObjectItem(put, "400")->valuedouble, 1);
@@ -667,49 +667,49 @@ START_TEST(stats_count_what_was_done)
         cJSON_GetObjectItem(cJSON_GetObjectItem(routes, "GET /kv/{key}"), "404")->valuedouble, 1);
     ck_assert_double_eq(
         cJSON_GetObjectItem(cJSON_GetObjectItem(routes, "none"), "404")->valuedouble, 1);
-    ck_assert_double_eq(stat_of(answer, "latency_us", "write", "count"), 4);
-    ck_assert_double_ge(stat_of(answer, "latency_us", "write", "max"),
-                        stat_of(answer, "latency_us", "write", "p50"));
-    ck_assert_double_ge(stat_of(answer, "raft", "proposals", NULL), 3);
-    ck_assert_double_ge(stat_of(answer, "raft", "reads", NULL), 1);
-    ck_assert_double_eq(stat_of(answer, "raft", "terms_led", NULL), 1);
-    ck_assert_double_ge(stat_of(answer, "log", "commits", NULL), 4);
-    ck_assert_double_ge(stat_of(answer, "state", "pending_bytes", NULL), 0);
-    ck_assert_double_ge(stat_of(answer, "snapshots", "installed", NULL), 0);
-    ck_assert_double_ge(stat_of(answer, "snapshots", "log_compactions", NULL), 0);
-    ck_assert_double_eq(stat_of(answer, "connections", "open", NULL), 1);
-    ck_assert_double_ge(stat_of(answer, "connections", "bytes_in", NULL), 100);
-    ck_assert(cJSON_IsNull(rest_member(answer, "network")));
+    ck_assert_double_eq(stat_of(response, "latency_us", "write", "count"), 4);
+    ck_assert_double_ge(stat_of(response, "latency_us", "write", "max"),
+                        stat_of(response, "latency_us", "write", "p50"));
+    ck_assert_double_ge(stat_of(response, "raft", "proposals", NULL), 3);
+    ck_assert_double_ge(stat_of(response, "raft", "reads", NULL), 1);
+    ck_assert_double_eq(stat_of(response, "raft", "terms_led", NULL), 1);
+    ck_assert_double_ge(stat_of(response, "log", "commits", NULL), 4);
+    ck_assert_double_ge(stat_of(response, "state", "pending_bytes", NULL), 0);
+    ck_assert_double_ge(stat_of(response, "snapshots", "installed", NULL), 0);
+    ck_assert_double_ge(stat_of(response, "snapshots", "log_compactions", NULL), 0);
+    ck_assert_double_eq(stat_of(response, "connections", "open", NULL), 1);
+    ck_assert_double_ge(stat_of(response, "connections", "bytes_in", NULL), 100);
+    ck_assert(cJSON_IsNull(rest_member(response, "network")));
 }
 END_TEST
 
 START_TEST(probes_are_answered)
 {
-    const struct rest_answer *answer = rest_get(&rest, "/health");
-    rest_expect_body(answer, 200,
+    const struct rest_answer *response = rest_get(&rest, "/health");
+    rest_expect_body(response, 200,
                      "{\"healthy\":true,\"health\":\"true\",\"state\":\"leader\",\"alarms\":[]}");
-    ck_assert_str_eq(rest_header(answer, "Holdfast-Consistency"), "linearizable");
+    ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), "linearizable");
     rest_expect_body(rest_get(&rest, "/livez"), 200, "ok\n");
     rest_expect_body(rest_get(&rest, "/readyz"), 200, "ok\n");
     rest_expect_body(rest_get(&rest, "/readyz?verbose"), 200,
                      "[+]leader ok\n[+]disk ok\n[+]node ok\n[+]state ok\n");
-    answer = rest_get(&rest, "/leader");
-    rest_expect(answer, 200);
-    ck_assert(cJSON_IsTrue(rest_member(answer, "is_leader")));
+    response = rest_get(&rest, "/leader");
+    rest_expect(response, 200);
+    ck_assert(cJSON_IsTrue(rest_member(response, "is_leader")));
 }
 END_TEST
 
 START_TEST(version_and_root_help_people)
 {
-    const struct rest_answer *answer = rest_get(&rest, "/version");
-    rest_expect(answer, 200);
-    ck_assert_str_eq(rest_text(answer, "holdfast"), PACKAGE_VERSION);
-    ck_assert_double_eq(rest_number(answer, "api"), 1);
-    ck_assert_str_eq(rest_text(answer, "lmdb"), "0.9.24");
-    ck_assert_str_ne(rest_text(answer, "libevent"), "");
-    answer = rest_get(&rest, "/");
-    rest_expect(answer, 200);
-    ck_assert_int_ge(cJSON_GetArraySize(rest_member(answer, "routes")), 15);
+    const struct rest_answer *response = rest_get(&rest, "/version");
+    rest_expect(response, 200);
+    ck_assert_str_eq(rest_text(response, "holdfast"), PACKAGE_VERSION);
+    ck_assert_double_eq(rest_number(response, "api"), 1);
+    ck_assert_str_eq(rest_text(response, "lmdb"), "0.9.24");
+    ck_assert_str_ne(rest_text(response, "libevent"), "");
+    response = rest_get(&rest, "/");
+    rest_expect(response, 200);
+    ck_assert_int_ge(cJSON_GetArraySize(rest_member(response, "routes")), 15);
 }
 END_TEST
 
@@ -724,9 +724,9 @@ START_TEST(a_damaged_value_is_an_error_and_never_served)
         "{\"value\":\"a value that is long enough to hold the damaged bit\"}";
     rest_expect(rest_put(&rest, "/kv/a", body), 200);
     rest_until(&rest, damaged, one); /* once it has reached the store */
-    const struct rest_answer *answer = rest_get(&rest, "/kv/a");
-    rest_expect_error(answer, 500, "internal", "not_applied", NULL, NULL);
-    ck_assert_ptr_null(strstr(answer->body, "/tmp"));
+    const struct rest_answer *response = rest_get(&rest, "/kv/a");
+    rest_expect_error(response, 500, "internal", "not_applied", NULL, NULL);
+    ck_assert_ptr_null(strstr(response->body, "/tmp"));
     rest_expect(rest_get(&rest, "/livez"), 200);
 }
 END_TEST

@@ -62,20 +62,20 @@ static void hang_up(void)
 START_TEST(it_comes_whole_with_its_headers)
 {
     for (uint32_t turn = 1; turn <= 3; turn++) {
-        const struct rest_answer *answer = rest_get(&rest, "/snapshot");
-        rest_expect(answer, 200);
-        ck_assert_uint_eq(answer->body_size, node->copy.size);
-        for (size_t i = 0; i < answer->body_size; i++)
-            if ((unsigned char)answer->body[i] != i % 251)
+        const struct rest_answer *response = rest_get(&rest, "/snapshot");
+        rest_expect(response, 200);
+        ck_assert_uint_eq(response->body_size, node->copy.size);
+        for (size_t i = 0; i < response->body_size; i++)
+            if ((unsigned char)response->body[i] != i % 251)
                 ck_abort_msg("byte %zu is another", i);
-        ck_assert_str_eq(rest_header(answer, "Holdfast-Snapshot-Index"), "39");
-        ck_assert_str_eq(rest_header(answer, "Holdfast-Snapshot-Term"), "7");
-        ck_assert_str_eq(rest_header(answer, "Holdfast-Snapshot-Revision"), "58");
-        ck_assert_str_eq(rest_header(answer, "Holdfast-Snapshot-Keys"), "5");
-        ck_assert_str_eq(rest_header(answer, "Holdfast-Snapshot-Digest"), "0000000000abcdef");
-        ck_assert_str_eq(rest_header(answer, "Holdfast-Snapshot-Checksum"), "0123456789abcdef");
-        ck_assert_str_eq(rest_header(answer, "Content-Type"), "application/octet-stream");
-        ck_assert_str_eq(rest_header(answer, "Holdfast-Consistency"), "linearizable");
+        ck_assert_str_eq(rest_header(response, "Holdfast-Snapshot-Index"), "39");
+        ck_assert_str_eq(rest_header(response, "Holdfast-Snapshot-Term"), "7");
+        ck_assert_str_eq(rest_header(response, "Holdfast-Snapshot-Revision"), "58");
+        ck_assert_str_eq(rest_header(response, "Holdfast-Snapshot-Keys"), "5");
+        ck_assert_str_eq(rest_header(response, "Holdfast-Snapshot-Digest"), "0000000000abcdef");
+        ck_assert_str_eq(rest_header(response, "Holdfast-Snapshot-Checksum"), "0123456789abcdef");
+        ck_assert_str_eq(rest_header(response, "Content-Type"), "application/octet-stream");
+        ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), "linearizable");
         rest_until(&rest, dropped, &turn);
         ck_assert_uint_eq(node->n_parts, 5 * turn);
         rest_expect(rest_get(&rest, "/livez"), 200); /* the connection goes on */
@@ -88,9 +88,9 @@ START_TEST(one_byte_is_a_snapshot_too)
     node->copy.size = 1;
     rest_expect(rest_get(&rest, "/snapshot"), 200);
     node->copy.size = PART;
-    const struct rest_answer *answer = rest_get(&rest, "/snapshot");
+    const struct rest_answer *response = rest_get(&rest, "/snapshot");
     uint32_t two = 2;
-    ck_assert_uint_eq(answer->body_size, PART);
+    ck_assert_uint_eq(response->body_size, PART);
     rest_until(&rest, dropped, &two);
 }
 END_TEST

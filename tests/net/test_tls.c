@@ -67,7 +67,7 @@ static void open_server(const struct tls_files *files)
                                   .headers_max = 4096,
                                   .body_max = 4096,
                                   .connections_max = 50,
-                                  .still_ms = 1000,
+                                  .evict_after_ms = 1000,
                                   .held_max = 1024 * 1024,
                                   .headers_timeout_ms = HANDSHAKE_MS,
                                   .body_timeout_ms = WAIT_MS,
@@ -118,7 +118,7 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
         ((struct client *)arg)->ended = true;
 }
 
-static bool has_answer(void *arg)
+static bool has_response(void *arg)
 {
     struct client *client = arg;
     struct evbuffer *input = bufferevent_get_input(client->bev);
@@ -145,16 +145,16 @@ static void client_open(struct client *client, const struct tls_files *files, un
 }
 
 /* What the server says; "": it has closed the connection. */
-static const char *client_ask(struct client *client)
+static const char *client_request(struct client *client)
 {
-    static char answer[512];
+    static char response[512];
     struct evbuffer *input = bufferevent_get_input(client->bev);
     evbuffer_drain(input, evbuffer_get_length(input));
     evbuffer_add_printf(bufferevent_get_output(client->bev), "GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-    ck_assert_msg(tool_wait(base, has_answer, client, WAIT_MS), "neither an answer nor an end");
+    ck_assert_msg(tool_wait(base, has_response, client, WAIT_MS), "neither an answer nor an end");
     const char *end = strstr(client->got, "\r\n\r\n");
-    snprintf(answer, sizeof answer, "%s", end != NULL ? end + 4 : "");
-    return answer;
+    snprintf(response, sizeof response, "%s", end != NULL ? end + 4 : "");
+    return response;
 }
 
 static void client_close(struct client *client)
@@ -163,11 +163,11 @@ static void client_close(struct client *client)
     tls_free(client->tls);
 }
 
-static void check_answer(const struct tls_files *files, const char *answer)
+static void check_response(const struct tls_files *files, const char *response)
 {
     struct client client;
     client_open(&client, files, 0);
-    ck_assert_str_eq(client_ask(&client), answer);
+    ck_assert_str_eq(client_request(&client), response);
     client_close(&client);
 }
 
@@ -196,10 +196,10 @@ START_TEST(only_valid_certificates_of_the_ca_are_accepted)
     open_server(&files);
     struct tls_files alice = identity("alice", "ca.crt"), late = identity("late", "ca.crt"),
                      stranger = identity("stranger", "ca.crt"), thief = identity("thief", "ca.crt");
-    check_answer(&alice, "alice");
-    check_answer(&late, "");
-    check_answer(&stranger, "");
-    check_answer(&thief, "");
+    check_response(&alice, "alice");
+    check_response(&late, "");
+    check_response(&stranger, "");
+    check_response(&thief, "");
     ck_assert_uint_eq(n_handled, 1);
 }
 END_TEST
@@ -220,9 +220,9 @@ START_TEST(a_second_ca_needs_no_list_of_revoked_certificates)
     open_server(&files);
     struct tls_files alice = identity("alice", "ca.crt"), bob = identity("bob", "ca.crt"),
                      thief = identity("thief", "ca.crt");
-    check_answer(&alice, "alice");
-    check_answer(&bob, "bob");
-    check_answer(&thief, "");
+    check_response(&alice, "alice");
+    check_response(&bob, "bob");
+    check_response(&thief, "");
 }
 END_TEST
 
@@ -234,8 +234,8 @@ START_TEST(clients_refuse_a_server_with_another_name_or_ca)
     files.both = false;
     open_server(&files);
     struct tls_files alice = identity("alice", "ca.crt"), wary = identity("alice", "other.crt");
-    check_answer(&alice, "");
-    check_answer(&wary, "");
+    check_response(&alice, "");
+    check_response(&wary, "");
     ck_assert_uint_eq(n_handled, 0);
 }
 END_TEST
@@ -253,15 +253,15 @@ START_TEST(a_revoked_certificate_loses_its_open_connections)
     struct client alice, thief;
     client_open(&alice, &alice_files, 0);
     client_open(&thief, &thief_files, 0);
-    ck_assert_str_eq(client_ask(&alice), "alice");
-    ck_assert_str_eq(client_ask(&thief), "thief");
+    ck_assert_str_eq(client_request(&alice), "alice");
+    ck_assert_str_eq(client_request(&thief), "thief");
     certificate_revoke(dir, "thief", "ca");
     ck_assert_int_eq(tls_reload(tls, false, why), TLS_SAME); /* perhaps others are on their way */
     ck_assert_int_eq(tls_reload(tls, false, why), TLS_RELOADED);
     ck_assert_int_eq(tls_reload(tls, false, why), TLS_SAME);
     tool_turn(base, 200);
     ck_assert(thief.ended);
-    ck_assert_str_eq(client_ask(&alice), "alice");
+    ck_assert_str_eq(client_request(&alice), "alice");
     client_close(&alice);
     client_close(&thief);
 }
@@ -282,14 +282,14 @@ static void check_revoked_intermediate(bool peers)
     struct tls_files bob = identity("bob", "ca.crt"), thief = identity("thief", "ca.crt");
     struct client open;
     client_open(&open, &thief, 0);
-    ck_assert_str_eq(client_ask(&open), "thief");
+    ck_assert_str_eq(client_request(&open), "thief");
     certificate_revoke(dir, "stolen", "ca");
     ck_assert_int_eq(tls_reload(tls, true, why), TLS_RELOADED);
     tool_turn(base, 200);
     ck_assert(open.ended);
     client_close(&open);
-    check_answer(&thief, "");
-    check_answer(&bob, "bob");
+    check_response(&thief, "");
+    check_response(&bob, "bob");
 }
 
 START_TEST(clients_below_a_revoked_intermediate_are_refused)
@@ -311,9 +311,9 @@ START_TEST(a_node_does_not_dial_a_peer_below_a_revoked_intermediate)
     certificate_revoke(dir, "stolen", "ca");
     struct tls_files files = identity("thief", "ca.crt"), alice = identity("alice", "ca.crt");
     open_server(&files);
-    check_answer(&alice, "alice");
+    check_response(&alice, "alice");
     alice.crl = path("ca.crl");
-    check_answer(&alice, "");
+    check_response(&alice, "");
 }
 END_TEST
 
@@ -327,8 +327,8 @@ START_TEST(an_intermediate_revokes_by_its_own_list)
     files.crl = path("team.crl");
     open_server(&files);
     struct tls_files bob = identity("bob", "ca.crt"), thief = identity("thief", "ca.crt");
-    check_answer(&bob, "bob");
-    check_answer(&thief, "");
+    check_response(&bob, "bob");
+    check_response(&thief, "");
 }
 END_TEST
 
@@ -340,11 +340,11 @@ START_TEST(bad_files_leave_the_old_ones_in_use)
     write_text("node.crt", "not a certificate\n");
     ck_assert_int_eq(tls_reload(tls, true, why), TLS_KEPT);
     ck_assert_ptr_nonnull(strstr(why, "node.crt"));
-    check_answer(&alice, "alice");
+    check_response(&alice, "alice");
     certificate_make(dir, "node", "ca", "127.0.0.1", 90);
     ck_assert_int_eq(tls_reload(tls, true, why), TLS_RELOADED);
     ck_assert_int_eq((tls_expires(tls) - expires + 1000) / 86400, 40);
-    check_answer(&alice, "alice");
+    check_response(&alice, "alice");
 }
 END_TEST
 
@@ -383,11 +383,11 @@ START_TEST(both_sides_must_know_a_key)
     write_text("second", KEY_B);
     write_text("none", KEY_C);
     open_server(&(struct tls_files){ .cluster_key = path("server") });
-    check_answer(&(struct tls_files){ .cluster_key = path("first") }, "nobody");
-    check_answer(&(struct tls_files){ .cluster_key = path("second") }, "nobody");
-    check_answer(&(struct tls_files){ .cluster_key = path("none") }, "");
+    check_response(&(struct tls_files){ .cluster_key = path("first") }, "nobody");
+    check_response(&(struct tls_files){ .cluster_key = path("second") }, "nobody");
+    check_response(&(struct tls_files){ .cluster_key = path("none") }, "");
     struct tls_files alice = identity("alice", "ca.crt");
-    check_answer(&alice, "");
+    check_response(&alice, "");
     ck_assert_uint_eq(n_handled, 2);
 }
 END_TEST
@@ -398,10 +398,10 @@ START_TEST(a_client_can_use_its_second_key)
     write_text("server", KEY_B);
     write_text("client", KEY_A KEY_B);
     open_server(&(struct tls_files){ .cluster_key = path("server") });
-    check_answer(&(struct tls_files){ .cluster_key = path("client") }, "");
+    check_response(&(struct tls_files){ .cluster_key = path("client") }, "");
     client_open(&client, &(struct tls_files){ .cluster_key = path("client") }, 1);
     ck_assert_uint_eq(tls_keys(client.tls), 2);
-    ck_assert_str_eq(client_ask(&client), "nobody");
+    ck_assert_str_eq(client_request(&client), "nobody");
     client_close(&client);
 }
 END_TEST
@@ -412,7 +412,7 @@ START_TEST(a_server_without_the_key_is_refused)
     write_text("client", KEY_A);
     struct tls_files files = { .certificate = path("node.crt"), .key = path("node.key") };
     open_server(&files);
-    check_answer(&(struct tls_files){ .cluster_key = path("client") }, "");
+    check_response(&(struct tls_files){ .cluster_key = path("client") }, "");
     ck_assert_uint_eq(n_handled, 0);
 }
 END_TEST
@@ -426,13 +426,13 @@ START_TEST(a_key_that_is_removed_ends_its_connections)
     open_server(&(struct tls_files){ .cluster_key = path("server") });
     client_open(&old, &(struct tls_files){ .cluster_key = path("old") }, 0);
     client_open(&new, &(struct tls_files){ .cluster_key = path("new") }, 0);
-    ck_assert_str_eq(client_ask(&old), "nobody");
-    ck_assert_str_eq(client_ask(&new), "nobody");
+    ck_assert_str_eq(client_request(&old), "nobody");
+    ck_assert_str_eq(client_request(&new), "nobody");
     write_text("server", KEY_B);
     ck_assert_int_eq(tls_reload(tls, true, why), TLS_RELOADED);
     tool_turn(base, 200);
     ck_assert(old.ended);
-    ck_assert_str_eq(client_ask(&new), "nobody");
+    ck_assert_str_eq(client_request(&new), "nobody");
     client_close(&old);
     client_close(&new);
 }

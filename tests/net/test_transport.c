@@ -1,5 +1,5 @@
 /* test_transport.c - peer links over real sockets. */
-#include "peers.h"
+#include "peer_fixture.h"
 
 #include "src/http/server_state.h"
 #include "src/peer/transport.h"
@@ -9,8 +9,8 @@
 
 START_TEST(frames_travel_both_ways)
 {
-    say(&nodes[0], &nodes[1], LANE_CONTROL, false, "a to b");
-    say(&nodes[1], &nodes[0], LANE_BULK, false, "b to a");
+    send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "a to b");
+    send_text(&nodes[1], &nodes[0], LANE_BULK, false, "b to a");
     WAIT(nodes[1].frames, 1);
     WAIT(nodes[0].frames, 1);
     ck_assert_str_eq(nodes[1].last, "a to b");
@@ -23,13 +23,13 @@ START_TEST(frames_of_one_turn_leave_in_one_exchange)
     char text[32];
     for (int i = 0; i < 100; i++) {
         snprintf(text, sizeof text, "frame %d", i);
-        say(&nodes[0], &nodes[1], LANE_BULK, false, text);
+        send_text(&nodes[0], &nodes[1], LANE_BULK, false, text);
     }
     WAIT(nodes[1].frames, 100);
     ck_assert_str_eq(nodes[1].first, "frame 0");
     ck_assert_str_eq(nodes[1].last, "frame 99");
-    ck_assert_uint_eq(stats_of(&nodes[0]).exchanges_out, 1);
-    ck_assert_uint_eq(stats_of(&nodes[1]).exchanges_in, 1);
+    ck_assert_uint_eq(stats_of(&nodes[0]).bodies_out, 1);
+    ck_assert_uint_eq(stats_of(&nodes[1]).bodies_in, 1);
     ck_assert_uint_eq(stats_of(&nodes[1]).frames_in, 100);
 }
 END_TEST
@@ -38,11 +38,11 @@ START_TEST(an_answer_comes_at_once_or_later)
 {
     for (int i = 0; i < 20; i++) {
         nodes[1].late = i % 2 == 1;
-        say(&nodes[0], &nodes[1], LANE_BULK, false, "?question");
-        WAIT(nodes[0].answers, (uint32_t)i + 1);
+        send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?question");
+        WAIT(nodes[0].responses, (uint32_t)i + 1);
     }
     ck_assert_str_eq(nodes[0].last, "!question");
-    ck_assert_uint_eq(stats_of(&nodes[0]).exchanges_out, 20);
+    ck_assert_uint_eq(stats_of(&nodes[0]).bodies_out, 20);
 }
 END_TEST
 
@@ -51,8 +51,8 @@ START_TEST(both_ends_of_a_link_have_the_highest_priority)
 {
     const struct connection *taken;
     uint32_t n = 0;
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "?question");
-    WAIT(nodes[0].answers, 1);
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?question");
+    WAIT(nodes[0].responses, 1);
     struct peer_links *peer = peer_table_find(&nodes[0].transport->peers, nodes[1].id);
     ck_assert_int_eq(bufferevent_get_priority(peer->links[LANE_BULK].bev), 0);
     TAILQ_FOREACH (taken, &nodes[1].transport->server->connections, entry) {
@@ -65,10 +65,10 @@ END_TEST
 
 START_TEST(lanes_do_not_wait_for_each_other)
 {
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "parked");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "parked");
     WAIT(nodes[1].frames, 1);
     uint64_t start = clock_monotonic_ms();
-    say(&nodes[0], &nodes[1], LANE_CONTROL, false, "urgent");
+    send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "urgent");
     WAIT(nodes[1].frames, 2);
     ck_assert_uint_lt(clock_monotonic_ms() - start, 200);
 }
@@ -78,11 +78,11 @@ START_TEST(answers_leave_at_once)
 {
     uint64_t start = clock_monotonic_ms();
     for (uint32_t i = 1; i <= 10; i++) {
-        say(&nodes[0], &nodes[1], LANE_CONTROL, true, "!unasked");
-        WAIT(nodes[1].answers, i);
+        send_text(&nodes[0], &nodes[1], LANE_CONTROL, true, "!unasked");
+        WAIT(nodes[1].responses, i);
     }
     ck_assert_uint_lt(clock_monotonic_ms() - start, 200);
-    ck_assert_uint_eq(stats_of(&nodes[0]).exchanges_out, 10);
+    ck_assert_uint_eq(stats_of(&nodes[0]).bodies_out, 10);
 }
 END_TEST
 
@@ -92,17 +92,17 @@ START_TEST(a_full_queue_drops_its_oldest_and_says_so_once)
     uint16_t port = nodes[1].port;
     transport_free(nodes[1].transport);
     nodes[1].transport = NULL;
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "lost with its exchange");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "lost with its exchange");
     WAIT(nodes[0].unreachable[LANE_BULK], 1);
     for (int i = 0; i < 17000; i++) {
         snprintf(text, sizeof text, "frame %d", i);
-        say(&nodes[0], &nodes[1], LANE_BULK, false, text);
+        send_text(&nodes[0], &nodes[1], LANE_BULK, false, text);
     }
     uint32_t before = nodes[0].unreachable[LANE_BULK];
     ck_assert_uint_eq(stats_of(&nodes[0]).frames_dropped, 17000 - 16 * 1024);
     /* The peer is back before the loop runs again, so no further attempt to connect fails. */
     node_open(&nodes[1], port);
-    introduce_at(&nodes[1], &nodes[0], "127.0.0.1", nodes[0].port);
+    set_peer_address(&nodes[1], &nodes[0], "127.0.0.1", nodes[0].port);
     node_start(&nodes[1]);
     WAIT(nodes[1].frames, 1);
     ck_assert_str_eq(nodes[1].last, "frame 16999");
@@ -113,7 +113,7 @@ END_TEST
 START_TEST(a_queue_is_bounded_by_bytes_too)
 {
     struct network *network = transport_network(nodes[0].transport);
-    introduce_at(&nodes[0], &nodes[1], "127.0.0.1", 1); /* nobody there */
+    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1); /* nobody there */
     for (int i = 0; i < 40; i++)
         network->ops->send(network, nodes[1].id, LANE_BULK, false, frame_of("x", 1024 * 1024));
     uint64_t dropped = stats_of(&nodes[0]).frames_dropped;
@@ -135,23 +135,23 @@ static int accept_one(int listener)
     return fd;
 }
 
-static void answer_request(int fd, const char *head)
+static void respond_to_request(int fd, const char *head)
 {
-    char answer[512];
+    char response[512];
     struct envelope envelope = { .cluster = 7, .from = nodes[1].id, .to = nodes[0].id };
-    int n = snprintf(answer, sizeof answer, "%s\r\n\r\n", head);
-    envelope_encode(&envelope, (unsigned char *)answer + n);
-    ck_assert(tool_send(base, fd, answer, (size_t)n + ENVELOPE_SIZE));
+    int n = snprintf(response, sizeof response, "%s\r\n\r\n", head);
+    envelope_encode(&envelope, (unsigned char *)response + n);
+    ck_assert(tool_send(base, fd, response, (size_t)n + ENVELOPE_SIZE));
 }
 
 START_TEST(a_peer_that_does_not_open_a_stream_gets_no_frames)
 {
     uint16_t port;
     int listener = tool_listen(&port);
-    introduce_at(&nodes[0], &nodes[1], "127.0.0.1", port);
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "kept");
+    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", port);
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "kept");
     int fd = accept_one(listener);
-    answer_request(fd, "HTTP/1.1 200 OK\r\nContent-Length: 64");
+    respond_to_request(fd, "HTTP/1.1 200 OK\r\nContent-Length: 64");
     WAIT(nodes[0].unsent, 1);
     close(fd);
     close(listener);
@@ -161,11 +161,11 @@ END_TEST
 START_TEST(frames_may_be_sent_as_a_plain_post)
 {
     char got[2048];
-    int fd = say_by_hand("/raft/control", "?by post", &nodes[0], &nodes[1]);
+    int fd = send_raw_body("/raft/control", "?by post", &nodes[0], &nodes[1]);
     tool_read(base, fd, got, sizeof got, "HOLDFAST", 3000, NULL);
     ck_assert_ptr_nonnull(strstr(got, "HTTP/1.1 200 "));
     ck_assert_str_eq(nodes[1].first, "?by post");
-    WAIT(nodes[0].answers, 1); /* on the receiver's own connection */
+    WAIT(nodes[0].responses, 1); /* on the receiver's own connection */
     close(fd);
 }
 END_TEST
@@ -173,7 +173,7 @@ END_TEST
 START_TEST(a_refusal_reaches_the_refused_with_its_sentence)
 {
     nodes[1].verdict = VERDICT_REFUSED;
-    say(&nodes[0], &nodes[1], LANE_CONTROL, false, "hello");
+    send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "hello");
     WAIT(nodes[0].refused, 1);
     ck_assert_str_eq(nodes[0].why, "this node takes nothing");
     ck_assert_uint_ge(stats_of(&nodes[0]).refused_out, 1);
@@ -184,7 +184,7 @@ END_TEST
 START_TEST(what_a_peer_refused_unread_counts_as_unsent)
 {
     nodes[1].verdict = VERDICT_REFUSED;
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "never read");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "never read");
     WAIT(nodes[0].refused, 1);
     WAIT(nodes[0].unsent, 1);
     ck_assert_str_eq(nodes[0].last, "never read");
@@ -194,11 +194,11 @@ END_TEST
 START_TEST(a_node_that_says_later_is_asked_again)
 {
     nodes[1].verdict = VERDICT_LATER;
-    say(&nodes[0], &nodes[1], LANE_CONTROL, false, "too early");
+    send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "too early");
     WAIT(nodes[0].unreachable[LANE_CONTROL], 1);
     ck_assert_uint_eq(nodes[0].refused, 0);
     nodes[1].verdict = VERDICT_ACCEPTED;
-    say(&nodes[0], &nodes[1], LANE_CONTROL, false, "now");
+    send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "now");
     WAIT(nodes[1].frames, 1);
 }
 END_TEST
@@ -208,18 +208,18 @@ START_TEST(a_peer_that_restarts_is_found_again)
     for (uint32_t round = 0; round < 5; round++) {
         uint16_t port = nodes[1].port;
         nodes[1].frames = 0;
-        say(&nodes[0], &nodes[1], LANE_BULK, false, "before");
-        say(&nodes[0], &nodes[1], LANE_CONTROL, false, "before");
+        send_text(&nodes[0], &nodes[1], LANE_BULK, false, "before");
+        send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "before");
         WAIT(nodes[1].frames, 2);
         transport_free(nodes[1].transport);
         uint32_t lost = nodes[0].unreachable[LANE_BULK];
-        say(&nodes[0], &nodes[1], LANE_BULK, false, "into the void");
+        send_text(&nodes[0], &nodes[1], LANE_BULK, false, "into the void");
         WAIT(nodes[0].unreachable[LANE_BULK], lost + 1);
         node_open(&nodes[1], port);
-        introduce_at(&nodes[1], &nodes[0], "127.0.0.1", nodes[0].port);
+        set_peer_address(&nodes[1], &nodes[0], "127.0.0.1", nodes[0].port);
         node_start(&nodes[1]);
         nodes[1].frames = 0;
-        say(&nodes[0], &nodes[1], LANE_BULK, false, "after");
+        send_text(&nodes[0], &nodes[1], LANE_BULK, false, "after");
         WAIT(nodes[1].frames, 1);
         ck_assert_str_eq(nodes[1].last, "after");
     }
@@ -232,15 +232,15 @@ START_TEST(who_is_heard_from_is_tried_at_once)
     transport_free(nodes[1].transport);
     nodes[1].transport = NULL;
     for (uint32_t i = 1; i <= 6; i++) { /* until the rest is long: 50, 100 ... 1000 ms */
-        say(&nodes[0], &nodes[1], LANE_CONTROL, false, "anyone?");
+        send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "anyone?");
         WAIT(nodes[0].unreachable[LANE_CONTROL], i);
     }
     node_open(&nodes[1], port);
-    introduce_at(&nodes[1], &nodes[0], "127.0.0.1", nodes[0].port);
+    set_peer_address(&nodes[1], &nodes[0], "127.0.0.1", nodes[0].port);
     node_start(&nodes[1]);
-    say(&nodes[0], &nodes[1], LANE_CONTROL, false, "waiting");
+    send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "waiting");
     uint64_t start = clock_monotonic_ms();
-    say(&nodes[1], &nodes[0], LANE_CONTROL, false, "here I am");
+    send_text(&nodes[1], &nodes[0], LANE_CONTROL, false, "here I am");
     WAIT(nodes[1].frames, 1);
     ck_assert_uint_lt(clock_monotonic_ms() - start, 500);
 }
@@ -250,14 +250,14 @@ START_TEST(B28_dead_peers_do_not_disturb_the_others)
 {
     uint16_t silent;
     int fd = tool_listen(&silent); /* accepts in the kernel, never answers */
-    introduce_at(&nodes[0], &nodes[1], "127.0.0.1", 1);
-    introduce_at(&nodes[0], &nodes[2], "127.0.0.1", silent);
+    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1);
+    set_peer_address(&nodes[0], &nodes[2], "127.0.0.1", silent);
     uint64_t start = clock_monotonic_ms();
     for (uint32_t i = 1; i <= 50; i++) {
-        say(&nodes[0], &nodes[1], LANE_BULK, false, "dead");
-        say(&nodes[0], &nodes[2], LANE_BULK, false, "silent");
-        say(&nodes[0], &nodes[3], LANE_BULK, false, "?alive");
-        WAIT(nodes[0].answers, i);
+        send_text(&nodes[0], &nodes[1], LANE_BULK, false, "dead");
+        send_text(&nodes[0], &nodes[2], LANE_BULK, false, "silent");
+        send_text(&nodes[0], &nodes[3], LANE_BULK, false, "?alive");
+        WAIT(nodes[0].responses, i);
     }
     ck_assert_uint_lt(clock_monotonic_ms() - start, 1000);
     ck_assert_uint_ge(nodes[0].unreachable[LANE_BULK], 1);
@@ -268,28 +268,28 @@ END_TEST
 /* What certainly never left may be sent to another; of the rest nobody knows. */
 START_TEST(frames_that_never_left_are_given_back)
 {
-    introduce_at(&nodes[0], &nodes[1], "127.0.0.1", 1); /* nobody listens */
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "one");
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "two");
+    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1); /* nobody listens */
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "one");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "two");
     WAIT(nodes[0].unreachable[LANE_BULK], 1);
     ck_assert_uint_eq(nodes[0].unsent, 2);
     ck_assert_str_eq(nodes[0].last, "two");
 
     uint16_t silent;
     int fd = tool_listen(&silent); /* takes the greeting, never answers */
-    introduce_at(&nodes[0], &nodes[2], "127.0.0.1", silent);
-    say(&nodes[0], &nodes[2], LANE_BULK, false, "three");
+    set_peer_address(&nodes[0], &nodes[2], "127.0.0.1", silent);
+    send_text(&nodes[0], &nodes[2], LANE_BULK, false, "three");
     WAIT(nodes[0].unreachable[LANE_BULK], 2);
     ck_assert_uint_eq(nodes[0].unsent, 3);
     close(fd);
 
-    say(&nodes[0], &nodes[3], LANE_BULK, false, "?four"); /* arrives and is answered */
-    WAIT(nodes[0].answers, 1);
+    send_text(&nodes[0], &nodes[3], LANE_BULK, false, "?four"); /* arrives and is answered */
+    WAIT(nodes[0].responses, 1);
     uint16_t port = nodes[3].port;
     transport_free(nodes[3].transport);
     nodes[3].transport = NULL;
     tool_turn(base, 50); /* the end of the connection is seen */
-    say(&nodes[0], &nodes[3], LANE_BULK, false, "five");
+    send_text(&nodes[0], &nodes[3], LANE_BULK, false, "five");
     WAIT(nodes[0].unsent, 4);
     ck_assert_str_eq(nodes[0].last, "five");
     node_open(&nodes[3], port);
@@ -300,13 +300,13 @@ START_TEST(a_silent_peer_is_given_up_after_the_deadline)
 {
     uint16_t silent;
     int fd = tool_listen(&silent);
-    introduce_at(&nodes[0], &nodes[1], "127.0.0.1", silent);
+    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", silent);
     uint64_t start = clock_monotonic_ms();
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "anyone?");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "anyone?");
     WAIT(nodes[0].unreachable[LANE_BULK], 1);
     uint64_t passed = clock_monotonic_ms() - start;
     ck_assert_msg(passed >= 1400 && passed < 4000, "%llu ms", (unsigned long long)passed);
-    ck_assert_uint_eq(stats_of(&nodes[0]).exchanges_failed, 1);
+    ck_assert_uint_eq(stats_of(&nodes[0]).connection_failures, 1);
     close(fd);
 }
 END_TEST
@@ -315,12 +315,12 @@ START_TEST(a_peer_that_stops_answering_is_given_up)
 {
     uint16_t port;
     int listener = tool_listen(&port);
-    say(&nodes[0], &nodes[2], LANE_BULK, false, "this one is only idle");
-    introduce_at(&nodes[0], &nodes[1], "127.0.0.1", port);
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "heard");
+    send_text(&nodes[0], &nodes[2], LANE_BULK, false, "this one is only idle");
+    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", port);
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "heard");
     int fd = accept_one(listener);
     uint64_t start = clock_monotonic_ms();
-    answer_request(fd, "HTTP/1.1 101 Switching Protocols");
+    respond_to_request(fd, "HTTP/1.1 101 Switching Protocols");
     WAIT(nodes[0].unreachable[LANE_BULK], 1);
     ck_assert_uint_ge(clock_monotonic_ms() - start, 1400);
     tool_turn(base, 1000);
@@ -333,43 +333,43 @@ END_TEST
 
 START_TEST(another_node_at_the_address_is_not_taken_for_the_peer)
 {
-    introduce_at(&nodes[0], &nodes[1], "127.0.0.1", nodes[2].port);
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "?who are you");
+    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", nodes[2].port);
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?who are you");
     WAIT(nodes[0].unreachable[LANE_BULK], 1);
-    ck_assert_uint_eq(nodes[0].answers, 0);
+    ck_assert_uint_eq(nodes[0].responses, 0);
     ck_assert_uint_eq(stats_of(&nodes[0]).refused_in, 1);
 }
 END_TEST
 
 START_TEST(a_peer_may_move)
 {
-    introduce_at(&nodes[0], &nodes[1], "127.0.0.1", 1);
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "nobody there");
+    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1);
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "nobody there");
     WAIT(nodes[0].unreachable[LANE_BULK], 1);
-    introduce_at(&nodes[0], &nodes[1], "127.0.0.1", nodes[1].port);
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "there");
+    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", nodes[1].port);
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "there");
     WAIT(nodes[1].frames, 1);
 }
 END_TEST
 
 START_TEST(names_of_the_hosts_file_are_understood)
 {
-    introduce_at(&nodes[0], &nodes[1], "localhost", nodes[1].port);
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "?by name");
-    WAIT(nodes[0].answers, 1);
+    set_peer_address(&nodes[0], &nodes[1], "localhost", nodes[1].port);
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?by name");
+    WAIT(nodes[0].responses, 1);
 }
 END_TEST
 
 START_TEST(a_name_that_nobody_knows_is_an_unreachable_peer)
 {
-    introduce_at(&nodes[0], &nodes[1], "no-such-host.invalid", nodes[1].port);
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "by name");
+    set_peer_address(&nodes[0], &nodes[1], "no-such-host.invalid", nodes[1].port);
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "by name");
     WAIT(nodes[0].unreachable[LANE_BULK], 1);
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "again");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "again");
     WAIT(nodes[0].unreachable[LANE_BULK], 2);
-    introduce_at(&nodes[0], &nodes[1], "127.0.0.1", nodes[1].port);
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "?by address");
-    WAIT(nodes[0].answers, 1);
+    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", nodes[1].port);
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?by address");
+    WAIT(nodes[0].responses, 1);
 }
 END_TEST
 
@@ -378,11 +378,11 @@ START_TEST(large_frames_arrive_whole_in_bodies_within_the_limit)
     struct network *network = transport_network(nodes[0].transport);
     for (int i = 0; i < 12; i++)
         network->ops->send(network, nodes[1].id, LANE_BULK, false, frame_of("big", 1024 * 1024));
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "last");
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "last");
     WAIT(nodes[1].frames, 13);
     ck_assert_str_eq(nodes[1].last, "last");
     ck_assert_uint_eq(nodes[1].bytes, 12 * 1024 * 1024 + 4);
-    ck_assert_uint_eq(stats_of(&nodes[1]).exchanges_in, 2);
+    ck_assert_uint_eq(stats_of(&nodes[1]).bodies_in, 2);
 }
 END_TEST
 
@@ -398,12 +398,12 @@ static uint64_t median_round_us(size_t size, bool pairs)
     uint64_t times[ROUNDS];
     struct network *network = transport_network(nodes[0].transport);
     for (int i = 0; i < ROUNDS; i++) {
-        uint32_t answers = nodes[0].answers;
+        uint32_t responses = nodes[0].responses;
         uint64_t start = clock_monotonic_us();
         if (pairs) /* a frame that is lent and a small one that is copied: two writes */
             network->ops->send(network, nodes[1].id, LANE_BULK, false, frame_of("x", size));
         network->ops->send(network, nodes[1].id, LANE_BULK, false, frame_of("?", pairs ? 1 : size));
-        WAIT(nodes[0].answers, answers + 1);
+        WAIT(nodes[0].responses, responses + 1);
         times[i] = clock_monotonic_us() - start;
     }
     qsort(times, ROUNDS, sizeof times[0], by_value);
@@ -456,9 +456,9 @@ START_TEST(strangers_are_told_what_this_port_is_for)
 END_TEST
 
 /* A body that was overheard, sent once more. */
-static int overheard_by(const char *text, struct node *from, struct node *to, char *got, size_t size)
+static int captured_body(const char *text, struct node *from, struct node *to, char *got, size_t size)
 {
-    int fd = say_by_hand("/raft/bulk", text, from, to);
+    int fd = send_raw_body("/raft/bulk", text, from, to);
     tool_read(base, fd, got, size, "HOLDFAST", 3000, NULL);
     return fd;
 }
@@ -467,16 +467,16 @@ START_TEST(answers_do_not_go_to_whoever_repeats_what_he_overheard)
 {
     char got[2048];
     int fds[10];
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "?first");
-    WAIT(nodes[0].answers, 1);
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?first");
+    WAIT(nodes[0].responses, 1);
     nodes[1].late = true; /* time enough for another to wait for the answer */
     for (uint32_t i = 0; i < 10; i++) {
-        say(&nodes[0], &nodes[1], LANE_BULK, false, "?question");
+        send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?question");
         WAIT(nodes[1].frames, 2 * i + 2);
-        fds[i] = overheard_by("overheard", &nodes[0], &nodes[1], got, sizeof got);
+        fds[i] = captured_body("overheard", &nodes[0], &nodes[1], got, sizeof got);
         ck_assert_ptr_nonnull(strstr(got, "HTTP/1.1 200 "));
         ck_assert_ptr_nonnull(strstr(got, "Content-Length: 64\r\n"));
-        WAIT(nodes[0].answers, i + 2);
+        WAIT(nodes[0].responses, i + 2);
     }
     for (int i = 0; i < 10; i++)
         close(fds[i]);
@@ -490,8 +490,8 @@ START_TEST(a_peer_gets_in_though_strangers_have_taken_every_place)
     static int fds[CROWD];
     for (int i = 0; i < CROWD; i++)
         fds[i] = tool_connect(nodes[1].port);
-    say(&nodes[0], &nodes[1], LANE_BULK, false, "?through the crowd");
-    WAIT(nodes[0].answers, 1);
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?through the crowd");
+    WAIT(nodes[0].responses, 1);
     for (int i = 0; i < CROWD; i++)
         close(fds[i]);
 }
@@ -500,7 +500,7 @@ END_TEST
 START_TEST(an_address_that_is_taken_is_told_early)
 {
     struct transport_config config = { .cluster = 7, .self = 1, .connect_timeout_ms = 1,
-                                       .answer_timeout_ms = 1 };
+                                       .response_timeout_ms = 1 };
     char address[64], message[HTTP_MESSAGE_MAX] = "";
     struct transport *transport;
     snprintf(address, sizeof address, "127.0.0.1:%u", nodes[0].port);
@@ -515,10 +515,10 @@ START_TEST(before_the_start_nothing_is_delivered_and_nothing_is_lost)
 {
     struct node early = { .id = 200 };
     node_open(&early, 0);
-    introduce_at(&nodes[0], &early, "127.0.0.1", early.port);
-    introduce_at(&early, &nodes[0], "127.0.0.1", nodes[0].port);
-    say(&nodes[0], &early, LANE_BULK, false, "early bird");
-    say(&early, &nodes[0], LANE_BULK, false, "queued");
+    set_peer_address(&nodes[0], &early, "127.0.0.1", early.port);
+    set_peer_address(&early, &nodes[0], "127.0.0.1", nodes[0].port);
+    send_text(&nodes[0], &early, LANE_BULK, false, "early bird");
+    send_text(&early, &nodes[0], LANE_BULK, false, "queued");
     tool_turn(base, 100);
     ck_assert_uint_eq(early.frames + nodes[0].frames, 0);
     node_start(&early);

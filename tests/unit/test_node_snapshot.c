@@ -532,13 +532,13 @@ START_TEST(a_sender_without_room_for_a_copy_is_passed_over)
         cluster_restart(cluster, lame);
         cluster_run(cluster, 8000);
         ck_assert_uint_eq(stats_of(cluster, lame).snapshots_installed, 0);
-        ck_assert(status_of(cluster, leader).no_copy_space && status_of(cluster, other).no_copy_space);
+        ck_assert(status_of(cluster, leader).no_snapshot_space && status_of(cluster, other).no_snapshot_space);
         memory_disk_fill(cluster_disk(cluster, other), false);
         must_catch_up(cluster, lame, leader);
         ck_assert_uint_eq(stats_of(cluster, lame).snapshots_installed, 1);
         ck_assert_uint_eq(stats_of(cluster, other).snapshots_sent, 1);
         cluster_run(cluster, 20000);
-        ck_assert(!status_of(cluster, leader).no_copy_space && !status_of(cluster, other).no_copy_space);
+        ck_assert(!status_of(cluster, leader).no_snapshot_space && !status_of(cluster, other).no_snapshot_space);
         cluster_free(cluster);
     }
 }

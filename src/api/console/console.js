@@ -195,12 +195,12 @@ const ADVICE = {
   disk_slow: "See what uses its disk: iostat -x 1",
   clock_wrong: "On its machine: timedatectl set-ntp true",
   no_space: "Delete keys, or free space on its disk: df -h",
-  no_copy_space: "Free space on its disk: df -h",
+  no_snapshot_space: "Free space on its disk: df -h",
   quota: "Delete keys, or raise quota in the configuration, then: holdfast reload",
   certificate_expires: "Replace the certificate, then: holdfast reload",
   auth_open: "Restart it with --auth.",
 };
-const ILLNESSES = { disk: "disk_slow", network: "network_slow", clock: "clock_wrong" };
+const DEGRADED_ALARMS = { disk: "disk_slow", network: "network_slow", clock: "clock_wrong" };
 const alarmLine = (name, alarm) =>
   `Alarm on ${name}: ${alarm}. ${ADVICE[alarm] ?? "For figures and advice: holdfast doctor"}`;
 
@@ -222,7 +222,7 @@ async function refresh() {
     showFigures(status, stats);
     const trouble = status.alarms.map(alarm => alarmLine(status.name, alarm));
     for (const member of info.members.filter(member => !member.self))
-      trouble.push(...(member.ill ?? []).map(cause => alarmLine(nameOf(member), ILLNESSES[cause])));
+      trouble.push(...(member.degraded ?? []).map(cause => alarmLine(nameOf(member), DEGRADED_ALARMS[cause])));
     if (!info.leader) trouble.push("The cluster has no leader: writes fail until more than half of the voters reach each other.");
     for (const member of info.members.filter(isSilent))
       if (info.leader) trouble.push(`${nameOf(member)} does not answer the leader.`);

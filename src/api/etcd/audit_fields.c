@@ -4,7 +4,7 @@
 
 static const struct {
     const char *method; /* a part of its name */
-    const char *field, *shown;
+    const char *field, *label;
 } table[] = {
     /* The first match counts. */
     { "Auth/Role", "name", "role" },
@@ -28,7 +28,7 @@ static const char *shown_as(const char *method, const char *field)
 {
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++)
         if (strcmp(table[i].field, field) == 0 && strstr(method, table[i].method) != NULL)
-            return table[i].shown;
+            return table[i].label;
     return NULL;
 }
 

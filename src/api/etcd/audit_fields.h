@@ -2,7 +2,7 @@
 #ifndef API_ETCD_AUDIT_FIELDS_H
 #define API_ETCD_AUDIT_FIELDS_H
 
-#include "../audit_line.h"
+#include "../security/audit_line.h"
 #include "message.h"
 
 /* Adds the keys, leases, users, roles and members that the request names. */

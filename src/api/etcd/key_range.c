@@ -23,7 +23,7 @@ struct key_range key_range_of(struct arena *arena, ProtobufCBinaryData key,
     return range;
 }
 
-bool key_range_holds(const struct key_range *range, struct slice key)
+bool key_range_contains(const struct key_range *range, struct slice key)
 {
     if (!range->ranged)
         return slice_equal(key, range->lower);

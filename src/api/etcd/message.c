@@ -37,11 +37,11 @@ static bool take_varint(struct slice *rest, uint64_t *out)
 
 static bool take_content(struct slice *rest, unsigned wire_type, struct slice *out)
 {
-    struct slice behind = *rest;
+    struct slice after = *rest;
     uint64_t number;
     switch (wire_type) {
     case VARINT:
-        return take_varint(&behind, &number) && take_bytes(rest, rest->size - behind.size, out);
+        return take_varint(&after, &number) && take_bytes(rest, rest->size - after.size, out);
     case DELIMITED:
         return take_varint(rest, &number) && take_bytes(rest, number, out);
     case FIXED32:
@@ -93,12 +93,12 @@ static bool is_valid(const ProtobufCMessageDescriptor *type, struct slice rest, 
     return true;
 }
 
-static void *take(void *arena, size_t size)
+static void *arena_allocate(void *arena, size_t size)
 {
     return arena_take(arena, size);
 }
 
-static void keep(void *arena, void *memory)
+static void free_nothing(void *arena, void *memory)
 {
     (void)arena, (void)memory;
 }
@@ -106,7 +106,7 @@ static void keep(void *arena, void *memory)
 void *message_unpack(struct arena *arena, const ProtobufCMessageDescriptor *type,
                      struct slice bytes, struct problem *problem)
 {
-    ProtobufCAllocator allocator = { take, keep, arena };
+    ProtobufCAllocator allocator = { arena_allocate, free_nothing, arena };
     int fields_left = MESSAGE_FIELDS_MAX;
     void *message = NULL;
     if (is_valid(type, bytes, MESSAGE_DEPTH_MAX, &fields_left))

@@ -175,14 +175,14 @@ static bool read_value(struct arena *arena, const ProtobufCFieldDescriptor *fiel
 static bool read_field(struct arena *arena, const ProtobufCFieldDescriptor *field,
                        const cJSON *item, char *message, struct problem *problem)
 {
-    void *place = message + field->offset;
+    void *slot = message + field->offset;
     size_t *n = (void *)(message + field->quantifier_offset), size = size_of(field);
     if (field->label != PROTOBUF_C_LABEL_REPEATED)
-        return read_value(arena, field, item, place, problem);
+        return read_value(arena, field, item, slot, problem);
     if (!cJSON_IsArray(item))
         return problem_set(problem, ERR_BAD_REQUEST, "", "\"%s\" must be an array", field->name);
     for (item = item->child; item != NULL; item = item->next) {
-        char *array = *(void **)place = arena_grow(arena, *(void **)place, *n, size);
+        char *array = *(void **)slot = arena_grow(arena, *(void **)slot, *n, size);
         if (!read_value(arena, field, item, array + (*n)++ * size, problem))
             return false;
     }

@@ -1,9 +1,9 @@
 /* methods.c - the table of etcd's methods.  Like a route, each says what a client needs. */
 #include "../handlers.h"
-#include "services.h"
+#include "services/services.h"
 
 #define METHOD(name, gateway_path, type, handler, class_word, needs_word)                          \
-    { { .methods = HTTP_POST, .path = "/" name, .shown = name, .class = CLASS_##class_word,        \
+    { { .methods = HTTP_POST, .path = "/" name, .label = name, .class = CLASS_##class_word,        \
         .handle = rpc_handle, .needs = NEEDS_##needs_word },                                       \
       gateway_path, &etcd__##type##__descriptor, etcd_##handler }
 
@@ -25,8 +25,8 @@ static const struct method methods[] = {
 
     METHOD(LEASE "Grant", "/lease/grant", grant_request, lease_grant, WRITE, KEYS),
     METHOD(LEASE "Revoke", "/lease/revoke", lease, lease_revoke, WRITE, KEYS),
-    METHOD(LEASE "KeepAlive", "/lease/keepalive", lease, lease_keep, WRITE, IDENTITY),
-    METHOD(LEASE "TimeToLive", "/lease/timetolive", lease, lease_time, READ, IDENTITY),
+    METHOD(LEASE "KeepAlive", "/lease/keepalive", lease, lease_keepalive, WRITE, IDENTITY),
+    METHOD(LEASE "TimeToLive", "/lease/timetolive", lease, lease_ttl, READ, IDENTITY),
     METHOD(LEASE "Leases", "/lease/leases", empty, lease_list, READ, KEYS),
 
     METHOD(MEMBER "List", "/cluster/member/list", empty, member_list, OTHER, DISCOVERY),

@@ -75,7 +75,8 @@ static int compare(const void *one, const void *other, void *arg)
     return descends(request) ? -order : order;
 }
 
-static void arrange(const Etcd__RangeRequest *request, Etcd__RangeResponse *response, bool sorted)
+static void sort_and_limit(const Etcd__RangeRequest *request, Etcd__RangeResponse *response,
+                           bool sorted)
 {
     if (!sorted && response->n_kvs > 1)
         qsort_r(response->kvs, response->n_kvs, sizeof *response->kvs, compare,
@@ -95,10 +96,10 @@ struct kv_op range_op(struct arena *arena, const Etcd__RangeRequest *r)
     bool filters = r->min_mod_revision != 0 || r->max_mod_revision != 0 ||
                    r->min_create_revision != 0 || r->max_create_revision != 0;
     bool needs_all = r->limit <= 0 || filters || !is_by_key(r) || descends(r);
-    uint64_t most = needs_all ? UINT64_MAX : (uint64_t)r->limit + 1;
+    uint64_t limit = needs_all ? UINT64_MAX : (uint64_t)r->limit + 1;
     return (struct kv_op){ .type = KV_RANGE, .key = range.lower, .end = range.upper,
                            .ranged = range.ranged, .keys_only = !needs_values(r),
-                           .number = r->count_only ? 0 : most };
+                           .number = r->count_only ? 0 : limit };
 }
 
 Etcd__RangeResponse *range_of_result(struct arena *arena, const Etcd__RangeRequest *request,
@@ -110,7 +111,7 @@ Etcd__RangeResponse *range_of_result(struct arena *arena, const Etcd__RangeReque
         if (is_wanted(request, &item))
             MESSAGE_ADD(arena, response, kvs, key_value_of(arena, &item));
     response->count = (int64_t)result->count;
-    arrange(request, response, is_by_key(request) && !descends(request));
+    sort_and_limit(request, response, is_by_key(request) && !descends(request));
     return response;
 }
 
@@ -152,19 +153,19 @@ static void finish(struct call *call)
     bool is_past = read->request->revision > 0;
     read->header = rpc_header(call, is_past ? call->node.revision : call->op.read.seen_revision);
     read->response->header = &read->header;
-    arrange(read->request, read->response, is_by_key(read->request));
+    sort_and_limit(read->request, read->response, is_by_key(read->request));
     call->parameters.consistency = CONSISTENCY_LINEARIZABLE;
     read->done(call, read->response);
 }
 
-static void got(struct call *call)
+static void on_key_read(struct call *call)
 {
     call->op.get.item.key = call->op.get.key;
     if (call->op.err == ERR_KEY_NOT_FOUND || (!rpc_failed(call, 0) && add(call, call->op.get.item)))
         finish(call);
 }
 
-static void listed(struct call *call)
+static void on_listed(struct call *call)
 {
     struct range_read *read = call->rpc->read;
     struct list_op *page = &call->op.list;
@@ -184,7 +185,7 @@ static void listed(struct call *call)
     page->query.limit = PAGE_KEYS_MAX;
     call->op.read.revision = call->op.read.seen_revision;
     call->parameters.consistency = CONSISTENCY_STALE; /* that revision does not change */
-    call_submit_op(call, listed);
+    call_submit_op(call, on_listed);
 }
 
 static void fetch(struct call *call, uint64_t revision)
@@ -192,7 +193,7 @@ static void fetch(struct call *call, uint64_t revision)
     struct range_read *read = call->rpc->read;
     struct kv_op op = range_op(&call->rpc->arena, read->request);
     if (!op.ranged) {
-        call_get(call, op.key, revision, got);
+        call_get(call, op.key, revision, on_key_read);
         return;
     }
     const struct list_query query = {
@@ -202,7 +203,7 @@ static void fetch(struct call *call, uint64_t revision)
         .descending = is_by_key(read->request) && descends(read->request),
         .limit = op.number > 0 && op.number < PAGE_KEYS_MAX ? (uint32_t)op.number : PAGE_KEYS_MAX,
     };
-    call_list(call, &query, revision, listed);
+    call_list(call, &query, revision, on_listed);
 }
 
 /* The node would wait for a future revision; etcd refuses it. */
@@ -239,7 +240,7 @@ void range_read(struct call *call, const Etcd__RangeRequest *request, range_done
         /* A member of etcd answers a write after it has applied it; our followers answer
          * earlier. */
         if (call_node(call)->leader != 0)
-            call->parameters.min_revision = call->front->written;
+            call->parameters.min_revision = call->worker->written;
     }
     if (request->revision > 0)
         call_submit(call, OP_BARRIER, check_revision);

@@ -15,7 +15,7 @@ void *rpc_state(struct call *call, size_t size)
 bool rpc_reserve(struct call *call, size_t bytes)
 {
     enum { ALWAYS = 4 * 1024 }; /* large reads must not shut out small ones */
-    atomic_size_t *all = &call->front->api->reserved;
+    atomic_size_t *all = &call->worker->api->reserved;
     call->rpc->reserved += bytes;
     return atomic_fetch_add(all, bytes) + bytes <= HTTP_HELD_MAX || call->rpc->reserved <= ALWAYS;
 }
@@ -24,7 +24,7 @@ void rpc_release(struct call *call, size_t bytes)
 {
     call->rpc->reserved -= bytes;
     if (bytes > 0)
-        atomic_fetch_sub(&call->front->api->reserved, bytes);
+        atomic_fetch_sub(&call->worker->api->reserved, bytes);
 }
 
 void rpc_drop_results(struct call *call)
@@ -50,8 +50,8 @@ uint64_t rpc_revision(const struct node_status *status)
 Etcd__Header rpc_header(struct call *call, uint64_t revision)
 {
     Etcd__Header header = ETCD__HEADER__INIT;
-    header.cluster_id = call->front->api->identity.cluster;
-    header.member_id = call->front->api->identity.id;
+    header.cluster_id = call->worker->api->identity.cluster;
+    header.member_id = call->worker->api->identity.id;
     header.revision = (int64_t)revision;
     header.raft_term = call_node(call)->term;
     return header;
@@ -59,7 +59,7 @@ Etcd__Header rpc_header(struct call *call, uint64_t revision)
 
 static void finish_grpc(struct call *call, struct rpc_error error, size_t size)
 {
-    call_note_answer(call, error_http_status(error), size);
+    call_record_response(call, error_http_status(error), size);
     call_take_request(call);
     grpc_finish(call->rpc->grpc, error.code, error.text);
     call_end(call);
@@ -121,10 +121,10 @@ static uint64_t revision_seen(struct call *call)
 void rpc_reply(struct call *call, void *response)
 {
     Etcd__Header header = rpc_header(call, revision_seen(call));
-    Etcd__Header **place = (void *)((char *)response + offsetof(Etcd__Done, header));
+    Etcd__Header **slot = (void *)((char *)response + offsetof(Etcd__Done, header));
     struct json out;
-    if (*place == NULL)
-        *place = &header;
+    if (*slot == NULL)
+        *slot = &header;
     rpc_release(call, call->rpc->reserved);
     if (call->rpc->grpc == NULL) {
         json_init(&out);
@@ -150,7 +150,7 @@ void rpc_reply_done(struct call *call)
 
 void rpc_read_available(struct call *call, void (*finish)(struct call *))
 {
-    bool has_leader = call_front_node(call->front)->leader != 0;
+    bool has_leader = worker_node_status(call->worker)->leader != 0;
     call->parameters.consistency = has_leader ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_SERIALIZABLE;
     call_submit(call, OP_BARRIER, finish);
 }
@@ -168,8 +168,8 @@ bool rpc_failed(struct call *call, uint32_t n_results)
         rpc_fail(call, error_of(ERR_INTERNAL, "cannot decode the leader's response"));
         return true;
     }
-    if (op->write.result->revision > call->front->written)
-        call->front->written = op->write.result->revision;
+    if (op->write.result->revision > call->worker->written)
+        call->worker->written = op->write.result->revision;
     return false;
 }
 
@@ -185,7 +185,7 @@ static void describe(struct call *call, struct audit_line *line)
         rpc->request = rpc_decode(call, &rpc->arena, &problem);
     }
     if (rpc->request != NULL)
-        audit_fields(line, rpc->method->route.shown, rpc->request);
+        audit_fields(line, rpc->method->route.label, rpc->request);
 }
 
 void rpc_begin(struct call *call, const struct method *method)

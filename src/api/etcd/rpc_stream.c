@@ -36,16 +36,16 @@ void stream_wake(struct call *call)
 
 /* ---- children */
 
-struct call *stream_child(struct call *call, size_t room_size)
+struct call *stream_child(struct call *call, size_t ctx_size)
 {
-    struct call *child = call_new(call->front, NULL);
+    struct call *child = call_new(call->worker, NULL);
     child->op.credential = call->op.credential;
     child->op.need = call->op.need;
     child->parameters = call->parameters;
     child->route = call->route;
     child->refused = call->refused;
     memcpy(child->address, call->address, sizeof child->address);
-    child->room = memory_new(room_size);
+    child->ctx = memory_new(ctx_size);
     TAILQ_INSERT_TAIL(&call->rpc->stream->children, child, link);
     return child;
 }
@@ -76,7 +76,7 @@ static bool send_line(struct call *call, struct json *line)
 {
     struct rpc_stream *stream = call->rpc->stream;
     json_end(line);
-    bool fits = http_stream_has_room(stream->http, line->size);
+    bool fits = http_stream_fits(stream->http, line->size);
     if (fits)
         stream->http_is_behind = !http_stream_send(stream->http, blob_copy(json_slice(line)));
     call_charge(call, line->size);
@@ -111,8 +111,8 @@ void stream_send(struct call *call, const void *message)
 /* Each message counts as a request. */
 static bool is_within_limits(struct call *call)
 {
-    return !call->is_metered ||
-           gate_admit(call->front->api->config.gate, call->sender, 0, call_now_ms(call)) == 0;
+    return !call->is_metered || admission_admit(call->worker->api->config.admission,
+                                                call->client_key, 0, call_now_ms(call)) == 0;
 }
 
 void *stream_receive(struct call *call)
@@ -197,7 +197,7 @@ static void check_leader(struct call *call)
 {
     struct rpc_stream *stream = call->rpc->stream;
     evtimer_add(stream->turn, &(struct timeval){ .tv_sec = 1 });
-    if (call_front_node(call->front)->leader != 0)
+    if (worker_node_status(call->worker)->leader != 0)
         stream->leader_ms = call_now_ms(call);
     else if (call_now_ms(call) - stream->leader_ms > LEADERLESS_MAX_MS)
         close_soon(call, error_of(ERR_NO_LEADER, NULL));
@@ -243,20 +243,20 @@ static bool respond(struct call *call)
             call_reply_stream(call, "application/json", NULL, 0, HTTP_STREAM_LIVE, &events);
         return rpc->stream->http != NULL;
     }
-    call_note_answer(call, 200, 0);
+    call_record_response(call, 200, 0);
     call_take_request(call);
     return grpc_listen(rpc->grpc, &events);
 }
 
 void stream_open(struct call *call, const struct stream_events *events)
 {
-    struct front *front = call->front;
+    struct worker *worker = call->worker;
     struct rpc *rpc = call->rpc;
     struct rpc_stream *stream = rpc->stream = arena_take(&rpc->arena, sizeof *stream);
     *stream = (struct rpc_stream){ .events = events, .leader_ms = call_now_ms(call),
-                                   .turn = evtimer_new(front->base, on_turn, call) };
+                                   .turn = evtimer_new(worker->base, on_turn, call) };
     require_memory(stream->turn != NULL);
-    event_priority_set(stream->turn, event_base_get_npriorities(front->base) - 1);
+    event_priority_set(stream->turn, event_base_get_npriorities(worker->base) - 1);
     TAILQ_INIT(&stream->children);
     rpc->on_failure = close_soon;
     bool too_large = rpc->grpc == NULL && http_request_body(call->http).size > BODY_MAX;
@@ -266,6 +266,6 @@ void stream_open(struct call *call, const struct stream_events *events)
         close_soon(call, ETCD_TOO_LARGE);
     call_on_stop(call, stop);
     stream_wake(call);
-    if (front->stopping)
+    if (worker->stopping)
         stop(call);
 }

@@ -1,9 +1,9 @@
 /* alarms.c - see alarms.h. */
 #include "alarms.h"
 
-#include "../encryption.h"
+#include "tls_status.h"
 
-#include <holdfast/gate.h>
+#include <holdfast/admission.h>
 #include <holdfast/limits.h>
 
 enum { SLOW_DISK_US = 250 * 1000 };
@@ -17,7 +17,7 @@ const char *alarm_name(enum alarm alarm)
         [ALARM_CLOCK_WRONG] = "clock_wrong",
         [ALARM_NO_SPACE] = "no_space",
         [ALARM_QUOTA] = "quota",
-        [ALARM_NO_COPY_SPACE] = "no_copy_space",
+        [ALARM_NO_SNAPSHOT_SPACE] = "no_snapshot_space",
         [ALARM_STATE_DIFFERS] = "state_differs",
         [ALARM_STATE_UNDECIDED] = "state_undecided",
         [ALARM_CERTIFICATE_EXPIRES] = "certificate_expires",
@@ -28,7 +28,7 @@ const char *alarm_name(enum alarm alarm)
 
 void alarms_of(const struct api *api, const struct node_status *status, bool raised[ALARMS])
 {
-    const struct gate *gate = api->config.gate;
+    const struct admission *admission = api->config.admission;
     raised[ALARM_DISK_STALLED] = status->disk_stalled;
     raised[ALARM_DISK_SLOW] =
         status->log_write_us > SLOW_DISK_US || (status->degraded >> DEGRADED_DISK & 1);
@@ -36,11 +36,11 @@ void alarms_of(const struct api *api, const struct node_status *status, bool rai
     raised[ALARM_CLOCK_WRONG] = status->degraded >> DEGRADED_CLOCK & 1;
     raised[ALARM_NO_SPACE] = status->no_space;
     raised[ALARM_QUOTA] = status->at_quota;
-    raised[ALARM_NO_COPY_SPACE] = status->no_copy_space;
+    raised[ALARM_NO_SNAPSHOT_SPACE] = status->no_snapshot_space;
     raised[ALARM_STATE_DIFFERS] = status->doubt == DOUBT_DIFFERS;
     raised[ALARM_STATE_UNDECIDED] = status->doubt == DOUBT_UNDECIDED;
     raised[ALARM_CERTIFICATE_EXPIRES] =
-        encryption_days(api, status->wall_ms) < CERTIFICATE_WARN_DAYS;
+        tls_status_days_left(api, status->wall_ms) < CERTIFICATE_WARN_DAYS;
     raised[ALARM_AUTH_OPEN] = status->has_identities && !status->auth_enabled &&
-                              (gate == NULL || !gate_is_closed(gate));
+                              (admission == NULL || !admission_requires_auth(admission));
 }

@@ -6,7 +6,7 @@
 /* ---- /health: a real linearizable read, and this node's known faults */
 
 /* A sentence, or NULL. */
-static const char *own_trouble(const struct node_status *status)
+static const char *local_fault_text(const struct node_status *status)
 {
     if (status->stopping)
         return "this node is stopping";
@@ -21,7 +21,7 @@ static const char *own_trouble(const struct node_status *status)
     return NULL;
 }
 
-static const char *own_code(const struct node_status *status)
+static const char *local_fault_code(const struct node_status *status)
 {
     return status->stopping              ? "shutting_down"
            : status->disk_stalled        ? "disk_stalled"
@@ -40,7 +40,7 @@ static void health_done(struct call *call)
     else if (call->op.err != OK)
         why = err_text(call->op.err);
     if (why == NULL)
-        why = own_trouble(status);
+        why = local_fault_text(status);
     json_init_object(&out);
     json_bool(&out, "healthy", why == NULL);
     json_text(&out, "health", why == NULL ? "true" : "false"); /* for etcd's clients */
@@ -48,10 +48,10 @@ static void health_done(struct call *call)
     if (why != NULL) {
         json_text(&out, "code",
                          call->op.err != OK ? err_name(call->op.err)
-                                            : own_code(status));
+                                            : local_fault_code(status));
         json_text(&out, "why", why);
     }
-    info_write_alarms(&out, call->front->api, status);
+    info_write_alarms(&out, call->worker->api, status);
     call_reply_object(call, why == NULL ? 200 : 503, &out);
 }
 

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#define AT(member) offsetof(struct gathered, member)
+#define AT(member) offsetof(struct collected, member)
 
 const struct metric metrics_table[] = {
     { "write_stages_us", "queue", "write_queue_seconds",
@@ -15,7 +15,7 @@ const struct metric metrics_table[] = {
     { "write_stages_us", "replicate", "write_replicate_seconds",
       "Time of writes on the leader from proposal to commit.", METRIC_HISTOGRAM, UNIT_US,
       AT(node.replicate_us) },
-    { "write_stages_us", "answer", "write_answer_seconds",
+    { "write_stages_us", "respond", "write_respond_seconds",
       "Time of writes on the leader from commit to response.", METRIC_HISTOGRAM, UNIT_US,
       AT(node.answer_us) },
     { "", "batch_entries", "proposal_batch_entries", "Entries in one proposal.", METRIC_HISTOGRAM,
@@ -96,7 +96,7 @@ const struct metric metrics_table[] = {
     { "state", "flushes", "state_flushes_total",
       "Flushes of applied changes to the state environment.", METRIC_COUNTER, UNIT_ONE,
       AT(node.flushes) },
-    { "snapshots", "copies", "snapshot_copies_total",
+    { "snapshots", "created", "snapshots_created_total",
       "Copies of the state made for followers and backups.", METRIC_COUNTER, UNIT_ONE,
       AT(node.snapshot_copies) },
     { "snapshots", "sent", "snapshots_sent_total", "Snapshots sent completely.", METRIC_COUNTER,
@@ -136,17 +136,17 @@ const struct metric metrics_table[] = {
     { "connections", "refused", "http_accept_pauses_total",
       "Times that accepting paused because too many connections were open.", METRIC_COUNTER,
       UNIT_ONE, AT(http.connections_refused) },
-    { "connections", "yielded", "http_connections_yielded_total",
+    { "connections", "evicted", "http_connections_evicted_total",
       "Idle connections closed to make room for others.", METRIC_COUNTER, UNIT_ONE,
-      AT(http.connections_yielded) },
+      AT(http.connections_evicted) },
     { "connections", "bytes_held", "http_held_bytes",
       "Large request bodies and unsent responses in memory.", METRIC_GAUGE, UNIT_ONE,
       AT(http.bytes_held) },
     { "connections", "requests", "http_parsed_requests_total", "Requests received in full.",
       METRIC_COUNTER, UNIT_ONE, AT(http.requests) },
-    { "connections", "guard_rejections", "http_rejected_requests_total",
+    { "connections", "rejected_requests", "http_rejected_requests_total",
       "Requests refused before they were complete.", METRIC_COUNTER, UNIT_ONE,
-      AT(http.guard_rejections) },
+      AT(http.rejected_requests) },
     { "connections", "timeouts", "http_timeouts_total",
       "Connections closed because a client was too slow.", METRIC_COUNTER, UNIT_ONE,
       AT(http.timeouts) },
@@ -154,15 +154,15 @@ const struct metric metrics_table[] = {
       METRIC_COUNTER, UNIT_ONE, AT(http.bytes_in) },
     { "connections", "bytes_out", "http_sent_bytes_total", "Bytes sent to clients.", METRIC_COUNTER,
       UNIT_ONE, AT(http.bytes_out) },
-    { "network", "exchanges_out", "peer_exchanges_out_total",
+    { "network", "bodies_out", "peer_bodies_out_total",
       "Bodies of frames sent to other nodes.", METRIC_COUNTER, UNIT_ONE,
-      AT(network.exchanges_out) },
-    { "network", "exchanges_in", "peer_exchanges_in_total",
+      AT(network.bodies_out) },
+    { "network", "bodies_in", "peer_bodies_in_total",
       "Bodies of frames received from other nodes.", METRIC_COUNTER, UNIT_ONE,
-      AT(network.exchanges_in) },
-    { "network", "exchanges_failed", "peer_connection_failures_total",
+      AT(network.bodies_in) },
+    { "network", "connection_failures", "peer_connection_failures_total",
       "Connections to other nodes that failed.", METRIC_COUNTER, UNIT_ONE,
-      AT(network.exchanges_failed) },
+      AT(network.connection_failures) },
     { "network", "frames_out", "peer_frames_out_total", "Frames sent to other nodes.",
       METRIC_COUNTER, UNIT_ONE, AT(network.frames_out) },
     { "network", "frames_in", "peer_frames_in_total", "Frames received from other nodes.",
@@ -200,9 +200,9 @@ const struct metric metrics_table[] = {
     { "state", "history_revisions", "history_revisions",
       "Past revisions whose changes this node keeps.",
       METRIC_GAUGE, UNIT_ONE, AT(node.history_revisions) },
-    { "raft", "ill_handovers", "ill_handovers_total",
+    { "raft", "degraded_handovers", "degraded_handovers_total",
       "Leadership transfers that this node started because it was unhealthy.",
-      METRIC_COUNTER, UNIT_ONE, AT(node.ill_handovers) },
+      METRIC_COUNTER, UNIT_ONE, AT(node.degraded_handovers) },
     { "network", "round_trip_us", "peer_round_trip_seconds",
       "Round trips of probes to other members.",
       METRIC_HISTOGRAM, UNIT_US, AT(node.round_trip_us) },
@@ -241,15 +241,15 @@ const struct metric metrics_table[] = {
 
 const size_t metrics_n = sizeof metrics_table / sizeof metrics_table[0];
 
-uint64_t metric_number(const struct metric *metric, const struct gathered *gathered)
+uint64_t metric_number(const struct metric *metric, const struct collected *collected)
 {
     uint64_t number;
-    memcpy(&number, (const char *)gathered + metric->at, sizeof number);
+    memcpy(&number, (const char *)collected + metric->at, sizeof number);
     return number;
 }
 
 const struct histogram *metric_histogram(const struct metric *metric,
-                                         const struct gathered *gathered)
+                                         const struct collected *collected)
 {
-    return (const void *)((const char *)gathered + metric->at);
+    return (const void *)((const char *)collected + metric->at);
 }

@@ -7,12 +7,12 @@
 #include "../call.h"
 
 /* Everything that one request for statistics gathers, from the node and from all threads. */
-struct gathered {
+struct collected {
     struct node_status status;
     struct node_stats node;
     struct node_cluster cluster;
     struct leader_view view; /* if `knows_progress` */
-    bool knows_progress;
+    bool has_progress;
     struct network_stats network;
     uint64_t loop_cpu_us;
     bool has_network;
@@ -22,8 +22,8 @@ struct gathered {
     struct http_stats http;
     uint64_t errors[ERR_COUNT], rate_limited, certificate_expiry_s;
     struct tracer_stats tracer;
-    /* of gather.c */
-    unsigned next_front;
+    /* of collect_metrics.c */
+    unsigned next_worker;
     void (*finish)(struct call *call);
 };
 
@@ -41,11 +41,12 @@ struct metric {
 
 extern const struct metric metrics_table[];
 extern const size_t metrics_n;
-uint64_t metric_number(const struct metric *metric, const struct gathered *gathered);
+uint64_t metric_number(const struct metric *metric, const struct collected *collected);
 const struct histogram *metric_histogram(const struct metric *metric,
-                                         const struct gathered *gathered);
+                                         const struct collected *collected);
 
-/* gather.c: fills a struct gathered, which becomes the call's room, then calls `finish`. */
-void metrics_gather(struct call *call, void (*finish)(struct call *call));
+/* collect_metrics.c: fills a struct gathered, which becomes the call's room, then calls `finish`.
+ */
+void metrics_collect(struct call *call, void (*finish)(struct call *call));
 
 #endif

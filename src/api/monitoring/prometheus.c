@@ -4,7 +4,7 @@
  * see the first event.  Leader-only values are 0 on other nodes. */
 #include "../handlers.h"
 #include "alarms.h"
-#include "../encryption.h"
+#include "tls_status.h"
 #include "metrics.h"
 
 #include <holdfast/panic.h>
@@ -65,7 +65,7 @@ static void put_histogram(FILE *out, const char *name, const char *label, enum m
                 (double)h->total * scale_of(unit), name, h->count);
 }
 
-static void put_table(FILE *out, const struct gathered *gathered)
+static void put_table(FILE *out, const struct collected *collected)
 {
     for (size_t i = 0; i < metrics_n; i++) {
         const struct metric *metric = &metrics_table[i];
@@ -74,10 +74,10 @@ static void put_table(FILE *out, const struct gathered *gathered)
         if (metric->kind == METRIC_HISTOGRAM) {
             begin(out, metric->metric, "histogram", metric->help);
             put_histogram(out, metric->metric, "", metric->unit,
-                          metric_histogram(metric, gathered));
+                          metric_histogram(metric, collected));
             continue;
         }
-        uint64_t number = metric_number(metric, gathered);
+        uint64_t number = metric_number(metric, collected);
         begin(out, metric->metric, metric->kind == METRIC_COUNTER ? "counter" : "gauge",
               metric->help);
         if (metric->unit == UNIT_ONE)
@@ -90,13 +90,13 @@ static void put_table(FILE *out, const struct gathered *gathered)
 
 /* ---- requests */
 
-static void put_requests(FILE *out, const struct api *api, const struct gathered *gathered)
+static void put_requests(FILE *out, const struct api *api, const struct collected *collected)
 {
     begin(out, "http_requests_total", "counter", "Requests by route and status class.");
     for (size_t i = 0; i < api->n_routes + OTHER_ROWS; i++) {
         uint64_t classes[6] = { 0 };
         for (size_t slot = 0; slot < STATUS_SLOTS; slot++)
-            classes[reply_statuses[slot] / 100] += gathered->counts[i].by_status[slot];
+            classes[reply_statuses[slot] / 100] += collected->counts[i].by_status[slot];
         for (int class = 2; class <= 5; class ++)
             fprintf(out, "holdfast_http_requests_total{route=\"%s\",code=\"%dxx\"} %" PRIu64 "\n",
                     reply_row_name(api, i), class, classes[class]);
@@ -105,7 +105,7 @@ static void put_requests(FILE *out, const struct api *api, const struct gathered
     for (size_t slot = 0; slot < STATUS_SLOTS && reply_statuses[slot] != 0; slot++) {
         uint64_t n = 0;
         for (size_t i = 0; i < api->n_routes + OTHER_ROWS; i++)
-            n += gathered->counts[i].by_status[slot];
+            n += collected->counts[i].by_status[slot];
         fprintf(out, "holdfast_http_responses_total{code=\"%d\"} %" PRIu64 "\n",
                 reply_statuses[slot], n);
     }
@@ -114,7 +114,7 @@ static void put_requests(FILE *out, const struct api *api, const struct gathered
           "reached.");
     for (int err = OK + 1; err <= ERR_INTERNAL; err++)
         fprintf(out, "holdfast_http_errors_total{error=\"%s\"} %" PRIu64 "\n",
-                err_name((enum err)err), gathered->errors[err]);
+                err_name((enum err)err), collected->errors[err]);
     static const char *const labels[ROUTE_CLASSES] = {
         [CLASS_READ] = "kind=\"read\",",   [CLASS_WRITE] = "kind=\"write\",",
         [CLASS_LIST] = "kind=\"list\",",   [CLASS_BATCH] = "kind=\"batch\",",
@@ -123,7 +123,7 @@ static void put_requests(FILE *out, const struct api *api, const struct gathered
     begin(out, "http_request_seconds", "histogram",
           "Time from a complete request to its response.");
     for (size_t i = 0; i < ROUTE_CLASSES; i++)
-        put_histogram(out, "http_request_seconds", labels[i], UNIT_US, &gathered->latency[i]);
+        put_histogram(out, "http_request_seconds", labels[i], UNIT_US, &collected->latency[i]);
 }
 
 /* ---- the node and its cluster */
@@ -140,9 +140,9 @@ static void put_messages(FILE *out, const struct node_stats *stats)
     }
 }
 
-static void put_status(FILE *out, const struct api *api, const struct gathered *gathered)
+static void put_status(FILE *out, const struct api *api, const struct collected *collected)
 {
-    const struct node_status *status = &gathered->status;
+    const struct node_status *status = &collected->status;
     bool raised[ALARMS];
 
     begin(out, "info", "gauge", "This node.");
@@ -173,10 +173,10 @@ static void put_status(FILE *out, const struct api *api, const struct gathered *
 }
 
 /* How far a member is behind the leader; false: not known. */
-static bool member_lag(const struct gathered *gathered, raft_id id, uint64_t *out)
+static bool member_lag(const struct collected *collected, raft_id id, uint64_t *out)
 {
-    const struct leader_view *info = &gathered->view;
-    for (uint32_t i = 0; gathered->knows_progress && i < info->n; i++) {
+    const struct leader_view *info = &collected->view;
+    for (uint32_t i = 0; collected->has_progress && i < info->n; i++) {
         const struct info_member *member = &info->members[i];
         if (member->id == id) {
             *out = info->last > member->match ? info->last - member->match : 0;
@@ -194,9 +194,9 @@ static void put_member(FILE *out, const char *metric, const struct node_member *
     fprintf(out, "\"} %.9g\n", value);
 }
 
-static void put_members(FILE *out, const struct gathered *gathered)
+static void put_members(FILE *out, const struct collected *collected)
 {
-    const struct node_cluster *cluster = &gathered->cluster;
+    const struct node_cluster *cluster = &collected->cluster;
     uint64_t lag;
     begin(out, "members", "gauge", "Members of the cluster by kind.");
     uint32_t voters = 0;
@@ -220,10 +220,10 @@ static void put_members(FILE *out, const struct gathered *gathered)
           "Entries of the leader's log that a member has not acknowledged; only on the leader.");
     for (uint32_t i = 0; i < cluster->n; i++)
         put_member(out, "member_lag_entries", &cluster->at[i],
-                   member_lag(gathered, cluster->at[i].id, &lag) ? (double)lag : 0);
+                   member_lag(collected, cluster->at[i].id, &lag) ? (double)lag : 0);
 }
 
-static void put_vitals(FILE *out, const struct node_cluster *cluster)
+static void put_member_health(FILE *out, const struct node_cluster *cluster)
 {
     const struct node_member *member, *end = cluster->at + cluster->n;
     begin(out, "member_round_trip_seconds", "gauge",
@@ -234,11 +234,11 @@ static void put_vitals(FILE *out, const struct node_cluster *cluster)
           "Lower bound on how far a member's clock is ahead of this node's.");
     for (member = cluster->at; member < end; member++)
         put_member(out, "member_clock_ahead_seconds", member, (double)member->clock_ahead_ms / 1e3);
-    begin(out, "member_ill", "gauge",
+    begin(out, "member_degraded", "gauge",
           "1 while a member reports that its disk, network or clock is bad.");
     for (member = cluster->at; member < end; member++)
         for (int i = 0; i < DEGRADATIONS; i++) {
-            fputs("holdfast_member_ill{member=\"", out);
+            fputs("holdfast_member_degraded{member=\"", out);
             put_label(out, member->name[0] != '\0' ? member->name : member->raft_addr);
             fprintf(out, "\",cause=\"%s\"} %d\n", degradation_name((enum degradation)i),
                     member->health.degraded >> i & 1);
@@ -276,18 +276,18 @@ static void put_process(FILE *out, const struct api *api)
 
 static void reply(struct call *call)
 {
-    const struct api *api = call->front->api;
-    const struct gathered *gathered = call->room;
+    const struct api *api = call->worker->api;
+    const struct collected *collected = call->ctx;
     char *text = NULL;
     size_t size = 0;
     FILE *out = open_memstream(&text, &size);
     require_memory(out != NULL);
-    put_status(out, api, gathered);
-    put_members(out, gathered);
-    put_vitals(out, &gathered->cluster);
-    put_table(out, gathered);
-    put_messages(out, &gathered->node);
-    put_requests(out, api, gathered);
+    put_status(out, api, collected);
+    put_members(out, collected);
+    put_member_health(out, &collected->cluster);
+    put_table(out, collected);
+    put_messages(out, &collected->node);
+    put_requests(out, api, collected);
     put_process(out, api);
     require_memory(fclose(out) == 0);
     call_reply(call, 200, "text/plain; version=0.0.4; charset=utf-8", slice_of(text, size));
@@ -296,5 +296,5 @@ static void reply(struct call *call)
 
 void metrics_get(struct call *call)
 {
-    metrics_gather(call, reply);
+    metrics_collect(call, reply);
 }

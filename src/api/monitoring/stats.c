@@ -19,28 +19,29 @@ static void write_histogram(struct json *out, const char *name, const struct his
 }
 
 /* The members of one section, from the table of metrics. */
-static void write_section(struct json *out, const char *section, const struct gathered *gathered)
+static void write_section(struct json *out, const char *section, const struct collected *collected)
 {
     for (size_t i = 0; i < metrics_n; i++) {
         const struct metric *metric = &metrics_table[i];
         if (metric->section == NULL || strcmp(metric->section, section) != 0)
             continue;
         if (metric->kind == METRIC_HISTOGRAM)
-            write_histogram(out, metric->name, metric_histogram(metric, gathered));
+            write_histogram(out, metric->name, metric_histogram(metric, collected));
         else
-            json_u64(out, metric->name, metric_number(metric, gathered));
+            json_u64(out, metric->name, metric_number(metric, collected));
     }
 }
 
-static void write_requests(struct json *out, const struct api *api, const struct gathered *gathered)
+static void write_requests(struct json *out, const struct api *api,
+                           const struct collected *collected)
 {
     uint64_t total = 0;
 
     json_open(out, "requests", '{');
-    json_u64(out, "open", gathered->open);
+    json_u64(out, "open", collected->open);
     json_open(out, "by_route", '{');
     for (size_t i = 0; i < api->n_routes + OTHER_ROWS; i++) {
-        const struct route_counts *counts = &gathered->counts[i];
+        const struct route_counts *counts = &collected->counts[i];
         bool opened = false;
         for (size_t slot = 0; slot < STATUS_SLOTS; slot++) {
             char status[16] = "other";
@@ -63,7 +64,7 @@ static void write_requests(struct json *out, const struct api *api, const struct
     json_close(out, '}');
 }
 
-static void write_latency(struct json *out, const struct gathered *gathered)
+static void write_latency(struct json *out, const struct collected *collected)
 {
     static const char *const names[ROUTE_CLASSES] = {
         [CLASS_READ] = "read",   [CLASS_WRITE] = "write", [CLASS_LIST] = "list",
@@ -71,7 +72,7 @@ static void write_latency(struct json *out, const struct gathered *gathered)
     };
     json_open(out, "latency_us", '{');
     for (size_t i = 0; i < ROUTE_CLASSES; i++)
-        write_histogram(out, names[i], &gathered->latency[i]);
+        write_histogram(out, names[i], &collected->latency[i]);
     json_close(out, '}');
 }
 
@@ -95,86 +96,87 @@ static uint64_t mean(uint64_t total, uint64_t n)
     return n > 0 ? total / n : 0;
 }
 
-static void write_node(struct json *out, const struct gathered *gathered)
+static void write_node(struct json *out, const struct collected *collected)
 {
-    const struct node_stats *stats = &gathered->node;
+    const struct node_stats *stats = &collected->node;
     json_open(out, "write_stages_us", '{');
-    write_section(out, "write_stages_us", gathered);
+    write_section(out, "write_stages_us", collected);
     json_close(out, '}');
-    write_section(out, "", gathered);
+    write_section(out, "", collected);
     json_open(out, "raft", '{');
     write_messages(out, "messages_in", stats->msgs_in);
     write_messages(out, "messages_out", stats->msgs_out);
-    write_section(out, "raft", gathered);
+    write_section(out, "raft", collected);
     json_close(out, '}');
     json_open(out, "log", '{');
-    write_section(out, "log", gathered);
+    write_section(out, "log", collected);
     json_u64(out, "commit_us_mean", mean(stats->log.commit_us_total, stats->log.commits));
     json_close(out, '}');
     json_open(out, "state", '{');
-    write_section(out, "state", gathered);
+    write_section(out, "state", collected);
     json_u64(out, "commit_us_mean", mean(stats->state.commit_us_total, stats->state.commits));
-    if (gathered->status.quota > 0)
-        json_u64(out, "quota_bytes", gathered->status.quota);
+    if (collected->status.quota > 0)
+        json_u64(out, "quota_bytes", collected->status.quota);
     else
         json_null(out, "quota_bytes");
     json_close(out, '}');
     json_open(out, "snapshots", '{');
-    write_section(out, "snapshots", gathered);
+    write_section(out, "snapshots", collected);
     json_close(out, '}');
 }
 
 static void write_connections(struct json *out, const struct api *api,
-                              const struct gathered *gathered)
+                              const struct collected *collected)
 {
     json_open(out, "connections", '{');
-    write_section(out, "connections", gathered);
+    write_section(out, "connections", collected);
     json_u64(out, "limit", api->config.connections_max);
     json_u64(out, "bytes_held_limit", HTTP_HELD_MAX);
     json_close(out, '}');
 }
 
-static void write_network(struct json *out, const struct gathered *gathered)
+static void write_network(struct json *out, const struct collected *collected)
 {
-    if (!gathered->has_network) {
+    if (!collected->has_network) {
         json_null(out, "network");
         return;
     }
     json_open(out, "network", '{');
-    write_section(out, "network", gathered);
+    write_section(out, "network", collected);
     json_close(out, '}');
 }
 
 /* Processor time, of the threads that requests pass through. */
-static void write_threads(struct json *out, const struct api *api, const struct gathered *gathered)
+static void write_threads(struct json *out, const struct api *api,
+                          const struct collected *collected)
 {
     json_open(out, "loop", '{');
-    json_u64(out, "cpu_us", gathered->loop_cpu_us);
+    json_u64(out, "cpu_us", collected->loop_cpu_us);
     json_close(out, '}');
     json_open(out, "http", '{');
     json_u64(out, "threads", api->config.http_threads);
-    json_u64(out, "cpu_us", gathered->http_cpu_us);
+    json_u64(out, "cpu_us", collected->http_cpu_us);
     json_close(out, '}');
 }
 
 static void reply(struct call *call)
 {
-    const struct api *api = call->front->api;
-    const struct gathered *gathered = call->room;
+    const struct api *api = call->worker->api;
+    const struct collected *collected = call->ctx;
     struct json out;
 
     json_init_object(&out);
     json_u64(&out, "uptime_ms", api->config.now_ms(api->config.arg) - api->started_ms);
-    write_requests(&out, api, gathered);
-    write_latency(&out, gathered);
-    write_threads(&out, api, gathered);
-    write_node(&out, gathered);
-    write_connections(&out, api, gathered);
-    write_network(&out, gathered);
+    write_requests(&out, api, collected);
+    write_latency(&out, collected);
+    write_threads(&out, api, collected);
+    write_node(&out, collected);
+    write_connections(&out, api, collected);
+    write_network(&out, collected);
     call_reply_object(call, 200, &out);
 }
 
 void stats_get(struct call *call)
 {
-    metrics_gather(call, reply);
+    metrics_collect(call, reply);
 }

@@ -1,8 +1,8 @@
 /* batch.c - POST /batch: operations in order, in one log entry, all or nothing. */
-#include "batch_in.h"
+#include "batch_parser.h"
 #include "../handlers.h"
 
-#include "json_in.h"
+#include "json_reader.h"
 
 #include <holdfast/limits.h>
 
@@ -63,7 +63,7 @@ void batch_write_result(struct json *out, const struct kv_op *op, const struct k
     json_close(out, '}');
 }
 
-void batch_fail_damaged(struct call *call)
+void batch_fail_corrupt(struct call *call)
 {
     struct problem problem;
     problem_set(&problem, ERR_INTERNAL, "",
@@ -80,9 +80,9 @@ static void batch_done(struct call *call)
     if (call_op_failed(call))
         return;
     /* Decode the operations from the command, since the JSON tree has been freed. */
-    if (command_decode(blob_slice(call->op.write.command), call->front->ops, &command) != OK ||
+    if (command_decode(blob_slice(call->op.write.command), call->worker->ops, &command) != OK ||
         command.n != result->n) {
-        batch_fail_damaged(call);
+        batch_fail_corrupt(call);
         return;
     }
     json_init_object(&out);
@@ -108,8 +108,9 @@ void batch_post(struct call *call)
     }
     struct cJSON *tree;
     bool good =
-        batch_read_body(http_request_body(call->http), &tree, call->front->ops, &n, &problem);
-    size_t size = good ? command_txn_size(call->front->ops, n) : 0; /* also that of a plain batch */
+        batch_read_body(http_request_body(call->http), &tree, call->worker->ops, &n, &problem);
+    size_t size =
+        good ? command_txn_size(call->worker->ops, n) : 0; /* also that of a plain batch */
     if (size > COMMAND_SIZE_MAX)
         good = problem_set(&problem, ERR_TOO_LARGE, "split the batch",
                            "the operations take %zu bytes; at most %d are allowed", size,
@@ -117,7 +118,7 @@ void batch_post(struct call *call)
     if (!good && problem.hint[0] == '\0' && problem.err == ERR_BAD_REQUEST)
         snprintf(problem.hint, sizeof problem.hint, "%s", example);
     if (good)
-        kv_submit_write(call, call->front->ops, n, batch_done);
+        kv_submit_write(call, call->worker->ops, n, batch_done);
     else
         call_fail(call, &problem);
     json_free(tree);

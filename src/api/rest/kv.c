@@ -1,9 +1,9 @@
 /* kv.c - one key: GET, HEAD, PUT, DELETE; and DELETE by prefix. */
 #include "../handlers.h"
-#include "../encryption.h"
-#include "json_in.h"
+#include "../monitoring/tls_status.h"
+#include "json_reader.h"
 
-#include <holdfast/gate.h>
+#include <holdfast/admission.h>
 #include <holdfast/limits.h>
 
 #include <stdio.h>
@@ -139,7 +139,7 @@ static bool body_is_raw(const struct call *call)
 }
 
 /* Sets the hint to a working curl command, with this key if it is safe for a shell. */
-static void show_put(const struct call *call, struct problem *problem)
+static void hint_put_example(const struct call *call, struct problem *problem)
 {
     struct slice target = http_request_target(call->http);
     bool plain = target.size > 0 && target.size < 80;
@@ -154,7 +154,7 @@ static void show_put(const struct call *call, struct problem *problem)
         strspn(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]") ==
             strlen(host);
     char url[200];
-    snprintf(url, sizeof url, "%s%s%.*s", encryption_scheme(call->front->api),
+    snprintf(url, sizeof url, "%s%s%.*s", api_url_scheme(call->worker->api),
              host_plain ? host : "localhost:8001", plain ? (int)target.size : 9,
              plain ? (const char *)target.data : "/kv/hello");
     snprintf(problem->hint, sizeof problem->hint,
@@ -187,11 +187,11 @@ static bool read_value(struct call *call, struct cJSON **tree, struct slice *val
                         ? "the body is empty; it must be a JSON object that holds the value"
                         : "the body must be a JSON object that holds the value, or raw bytes "
                           "with Content-Type: application/octet-stream");
-        show_put(call, problem);
+        hint_put_example(call, problem);
         return false;
     } else if (!json_read_value(body, tree, value, problem)) {
         if (problem->hint[0] == '\0')
-            show_put(call, problem);
+            hint_put_example(call, problem);
         return false;
     }
     if (value->size > VALUE_SIZE_MAX)
@@ -223,7 +223,7 @@ void kv_put(struct call *call)
     op.lease = call->parameters.lease;
     op.ttl_ms = call->parameters.ttl_ms;
     if (op.ttl_ms != 0)
-        op.lease = gate_new_id();
+        op.lease = random_id();
     if (!parameters_condition(call->http, &call->parameters, &op, &problem) ||
         !lease_fits(&op, &problem) || !read_value(call, &tree, &op.value, &problem))
         call_fail(call, &problem);

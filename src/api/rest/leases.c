@@ -1,9 +1,9 @@
 /* leases.c - /leases.  Only the leader knows a lease's remaining time; a keepalive that does not
  * renew queries it. */
 #include "../handlers.h"
-#include "json_in.h"
+#include "json_reader.h"
 
-#include <holdfast/gate.h>
+#include <holdfast/admission.h>
 #include <holdfast/text.h>
 
 #include <stdio.h>
@@ -13,12 +13,12 @@
 
 /* The id of /leases/{lease}, followed by the suffix `behind`.  False: the call has been
  * answered. */
-static bool read_id(struct call *call, const char *behind, uint64_t *id)
+static bool read_id(struct call *call, const char *suffix, uint64_t *id)
 {
     struct slice path = http_request_path(call->http);
-    size_t skip = strlen(call->route->path), end = strlen(behind);
+    size_t skip = strlen(call->route->path), end = strlen(suffix);
     struct slice rest = slice_of((const char *)path.data + skip, path.size - skip);
-    if (rest.size >= end && memcmp((const char *)rest.data + rest.size - end, behind, end) == 0) {
+    if (rest.size >= end && memcmp((const char *)rest.data + rest.size - end, suffix, end) == 0) {
         if (text_read_id(slice_of(rest.data, rest.size - end), id) && *id != 0)
             return true;
         call_fail_err(call, ERR_NO_LEASE, err_text(ERR_NO_LEASE));
@@ -54,10 +54,10 @@ static bool write_keys(struct json *out, const struct kv_page *keys, bool text)
     return all;
 }
 
-static void shown(struct call *call)
+static void reply_lease(struct call *call)
 {
     const struct lease_get_op *lease = &call->op.lease;
-    const uint64_t *left_ms = call->room;
+    const uint64_t *left_ms = call->ctx;
     struct json out;
     if (call_op_failed(call))
         return;
@@ -79,10 +79,10 @@ static void read_keys(struct call *call)
     uint64_t id = call->op.keepalive.lease;
     if (call_op_failed(call))
         return;
-    uint64_t *left_ms = call->room = memory_new(sizeof *left_ms);
+    uint64_t *left_ms = call->ctx = memory_new(sizeof *left_ms);
     *left_ms = call->op.keepalive.remaining_ms;
     call_prepare(call, OP_LEASE_GET)->lease.id = id;
-    call_submit_op(call, shown);
+    call_submit_op(call, reply_lease);
 }
 
 void lease_get(struct call *call)
@@ -92,12 +92,12 @@ void lease_get(struct call *call)
         call_query_ttl(call, id, read_keys);
 }
 
-static void ended(struct call *call)
+static void on_revoked(struct call *call)
 {
     struct command command;
     struct json out;
     if (call->op.err != OK ||
-        command_decode(blob_slice(call->op.write.command), call->front->ops, &command) != OK) {
+        command_decode(blob_slice(call->op.write.command), call->worker->ops, &command) != OK) {
         call_fail_op(call);
         return;
     }
@@ -112,12 +112,12 @@ void lease_delete(struct call *call)
 {
     uint64_t id;
     if (read_id(call, "", &id))
-        call_write(call, command_encode_end_lease(id), ended);
+        call_write(call, command_encode_end_lease(id), on_revoked);
 }
 
 /* ---- granting and renewing */
 
-static void reply_promise(struct call *call, int status, uint64_t id, uint64_t ttl_ms)
+static void reply_ttl(struct call *call, int status, uint64_t id, uint64_t ttl_ms)
 {
     struct json out;
     json_init_object(&out);
@@ -126,44 +126,44 @@ static void reply_promise(struct call *call, int status, uint64_t id, uint64_t t
     call_reply_object(call, status, &out);
 }
 
-static void renewed(struct call *call)
+static void on_renewed(struct call *call)
 {
     const struct keepalive_op *keepalive = &call->op.keepalive;
     if (call->replayed && call->op.err != ERR_NO_LEASE) /* the grant was applied in any case */
         call->op.outcome = OUTCOME_UNKNOWN;
     if (!call_op_failed(call))
-        reply_promise(call, call->replayed ? 201 : 200, keepalive->lease, keepalive->ttl_ms);
+        reply_ttl(call, call->replayed ? 201 : 200, keepalive->lease, keepalive->ttl_ms);
 }
 
 /* The stored answer of a grant is old, and its ttl_ms would count from this request: so a retry
  * renews the lease first. */
-static void granted(struct call *call)
+static void on_granted(struct call *call)
 {
     struct command command;
     if (call->op.err != OK ||
-        command_decode(blob_slice(call->op.write.command), call->front->ops, &command) != OK) {
+        command_decode(blob_slice(call->op.write.command), call->worker->ops, &command) != OK) {
         call_fail_op(call);
         return;
     }
     uint64_t id = call->op.write.result->results[0].revision;
     if (call->replayed)
-        call_keepalive(call, id, renewed);
+        call_keepalive(call, id, on_renewed);
     else
-        reply_promise(call, 201, id, command.lease.ttl_ms);
+        reply_ttl(call, 201, id, command.lease.ttl_ms);
 }
 
 void lease_post(struct call *call)
 {
     uint64_t id;
     if (read_id(call, "/keepalive", &id))
-        call_keepalive(call, id, renewed);
+        call_keepalive(call, id, on_renewed);
 }
 
 void lease_grant(struct call *call)
 {
     static const struct json_member_spec spec = { "ttl", JSON_STRING };
     static const char example[] = "curl http://localhost:8001/leases -d '{\"ttl\":\"30s\"}'";
-    struct lease_info lease = { .id = gate_new_id() };
+    struct lease_info lease = { .id = random_id() };
     struct json_value ttl;
     struct problem problem;
     struct cJSON *tree = json_parse(http_request_body(call->http), &problem);
@@ -174,7 +174,7 @@ void lease_grant(struct call *call)
                            "member \"ttl\" must be a duration from 1s to 336h");
     json_free(tree);
     if (good) {
-        call_write(call, command_encode_lease(&lease), granted);
+        call_write(call, command_encode_lease(&lease), on_granted);
         return;
     }
     if (problem.hint[0] == '\0')
@@ -184,7 +184,7 @@ void lease_grant(struct call *call)
 
 /* ---- all */
 
-static void listed(struct call *call)
+static void on_listed(struct call *call)
 {
     const struct lease_list_op *page = &call->op.leases;
     struct json out;
@@ -213,5 +213,5 @@ void lease_list(struct call *call)
         call_fail_err(call, ERR_BAD_REQUEST,
                       "parameter \"cursor\" must come from the previous page");
     else
-        call_submit_op(call, listed);
+        call_submit_op(call, on_listed);
 }

@@ -8,9 +8,9 @@ struct list {
     unsigned char after[KEY_SIZE_MAX];
 };
 
-static void listed(struct call *call)
+static void on_listed(struct call *call)
 {
-    const struct list *list = call->room;
+    const struct list *list = call->ctx;
     const struct list_op *page = &call->op.list;
     uint64_t revision = call->op.read.seen_revision;
     struct kv_item item;
@@ -36,7 +36,7 @@ static void listed(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-static void counted(struct call *call)
+static void on_counted(struct call *call)
 {
     struct json out;
 
@@ -68,7 +68,7 @@ static bool check_cursor(const struct list_query *query, struct problem *problem
 static void get_page(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
-    struct list *list = call->room = memory_new(sizeof *list);
+    struct list *list = call->ctx = memory_new(sizeof *list);
     uint64_t revision = parameters->revision;
     struct problem problem;
     struct list_query query = {
@@ -80,7 +80,7 @@ static void get_page(struct call *call)
         .count_only = parameters->count_only,
         .limit = parameters->limit,
     };
-    list->digest = cursor_digest(call->front->api->identity.cluster, &query);
+    list->digest = cursor_digest(call->worker->api->identity.cluster, &query);
     if ((parameters->given & PARAM_CURSOR) != 0 &&
         (!cursor_decode(list->digest, parameters->cursor, list->after, &query.after, &revision,
                         &problem) ||
@@ -91,9 +91,9 @@ static void get_page(struct call *call)
     if (query.count_only) {
         call_prepare(call, OP_COUNT)->count.query = query;
         call->op.read.revision = revision;
-        call_submit_op(call, counted);
+        call_submit_op(call, on_counted);
     } else {
-        call_list(call, &query, revision, listed);
+        call_list(call, &query, revision, on_listed);
     }
 }
 

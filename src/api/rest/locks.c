@@ -11,9 +11,9 @@
  * withdraws the request. */
 #include "../handlers.h"
 #include "../lock_queue.h"
-#include "json_in.h"
+#include "json_reader.h"
 
-#include <holdfast/gate.h>
+#include <holdfast/admission.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>
@@ -53,7 +53,7 @@ static struct lock_request *lock_request_new(struct call *call)
         return NULL;
     }
     /* The holder key and the waiters' prefix are both prefixes of the waiter's key. */
-    struct lock_request *lock = call->room = memory_new(sizeof *lock);
+    struct lock_request *lock = call->ctx = memory_new(sizeof *lock);
     memcpy(mempcpy(lock->key, KEY_PREFIX, PREFIX_SIZE), name, size);
     lock->name = slice_of(lock->key + PREFIX_SIZE, size);
     lock->waiters_prefix = slice_of(lock->key, PREFIX_SIZE + size + 1);
@@ -71,13 +71,13 @@ static void set_lease(struct lock_request *lock, uint64_t lease)
 
 static void read_holder(struct call *call, void (*finish)(struct call *))
 {
-    const struct lock_request *lock = call->room;
+    const struct lock_request *lock = call->ctx;
     call_get(call, lock->waiter.holder_key, 0, finish);
 }
 
 static void renew_lease(struct call *call, void (*finish)(struct call *))
 {
-    const struct lock_request *lock = call->room;
+    const struct lock_request *lock = call->ctx;
     call_keepalive(call, lock->waiter.lease, finish);
 }
 
@@ -91,7 +91,7 @@ static void reply_locked(struct call *call)
                                .outcome = OUTCOME_NOT_APPLIED,
                                .has_holder = call->op.err == OK,
                                .holder = call->op.get.item.value };
-    problem_set(&problem, ERR_HELD, "wait for it with ?wait=30s, or watch its key",
+    problem_set(&problem, ERR_LOCK_HELD, "wait for it with ?wait=30s, or watch its key",
                 call->replayed && !failure.has_holder
                     ? "the lease of this retried request has ended; use a new Idempotency-Key"
                     : "another client holds the lock, or is ahead in the queue");
@@ -109,7 +109,7 @@ static bool request_failed(struct call *call)
 
 static void reply_acquired(struct call *call)
 {
-    const struct lock_request *lock = call->room;
+    const struct lock_request *lock = call->ctx;
     struct json out;
     if (request_failed(call))
         return;
@@ -125,7 +125,7 @@ static void reply_acquired(struct call *call)
  * call is being answered. */
 static bool is_settled(struct call *call)
 {
-    struct lock_request *lock = call->room;
+    struct lock_request *lock = call->ctx;
     if (call->op.err == ERR_KEY_NOT_FOUND)
         return false;
     if (call_op_failed(call))
@@ -160,7 +160,7 @@ static void await_retry(struct call *call);
 /* The lease is left to expire, since a later copy of the request may hold the lock with it. */
 static void dequeue_unless_retried(struct call *call)
 {
-    struct lock_waiter *waiter = call->room;
+    struct lock_waiter *waiter = call->ctx;
     if (call->op.cancelled) { /* the connection was closed only now */
         await_retry(call);
         return;
@@ -172,7 +172,7 @@ static void dequeue_unless_retried(struct call *call)
 /* A client with an idempotency key may come back: its retry writes the waiter's key again. */
 static void await_retry(struct call *call)
 {
-    struct lock_waiter *waiter = call->room;
+    struct lock_waiter *waiter = call->ctx;
     waiter->watch = (struct watch_cursor) { .lower = waiter->key, .revision = waiter->written + 1 };
     waiter->watch.upper = slice_of(waiter->key.data, waiter->key.size + 1);
     call->op.cancelled = false;
@@ -184,7 +184,7 @@ static void await_retry(struct call *call)
 
 static void on_attempted(struct call *call)
 {
-    struct lock_request *lock = call->room;
+    struct lock_request *lock = call->ctx;
     const struct command_result *result = call->op.write.result;
     if (request_failed(call))
         return;
@@ -210,7 +210,7 @@ static void on_attempted(struct call *call)
  * request, and the first one enqueues it. */
 static void attempt(struct call *call)
 {
-    const struct lock_request *lock = call->room;
+    const struct lock_request *lock = call->ctx;
     const struct lock_waiter *waiter = &lock->waiter;
     const struct kv_op dequeue = { .type = KV_DELETE, .key = waiter->key };
     const struct kv_op enqueue = {
@@ -245,7 +245,7 @@ static void attempt_unless_settled(struct call *call)
 
 static void on_waited(struct call *call, enum lock_wait_result result)
 {
-    struct lock_request *lock = call->room;
+    struct lock_request *lock = call->ctx;
     lock->is_last_attempt = result == LOCK_TIMED_OUT;
     if (result == LOCK_FIRST || result == LOCK_TIMED_OUT)
         attempt(call);
@@ -272,7 +272,7 @@ static void on_lease_granted(struct call *call)
     if (call_op_failed(call))
         return;
     if (call->replayed) {
-        set_lease(call->room, call->op.write.result->results[0].revision);
+        set_lease(call->ctx, call->op.write.result->results[0].revision);
         renew_lease(call, on_retry_renewed);
     } else {
         attempt(call);
@@ -281,8 +281,8 @@ static void on_lease_granted(struct call *call)
 
 static void grant_lease(struct call *call)
 {
-    struct lock_request *lock = call->room;
-    const struct lease_info lease = { .id = gate_new_id(), .ttl_ms = lock->waiter.ttl_ms };
+    struct lock_request *lock = call->ctx;
+    const struct lease_info lease = { .id = random_id(), .ttl_ms = lock->waiter.ttl_ms };
     set_lease(lock, lease.id);
     call_write(call, command_encode_lease(&lease), on_lease_granted);
 }
@@ -313,9 +313,9 @@ void lock_take(struct call *call)
                     LOCK_VALUE_MAX);
         call_fail(call, &problem);
     } else {
-        call->more_room = memory_new(value.size + 1);
-        slice_copy(call->more_room, value);
-        lock->value = slice_of(call->more_room, value.size);
+        call->ctx_data = memory_new(value.size + 1);
+        slice_copy(call->ctx_data, value);
+        lock->value = slice_of(call->ctx_data, value.size);
         lock->waiter.ttl_ms = parameters->ttl_ms != 0 ? parameters->ttl_ms : LOCK_TTL_MS;
         lock->waiter.deadline_ms = call_now_ms(call) + parameters->wait_ms;
         lock->waiter.done = on_waited;
@@ -357,7 +357,7 @@ static void write_waiters(struct json *out, const struct kv_page *page, size_t a
 
 static void reply_state(struct call *call)
 {
-    const struct lock_request *lock = call->room;
+    const struct lock_request *lock = call->ctx;
     const struct kv_page *page = &call->op.list.items;
     struct kv_item first;
     struct json out;
@@ -386,7 +386,7 @@ void lock_get(struct call *call)
 
 static void reply_released(struct call *call)
 {
-    const struct lock_request *lock = call->room;
+    const struct lock_request *lock = call->ctx;
     struct json out;
     if (call_op_failed(call))
         return;
@@ -405,7 +405,7 @@ static void release_if_held(struct call *call)
     } else if (idempotency_is_given(&call->idempotency)) {
         /* An earlier copy may have released it.  Ending a lease that was never granted changes
          * nothing, and returns the stored answer if there is one. */
-        call_write(call, command_encode_end_lease(gate_new_id()), reply_released);
+        call_write(call, command_encode_end_lease(random_id()), reply_released);
     } else {
         call_fail_err(call, ERR_NO_LEASE, "this lease does not hold the lock; it may have expired");
     }

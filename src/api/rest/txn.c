@@ -1,7 +1,7 @@
 /* txn.c - POST /txn: comparisons, and operations that depend on them, in one log entry. */
 #include "../handlers.h"
-#include "json_in.h"
-#include "txn_in.h"
+#include "json_reader.h"
+#include "txn_parser.h"
 
 #include <holdfast/limits.h>
 
@@ -16,13 +16,13 @@ static void txn_done(struct call *call)
     if (call_op_failed(call))
         return;
     /* Decode the operations from the command, since the JSON tree has been freed. */
-    enum err err = command_decode(blob_slice(call->op.write.command), call->front->ops, &command);
+    enum err err = command_decode(blob_slice(call->op.write.command), call->worker->ops, &command);
     uint32_t first = err != OK           ? 0
                      : result->otherwise ? command.n_if + command.n_then
                                          : command.n_if;
     uint32_t n = err != OK ? 0 : result->otherwise ? command.n - first : command.n_then;
     if (err != OK || n != result->n) {
-        batch_fail_damaged(call);
+        batch_fail_corrupt(call);
         return;
     }
     json_init_object(&out);
@@ -41,7 +41,7 @@ void txn_post(struct call *call)
         "curl http://localhost:8001/txn -d "
         "'{\"if\":[{\"key\":\"lock\",\"exists\":false}],\"then\":[{\"type\":\"set\",\"key\":"
         "\"lock\",\"value\":\"me\"}],\"else\":[{\"type\":\"get\",\"key\":\"lock\"}]}'";
-    struct txn txn = { .ops = call->front->ops };
+    struct txn txn = { .ops = call->worker->ops };
     struct problem problem;
     struct cJSON *tree = kv_body_is_plain(call, &problem)
                              ? json_parse(http_request_body(call->http), &problem)

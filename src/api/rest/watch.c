@@ -4,7 +4,7 @@
  * one.  The next is submitted once the client has read them, so a slow client affects no others. */
 #include "../handlers.h"
 
-#include "watch_text.h"
+#include "watch_format.h"
 
 enum {
     HEARTBEAT_MS = 15 * 1000,
@@ -18,7 +18,7 @@ enum stage { STAGE_CHANGES, STAGE_KEYS, STAGE_SYNCED };
 struct watching {
     enum stage stage;
     struct watch_cursor watch;
-    struct watch_text text;
+    struct watch_format text;
     struct http_stream *stream; /* NULL: not started, or finished */
     uint64_t open;           /* this revision was sent in part; 0: none */
     struct watch_parts polled; /* with ?wait=: parts of a revision that is not complete yet */
@@ -44,7 +44,7 @@ static void cancel_op(struct call *call)
 
 static void end(struct call *call)
 {
-    struct watching *watching = call->room;
+    struct watching *watching = call->ctx;
     watching->stream = NULL;
     call_on_stop(call, NULL);
     cancel_op(call);
@@ -53,11 +53,11 @@ static void end(struct call *call)
 
 static void end_with(struct call *call, const struct problem *problem)
 {
-    struct watching *watching = call->room;
+    struct watching *watching = call->ctx;
     struct json error;
     json_init(&error);
     call_write_problem(&error, problem, oldest_revision(call));
-    http_stream_send(watching->stream, watch_text_end(&watching->text, json_slice(&error)));
+    http_stream_send(watching->stream, watch_format_end(&watching->text, json_slice(&error)));
     json_fini(&error);
     http_stream_end(watching->stream);
     end(call);
@@ -66,8 +66,8 @@ static void end_with(struct call *call, const struct problem *problem)
 /* Describes why the watch ends. */
 static void explain(struct call *call, struct problem *problem)
 {
-    const struct watching *watching = call->room;
-    enum err err = call->front->stopping ? ERR_SHUTTING_DOWN : call->op.err;
+    const struct watching *watching = call->ctx;
+    enum err err = call->worker->stopping ? ERR_SHUTTING_DOWN : call->op.err;
     if (err == ERR_COMPACTED && watching->stage == STAGE_KEYS)
         problem_set(problem, err, "restart the watch",
                     "the changes made during the initial listing exceed this node's history");
@@ -78,16 +78,16 @@ static void explain(struct call *call, struct problem *problem)
                     (unsigned long long)watching->watch.revision,
                     (unsigned long long)oldest_revision(call));
     else if (err == ERR_UNAUTHENTICATED || err == ERR_FORBIDDEN)
-        admission_explain(call, problem);
+        call_explain_denial(call, problem);
     else
         problem_set(problem, err, "", "%s", err_text(err));
 }
 
-static void send(struct call *call, struct blob *text)
+static void send_text(struct call *call, struct blob *text)
 {
-    struct watching *watching = call->room;
+    struct watching *watching = call->ctx;
     struct problem problem;
-    if (!http_stream_has_room(watching->stream, text->size)) {
+    if (!http_stream_fits(watching->stream, text->size)) {
         blob_unref(text);
         problem_set(&problem, ERR_OVERLOADED,
                     "use from_revision to resume after the last revision received",
@@ -101,33 +101,33 @@ static void send(struct call *call, struct blob *text)
         next(call);
 }
 
-static void changed(struct call *call)
+static void on_changes(struct call *call)
 {
-    struct watching *watching = call->room;
+    struct watching *watching = call->ctx;
     const struct watch_cursor *watch = &watching->watch;
     const struct watch_parts *parts = &call->op.watch.parts;
     struct problem problem;
-    if (call->op.err != OK || call->front->stopping) {
+    if (call->op.err != OK || call->worker->stopping) {
         explain(call, &problem);
         end_with(call, &problem);
     } else if (parts->n == 0 && watching->open != 0 && watch->revision == watching->open) {
         next(call); /* nothing yet in the rest of this revision */
     } else if (parts->n == 0 && watching->open == 0) {
-        send(call, watch_text_heartbeat(&watching->text, watch->revision - 1));
+        send_text(call, watch_format_heartbeat(&watching->text, watch->revision - 1));
     } else {
-        struct blob *text = watch_text_lines(&watching->text, watch, parts, &watching->open);
+        struct blob *text = watch_format_changes(&watching->text, watch, parts, &watching->open);
         op_clear_result(&call->op); /* the client may be slow */
-        send(call, text);
+        send_text(call, text);
     }
 }
 
 /* All pages show the revision of the first. */
-static void listed(struct call *call)
+static void on_listed(struct call *call)
 {
-    struct watching *watching = call->room;
+    struct watching *watching = call->ctx;
     const struct list_op *page = &call->op.list;
     struct problem problem;
-    if (call->op.err != OK || call->front->stopping) {
+    if (call->op.err != OK || call->worker->stopping) {
         explain(call, &problem);
         end_with(call, &problem);
         return;
@@ -135,7 +135,7 @@ static void listed(struct call *call)
     uint64_t revision = call->op.read.revision = call->op.read.seen_revision;
     call->parameters.consistency = CONSISTENCY_STALE; /* safe: later pages read this revision */
     struct blob *text =
-        watch_text_initial(&watching->text, &watching->watch, &page->items, revision);
+        watch_format_initial(&watching->text, &watching->watch, &page->items, revision);
     if (page->more && page->query.limit > 1) {
         op_next_page(&call->op);
     } else {
@@ -143,27 +143,27 @@ static void listed(struct call *call)
         op_clear_result(&call->op);
     }
     if (text != NULL)
-        send(call, text);
+        send_text(call, text);
     else
         next(call);
 }
 
 static void next(struct call *call)
 {
-    struct watching *watching = call->room;
+    struct watching *watching = call->ctx;
     uint64_t revision = call->op.read.revision;
     switch (watching->stage) {
     case STAGE_KEYS:
-        call_submit_op(call, listed);
+        call_submit_op(call, on_listed);
         break;
     case STAGE_SYNCED:
         watching->stage = STAGE_CHANGES;
         watching->watch.revision = revision + 1;
-        send(call, watch_text_synced(&watching->text, revision));
+        send_text(call, watch_format_synced(&watching->text, revision));
         break;
     case STAGE_CHANGES:
         watching->watch.at_once = watching->open != 0;
-        call_watch(call, &watching->watch, changed);
+        call_watch(call, &watching->watch, on_changes);
         break;
     }
 }
@@ -180,7 +180,7 @@ static void on_lost(void *call)
 
 static void begin(struct call *call)
 {
-    struct watching *watching = call->room;
+    struct watching *watching = call->ctx;
     const struct http_stream_events events = { on_ready, on_lost, call };
     const char *type = watching->text.server_sent ? "text/event-stream" : "application/x-ndjson";
     if (call->op.err != OK) {
@@ -198,22 +198,22 @@ static void begin(struct call *call)
     call->parameters.timeout_ms =
         call->parameters.heartbeat_ms > 0 ? call->parameters.heartbeat_ms : HEARTBEAT_MS;
     if (watching->stage == STAGE_KEYS)
-        listed(call);
+        on_listed(call);
     else
-        changed(call);
+        on_changes(call);
 }
 
 /* ---- the long poll: one answer, with the first changes there are */
 
 static void reply_polled(struct call *call)
 {
-    const struct api_config *config = &call->front->api->config;
-    struct watching *watching = call->room;
+    const struct api_config *config = &call->worker->api->config;
+    struct watching *watching = call->ctx;
     struct json out;
     json_init_object(&out);
     json_u64(&out, "revision", watching->watch.revision - 1);
     json_open(&out, "changes", '[');
-    watch_text_add(&out, &watching->text, &watching->watch, &watching->polled);
+    watch_format_add(&out, &watching->text, &watching->watch, &watching->polled);
     json_close(&out, ']');
     json_close(&out, '}');
     watch_parts_clear(&watching->polled);
@@ -223,29 +223,29 @@ static void reply_polled(struct call *call)
 
 /* Adds the received parts to `polled`.  An incomplete revision is left for the next request,
  * unless it is the first.  False: more of it is needed. */
-static bool gather(struct watching *watching, const struct watch_parts *from)
+static bool buffer_parts(struct watching *watching, const struct watch_parts *from)
 {
     struct watch_parts *to = &watching->polled;
     uint64_t partial = watching->watch.part > 0 ? watching->watch.revision : 0;
     for (uint32_t i = 0; i < from->n; i++) {
-        if (to->n > 0 && watch_text_revision(from->at[i]) == partial &&
-            watch_text_revision(to->at[0]) != partial)
+        if (to->n > 0 && watch_part_revision(from->at[i]) == partial &&
+            watch_part_revision(to->at[0]) != partial)
             break;
         watch_parts_add(to, from->at[i]);
         watching->polled_bytes += from->at[i]->size;
     }
-    return partial == 0 || (to->n > 0 && watch_text_revision(to->at[0]) != partial);
+    return partial == 0 || (to->n > 0 && watch_part_revision(to->at[0]) != partial);
 }
 
 static void polled(struct call *call)
 {
-    struct watching *watching = call->room;
+    struct watching *watching = call->ctx;
     struct problem problem;
     if (call->op.err != OK) {
         explain(call, &problem);
         watch_parts_clear(&watching->polled);
         call_fail_compacted(call, &problem, oldest_revision(call));
-    } else if (gather(watching, &call->op.watch.parts)) {
+    } else if (buffer_parts(watching, &call->op.watch.parts)) {
         reply_polled(call);
     } else if (watching->polled_bytes > POLLED_BYTES_MAX) {
         watch_parts_clear(&watching->polled);
@@ -259,9 +259,9 @@ static void polled(struct call *call)
 
 /* ---- the request */
 
-static void look(struct call *call)
+static void start_watch(struct call *call)
 {
-    struct watching *watching = call->room;
+    struct watching *watching = call->ctx;
     const struct parameters *parameters = &call->parameters;
     if (parameters->given & PARAM_WAIT) {
         call->parameters.timeout_ms = parameters->wait_ms;
@@ -272,9 +272,9 @@ static void look(struct call *call)
     call_watch(call, &watching->watch, begin);
 }
 
-static void look_at_keys(struct call *call)
+static void start_with_listing(struct call *call)
 {
-    struct watching *watching = call->room;
+    struct watching *watching = call->ctx;
     struct list_query query = { .start = watching->watch.lower,
                                 .end = watching->watch.upper,
                                 .limit = PAGE_KEYS_MAX };
@@ -284,13 +284,13 @@ static void look_at_keys(struct call *call)
     call_list(call, &query, 0, begin);
 }
 
-static void look_from_now(struct call *call)
+static void start_from_now(struct call *call)
 {
-    struct watching *watching = call->room;
+    struct watching *watching = call->ctx;
     if (call_op_failed(call))
         return;
     watching->watch.revision = call->node.revision + 1;
-    look(call);
+    start_watch(call);
 }
 
 /* The keys that the parameters name, as a range; copied, since the request ends before the
@@ -301,12 +301,12 @@ static void set_range(struct call *call)
     const struct list_query query = { .prefix = parameters->prefix,
                                       .start = parameters->start,
                                       .end = parameters->end };
-    unsigned char room[KEY_SIZE_MAX];
+    unsigned char buf[KEY_SIZE_MAX];
     struct slice lower = parameters->key, upper = parameters->key;
     bool is_key = (parameters->given & PARAM_KEY) != 0;
     if (!is_key)
-        list_query_range(&query, room, &lower, &upper);
-    struct watching *watching = call->room =
+        list_query_range(&query, buf, &lower, &upper);
+    struct watching *watching = call->ctx =
         memory_new(sizeof *watching + lower.size + upper.size + is_key);
     slice_copy(watching->bounds, lower);
     if (upper.size > 0) /* a single key's upper bound is the key plus a zero byte */
@@ -354,7 +354,7 @@ void watch_get(struct call *call)
         return;
     }
     set_range(call);
-    struct watching *watching = call->room;
+    struct watching *watching = call->ctx;
     watching->watch.needs_leader = parameters->consistency != CONSISTENCY_STALE;
     watching->text.previous = watching->watch.previous = parameters->previous;
     watching->text.server_sent =
@@ -363,9 +363,9 @@ void watch_get(struct call *call)
         resume(call);
     watching->watch.revision = parameters->from_revision;
     if (parameters->initial)
-        look_at_keys(call);
+        start_with_listing(call);
     else if (parameters->given & PARAM_FROM_REVISION)
-        look(call);
+        start_watch(call);
     else
-        call_submit(call, OP_BARRIER, look_from_now);
+        call_submit(call, OP_BARRIER, start_from_now);
 }

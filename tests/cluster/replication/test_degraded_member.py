@@ -14,17 +14,17 @@ from support.cluster import PROGRAM, env_int, main, metrics, series, wait_for
 class Degradation(unittest.TestCase):
     def degrade(self, cause, alarm, set_fault, finding):
         """Returns the figure in the doctor's finding."""
-        with ChaosCluster(3, "--ill-after=1s", "--election-timeout=900-1500ms") as cluster:
+        with ChaosCluster(3, "--degraded-after=1s", "--election-timeout=900-1500ms") as cluster:
             victim = cluster.wait_ready()
             other = next(node for node in cluster.nodes if node is not victim)
-            metric = f'holdfast_member_ill{{member="{victim.name}",cause="{cause}"}}'
+            metric = f'holdfast_member_degraded{{member="{victim.name}",cause="{cause}"}}'
 
             def wait(what, condition):
                 return wait_for(what, lambda: other.put("load", b"") and condition(), 90, 0.1)
 
             def handed_over():
                 leads = cluster.leader() is victim
-                if series(metrics(victim))["holdfast_ill_handovers_total"] > 0:
+                if series(metrics(victim))["holdfast_degraded_handovers_total"] > 0:
                     return not leads
                 if not leads: # an election came first
                     other.request("POST", "/cluster/leader", f'{{"to":"{victim.name}"}}')

@@ -117,7 +117,7 @@ static struct tls *open_tls(const char *key_file)
 static struct transport *join(struct program *p, const struct identity *own, const char *key_file)
 {
     struct transport_config config = { .cluster = own->cluster, .self = own->id,
-                                       .connect_timeout_ms = 1000, .answer_timeout_ms = 5000,
+                                       .connect_timeout_ms = 1000, .response_timeout_ms = 5000,
                                        .tls = open_tls(key_file) };
     struct transport *transport;
     char message[STORAGE_MESSAGE_MAX + REFUSAL_MAX];

@@ -376,11 +376,11 @@ class SnapshotSpace(unittest.TestCase):
             wait_for("the logs begin behind what it has", leave_behind)
             lagging.start()
             for node in (leader, other):
-                wait_for("it raises the alarm", lambda: node.status()["alarms"] == ["no_copy_space"])
+                wait_for("it raises the alarm", lambda: node.status()["alarms"] == ["no_snapshot_space"])
             output = subprocess.run([PROGRAM, "doctor", f"--endpoints={leader.http_addr}"], capture_output=True,
                                   text=True, check=False)
             self.assertEqual(output.returncode, 1, output.stdout)
-            self.assertIn(f"problem  {leader.name}: alarm no_copy_space: the disk", output.stdout)
+            self.assertIn(f"problem  {leader.name}: alarm no_snapshot_space: the disk", output.stdout)
             self.assertIn("only 2 have caught up", output.stdout)
             more.close()
             wait_for("it has caught up", lambda: lagging.status()["applied_index"] > last + 10)

@@ -1,0 +1,320 @@
+/* admission.c - combines the gate's parts and maps requests to senders. */
+#include <holdfast/admission.h>
+
+#include "audit_writer.h"
+#include "credential.h"
+#include "verified_tokens.h"
+#include "rate_limiter.h"
+#include "token_cache.h"
+#include "root_tokens.h"
+
+#include <holdfast/clock.h>
+#include <holdfast/limits.h>
+#include <holdfast/values.h>
+
+#include <arpa/inet.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <xxhash.h>
+
+enum {
+    SECOND_MS = 1000,
+    FAILURES = 20,
+    FAILURES_MS = 60 * 1000,
+    REFUSALS = 600,
+    REFUSALS_MS = 60 * 1000
+};
+
+struct admission {
+    bool auth;
+    uint64_t seed; /* random, so that clients cannot construct hash collisions */
+    struct root_tokens *root_tokens; /* these may be NULL */
+    struct audit *audit;
+    struct rate_limiter *requests, *bytes, *identity_requests, *identity_bytes;
+    struct rate_limiter *failures, *refusals; /* refusals: lines about them in the audit log */
+    struct verified_tokens *verified;
+    atomic_uint_fast64_t failures_until_ms; /* all failures have expired by then */
+    atomic_uint_fast64_t omitted, omitted_ms; /* count since the last report; its time */
+};
+
+static bool given(const char *path)
+{
+    return path != NULL && path[0] != '\0';
+}
+
+bool admission_open(const struct admission_config *config, struct admission **out, char *why)
+{
+    struct admission *admission = memory_new(sizeof *admission);
+    admission->auth = config->auth;
+    random_bytes(&admission->seed, sizeof admission->seed);
+    admission->requests = rate_limiter_new(config->request_rate, SECOND_MS, 1);
+    admission->bytes = rate_limiter_new(config->request_bytes, SECOND_MS, 1);
+    admission->identity_requests = rate_limiter_new(config->identity_rate, SECOND_MS, SENDERS_MAX);
+    admission->identity_bytes = rate_limiter_new(config->identity_bytes, SECOND_MS, SENDERS_MAX);
+    admission->failures = rate_limiter_new(FAILURES, FAILURES_MS, SENDERS_MAX);
+    admission->refusals = rate_limiter_new(REFUSALS, REFUSALS_MS, SENDERS_MAX);
+    admission->verified = verified_tokens_new();
+    if ((!given(config->root_token_file) ||
+         root_tokens_open(config->root_token_file, &admission->root_tokens, why)) &&
+        (!given(config->audit_log) || audit_open(config->audit_log, &admission->audit, why))) {
+        *out = admission;
+        return true;
+    }
+    admission_close(admission);
+    return false;
+}
+
+void admission_close(struct admission *admission)
+{
+    if (admission == NULL)
+        return;
+    root_tokens_close(admission->root_tokens);
+    audit_close(admission->audit);
+    rate_limiter_free(admission->requests);
+    rate_limiter_free(admission->bytes);
+    rate_limiter_free(admission->identity_requests);
+    rate_limiter_free(admission->identity_bytes);
+    rate_limiter_free(admission->failures);
+    rate_limiter_free(admission->refusals);
+    verified_tokens_free(admission->verified);
+    free(admission);
+}
+
+bool admission_reload(struct admission *admission, char *why)
+{
+    if (admission->audit != NULL)
+        audit_reopen(admission->audit);
+    return admission->root_tokens == NULL || root_tokens_reload(admission->root_tokens, why);
+}
+
+void admission_set_limits(struct admission *admission, const struct admission_config *config)
+{
+    rate_limiter_set_limit(admission->requests, config->request_rate);
+    rate_limiter_set_limit(admission->bytes, config->request_bytes);
+    rate_limiter_set_limit(admission->identity_requests, config->identity_rate);
+    rate_limiter_set_limit(admission->identity_bytes, config->identity_bytes);
+}
+
+/* ---- credentials */
+
+bool admission_requires_auth(const struct admission *admission)
+{
+    return admission->auth;
+}
+
+static bool is_root_name(const char *name)
+{
+    return name[0] == '\0' || strcmp(name, AUTH_ROOT) == 0;
+}
+
+bool admission_is_root(struct admission *admission, const struct credential *credential,
+                       uint64_t now_ms)
+{
+    return admission->root_tokens != NULL &&
+           root_tokens_have(admission->root_tokens, credential->digest, now_ms);
+}
+
+bool admission_identify(struct admission *admission, const char *authorization,
+                        const char *certificate, uint64_t now_ms, struct credential *out, char *why)
+{
+    struct authorization parsed;
+    *out = (struct credential){ .kind = CREDENTIAL_NONE };
+    if (authorization == NULL) {
+        if (certificate == NULL || certificate[0] == '\0' ||
+            strlen(certificate) > IDENTITY_NAME_MAX)
+            return true;
+        out->kind = CREDENTIAL_CERTIFICATE;
+        memcpy(out->name, certificate, strlen(certificate) + 1);
+        return true;
+    }
+    if (token_cache_find(slice_text(authorization), out))
+        return true;
+    if (!credential_read(authorization, &parsed, why))
+        return false;
+    struct slice secret = slice_of(parsed.secret, parsed.size);
+    bool token = credential_is_token(secret, out);
+    if (!token)
+        credential_digest(secret, out->digest);
+    bool root = !token && is_root_name(parsed.name) && admission_is_root(admission, out, now_ms);
+    explicit_bzero(parsed.secret, parsed.size);
+    if (!token && !root)
+        return reject(why, "this is neither a token of the cluster nor a root token of this node");
+    out->kind = token ? CREDENTIAL_TOKEN : CREDENTIAL_ROOT;
+    if (token && parsed.name[0] == '\0')
+        token_cache_add(slice_text(authorization), out);
+    if (token)
+        memcpy(out->name, parsed.name, strlen(parsed.name) + 1);
+    return true;
+}
+
+/* ---- rate limits */
+
+static uint64_t hash_of(const struct admission *admission, enum credential_kind kind,
+                        const void *bytes, size_t size)
+{
+    return XXH3_64bits_withSeed(bytes, size, admission->seed + (uint64_t)kind);
+}
+
+/* The IPv4 address, or the IPv6 network, since one customer usually gets a whole network. */
+static uint64_t hash_of_address(const struct admission *admission, const char *address)
+{
+    static const unsigned char mapped[12] = { [10] = 0xff, [11] = 0xff };
+    unsigned char ip[16];
+    char text[INET6_ADDRSTRLEN];
+    size_t size = strcspn(address, "%"); /* a scope may follow */
+    if (size >= sizeof text)
+        return 0;
+    memcpy(text, address, size);
+    text[size] = '\0';
+    if (inet_pton(AF_INET, text, ip) == 1)
+        return hash_of(admission, CREDENTIAL_NONE, ip, 4);
+    if (inet_pton(AF_INET6, text, ip) != 1)
+        return 0;
+    if (memcmp(ip, mapped, sizeof mapped) == 0)
+        return hash_of(admission, CREDENTIAL_NONE, ip + 12, 4);
+    return hash_of(admission, CREDENTIAL_NONE, ip, 8);
+}
+
+/* Keyed by the secret, so that knowing a token's id is not enough to use up its limit. */
+static uint64_t hash_of_token(const struct admission *admission,
+                              const struct credential *credential)
+{
+    return hash_of(admission, CREDENTIAL_TOKEN, credential->digest, sizeof credential->digest);
+}
+
+void admission_set_verified(struct admission *admission, const struct credential *credential,
+                            bool is_verified)
+{
+    if (credential->kind == CREDENTIAL_TOKEN)
+        verified_tokens_set(admission->verified, hash_of_token(admission, credential), is_verified);
+}
+
+uint64_t admission_client_key(const struct admission *admission,
+                              const struct credential *credential, const char *address)
+{
+    uint64_t token;
+    switch (credential->kind) {
+    case CREDENTIAL_ROOT:
+        return hash_of(admission, credential->kind, "", 0);
+    case CREDENTIAL_TOKEN:
+        token = hash_of_token(admission, credential);
+        if (verified_tokens_contain(admission->verified, token))
+            return token;
+        break;
+    case CREDENTIAL_CERTIFICATE:
+        return hash_of(admission, credential->kind, credential->name, strlen(credential->name));
+    case CREDENTIAL_UNCHECKED:
+    case CREDENTIAL_NONE:
+    case CREDENTIAL_NODE:
+        break;
+    }
+    return hash_of_address(admission, address);
+}
+
+static uint64_t max_u64(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+uint64_t admission_admit(struct admission *admission, uint64_t client_key, size_t bytes,
+                         uint64_t now_ms)
+{
+    uint64_t wait_ms =
+        max_u64(rate_limiter_wait_ms(admission->identity_requests, client_key, now_ms),
+                rate_limiter_wait_ms(admission->identity_bytes, client_key, now_ms));
+    wait_ms = max_u64(wait_ms, rate_limiter_wait_ms(admission->requests, 0, now_ms));
+    wait_ms = max_u64(wait_ms, rate_limiter_wait_ms(admission->bytes, 0, now_ms));
+    if (wait_ms > 0)
+        return wait_ms;
+    rate_limiter_charge(admission->identity_requests, client_key, 1, now_ms);
+    rate_limiter_charge(admission->requests, 0, 1, now_ms);
+    admission_charge(admission, client_key, bytes, now_ms);
+    return 0;
+}
+
+void admission_charge(struct admission *admission, uint64_t client_key, uint64_t bytes,
+                      uint64_t now_ms)
+{
+    rate_limiter_charge(admission->identity_bytes, client_key, bytes, now_ms);
+    rate_limiter_charge(admission->bytes, 0, bytes, now_ms);
+}
+
+bool admission_has_limits(const struct admission *admission)
+{
+    return rate_limiter_is_enabled(admission->requests) ||
+           rate_limiter_is_enabled(admission->bytes) ||
+           rate_limiter_is_enabled(admission->identity_requests) ||
+           rate_limiter_is_enabled(admission->identity_bytes);
+}
+
+bool admission_has_failures(const struct admission *admission, uint64_t now_ms)
+{
+    return now_ms < atomic_load_explicit(&admission->failures_until_ms, memory_order_relaxed);
+}
+
+void admission_count_failure(struct admission *admission, const char *address, uint64_t now_ms)
+{
+    atomic_store_explicit(&admission->failures_until_ms, now_ms + 2 * FAILURES_MS,
+                          memory_order_relaxed);
+    rate_limiter_charge(admission->failures, hash_of_address(admission, address), 1, now_ms);
+}
+
+uint64_t admission_lockout_ms(struct admission *admission, const char *address, uint64_t now_ms)
+{
+    return rate_limiter_wait_ms(admission->failures, hash_of_address(admission, address), now_ms);
+}
+
+/* Names fall into a few groups, so that inventing names gains little. */
+uint64_t admission_login_key(const struct admission *admission, const char *address,
+                             struct slice name)
+{
+    enum { GROUPS = 16 };
+    const uint64_t both[] = { hash_of_address(admission, address),
+                              hash_of(admission, CREDENTIAL_NONE, name.data, name.size) % GROUPS };
+    return hash_of(admission, CREDENTIAL_NONE, both, sizeof both);
+}
+
+void admission_count_bad_login(struct admission *admission, uint64_t login_key, uint64_t now_ms)
+{
+    rate_limiter_charge(admission->failures, login_key, 1, now_ms);
+}
+
+bool admission_may_log_in(struct admission *admission, uint64_t login_key, uint64_t now_ms)
+{
+    return rate_limiter_wait_ms(admission->failures, login_key, now_ms) == 0;
+}
+
+/* ---- the audit log */
+
+bool admission_has_audit(const struct admission *admission)
+{
+    return admission->audit != NULL;
+}
+
+void admission_audit(struct admission *admission, struct slice line)
+{
+    audit_add(admission->audit, line);
+}
+
+bool admission_may_audit(struct admission *admission, uint64_t client_key, uint64_t now_ms)
+{
+    if (rate_limiter_wait_ms(admission->refusals, client_key, now_ms) > 0)
+        return false;
+    rate_limiter_charge(admission->refusals, client_key, 1, now_ms);
+    return true;
+}
+
+void admission_count_omitted(struct admission *admission)
+{
+    atomic_fetch_add_explicit(&admission->omitted, 1, memory_order_relaxed);
+}
+
+uint64_t admission_take_omitted(struct admission *admission, uint64_t now_ms)
+{
+    uint_fast64_t reported_ms = atomic_load_explicit(&admission->omitted_ms, memory_order_relaxed);
+    if (atomic_load_explicit(&admission->omitted, memory_order_relaxed) == 0 ||
+        now_ms < reported_ms + SECOND_MS ||
+        !atomic_compare_exchange_strong(&admission->omitted_ms, &reported_ms, now_ms))
+        return 0;
+    return atomic_exchange(&admission->omitted, 0);
+}

@@ -1,0 +1,174 @@
+/* credential.c - from a header to a name and a secret, and the form of the cluster's own tokens.
+ *
+ * A token is hf_ID_SECRET: the id finds it in the replicated state, where only the digest of SECRET
+ * is stored. 32 random bytes need no salt and no slow hash.  A user's SECRET is scrypt of the
+ * password: every node derives the same token at a login, and again only its digest is stored. */
+#include "credential.h"
+
+#include <holdfast/base64.h>
+#include <holdfast/clock.h>
+#include <holdfast/panic.h>
+#include <holdfast/text.h>
+#include <holdfast/values.h>
+
+#include <inttypes.h>
+#include <openssl/evp.h>
+#include <sha256.h>
+#include <stdio.h>
+#include <strings.h>
+
+enum {
+    PREFIX_SIZE = 3, /* hf_ */
+    ID_SIZE = 16,
+    SECRET_AT = PREFIX_SIZE + ID_SIZE + 1,
+    SECRET_SIZE = 43,
+    SECRET_BYTES = 32,
+    BASIC_MAX = IDENTITY_NAME_MAX + 1 + CREDENTIAL_SECRET_MAX,
+};
+_Static_assert((int)SECRET_AT + (int)SECRET_SIZE == (int)TOKEN_TEXT_SIZE,
+               "the length must match admission.h");
+
+/* ---- the cluster's tokens */
+
+void credential_digest(struct slice secret, unsigned char out[AUTH_DIGEST_SIZE])
+{
+    SHA256_CTX sha256;
+    SHA256_Init(&sha256);
+    SHA256_Update(&sha256, secret.data, secret.size);
+    SHA256_Final(out, &sha256);
+}
+
+static bool is_base64url(const char *text, size_t size)
+{
+    for (size_t i = 0; i < size; i++)
+        if (!((text[i] >= 'a' && text[i] <= 'z') || (text[i] >= 'A' && text[i] <= 'Z') ||
+              (text[i] >= '0' && text[i] <= '9') || text[i] == '-' || text[i] == '_'))
+            return false;
+    return true;
+}
+
+bool credential_is_token(struct slice secret, struct credential *out)
+{
+    const char *text = secret.data;
+    if (secret.size != TOKEN_TEXT_SIZE || memcmp(text, "hf_", PREFIX_SIZE) != 0 ||
+        text[SECRET_AT - 1] != '_' ||
+        !text_read_id(slice_of(text + PREFIX_SIZE, ID_SIZE), &out->id) ||
+        !is_base64url(text + SECRET_AT, SECRET_SIZE))
+        return false;
+    credential_digest(slice_of(text + SECRET_AT, SECRET_SIZE), out->digest);
+    return true;
+}
+
+uint64_t random_id(void)
+{
+    uint64_t id;
+    random_bytes(&id, sizeof id);
+    return id >> 2 | UINT64_C(1) << 62; /* etcd's clients take ids as signed numbers */
+}
+
+static void write_token(uint64_t id, const unsigned char secret[SECRET_BYTES],
+                        char text[TOKEN_TEXT_SIZE + 1], unsigned char digest[AUTH_DIGEST_SIZE])
+{
+    snprintf(text, TOKEN_TEXT_SIZE + 1, "hf_%016" PRIx64 "_", id);
+    size_t size = base64_encode(BASE64_URL, slice_of(secret, SECRET_BYTES), text + SECRET_AT);
+    ASSERT(size == SECRET_SIZE);
+    text[TOKEN_TEXT_SIZE] = '\0';
+    credential_digest(slice_of(text + SECRET_AT, SECRET_SIZE), digest);
+}
+
+void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1])
+{
+    unsigned char secret[SECRET_BYTES];
+    token->id = random_id();
+    random_bytes(secret, sizeof secret);
+    write_token(token->id, secret, text, token->digest);
+}
+
+/* ---- passwords */
+
+static enum err derive(const struct auth_token *user, struct slice password,
+                       char text[TOKEN_TEXT_SIZE + 1], unsigned char digest[AUTH_DIGEST_SIZE])
+{
+    enum { N = 1 << 14, R = 8, P = 1 }; /* 16 MiB; stored digests depend on them */
+    unsigned char secret[SECRET_BYTES];
+    if (password.size == 0)
+        random_bytes(secret, sizeof secret);
+    else if (EVP_PBE_scrypt(password.data, password.size, user->salt, sizeof user->salt, N, R, P, 0,
+                            secret, sizeof secret) != 1)
+        return ERR_OVERLOADED;
+    write_token(user->id, secret, text, digest);
+    explicit_bzero(secret, sizeof secret);
+    return OK;
+}
+
+enum err password_set(struct auth_token *user, struct slice password)
+{
+    char text[TOKEN_TEXT_SIZE + 1];
+    random_bytes(user->salt, sizeof user->salt);
+    enum err err = derive(user, password, text, user->digest);
+    explicit_bzero(text, sizeof text);
+    return err;
+}
+
+enum err password_check(const struct auth_token *user, struct slice password,
+                        char text[TOKEN_TEXT_SIZE + 1])
+{
+    unsigned char digest[AUTH_DIGEST_SIZE];
+    enum err err = derive(user, password, text, digest);
+    return err != OK || auth_same_digest(digest, user->digest) ? err : ERR_UNAUTHENTICATED;
+}
+
+/* ---- the header */
+
+static bool read_secret(const char *text, size_t size, struct authorization *out, char *why)
+{
+    for (size_t i = 0; i < size; i++)
+        if (text[i] <= ' ' || text[i] > '~')
+            return reject(why,
+                          "the token in the Authorization header contains an invalid character");
+    if (size < CREDENTIAL_SECRET_MIN || size > CREDENTIAL_SECRET_MAX)
+        return reject(why,
+                      "the token in the Authorization header has %zu characters; a token must "
+                      "have %d to %d", size,
+                      CREDENTIAL_SECRET_MIN, CREDENTIAL_SECRET_MAX);
+    memcpy(out->secret, text, size);
+    out->secret[size] = '\0';
+    out->size = size;
+    return true;
+}
+
+static bool read_basic(struct slice text, struct authorization *out, char *why)
+{
+    unsigned char bytes[BASE64_DECODED_MAX(BASE64_ENCODED_SIZE(BASIC_MAX))];
+    size_t size;
+    if (text.size > BASE64_ENCODED_SIZE(BASIC_MAX) ||
+        !base64_decode(BASE64_STANDARD, text, bytes, &size))
+        return reject(why,
+                      "Basic in the Authorization header must be followed by base64 of NAME:TOKEN");
+    const unsigned char *colon = memchr(bytes, ':', size);
+    size_t name = colon != NULL ? (size_t)(colon - bytes) : size;
+    if (colon == NULL || name > IDENTITY_NAME_MAX || memchr(bytes, '\0', name) != NULL)
+        return reject(why,
+                      "Basic in the Authorization header must contain NAME:TOKEN, as sent by "
+                      "curl -u NAME:TOKEN");
+    memcpy(out->name, bytes, name);
+    out->name[name] = '\0';
+    if (size - name - 1 < CREDENTIAL_SECRET_MIN)
+        return reject(why, "this is too short for a token; to get a token for a password, use "
+                           "POST /v3/auth/authenticate");
+    return read_secret((const char *)bytes + name + 1, size - name - 1, out, why);
+}
+
+bool credential_read(const char *authorization, struct authorization *out, char *why)
+{
+    size_t scheme = strcspn(authorization, " ");
+    const char *rest = authorization + scheme + strspn(authorization + scheme, " ");
+    out->name[0] = '\0';
+    if (scheme == 6 && strncasecmp(authorization, "Bearer", scheme) == 0)
+        return read_secret(rest, strlen(rest), out, why);
+    if (scheme == 5 && strncasecmp(authorization, "Basic", scheme) == 0)
+        return read_basic(slice_text(rest), out, why);
+    return reject(why,
+                  "the Authorization header must be \"Bearer TOKEN\", or what curl -u NAME:TOKEN "
+                  "sends");
+}

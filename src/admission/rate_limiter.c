@@ -1,0 +1,118 @@
+/* rate_limiter.c - a leaky bucket for each sender.
+ *
+ * A request is admitted while the bucket is not full, and may overfill it: a large request is
+ * always possible, but delays the next.  An empty bucket's slot can be reused.  The table is
+ * eight-way set-associative, indexed by a hash that clients cannot choose (admission.c). */
+#include "rate_limiter.h"
+
+#include <holdfast/blob.h>
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+
+enum { WAYS = 8 };
+#define FILL_MAX (UINT64_MAX / 4)
+
+struct bucket {
+    uint64_t client_key, at_ms;
+    uint64_t fill; /* units * window_ms: `limit` of it leak out each millisecond */
+};
+
+struct rate_limiter {
+    pthread_mutex_t mutex; /* for the buckets and the limit */
+    atomic_bool limited;
+    uint64_t limit, window_ms; /* not 0 once `limited` was set */
+    uint32_t sets;
+    struct bucket buckets[];
+};
+
+struct rate_limiter *rate_limiter_new(uint64_t limit, uint32_t window_ms, uint32_t n_buckets)
+{
+    uint32_t sets = n_buckets > WAYS ? n_buckets / WAYS : 1;
+    struct rate_limiter *limiter =
+        memory_new(sizeof *limiter + (size_t)sets * WAYS * sizeof limiter->buckets[0]);
+    pthread_mutex_init(&limiter->mutex, NULL);
+    limiter->limit = limit;
+    limiter->limited = limit > 0;
+    limiter->window_ms = window_ms;
+    limiter->sets = sets;
+    return limiter;
+}
+
+void rate_limiter_free(struct rate_limiter *limiter)
+{
+    if (limiter == NULL)
+        return;
+    pthread_mutex_destroy(&limiter->mutex);
+    free(limiter);
+}
+
+void rate_limiter_set_limit(struct rate_limiter *limiter, uint64_t limit)
+{
+    pthread_mutex_lock(&limiter->mutex);
+    if (limit > 0 && limit != limiter->limit) {
+        memset(limiter->buckets, 0, (size_t)limiter->sets * WAYS * sizeof limiter->buckets[0]);
+        limiter->limit = limit;
+    }
+    limiter->limited = limit > 0;
+    pthread_mutex_unlock(&limiter->mutex);
+}
+
+bool rate_limiter_is_enabled(const struct rate_limiter *limiter)
+{
+    return limiter->limited;
+}
+
+static void leak(const struct rate_limiter *limiter, struct bucket *bucket, uint64_t now_ms)
+{
+    uint64_t ms = now_ms > bucket->at_ms ? now_ms - bucket->at_ms : 0;
+    bool dry = ms >= bucket->fill / limiter->limit + 1;
+    bucket->fill = dry ? 0 : bucket->fill - ms * limiter->limit;
+    bucket->at_ms = now_ms;
+}
+
+/* The sender's bucket.  If it has none: with `make`, reuses the emptiest one; otherwise NULL. */
+static struct bucket *find(struct rate_limiter *limiter, uint64_t client_key, uint64_t now_ms,
+                           bool make)
+{
+    struct bucket *set = &limiter->buckets[(client_key & (limiter->sets - 1)) * WAYS],
+                  *emptiest = set;
+    for (unsigned i = 0; i < WAYS; i++) {
+        leak(limiter, &set[i], now_ms);
+        if (set[i].client_key == client_key && set[i].fill > 0)
+            return &set[i];
+        if (set[i].fill < emptiest->fill)
+            emptiest = &set[i];
+    }
+    if (!make)
+        return NULL;
+    *emptiest = (struct bucket){ .client_key = client_key, .at_ms = now_ms };
+    return emptiest;
+}
+
+uint64_t rate_limiter_wait_ms(struct rate_limiter *limiter, uint64_t client_key, uint64_t now_ms)
+{
+    uint64_t wait_ms = 0;
+    if (!limiter->limited)
+        return 0;
+    pthread_mutex_lock(&limiter->mutex);
+    const struct bucket *bucket = find(limiter, client_key, now_ms, false);
+    uint64_t full = limiter->limit * limiter->window_ms;
+    if (bucket != NULL && bucket->fill >= full)
+        wait_ms = (bucket->fill - full) / limiter->limit + 1;
+    pthread_mutex_unlock(&limiter->mutex);
+    return wait_ms;
+}
+
+void rate_limiter_charge(struct rate_limiter *limiter, uint64_t client_key, uint64_t units,
+                         uint64_t now_ms)
+{
+    if (!limiter->limited || units == 0)
+        return;
+    pthread_mutex_lock(&limiter->mutex);
+    struct bucket *bucket = find(limiter, client_key, now_ms, true);
+    uint64_t capacity = FILL_MAX - bucket->fill;
+    bucket->fill += units > capacity / limiter->window_ms ? capacity : units * limiter->window_ms;
+    pthread_mutex_unlock(&limiter->mutex);
+}

@@ -1,0 +1,24 @@
+/* rate_limiter.h - per-sender rate limits in a table of fixed size. */
+#ifndef ADMISSION_RATE_LIMITER_H
+#define ADMISSION_RATE_LIMITER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct rate_limiter;
+
+/* Allows `limit` units per `window_ms` (0: unlimited), as a burst or spread out; the allowance
+ * refills evenly.  `senders` is the table size, a power of two; on overflow the senders with the
+ * least usage are evicted. */
+struct rate_limiter *rate_limiter_new(uint64_t limit, uint32_t window_ms, uint32_t n_buckets);
+void rate_limiter_free(struct rate_limiter *limiter);
+/* Changing the limit resets the usage. */
+void rate_limiter_set_limit(struct rate_limiter *limiter, uint64_t limit);
+bool rate_limiter_is_enabled(const struct rate_limiter *limiter);
+
+uint64_t rate_limiter_wait_ms(struct rate_limiter *limiter, uint64_t client_key,
+                              uint64_t now_ms); /* 0: admitted */
+void rate_limiter_charge(struct rate_limiter *limiter, uint64_t client_key, uint64_t units,
+                         uint64_t now_ms);
+
+#endif

@@ -1,0 +1,157 @@
+/* root_tokens.c - `--root-token-file`: one token per line, so that a new one can be used before the
+ * old one is removed.
+ *
+ * Only digests stay in memory.  The file is checked when a root token is presented, and while a
+ * watch that uses one is open, so a removed token stops working within a second, and an idle node
+ * does nothing. */
+#include "root_tokens.h"
+
+#include "credential.h"
+
+#include <holdfast/log.h>
+#include <holdfast/secret_file.h>
+#include <holdfast/values.h>
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+enum {
+    TOKENS = 16,
+    FILE_SIZE_MAX = TOKENS * (CREDENTIAL_SECRET_MAX + 2),
+    CHECK_INTERVAL_MS = 1000
+};
+
+struct digests {
+    unsigned n;
+    unsigned char at[TOKENS][AUTH_DIGEST_SIZE];
+};
+
+struct root_tokens {
+    pthread_mutex_t mutex; /* for all of the following */
+    char *path;
+    struct digests digests;
+    struct stat seen;
+    uint64_t checked_ms;
+};
+
+static bool add_line(struct slice line, const char *path, struct digests *out, char *why)
+{
+    const char *text = line.data;
+    struct credential credential;
+    if (out->n == TOKENS)
+        return reject(why, "%.300s contains more than %d tokens", path, TOKENS);
+    for (size_t i = 0; i < line.size; i++)
+        if (text[i] <= ' ' || text[i] > '~')
+            return reject(why, "%.300s: a token must have only visible characters, and no spaces",
+                          path);
+    if (line.size < CREDENTIAL_SECRET_MIN || line.size > CREDENTIAL_SECRET_MAX)
+        return reject(why,
+                      "%.300s: a token must have %d to %d characters, not %zu; to make one: "
+                      "holdfast keygen", path,
+                      CREDENTIAL_SECRET_MIN, CREDENTIAL_SECRET_MAX, line.size);
+    if (credential_is_token(line, &credential))
+        return reject(why,
+                      "%.300s contains a token issued by the cluster; to make one for root: "
+                      "holdfast keygen",
+                      path);
+    credential_digest(line, out->at[out->n++]);
+    return true;
+}
+
+static bool load(const char *path, struct digests *out, struct stat *seen, char *why)
+{
+    char text[FILE_SIZE_MAX + 1];
+    if (stat(path, seen) != 0) /* first, so that the next check detects any later change */
+        memset(seen, 0, sizeof *seen);
+    size_t size;
+    bool good = secret_file_read(path, FILE_SIZE_MAX, text, &size, why);
+    out->n = 0;
+    for (const char *at = text; good && *at != '\0'; at += *at == '\n') {
+        size_t end = size = strcspn(at, "\n");
+        while (end > 0 && strchr(" \t\r", at[end - 1]) != NULL)
+            end--;
+        if (end > 0 && *at != '#')
+            good = add_line(slice_of(at, end), path, out, why);
+        at += size;
+    }
+    explicit_bzero(text, sizeof text);
+    return good;
+}
+
+bool root_tokens_open(const char *path, struct root_tokens **out, char *why)
+{
+    struct root_tokens *tokens = memory_new(sizeof *tokens);
+    pthread_mutex_init(&tokens->mutex, NULL);
+    tokens->path = memory_strdup(path);
+    if (load(path, &tokens->digests, &tokens->seen, why) &&
+        (tokens->digests.n > 0 ||
+         reject(why, "%.300s contains no token; to make one: holdfast keygen > %.300s", path,
+                path))) {
+        *out = tokens;
+        return true;
+    }
+    root_tokens_close(tokens);
+    return false;
+}
+
+void root_tokens_close(struct root_tokens *tokens)
+{
+    if (tokens == NULL)
+        return;
+    pthread_mutex_destroy(&tokens->mutex);
+    free(tokens->path);
+    free(tokens);
+}
+
+static bool reload(struct root_tokens *tokens, char *why)
+{
+    struct digests fresh;
+    if (!load(tokens->path, &fresh, &tokens->seen, why)) {
+        log_error("the root tokens were not reloaded; the previous ones stay valid", "why=\"%s\"",
+                  why);
+        return false;
+    }
+    tokens->digests = fresh;
+    if (fresh.n == 0)
+        log_warn("no root tokens remain", "file=%s", tokens->path);
+    else
+        log_info("reloaded the root tokens", "file=%s tokens=%u", tokens->path, fresh.n);
+    return true;
+}
+
+bool root_tokens_reload(struct root_tokens *tokens, char *why)
+{
+    pthread_mutex_lock(&tokens->mutex);
+    bool good = reload(tokens, why);
+    pthread_mutex_unlock(&tokens->mutex);
+    return good;
+}
+
+static bool has_changed(const struct root_tokens *tokens)
+{
+    const struct stat *seen = &tokens->seen;
+    struct stat now;
+    if (stat(tokens->path, &now) != 0)
+        return false;
+    return now.st_ino != seen->st_ino || now.st_size != seen->st_size ||
+           now.st_mtim.tv_sec != seen->st_mtim.tv_sec ||
+           now.st_mtim.tv_nsec != seen->st_mtim.tv_nsec || now.st_mode != seen->st_mode;
+}
+
+bool root_tokens_have(struct root_tokens *tokens, const unsigned char digest[AUTH_DIGEST_SIZE],
+                      uint64_t now_ms)
+{
+    bool found = false;
+    char why[WHY_MAX];
+    pthread_mutex_lock(&tokens->mutex);
+    if (now_ms - tokens->checked_ms >= CHECK_INTERVAL_MS) {
+        tokens->checked_ms = now_ms;
+        if (has_changed(tokens))
+            (void)reload(tokens, why);
+    }
+    for (unsigned i = 0; i < tokens->digests.n; i++)
+        found |= auth_same_digest(digest, tokens->digests.at[i]);
+    pthread_mutex_unlock(&tokens->mutex);
+    return found;
+}

@@ -1,0 +1,20 @@
+/* root_tokens.h - the tokens that may do everything, from a file on this machine. */
+#ifndef ADMISSION_ROOT_TOKENS_H
+#define ADMISSION_ROOT_TOKENS_H
+
+#include <holdfast/auth.h>
+
+struct root_tokens;
+
+/* False with a sentence in `why`. */
+bool root_tokens_open(const char *path, struct root_tokens **out, char *why);
+void root_tokens_close(struct root_tokens *tokens); /* NULL is fine */
+/* An empty file revokes all root tokens.  One that cannot be used changes nothing: false with a
+ * sentence in `why`, and in the log. */
+bool root_tokens_reload(struct root_tokens *tokens, char *why);
+/* Looks up the secret's digest in constant time.  First checks whether the file has changed, at
+ * most once a second. */
+bool root_tokens_have(struct root_tokens *tokens, const unsigned char digest[AUTH_DIGEST_SIZE],
+                      uint64_t now_ms);
+
+#endif

@@ -1,0 +1,42 @@
+/* console.c - GET /ui: the web console.  Its files, in console/, are built into the program.
+ *
+ * The page may load nothing from elsewhere, and no other page may show it in a frame. */
+#include "../handlers.h"
+#include "console.h"
+
+#include <holdfast/panic.h>
+
+#include <stdio.h>
+
+static const struct {
+    const char *path, *type;
+    const unsigned char *data;
+    const size_t *size;
+} files[] = {
+    { "/ui", "text/html; charset=utf-8", console_index_html, &console_index_html_size },
+    { "/ui/console.js", "text/javascript; charset=utf-8", console_console_js,
+      &console_console_js_size },
+    { "/ui/console.css", "text/css; charset=utf-8", console_console_css,
+      &console_console_css_size },
+    { "/ui/icon.svg", "image/svg+xml", console_icon_svg, &console_icon_svg_size },
+};
+
+void console_get(struct call *call)
+{
+    struct slice path = http_request_path(call->http);
+    struct problem problem;
+
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        if (!slice_equal(path, slice_text(files[i].path)))
+            continue;
+        call->nosniff = true;
+        call->policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
+                       "connect-src 'self'; base-uri 'none'; form-action 'none'; "
+                       "frame-ancestors 'none'";
+        call_reply(call, 200, files[i].type, slice_of(files[i].data, *files[i].size));
+        return;
+    }
+    problem_set(&problem, ERR_NO_ROUTE, "the console is at /ui", "there is nothing at %s",
+                problem_quote(path).text);
+    call_fail(call, &problem);
+}

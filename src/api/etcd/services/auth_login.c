@@ -1,0 +1,142 @@
+/* auth_login.c - Authenticate: from a name and a password to a token.
+ *
+ * A login writes nothing: the token is derived from the password (admission.h).  A password that is
+ * itself a token of that name, or a root token, is returned as it is. */
+#include "../../security/password_hasher.h"
+#include "services.h"
+
+#include <holdfast/values.h>
+
+#include <stdio.h>
+
+#define FAILED ETCD_ERROR(INVALID_ARGUMENT, "authentication failed, invalid user ID or password")
+
+struct login {
+    struct credential claimed;     /* by the password, if it has the form of a token */
+    struct auth_token user; /* zeros: there is none */
+    char name[IDENTITY_NAME_MAX + 1]; /* "" if it is invalid */
+    uint64_t login_key;
+    char derived[TOKEN_TEXT_SIZE + 1];
+    char *token;
+};
+
+static void on_token_verified(struct call *call)
+{
+    const struct login *login = call->rpc->state;
+    Etcd__LoginResponse response = ETCD__LOGIN_RESPONSE__INIT;
+    response.token = login->token;
+    if (call->op.err == OK) {
+        rpc_reply(call, &response);
+        return;
+    }
+    call->op.credential.kind = CREDENTIAL_NONE;
+    rpc_fail(call, call->op.err == ERR_UNAUTHENTICATED ? FAILED : error_of(call->op.err, NULL));
+}
+
+/* The node verifies the token like any other: it may have expired or been replaced meanwhile. */
+static void verify_token(struct call *call, char *token)
+{
+    struct login *login = call->rpc->state;
+    char why[WHY_MAX];
+    login->token = token;
+    call_parse_token(call, token, &call->op.credential, why);
+    call->op.need.identity = true;
+    call_submit(call, OP_STATUS, on_token_verified);
+}
+
+static bool may_log_in(struct call *call)
+{
+    const struct api_config *config = &call->worker->api->config;
+    const struct login *login = call->rpc->state;
+    return admission_may_log_in(config->admission, login->login_key, config->now_ms(config->arg));
+}
+
+/* On the hasher's thread, one at a time, so that parallel guesses cannot pass the limit.  An
+ * unknown name takes as long as a known one. */
+static enum err check_password(struct call *call)
+{
+    const struct api_config *config = &call->worker->api->config;
+    const Etcd__NameRequest *request = call->rpc->request;
+    struct login *login = call->rpc->state;
+    if (!may_log_in(call))
+        return ERR_OVERLOADED;
+    enum err err = password_check(&login->user, slice_text(request->password), login->derived);
+    if (err == ERR_UNAUTHENTICATED)
+        admission_count_bad_login(config->admission, login->login_key, config->now_ms(config->arg));
+    return err;
+}
+
+static void on_password_checked(struct call *call)
+{
+    struct login *login = call->rpc->state;
+    if (call->op.err == OK)
+        verify_token(call, login->derived);
+    else
+        on_token_verified(call);
+}
+
+static bool is_root(const struct call *call)
+{
+    const struct login *login = call->rpc->state;
+    return login->claimed.kind == CREDENTIAL_ROOT && auth_name_is_root(slice_text(login->name));
+}
+
+static void on_user_found(struct call *call)
+{
+    const Etcd__NameRequest *request = call->rpc->request;
+    const struct auth_list *list = call->op.auth.list;
+    struct login *login = call->rpc->state;
+    call->worker->api->logins--;
+    call->op.credential.kind = call_needs_identity(call) ? CREDENTIAL_NONE : CREDENTIAL_UNCHECKED;
+    if (rpc_failed(call, 0))
+        return;
+    bool is_token = list->n_tokens > 0 && token_decode(blob_slice(list->tokens[0]), &login->user) &&
+                    login->claimed.kind == CREDENTIAL_TOKEN &&
+                    auth_same_digest(login->claimed.digest, login->user.digest);
+    if (call->op.credential.kind == CREDENTIAL_UNCHECKED)
+        rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "authentication is not enabled"));
+    else if (is_token || is_root(call))
+        verify_token(call, request->password);
+    else if (!may_log_in(call))
+        rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
+    else
+        hasher_submit(call, check_password, on_password_checked);
+}
+
+static void find_user(struct call *call)
+{
+    const struct login *login = call->rpc->state;
+    if (++call->worker->api->logins > LOGINS_MAX) {
+        call->worker->api->logins--;
+        rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
+        return;
+    }
+    call->op.credential.kind = CREDENTIAL_NODE;
+    call_prepare(call, OP_AUTH_LIST)->auth =
+        (struct auth_list_op) { .own = true, .user = slice_text(login->name) };
+    call_submit_check(call, on_user_found);
+}
+
+void etcd_login(struct call *call)
+{
+    struct admission *admission = call->worker->api->config.admission;
+    const Etcd__NameRequest *request = call->rpc->request;
+    struct login *login = rpc_state(call, sizeof *login);
+    char address[HTTP_PEER_MAX], why[WHY_MAX];
+    if (admission == NULL ||
+        protobuf_c_message_get_packed_size(&request->base) > 2 * PASSWORD_SIZE_MAX) {
+        rpc_fail(call, FAILED);
+        return;
+    }
+    if (auth_name_storable(slice_text(request->name)))
+        snprintf(login->name, sizeof login->name, "%s", request->name);
+    http_request_peer(call->http, address);
+    login->login_key = admission_login_key(admission, address, slice_text(login->name));
+    bool is_token = call_parse_token(call, request->password, &login->claimed, why);
+    if (is_root(call) && call_needs_identity(call)) /* also without a quorum */
+        verify_token(call, request->password);
+    else if (!is_token && !may_log_in(call))
+        rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
+    else
+        find_user(call);
+}

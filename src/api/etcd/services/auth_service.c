@@ -1,0 +1,227 @@
+/* auth_service.c - the methods of Auth that change something.  etcd's users are our tokens.
+ *
+ * Each is one command that names only the change, so concurrent changes all take effect. */
+#include "../../security/password_hasher.h"
+#include "services.h"
+
+#define INVALID ETCD_ERROR(INVALID_ARGUMENT, "invalid auth management")
+
+static const struct rpc_error bad_name = {
+    GRPC_INVALID_ARGUMENT,
+    "a name must have 1 to 64 letters, digits or characters from -_.@+:/, and must not be 16 "
+    "hexadecimal digits"
+};
+
+/* False: the name cannot be stored, and the call has ended. */
+static bool check_name(struct call *call, const char *name, struct rpc_error otherwise)
+{
+    bool valid = auth_name_storable(slice_text(name));
+    if (!valid)
+        rpc_fail(call, otherwise);
+    return valid;
+}
+
+static void on_changed(struct call *call)
+{
+    static const struct rpc_error too_many = {
+        GRPC_INVALID_ARGUMENT,
+        "the limits are 4096 users with 16 roles each, and 256 roles with 64 permissions each"
+    };
+    if (call->op.err == ERR_BAD_REQUEST)
+        rpc_fail(call, INVALID);
+    else if (call->op.err == ERR_TOO_LARGE)
+        rpc_fail(call, too_many);
+    else
+        rpc_reply_done(call);
+}
+
+/* ---- edits */
+
+static struct rpc_error unmet_condition(enum auth_edit_kind kind)
+{
+    switch (kind) {
+    case EDIT_ENABLE:
+        return ETCD_ERROR(FAILED_PRECONDITION, "root user does not have root role");
+    case EDIT_ADD_ROLE:
+        return ETCD_ERROR(FAILED_PRECONDITION, "role name already exists");
+    case EDIT_REVOKE_ROLE:
+        return ETCD_ERROR(FAILED_PRECONDITION, "role is not granted to the user");
+    default:
+        return ETCD_ERROR(FAILED_PRECONDITION, "permission is not granted to the role");
+    }
+}
+
+static void on_edited(struct call *call)
+{
+    const enum auth_edit_kind *kind = call->rpc->state;
+    if (call->op.err == ERR_CONDITION_FAILED)
+        rpc_fail(call, unmet_condition(*kind));
+    else if (call->op.err == ERR_NO_TOKEN && *kind == EDIT_ENABLE)
+        rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "root user does not exist"));
+    else
+        on_changed(call);
+}
+
+static void submit(struct call *call, struct auth_edit edit)
+{
+    *(enum auth_edit_kind *)rpc_state(call, sizeof edit.kind) = edit.kind;
+    if (auth_edit_valid(&edit))
+        call_write(call, command_encode_edit(&edit), on_edited);
+    else
+        rpc_fail(call, INVALID);
+}
+
+void etcd_auth_enable(struct call *call)
+{
+    submit(call, (struct auth_edit){ .kind = EDIT_ENABLE });
+}
+
+void etcd_auth_disable(struct call *call)
+{
+    submit(call, (struct auth_edit){ .kind = EDIT_DISABLE });
+}
+
+/* ---- users */
+
+static enum err hash(struct call *call)
+{
+    const Etcd__NameRequest *request = call->rpc->request;
+    return password_set(call->rpc->state, slice_text(request->password));
+}
+
+/* Into the struct auth_token in rpc->state. */
+static void hash_password(struct call *call, void (*finish)(struct call *))
+{
+    const Etcd__NameRequest *request = call->rpc->request;
+    if (strlen(request->password) > PASSWORD_SIZE_MAX)
+        rpc_fail(call, ETCD_TOO_LARGE);
+    else
+        hasher_submit(call, hash, finish);
+}
+
+static void add_user(struct call *call)
+{
+    if (call->op.err != OK)
+        rpc_fail(call, error_of(call->op.err, NULL));
+    else
+        call_write(call, command_encode_token(call->rpc->state), on_changed);
+}
+
+void etcd_user_add(struct call *call)
+{
+    const Etcd__NameRequest *request = call->rpc->request;
+    struct auth_token *user = rpc_state(call, sizeof *user);
+    if (!check_name(call, request->name, request->name[0] == '\0' ? ETCD_NO_USER : bad_name))
+        return;
+    user->id = random_id();
+    user->name = slice_text(request->name);
+    user->certificate = request->options != NULL && request->options->no_password;
+    user->generation = user->certificate ? 0 : 1;
+    if (user->certificate)
+        add_user(call);
+    else
+        hash_password(call, add_user);
+}
+
+static void set_password(struct call *call)
+{
+    const struct auth_token *user = call->rpc->state;
+    struct auth_edit edit = { .kind = EDIT_SET_PASSWORD, .user = user->name };
+    memcpy(edit.salt, user->salt, sizeof edit.salt);
+    memcpy(edit.digest, user->digest, sizeof edit.digest);
+    if (call->op.err != OK)
+        rpc_fail(call, error_of(call->op.err, NULL));
+    else
+        submit(call, edit);
+}
+
+void etcd_password(struct call *call)
+{
+    const Etcd__NameRequest *request = call->rpc->request;
+    struct auth_token *user = rpc_state(call, sizeof *user);
+    user->name = slice_text(request->name);
+    if (check_name(call, request->name, error_of(ERR_NO_TOKEN, NULL)))
+        hash_password(call, set_password);
+}
+
+void etcd_user_delete(struct call *call)
+{
+    const Etcd__NameRequest *request = call->rpc->request;
+    if (check_name(call, request->name, error_of(ERR_NO_TOKEN, NULL)))
+        call_write(call, command_encode_delete_token(slice_text(request->name)), on_changed);
+}
+
+static void edit_roles(struct call *call, enum auth_edit_kind kind, const char *user,
+                       const char *role)
+{
+    const struct auth_edit edit = { .kind = kind, .user = slice_text(user),
+                                    .role = slice_text(role) };
+    if (check_name(call, role, error_of(ERR_NO_ROLE, NULL)) &&
+        check_name(call, user, error_of(ERR_NO_TOKEN, NULL)))
+        submit(call, edit);
+}
+
+void etcd_user_grant(struct call *call)
+{
+    const Etcd__GrantRoleRequest *request = call->rpc->request;
+    edit_roles(call, EDIT_GRANT_ROLE, request->user, request->role);
+}
+
+void etcd_user_revoke(struct call *call)
+{
+    const Etcd__RevokeRoleRequest *request = call->rpc->request;
+    edit_roles(call, EDIT_REVOKE_ROLE, request->name, request->role);
+}
+
+/* ---- roles */
+
+void etcd_role_add(struct call *call)
+{
+    const Etcd__NameRequest *request = call->rpc->request;
+    const struct auth_edit add = { .kind = EDIT_ADD_ROLE, .role = slice_text(request->name) };
+    const struct rpc_error empty = ETCD_ERROR(INVALID_ARGUMENT, "role name is empty");
+    if (check_name(call, request->name, request->name[0] == '\0' ? empty : bad_name))
+        submit(call, add);
+}
+
+void etcd_role_delete(struct call *call)
+{
+    const Etcd__RoleRequest *request = call->rpc->request;
+    if (check_name(call, request->role, error_of(ERR_NO_ROLE, NULL)))
+        call_write(call, command_encode_delete_role(slice_text(request->role)), on_changed);
+}
+
+static void edit_permissions(struct call *call, enum auth_edit_kind kind, const char *role,
+                             const Etcd__Permission *given)
+{
+    static const enum auth_access accesses[] = {
+        [ETCD__PERMISSION__TYPE__READ] = ACCESS_READ,
+        [ETCD__PERMISSION__TYPE__WRITE] = ACCESS_WRITE_ONLY,
+        [ETCD__PERMISSION__TYPE__READWRITE] = ACCESS_WRITE,
+    };
+    struct auth_edit edit = { .kind = kind, .role = slice_text(role) };
+    edit.permission.scope = given->range_end.len > 0 ? SCOPE_RANGE : SCOPE_KEY;
+    edit.permission.access = accesses[given->permtype];
+    edit.permission.key = slice_of_field(given->key);
+    if (!slice_equal(slice_of_field(given->range_end), slice_of("", 1))) /* a NUL: no bound */
+        edit.permission.end = slice_of_field(given->range_end);
+    auth_simplify(&edit.permission);
+    if (check_name(call, role, error_of(ERR_NO_ROLE, NULL)))
+        submit(call, edit);
+}
+
+void etcd_role_grant(struct call *call)
+{
+    const Etcd__PermitRequest *request = call->rpc->request;
+    if (request->perm == NULL)
+        rpc_fail(call, ETCD_ERROR(INVALID_ARGUMENT, "permission not given"));
+    else
+        edit_permissions(call, EDIT_GRANT_PERMISSION, request->name, request->perm);
+}
+
+void etcd_role_revoke(struct call *call)
+{
+    const Etcd__RoleRequest *request = call->rpc->request;
+    const Etcd__Permission keys = { .key = request->key, .range_end = request->range_end };
+    edit_permissions(call, EDIT_REVOKE_PERMISSION, request->role, &keys);
+}

@@ -1,0 +1,261 @@
+/* cluster_service.c - members and leadership.  A member's peer URL is its raft address.
+ *
+ * To etcd's clients, a learner is a member that waits to be promoted.  So one that gets its vote
+ * automatically is not shown as a learner. */
+#include "../../monitoring/tls_status.h"
+#include "services.h"
+
+#include <holdfast/address.h>
+
+#include <stdlib.h>
+
+#define NO_MEMBER ETCD_ERROR(NOT_FOUND, "member not found")
+#define URL_EXISTS ETCD_ERROR(FAILED_PRECONDITION, "Peer URLs already exists")
+
+struct members {
+    struct node_cluster cluster;
+    struct member_change change;
+};
+
+static void read_members(struct call *call, enum op_type type, void (*next)(struct call *))
+{
+    struct members *members = rpc_state(call, sizeof *members);
+    call->op.cluster = &members->cluster;
+    call_submit(call, type, next);
+}
+
+static struct member_change *change_of(struct call *call)
+{
+    return &((struct members *)call->rpc->state)->change;
+}
+
+static const struct node_member *find(const struct node_cluster *cluster, raft_id id)
+{
+    for (uint32_t i = 0; i < cluster->n; i++)
+        if (cluster->at[i].id == id)
+            return &cluster->at[i];
+    return NULL;
+}
+
+/* ---- responses */
+
+static char *url_of(struct arena *arena, const char *scheme, const char *address)
+{
+    char *url = arena_take(arena, strlen(scheme) + strlen(address) + 1);
+    stpcpy(stpcpy(url, scheme), address);
+    return url;
+}
+
+static Etcd__Member *describe(struct call *call, raft_id id, const char *raft_addr, bool learner)
+{
+    const struct api *api = call->worker->api;
+    const struct node_member *known = find(call->op.cluster, id);
+    struct arena *arena = &call->rpc->arena;
+    Etcd__Member *member = MESSAGE_NEW(arena, member);
+    member->id = id;
+    member->islearner = learner;
+    MESSAGE_ADD(arena, member, peerurls,
+                url_of(arena, api->config.peer_tls != NULL ? "https://" : "http://", raft_addr));
+    if (known != NULL && known->http_addr[0] != '\0') {
+        member->name = field_of_text(known->name);
+        MESSAGE_ADD(arena, member, clienturls,
+                    url_of(arena, api_url_scheme(api), known->http_addr));
+    }
+    return member;
+}
+
+static int by_id(const void *one, const void *other)
+{
+    const Etcd__Member *a = *(Etcd__Member *const *)one, *b = *(Etcd__Member *const *)other;
+    return (a->id > b->id) - (a->id < b->id);
+}
+
+static void reply_members(struct call *call, Etcd__Member **members, size_t n)
+{
+    const struct member_change *change = change_of(call);
+    Etcd__Header header = rpc_header(call, 0);
+    Etcd__MembersResponse list = ETCD__MEMBERS_RESPONSE__INIT;
+    Etcd__MemberAddResponse added = ETCD__MEMBER_ADD_RESPONSE__INIT;
+    qsort(members, n, sizeof *members, by_id);
+    list.header = added.header = &header;
+    list.members = added.members = members;
+    list.n_members = added.n_members = n;
+    if (call->op.type == OP_CHANGE && change->type == MEMBER_ADD) {
+        added.member = describe(call, change->id, change->raft_addr, change->stay_learner);
+        rpc_reply(call, &added);
+    } else {
+        rpc_reply(call, &list);
+    }
+}
+
+static void reply_local_members(struct call *call)
+{
+    const struct node_cluster *cluster = call->op.cluster;
+    Etcd__Member *members[MEMBERS_MAX];
+    size_t n = 0;
+    for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++)
+        if (!at->leaving)
+            members[n++] = describe(call, at->id, at->raft_addr, at->stays);
+    reply_members(call, members, n);
+}
+
+/* The latest list if there is a quorum; otherwise, and for unauthenticated clients, what this node
+ * knows. */
+void etcd_member_list(struct call *call)
+{
+    bool latest = call_node(call)->leader != 0 && call->op.credential.kind != CREDENTIAL_NONE;
+    call_limit_timeout(call);
+    read_members(call, latest ? OP_BARRIER : OP_STATUS, reply_local_members);
+}
+
+/* ---- changes */
+
+/* True: the call has ended. */
+static bool change_failed(struct call *call)
+{
+    const struct op *op = &call->op;
+    if (op->err == ERR_NO_MEMBER)
+        rpc_fail(call, NO_MEMBER);
+    else if (op->err == ERR_MEMBER_EXISTS)
+        rpc_fail(call, URL_EXISTS);
+    else if (op->err == ERR_QUORUM_AT_RISK && change_of(call)->type == MEMBER_PROMOTE)
+        rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "can only promote a learner member which is "
+                                                       "in sync with leader"));
+    else if (op->err == ERR_QUORUM_AT_RISK || op->err == ERR_CHANGE_UNDER_WAY)
+        rpc_fail(call, ETCD_ERROR(UNAVAILABLE, "unhealthy cluster"));
+    else if ((op->err == ERR_TOO_LARGE || op->err == ERR_BAD_REQUEST) && op->why != NULL)
+        rpc_fail(call, (struct rpc_error){ GRPC_FAILED_PRECONDITION, op->why });
+    else
+        return rpc_failed(call, 0);
+    return true;
+}
+
+/* With the leader's configuration, which this node may not have received yet. */
+static void on_changed(struct call *call)
+{
+    const struct configuration *now = call->op.change.configuration;
+    Etcd__Member *members[MEMBERS_MAX];
+    size_t n = 0;
+    if (change_failed(call))
+        return;
+    for (uint32_t i = 0; i < now->members.n; i++)
+        if (!now->members.at[i].leaving)
+            members[n++] = describe(call, now->members.at[i].id, now->raft_addr[i], now->stays[i]);
+    reply_members(call, members, n);
+}
+
+/* Takes the address of the change from the first URL.  False: the call has failed. */
+static bool take_address(struct call *call, char **urls, size_t n)
+{
+    const struct node_cluster *cluster = call->op.cluster;
+    struct member_change *change = change_of(call);
+    const char *url = n > 0 ? urls[0] : "";
+    const char *address = strncmp(url, "http://", 7) == 0    ? url + 7
+                          : strncmp(url, "https://", 8) == 0 ? url + 8
+                                                             : "";
+    if (strlen(address) > ADDRESS_MAX || !address_valid(slice_text(address))) {
+        rpc_fail(call, ETCD_ERROR(INVALID_ARGUMENT, "given member URLs are invalid"));
+        return false;
+    }
+    for (uint32_t i = 0; i < cluster->n; i++) {
+        if (cluster->at[i].id != change->id && strcmp(cluster->at[i].raft_addr, address) == 0) {
+            rpc_fail(call, URL_EXISTS);
+            return false;
+        }
+    }
+    memcpy(change->raft_addr, address, strlen(address) + 1);
+    return true;
+}
+
+/* The member that the request names.  NULL: the call has failed. */
+static const struct node_member *take_member(struct call *call, enum member_change_type type)
+{
+    const Etcd__MemberRequest *request = call->rpc->request;
+    if (rpc_failed(call, 0))
+        return NULL;
+    const struct node_member *member = find(call->op.cluster, request->id);
+    *change_of(call) = (struct member_change){ .type = type, .id = request->id };
+    if (member == NULL)
+        rpc_fail(call, NO_MEMBER);
+    return member;
+}
+
+static void add(struct call *call)
+{
+    const Etcd__MemberAddRequest *request = call->rpc->request;
+    *change_of(call) = (struct member_change){ .type = MEMBER_ADD, .id = random_id() | 1,
+                                               .stay_learner = request->islearner };
+    if (!rpc_failed(call, 0) && take_address(call, request->peerurls, request->n_peerurls))
+        call_change(call, change_of(call), on_changed);
+}
+
+void etcd_member_add(struct call *call)
+{
+    read_members(call, OP_BARRIER, add);
+}
+
+static void remove_member(struct call *call)
+{
+    if (take_member(call, MEMBER_REMOVE) != NULL)
+        call_change(call, change_of(call), on_changed);
+}
+
+void etcd_member_remove(struct call *call)
+{
+    read_members(call, OP_BARRIER, remove_member);
+}
+
+static void promote(struct call *call)
+{
+    const struct node_member *member = take_member(call, MEMBER_PROMOTE);
+    if (member != NULL && member->voter)
+        rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "can only promote a learner member"));
+    else if (member != NULL)
+        call_change(call, change_of(call), on_changed);
+}
+
+void etcd_member_promote(struct call *call)
+{
+    read_members(call, OP_BARRIER, promote);
+}
+
+/* Only checks that the move is possible.  A member announces its new address when it is restarted
+ * there, and stays reachable at the old one until then. */
+static void update(struct call *call)
+{
+    const Etcd__MemberRequest *request = call->rpc->request;
+    if (take_member(call, MEMBER_MOVE) != NULL &&
+        take_address(call, request->peerurls, request->n_peerurls))
+        reply_local_members(call);
+}
+
+void etcd_member_update(struct call *call)
+{
+    read_members(call, OP_BARRIER, update);
+}
+
+/* ---- the leader */
+
+static void on_leader_moved(struct call *call)
+{
+    if (!change_failed(call))
+        rpc_reply_done(call);
+}
+
+static void move_leader(struct call *call)
+{
+    if (rpc_failed(call, 0))
+        return;
+    const Etcd__MoveLeaderRequest *request = call->rpc->request;
+    const struct node_member *target = find(call->op.cluster, request->targetid);
+    *change_of(call) = (struct member_change) { .type = MEMBER_LEAD, .id = request->targetid };
+    if (target == NULL || !target->voter)
+        rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "bad leader transferee"));
+    else
+        call_change(call, change_of(call), on_leader_moved);
+}
+
+void etcd_move_leader(struct call *call)
+{
+    read_members(call, OP_BARRIER, move_leader);
+}

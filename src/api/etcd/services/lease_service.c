@@ -1,0 +1,191 @@
+/* lease_service.c - etcd's leases are ours, with times in seconds and signed ids. */
+#include "../rpc_stream.h"
+#include "services.h"
+
+enum {
+    TTL_MIN_S = 2,       /* as in etcd with its default election timeout */
+    RENEWALS_MAX = 1024, /* in flight for one stream */
+};
+
+static Etcd__LeaseResponse *new_response(struct call *call, int64_t id)
+{
+    Etcd__LeaseResponse *response = MESSAGE_NEW(&call->rpc->arena, lease_response);
+    response->id = id;
+    return call->rpc->state = response;
+}
+
+/* ---- grant and revoke */
+
+static void on_granted(struct call *call)
+{
+    bool differs = call->op.err == ERR_BAD_REQUEST;
+    if (!differs && rpc_failed(call, 1))
+        return;
+    if (differs || !call->op.write.result->results[0].created)
+        rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "lease already exists"));
+    else
+        rpc_reply(call, call->rpc->state);
+}
+
+void etcd_lease_grant(struct call *call)
+{
+    const Etcd__GrantRequest *request = call->rpc->request;
+    if (request->ttl > LEASE_TTL_MAX_MS / 1000) {
+        rpc_fail(call, ETCD_ERROR(OUT_OF_RANGE, "too large lease TTL"));
+        return;
+    }
+    Etcd__LeaseResponse *response =
+        new_response(call, request->id != 0 ? request->id : (int64_t)random_id());
+    response->ttl = request->ttl > TTL_MIN_S ? request->ttl : TTL_MIN_S;
+    const struct lease_info lease = { .id = (uint64_t)response->id,
+                                      .ttl_ms = 1000 * (uint64_t)response->ttl };
+    call_write(call, command_encode_lease(&lease), on_granted);
+}
+
+void etcd_lease_revoke(struct call *call)
+{
+    const Etcd__Lease *lease = call->rpc->request;
+    if (lease->id == 0)
+        rpc_fail(call, error_of(ERR_NO_LEASE, NULL));
+    else
+        call_write(call, command_encode_end_lease((uint64_t)lease->id), rpc_reply_done);
+}
+
+/* ---- keepalives: a client sends those of all its leases on one stream */
+
+struct renewal {
+    struct call *stream;
+    int64_t id;
+};
+
+/* A lease that is gone has no time to live. */
+static void send_renewal(struct call *call, int64_t id, uint64_t ttl_ms)
+{
+    Etcd__Header header = rpc_header(call, rpc_revision(call_node(call)));
+    Etcd__LeaseResponse response = ETCD__LEASE_RESPONSE__INIT;
+    response.header = &header;
+    response.id = id;
+    response.ttl = (int64_t)(ttl_ms / 1000);
+    stream_send(call, &response);
+}
+
+static void on_renewed(struct call *child)
+{
+    const struct renewal *renewal = child->ctx;
+    const struct op *op = &child->op;
+    struct call *call = renewal->stream;
+    unsigned *in_flight = call->rpc->state;
+    call->node = child->node;
+    call->has_node_status = true;
+    if (op->err == OK)
+        send_renewal(call, renewal->id, op->keepalive.ttl_ms);
+    else if (op->err == ERR_NO_LEASE)
+        send_renewal(call, renewal->id, 0);
+    else
+        rpc_fail(call, error_of(op->err, NULL));
+    --*in_flight;
+    stream_end_child(call, child);
+    stream_wake(call);
+}
+
+static void receive_keepalives(struct call *call)
+{
+    unsigned *in_flight = call->rpc->state;
+    const Etcd__Lease *lease;
+    while (*in_flight < RENEWALS_MAX && (lease = stream_receive(call)) != NULL) {
+        if (lease->id == 0) {
+            send_renewal(call, 0, 0);
+            continue;
+        }
+        struct call *child = stream_child(call, sizeof(struct renewal));
+        *(struct renewal *)child->ctx = (struct renewal){ call, lease->id };
+        ++*in_flight;
+        call_keepalive(child, (uint64_t)lease->id, on_renewed);
+    }
+    if (*in_flight == 0 && stream_input_ended(call))
+        rpc_fail(call, ETCD_OK);
+}
+
+void etcd_lease_keepalive(struct call *call)
+{
+    static const struct stream_events events = { receive_keepalives, NULL };
+    rpc_state(call, sizeof(unsigned));
+    stream_open(call, &events);
+}
+
+/* ---- the remaining TTL, from the leader, and the keys */
+
+static void reply_with_keys(struct call *call)
+{
+    Etcd__LeaseResponse *response = call->rpc->state;
+    struct kv_item item;
+    if (rpc_failed(call, 0))
+        return;
+    for (size_t at = 0; kv_page_next(&call->op.lease.keys, &at, &item);)
+        MESSAGE_ADD(&call->rpc->arena, response, keys, field_of(item.key));
+    rpc_reply(call, response);
+}
+
+static void on_ttl_read(struct call *call)
+{
+    const Etcd__Lease *lease = call->rpc->request;
+    Etcd__LeaseResponse *response = call->rpc->state;
+    if (call->op.err == ERR_NO_LEASE) {
+        rpc_reply(call, response);
+        return;
+    }
+    if (rpc_failed(call, 1))
+        return;
+    response->ttl = (int64_t)(call->op.keepalive.remaining_ms / 1000);
+    response->grantedttl = (int64_t)(call->op.keepalive.ttl_ms / 1000);
+    if (!lease->keys) {
+        rpc_reply(call, response);
+        return;
+    }
+    call_prepare(call, OP_LEASE_GET)->lease.id = (uint64_t)lease->id;
+    call_submit_op(call, reply_with_keys);
+}
+
+void etcd_lease_ttl(struct call *call)
+{
+    const Etcd__Lease *lease = call->rpc->request;
+    Etcd__LeaseResponse *response = new_response(call, lease->id);
+    response->ttl = -1;
+    if (lease->id == 0)
+        rpc_reply(call, response);
+    else
+        call_query_ttl(call, (uint64_t)lease->id, on_ttl_read);
+}
+
+/* ---- the list */
+
+static void on_listed(struct call *call)
+{
+    const struct lease_list_op *page = &call->op.leases;
+    Etcd__LeasesResponse *response = call->rpc->state;
+    struct arena *arena = &call->rpc->results;
+    if (rpc_failed(call, 0))
+        return;
+    for (uint32_t i = 0; i < page->n; i++) {
+        Etcd__Lease *lease = MESSAGE_NEW(arena, lease);
+        lease->id = (int64_t)page->at[i].info.id;
+        MESSAGE_ADD(arena, response, leases, lease);
+    }
+    if (!rpc_reserve(call, page->n * sizeof(Etcd__Lease)))
+        rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
+    else if (page->more)
+        call_submit_op(call, on_listed);
+    else
+        rpc_reply(call, response);
+}
+
+void etcd_lease_list(struct call *call)
+{
+    call->rpc->state = MESSAGE_NEW(&call->rpc->arena, leases_response);
+    if (!rpc_reserve(call, PAGE_KEYS_MAX * sizeof(struct lease_entry))) {
+        rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
+        return;
+    }
+    call_prepare(call, OP_LEASE_LIST)->leases.limit = PAGE_KEYS_MAX;
+    call_submit_op(call, on_listed);
+}

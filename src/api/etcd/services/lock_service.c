@@ -1,0 +1,296 @@
+/* lock_service.c - the Lock and Election services.
+ *
+ * Both follow the recipe of etcd's client library, so they exclude its users, too: each candidate
+ * has the key NAME/LEASE, and the oldest key wins.  lock_queue.h does the waiting. */
+#include "../../lock_queue.h"
+#include "../range_read.h"
+#include "../rpc_stream.h"
+#include "services.h"
+
+#include <inttypes.h>
+
+enum {
+    NAME_MAX_SIZE = LEASED_KEY_SIZE_MAX - sizeof "/-0123456789abcdef" + 1,
+    DEFAULT_TTL_MS = 60 * 1000, /* of the lease for a candidate without one */
+};
+
+/* Of Leader and Observe. */
+struct observer {
+    Etcd__RangeRequest oldest; /* reads the oldest candidate */
+    struct watch_cursor watch;
+    int64_t sent_revision; /* the mod_revision that was sent last */
+    bool busy;         /* an operation is in flight */
+};
+
+static ProtobufCBinaryData name_with(struct call *call, ProtobufCBinaryData name, char last)
+{
+    char *bytes = arena_copy(&call->rpc->arena, slice_of_field(name));
+    bytes[name.len] = last;
+    return field_of(slice_of(bytes, name.len + 1));
+}
+
+/* False: the call has failed. */
+static bool check_request(struct call *call)
+{
+    const Etcd__LockRequest *request = call->rpc->request;
+    bool valid = request->name.len <= NAME_MAX_SIZE && request->value.len <= LOCK_VALUE_MAX;
+    if (!valid)
+        rpc_fail(call, ETCD_TOO_LARGE);
+    return valid;
+}
+
+/* ---- Lock and Campaign */
+
+/* A candidate that gives up must not block those behind it for as long as its lease lives. */
+static void give_up(struct call *call, struct rpc_error error)
+{
+    if (!call->worker->api->detached) {
+        struct call *cleanup = call_new(call->worker, NULL);
+        cleanup->op.credential = call->op.credential;
+        cleanup->parameters = call->parameters;
+        call_write(cleanup, lock_queue_encode_dequeue(call->ctx), call_end);
+    }
+    call->rpc->on_failure = NULL;
+    rpc_fail(call, error);
+}
+
+static void reply_won(struct call *call)
+{
+    const Etcd__LockRequest *request = call->rpc->request;
+    const struct lock_waiter *waiter = call->ctx;
+    Etcd__CampaignResponse campaign = ETCD__CAMPAIGN_RESPONSE__INIT;
+    Etcd__LockResponse lock = ETCD__LOCK_RESPONSE__INIT;
+    Etcd__LeaderKey leader = ETCD__LEADER_KEY__INIT;
+    leader.name = request->name;
+    leader.key = lock.key = field_of(waiter->key);
+    leader.rev = (int64_t)waiter->position;
+    leader.lease = (int64_t)waiter->lease;
+    campaign.leader = &leader;
+    rpc_reply(call, call->rpc->method->handle == etcd_campaign ? (void *)&campaign : &lock);
+}
+
+static void on_waited(struct call *call, enum lock_wait_result result)
+{
+    if (result == LOCK_FIRST)
+        reply_won(call);
+    else if (result == LOCK_EVICTED)
+        rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "mutex: session is expired" });
+    else if (result == LOCK_CANCELLED)
+        rpc_fail(call, call->hung_up ? ETCD_CANCELLED : error_of(ERR_OVERLOADED, NULL));
+    else if (result == LOCK_TIMED_OUT) /* a candidate has no deadline */
+        rpc_fail(call, error_of(ERR_SHUTTING_DOWN, NULL));
+    else
+        call_fail_op(call);
+}
+
+static void on_enqueued(struct call *call)
+{
+    struct lock_waiter *waiter = call->ctx;
+    if (rpc_failed(call, 1))
+        return;
+    const struct kv_result *own = &call->op.write.result->results[0];
+    if (own->created) /* else an earlier call made the key, and may hold the lock with it */
+        call->rpc->on_failure = give_up;
+    waiter->position = own->create_revision;
+    waiter->written = own->revision;
+    lock_queue_wait(call);
+}
+
+static void enqueue(struct call *call)
+{
+    const Etcd__LockRequest *request = call->rpc->request;
+    struct lock_waiter *waiter = call->ctx;
+    uint64_t lease = waiter->lease;
+    char *key = arena_take(&call->rpc->arena, KEY_SIZE_MAX + 1);
+    char *end = mempcpy(key, waiter->lower.data, waiter->lower.size);
+    end += (int64_t)lease < 0 ? sprintf(end, "-%" PRIx64, -lease) : sprintf(end, "%" PRIx64, lease);
+    waiter->key = slice_of(key, (size_t)(end - key));
+    const struct kv_op set = {
+        .type = KV_SET, .key = waiter->key, .lease = lease, .value = slice_of_field(request->value)
+    };
+    /* The read checks the permission that waiting will need. */
+    const struct kv_op ops[] = { set, { .type = KV_RANGE, .key = waiter->key } };
+    call_write(call, command_encode_program(ops, 2), on_enqueued);
+}
+
+static void on_lease_granted(struct call *call)
+{
+    if (!rpc_failed(call, 0))
+        enqueue(call);
+}
+
+void etcd_lock(struct call *call)
+{
+    const Etcd__LockRequest *request = call->rpc->request;
+    if (!check_request(call))
+        return;
+    struct lock_waiter *waiter = call->ctx = memory_new(sizeof *waiter);
+    waiter->lower = slice_of_field(name_with(call, request->name, '/'));
+    waiter->upper = slice_of_field(name_with(call, request->name, '/' + 1));
+    waiter->lease = request->lease != 0 ? (uint64_t)request->lease : random_id();
+    waiter->done = on_waited;
+    if (request->lease != 0) {
+        enqueue(call);
+        return;
+    }
+    const struct lease_info lease = { .id = waiter->lease, .ttl_ms = DEFAULT_TTL_MS };
+    call_write(call, command_encode_lease(&lease), on_lease_granted);
+}
+
+void etcd_campaign(struct call *call)
+{
+    etcd_lock(call); /* only the response differs */
+}
+
+/* ---- Unlock, Proclaim and Resign */
+
+/* False: the call has failed. */
+static bool check_key(struct call *call, ProtobufCBinaryData key, size_t value_size)
+{
+    bool valid = key.len > 0 && key.len <= KEY_SIZE_MAX && value_size <= VALUE_SIZE_MAX;
+    if (!valid)
+        rpc_fail(call, key.len == 0 ? ETCD_EMPTY_KEY : ETCD_TOO_LARGE);
+    return valid;
+}
+
+void etcd_unlock(struct call *call)
+{
+    const Etcd__UnlockRequest *request = call->rpc->request;
+    const struct kv_op op = { .type = KV_DELETE, .key = slice_of_field(request->key) };
+    if (check_key(call, request->key, 0))
+        call_write(call, command_encode_program(&op, 1), rpc_reply_done);
+}
+
+static void write_as_leader(struct call *call, enum kv_op_type type, void (*finish)(struct call *))
+{
+    const Etcd__ProclaimRequest *request = call->rpc->request;
+    if (request->leader == NULL) {
+        rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "\"leader\" field must be provided" });
+        return;
+    }
+    struct slice key = slice_of_field(request->leader->key), value = slice_of_field(request->value);
+    const struct kv_op ops[] = {
+        { .type = KV_GUARD,
+          .key = key,
+          .aspect = ASPECT_CREATE_REVISION,
+          .relation = RELATION_EQ,
+          .number = (uint64_t)request->leader->rev,
+          .skip = 1 },
+        { .type = type, .key = key, .value = value, .keep_lease = type == KV_SET },
+    };
+    if (check_key(call, request->leader->key, value.size))
+        call_write(call, command_encode_program(ops, 2), finish);
+}
+
+static void on_proclaimed(struct call *call)
+{
+    if (rpc_failed(call, 1))
+        return;
+    if (call->op.write.result->results[0].found)
+        rpc_reply_done(call);
+    else
+        rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "election: not leader" });
+}
+
+void etcd_proclaim(struct call *call)
+{
+    write_as_leader(call, KV_SET, on_proclaimed);
+}
+
+void etcd_resign(struct call *call)
+{
+    write_as_leader(call, KV_DELETE, rpc_reply_done);
+}
+
+/* ---- Leader and Observe */
+
+/* NULL: the call has failed. */
+static struct observer *observer_new(struct call *call)
+{
+    const Etcd__LockRequest *request = call->rpc->request;
+    if (!check_request(call))
+        return NULL;
+    struct observer *observer = rpc_state(call, sizeof *observer);
+    observer->oldest.key = name_with(call, request->name, '/');
+    observer->oldest.range_end = name_with(call, request->name, '/' + 1);
+    observer->oldest.sort_target = ETCD__RANGE_REQUEST__TARGET__CREATE;
+    observer->oldest.limit = 1;
+    return observer;
+}
+
+static Etcd__LeaderResponse *leader_of(struct call *call, const Etcd__RangeResponse *seen)
+{
+    Etcd__LeaderResponse *response = MESSAGE_NEW(&call->rpc->results, leader_response);
+    response->header = seen->header;
+    response->kv = seen->kvs[0];
+    return response;
+}
+
+static void reply_leader(struct call *call, Etcd__RangeResponse *seen)
+{
+    if (seen->n_kvs == 0)
+        rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "election: no leader" });
+    else
+        rpc_reply(call, leader_of(call, seen));
+}
+
+void etcd_leader(struct call *call)
+{
+    struct observer *observer = observer_new(call);
+    if (observer != NULL)
+        range_read(call, &observer->oldest, reply_leader);
+}
+
+/* An observer reads the candidates at each revision that changed them, so it misses no leader. */
+static void on_candidates_changed(struct call *call)
+{
+    struct observer *observer = call->rpc->state;
+    struct changes_head head;
+    if (rpc_failed(call, 0))
+        return;
+    if (call->op.watch.parts.n == 0) {
+        call_watch(call, &observer->watch, on_candidates_changed);
+        return;
+    }
+    changes_read_head(blob_slice(call->op.watch.parts.at[0]), &head);
+    op_clear_result(&call->op); /* the client may be slow */
+    observer->oldest.revision = (int64_t)head.at.revision;
+    observer->oldest.serializable = true;
+    observer->busy = false;
+    stream_wake(call);
+}
+
+static void send_leader(struct call *call, Etcd__RangeResponse *seen)
+{
+    struct observer *observer = call->rpc->state;
+    if (observer->oldest.revision > 0)
+        seen->header->revision = observer->oldest.revision;
+    if (seen->n_kvs > 0 && seen->kvs[0]->mod_revision != observer->sent_revision) {
+        observer->sent_revision = seen->kvs[0]->mod_revision;
+        stream_send(call, leader_of(call, seen));
+    }
+    observer->watch.revision = (uint64_t)seen->header->revision + 1;
+    observer->watch.part = 0;
+    rpc_drop_results(call);
+    call_watch(call, &observer->watch, on_candidates_changed);
+}
+
+static void observe(struct call *call)
+{
+    struct observer *observer = call->rpc->state;
+    if (observer->busy)
+        return;
+    observer->busy = true;
+    range_read(call, &observer->oldest, send_leader);
+}
+
+void etcd_observe(struct call *call)
+{
+    static const struct stream_events events = { observe, NULL };
+    struct observer *observer = observer_new(call);
+    if (observer == NULL)
+        return;
+    observer->watch.lower = slice_of_field(observer->oldest.key);
+    observer->watch.upper = slice_of_field(observer->oldest.range_end);
+    stream_open(call, &events);
+}

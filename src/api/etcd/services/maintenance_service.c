@@ -1,0 +1,171 @@
+/* maintenance_service.c - the status, alarms, hashes and health of this node. */
+#include "../rpc_stream.h"
+#include "services.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* ---- status and alarms */
+
+static bool is_raised(const struct node_status *node, Etcd__AlarmType type)
+{
+    return type == ETCD__ALARM_TYPE__NOSPACE ? node->no_space || node->at_quota
+                                              : node->doubt != DOUBT_NONE;
+}
+
+static void reply_status(struct call *call)
+{
+    const struct node_status *node = &call->node;
+    struct arena *arena = &call->rpc->arena;
+    Etcd__StatusResponse *response = MESSAGE_NEW(arena, status_response);
+    char text[64];
+    if (rpc_failed(call, 0))
+        return;
+    response->version = field_of_text(ETCD_VERSION);
+    response->dbsize = response->dbsizeinuse = (int64_t)call->op.stats->state.used_bytes;
+    response->leader = node->leader;
+    response->raftindex = node->commit;
+    response->raftterm = node->term;
+    response->raftappliedindex = node->applied;
+    response->islearner = node->learner;
+    if (node->leader == 0)
+        MESSAGE_ADD(arena, response, errors, field_of_text(error_of(ERR_NO_LEADER, NULL).text));
+    for (unsigned type = ETCD__ALARM_TYPE__NOSPACE; type <= ETCD__ALARM_TYPE__CORRUPT; type++) {
+        snprintf(text, sizeof text, "memberID:%" PRIu64 " alarm:%s ", node->id,
+                 etcd__alarm_type__descriptor.values[type].name);
+        if (is_raised(node, type))
+            MESSAGE_ADD(arena, response, errors, arena_copy(arena, slice_text(text)));
+    }
+    rpc_reply(call, response);
+}
+
+void etcd_status(struct call *call)
+{
+    call->op.stats = rpc_state(call, sizeof *call->op.stats);
+    call_submit(call, OP_STATUS, reply_status);
+}
+
+/* An alarm ends with its cause, so DEACTIVATE never has any to report as cleared. */
+static void reply_alarms(struct call *call)
+{
+    const Etcd__AlarmRequest *request = call->rpc->request;
+    struct arena *arena = &call->rpc->arena;
+    Etcd__AlarmResponse *response = MESSAGE_NEW(arena, alarm_response);
+    if (rpc_failed(call, 0))
+        return;
+    for (unsigned type = ETCD__ALARM_TYPE__NOSPACE; type <= ETCD__ALARM_TYPE__CORRUPT; type++) {
+        if (request->action != ETCD__ALARM_REQUEST__ACTION__GET || !is_raised(&call->node, type) ||
+            (request->alarm != ETCD__ALARM_TYPE__NONE && request->alarm != type))
+            continue;
+        Etcd__Alarm *alarm = MESSAGE_NEW(arena, alarm);
+        alarm->memberid = call->node.id;
+        alarm->alarm = type;
+        MESSAGE_ADD(arena, response, alarms, alarm);
+    }
+    rpc_reply(call, response);
+}
+
+void etcd_alarm(struct call *call)
+{
+    const Etcd__AlarmRequest *request = call->rpc->request;
+    if (request->action == ETCD__ALARM_REQUEST__ACTION__ACTIVATE)
+        rpc_fail(call, (struct rpc_error){ GRPC_UNIMPLEMENTED, "clients cannot raise alarms" });
+    else
+        call_submit(call, OP_STATUS, reply_alarms);
+}
+
+/* There is nothing to do: LMDB reuses free pages. */
+void etcd_defragment(struct call *call)
+{
+    call_submit(call, OP_STATUS, rpc_reply_done);
+}
+
+/* ---- hashes: equal on all members, but not equal to etcd's */
+
+static void reply_digest(struct call *call)
+{
+    Etcd__HashResponse response = ETCD__HASH_RESPONSE__INIT;
+    response.hash = (uint32_t)call->node.digest;
+    if (!rpc_failed(call, 0))
+        rpc_reply(call, &response);
+}
+
+void etcd_hash(struct call *call)
+{
+    call_submit(call, OP_STATUS, reply_digest);
+}
+
+struct hashing {
+    uint64_t hash;
+    uint64_t latest; /* the store's revision at the start */
+};
+
+static void hash_page(struct call *call)
+{
+    struct hashing *hashing = call->rpc->state;
+    struct kv_item item;
+    if (rpc_failed(call, 0))
+        return;
+    for (size_t at = 0; kv_page_next(&call->op.list.items, &at, &item);)
+        hashing->hash = checksum(checksum(hashing->hash + item.revision, item.key), item.value);
+    if (call->op.list.more) {
+        op_next_page(&call->op);
+        call_submit_op(call, hash_page);
+        return;
+    }
+    Etcd__Header header = rpc_header(call, hashing->latest);
+    Etcd__HashResponse response = ETCD__HASH_RESPONSE__INIT;
+    response.header = &header;
+    response.hash = (uint32_t)hashing->hash;
+    response.compact_revision = call->node.compacted > 0 ? (int64_t)call->node.compacted : -1;
+    rpc_reply(call, &response);
+}
+
+static void begin_hashing(struct call *call)
+{
+    const Etcd__HashRequest *request = call->rpc->request;
+    struct hashing *hashing = rpc_state(call, sizeof *hashing);
+    if (rpc_failed(call, 0))
+        return;
+    hashing->hash = 1;
+    hashing->latest = call->node.revision;
+    uint64_t revision = request->revision > 0 ? (uint64_t)request->revision : hashing->latest;
+    call->parameters.consistency = CONSISTENCY_STALE; /* that revision does not change */
+    if (revision > hashing->latest)
+        rpc_fail(call, error_of(ERR_OUT_OF_RANGE, NULL));
+    else if (revision < call->node.compacted)
+        rpc_fail(call, error_of(ERR_COMPACTED, NULL));
+    else
+        call_list(call, &(struct list_query) { .limit = PAGE_KEYS_MAX }, revision, hash_page);
+}
+
+void etcd_hash_keys(struct call *call)
+{
+    call_submit(call, OP_BARRIER, begin_hashing);
+}
+
+/* ---- gRPC's health check means what /livez means, as in etcd */
+
+static void send_health(struct call *call)
+{
+    Etcd__HealthResponse response = ETCD__HEALTH_RESPONSE__INIT;
+    response.status = ETCD__HEALTH_RESPONSE__STATUS__SERVING;
+    stream_send(call, &response);
+    rpc_fail(call, ETCD_OK);
+}
+
+/* As a stream of one message, because rpc_reply would add a header. */
+static void reply_health(struct call *call)
+{
+    static const struct stream_events events = { send_health, NULL };
+    stream_open(call, &events);
+}
+
+void etcd_health(struct call *call)
+{
+    const Etcd__HealthRequest *request = call->rpc->request;
+    if (request->service[0] != '\0')
+        rpc_fail(call, (struct rpc_error){ GRPC_NOT_FOUND, "unknown service" });
+    else
+        call_submit(call, OP_STATUS, reply_health);
+}

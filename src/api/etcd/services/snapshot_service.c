@@ -1,0 +1,102 @@
+/* snapshot_service.c - a backup for etcd's clients: the file of GET /snapshot, followed by its
+ * SHA-256, which they insist on.  The call's op describes the copy; a child reads the parts. */
+#include "../rpc_stream.h"
+#include "services.h"
+
+#include <holdfast/log.h>
+#include <holdfast/backup_checksums.h>
+
+#include <inttypes.h>
+
+enum { PART_SIZE = 64 * 1024 };
+
+struct transfer {
+    struct sums *sums;
+    uint64_t left;
+    bool reading;
+};
+
+static void send_bytes(struct call *call, struct slice bytes)
+{
+    const struct transfer *transfer = call->rpc->state;
+    Etcd__SnapshotResponse response = ETCD__SNAPSHOT_RESPONSE__INIT;
+    response.remaining_bytes = transfer->left;
+    response.blob = field_of(bytes);
+    stream_send(call, &response);
+}
+
+static void send_part(struct call *child)
+{
+    struct call *call = *(struct call **)child->ctx;
+    struct transfer *transfer = call->rpc->state;
+    if (child->op.err == OK) {
+        struct slice part = blob_slice(child->op.backup_read.bytes);
+        transfer->left -= part.size;
+        sums_add(transfer->sums, part.data, part.size);
+        send_bytes(call, part);
+    } else {
+        rpc_fail(call, error_of(child->op.err, NULL));
+    }
+    transfer->reading = false;
+    stream_end_child(call, child);
+    stream_wake(call);
+}
+
+static void send_trailer(struct call *call)
+{
+    const struct transfer *transfer = call->rpc->state;
+    unsigned char digest[SHA256_SIZE];
+    sums_sha256_bytes(transfer->sums, digest);
+    send_bytes(call, slice_of(digest, sizeof digest));
+    log_info("sent a snapshot to a client", "index=%" PRIu64 " bytes=%" PRIu64,
+             call->op.backup_open.info.index, call->op.backup_open.info.size);
+    rpc_fail(call, ETCD_OK);
+}
+
+static void on_ready(struct call *call)
+{
+    struct transfer *transfer = call->rpc->state;
+    if (transfer->left == 0) {
+        send_trailer(call);
+    } else if (!transfer->reading) {
+        struct call *child = stream_child(call, sizeof(struct call *));
+        *(struct call **)child->ctx = call;
+        call_prepare(child, OP_BACKUP_READ)->backup_read = (struct backup_read_op) {
+            .id = call->op.backup_open.id,
+            .offset = call->op.backup_open.info.size - transfer->left,
+            .size = transfer->left < PART_SIZE ? (size_t)transfer->left : PART_SIZE,
+        };
+        transfer->reading = true;
+        call_submit_op(child, send_part);
+    }
+}
+
+static void on_closed(struct call *call)
+{
+    struct transfer *transfer = call->rpc->state;
+    call_close_backup(call->worker, call->op.backup_open.id);
+    sums_free(transfer->sums);
+}
+
+static void on_snapshot_created(struct call *call)
+{
+    static const struct stream_events events = { on_ready, on_closed };
+    if (rpc_failed(call, 0))
+        return;
+    struct transfer *transfer = rpc_state(call, sizeof *transfer);
+    transfer->sums = sums_new();
+    transfer->left = call->op.backup_open.info.size;
+    stream_open(call, &events);
+}
+
+static void on_read_barrier(struct call *call)
+{
+    if (!rpc_failed(call, 0))
+        call_submit(call, OP_BACKUP_OPEN, on_snapshot_created);
+}
+
+/* As in etcd, a node without a leader gives what it has: that is when a backup is needed most. */
+void etcd_snapshot(struct call *call)
+{
+    rpc_read_available(call, on_read_barrier);
+}

@@ -1,0 +1,266 @@
+/* http_worker.c - an HTTP event loop: its listener, thread and shutdown. */
+#include "handlers.h"
+
+#include <holdfast/panic.h>
+#include <holdfast/thread.h>
+
+#include <event2/event.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    HEADERS_TIMEOUT_MS = 10 * 1000,
+    BODY_TIMEOUT_MS = 30 * 1000,
+    IDLE_TIMEOUT_MS = 120 * 1000,
+    WRITE_TIMEOUT_MS = 30 * 1000,
+    PROBE_EVICT_AFTER_MS = 50,
+    PROBE_TIMEOUT_MS = 400,
+    EVICT_AFTER_MS = 1000,
+    REFRESH_MS = 50,
+    PRIORITIES = 2, /* tasks run after the socket events of a poll */
+};
+
+/* ---- requests */
+
+static void on_request(void *worker, struct http_request *request)
+{
+    route_request(call_new(worker, request), false);
+}
+
+void worker_handle_peer(struct worker *worker, struct http_request *request)
+{
+    struct call *call = call_new(worker, request);
+    call->from_node = true;
+    call->op.credential.kind = CREDENTIAL_NODE;
+    route_request(call, true);
+}
+
+/* If the client has hung up, its read is cancelled, but never its write. */
+static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_reason why)
+{
+    struct call *call = http_request_user(request);
+    (void)arg;
+    call->hung_up = call->hung_up || why == HTTP_HUNG_UP;
+    bool may_end = op_is_read(&call->op) || call->op.type == OP_WATCH ||
+                   (op_is_write(&call->op) && why == HTTP_CONNECTION_NEEDED);
+    if (may_end)
+        atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
+    return may_end;
+}
+
+static size_t on_error_body(void *arg, int status, const char *code, const char *message,
+                             char *out, size_t size)
+{
+    (void)arg;
+    (void)status;
+    return reply_error_body(code, message, out, size);
+}
+
+static size_t on_error_headers(void *arg, struct http_header *out, size_t max)
+{
+    struct worker *worker = arg;
+
+    worker->error_headers.n = 0;
+    reply_common_headers(worker, worker_node_status(worker), &worker->error_headers);
+    size_t n = worker->error_headers.n < max ? worker->error_headers.n : max;
+    memcpy(out, worker->error_headers.at, n * sizeof *out);
+    return n;
+}
+
+/* The server's limits are divided among its threads. */
+static struct http_config listen_config(const struct worker *worker)
+{
+    const struct api_config *config = &worker->api->config;
+    unsigned parts = config->http_threads > 0 ? config->http_threads : 1;
+    return (struct http_config) {
+        .headers_max = REQUEST_HEADERS_MAX,
+        .body_max = REQUEST_BODY_MAX,
+        .connections_max = (config->connections_max + parts - 1) / parts,
+        .evict_after_ms = EVICT_AFTER_MS,
+        .held_max = HTTP_HELD_MAX / parts,
+        .held_max_all = HTTP_HELD_MAX,
+        .headers_timeout_ms = HEADERS_TIMEOUT_MS,
+        .body_timeout_ms = BODY_TIMEOUT_MS,
+        .idle_timeout_ms = IDLE_TIMEOUT_MS,
+        .write_timeout_ms = WRITE_TIMEOUT_MS,
+        /* On the main loop, below the peers; on a worker, equal to the tasks that deliver
+         * results. */
+        .priority = event_base_get_npriorities(worker->base) - 1,
+    };
+}
+
+static enum err listen_with(struct worker *worker, const struct http_config *http,
+                            http_handler_fn *handler, struct http_server **out, char *message)
+{
+    enum err err =
+        http_server_new(worker->base, http, handler, on_error_body, worker, out, message);
+    if (err == OK) {
+        http_server_set_error_headers(*out, on_error_headers);
+        http_server_set_cancel(*out, on_cancel);
+    }
+    return err;
+}
+
+enum err worker_listen(struct worker *worker, const struct worker *port_owner, char *message)
+{
+    struct http_config http = listen_config(worker);
+    http.address = worker->api->config.listen;
+    http.port_owner = port_owner != NULL ? port_owner->http : NULL;
+    http.tls = worker->api->config.tls;
+    http.grpc_too_large = ETCD_TOO_LARGE_TEXT;
+    return listen_with(worker, &http, on_request, &worker->http, message);
+}
+
+/* Their responses contain no client data. */
+static bool is_probe(const struct http_request *request)
+{
+    static const char *const paths[] = { "/livez", "/readyz", "/leader", "/health", "/metrics" };
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
+        if (slice_equal(http_request_path(request), slice_text(paths[i])))
+            return (http_request_method(request) & (HTTP_GET | HTTP_HEAD)) != 0;
+    return false;
+}
+
+static void on_probe(void *worker, struct http_request *request)
+{
+    struct call *call = call_new(worker, request);
+    call->is_probe = true;
+    call->op.credential.kind = CREDENTIAL_NODE;
+    if (is_probe(request))
+        route_request(call, false);
+    else
+        call_fail_err(call, ERR_NO_ROUTE,
+                      "this port answers only GET /livez, /readyz, /leader, /health and /metrics");
+}
+
+enum err worker_listen_probes(struct worker *worker, char *message)
+{
+    struct http_config http = listen_config(worker);
+    http.address = worker->api->config.probes_listen;
+    http.body_max = 1;
+    http.connections_max = PROBES_MAX;
+    /* Any client can occupy these connections, so the timeouts are short: a real probe arrives in
+     * one piece and is answered immediately. */
+    http.evict_after_ms = PROBE_EVICT_AFTER_MS;
+    http.headers_timeout_ms = http.idle_timeout_ms = PROBE_TIMEOUT_MS;
+    return listen_with(worker, &http, on_probe, &worker->probes, message);
+}
+
+/* ---- a worker's thread */
+
+static void *run_worker(void *arg)
+{
+    struct worker *worker = arg;
+    if (event_base_dispatch(worker->base) < 0)
+        panic(EXIT_STATUS_IO, "the event loop of an HTTP thread failed");
+    return NULL;
+}
+
+bool worker_start(struct worker *worker)
+{
+    char name[16];
+    if (!worker->has_thread)
+        return true;
+    snprintf(name, sizeof name, "http-%u", (unsigned)(worker - worker->api->workers));
+    worker->running = thread_start(&worker->thread, name, run_worker, worker);
+    return worker->running;
+}
+
+static void stop(struct worker *worker)
+{
+    worker->stopping = true;
+    if (worker->http != NULL)
+        http_server_stop(worker->http);
+    if (worker->probes != NULL)
+        http_server_stop(worker->probes);
+    call_stop_streams(worker);
+}
+
+static void run_stop(struct task *task)
+{
+    stop((struct worker *)(void *)((char *)task - offsetof(struct worker, stop)));
+}
+
+static void run_end(struct task *task)
+{
+    struct worker *worker = (struct worker *)(void *)((char *)task - offsetof(struct worker, end));
+    stop(worker);
+    event_base_loopbreak(worker->base);
+}
+
+void worker_stop(struct worker *worker)
+{
+    if (worker->has_thread)
+        task_outbox_put(&worker->from_main, &worker->stop);
+    else
+        stop(worker);
+}
+
+void worker_join(struct worker *worker)
+{
+    if (worker->running) {
+        task_outbox_put(&worker->from_main, &worker->end);
+        task_outbox_flush(&worker->from_main); /* after all earlier tasks */
+        pthread_join(worker->thread, NULL);
+        worker->running = false;
+        task_outbox_flush(&worker->to_main);
+    }
+    worker->has_thread = false;
+    worker->stopping = true;
+    call_stop_streams(worker);
+}
+
+/* ---- setup and teardown */
+
+static void on_refresh(int fd, short what, void *worker)
+{
+    (void)fd, (void)what;
+    worker_node_status(worker);
+}
+
+static bool init_worker(struct worker *worker)
+{
+    const struct timeval interval = { 0, REFRESH_MS * 1000 };
+    worker->has_thread = true;
+    worker->base = event_base_new();
+    if (worker->base == NULL || event_base_priority_init(worker->base, PRIORITIES) != 0)
+        return false;
+    task_outbox_init(&worker->to_main, worker->base, &worker->api->inbox);
+    task_outbox_init(&worker->from_main, worker->api->base, &worker->inbox);
+    worker->refresh = event_new(worker->base, -1, EV_PERSIST, on_refresh, worker);
+    return task_inbox_init(&worker->inbox, worker->base) && worker->refresh != NULL &&
+           event_add(worker->refresh, &interval) == 0;
+}
+
+bool worker_init(struct worker *worker, struct api *api, struct event_base *base)
+{
+    worker->api = api;
+    worker->base = base;
+    worker->stop.run = run_stop;
+    worker->end.run = run_end;
+    TAILQ_INIT(&worker->calls);
+    TAILQ_INIT(&worker->streams);
+    worker->ops = memory_new_array(BATCH_OPS_MAX, sizeof *worker->ops);
+    worker_node_status(worker); /* at once: there is no other thread yet */
+    return base != NULL || init_worker(worker);
+}
+
+void worker_fini(struct worker *worker)
+{
+    struct call *call;
+    worker->stopping = true;
+    while ((call = TAILQ_FIRST(&worker->calls)) != NULL)
+        call_abandon(call);
+    http_server_free(worker->http);
+    http_server_free(worker->probes);
+    if (worker->base != worker->api->base) {
+        task_outbox_fini(&worker->from_main);
+        task_outbox_fini(&worker->to_main);
+        task_inbox_fini(&worker->inbox);
+        if (worker->refresh != NULL)
+            event_free(worker->refresh);
+        if (worker->base != NULL)
+            event_base_free(worker->base);
+    }
+    free(worker->ops);
+}

@@ -1,0 +1,115 @@
+/* http_worker.h - the server and its fronts.
+ *
+ * A front is one HTTP event loop: the node's own, or that of a worker thread (--http-threads).  It
+ * owns its connections, its calls and its counters, and all handlers run on its thread. */
+#ifndef API_HTTP_WORKER_H
+#define API_HTTP_WORKER_H
+
+#include "security/cross_origin.h"
+#include "parameters.h"
+#include "task_queue.h"
+
+#include <holdfast/api.h>
+#include <holdfast/histogram.h>
+#include <holdfast/limits.h>
+
+#include <stdatomic.h>
+
+struct call;
+struct route;
+
+enum route_class { CLASS_READ, CLASS_WRITE, CLASS_LIST, CLASS_BATCH, CLASS_OTHER, ROUTE_CLASSES };
+
+enum { ROUTES_MAX = 64, STATUS_SLOTS = 24 };
+
+/* Answers by route and status.  Two rows more: for requests that match no route, and for etcd's
+ * API. */
+enum { ROW_NONE, ROW_ETCD, OTHER_ROWS };
+struct route_counts {
+    uint64_t by_status[STATUS_SLOTS];
+};
+
+/* The headers of one answer, and the room for their values. */
+struct reply_headers {
+    struct http_header at[24];
+    size_t n;
+    char leader[ADDRESS_MAX + sizeof "https://"];
+    char revision[21], term[21], retry_after[21], etag[24], staleness[32],
+        trace[TRACE_PARENT_SIZE + 1];
+};
+
+struct worker {
+    struct api *api;
+    bool has_thread; /* it has a thread of its own */
+    struct event_base *base;
+    struct http_server *http; /* NULL: no listener, only requests from api_handle */
+    struct http_server *probes; /* the plain port for probes; or NULL */
+    bool stopping;
+    TAILQ_HEAD(call_list, call) calls; /* not answered yet */
+    struct call_list streams;          /* to be ended when the server stops (call_on_stop) */
+    uint64_t written;                  /* the latest revision that a write in that API returned */
+    atomic_uint_fast64_t n_calls;      /* of `calls`; the node's loop looks at it, too */
+
+    /* of a worker */
+    pthread_t thread;
+    bool running;
+    struct task_inbox inbox;
+    struct task_outbox to_main;
+    struct task_outbox from_main; /* the loop's end: to `inbox` */
+    struct task stop, end;
+    struct event *refresh;   /* a timer, for `node` */
+
+    struct node_status node; /* for answers that no operation precedes */
+    bool refreshing;
+    struct reply_headers error_headers;
+    struct kv_op *ops;       /* BATCH_OPS_MAX elements, scratch within one function */
+    struct route_counts counts[ROUTES_MAX + 1];
+    struct histogram latency[ROUTE_CLASSES];
+    uint64_t errors[ERR_COUNT], rate_limited;
+    unsigned slow_requests; /* since the last one that was logged */
+    uint64_t slow_logged_ms;
+};
+
+struct api {
+    struct api_config config;
+    struct event_base *base;
+    struct node *node;        /* call.c alone uses it */
+    struct identity identity; /* the node's */
+    struct parameter_defaults defaults;
+    atomic_uint slow_ms; /* log requests that take this long; 0: none */
+    atomic_uint logins;     /* that wait for the cluster */
+    struct hasher *hasher;  /* NULL until a password is hashed */
+    bool hasher_stopped;
+    atomic_size_t reserved; /* see rpc_reserve */
+    struct browser_rules browsers;
+    uint64_t started_ms;
+    bool stopping;
+    bool detached;            /* from the node: no operation may begin any more */
+    const struct route *routes;
+    size_t n_routes;
+    struct worker *workers;     /* [0] on the node's loop, which also serves the raft port */
+    unsigned n_workers;
+    struct task_inbox inbox;  /* what workers send to the node's loop */
+};
+
+/* On `base`, or with a thread of its own if that is NULL; does not listen or run yet.  False: out
+ * of system resources. */
+bool worker_init(struct worker *worker, struct api *api, struct event_base *base);
+/* Listens: at the server's address, or where `port_owner` does (NULL: none). */
+MUST_CHECK enum err worker_listen(struct worker *worker, const struct worker *port_owner,
+                                 char *message);
+/* Also listens for probes, without TLS. */
+MUST_CHECK enum err worker_listen_probes(struct worker *worker, char *message);
+bool worker_start(struct worker *worker); /* a worker's thread.  False: it could not be created */
+/* No new requests; ends idle connections and streams.  From the node's loop. */
+void worker_stop(struct worker *worker);
+/* Stops a worker's thread once it has answered all completed ops; from then on its calls belong to
+ * the caller's thread. */
+void worker_join(struct worker *worker);
+/* Answers open requests and closes the connections. */
+void worker_fini(struct worker *worker);
+
+/* For a request on the raft port. */
+void worker_handle_peer(struct worker *worker, struct http_request *request);
+
+#endif

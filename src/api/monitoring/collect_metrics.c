@@ -1,0 +1,95 @@
+/* collect_metrics.c - collects what /stats and /metrics report: from the node, then from thread to
+ * thread, since each reads its own counters. */
+#include "tls_status.h"
+#include "metrics.h"
+
+#include <holdfast/panic.h>
+
+static void add_http(struct http_stats *sum, const struct http_stats *more)
+{
+    sum->connections_open += more->connections_open;
+    sum->connections_total += more->connections_total;
+    sum->connections_refused += more->connections_refused;
+    sum->connections_evicted += more->connections_evicted;
+    sum->bytes_held += more->bytes_held;
+    sum->requests += more->requests;
+    sum->rejected_requests += more->rejected_requests;
+    sum->timeouts += more->timeouts;
+    sum->bytes_in += more->bytes_in;
+    sum->bytes_out += more->bytes_out;
+}
+
+static void add_worker(struct collected *collected, const struct worker *worker)
+{
+    const struct api_config *config = &worker->api->config;
+    struct http_stats http;
+
+    collected->open += atomic_load_explicit(&worker->n_calls, memory_order_relaxed);
+    for (size_t i = 0; i <= ROUTES_MAX; i++)
+        for (size_t slot = 0; slot < STATUS_SLOTS; slot++)
+            collected->counts[i].by_status[slot] += worker->counts[i].by_status[slot];
+    for (size_t i = 0; i < ROUTE_CLASSES; i++)
+        histogram_merge(&collected->latency[i], &worker->latency[i]);
+    for (size_t i = 0; i < ERR_COUNT; i++)
+        collected->errors[i] += worker->errors[i];
+    collected->rate_limited += worker->rate_limited;
+    if (worker->http == NULL)
+        return;
+    http_server_stats(worker->http, &http);
+    add_http(&collected->http, &http);
+    if (worker->has_thread)
+        collected->http_cpu_us += config->cpu_us(config->arg);
+}
+
+static void visit_main(struct call *call);
+
+static void visit_worker(struct call *call)
+{
+    struct collected *collected = call->ctx;
+    struct worker *worker = &call->worker->api->workers[collected->next_worker++];
+    add_worker(collected, worker);
+    call_to_main(call, worker, visit_main);
+}
+
+static void visit_main(struct call *call)
+{
+    struct collected *collected = call->ctx;
+    struct api *api = call->worker->api;
+    const struct api_config *config = &api->config;
+
+    if (collected->next_worker == api->n_workers) {
+        collected->has_network = config->network_stats != NULL;
+        if (collected->has_network)
+            config->network_stats(config->arg, &collected->network);
+        if (config->tracer != NULL)
+            tracer_stats(config->tracer, &collected->tracer);
+        collected->certificate_expiry_s = (uint64_t)tls_status_expiry(api);
+        collected->loop_cpu_us = config->cpu_us(config->arg);
+        call_from_main(call, call->worker, collected->finish);
+    } else {
+        call_from_main(call, &api->workers[collected->next_worker], visit_worker);
+    }
+}
+
+/* On the leader the op includes each member's progress; other nodes do not know it. */
+static void on_node_status(struct call *call)
+{
+    struct collected *collected = call->ctx;
+    collected->status = call->node;
+    collected->has_progress = call->op.type == OP_INFO && call->op.err == OK;
+    if (collected->has_progress)
+        collected->view = *call->op.info.view;
+    if (call->op.type == OP_STATUS && call->node.role == RAFT_LEADER)
+        call_submit(call, OP_INFO, on_node_status);
+    else
+        call_to_main(call, call->worker, visit_main);
+}
+
+void metrics_collect(struct call *call, void (*finish)(struct call *call))
+{
+    struct collected *collected = call->ctx = memory_new(sizeof *collected);
+    collected->finish = finish;
+    call->op.stats = &collected->node;
+    call->op.cluster = &collected->cluster;
+    call_submit(call, OP_STATUS, on_node_status);
+}

@@ -1,0 +1,195 @@
+/* node_info.c - information about this node: /status, /version, and the list of routes. */
+#include "alarms.h"
+#include "tls_status.h"
+#include "../handlers.h"
+
+#include <event2/event.h>
+#include <stdio.h>
+
+enum { WAITING_SILENCE_MS = 2000 };
+
+const char *info_state_name(enum raft_role role)
+{
+    switch (role) {
+    case RAFT_LEADER:
+        return "leader";
+    case RAFT_PRECANDIDATE: /* reported as a candidate */
+    case RAFT_CANDIDATE:
+        return "candidate";
+    case RAFT_FOLLOWER:
+        break;
+    }
+    return "follower";
+}
+
+void info_member_id(struct json *out, const char *name, raft_id id)
+{
+    if (id != 0)
+        json_id(out, name, id);
+    else
+        json_null(out, name);
+}
+
+void info_member_text(struct json *out, const char *name, const char *text)
+{
+    if (text != NULL && text[0] != '\0')
+        json_text(out, name, text);
+    else
+        json_null(out, name);
+}
+
+void info_write_leader(struct json *out, const struct api *api, const struct node_status *status,
+                       const struct node_cluster *cluster)
+{
+    const char *name = NULL;
+    char url[ADDRESS_MAX + sizeof "https://"] = "";
+
+    for (uint32_t i = 0; i < cluster->n; i++)
+        if (cluster->at[i].id == status->leader)
+            name = cluster->at[i].name;
+    info_member_id(out, "leader", status->leader);
+    info_member_text(out, "leader_name", name);
+    if (status->leader != 0 && status->leader_http[0] != '\0')
+        stpcpy(stpcpy(url, api_url_scheme(api)), status->leader_http);
+    info_member_text(out, "leader_url", url);
+}
+
+/* ---- /status */
+
+void info_write_alarms(struct json *out, const struct api *api, const struct node_status *status)
+{
+    bool raised[ALARMS];
+    alarms_of(api, status, raised);
+    json_open(out, "alarms", '[');
+    for (int i = 0; i < ALARMS; i++)
+        if (raised[i])
+            json_text(out, NULL, alarm_name((enum alarm)i));
+    json_close(out, ']');
+}
+
+/* The members that a new cluster is still waiting for. */
+static void write_waiting(struct json *out, const struct node_cluster *cluster)
+{
+    json_open(out, "waiting_for", '[');
+    for (uint32_t i = 0; i < cluster->n; i++)
+        if (cluster->at[i].silence_ms > WAITING_SILENCE_MS)
+            json_text(out, NULL, cluster->at[i].raft_addr);
+    json_close(out, ']');
+}
+
+/* The progress of a snapshot fetch. */
+static void write_fetch(struct json *out, const struct node_status *status)
+{
+    if (!status->fetching) {
+        json_null(out, "snapshot_fetch");
+        return;
+    }
+    char text[64] = "asking for a snapshot";
+    uint64_t percent = status->fetch_size > 0 ? status->fetch_bytes * 100 / status->fetch_size : 0;
+    if (status->fetch_size > 0)
+        snprintf(text, sizeof text, "fetching a snapshot: %u %%", (unsigned)percent);
+    json_open(out, "snapshot_fetch", '{');
+    json_text(out, "text", text);
+    json_u64(out, "percent", percent);
+    json_u64(out, "bytes", status->fetch_bytes);
+    json_u64(out, "size", status->fetch_size);
+    json_close(out, '}');
+}
+
+static void status_done(struct call *call)
+{
+    const struct api *api = call->worker->api;
+    const struct identity *identity = &api->identity;
+    const struct node_status *status = &call->node;
+    char ahead[24];
+    struct json out;
+
+    json_init_object(&out);
+    json_id(&out, "id", status->id);
+    json_text(&out, "name", identity->name);
+    json_id(&out, "cluster_id", identity->cluster);
+    if (identity->recovered_from != 0)
+        json_id(&out, "recovered_from", identity->recovered_from);
+    json_text(&out, "state", info_state_name(status->role));
+    json_u64(&out, "term", status->term);
+    info_member_id(&out, "voted_for", status->vote);
+    info_write_leader(&out, api, status, call->op.cluster);
+    json_u64(&out, "commit_index", status->commit);
+    json_u64(&out, "applied_index", status->applied);
+    json_u64(&out, "durable_index", status->durable);
+    json_u64(&out, "log_first_index", status->first);
+    json_u64(&out, "log_last_index", status->last);
+    json_bool(&out, "catching_up", status->catching_up);
+    json_u64_or_null(&out, "revision", !status->catching_up, status->revision);
+    json_u64_or_null(&out, "keys", !status->catching_up, status->keys);
+    if (call->op.err == OK)
+        json_id(&out, "digest", status->digest);
+    json_u64_or_null(&out, "leader_silence_ms",
+                     status->leader != 0 && status->leader_silence_ms != UINT64_MAX,
+                     status->leader_silence_ms);
+    json_u64(&out, "heartbeat_ms", status->heartbeat_ms);
+    json_u64(&out, "log_write_us", status->log_write_us);
+    json_u64(&out, "majority_round_trip_us", status->majority_round_trip_us);
+    snprintf(ahead, sizeof ahead, "%lld", (long long)status->clock_ahead_ms);
+    json_digits(&out, "clock_ahead_ms", slice_text(ahead));
+    json_text(&out, "storage", api->config.storage);
+    json_text(&out, "version", PACKAGE_VERSION);
+    json_u64(&out, "cluster_version", status->cluster_version);
+    json_u64(&out, "uptime_ms",
+                    api->config.now_ms(api->config.arg) - api->started_ms);
+    json_u64(&out, "time_ms", status->wall_ms);
+    json_bool(&out, "stopping", status->stopping);
+    if (status->bootstrapping)
+        write_waiting(&out, call->op.cluster);
+    write_fetch(&out, status);
+    tls_status_write(&out, api, status->wall_ms);
+    info_write_alarms(&out, api, status);
+    if (status->pinned_by != 0)
+        json_u64(&out, "pinned_by", (uint64_t)status->pinned_by);
+    call_reply_object(call, 200, &out);
+}
+
+/* The digest confirms guesses of any part of the state, so it needs the permission to read all of
+ * it.  Admission has verified the identity; a denied operation still returns the status. */
+void info_status(struct call *call)
+{
+    if (call->op.credential.kind == CREDENTIAL_TOKEN ||
+        call->op.credential.kind == CREDENTIAL_CERTIFICATE) {
+        call->op.need.areas = AREA_BACKUP;
+        call->refused = NULL;
+    }
+    call->op.cluster = call->ctx = memory_new(sizeof *call->op.cluster);
+    call_submit(call, OP_STATUS, status_done);
+}
+
+/* ---- /version and / */
+
+void info_version(struct call *call)
+{
+    struct json out;
+
+    json_init_object(&out);
+    json_text(&out, "holdfast", PACKAGE_VERSION);
+    json_u64(&out, "api", 1);
+    json_text(&out, "etcdserver", ETCD_VERSION);
+    json_text(&out, "etcdcluster", "3.4.0");
+    info_member_text(&out, "lmdb", call->worker->api->config.lmdb_version);
+    json_text(&out, "libevent", event_get_version());
+    call_reply_object(call, 200, &out);
+}
+
+void info_routes(struct call *call)
+{
+    const struct api *api = call->worker->api;
+    struct json out;
+
+    json_init_object(&out);
+    json_text(&out, "holdfast", PACKAGE_VERSION);
+    json_text(&out, "documentation", "man 7 holdfast-api");
+    json_open(&out, "routes", '[');
+    for (size_t i = 0; i < api->n_routes; i++)
+        if (api->routes[i].callers != FOR_NODES)
+            json_text(&out, NULL, api->routes[i].label);
+    json_close(&out, ']');
+    call_reply_object(call, 200, &out);
+}

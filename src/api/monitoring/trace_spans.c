@@ -1,0 +1,54 @@
+/* trace_spans.c - see trace_spans.h. */
+#include "trace_spans.h"
+
+#include <string.h>
+
+_Static_assert(offsetof(struct trace_context, sampled) == FORWARD_TRACE_SIZE,
+               "a context begins with the two ids that are forwarded");
+
+void spans_begin(struct call *call)
+{
+    tracer_begin(call->worker->api->config.tracer, http_request_header(call->http, "traceparent"),
+                 &call->trace, call->trace_parent);
+}
+
+/* The leader's log write runs in parallel with replication, and a commit need not wait for it. */
+static void add_stages(struct tracer *tracer, const struct trace_context *of,
+                       const struct write_timing *timing, uint64_t took_us)
+{
+    uint64_t staged_us = timing->queue_us + timing->replicate_us;
+    if (staged_us == 0 || staged_us > took_us)
+        return;
+    uint64_t proposed_us = took_us - timing->queue_us;
+    bool logged = timing->log_us > 0 && timing->log_us < proposed_us;
+    tracer_add_child(tracer, of, "queue", took_us, proposed_us);
+    tracer_add_child(tracer, of, "log", proposed_us, logged ? proposed_us - timing->log_us : 0);
+    tracer_add_child(tracer, of, "replicate", proposed_us, took_us - staged_us);
+    tracer_add_child(tracer, of, "apply", took_us - staged_us, 0);
+}
+
+void spans_end(const struct call *call, int status, uint64_t took_us)
+{
+    const struct op *op = &call->op;
+    struct tracer *tracer = call->worker->api->config.tracer;
+    if (!call->trace.sampled)
+        return;
+    struct trace_span span = { .context = call->trace,
+                               .name = call->route != NULL ? call->route->label : "none",
+                               .server = true,
+                               .status = status,
+                               .began_us = took_us };
+    memcpy(span.parent, call->trace_parent, sizeof span.parent);
+    tracer_add(tracer, span);
+    if (op_is_write(op))
+        add_stages(tracer, &call->trace, &op->write.timing, took_us);
+}
+
+void api_trace_forwarded(struct tracer *tracer, const struct op *op, uint64_t took_us)
+{
+    struct trace_span span = { .name = "forwarded write", .server = true, .began_us = took_us };
+    memcpy(&span.context, op->write.trace.data, FORWARD_TRACE_SIZE);
+    trace_start_child(&span.context, span.parent);
+    tracer_add(tracer, span);
+    add_stages(tracer, &span.context, &op->write.timing, took_us);
+}

@@ -1,0 +1,238 @@
+/* auth_json.c - see auth_json.h. */
+#include "auth_json.h"
+
+#include "../json_reader.h"
+#include "../../parameters.h"
+
+#include <holdfast/limits.h>
+#include <holdfast/text.h>
+
+#include <stdio.h>
+
+static const char permission_example[] =
+    "{\"prefix\":\"app/\",\"access\":\"read\"}, {\"key\":\"a\",\"access\":\"write\"} or "
+    "{\"admin\":[\"members\"]}";
+
+/* ---- permissions */
+
+static bool read_areas(const struct cJSON *first, const char *where, struct auth_permission *out,
+                       struct problem *problem)
+{
+    out->scope = SCOPE_ADMIN;
+    for (const struct cJSON *at = first; at != NULL; at = json_next(at)) {
+        struct slice name;
+        if (!json_read_text(at, where, &name, problem))
+            return false;
+        uint32_t area = auth_area_of(name);
+        if (area == 0)
+            return problem_set(problem, ERR_BAD_REQUEST, "members, backup, auth, operate or all",
+                               "%sunknown area %s", where, problem_quote(name).text);
+        out->areas |= area;
+    }
+    return out->areas != 0 ||
+           problem_set(problem, ERR_BAD_REQUEST, permission_example,
+                       "%s\"admin\" must list at least one area", where);
+}
+
+static bool read_access(const struct json_value *value, const char *where,
+                        struct auth_permission *out, struct problem *problem)
+{
+    if (value->present && slice_equal(value->text, slice_text("read")))
+        out->access = ACCESS_READ;
+    else if (value->present && slice_equal(value->text, slice_text("write")))
+        out->access = ACCESS_WRITE;
+    else if (value->present && slice_equal(value->text, slice_text("write-only")))
+        out->access = ACCESS_WRITE_ONLY;
+    else
+        return problem_set(problem, ERR_BAD_REQUEST, "write includes read",
+                           "%smember \"access\" must be \"read\", \"write\" or \"write-only\"",
+                           where);
+    return true;
+}
+
+static bool read_permission(const struct cJSON *object, const char *where,
+                            struct auth_permission *out, struct problem *problem)
+{
+    enum { PREFIX, PREFIX_B64, KEY, KEY_B64, START, START_B64, ADMIN, ACCESS,
+           END, END_B64, MEMBERS };
+    static const struct json_member_spec specs[MEMBERS] = {
+        [PREFIX] = { "prefix", JSON_STRING }, [PREFIX_B64] = { "prefix_b64", JSON_BASE64 },
+        [KEY] = { "key", JSON_STRING },       [KEY_B64] = { "key_b64", JSON_BASE64 },
+        [START] = { "start", JSON_STRING },   [START_B64] = { "start_b64", JSON_BASE64 },
+        [END] = { "end", JSON_STRING },       [END_B64] = { "end_b64", JSON_BASE64 },
+        [ADMIN] = { "admin", JSON_ARRAY },    [ACCESS] = { "access", JSON_STRING },
+    };
+    struct json_value values[MEMBERS];
+    const struct json_value *subject = NULL;
+    unsigned subjects = 0;
+
+    if (!json_read_object(object, specs, MEMBERS, where, values, problem))
+        return false;
+    for (unsigned i = PREFIX; i <= ADMIN; i++) {
+        subjects += values[i].present;
+        if (values[i].present)
+            subject = &values[i];
+    }
+    bool ranged = values[START].present || values[START_B64].present;
+    if (subjects != 1 || values[END].present + values[END_B64].present > (ranged ? 1 : 0) ||
+        (subject == &values[ADMIN] && values[ACCESS].present))
+        return problem_set(problem, ERR_BAD_REQUEST, permission_example,
+                           "%sa permission is for a prefix, a key, a range, or admin areas",
+                           where);
+    *out = (struct auth_permission){ .key = subject->text };
+    if (subject == &values[ADMIN])
+        return read_areas(subject->first, where, out, problem);
+    out->scope = ranged ? SCOPE_RANGE : subject <= &values[PREFIX_B64] ? SCOPE_PREFIX : SCOPE_KEY;
+    out->end = values[values[END].present ? END : END_B64].text;
+    if (out->key.size > KEY_SIZE_MAX || out->end.size > KEY_SIZE_MAX ||
+        (out->scope == SCOPE_KEY && out->key.size == 0))
+        return problem_set(problem, ERR_BAD_REQUEST, "{\"prefix\":\"\"} means all keys",
+                           "%sa key must have 1 to %d bytes; a prefix has the same maximum", where,
+                           KEY_SIZE_MAX);
+    auth_simplify(out);
+    return read_access(&values[ACCESS], where, out, problem);
+}
+
+bool role_read(struct slice body, struct cJSON **tree, struct auth_role *out,
+               struct problem *problem)
+{
+    static const struct json_member_spec specs[] = { { "permissions", JSON_ARRAY } };
+    struct json_value permissions;
+
+    out->n = 0;
+    *tree = json_parse(body, problem);
+    if (*tree == NULL || !json_read_object(*tree, specs, 1, "", &permissions, problem))
+        return false;
+    if (!permissions.present)
+        return problem_set(problem, ERR_BAD_REQUEST, permission_example,
+                           "member \"permissions\" is missing");
+    for (const struct cJSON *at = permissions.first; at != NULL; at = json_next(at)) {
+        char where[32];
+        snprintf(where, sizeof where, "permission %u: ", out->n + 1);
+        if (out->n == ROLE_PERMISSIONS_MAX)
+            return problem_set(problem, ERR_TOO_LARGE, "a token can have several roles",
+                               "a role can have at most %d permissions", ROLE_PERMISSIONS_MAX);
+        if (!read_permission(at, where, &out->permissions[out->n], problem))
+            return false;
+        out->n++;
+    }
+    return true;
+}
+
+static void write_areas(struct json *out, uint32_t areas)
+{
+    json_open(out, "admin", '[');
+    if (areas == AREA_ALL)
+        json_text(out, NULL, auth_area_name(AREA_ALL));
+    for (uint32_t area = 1; area <= AREA_ALL && areas != AREA_ALL; area <<= 1)
+        if (areas & area)
+            json_text(out, NULL, auth_area_name(area));
+    json_close(out, ']');
+}
+
+void role_write_permissions(struct json *out, const struct auth_role *role)
+{
+    for (uint32_t i = 0; i < role->n; i++) {
+        const struct auth_permission *permission = &role->permissions[i];
+        json_open(out, NULL, '{');
+        if (permission->scope == SCOPE_ADMIN) {
+            write_areas(out, permission->areas);
+        } else {
+            json_bytes(out, auth_scope_name(permission->scope), permission->key);
+            if (permission->end.size > 0)
+                json_bytes(out, "end", permission->end);
+            json_text(out, "access", auth_access_name(permission->access));
+        }
+        json_close(out, '}');
+    }
+}
+
+/* ---- tokens */
+
+static bool read_roles(const struct cJSON *first, struct auth_token *out, struct problem *problem)
+{
+    for (const struct cJSON *at = first; at != NULL; at = json_next(at)) {
+        if (out->n_roles == TOKEN_ROLES_MAX)
+            return problem_set(problem, ERR_TOO_LARGE, "put the permissions into fewer roles",
+                               "a token can have at most %d roles", TOKEN_ROLES_MAX);
+        if (!json_read_text(at, "member \"roles\": ", &out->roles[out->n_roles], problem))
+            return false;
+        out->n_roles++;
+    }
+    return true;
+}
+
+bool token_read(struct slice body, struct cJSON **tree, struct auth_token *out, uint64_t *ttl_ms,
+                struct problem *problem)
+{
+    enum { NAME, ROLES, TTL, CERTIFICATE, MEMBERS };
+    static const struct json_member_spec specs[MEMBERS] = {
+        [NAME] = { "name", JSON_STRING },
+        [ROLES] = { "roles", JSON_ARRAY },
+        [TTL] = { "ttl", JSON_STRING },
+        [CERTIFICATE] = { "certificate", JSON_BOOL },
+    };
+    struct json_value values[MEMBERS];
+
+    *out = (struct auth_token){ 0 };
+    *ttl_ms = 0;
+    *tree = json_parse(body, problem);
+    if (*tree == NULL || !json_read_object(*tree, specs, MEMBERS, "", values, problem))
+        return false;
+    if (!values[NAME].present || !values[ROLES].present)
+        return problem_set(problem, ERR_BAD_REQUEST,
+                           "{\"name\":\"billing\",\"roles\":[\"app\"],\"ttl\":\"720h\"}",
+                           "member \"%s\" is missing", values[NAME].present ? "roles" : "name");
+    out->name = values[NAME].text;
+    out->certificate = values[CERTIFICATE].count != 0;
+    if (values[TTL].present &&
+        (!parameters_parse_duration(values[TTL].text, ttl_ms) || *ttl_ms == 0))
+        return problem_set(problem, ERR_BAD_REQUEST, "omit it for a token that never expires",
+                           "member \"ttl\" must be a duration such as \"30m\" or \"720h\"");
+    return read_roles(values[ROLES].first, out, problem);
+}
+
+bool token_check(const struct auth_token *token, struct problem *problem)
+{
+    if (!auth_name_valid(token->name))
+        return problem_set(problem, ERR_BAD_REQUEST, "",
+                           "%s is not a valid token name: use 1 to %d letters, digits or "
+                           "characters from -_.@+:/, and not \"root\" or an id",
+                           problem_quote(token->name).text, IDENTITY_NAME_MAX);
+    for (uint32_t i = 0; i < token->n_roles; i++) {
+        struct slice role = token->roles[i];
+        if (!auth_name_valid(role) && !slice_equal(role, slice_text(AUTH_ROOT)))
+            return problem_set(problem, ERR_NO_ROLE, "", "there is no role %s",
+                               problem_quote(role).text);
+        for (uint32_t j = 0; j < i; j++)
+            if (slice_equal(role, token->roles[j]))
+                return problem_set(problem, ERR_BAD_REQUEST, "", "the role %s is given twice",
+                                   problem_quote(role).text);
+    }
+    return true;
+}
+
+void token_write_expiry(struct json *out, uint64_t expires_ms)
+{
+    char time[TEXT_TIME_MAX];
+    if (expires_ms == 0) {
+        json_null(out, "expires");
+        return;
+    }
+    text_time(expires_ms, time);
+    json_text(out, "expires", time);
+}
+
+void token_write_members(struct json *out, const struct auth_token *token)
+{
+    json_id(out, "id", token->id);
+    json_string(out, "name", token->name);
+    json_open(out, "roles", '[');
+    for (uint32_t i = 0; i < token->n_roles; i++)
+        json_string(out, NULL, token->roles[i]);
+    json_close(out, ']');
+    token_write_expiry(out, token->expires_ms);
+    json_bool(out, "certificate", token->certificate);
+    if (token->generation != 0)
+        json_bool(out, "password", true);
+}

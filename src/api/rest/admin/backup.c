@@ -1,0 +1,163 @@
+/* backup.c - GET /snapshot: a copy of the whole state, for backups.
+ *
+ * An ordinary read comes first, so that everything acknowledged before the request is applied here,
+ * or as ?consistency= says. Then the node copies its state to a file, and the file is sent in
+ * parts, as fast as the client takes it.  The call lives as long as the stream; each part is an
+ * operation. */
+#include "../../handlers.h"
+
+#include <holdfast/log.h>
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { NUMBER_TEXT = 24, SNAPSHOT_HEADERS = 7 };
+
+/* Stored in call->room. */
+struct backup {
+    struct http_stream *stream; /* NULL: it is over */
+    struct backup_open_op file;
+    uint64_t offset, began_ms;
+};
+
+/* ---- the body */
+
+/* The copy and the call are released once no read is in flight. */
+static void end_stream(struct call *call)
+{
+    struct backup *backup = call->ctx;
+    call_on_stop(call, NULL);
+    if (backup->stream != NULL)
+        http_stream_end(backup->stream);
+    backup->stream = NULL;
+    if (call->submitted)
+        return;
+    call_close_backup(call->worker, backup->file.id);
+    call_end(call);
+}
+
+static void read_part(void *arg);
+
+static void send_part(struct call *call)
+{
+    struct backup *backup = call->ctx;
+    struct op *op = &call->op;
+    const struct api_config *config = &call->worker->api->config;
+    if (backup->stream == NULL) {
+        end_stream(call);
+    } else if (op->err != OK) {
+        if (op->err != ERR_SHUTTING_DOWN)
+            log_warn("cannot read the whole snapshot", "err=%s", err_name(op->err));
+        end_stream(call);
+    } else {
+        struct blob *bytes = blob_ref(op->backup_read.bytes);
+        op_clear(op);
+        backup->offset += bytes->size;
+        bool ready = http_stream_send(backup->stream, bytes);
+        if (backup->offset < backup->file.info.size) {
+            if (ready)
+                read_part(call);
+            return;
+        }
+        log_info("sent a snapshot to a client", "index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64,
+                 backup->file.info.index, backup->file.info.size,
+                 config->now_ms(config->arg) - backup->began_ms);
+        end_stream(call);
+    }
+}
+
+static void read_part(void *arg)
+{
+    struct call *call = arg;
+    const struct backup *backup = call->ctx;
+    uint64_t left = backup->file.info.size - backup->offset;
+    call_prepare(call, OP_BACKUP_READ)->backup_read = (struct backup_read_op) {
+        .id = backup->file.id,
+        .offset = backup->offset,
+        .size = left < HTTP_STREAM_PART ? (size_t)left : HTTP_STREAM_PART,
+    };
+    call_submit_op(call, send_part);
+}
+
+static void on_lost(void *arg)
+{
+    struct call *call = arg;
+    struct backup *backup = call->ctx;
+    log_info("a snapshot download was interrupted",
+             "index=%" PRIu64 " bytes=%" PRIu64 " of=%" PRIu64, backup->file.info.index,
+             backup->offset, backup->file.info.size);
+    backup->stream = NULL;
+    end_stream(call);
+}
+
+/* ---- the head */
+
+static void begin_stream(struct call *call)
+{
+    struct backup *backup = call->ctx;
+    const struct snapshot_info *info = &backup->file.info;
+    const struct http_stream_events events = { read_part, on_lost, call };
+    char index[NUMBER_TEXT], term[NUMBER_TEXT], revision[NUMBER_TEXT], keys[NUMBER_TEXT];
+    char digest[NUMBER_TEXT], checksum[NUMBER_TEXT], name[96];
+
+    snprintf(index, sizeof index, "%" PRIu64, info->index);
+    snprintf(term, sizeof term, "%" PRIu64, info->term);
+    snprintf(revision, sizeof revision, "%" PRIu64, info->revision);
+    snprintf(keys, sizeof keys, "%" PRIu64, info->keys);
+    snprintf(digest, sizeof digest, "%016" PRIx64, info->digest);
+    snprintf(checksum, sizeof checksum, "%016" PRIx64, info->checksum);
+    snprintf(name, sizeof name, "attachment; filename=\"holdfast-%" PRIu64 ".mdb\"",
+             info->revision);
+    const struct http_header headers[SNAPSHOT_HEADERS] = {
+        { "Holdfast-Snapshot-Index", index },       { "Holdfast-Snapshot-Term", term },
+        { "Holdfast-Snapshot-Revision", revision }, { "Holdfast-Snapshot-Keys", keys },
+        { "Holdfast-Snapshot-Digest", digest },     { "Holdfast-Snapshot-Checksum", checksum },
+        { "Content-Disposition", name },
+    };
+    backup->stream = call_reply_stream(call, "application/octet-stream", headers, SNAPSHOT_HEADERS,
+                                       info->size, &events);
+    call_on_stop(call, end_stream);
+    if (backup->stream != NULL)
+        read_part(call);
+    else
+        end_stream(call);
+}
+
+static void on_snapshot_created(struct call *call)
+{
+    struct backup *backup = call->ctx;
+    enum err err = call->op.err;
+    backup->file = call->op.backup_open;
+    if (err == OK && http_reply_fits(call->http, (size_t)2 * HTTP_STREAM_PART)) {
+        begin_stream(call);
+    } else if (err == OK) {
+        call_close_backup(call->worker, backup->file.id);
+        call_fail_err(call, ERR_OVERLOADED,
+                      "the memory limit for large requests and responses has been reached");
+    } else if (err == ERR_OVERLOADED) {
+        struct problem problem;
+        problem_set(&problem, err, "try again in a few seconds, or ask another node",
+                    "too many snapshot downloads; this node serves %d at a time", BACKUPS_MAX);
+        call_fail(call, &problem);
+    } else if (err == ERR_NO_SPACE) {
+        call_fail_err(call, err, "this node's disk has no room for a copy of the state");
+    } else {
+        call_fail_op(call);
+    }
+}
+
+static void on_read_barrier(struct call *call)
+{
+    if (call->op.err == OK)
+        call_submit(call, OP_BACKUP_OPEN, on_snapshot_created);
+    else
+        call_fail_op(call);
+}
+
+void backup_get(struct call *call)
+{
+    const struct api_config *config = &call->worker->api->config;
+    struct backup *backup = call->ctx = memory_new(sizeof *backup);
+    backup->began_ms = config->now_ms(config->arg);
+    call_submit(call, OP_BARRIER, on_read_barrier);
+}

@@ -1,0 +1,180 @@
+/* cluster_info.c - what is known of the cluster: /cluster/info, /cluster/members, and for nodes
+ * that look for others /raft/whois. */
+#include "../../handlers.h"
+
+/* Submits the op with room for the members. */
+static void submit_with_members(struct call *call, enum op_type type, void (*finish)(struct call *))
+{
+    call->op.cluster = call->ctx = memory_new(sizeof *call->op.cluster);
+    call_limit_timeout(call);
+    call_submit(call, type, finish);
+}
+
+/* The leader's reply.  NULL if it was unreachable; the response then uses the local view. */
+static const struct leader_view *leader_reply(const struct call *call)
+{
+    return call->op.err == OK ? call->op.info.view : NULL;
+}
+
+static const struct info_member *progress_of(const struct leader_view *info, raft_id id)
+{
+    for (uint32_t i = 0; info != NULL && i < info->n; i++)
+        if (info->members[i].id == id)
+            return &info->members[i];
+    return NULL;
+}
+
+static void write_progress(struct json *out, const struct leader_view *info,
+                           const struct info_member *progress)
+{
+    bool lags = progress != NULL && info->last > progress->match;
+    json_u64_or_null(out, "lag", progress != NULL, lags ? info->last - progress->match : 0);
+    json_u64_or_null(out, "last_contact_ms", progress != NULL && progress->silence_ms != UINT64_MAX,
+                     progress != NULL ? progress->silence_ms : 0);
+}
+
+/* ---- /cluster/info */
+
+static void write_health(struct json *out, const struct node_member *member)
+{
+    const struct member_health *health = &member->health;
+    if (!member->has_vitals)
+        return;
+    json_open(out, "degraded", '[');
+    for (int i = 0; i < DEGRADATIONS; i++)
+        if (health->degraded >> i & 1)
+            json_text(out, NULL, degradation_name((enum degradation)i));
+    json_close(out, ']');
+    json_open(out, "reaches", '[');
+    for (uint32_t i = 0; i < health->n; i++) {
+        json_open(out, NULL, '{');
+        json_id(out, "id", health->peer[i]);
+        json_u64(out, "round_trip_us", health->round_trip_us[i]);
+        json_close(out, '}');
+    }
+    json_close(out, ']');
+}
+
+static void write_info_member(struct json *out, const struct node_member *member,
+                              const struct node_status *status, const struct leader_view *info)
+{
+    const struct info_member *progress = progress_of(info, member->id);
+    bool voter = progress != NULL ? progress->voter : member->voter;
+
+    json_open(out, NULL, '{');
+    json_id(out, "id", member->id);
+    info_member_text(out, "name", member->name);
+    json_text(out, "raft_addr", member->raft_addr);
+    info_member_text(out, "http_addr", member->http_addr);
+    json_text(out, "role",
+                     member->id == status->leader ? "leader"
+                     : voter                      ? "voter"
+                                                  : "learner");
+    json_u64_or_null(out, "match_index", progress != NULL, progress != NULL ? progress->match : 0);
+    write_progress(out, info, progress);
+    json_bool(out, "self", member->id == status->id);
+    write_health(out, member);
+    json_close(out, '}');
+}
+
+static void info_done(struct call *call)
+{
+    const struct leader_view *info = leader_reply(call);
+    const struct node_cluster *cluster = call->op.cluster;
+    const struct node_status *status = &call->node;
+    struct json out;
+
+    json_init_object(&out);
+    json_id(&out, "cluster_id", call->worker->api->identity.cluster);
+    info_write_leader(&out, call->worker->api, status, cluster);
+    json_u64(&out, "term", status->term);
+    json_u64(&out, "commit_index", info != NULL ? info->commit : status->commit);
+    json_u64_or_null(&out, "log_last_index", info != NULL, info != NULL ? info->last : 0);
+    json_u64_or_null(&out, "revision", !status->catching_up, status->revision);
+    json_bool(&out, "from_leader", info != NULL);
+    json_open(&out, "members", '[');
+    for (uint32_t i = 0; i < cluster->n; i++)
+        write_info_member(&out, &cluster->at[i], status, info);
+    json_close(&out, ']');
+    call_reply_object(call, 200, &out);
+}
+
+void cluster_info(struct call *call)
+{
+    submit_with_members(call, OP_INFO, info_done);
+}
+
+/* ---- /cluster/members */
+
+static void write_member(struct json *out, const struct node_member *member, raft_id leader,
+                         const struct leader_view *info)
+{
+    json_open(out, NULL, '{');
+    json_id(out, "id", member->id);
+    info_member_text(out, "name", member->name);
+    json_text(out, "role",
+                     member->leaving        ? "leaving"
+                     : member->id == leader ? "leader"
+                     : member->voter        ? "voter"
+                                            : "learner");
+    json_text(out, "raft_addr", member->raft_addr);
+    info_member_text(out, "http_addr", member->http_addr);
+    json_bool(out, "stays_learner", member->stays);
+    info_member_id(out, "replaces", member->replaces);
+    write_progress(out, info, progress_of(info, member->id));
+    json_close(out, '}');
+}
+
+static void members_done(struct call *call)
+{
+    const struct leader_view *info = leader_reply(call);
+    const struct node_cluster *cluster = call->op.cluster;
+    struct json out;
+    bool changing = false;
+
+    for (uint32_t i = 0; i < cluster->n; i++)
+        changing = changing || cluster->at[i].leaving || cluster->at[i].replaces != 0;
+    json_init_object(&out);
+    json_id(&out, "cluster_id", call->worker->api->identity.cluster);
+    json_bool(&out, "from_leader", info != NULL);
+    json_bool(&out, "change_under_way", changing);
+    json_open(&out, "members", '[');
+    for (uint32_t i = 0; i < cluster->n; i++)
+        write_member(&out, &cluster->at[i], call->node.leader, info);
+    json_close(&out, ']');
+    call_reply_object(call, 200, &out);
+}
+
+void cluster_members(struct call *call)
+{
+    submit_with_members(call, OP_INFO, members_done);
+}
+
+/* ---- /raft/whois: a node without a data directory (--discover) learns that this one belongs to a
+ * cluster, its initial members, and which members never started */
+
+static void whois_done(struct call *call)
+{
+    const struct identity *identity = &call->worker->api->identity;
+    const struct node_cluster *cluster = call->op.cluster;
+    struct json out;
+
+    json_init_object(&out);
+    json_id(&out, "cluster_id", identity->cluster);
+    json_text(&out, "raft_addr", identity->raft_addr);
+    json_open(&out, "first_members", '[');
+    for (uint32_t i = 0; cluster->knows_first && i < cluster->first.members.n; i++)
+        json_text(&out, NULL, cluster->first.raft_addr[i]);
+    json_close(&out, ']');
+    json_open(&out, "vacant", '[');
+    for (uint32_t i = 0; i < cluster->n; i++)
+        if (cluster->at[i].name[0] == '\0' && cluster->at[i].id != identity->id)
+            json_text(&out, NULL, cluster->at[i].raft_addr);
+    json_close(&out, ']');
+    call_reply_object(call, 200, &out);
+}
+
+void cluster_whois(struct call *call)
+{
+    submit_with_members(call, OP_STATUS, whois_done);
+}

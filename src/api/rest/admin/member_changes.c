@@ -1,0 +1,412 @@
+/* member_changes.c - membership changes and leadership transfers.  Any node accepts these requests
+ * and forwards them to the leader.  A node that joins sends POST /cluster/members too, to the raft
+ * port of any member.
+ *
+ * Each handler first resolves the target in the local member list. */
+#include "../../handlers.h"
+
+#include "../json_reader.h"
+
+#include <holdfast/address.h>
+#include <holdfast/text.h>
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* What the ops write to, and what is asked for. */
+struct request {
+    struct node_cluster cluster;
+    struct member_change change;
+};
+
+static void read_members(struct call *call, void (*next)(struct call *))
+{
+    struct request *request = call->ctx = memory_new(sizeof *request);
+    call->op.cluster = &request->cluster;
+    call_submit(call, OP_STATUS, next);
+}
+
+static struct member_change *change_of(struct call *call)
+{
+    return &((struct request *)call->ctx)->change;
+}
+
+/* ---- resolving a member */
+
+static bool parse_id(struct slice text, raft_id *out)
+{
+    return text_read_id(text, out) && *out != 0;
+}
+
+/* By name, by id, or by raft address; an id may be that of a member that has left. */
+static bool find_member(const struct node_cluster *cluster, struct slice text, raft_id *out,
+                        struct problem *problem)
+{
+    for (uint32_t i = 0; i < cluster->n; i++) {
+        if (slice_equal(text, slice_text(cluster->at[i].name)) ||
+            slice_equal(text, slice_text(cluster->at[i].raft_addr))) {
+            *out = cluster->at[i].id;
+            return true;
+        }
+    }
+    if (parse_id(text, out))
+        return true;
+    return problem_set(problem, ERR_NO_MEMBER, "GET /cluster/members lists them",
+                       "there is no member %s", problem_quote(text).text);
+}
+
+/* /cluster/members/{member}[/action]: the part between, if the action follows. */
+static bool path_member(struct call *call, const char *action, struct problem *problem)
+{
+    struct slice path = http_request_path(call->http);
+    size_t skip = strlen(call->route->path), tail = strlen(action);
+    struct slice name = slice_of((const char *)path.data + skip, path.size - skip);
+    if (tail > 0 && (name.size <= tail ||
+                     memcmp((const char *)name.data + name.size - tail, action, tail) != 0))
+        return problem_set(problem, ERR_NO_ROUTE, "POST /cluster/members/{id}/promote or /replace",
+                           "there is nothing at %s", problem_quote(path).text);
+    name.size -= tail;
+    return find_member(call->op.cluster, name, &change_of(call)->id, problem);
+}
+
+/* ---- changes */
+
+/* A lost member may always be removed, and then the others are a majority again. */
+static void advise_change(const struct op *op, char *out, size_t size)
+{
+    static const char before[] = "not reached: ";
+    const char *missing = op->why != NULL ? strstr(op->why, before) : NULL;
+    out[0] = '\0';
+    if (op->err == ERR_CHANGE_UNDER_WAY)
+        snprintf(out, size, "try again when it is done");
+    if (op->outcome == OUTCOME_UNKNOWN)
+        snprintf(out, size, "GET /cluster/members shows whether the change was made");
+    if (op->err != ERR_QUORUM_AT_RISK || missing == NULL)
+        return;
+    missing += strlen(before);
+    snprintf(out, size,
+             "start the unreachable member; if it is lost for good, remove it first: holdfast "
+             "member remove %.*s", (int)strcspn(missing, ","), missing);
+}
+
+static void fail_change(struct call *call)
+{
+    if (call->op.elsewhere) {
+        call_fail_op(call);
+        return;
+    }
+    struct problem problem;
+    struct failure failure = { .problem = &problem, .outcome = call->op.outcome };
+    char hint[ADDRESS_MAX + 120];
+    advise_change(&call->op, hint, sizeof hint);
+    problem_set(&problem, call->op.err, hint, "%s",
+                call->op.why != NULL ? call->op.why : err_text(call->op.err));
+    call_fail_with(call, &failure);
+}
+
+static void write_configuration(struct json *out, const char *name,
+                                const struct configuration *configuration)
+{
+    const struct raft_members *members = &configuration->members;
+    json_open(out, name, '[');
+    for (uint32_t i = 0; i < members->n; i++) {
+        if (members->at[i].leaving)
+            continue;
+        json_open(out, NULL, '{');
+        json_id(out, "id", members->at[i].id);
+        json_text(out, "role", members->at[i].voter ? "voter" : "learner");
+        json_text(out, "raft_addr", configuration->raft_addr[i]);
+        json_close(out, '}');
+    }
+    json_close(out, ']');
+}
+
+/* The id of the affected member.  An id that the leader generated is looked up by address. */
+static raft_id subject_of(const struct member_change *change, const struct configuration *now)
+{
+    raft_id id = change->type == MEMBER_REPLACE ? change->new_id : change->id;
+    for (uint32_t i = 0; id == 0 && i < now->members.n; i++)
+        if (strcmp(now->raft_addr[i], change->raft_addr) == 0)
+            id = now->members.at[i].id;
+    return id;
+}
+
+/* Responds with what a joining node needs: the cluster id, the members, and the initial members,
+ * since it may replay the log from the first entry. */
+static void on_changed(struct call *call)
+{
+    if (call->op.err != OK) {
+        fail_change(call);
+        return;
+    }
+    const struct node_cluster *cluster = call->op.cluster;
+    const struct configuration *now = call->op.change.configuration;
+    struct json out;
+    json_init_object(&out);
+    json_id(&out, "cluster_id", call->worker->api->identity.cluster);
+    json_id(&out, "id", subject_of(change_of(call), now));
+    write_configuration(&out, "members", now);
+    write_configuration(&out, "first_members", cluster->knows_first ? &cluster->first : now);
+    call_reply_object(call, 200, &out);
+}
+
+enum { BODY_ID, BODY_NAME, BODY_RAFT_ADDR, BODY_HTTP_ADDR, BODY_LEARNER, BODY_REPLACE, BODY_FORCE,
+       BODY_TO, BODY_FORMAT_VERSION, BODY_CLUSTER_VERSION, BODY_MEMBERS };
+static const struct json_member_spec body_specs[BODY_MEMBERS] = {
+    [BODY_ID] = { "id", JSON_STRING },
+    [BODY_NAME] = { "name", JSON_STRING },
+    [BODY_RAFT_ADDR] = { "raft_addr", JSON_STRING },
+    [BODY_HTTP_ADDR] = { "http_addr", JSON_STRING },
+    [BODY_LEARNER] = { "learner", JSON_BOOL },
+    [BODY_REPLACE] = { "replace", JSON_STRING },
+    [BODY_FORCE] = { "force", JSON_BOOL },
+    [BODY_TO] = { "to", JSON_STRING },
+    [BODY_FORMAT_VERSION] = { "format_version", JSON_COUNT },
+    [BODY_CLUSTER_VERSION] = { "cluster_version", JSON_COUNT },
+};
+
+/* An empty body is equivalent to {}. */
+static bool read_body(struct call *call, struct cJSON **tree, struct json_value *values,
+                      struct problem *problem)
+{
+    struct slice body = http_request_body(call->http);
+    *tree = NULL;
+    memset(values, 0, BODY_MEMBERS * sizeof *values);
+    if (body.size == 0)
+        return true;
+    *tree = json_parse(body, problem);
+    return *tree != NULL &&
+           json_read_object(*tree, body_specs, BODY_MEMBERS, "", values, problem);
+}
+
+static bool read_address(const struct json_value *value, struct member_change *change,
+                         struct problem *problem)
+{
+    if (!value->present)
+        return problem_set(problem, ERR_BAD_REQUEST, "", "member \"raft_addr\" is missing");
+    if (!address_valid(value->text))
+        return problem_set(problem, ERR_BAD_REQUEST, "host:port, as in db4.example.net:9001",
+                           "%s is not a valid raft address", problem_quote(value->text).text);
+    memcpy(change->raft_addr, value->text.data, value->text.size);
+    return true;
+}
+
+enum { RECENT_CONTACT_MS = 1000 };
+
+/* Names are unique.  The leader handles a learner that rejoins from the same address. */
+static bool name_is_free(const struct node_cluster *cluster, struct slice name,
+                         const struct member_change *change, struct problem *problem)
+{
+    const struct node_member *members = cluster->at;
+    for (uint32_t i = 0; i < cluster->n; i++) {
+        if (!slice_equal(name, slice_text(members[i].name)) || members[i].id == change->id ||
+            members[i].id == change->new_id ||
+            (!members[i].voter && strcmp(members[i].raft_addr, change->raft_addr) == 0))
+            continue;
+        /* A request from the member's own address is from that member, after losing its disk. */
+        if (members[i].silence_ms < RECENT_CONTACT_MS &&
+            strcmp(members[i].raft_addr, change->raft_addr) != 0)
+            return problem_set(problem, ERR_MEMBER_EXISTS, "choose another name: --id=NAME",
+                               "the name %s belongs to the member at %.100s, which is running",
+                               problem_quote(name).text, members[i].raft_addr);
+        return problem_set(problem, ERR_MEMBER_EXISTS, "choose another name: --id=NAME",
+                           "the name %s belongs to the member at %.100s; if it is lost for good, "
+                           "take its place with --replace=%016" PRIx64,
+                           problem_quote(name).text, members[i].raft_addr, members[i].id);
+    }
+    return true;
+}
+
+/* A node that lost its disk replaces itself by name.  If it never got to announce that name, only
+ * its address identifies it. */
+static bool find_unnamed_self(const struct node_cluster *cluster, const struct json_value *values,
+                              struct member_change *change)
+{
+    if (!values[BODY_NAME].present ||
+        !slice_equal(values[BODY_NAME].text, values[BODY_REPLACE].text))
+        return false;
+    for (uint32_t i = 0; i < cluster->n; i++) {
+        const struct node_member *member = &cluster->at[i];
+        if (member->name[0] == '\0' && member->id != change->new_id &&
+            strcmp(member->raft_addr, change->raft_addr) == 0) {
+            change->id = member->id;
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool read_add(const struct node_cluster *cluster, const struct json_value *values,
+                     struct member_change *change, struct problem *problem)
+{
+    raft_id id = 0;
+    if (!read_address(&values[BODY_RAFT_ADDR], change, problem))
+        return false;
+    if (values[BODY_ID].present && !parse_id(values[BODY_ID].text, &id))
+        return problem_set(problem, ERR_BAD_REQUEST, "omit it to get a random id",
+                           "an id must be 16 hexadecimal digits");
+    change->type = values[BODY_REPLACE].present ? MEMBER_REPLACE : MEMBER_ADD;
+    change->stay_learner = values[BODY_LEARNER].count != 0;
+    if (change->type == MEMBER_ADD)
+        change->id = id;
+    else
+        change->new_id = id;
+    if (change->type == MEMBER_REPLACE &&
+        !find_member(cluster, values[BODY_REPLACE].text, &change->id, problem) &&
+        !find_unnamed_self(cluster, values, change)) {
+        /* A replacement that lost its disk restarts with a stale --replace: report the current
+         * id. */
+        if (values[BODY_NAME].present)
+            name_is_free(cluster, values[BODY_NAME].text, change, problem);
+        return false;
+    }
+    return !values[BODY_NAME].present ||
+           name_is_free(cluster, values[BODY_NAME].text, change, problem);
+}
+
+/* A joining node states its versions; an operator who adds a member need not know them. */
+static bool is_compatible(const struct call *call, const struct json_value *values,
+                          struct problem *problem)
+{
+    const struct json_value *format = &values[BODY_FORMAT_VERSION];
+    const struct json_value *supported = &values[BODY_CLUSTER_VERSION];
+    if ((call->from_node || format->present) && format->count != FORMAT_VERSION)
+        return problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
+                           "members of this cluster need format_version %d", FORMAT_VERSION);
+    if (supported->present && supported->count < call->node.cluster_version)
+        return problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
+                           "the cluster version is %u, and the new member supports only %u",
+                           call->node.cluster_version, (unsigned)supported->count);
+    return true;
+}
+
+/* A joining node must present a certificate for the address that it requests. */
+static bool certificate_matches(const struct call *call, const struct member_change *change,
+                     struct problem *problem)
+{
+    char host[256], why[ADDRESS_WHY_MAX];
+    uint16_t port;
+    if (!call->from_node || (address_parse(change->raft_addr, false, host, &port, why) &&
+                             http_request_matches_host(call->http, host)))
+        return true;
+    return problem_set(problem, ERR_BAD_REQUEST,
+                       "issue one that does: holdfast cert issue NAME HOST",
+                       "this node's certificate does not name the host of its raft address %.200s",
+                       change->raft_addr);
+}
+
+static void submit_or_fail(struct call *call, bool good, const struct problem *problem)
+{
+    if (good)
+        call_change(call, change_of(call), on_changed);
+    else
+        call_fail(call, problem);
+}
+
+static void add(struct call *call)
+{
+    struct json_value values[BODY_MEMBERS];
+    struct problem problem;
+    struct cJSON *tree;
+    bool good = read_body(call, &tree, values, &problem) &&
+                is_compatible(call, values, &problem) &&
+                read_add(call->op.cluster, values, change_of(call), &problem) &&
+                certificate_matches(call, change_of(call), &problem);
+    json_free(tree);
+    submit_or_fail(call, good, &problem);
+}
+
+void members_add(struct call *call)
+{
+    read_members(call, add);
+}
+
+static void remove_member(struct call *call)
+{
+    struct member_change *change = change_of(call);
+    struct problem problem;
+    change->type = MEMBER_REMOVE;
+    change->force = call->parameters.force;
+    submit_or_fail(call, path_member(call, "", &problem), &problem);
+}
+
+void members_delete(struct call *call)
+{
+    read_members(call, remove_member);
+}
+
+static bool read_replace(const struct node_cluster *cluster, const struct json_value *values,
+                         struct member_change *change, struct problem *problem)
+{
+    change->type = MEMBER_REPLACE;
+    change->force = change->force || values[BODY_FORCE].count != 0;
+    if (values[BODY_RAFT_ADDR].present)
+        return read_address(&values[BODY_RAFT_ADDR], change, problem);
+    if (!values[BODY_TO].present)
+        return problem_set(problem, ERR_BAD_REQUEST,
+                           "{\"to\": a member} or {\"raft_addr\": where a new one will start}",
+                           "the body does not specify a replacement");
+    return find_member(cluster, values[BODY_TO].text, &change->new_id, problem);
+}
+
+static void promote_or_replace(struct call *call)
+{
+    static const char promote[] = "/promote";
+    struct member_change *change = change_of(call);
+    struct json_value values[BODY_MEMBERS];
+    struct problem problem;
+    struct cJSON *tree = NULL;
+    struct slice path = http_request_path(call->http);
+    size_t tail = sizeof promote - 1;
+    bool promotes =
+        path.size > tail && memcmp((const char *)path.data + path.size - tail, promote, tail) == 0;
+
+    change->type = MEMBER_PROMOTE;
+    change->force = call->parameters.force;
+    bool good = path_member(call, promotes ? promote : "/replace", &problem) &&
+                (promotes || (read_body(call, &tree, values, &problem) &&
+                              read_replace(call->op.cluster, values, change, &problem)));
+    json_free(tree);
+    submit_or_fail(call, good, &problem);
+}
+
+/* POST /cluster/members/{member}/promote and /replace. */
+void members_post(struct call *call)
+{
+    read_members(call, promote_or_replace);
+}
+
+/* ---- the leader */
+
+static void on_leader_transferred(struct call *call)
+{
+    struct json out;
+    if (call->op.err != OK) {
+        fail_change(call);
+        return;
+    }
+    json_init_object(&out);
+    info_member_id(&out, "leader", call->node.leader);
+    call_reply_object(call, 200, &out);
+}
+
+static void transfer_leader(struct call *call)
+{
+    struct json_value values[BODY_MEMBERS];
+    struct problem problem;
+    struct cJSON *tree;
+    change_of(call)->type = MEMBER_LEAD;
+    bool good = read_body(call, &tree, values, &problem) &&
+                (!values[BODY_TO].present || find_member(call->op.cluster, values[BODY_TO].text,
+                                                         &change_of(call)->id, &problem));
+    json_free(tree);
+    if (good)
+        call_change(call, change_of(call), on_leader_transferred);
+    else
+        call_fail(call, &problem);
+}
+
+void members_leader(struct call *call)
+{
+    read_members(call, transfer_leader);
+}

@@ -1,0 +1,158 @@
+/* openapi.c - GET /openapi.json: the API as OpenAPI 3.1.
+ *
+ * Paths, methods, parameters and the need for an identity come from the route table.  The file
+ * openapi.json is the rest of the document, with "operations" in place of "paths".  Each names its
+ * "route", and what it "takes" (or "may_take") and "returns": JSON by the name of a schema, other
+ * bodies by their media type.  A route without an operation is left out. */
+#include "../../handlers.h"
+
+#include <holdfast/panic.h>
+
+#include <cjson/cJSON.h>
+#include <ctype.h>
+#include <pthread.h>
+#include <stdio.h>
+
+extern const unsigned char api_openapi_json[];
+extern const size_t api_openapi_json_size;
+
+enum { WORD_MAX = 128 };
+
+static const char *text_of(const cJSON *object, const char *name)
+{
+    return cJSON_GetStringValue(cJSON_GetObjectItem(object, name));
+}
+
+/* Creates the member if it is missing. */
+static cJSON *object_in(cJSON *parent, const char *name)
+{
+    cJSON *found = cJSON_GetObjectItem(parent, name);
+    return found != NULL ? found : cJSON_AddObjectToObject(parent, name);
+}
+
+static cJSON *append_object(cJSON *array)
+{
+    cJSON *object = cJSON_CreateObject();
+    cJSON_AddItemToArray(array, object);
+    return object;
+}
+
+static void add_reference(cJSON *object, const char *kind, const char *name)
+{
+    char target[WORD_MAX];
+    snprintf(target, sizeof target, "#/components/%s/%s", kind, name);
+    cJSON_AddStringToObject(object, "$ref", target);
+}
+
+static void add_content(cJSON *to, const cJSON *bodies)
+{
+    const cJSON *body;
+    cJSON_ArrayForEach (body, bodies) {
+        const char *name = body->valuestring;
+        cJSON *content = object_in(to, "content");
+        if (strchr(name, '/') != NULL)
+            object_in(content, name);
+        else
+            add_reference(object_in(object_in(content, "application/json"), "schema"), "schemas",
+                          name);
+    }
+}
+
+static void add_parameters(cJSON *list, const struct route *route, const cJSON *headers)
+{
+    const cJSON *header;
+    char name[WORD_MAX];
+    if (sscanf(route->label, "%*[^{]{%127[^}]", name) == 1) {
+        cJSON *parameter = append_object(list);
+        cJSON_AddStringToObject(parameter, "name", name);
+        cJSON_AddStringToObject(parameter, "in", "path");
+        cJSON_AddTrueToObject(parameter, "required");
+        cJSON_AddStringToObject(object_in(parameter, "schema"), "type", "string");
+    }
+    for (uint32_t bit = 1; bit != 0; bit <<= 1)
+        if ((route->parameters & bit) != 0 && parameters_name(bit) != NULL)
+            add_reference(append_object(list), "parameters", parameters_name(bit));
+    if (route->parameters & PARAM_IDEMPOTENCY) {
+        add_reference(append_object(list), "parameters", "Idempotency-Key");
+        add_reference(append_object(list), "parameters", "Idempotency-Done");
+    }
+    cJSON_ArrayForEach (header, headers)
+        add_reference(append_object(list), "parameters", header->valuestring);
+}
+
+static void add_responses(cJSON *responses, const struct route *route, const cJSON *returns)
+{
+    const cJSON *status;
+    cJSON_ArrayForEach (status, returns) {
+        cJSON *response = object_in(responses, status->string);
+        const char *meaning = status->string[0] == '2'   ? "Success."
+                              : status->string[0] == '3' ? "Not modified."
+                                                         : "The check failed.";
+        cJSON_AddStringToObject(response, "description", meaning);
+        add_content(response, status);
+    }
+    if (route->parameters & PARAM_REDIRECT)
+        add_reference(object_in(responses, "307"), "responses", "Redirect");
+    add_reference(object_in(responses, "default"), "responses", "Failure");
+}
+
+static void add_operation(cJSON *paths, const struct route *route, const cJSON *entry)
+{
+    const cJSON *takes = cJSON_GetObjectItem(entry, "takes");
+    const cJSON *body = takes != NULL ? takes : cJSON_GetObjectItem(entry, "may_take");
+    const char *variant = text_of(entry, "path"); /* of a route that serves several */
+    char method[WORD_MAX], path[WORD_MAX];
+    int n = sscanf(route->label, "%127s %127[^?]", method, path);
+    ASSERT(n == 2);
+    for (char *at = method; *at != '\0'; at++)
+        *at = (char)tolower((unsigned char)*at);
+
+    cJSON *operation = object_in(object_in(paths, variant != NULL ? variant : path), method);
+    cJSON_AddStringToObject(operation, "operationId", entry->string);
+    cJSON_AddStringToObject(operation, "summary", text_of(entry, "summary"));
+    if (route->needs == NEEDS_PROBE || route->needs == NEEDS_NOTHING)
+        cJSON_AddArrayToObject(operation, "security");
+    add_parameters(cJSON_AddArrayToObject(operation, "parameters"), route,
+                   cJSON_GetObjectItem(entry, "headers"));
+    if (body != NULL) {
+        cJSON_AddBoolToObject(object_in(operation, "requestBody"), "required", takes != NULL);
+        add_content(object_in(operation, "requestBody"), body);
+    }
+    add_responses(object_in(operation, "responses"), route, cJSON_GetObjectItem(entry, "returns"));
+}
+
+/* NULL: out of memory. */
+static char *describe(const struct api *api)
+{
+    cJSON *document = cJSON_ParseWithLength((const char *)api_openapi_json, api_openapi_json_size);
+    cJSON *operations = cJSON_DetachItemFromObject(document, "operations");
+    const cJSON *entry;
+    cJSON_AddStringToObject(object_in(document, "info"), "version", PACKAGE_VERSION);
+    for (size_t i = 0; i < api->n_routes; i++)
+        cJSON_ArrayForEach (entry, operations)
+            if (strcmp(text_of(entry, "route"), api->routes[i].label) == 0)
+                add_operation(object_in(document, "paths"), &api->routes[i], entry);
+    char *text = cJSON_PrintUnformatted(document);
+    cJSON_Delete(operations);
+    cJSON_Delete(document);
+    return text;
+}
+
+void openapi_get(struct call *call)
+{
+    static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+    static char *cached; /* for the life of the process */
+    pthread_mutex_lock(&mutex);
+    if (cached == NULL)
+        cached = describe(call->worker->api);
+    const char *text = cached;
+    pthread_mutex_unlock(&mutex);
+    if (text == NULL) {
+        call_fail_err(call, ERR_INTERNAL, "cannot build the API description");
+        return;
+    }
+    struct json out;
+    json_init(&out);
+    json_digits(&out, NULL, slice_text(text));
+    call_reply_json(call, 200, &out);
+}

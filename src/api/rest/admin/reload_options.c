@@ -1,0 +1,60 @@
+/* reload_options.c - POST /admin/reload: the node reads its options, certificates and keys again.
+ */
+#include "../../handlers.h"
+
+#include <holdfast/panic.h>
+
+#include <string.h>
+
+struct reload {
+    bool good;
+    struct reloaded reloaded;
+    char why[API_WHY_MAX];
+};
+
+static void write_names(struct json *out, const char *name, const char *names)
+{
+    json_open(out, name, '[');
+    while (*names != '\0') {
+        size_t size = strcspn(names, ",");
+        json_string(out, NULL, slice_of(names, size));
+        names += size + (names[size] == ',');
+    }
+    json_close(out, ']');
+}
+
+static void reply(struct call *call)
+{
+    const struct reload *reload = call->ctx;
+    struct problem problem;
+    struct json out;
+    if (!reload->good) {
+        problem_set(&problem, ERR_BAD_REQUEST, "fix it and try again; nothing has changed", "%s",
+                    reload->why);
+        call_fail(call, &problem);
+        return;
+    }
+    json_init_object(&out);
+    write_names(&out, "changed", reload->reloaded.changed);
+    write_names(&out, "needs_restart", reload->reloaded.needs_restart);
+    write_names(&out, "files", reload->reloaded.files);
+    info_member_text(&out, "refused", reload->reloaded.refused);
+    call_reply_object(call, 200, &out);
+}
+
+static void run(struct call *call)
+{
+    const struct api_config *config = &call->worker->api->config;
+    struct reload *reload = call->ctx;
+    if (config->reload != NULL)
+        reload->good = config->reload(config->arg, &reload->reloaded, reload->why);
+    else
+        strcpy(reload->why, "this node has no options to reload");
+    call_from_main(call, call->worker, reply);
+}
+
+void reload_post(struct call *call)
+{
+    call->ctx = memory_new(sizeof(struct reload));
+    call_to_main(call, call->worker, run);
+}

@@ -1,0 +1,135 @@
+/* roles.c - /auth/roles: named sets of permissions.  The state keeps each as the command that made
+ * it. */
+#include "../../handlers.h"
+#include "../json_reader.h"
+#include "auth_json.h"
+
+/* The name after /auth/roles/.  False: the call has been answered. */
+static bool path_name(struct call *call, struct slice *name)
+{
+    struct slice path = http_request_path(call->http);
+    size_t skip = strlen(call->route->path);
+    struct problem problem;
+    *name = slice_of((const char *)path.data + skip, path.size - skip);
+    if (auth_name_valid(*name))
+        return true;
+    bool root = slice_equal(*name, slice_text(AUTH_ROOT));
+    problem_set(&problem, ERR_BAD_REQUEST, "",
+                root ? "the role root always exists, has all permissions and cannot be changed"
+                     : "a role name must have 1 to %d letters, digits or characters from -_.@+:/",
+                IDENTITY_NAME_MAX);
+    call_fail(call, &problem);
+    return false;
+}
+
+static void write_role(struct json *out, const struct auth_role *role)
+{
+    json_open(out, NULL, '{');
+    json_string(out, "role", role->name);
+    json_open(out, "permissions", '[');
+    role_write_permissions(out, role);
+    json_close(out, ']');
+    json_close(out, '}');
+}
+
+/* ---- GET */
+
+static void on_listed(struct call *call)
+{
+    const struct auth_list *list = call->op.auth.list;
+    struct auth_role role;
+    struct json out;
+    if (call_op_failed(call))
+        return;
+    json_init_object(&out);
+    json_open(&out, "roles", '[');
+    for (uint32_t i = 0; i < list->n_roles; i++)
+        if (role_decode(blob_slice(list->roles[i]), &role) && !auth_name_is_root(role.name))
+            write_role(&out, &role);
+    json_close(&out, ']');
+    call_reply_object(call, 200, &out);
+}
+
+void roles_list(struct call *call)
+{
+    call_read_auth(call, false, on_listed);
+}
+
+static void on_role_read(struct call *call)
+{
+    const struct auth_list *list = call->op.auth.list;
+    struct auth_role role;
+    struct slice name;
+    struct json out;
+    if (call_op_failed(call))
+        return;
+    if (!path_name(call, &name))
+        return;
+    for (uint32_t i = 0; i < list->n_roles; i++) {
+        if (!role_decode(blob_slice(list->roles[i]), &role) || !slice_equal(role.name, name))
+            continue;
+        json_init(&out);
+        write_role(&out, &role);
+        call_reply_json(call, 200, &out);
+        return;
+    }
+    call_fail_err(call, ERR_NO_ROLE, err_text(ERR_NO_ROLE));
+}
+
+void roles_get(struct call *call)
+{
+    call_read_auth(call, false, on_role_read);
+}
+
+/* ---- PUT and DELETE */
+
+static void on_role_set(struct call *call)
+{
+    struct auth_role role;
+    struct json out;
+    if (call_op_failed(call))
+        return;
+    bool created = call->op.write.result->n > 0 && call->op.write.result->results[0].created;
+    json_init(&out);
+    if (role_decode(command_unwrap(blob_slice(call->op.write.command)), &role))
+        write_role(&out, &role);
+    call_reply_json(call, created ? 201 : 200, &out);
+}
+
+void roles_put(struct call *call)
+{
+    struct auth_role role;
+    struct problem problem;
+    struct cJSON *tree = NULL;
+    if (!path_name(call, &role.name))
+        return;
+    if (role_read(http_request_body(call->http), &tree, &role, &problem)) {
+        call_write(call, command_encode_role(&role), on_role_set);
+    } else {
+        call_fail(call, &problem);
+    }
+    json_free(tree);
+}
+
+void auth_deleted(struct call *call)
+{
+    struct json out;
+    if (call->op.err == ERR_BAD_REQUEST) {
+        call_fail_err(call, ERR_BAD_REQUEST,
+                      "the user root is required until you run etcdctl auth disable");
+        return;
+    }
+    if (call_op_failed(call))
+        return;
+    json_init_object(&out);
+    json_bool(&out, "deleted", true);
+    call_reply_object(call, 200, &out);
+}
+
+void roles_delete(struct call *call)
+{
+    struct slice name;
+    if (!path_name(call, &name))
+        return;
+    call_write(call, command_encode_delete_role(name), auth_deleted);
+}

@@ -1,0 +1,176 @@
+/* tokens.c - /auth/tokens and /auth/whoami.
+ *
+ * The node that is asked for a token makes its secret, and shows it once: only the id and a digest
+ * enter the log. */
+#include "../../handlers.h"
+#include "../json_reader.h"
+#include "auth_json.h"
+
+#include <holdfast/admission.h>
+
+#include <stdio.h>
+
+/* ---- GET /auth/tokens */
+
+static void on_listed(struct call *call)
+{
+    const struct auth_list *list = call->op.auth.list;
+    struct auth_token token;
+    struct json out;
+    if (call_op_failed(call))
+        return;
+    json_init_object(&out);
+    json_open(&out, "tokens", '[');
+    for (uint32_t i = 0; i < list->n_tokens; i++) {
+        if (!token_decode(blob_slice(list->tokens[i]), &token))
+            continue;
+        json_open(&out, NULL, '{');
+        token_write_members(&out, &token);
+        json_close(&out, '}');
+    }
+    json_close(&out, ']');
+    call_reply_object(call, 200, &out);
+}
+
+void tokens_list(struct call *call)
+{
+    call_read_auth(call, false, on_listed);
+}
+
+/* ---- POST /auth/tokens */
+
+static void fail_creation(struct call *call)
+{
+    struct problem problem;
+    if (call->op.err == OK && call->replayed) {
+        problem_set(&problem, ERR_TOKEN_EXISTS,
+                    "if its secret is lost, delete it and create a new token",
+                    "an earlier attempt of this request created the token; secrets are not stored");
+        call_fail_with(call, &(struct failure) { .problem = &problem, .outcome = OUTCOME_APPLIED });
+        return;
+    }
+    if (call->op.outcome != OUTCOME_UNKNOWN || call->op.write.result != NULL) {
+        call_fail_op(call);
+        return;
+    }
+    problem_set(&problem, call->op.err,
+                "GET /auth/tokens shows whether it was created; if so, delete it and create a "
+                "new token",
+                "the token was not confirmed in time, and its secret is lost");
+    call_fail_with(call, &(struct failure) { .problem = &problem, .outcome = OUTCOME_UNKNOWN });
+}
+
+static void on_created(struct call *call)
+{
+    char *secret = call->ctx;
+    struct auth_token token;
+    struct json out;
+    if (call->op.err != OK || call->replayed ||
+        !token_decode(command_unwrap(blob_slice(call->op.write.command)), &token)) {
+        explicit_bzero(secret, TOKEN_TEXT_SIZE);
+        fail_creation(call);
+        return;
+    }
+    json_init_object(&out);
+    token_write_members(&out, &token);
+    if (!token.certificate)
+        json_text(&out, "token", secret);
+    json_close(&out, '}');
+    explicit_bzero(secret, TOKEN_TEXT_SIZE);
+    call_reply_json(call, 201, &out);
+}
+
+void tokens_post(struct call *call)
+{
+    struct auth_token token;
+    struct problem problem;
+    struct cJSON *tree;
+    uint64_t ttl_ms;
+    if (token_read(http_request_body(call->http), &tree, &token, &ttl_ms, &problem) &&
+        token_check(&token, &problem)) {
+        char *secret = call->ctx = memory_new(TOKEN_TEXT_SIZE + 1);
+        token_make(&token, secret);
+        if (token.certificate)
+            memset(token.digest, 0, sizeof token.digest);
+        if (ttl_ms > 0)
+            token.expires_ms = call_node(call)->clock_ms + ttl_ms;
+        call_write(call, command_encode_token(&token), on_created);
+    } else {
+        call_fail(call, &problem);
+    }
+    json_free(tree);
+}
+
+/* ---- DELETE /auth/tokens/{token} */
+
+void tokens_delete(struct call *call)
+{
+    struct slice path = http_request_path(call->http);
+    size_t skip = strlen(call->route->path);
+    struct slice name = slice_of((const char *)path.data + skip, path.size - skip);
+    if (name.size == 0 || name.size > IDENTITY_NAME_MAX) {
+        call_fail_err(call, ERR_NO_TOKEN, err_text(ERR_NO_TOKEN));
+        return;
+    }
+    call_write(call, command_encode_delete_token(name), auth_deleted);
+}
+
+/* ---- GET /auth/whoami */
+
+/* `token`: NULL for root and for clients of an open gate; both have full access. */
+static void reply_whoami(struct call *call, const char *kind, const struct auth_token *token,
+                         const struct auth_list *list)
+{
+    struct auth_role role;
+    struct json out;
+    json_init_object(&out);
+    json_bool(&out, "auth", call->op.credential.kind != CREDENTIAL_UNCHECKED);
+    if (token != NULL)
+        json_string(&out, "identity", token->name);
+    else
+        info_member_text(&out, "identity",
+                         call->op.credential.kind == CREDENTIAL_ROOT ? AUTH_ROOT : NULL);
+    json_text(&out, "kind", kind);
+    json_open(&out, "roles", '[');
+    for (uint32_t i = 0; token != NULL && i < token->n_roles; i++)
+        json_string(&out, NULL, token->roles[i]);
+    if (token == NULL)
+        json_text(&out, NULL, AUTH_ROOT);
+    json_close(&out, ']');
+    json_open(&out, "permissions", '[');
+    for (uint32_t i = 0; list != NULL && i < list->n_roles; i++)
+        if (role_decode(blob_slice(list->roles[i]), &role))
+            role_write_permissions(&out, &role);
+    bool root = token == NULL;
+    for (uint32_t i = 0; token != NULL && i < token->n_roles; i++)
+        root = root || slice_equal(token->roles[i], slice_text(AUTH_ROOT));
+    if (root)
+        role_write_permissions(&out, auth_root_role());
+    json_close(&out, ']');
+    token_write_expiry(&out, token != NULL ? token->expires_ms : 0);
+    call_reply_object(call, 200, &out);
+}
+
+static void on_own_token_read(struct call *call)
+{
+    const struct auth_list *list = call->op.auth.list;
+    struct auth_token token;
+    if (call->op.err != OK)
+        call_fail_op(call);
+    else if (list->n_tokens == 0 || !token_decode(blob_slice(list->tokens[0]), &token))
+        call_fail_err(call, ERR_NO_TOKEN, err_text(ERR_NO_TOKEN));
+    else
+        reply_whoami(call,
+                     call->op.credential.kind == CREDENTIAL_CERTIFICATE ? "certificate" : "token",
+                     &token, list);
+}
+
+void tokens_whoami(struct call *call)
+{
+    if (call->op.credential.kind == CREDENTIAL_UNCHECKED)
+        reply_whoami(call, "anyone", NULL, NULL);
+    else if (call->op.credential.kind == CREDENTIAL_ROOT)
+        reply_whoami(call, "root", NULL, NULL);
+    else
+        call_read_auth(call, true, on_own_token_read);
+}

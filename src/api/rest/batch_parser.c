@@ -1,0 +1,296 @@
+/* batch_parser.c - the operations of POST /batch and POST /txn: which members each type takes, and
+ * their valid values. */
+#include "batch_parser.h"
+
+#include "../json_scan.h"
+#include "../parameters.h"
+#include "json_reader.h"
+
+#include <holdfast/limits.h>
+
+#include <stdio.h>
+
+enum {
+    MEMBER_TYPE,
+    MEMBER_KEY,
+    MEMBER_KEY_B64,
+    MEMBER_PREFIX,
+    MEMBER_PREFIX_B64,
+    MEMBER_VALUE,
+    MEMBER_VALUE_B64,
+    MEMBER_IF_REVISION,
+    MEMBER_IF_MATCH,
+    MEMBER_IF_NONE_MATCH,
+    MEMBER_BY,
+    MEMBER_LIMIT,
+    MEMBERS
+};
+
+static const struct json_member_spec members[MEMBERS] = {
+    [MEMBER_TYPE] = { "type", JSON_STRING },
+    [MEMBER_KEY] = { "key", JSON_STRING },
+    [MEMBER_KEY_B64] = { "key_b64", JSON_BASE64 },
+    [MEMBER_PREFIX] = { "prefix", JSON_STRING },
+    [MEMBER_PREFIX_B64] = { "prefix_b64", JSON_BASE64 },
+    [MEMBER_VALUE] = { "value", JSON_STRING },
+    [MEMBER_VALUE_B64] = { "value_b64", JSON_BASE64 },
+    [MEMBER_IF_REVISION] = { "if_revision", JSON_COUNT },
+    [MEMBER_IF_MATCH] = { "if_match", JSON_STRING },
+    [MEMBER_IF_NONE_MATCH] = { "if_none_match", JSON_STRING },
+    [MEMBER_BY] = { "by", JSON_INTEGER },
+    [MEMBER_LIMIT] = { "limit", JSON_COUNT },
+};
+
+#define BIT(member) (1u << (member))
+#define EITHER(member) (3u << (member)) /* the member or its _b64 twin, which follows it */
+#define CONDITIONS (BIT(MEMBER_IF_REVISION) | BIT(MEMBER_IF_MATCH) | BIT(MEMBER_IF_NONE_MATCH))
+
+static const struct {
+    const char *name;
+    enum kv_op_type type;
+    unsigned key;     /* the member that names the key, or the prefix */
+    unsigned allowed; /* members, as bits */
+} types[] = {
+    { "set", KV_SET, MEMBER_KEY, EITHER(MEMBER_KEY) | EITHER(MEMBER_VALUE) | CONDITIONS },
+    { "get", KV_GET, MEMBER_KEY, EITHER(MEMBER_KEY) | CONDITIONS },
+    { "delete", KV_DELETE, MEMBER_KEY, EITHER(MEMBER_KEY) | CONDITIONS },
+    { "delete_prefix", KV_DELETE_PREFIX, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) },
+    { "add", KV_ADD, MEMBER_KEY, EITHER(MEMBER_KEY) | BIT(MEMBER_BY) | CONDITIONS },
+    { "list", KV_LIST, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) | BIT(MEMBER_LIMIT) },
+    /* another name for "set" */
+    { "put", KV_SET, MEMBER_KEY, EITHER(MEMBER_KEY) | EITHER(MEMBER_VALUE) | CONDITIONS },
+};
+
+enum { TYPES = sizeof types / sizeof types[0] };
+
+/* One operation that is being read. */
+struct reading {
+    const char *where; /* "operation 3: " */
+    struct json_value values[MEMBERS];
+    struct problem *problem;
+};
+
+/* The member or its _b64 twin; exactly one of them. */
+static bool read_either(struct reading *r, unsigned member, struct slice *bytes)
+{
+    const struct json_value *plain = &r->values[member], *coded = &r->values[member + 1];
+
+    if (plain->present == coded->present)
+        return problem_set(r->problem, ERR_BAD_REQUEST, "", "%s%s \"%s\" %s \"%s\" %s", r->where,
+                           plain->present ? "both" : "member", members[member].name,
+                           plain->present ? "and" : "or", members[member + 1].name,
+                           plain->present ? "are given; use only one" : "is missing");
+    *bytes = plain->present ? plain->text : coded->text;
+    return true;
+}
+
+static bool read_conditions(struct reading *r, struct kv_op *op)
+{
+    unsigned n = 0;
+
+    if (r->values[MEMBER_IF_REVISION].present) {
+        n++;
+        op->condition = CONDITION_REVISION;
+        op->revision = r->values[MEMBER_IF_REVISION].count;
+    }
+    if (r->values[MEMBER_IF_NONE_MATCH].present) {
+        n++;
+        if (!slice_equal(r->values[MEMBER_IF_NONE_MATCH].text, slice_text("*")))
+            return problem_set(r->problem, ERR_BAD_REQUEST, "",
+                               "%smember \"if_none_match\" must be \"*\"", r->where);
+        op->condition = CONDITION_REVISION;
+        op->revision = 0;
+    }
+    if (r->values[MEMBER_IF_MATCH].present) {
+        struct slice text = r->values[MEMBER_IF_MATCH].text;
+        uint64_t revision = 0;
+        n++;
+        if (slice_equal(text, slice_text("*"))) {
+            op->condition = CONDITION_EXISTS;
+        } else if (slice_number(text, &revision) && revision > 0) {
+            op->condition = CONDITION_REVISION;
+            op->revision = revision;
+        } else {
+            return problem_set(
+                r->problem, ERR_BAD_REQUEST, "",
+                "%smember \"if_match\" must be a revision above 0 such as \"58\", or \"*\"",
+                r->where);
+        }
+    }
+    return n <= 1 ||
+           problem_set(r->problem, ERR_BAD_REQUEST, "",
+                       "%suse only one of if_revision, if_match and if_none_match", r->where);
+}
+
+static bool check_sizes(struct reading *r, const struct kv_op *op)
+{
+    if (op->key.size == 0 && !kv_op_has_prefix(op))
+        return problem_set(r->problem, ERR_BAD_REQUEST, "",
+                           "%sthe key is empty; a key must have 1 to %d bytes", r->where,
+                           KEY_SIZE_MAX);
+    if (op->key.size > KEY_SIZE_MAX)
+        return problem_set(
+            r->problem, ERR_TOO_LARGE, "", "%sthe %s has %zu bytes; at most %d are allowed",
+            r->where, kv_op_has_prefix(op) ? "prefix" : "key", op->key.size, KEY_SIZE_MAX);
+    if (op->value.size > VALUE_SIZE_MAX)
+        return problem_set(r->problem, ERR_TOO_LARGE, "",
+                           "%sthe value has %zu bytes; at most %d are allowed", r->where,
+                           op->value.size, VALUE_SIZE_MAX);
+    return true;
+}
+
+/* What lists and additions have besides a key. */
+static bool read_number(struct reading *r, struct kv_op *op)
+{
+    const struct json_value *by = &r->values[MEMBER_BY], *limit = &r->values[MEMBER_LIMIT];
+    if (op->type == KV_ADD)
+        op->number = by->present ? (uint64_t)by->integer : 1;
+    if (op->type != KV_LIST)
+        return true;
+    op->number = limit->present ? limit->count : PAGE_KEYS_MAX;
+    return (op->number >= 1 && op->number <= PAGE_KEYS_MAX) ||
+           problem_set(r->problem, ERR_BAD_REQUEST, "", "%smember \"limit\" must be from 1 to %d",
+                       r->where, PAGE_KEYS_MAX);
+}
+
+/* The index in `types`; TYPES: `problem` says what is wrong. */
+static unsigned read_type(struct reading *r)
+{
+    unsigned i = 0;
+    if (!r->values[MEMBER_TYPE].present) {
+        problem_set(r->problem, ERR_BAD_REQUEST, "", "%smember \"type\" is missing", r->where);
+        return TYPES;
+    }
+    while (i < TYPES && !slice_equal(r->values[MEMBER_TYPE].text, slice_text(types[i].name)))
+        i++;
+    if (i == TYPES)
+        problem_set(r->problem, ERR_BAD_REQUEST,
+                    "known types: set, get, delete, delete_prefix, add, list",
+                    "%sunknown type %s", r->where, problem_quote(r->values[MEMBER_TYPE].text).text);
+    return i;
+}
+
+bool batch_read_operation(const struct cJSON *element, const char *where, bool of_txn,
+                          struct kv_op *op, struct problem *problem)
+{
+    struct reading reading = { .problem = problem, .where = where };
+    struct reading *r = &reading;
+
+    if (!json_read_object(element, members, MEMBERS, where, r->values, problem))
+        return false;
+    unsigned i = read_type(r);
+    if (i == TYPES)
+        return false;
+    for (unsigned member = MEMBER_KEY; member < MEMBERS; member++) {
+        if (!r->values[member].present)
+            continue;
+        if (of_txn && (BIT(member) & CONDITIONS) != 0)
+            return problem_set(problem, ERR_BAD_REQUEST,
+                               "compare the key in \"if\", as in {\"key\":\"a\",\"revision\":58}",
+                               "%smember \"%s\" is not allowed in a transaction", where,
+                               members[member].name);
+        if ((types[i].allowed & BIT(member)) == 0)
+            return problem_set(
+                problem, ERR_BAD_REQUEST, "", "%sa%s %s does not accept member \"%s\"", where,
+                types[i].type == KV_ADD ? "n" : "", types[i].name, members[member].name);
+    }
+    memset(op, 0, sizeof *op);
+    op->type = types[i].type;
+    if (!read_either(r, types[i].key, &op->key))
+        return false;
+    if (op->type == KV_SET && !read_either(r, MEMBER_VALUE, &op->value))
+        return false;
+    return read_conditions(r, op) && read_number(r, op) && check_sizes(r, op);
+}
+
+bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct problem *problem)
+{
+    static const struct json_member_spec specs[] = { { "operations", JSON_ARRAY } };
+    struct json_value operations;
+
+    if (!json_read_object(tree, specs, 1, "", &operations, problem))
+        return false;
+    if (!operations.present)
+        return problem_set(problem, ERR_BAD_REQUEST, "", "member \"operations\" is missing");
+    *n = 0;
+    for (const struct cJSON *at = operations.first; at != NULL; at = json_next(at)) {
+        if (*n == BATCH_OPS_MAX)
+            return problem_set(problem, ERR_TOO_LARGE, "split the batch",
+                               "the batch has more than %d operations", BATCH_OPS_MAX);
+        char where[32];
+        snprintf(where, sizeof where, "operation %u: ", *n);
+        if (!batch_read_operation(at, where, false, &ops[*n], problem))
+            return false;
+        ++*n;
+    }
+    return *n > 0 || problem_set(problem, ERR_BAD_REQUEST, "",
+                                 "the batch is empty; it must have at least one operation");
+}
+
+/* ---- the fast path */
+
+static bool scan_operation(struct json_scan *s, struct kv_op *op)
+{
+    struct slice name, type = { NULL, 0 }, key = type, value = type;
+    if (!json_scan_char(s, '{'))
+        return false;
+    do {
+        if (!json_scan_plain(s, &name) || !json_scan_char(s, ':'))
+            return false;
+        struct slice *member = slice_equal(name, slice_text("key"))     ? &key
+                               : slice_equal(name, slice_text("value")) ? &value
+                               : slice_equal(name, slice_text("type"))  ? &type
+                                                                        : NULL;
+        if (member == NULL || member->data != NULL || !json_scan_plain(s, member))
+            return false;
+    } while (json_scan_char(s, ','));
+    if (!json_scan_char(s, '}') || key.size == 0 || key.size > KEY_SIZE_MAX ||
+        value.size > VALUE_SIZE_MAX)
+        return false;
+    *op = (struct kv_op){ .type = KV_SET, .key = key, .value = value };
+    if (value.data != NULL)
+        return slice_equal(type, slice_text("set")) || slice_equal(type, slice_text("put"));
+    op->type = slice_equal(type, slice_text("get")) ? KV_GET : KV_DELETE;
+    return op->type == KV_GET || slice_equal(type, slice_text("delete"));
+}
+
+bool batch_read_fast(struct slice body, struct kv_op *ops, uint32_t *n)
+{
+    struct json_scan s = json_scan_of(body);
+    *n = 0;
+    if (!json_scan_char(&s, '{') || !json_scan_name(&s, "operations") || !json_scan_char(&s, '['))
+        return false;
+    do {
+        if (*n == BATCH_OPS_MAX || !scan_operation(&s, &ops[(*n)++]))
+            return false;
+    } while (json_scan_char(&s, ','));
+    return json_scan_char(&s, ']') && json_scan_char(&s, '}') && json_scan_at_end(&s);
+}
+
+bool batch_read_body(struct slice body, struct cJSON **tree, struct kv_op *ops, uint32_t *n,
+                     struct problem *problem)
+{
+    *tree = NULL;
+    if (batch_read_fast(body, ops, n))
+        return true;
+    *tree = json_parse(body, problem);
+    return *tree != NULL && batch_read(*tree, ops, n, problem);
+}
+
+static unsigned type_of(enum kv_op_type type)
+{
+    unsigned i = 0;
+    while (i < TYPES - 1 && types[i].type != type)
+        i++;
+    return i;
+}
+
+const char *batch_type_name(enum kv_op_type type)
+{
+    return types[type_of(type)].name;
+}
+
+const char *batch_key_member(enum kv_op_type type)
+{
+    return members[types[type_of(type)].key].name;
+}

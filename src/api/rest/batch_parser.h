@@ -1,0 +1,33 @@
+/* batch_parser.h - operations in the bodies of POST /batch and POST /txn, from JSON. */
+#ifndef API_REST_BATCH_PARSER_H
+#define API_REST_BATCH_PARSER_H
+
+#include "../problem.h"
+
+#include <holdfast/wire.h>
+
+struct cJSON;
+
+/* Reads into `ops`, an array of BATCH_OPS_MAX elements; their bytes are borrowed from the tree,
+ * which is to be read once.  What is accepted is within limits.h. */
+bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct problem *problem);
+
+/* The fast path, without a tree: sets, gets and deletes without escapes, conditions or base64.
+ * False only means that it does not apply.  Bytes are borrowed from the body. */
+bool batch_read_fast(struct slice body, struct kv_op *ops, uint32_t *n);
+
+/* Reads a whole body, by either path.  Bytes are borrowed from the body or from `*tree`, which may
+ * be NULL and which the caller frees afterwards. */
+bool batch_read_body(struct slice body, struct cJSON **tree, struct kv_op *ops, uint32_t *n,
+                     struct problem *problem);
+
+/* One operation of a batch or a transaction.  `where` begins the message ("operation 3: ").  Those
+ * of a transaction take no conditions. */
+bool batch_read_operation(const struct cJSON *element, const char *where, bool of_txn,
+                          struct kv_op *op, struct problem *problem);
+
+/* The name of an operation type, and the member that holds its key. */
+const char *batch_type_name(enum kv_op_type type);
+const char *batch_key_member(enum kv_op_type type);
+
+#endif

@@ -1,0 +1,232 @@
+/* json_reader.c - from a body to members.  json_scan.c validates the bytes, cJSON builds the tree,
+ * and here the members are checked against the caller's specs. */
+#include "json_reader.h"
+
+#include "../json_scan.h"
+
+#include <holdfast/base64.h>
+#include <holdfast/panic.h>
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+
+static const char *type_of(const cJSON *node)
+{
+    if (cJSON_IsString(node))
+        return "a string";
+    if (cJSON_IsNumber(node))
+        return "a number";
+    if (cJSON_IsBool(node))
+        return "true or false";
+    if (cJSON_IsNull(node))
+        return "null";
+    return cJSON_IsArray(node) ? "an array" : "an object";
+}
+
+struct cJSON *json_parse(struct slice body, struct problem *problem)
+{
+    if (!json_scan_body(body, problem))
+        return NULL;
+    const char *end = NULL;
+    cJSON *tree = cJSON_ParseWithLengthOpts(body.data, body.size, &end, false);
+    if (tree == NULL) {
+        problem_set(problem, ERR_BAD_REQUEST, "", "the body is not JSON");
+        return NULL;
+    }
+    if (!cJSON_IsObject(tree)) {
+        problem_set(problem, ERR_BAD_REQUEST, "",
+                    "the body is %s; it must be an object, as in {...}", type_of(tree));
+        cJSON_Delete(tree);
+        return NULL;
+    }
+    return tree;
+}
+
+void json_free(struct cJSON *tree)
+{
+    cJSON_Delete(tree);
+}
+
+static bool read_text(const cJSON *node, enum json_type type, const char *where,
+                      struct json_value *value, struct problem *problem)
+{
+    if (!cJSON_IsString(node))
+        return problem_set(problem, ERR_BAD_REQUEST, "",
+                           "%smember \"%s\" is %s; it must be a string", where, node->string,
+                           type_of(node));
+    value->text = slice_text(node->valuestring);
+    if (type == JSON_BASE64 &&
+        !base64_decode(BASE64_STANDARD, value->text, (unsigned char *)node->valuestring,
+                       &value->text.size))
+        return problem_set(problem, ERR_BAD_REQUEST,
+                           "use the standard base64 alphabet, with padding and no white space",
+                           "%smember \"%s\" is not base64", where, node->string);
+    return true;
+}
+
+/* As a JSON number it is exact up to 2^53 only. */
+static bool read_integer(const cJSON *node, const char *where, struct json_value *value,
+                         struct problem *problem)
+{
+    const char *text = cJSON_IsString(node) ? node->valuestring : "";
+    bool negative = *text == '-';
+    uint64_t number = 0;
+    if (cJSON_IsNumber(node) && node->valuedouble > -9007199254740992.0 &&
+        node->valuedouble < 9007199254740992.0 &&
+        node->valuedouble == (double)(int64_t)node->valuedouble) {
+        value->integer = (int64_t)node->valuedouble;
+        return true;
+    }
+    if (!slice_number(slice_text(text + negative), &number) ||
+        number > (uint64_t)INT64_MAX + negative)
+        return problem_set(problem, ERR_BAD_REQUEST,
+                           "quote numbers of more than 15 digits: \"9223372036854775807\"",
+                           "%smember \"%s\" must be a 64-bit integer", where, node->string);
+    value->integer = negative ? (int64_t)(0 - number) : (int64_t)number;
+    return true;
+}
+
+static bool read_member(const cJSON *node, enum json_type type, const char *where,
+                        struct json_value *value, struct problem *problem)
+{
+    switch (type) {
+    case JSON_STRING:
+    case JSON_BASE64:
+        return read_text(node, type, where, value, problem);
+    case JSON_COUNT:
+        if (!cJSON_IsNumber(node) || node->valuedouble < 0 ||
+            node->valuedouble >= 9007199254740992.0 ||
+            node->valuedouble != (double)(uint64_t)node->valuedouble)
+            return problem_set(problem, ERR_BAD_REQUEST, "",
+                               "%smember \"%s\" must be a whole number from 0 to 2^53 - 1", where,
+                               node->string);
+        value->count = (uint64_t)node->valuedouble;
+        return true;
+    case JSON_INTEGER:
+        return read_integer(node, where, value, problem);
+    case JSON_ANY:
+        value->any = node;
+        return true;
+    case JSON_BOOL:
+        if (!cJSON_IsBool(node))
+            return problem_set(problem, ERR_BAD_REQUEST, "",
+                               "%smember \"%s\" must be true or false", where, node->string);
+        value->count = cJSON_IsTrue(node) ? 1 : 0;
+        return true;
+    case JSON_ARRAY:
+        break;
+    }
+    ASSERT(type == JSON_ARRAY);
+    if (!cJSON_IsArray(node))
+        return problem_set(problem, ERR_BAD_REQUEST, "",
+                           "%smember \"%s\" is %s; it must be an array, as in [...]", where,
+                           node->string, type_of(node));
+    value->first = node->child;
+    return true;
+}
+
+static void name_all(const struct json_member_spec *specs, size_t n, char *out, size_t size)
+{
+    size_t used = (size_t)snprintf(out, size, "known members:");
+    for (size_t i = 0; i < n && used < size; i++)
+        used +=
+            (size_t)snprintf(out + used, size - used, "%s \"%s\"", i > 0 ? "," : "", specs[i].name);
+}
+
+bool json_read_object(const struct cJSON *object, const struct json_member_spec *specs, size_t n,
+                      const char *where, struct json_value *values, struct problem *problem)
+{
+    ASSERT(n <= JSON_MEMBERS_MAX);
+    memset(values, 0, n * sizeof *values);
+    if (!cJSON_IsObject(object))
+        return problem_set(problem, ERR_BAD_REQUEST, "",
+                           "%sit is %s; it must be an object, as in {...}", where, type_of(object));
+    /* The walk is bounded: one member more than the known ones must be unknown or repeated, which
+     * is an error. */
+    for (const cJSON *node = object->child; node != NULL; node = node->next) {
+        size_t i = 0;
+        while (i < n && strcmp(specs[i].name, node->string) != 0)
+            i++;
+        if (i == n) {
+            char known[PROBLEM_TEXT_MAX];
+            name_all(specs, n, known, sizeof known);
+            return problem_set(problem, ERR_BAD_REQUEST, known, "%sunknown member %s",
+                               where, problem_quote(slice_text(node->string)).text);
+        }
+        if (values[i].present)
+            return problem_set(problem, ERR_BAD_REQUEST, "", "%smember \"%s\" is given twice",
+                               where, specs[i].name);
+        values[i].present = true;
+        if (!read_member(node, specs[i].type, where, &values[i], problem))
+            return false;
+    }
+    return true;
+}
+
+bool json_is_object(const struct cJSON *any)
+{
+    return cJSON_IsObject(any);
+}
+
+bool json_read_any(const struct cJSON *any, enum json_type type, const char *where,
+                   struct json_value *value, struct problem *problem)
+{
+    *value = (struct json_value){ .present = true };
+    return read_member(any, type, where, value, problem);
+}
+
+bool json_read_text(const struct cJSON *element, const char *where, struct slice *out,
+                    struct problem *problem)
+{
+    if (!cJSON_IsString(element))
+        return problem_set(problem, ERR_BAD_REQUEST, "", "%san element is %s; it must be a string",
+                           where, type_of(element));
+    *out = slice_text(element->valuestring);
+    return true;
+}
+
+const struct cJSON *json_next(const struct cJSON *element)
+{
+    return element->next;
+}
+
+bool json_looks_like_object(struct slice body)
+{
+    struct json_scan s = json_scan_of(body);
+    return json_scan_char(&s, '{');
+}
+
+bool json_read_value_general(struct slice body, struct cJSON **tree, struct slice *value,
+                            struct problem *problem)
+{
+    static const struct json_member_spec specs[] = {
+        { "value", JSON_STRING },
+        { "value_b64", JSON_BASE64 },
+    };
+    struct json_value values[2];
+
+    *tree = json_parse(body, problem);
+    if (*tree == NULL)
+        return false;
+    if (!json_read_object(*tree, specs, 2, "", values, problem))
+        return false;
+    if (values[0].present == values[1].present)
+        return problem_set(problem, ERR_BAD_REQUEST, "",
+                           values[0].present
+                               ? "both \"value\" and \"value_b64\" are given; use only one"
+                               : "member \"value\" (or \"value_b64\") is missing");
+    *value = values[0].present ? values[0].text : values[1].text;
+    return true;
+}
+
+bool json_read_value(struct slice body, struct cJSON **tree, struct slice *value,
+                     struct problem *problem)
+{
+    struct json_scan s = json_scan_of(body);
+    *tree = NULL;
+    /* The fast path: exactly {"value":"..."}, without escapes. */
+    if (json_scan_char(&s, '{') && json_scan_name(&s, "value") && json_scan_plain(&s, value) &&
+        json_scan_char(&s, '}') && json_scan_at_end(&s))
+        return true;
+    return json_read_value_general(body, tree, value, problem);
+}

@@ -1,0 +1,99 @@
+/* kv_response.c - a key with its value and its revisions, as an answer. */
+#include "../handlers.h"
+
+#include <stdio.h>
+
+/* Whether If-None-Match names this revision, alone or in a list. */
+static bool etag_matches(const struct http_request *request, uint64_t revision)
+{
+    const char *known = http_request_header(request, "If-None-Match");
+    char etag[24];
+
+    if (known == NULL)
+        return false;
+    snprintf(etag, sizeof etag, "\"%llu\"", (unsigned long long)revision);
+    return strcmp(known, "*") == 0 || strstr(known, etag) != NULL;
+}
+
+static void write_members(struct json *out, const struct kv_item *item, bool with_value)
+{
+    json_bytes(out, "key", item->key);
+    if (with_value)
+        json_bytes(out, "value", item->value);
+    json_u64(out, "revision", item->revision);
+    json_u64(out, "create_revision", item->create_revision);
+    json_u64(out, "version", item->version);
+}
+
+void kv_write_item(struct json *out, const struct kv_item *item, bool with_value)
+{
+    json_open(out, NULL, '{');
+    write_members(out, item, with_value);
+    json_close(out, '}');
+}
+
+/* `ttl_ms`: the remaining time to live, or NULL. */
+static void reply_item(struct call *call, struct kv_item *item, const uint64_t *ttl_ms)
+{
+    struct json out;
+
+    item->key = call->key;
+    call->etag = item->revision;
+    if (etag_matches(call->http, item->revision)) {
+        call_reply(call, 304, NULL, slice_of("", 0));
+        return;
+    }
+    if (call->parameters.raw) {
+        call->nosniff = true;
+        call_reply(call, 200, "application/octet-stream", item->value);
+        return;
+    }
+    json_init_object(&out);
+    write_members(&out, item, true);
+    if (ttl_ms != NULL)
+        json_u64(&out, "ttl_ms", *ttl_ms);
+    call_reply_object(call, 200, &out);
+}
+
+/* ---- an expiring key: the leader knows the remaining time */
+
+struct saved {
+    struct kv_item item;
+    struct credential credential;
+    const char *identity;
+    unsigned char value[];
+};
+
+static void on_ttl_read(struct call *call)
+{
+    struct saved *saved = call->ctx;
+    bool known = call->op.err == OK || call->op.err == ERR_NO_LEASE; /* it has just ended */
+    call->op.credential = saved->credential;
+    call->op.identity = saved->identity;
+    reply_item(call, &saved->item, known ? &call->op.keepalive.remaining_ms : NULL);
+}
+
+static void query_ttl(struct call *call)
+{
+    struct op *op = &call->op;
+    struct saved *saved;
+    call->ctx = saved = memory_new(sizeof *saved + op->get.item.value.size);
+    *saved = (struct saved) { op->get.item, op->credential, op->identity };
+    saved->item.value = slice_of(saved->value, op->get.item.value.size);
+    slice_copy(saved->value, op->get.item.value);
+    op->credential =
+        (struct credential) { .kind = CREDENTIAL_NODE }; /* read access to the key covers its TTL */
+    call_prepare(call, OP_KEEPALIVE)->keepalive =
+        (struct keepalive_op) { .lease = saved->item.lease, .query_only = true };
+    call_limit_timeout(call);
+    call_submit_check(call, on_ttl_read);
+}
+
+void kv_reply_item(struct call *call)
+{
+    bool stale = call->parameters.consistency == CONSISTENCY_STALE; /* needs no leader */
+    if (call->op.get.item.lease != 0 && !call->parameters.raw && !stale)
+        query_ttl(call);
+    else
+        reply_item(call, &call->op.get.item, NULL);
+}

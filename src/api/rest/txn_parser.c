@@ -1,0 +1,198 @@
+/* txn_parser.c - the body of POST /txn: comparisons, and the operations that depend on them.
+ *
+ * {"key":"a","revision":{"gte":5,"lt":9}} are two comparisons with one key: each has one aspect and
+ * one relation. */
+#include "txn_parser.h"
+
+#include "batch_parser.h"
+#include "json_reader.h"
+
+#include <stdio.h>
+
+enum {
+    MEMBER_KEY,
+    MEMBER_KEY_B64,
+    MEMBER_PREFIX,
+    MEMBER_PREFIX_B64,
+    MEMBER_EXISTS,
+    MEMBER_VALUE,
+    MEMBER_VALUE_B64,
+    MEMBER_REVISION,
+    MEMBER_CREATE_REVISION,
+    MEMBER_VERSION,
+    MEMBERS
+};
+
+static const struct json_member_spec members[MEMBERS] = {
+    [MEMBER_KEY] = { "key", JSON_STRING },
+    [MEMBER_KEY_B64] = { "key_b64", JSON_BASE64 },
+    [MEMBER_PREFIX] = { "prefix", JSON_STRING },
+    [MEMBER_PREFIX_B64] = { "prefix_b64", JSON_BASE64 },
+    [MEMBER_EXISTS] = { "exists", JSON_BOOL },
+    [MEMBER_VALUE] = { "value", JSON_ANY },
+    [MEMBER_VALUE_B64] = { "value_b64", JSON_ANY },
+    [MEMBER_REVISION] = { "revision", JSON_ANY },
+    [MEMBER_CREATE_REVISION] = { "create_revision", JSON_ANY },
+    [MEMBER_VERSION] = { "version", JSON_ANY },
+};
+
+/* What the members from EXISTS on compare, and what they hold. */
+static const struct {
+    enum kv_aspect aspect;
+    enum json_type type;
+} aspects[MEMBERS] = {
+    [MEMBER_VALUE] = { ASPECT_VALUE, JSON_STRING },
+    [MEMBER_VALUE_B64] = { ASPECT_VALUE, JSON_BASE64 },
+    [MEMBER_REVISION] = { ASPECT_REVISION, JSON_COUNT },
+    [MEMBER_CREATE_REVISION] = { ASPECT_CREATE_REVISION, JSON_COUNT },
+    [MEMBER_VERSION] = { ASPECT_VERSION, JSON_COUNT },
+};
+
+/* from RELATION_EQ on */
+static const char *const relations[] = { "eq", "ne", "lt", "lte", "gt", "gte" };
+enum { RELATIONS = sizeof relations / sizeof relations[0] };
+
+struct reading {
+    char where[32]; /* "comparison 3: " */
+    struct txn *txn;
+    struct kv_op op; /* what the next comparison has in common with the one before */
+    struct problem *problem;
+};
+
+static uint32_t count(const struct txn *txn)
+{
+    return txn->n_if + txn->n_then + txn->n_else;
+}
+
+static bool check_capacity(const struct txn *txn, struct problem *problem)
+{
+    return count(txn) < BATCH_OPS_MAX ||
+           problem_set(problem, ERR_TOO_LARGE, "split the transaction",
+                       "the transaction has more than %d comparisons and operations",
+                       BATCH_OPS_MAX);
+}
+
+static bool add_comparison(struct reading *r, enum kv_aspect aspect, enum kv_relation relation,
+                           const struct json_value *value)
+{
+    if (!check_capacity(r->txn, r->problem))
+        return false;
+    if (value->text.size > VALUE_SIZE_MAX)
+        return problem_set(r->problem, ERR_TOO_LARGE, "",
+                           "%sthe value has %zu bytes; at most %d are allowed", r->where,
+                           value->text.size, VALUE_SIZE_MAX);
+    struct kv_op *op = &r->txn->ops[r->txn->n_if++];
+    *op = r->op;
+    op->aspect = aspect;
+    op->relation = relation;
+    op->value = value->text;
+    op->number = value->count;
+    return true;
+}
+
+/* A bare value means equal; or an object of relations. */
+static bool read_aspect(struct reading *r, unsigned member, const struct cJSON *any)
+{
+    struct json_member_spec specs[RELATIONS];
+    struct json_value values[RELATIONS], value;
+    char where[64];
+    bool some = false;
+
+    if (!json_is_object(any))
+        return json_read_any(any, aspects[member].type, r->where, &value, r->problem) &&
+               add_comparison(r, aspects[member].aspect, RELATION_EQ, &value);
+    snprintf(where, sizeof where, "%s\"%s\": ", r->where, members[member].name);
+    for (unsigned i = 0; i < RELATIONS; i++)
+        specs[i] = (struct json_member_spec){ relations[i], aspects[member].type };
+    if (!json_read_object(any, specs, RELATIONS, where, values, r->problem))
+        return false;
+    for (unsigned i = 0; i < RELATIONS; i++) {
+        some |= values[i].present;
+        if (values[i].present && !add_comparison(r, aspects[member].aspect,
+                                                 (enum kv_relation)(RELATION_EQ + i), &values[i]))
+            return false;
+    }
+    return some || problem_set(r->problem, ERR_BAD_REQUEST, "as in {\"gte\":5}",
+                               "%sthe object is empty; it needs one of eq, ne, lt, lte, gt and "
+                               "gte", where);
+}
+
+/* The key or the prefix, in one of four members. */
+static bool read_key(struct reading *r, const struct json_value values[MEMBERS])
+{
+    unsigned given = MEMBERS, n = 0;
+    for (unsigned i = MEMBER_KEY; i <= MEMBER_PREFIX_B64; i++) {
+        n += values[i].present;
+        given = values[i].present ? i : given;
+    }
+    if (n != 1)
+        return problem_set(r->problem, ERR_BAD_REQUEST, "", "%s%s", r->where,
+                           n == 0 ? "member \"key\" or \"prefix\" is missing"
+                                  : "use only one of key, key_b64, prefix and prefix_b64");
+    bool prefix = given >= MEMBER_PREFIX;
+    r->op = (struct kv_op) { .type = prefix ? KV_COMPARE_PREFIX : KV_COMPARE,
+                             .key = values[given].text };
+    if (r->op.key.size == 0 && !prefix)
+        return problem_set(r->problem, ERR_BAD_REQUEST, "",
+                           "%sthe key is empty; a key must have 1 to %d bytes", r->where,
+                           KEY_SIZE_MAX);
+    return r->op.key.size <= KEY_SIZE_MAX ||
+           problem_set(r->problem, ERR_TOO_LARGE, "",
+                       "%sthe %s has %zu bytes; at most %d are allowed", r->where,
+                       prefix ? "prefix" : "key", r->op.key.size, KEY_SIZE_MAX);
+}
+
+static bool read_comparison(struct reading *r, const struct cJSON *element)
+{
+    struct json_value values[MEMBERS];
+    uint32_t before = r->txn->n_if;
+
+    if (!json_read_object(element, members, MEMBERS, r->where, values, r->problem) ||
+        !read_key(r, values))
+        return false;
+    if (values[MEMBER_EXISTS].present &&
+        !add_comparison(r, ASPECT_EXISTS, RELATION_EQ, &values[MEMBER_EXISTS]))
+        return false;
+    for (unsigned i = MEMBER_VALUE; i < MEMBERS; i++)
+        if (values[i].present && !read_aspect(r, i, values[i].any))
+            return false;
+    return r->txn->n_if > before ||
+           problem_set(r->problem, ERR_BAD_REQUEST, "as in {\"key\":\"a\",\"revision\":58}",
+                       "%snothing to compare; specify exists, value, revision, create_revision "
+                       "or version", r->where);
+}
+
+static bool read_operations(struct txn *txn, const char *name, const struct cJSON *first,
+                            uint32_t *n, struct problem *problem)
+{
+    for (const struct cJSON *at = first; at != NULL; at = json_next(at)) {
+        char where[40];
+        snprintf(where, sizeof where, "\"%s\", operation %u: ", name, *n);
+        if (!check_capacity(txn, problem) ||
+            !batch_read_operation(at, where, true, &txn->ops[count(txn)], problem))
+            return false;
+        ++*n;
+    }
+    return true;
+}
+
+bool txn_read(const struct cJSON *tree, struct txn *txn, struct problem *problem)
+{
+    static const struct json_member_spec specs[] = { { "if", JSON_ARRAY },
+                                                     { "then", JSON_ARRAY },
+                                                     { "else", JSON_ARRAY } };
+    struct reading reading = { .txn = txn, .problem = problem };
+    struct json_value parts[3];
+    uint32_t number = 0;
+
+    txn->n_if = txn->n_then = txn->n_else = 0;
+    if (!json_read_object(tree, specs, 3, "", parts, problem))
+        return false;
+    for (const struct cJSON *at = parts[0].first; at != NULL; at = json_next(at)) {
+        snprintf(reading.where, sizeof reading.where, "comparison %u: ", number++);
+        if (!read_comparison(&reading, at))
+            return false;
+    }
+    return read_operations(txn, "then", parts[1].first, &txn->n_then, problem) &&
+           read_operations(txn, "else", parts[2].first, &txn->n_else, problem);
+}

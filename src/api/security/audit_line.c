@@ -1,0 +1,334 @@
+/* audit_line.c - one JSON object for each write, administrative request and refusal: time,
+ * identity, address, action, what the request names, and status.
+ *
+ * Never a value or a header, nor the body or the query as a whole: they may hold secrets.
+ * Unauthorized clients must not fill the disk, so the keys of refused requests are truncated, and
+ * refusals above a rate limit are only counted. */
+#include "audit_line.h"
+
+#include "../call.h"
+#include "../rest/batch_parser.h"
+#include "../rest/json_reader.h"
+#include "../rest/admin/auth_json.h"
+
+#include <holdfast/admission.h>
+#include <holdfast/text.h>
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+#include <time.h>
+
+enum { TRUNCATED_SIZE = 128, TRUNCATED_OPERATIONS = 8 }; /* for refused requests */
+
+static bool is_refusal(int status)
+{
+    return status == 401 || status == 403 || status == 429;
+}
+
+static bool is_administrative(const struct route *route)
+{
+    return route->needs == NEEDS_MEMBERS || route->needs == NEEDS_BACKUP ||
+           route->needs == NEEDS_AUTH || route->needs == NEEDS_OPERATE;
+}
+
+static bool is_auditable(const struct call *call, int status)
+{
+    const struct route *route = call->route;
+    if (status == 401 || status == 403 || call->is_over_limit)
+        return true;
+    return route != NULL &&
+           (route->class == CLASS_WRITE || route->class == CLASS_BATCH || is_administrative(route));
+}
+
+/* ---- members of a line */
+
+static void write_identity(struct json *out, const struct op *op)
+{
+    static const char *const kinds[] = { [CREDENTIAL_UNCHECKED] = "anyone",
+                                         [CREDENTIAL_NONE] = "nobody",
+                                         [CREDENTIAL_ROOT] = "root",
+                                         [CREDENTIAL_TOKEN] = "token",
+                                         [CREDENTIAL_CERTIFICATE] = "certificate",
+                                         [CREDENTIAL_NODE] = "node" };
+    const char *name = op->identity != NULL ? op->identity : "";
+    if (op->credential.kind == CREDENTIAL_ROOT)
+        name = AUTH_ROOT;
+    else if (op->credential.kind == CREDENTIAL_CERTIFICATE && name[0] == '\0')
+        name = op->credential.name;
+    if (name[0] != '\0')
+        json_text(out, "identity", name);
+    else
+        json_null(out, "identity");
+    json_text(out, "kind", kinds[op->credential.kind]);
+    if (op->credential.kind == CREDENTIAL_TOKEN)
+        json_id(out, "token", op->credential.id);
+}
+
+void audit_bytes(struct audit_line *line, const char *name, struct slice bytes)
+{
+    size_t size = bytes.size, max = line->refused ? TRUNCATED_SIZE : KEY_SIZE_MAX;
+    if (size > max)
+        for (size = max;
+             size > max - 4 && (((const unsigned char *)bytes.data)[size] & 0xc0) == 0x80;)
+            size--; /* not within a character */
+    json_bytes(&line->json, name, slice_of(bytes.data, size));
+    line->cut = line->cut || size < bytes.size;
+}
+
+void audit_lease(struct audit_line *line, uint64_t lease)
+{
+    if (lease == 0 || line->has_lease)
+        return;
+    json_id(&line->json, "lease", lease);
+    line->has_lease = true;
+}
+
+static void write_range(struct audit_line *line, struct slice start, struct slice end)
+{
+    audit_bytes(line, "start", start);
+    audit_bytes(line, "end", end);
+}
+
+/* ---- from the command */
+
+static void write_operation(struct audit_line *line, const struct kv_op *op)
+{
+    const char *type = !kv_op_writes(op) ? "read"
+                       : op->ranged      ? "delete_range"
+                                         : batch_type_name(op->type);
+    json_open(&line->json, NULL, '{');
+    json_text(&line->json, "type", type);
+    if (op->ranged)
+        write_range(line, op->key, op->end);
+    else
+        audit_bytes(line, kv_op_has_prefix(op) ? "prefix" : "key", op->key);
+    if (op->lease != 0)
+        json_id(&line->json, "lease", op->lease);
+    json_close(&line->json, '}');
+}
+
+/* Lists the writes of a batch or transaction; for an applied transaction, only the branch taken.
+ * A refused one lists its reads, too. */
+static void write_operations(struct audit_line *line, const struct op *op,
+                             const struct command *command)
+{
+    bool has_result = op->err == OK && op_write_result(op) != NULL;
+    bool applied = command->type == COMMAND_TXN && has_result;
+    uint32_t else_at = command->n_if + command->n_then;
+    uint32_t first = applied && op->write.result->otherwise ? else_at : 0;
+    uint32_t end = applied && !op->write.result->otherwise ? else_at : command->n;
+    if (line->refused && end - first > TRUNCATED_OPERATIONS) {
+        end = first + TRUNCATED_OPERATIONS;
+        line->cut = true;
+    }
+    json_open(&line->json, "operations", '[');
+    for (uint32_t i = first; i < end; i++) {
+        const struct kv_op *step = &command->ops[i];
+        bool skipped = command->type == COMMAND_PROGRAM && has_result && i < op->write.result->n &&
+                       op->write.result->results[i].type == KV_SKIP;
+        if (!skipped && step->type != KV_SKIP && (line->refused || kv_op_writes(step)))
+            write_operation(line, step);
+    }
+    json_close(&line->json, ']');
+}
+
+/* What a new role or token may do. */
+static void write_grants(struct json *out, const struct command *command)
+{
+    struct auth_role role;
+    struct auth_token token;
+    if (command->type == COMMAND_SET_ROLE && role_decode(command->subject, &role)) {
+        json_open(out, "permissions", '[');
+        role_write_permissions(out, &role);
+        json_close(out, ']');
+    } else if (command->type == COMMAND_SET_TOKEN && token_decode(command->subject, &token)) {
+        json_open(out, "roles", '[');
+        for (uint32_t i = 0; i < token.n_roles; i++)
+            json_string(out, NULL, token.roles[i]);
+        json_close(out, ']');
+    }
+}
+
+static void write_command(struct audit_line *line, struct call *call)
+{
+    struct command command;
+    if (call_command(call) == NULL ||
+        command_decode(blob_slice(call_command(call)), call->worker->ops, &command) != OK)
+        return;
+    bool is_batch = call->route->class == CLASS_BATCH;
+    if (command.type == COMMAND_END_LEASE || command.type == COMMAND_KEEP_LEASE ||
+        (command.type == COMMAND_SET_LEASE && !call->replayed)) /* a retry draws an unused id */
+        audit_lease(line, command.lease.id);
+    if (!line->refused)
+        write_grants(&line->json, &command);
+    if (!command_has_ops(&command))
+        return;
+    for (uint32_t i = 0; !is_batch && i < command.n; i++)
+        if (command.ops[i].ttl_ms == 0)
+            audit_lease(line, command.ops[i].lease);
+    if (is_batch || call->rpc != NULL)
+        write_operations(line, &call->op, &command);
+}
+
+/* ---- from a REST request: it may have been refused before its handler has read anything */
+
+/* Under the name that the route gives it: {key}, {lease}, {lock}, {member} or {role}. */
+static void write_path(struct audit_line *line, const struct route *route, struct slice path)
+{
+    size_t skip = strlen(route->path);
+    struct slice rest = slice_of((const char *)path.data + skip, path.size - skip);
+    const char *open = strchr(route->label, '{'), *close = strchr(route->label, '}');
+    const char *slash = close[1] == '/' ? memrchr(rest.data, '/', rest.size) : NULL;
+    char name[16];
+    snprintf(name, sizeof name, "%.*s", (int)(close - open - 1), open + 1);
+    if (slash != NULL) {
+        size_t size = (size_t)(slash - (const char *)rest.data);
+        audit_bytes(line, "verb", slice_of(slash + 1, rest.size - size - 1));
+        rest.size = size;
+    }
+    /* "token" is the caller's. */
+    audit_bytes(line, strcmp(name, "token") == 0 ? "name" : name, rest);
+    line->has_lease = strcmp(name, "lease") == 0;
+}
+
+static void write_body(struct audit_line *line, struct slice body)
+{
+    static const char *const names[] = { "name", "id", "raft_addr", "replace", "to" };
+    struct problem problem;
+    cJSON *tree = body.size > 0 ? json_parse(body, &problem) : NULL;
+    for (size_t i = 0; cJSON_IsObject(tree) && i < sizeof names / sizeof names[0]; i++) {
+        const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(tree, names[i]));
+        if (text != NULL)
+            audit_bytes(line, names[i], slice_text(text));
+    }
+    json_free(tree);
+}
+
+static void write_request(struct audit_line *line, struct call *call)
+{
+    static const struct {
+        uint32_t bit;
+        const char *name;
+    } names[] = { { PARAM_KEY, "key" },
+                  { PARAM_PREFIX, "prefix" },
+                  { PARAM_START, "start" },
+                  { PARAM_END, "end" },
+                  { PARAM_LEASE, "lease" } };
+    const struct route *route = call->route;
+    struct slice value;
+    if (route->prefix)
+        write_path(line, route, http_request_path(call->http));
+    /* Others are ignored, so that a client cannot override a member of the line. */
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if ((route->parameters & names[i].bit) == 0 ||
+            !http_request_query(call->http, names[i].name, &value))
+            continue;
+        audit_bytes(line, names[i].name, value);
+        line->has_lease = line->has_lease || names[i].bit == PARAM_LEASE;
+    }
+    if (route->methods == HTTP_POST && is_administrative(route))
+        write_body(line, http_request_body(call->http));
+}
+
+/* ---- lines */
+
+static void write_subject(struct audit_line *line, struct call *call)
+{
+    const struct op *op = &call->op;
+    if (call->route == NULL) {
+        audit_bytes(line, "path", http_request_path(call->http));
+        return;
+    }
+    if (call->http == NULL && op->type == OP_WATCH)
+        write_range(line, op->watch.cursor->lower, op->watch.cursor->upper);
+    else if (call->dialect != NULL)
+        call->dialect->describe(call, line);
+    else if (call->http != NULL)
+        write_request(line, call);
+    write_command(line, call);
+}
+
+/* The node's cached status may be old on an idle thread or a stream, so this reads the clock. */
+static void begin_line(struct json *out, const struct call *call)
+{
+    char time[TEXT_TIME_MAX];
+    struct timespec now;
+    timespec_get(&now, TIME_UTC);
+    text_time((uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000, time);
+    json_init_object(out);
+    json_text(out, "time", time);
+    json_text(out, "node", call->worker->api->identity.name);
+}
+
+static void end(struct json *out, struct admission *admission)
+{
+    json_close(out, '}');
+    json_end(out);
+    admission_audit(admission, json_slice(out));
+    json_fini(out);
+}
+
+static void write_line(struct call *call, int status)
+{
+    struct audit_line line = { .refused = is_refusal(status) };
+    struct json *out = &line.json;
+    begin_line(out, call);
+    write_identity(out, &call->op);
+    json_text(out, "address", call->address);
+    json_text(out, "action", call->route != NULL ? call->route->label : "none");
+    write_subject(&line, call);
+    if (call->op.err == ERR_FORBIDDEN && call->op.why != NULL)
+        json_text(out, "needs", call->op.why);
+    if (call->replayed)
+        json_bool(out, "replayed", true);
+    if (line.cut)
+        json_bool(out, "cut", true);
+    json_u64(out, "status", (uint64_t)status);
+    end(out, call->worker->api->config.admission);
+}
+
+static void record(struct call *call, int status)
+{
+    struct admission *admission = call->worker->api->config.admission;
+    uint64_t now_ms = call_now_ms(call);
+    struct json out;
+
+    if (!is_refusal(status) ||
+        (!call->is_over_limit &&
+         admission_may_audit(admission,
+                             admission_client_key(admission, &call->op.credential, call->address),
+                             now_ms)))
+        write_line(call, status);
+    else
+        admission_count_omitted(admission);
+    uint64_t omitted = admission_take_omitted(admission, now_ms);
+    if (omitted == 0)
+        return;
+    begin_line(&out, call);
+    json_u64(&out, "refusals_left_out", omitted);
+    end(&out, admission);
+}
+
+static bool has_log(const struct call *call)
+{
+    const struct admission *admission = call->worker->api->config.admission;
+    return admission != NULL && admission_has_audit(admission);
+}
+
+void audit_response(struct call *call, int status)
+{
+    if (!has_log(call))
+        return;
+    if (call->dialect != NULL && call->op.credential.kind == CREDENTIAL_NONE && status != 200 &&
+        status != 429)
+        status = 401; /* etcd has other statuses for unauthenticated clients */
+    http_request_peer(call->http, call->address);
+    if (is_auditable(call, status))
+        record(call, status);
+}
+
+void audit_stream_refusal(struct call *call)
+{
+    if (has_log(call))
+        record(call, err_http_status(call->op.err));
+}

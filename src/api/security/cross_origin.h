@@ -1,0 +1,29 @@
+/* cross_origin.h - blocks web pages from reaching a node through their visitor's browser. */
+#ifndef API_SECURITY_CROSS_ORIGIN_H
+#define API_SECURITY_CROSS_ORIGIN_H
+
+#include "../problem.h"
+
+/* What the operator allows; lists separated by commas, "" for none. */
+struct browser_rules {
+    const char *own_addr; /* host:port of this node, for clients */
+    const char *hosts;    /* names in Host; a leading dot matches every name with that suffix */
+    const char *origins;  /* of pages: "https://app.example.com" */
+};
+
+/* The headers that a decision needs; NULL: absent. */
+struct browser_headers {
+    const char *host, *origin;
+    const char *fetch_site, *fetch_mode; /* Sec-Fetch-Site, Sec-Fetch-Mode */
+    bool reads; /* the method is GET or HEAD */
+};
+
+/* False with ERR_FORBIDDEN in `problem`: the request comes from a page of another origin, or
+ * through a name that this node does not know.  Programs such as curl send neither Origin nor
+ * Sec-Fetch-Site. */
+bool browser_request_allowed(const struct browser_rules *rules,
+                             const struct browser_headers *headers, struct problem *problem);
+/* This origin is in the list, so its pages may read the answers (CORS). */
+bool browser_origin_is_allowed(const struct browser_rules *rules, const char *origin);
+
+#endif

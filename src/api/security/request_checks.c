@@ -1,0 +1,228 @@
+/* request_checks.c - the checks before every handler: credentials, rate limits and route
+ * permissions.
+ *
+ * The route table says what each route needs.  The gate (src/gate) reads the credential; the node
+ * verifies it against the replicated roles and tokens: within the handler's own operation for key
+ * routes, otherwise in a preceding operation.  On the raft port the transport has authenticated the
+ * sender as a member of the cluster, or as a node that holds its key and may join; nothing in a
+ * client's request can claim that. */
+#include "audit_line.h"
+#include "../call.h"
+
+#include <holdfast/admission.h>
+#include <holdfast/values.h>
+
+#include <inttypes.h>
+#include <stdio.h>
+
+static uint32_t areas_of(enum route_needs needs)
+{
+    static const uint32_t areas[] = { [NEEDS_MEMBERS] = AREA_MEMBERS, [NEEDS_BACKUP] = AREA_BACKUP,
+                                      [NEEDS_AUTH] = AREA_AUTH, [NEEDS_OPERATE] = AREA_OPERATE };
+    return needs < sizeof areas / sizeof areas[0] ? areas[needs] : 0;
+}
+
+/* ---- refusals */
+
+static bool fail_with_retry_after(struct call *call, uint64_t wait_ms, const char *what,
+                      struct problem *problem)
+{
+    call->is_over_limit = true;
+    call->retry_after_s = (wait_ms + 999) / 1000;
+    return problem_set(problem, ERR_OVERLOADED, "wait for the time given in Retry-After",
+                       "%s; try again in %" PRIu64 " s", what,
+                       call->retry_after_s);
+}
+
+/* Refuses an invalid credential.  An address with many failures gets a 429 instead. */
+static bool refuse_credential(struct call *call, const char *why, struct problem *problem)
+{
+    struct admission *admission = call->worker->api->config.admission;
+    char address[HTTP_PEER_MAX];
+    uint64_t now_ms = call_now_ms(call);
+    http_request_peer(call->http, address);
+    uint64_t wait_ms = admission_lockout_ms(admission, address, now_ms);
+    if (wait_ms > 0)
+        return fail_with_retry_after(call, wait_ms, "too many wrong tokens from this address",
+                                     problem);
+    admission_count_failure(admission, address, now_ms);
+    return problem_set(problem, ERR_UNAUTHENTICATED,
+                       "the token may have expired or been deleted; ask an administrator for a "
+                       "new one", "%s", why);
+}
+
+static bool is_anonymous(const struct call *call)
+{
+    return call->op.credential.kind == CREDENTIAL_UNCHECKED ||
+           call->op.credential.kind == CREDENTIAL_NONE;
+}
+
+static bool refuse_anonymous(struct problem *problem)
+{
+    return problem_set(problem, ERR_UNAUTHENTICATED,
+                       "curl -H 'Authorization: Bearer TOKEN' ..., or holdfast --token-file=FILE "
+                       "...",
+                       "this node requires a token or a client certificate");
+}
+
+static const char unknown_identity[] = "this token or client certificate does not match any "
+                                       "identity in the cluster";
+
+void call_explain_denial(const struct call *call, struct problem *problem)
+{
+    const struct op *op = &call->op;
+    if (op->err == ERR_FORBIDDEN)
+        problem_set(problem, op->err,
+                    "GET /auth/whoami shows what this identity may do; PUT /auth/roles/{role} "
+                    "changes it",
+                    "%s may not do this: it needs %s", problem_quote(slice_text(op->identity)).text,
+                    op->why);
+    else if (is_anonymous(call))
+        refuse_anonymous(problem);
+    else
+        problem_set(problem, op->err, "", "%s", unknown_identity);
+}
+
+/* ---- before the request is parsed */
+
+bool call_parse_token(const struct call *call, const char *token, struct credential *credential,
+                          char *why)
+{
+    char header[512] = "Bearer "; /* anything truncated is too long for a token anyway */
+    strncat(header, token, sizeof header - sizeof "Bearer ");
+    return admission_identify(call->worker->api->config.admission, header, NULL, call_now_ms(call),
+                              credential, why);
+}
+
+static bool read_credential(struct call *call, char *why)
+{
+    const char *given = call->dialect != NULL ? call->dialect->credential(call)
+                                              : http_request_header(call->http, "Authorization");
+    if (call->dialect != NULL && given != NULL && strchr(given, ' ') == NULL)
+        return call_parse_token(call, given, &call->op.credential, why);
+    return admission_identify(call->worker->api->config.admission, given,
+                              http_request_certificate(call->http), call_now_ms(call),
+                              &call->op.credential, why);
+}
+
+/* Auth was enabled before this node knew it, so the gate has ignored the credential. */
+static bool retry_with_credential(struct call *call)
+{
+    struct op *op = &call->op;
+    char why[WHY_MAX];
+    bool repeatable = op_is_read(op) || (op_is_write(op) && op->outcome == OUTCOME_NOT_APPLIED);
+    if (op->credential.kind != CREDENTIAL_UNCHECKED || !repeatable || call->worker->stopping ||
+        !read_credential(call, why) || op->credential.kind == CREDENTIAL_NONE)
+        return false;
+    op->need.areas = areas_of(call->route->needs);
+    call_submit_again(call);
+    return true;
+}
+
+/* The node has denied the call's operation. */
+static void refused(struct call *call)
+{
+    struct problem problem;
+    if (call->http == NULL) { /* a stream: its handler reports the error */
+        audit_stream_refusal(call);
+        call->finish(call);
+        return;
+    }
+    if (retry_with_credential(call))
+        return;
+    if (call->op.err == ERR_FORBIDDEN || is_anonymous(call))
+        call_explain_denial(call, &problem);
+    else
+        refuse_credential(call, unknown_identity, &problem);
+    call_fail(call, &problem);
+}
+
+static bool is_public_route(const struct call *call)
+{
+    return call->route->needs == NEEDS_NOTHING ||
+           (call->route->needs == NEEDS_DISCOVERY && call->worker->api->config.open_discovery);
+}
+
+static bool identify(struct call *call, struct problem *problem)
+{
+    char why[WHY_MAX];
+    if (call->route != NULL && is_public_route(call)) {
+        call->op.credential.kind =
+            call_needs_identity(call) ? CREDENTIAL_NONE : CREDENTIAL_UNCHECKED;
+        return true;
+    }
+    call->refused = refused;
+    call->op.need.identity = true; /* auth may be enabled while the call lasts */
+    if (!call_needs_identity(call))
+        return true;
+    if (!read_credential(call, why))
+        return refuse_credential(call, why, problem);
+    return call->op.credential.kind != CREDENTIAL_NONE || refuse_anonymous(problem);
+}
+
+static bool is_within_limits(struct call *call, struct problem *problem)
+{
+    struct admission *admission = call->worker->api->config.admission;
+    char address[HTTP_PEER_MAX];
+    if (!admission_has_limits(admission))
+        return true;
+    http_request_peer(call->http, address);
+    call->client_key = admission_client_key(admission, &call->op.credential, address);
+    call->is_metered = true;
+    size_t bytes = http_request_target(call->http).size + http_request_body(call->http).size;
+    uint64_t wait_ms = admission_admit(admission, call->client_key, bytes, call_now_ms(call));
+    call->worker->rate_limited += wait_ms > 0;
+    return wait_ms == 0 || fail_with_retry_after(call, wait_ms,
+                                     "rate limit exceeded (--request-rate, --request-bytes, "
+                                     "--identity-rate or --identity-bytes)", problem);
+}
+
+bool call_admit(struct call *call, bool origin_ok, struct problem *problem)
+{
+    if (call->worker->api->config.admission == NULL || call->is_probe ||
+        (call->route != NULL && call->route->needs == NEEDS_PROBE))
+        return origin_ok;
+    /* Rate limits take precedence, even without a valid credential: such requests count by
+     * address. */
+    struct problem limit, other;
+    bool identified = identify(call, origin_ok ? problem : &other);
+    if (is_within_limits(call, &limit))
+        return origin_ok && identified;
+    *problem = limit;
+    return false;
+}
+
+/* ---- before the handler */
+
+static void on_authorized(struct call *call)
+{
+    if (call->op.err == OK)
+        call->route->handle(call);
+    else
+        call_fail_op(call);
+}
+
+/* Whether this address has sent many wrong tokens.  Its tokens are then checked locally first. */
+static bool is_locked_out(struct call *call)
+{
+    struct admission *admission = call->worker->api->config.admission;
+    char address[HTTP_PEER_MAX];
+    if (!admission_has_failures(admission, call_now_ms(call)))
+        return false;
+    http_request_peer(call->http, address);
+    return admission_lockout_ms(admission, address, call_now_ms(call)) > 0;
+}
+
+void call_dispatch(struct call *call)
+{
+    enum credential_kind kind = call->op.credential.kind;
+    enum route_needs needs = call->route->needs;
+    if (kind == CREDENTIAL_UNCHECKED || kind == CREDENTIAL_ROOT || kind == CREDENTIAL_NODE ||
+        is_public_route(call) || (needs == NEEDS_KEYS && !is_locked_out(call))) {
+        call->route->handle(call);
+        return;
+    }
+    call->op.need.areas = areas_of(needs);
+    call_prepare(call, call->op.need.areas != 0 ? OP_BARRIER : OP_STATUS);
+    call_submit_check(call, on_authorized);
+}

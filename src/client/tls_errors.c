@@ -1,0 +1,195 @@
+/* tls_errors.c - certificates: curl's settings, and the messages for verification errors.
+ *
+ * curl's messages are OpenSSL's.  Here they become a sentence that says what would be right. */
+#include "internal.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <unistd.h>
+
+bool token_is_valid(const char *token)
+{
+    size_t size = strlen(token);
+    for (size_t i = 0; i < size; i++) {
+        if (token[i] <= ' ' || token[i] >= 0x7f)
+            return false;
+    }
+    return size <= TOKEN_MAX;
+}
+
+bool tls_files_readable(const struct holdfast *db, char why[HOLDFAST_MESSAGE_MAX])
+{
+    const char *const files[] = { db->cacert, db->cert, db->key };
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+        if (files[i] != NULL && access(files[i], R_OK) != 0) {
+            snprintf(why, HOLDFAST_MESSAGE_MAX, "cannot read %.300s: %s", files[i],
+                     strerror(errno));
+            return false;
+        }
+    }
+    if ((db->cert == NULL) == (db->key == NULL))
+        return true;
+    snprintf(why, HOLDFAST_MESSAGE_MAX,
+             "a client certificate needs its key, and a key its "
+             "certificate: give both cert and key");
+    return false;
+}
+
+void tls_set_curl_options(CURL *curl, const struct holdfast *db)
+{
+    curl_easy_setopt(curl, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
+    if (db->cacert != NULL) {
+        curl_easy_setopt(curl, CURLOPT_CAINFO, db->cacert);
+        /* Otherwise the system's authorities would be trusted as well. */
+        curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
+#if LIBCURL_VERSION_NUM >= 0x075700
+        curl_easy_setopt(curl, CURLOPT_CA_CACHE_TIMEOUT, 0L /* the file may be replaced */);
+#endif
+    }
+    if (db->cert != NULL) {
+        curl_easy_setopt(curl, CURLOPT_SSLCERT, db->cert);
+        curl_easy_setopt(curl, CURLOPT_SSLKEY, db->key);
+    }
+}
+
+static bool set_error(struct exchange *out, const char *hint, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+static bool set_error(struct exchange *out, const char *hint, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    vsnprintf(out->error, sizeof(out->error), format, args);
+    va_end(args);
+    snprintf(out->hint, sizeof(out->hint), "%s", hint);
+    return true;
+}
+
+/* ---- the node's certificate */
+
+static bool explain_certificate(const struct holdfast *db, const char *node, struct exchange *out)
+{
+    const char *address = strstr(node, "://") + 3, *reason = out->error;
+    char hint[HOLDFAST_MESSAGE_MAX];
+    if (strstr(reason, "expired") != NULL)
+        return set_error(out, "replace it on that node: holdfast cert issue --renew NAME",
+                   "the certificate of %s has expired", node);
+    if (strstr(reason, "not yet valid") != NULL)
+        return set_error(out, "compare the clocks of both machines",
+                   "the certificate of %s is not valid yet", node);
+    if (strstr(reason, "match") != NULL) {
+        snprintf(hint, sizeof(hint),
+                 "holdfast cert show %s lists them; use one of these, or add a name: holdfast cert "
+                 "issue --renew NAME HOST...",
+                 address);
+        return set_error(out, hint, "the certificate of %s is for other names", node);
+    }
+    if (strstr(reason, "purpose") != NULL)
+        return set_error(
+            out, "issue the node one that lists its hosts: holdfast cert issue NAME HOST...",
+            "the certificate of %s is a client's", node);
+    if (strstr(reason, "issuer") == NULL && strstr(reason, "self-signed") == NULL &&
+        strstr(reason, "self signed") == NULL && strstr(reason, "signature") == NULL)
+        return false;
+    if (db->cacert == NULL)
+        return set_error(out, "name the cluster's authority: --cacert=ca.crt, or HOLDFAST_CACERT",
+                   "no authority that this machine trusts has signed the certificate of %s", node);
+    snprintf(
+        hint, sizeof(hint),
+        "it may be a node of another cluster, or the file is out of date; holdfast cert show %s "
+        "prints the issuer",
+        address);
+    return set_error(out, hint, "%.200s has not signed the certificate of %s", db->cacert, node);
+}
+
+/* ---- plain text and TLS */
+
+/* Whether a TLS handshake with the port gets an answer in TLS.  Sends nothing else. */
+static bool speaks_tls(const char *node)
+{
+    char url[HOLDFAST_URL_MAX + 16], error[CURL_ERROR_SIZE] = "";
+    CURL *curl = curl_easy_init();
+    if (curl == NULL)
+        return false;
+    snprintf(url, sizeof(url), "https%s", node + 4);
+    curl_easy_setopt(curl, CURLOPT_URL, url);
+    curl_easy_setopt(curl, CURLOPT_CONNECT_ONLY, 1L);
+    curl_easy_setopt(curl, CURLOPT_SSL_VERIFYPEER, 0L);
+    curl_easy_setopt(curl, CURLOPT_SSL_VERIFYHOST, 0L);
+    curl_easy_setopt(curl, CURLOPT_PROXY, "");
+    curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+    curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)PROBE_MS);
+    curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, error);
+    CURLcode code = curl_easy_perform(curl);
+    curl_easy_cleanup(curl);
+    return code == CURLE_OK || (code == CURLE_SSL_CONNECT_ERROR && strstr(error, "alert") != NULL);
+}
+
+void tls_explain_required(const char *node, struct exchange *out)
+{
+    char hint[HOLDFAST_MESSAGE_MAX];
+    snprintf(hint, sizeof(hint), "write https%s, and name the cluster's authority with --cacert",
+             node + 4);
+    set_error(out, hint, "%s expects TLS", node);
+}
+
+static bool explain_plain(const char *node, CURLcode code, struct exchange *out)
+{
+    bool odd = code == CURLE_GOT_NOTHING || code == CURLE_RECV_ERROR || code == CURLE_SEND_ERROR ||
+               code == CURLE_UNSUPPORTED_PROTOCOL || code == CURLE_WEIRD_SERVER_REPLY;
+    if (!odd || !speaks_tls(node))
+        return false;
+    tls_explain_required(node, out);
+    return true;
+}
+
+static bool explain_refusal(const struct holdfast *db, const char *node, struct exchange *out)
+{
+    char reason[128];
+    const char *alert = strstr(out->error, "alert ");
+    snprintf(reason, sizeof(reason), "%.*s", (int)strcspn(alert + 6, ","), alert + 6);
+    if (db->cert == NULL)
+        return set_error(out,
+                   "give one that its authority has signed: --cert=NAME.crt --key=NAME.key; or, "
+                   "if that is the port for other nodes, use the port for clients, as in :8001",
+                   "%s requires a client certificate", node);
+    return set_error(out, "holdfast cert show prints its issuer and expiry",
+               "%s refuses the certificate in %.200s: %s", node, db->cert, reason);
+}
+
+/* Alerts that end a handshake; others may come after a request was served. */
+static bool is_refusal(const char *error)
+{
+    static const char *const alerts[] = { "alert certificate", "alert bad certificate",
+                                          "alert unknown ca",  "alert unsupported certificate",
+                                          "alert handshake",   "alert access denied" };
+    for (size_t i = 0; i < sizeof(alerts) / sizeof(alerts[0]); i++) {
+        if (strstr(error, alerts[i]) != NULL)
+            return true;
+    }
+    return false;
+}
+
+bool tls_explain_failure(const struct holdfast *db, const char *node, CURLcode code,
+                         struct exchange *out)
+{
+    char hint[HOLDFAST_MESSAGE_MAX];
+    if (strncmp(node, "https:", 6) != 0)
+        return explain_plain(node, code, out);
+    if (code == CURLE_PEER_FAILED_VERIFICATION)
+        return explain_certificate(db, node, out);
+    if (is_refusal(out->error))
+        return explain_refusal(db, node, out);
+    if (code == CURLE_SSL_CERTPROBLEM || code == CURLE_SSL_CACERT_BADFILE) {
+        char reason[CURL_ERROR_SIZE];
+        snprintf(reason, sizeof(reason), "%.250s", out->error);
+        return set_error(out, "holdfast cert show prints what is in a file", "%s", reason);
+    }
+    if (code == CURLE_SSL_CONNECT_ERROR && strstr(out->error, "wrong version number") != NULL) {
+        snprintf(hint, sizeof(hint), "write http%s, or start it with --tls-cert and --tls-key",
+                 node + 5);
+        return set_error(out, hint, "%s does not speak TLS", node);
+    }
+    return false;
+}

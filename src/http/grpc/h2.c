@@ -1,0 +1,297 @@
+/* h2.c - see h2.h.  Drives an nghttp2 session from a bufferevent.
+ *
+ * nghttp2 must not be re-entered from its callbacks, so they only mark streams as due.  Handlers
+ * run afterwards, and all responses of one loop turn are sent in one write. */
+#include "h2.h"
+
+#include "../connection.h"
+#include "h2_state.h"
+
+#include <holdfast/panic.h>
+
+#include <stdlib.h>
+
+enum {
+    WINDOW = 2 * 1024 * 1024,
+    OUTPUT_MAX = 32 * 1024,                   /* nghttp2 keeps the rest, in a fair order */
+    FRAMES_QUEUED_MAX = 2 * GRPC_STREAMS_MAX, /* for a client that sends and does not read */
+    REFUSALS_QUEUED_MAX = 16,                 /* the same while memory is short */
+    RESETS_PER_S = 100 * 1000,                /* each cancelled call is one */
+};
+
+/* ---- nghttp2's callbacks */
+
+static struct grpc_stream *stream_of(nghttp2_session *session, int32_t id)
+{
+    return nghttp2_session_get_stream_user_data(session, id);
+}
+
+static bool ends_stream(const nghttp2_frame *frame)
+{
+    return (frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA) &&
+           (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
+}
+
+static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *h2)
+{
+    int32_t id = frame->hd.stream_id;
+    if (frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST)
+        nghttp2_session_set_stream_user_data(session, id, grpc_stream_new(h2, id));
+    return 0;
+}
+
+static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name,
+                     size_t name_size, const uint8_t *value, size_t size, uint8_t flags, void *h2)
+{
+    struct grpc_stream *stream = stream_of(session, frame->hd.stream_id);
+    (void)flags, (void)h2;
+    if (stream != NULL)
+        grpc_on_header(stream, slice_of(name, name_size), slice_of(value, size));
+    return 0;
+}
+
+static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const uint8_t *data,
+                   size_t size, void *h2)
+{
+    struct grpc_stream *stream = stream_of(session, id);
+    (void)flags, (void)h2;
+    if (stream != NULL)
+        grpc_on_data(stream, slice_of(data, size));
+    return 0;
+}
+
+static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *h2)
+{
+    struct grpc_stream *stream = stream_of(session, frame->hd.stream_id);
+    (void)h2;
+    if (stream == NULL || (frame->hd.type != NGHTTP2_HEADERS && !ends_stream(frame)))
+        return 0;
+    stream->has_head = true;
+    stream->input_ended = ends_stream(frame);
+    grpc_set_due(stream);
+    return 0;
+}
+
+/* The response is complete: the client should stop sending (RFC 9113, 8.1). */
+static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, void *h2)
+{
+    int32_t id = frame->hd.stream_id;
+    (void)h2;
+    if (ends_stream(frame) && nghttp2_session_get_stream_remote_close(session, id) == 0)
+        nghttp2_submit_rst_stream(session, 0, id, NGHTTP2_NO_ERROR);
+    return 0;
+}
+
+static int on_stream_closed(nghttp2_session *session, int32_t id, uint32_t error, void *h2)
+{
+    struct grpc_stream *stream = stream_of(session, id);
+    (void)error, (void)h2;
+    if (stream != NULL) {
+        stream->closed = true;
+        grpc_set_due(stream);
+    }
+    return 0;
+}
+
+/* ---- a turn */
+
+static void report(struct h2 *h2)
+{
+    struct grpc_stream *stream;
+    h2->connection->in_use = true;
+    while ((stream = TAILQ_FIRST(&h2->due)) != NULL) {
+        TAILQ_REMOVE(&h2->due, stream, due_link);
+        stream->is_due = false;
+        grpc_report(stream);
+    }
+    h2->connection->in_use = false;
+}
+
+void h2_flush(struct connection *connection)
+{
+    struct evbuffer *out = bufferevent_get_output(connection->bev);
+    struct h2 *h2 = connection->h2;
+    const uint8_t *bytes;
+    ssize_t size = 0;
+    if (evbuffer_get_length(out) > 0) /* on_written comes back here */
+        return;
+    while (evbuffer_get_length(out) < OUTPUT_MAX &&
+           (size = nghttp2_session_mem_send(h2->session, &bytes)) != 0)
+        require_memory(size >= 0 && evbuffer_add(out, bytes, (size_t)size) == 0);
+    if (evbuffer_get_length(out) == 0)
+        return;
+    connection->server->stats.bytes_out += evbuffer_get_length(out);
+    h2->written_ms = connection->server->now_ms;
+    if (size > 0) /* there is more: other connections get their turn in between */
+        bufferevent_enable(connection->bev, EV_WRITE);
+    else
+        http_write_now(connection->bev);
+}
+
+static void on_turn(evutil_socket_t fd, short what, void *arg)
+{
+    struct h2 *h2 = arg;
+    (void)fd, (void)what;
+    if (h2->connection->phase != PHASE_H2)
+        return;
+    h2->turn_is_due = true;
+    report(h2);
+    h2->turn_is_due = false;
+    h2_flush(h2->connection);
+    if (!nghttp2_session_want_read(h2->session) && !nghttp2_session_want_write(h2->session))
+        connection_close_gracefully(h2->connection);
+}
+
+/* A client that is refused for lack of memory and does not read the refusals would add to it. */
+static bool is_flooding(const struct h2 *h2)
+{
+    const struct http_server *server = h2->connection->server;
+    size_t queued = nghttp2_session_get_outbound_queue_size(h2->session);
+    bool blocked = evbuffer_get_length(bufferevent_get_output(h2->connection->bev)) > 0;
+    return queued > FRAMES_QUEUED_MAX ||
+           (blocked && queued > REFUSALS_QUEUED_MAX && server->held > server->config.held_max);
+}
+
+static void on_read(struct bufferevent *bev, void *arg)
+{
+    struct h2 *h2 = arg;
+    struct evbuffer *input = bufferevent_get_input(bev);
+    size_t size = evbuffer_get_length(input);
+    if (size == 0)
+        return;
+    ssize_t used = nghttp2_session_mem_recv(h2->session, evbuffer_pullup(input, -1), size);
+    evbuffer_drain(input, size);
+    if (!TAILQ_EMPTY(&h2->due))
+        h2->used_ms = h2->connection->server->now_ms;
+    if (used < 0 || is_flooding(h2)) {
+        h2->connection->server->stats.rejected_requests++;
+        connection_abort(h2->connection);
+        return;
+    }
+    on_turn(-1, 0, h2);
+}
+
+static void on_written(struct bufferevent *bev, void *h2)
+{
+    if (evbuffer_get_length(bufferevent_get_output(bev)) > 0)
+        return;
+    bufferevent_disable(bev, EV_WRITE);
+    on_turn(-1, 0, h2);
+}
+
+/* ---- the end */
+
+static void on_event(struct bufferevent *bev, short what, void *arg)
+{
+    struct h2 *h2 = arg;
+    (void)bev, (void)what;
+    connection_abort(h2->connection);
+}
+
+static void on_lost(void *arg)
+{
+    struct h2 *h2 = arg;
+    struct grpc_stream *stream;
+    nghttp2_session_del(h2->session);
+    event_free(h2->turn);
+    TAILQ_FOREACH (stream, &h2->streams, link) {
+        stream->h2 = NULL;
+        stream->closed = true;
+        if (stream->request != NULL)
+            stream->request->connection = NULL;
+    }
+    while ((stream = TAILQ_FIRST(&h2->streams)) != NULL) {
+        TAILQ_REMOVE(&h2->streams, stream, link);
+        grpc_report(stream);
+    }
+    free(h2);
+}
+
+void h2_stop(struct connection *connection)
+{
+    nghttp2_session *session = connection->h2->session;
+    nghttp2_submit_goaway(session, 0, nghttp2_session_get_last_proc_stream_id(session),
+                          NGHTTP2_NO_ERROR, NULL, 0);
+    event_active(connection->h2->turn, EV_TIMEOUT, 0);
+}
+
+void h2_sweep(struct connection *connection)
+{
+    struct http_server *server = connection->server;
+    struct h2 *h2 = connection->h2;
+    struct grpc_stream *stream;
+    connection->endless = !TAILQ_EMPTY(&h2->streams);
+    if (connection->endless)
+        h2->used_ms = server->now_ms;
+    /* At a limit, it counts as idle for as long as its client has kept any stream waiting. */
+    connection->since_ms = h2->used_ms;
+    TAILQ_FOREACH (stream, &h2->streams, link) {
+        uint64_t since_ms = grpc_sweep(stream);
+        if (since_ms < connection->since_ms)
+            connection->since_ms = since_ms;
+    }
+    if (evbuffer_get_length(bufferevent_get_output(connection->bev)) > 0 &&
+        server->now_ms - h2->written_ms > server->config.write_timeout_ms) {
+        server->stats.timeouts++;
+        connection_abort(connection);
+    } else if (server->now_ms - h2->used_ms > server->config.idle_timeout_ms) {
+        h2_stop(connection);
+    }
+}
+
+/* ---- connection setup */
+
+static void open_session(struct h2 *h2)
+{
+    const nghttp2_settings_entry settings[] = {
+        { NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, GRPC_STREAMS_MAX },
+        { NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW },
+        { NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1 },
+    };
+    nghttp2_session_callbacks *callbacks;
+    nghttp2_option *option = NULL;
+    require_memory(nghttp2_session_callbacks_new(&callbacks) == 0 &&
+                   nghttp2_option_new(&option) == 0);
+    nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks, on_begin_headers);
+    nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
+    nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
+    nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame);
+    nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, on_frame_sent);
+    nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_closed);
+    nghttp2_option_set_no_http_messaging(option, 1); /* see grpc.c */
+    nghttp2_option_set_no_closed_streams(option, 1);
+    nghttp2_option_set_stream_reset_rate_limit(option, RESETS_PER_S, RESETS_PER_S);
+    require_memory(nghttp2_session_server_new2(&h2->session, callbacks, h2, option) == 0 &&
+                   nghttp2_submit_settings(h2->session, 0, settings,
+                                           sizeof settings / sizeof *settings) == 0 &&
+                   nghttp2_session_set_local_window_size(h2->session, 0, 0, WINDOW) == 0);
+    nghttp2_session_callbacks_del(callbacks);
+    nghttp2_option_del(option);
+}
+
+bool h2_begins(const struct connection *connection, struct slice head)
+{
+    bool is_first = connection->head.method == 0;
+    return is_first && connection->server->config.grpc_too_large != NULL &&
+           slice_equal(head, slice_text("PRI * HTTP/2.0\r\n\r\n"));
+}
+
+void h2_start(struct connection *connection)
+{
+    struct http_server *server = connection->server;
+    struct h2 *h2 = connection->h2 = memory_new(sizeof *h2);
+    h2->connection = connection;
+    h2->used_ms = server->now_ms;
+    TAILQ_INIT(&h2->streams);
+    TAILQ_INIT(&h2->due);
+    h2->turn = event_new(server->base, -1, 0, on_turn, h2);
+    require_memory(h2->turn != NULL);
+    event_priority_set(h2->turn, server->priority);
+    open_session(h2);
+    connection->lost = on_lost;
+    connection->lost_arg = h2;
+    connection_set_phase(connection, PHASE_H2);
+    bufferevent_setcb(connection->bev, on_read, on_written, on_event, h2);
+    bufferevent_set_timeouts(connection->bev, NULL, NULL);
+    bufferevent_disable(connection->bev, EV_WRITE);
+}

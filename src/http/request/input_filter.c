@@ -1,0 +1,239 @@
+/* input_filter.c - see input_filter.h.
+ *
+ * An evbuffer callback runs for new bytes before evhttp's own read callback.  Valid input stays
+ * where it is, so a good request costs one scan and no copy.  An incomplete head is hidden in
+ * `partial`.  Invalid input is removed and the request refused.
+ *
+ * While a request is handled or answered nothing is read, so pipelined input is limited by the read
+ * watermark and the kernel's buffers. */
+#include "input_filter.h"
+
+#include "../connection.h"
+#include "../response/error_response.h"
+#include "../evict.h"
+#include "../grpc/h2.h"
+
+#include <holdfast/panic.h>
+
+#include <stdlib.h>
+
+enum { CHUNK_SLACK = 64 * 1024 }; /* framing of a chunked body */
+
+static void restore_input(struct connection *connection, size_t size)
+{
+    connection->editing = true;
+    require_memory(
+        evbuffer_prepend(bufferevent_get_input(connection->bev), connection->partial, size) == 0);
+    connection->editing = false;
+    free(connection->partial);
+    connection->partial = NULL;
+    connection->partial_size = 0;
+}
+
+static void hide_input(struct connection *connection)
+{
+    struct evbuffer *input = bufferevent_get_input(connection->bev);
+    size_t size = evbuffer_get_length(input);
+    connection->partial = memory_grow(connection->partial, connection->partial_size + size, 1);
+    connection->editing = true;
+    if (evbuffer_remove(input, connection->partial + connection->partial_size, size) != (int)size)
+        panic(EXIT_STATUS_BUG, "an evbuffer is shorter than its reported length");
+    connection->editing = false;
+    connection->partial_size += size;
+}
+
+/* Counts the received bytes of a body that is no longer small. */
+static bool count_body(struct connection *connection, size_t added)
+{
+    struct refusal refusal;
+    connection->body_size += added;
+    if (connection->body_size <= HELD_SMALL)
+        return true;
+    size_t more = (size_t)connection->body_size - connection->held;
+    if (evict_for_bytes(connection, more)) {
+        connection_hold(connection, more);
+        return true;
+    }
+    refusal_set(&refusal, 429, "overloaded",
+                "large requests and responses in flight have reached the memory limit of %zu bytes",
+                connection->server->config.held_max);
+    refuse(connection, &refusal);
+    return false;
+}
+
+/* The last `added` bytes of the input belong to a body. */
+static void filter_body(struct connection *connection, size_t added)
+{
+    struct evbuffer *input = bufferevent_get_input(connection->bev);
+    struct refusal refusal;
+    if (!count_body(connection, added))
+        return;
+    if (!connection->head.chunked) {
+        connection->body_left -= added < connection->body_left ? added : connection->body_left;
+        if (connection->body_left == 0)
+            connection_set_phase(connection, PHASE_HANDLING);
+        return;
+    }
+    struct evbuffer_ptr at;
+    size_t length = evbuffer_get_length(input);
+    if (evbuffer_ptr_set(input, &at, length - added, EVBUFFER_PTR_SET) != 0)
+        panic(EXIT_STATUS_BUG, "an evbuffer is shorter than its reported length");
+    struct evbuffer_iovec parts[64];
+    while (added > 0) {
+        int n = evbuffer_peek(input, (ev_ssize_t)added, &at, parts, 64);
+        size_t scanned = 0;
+        for (int i = 0; i < n && i < 64; i++) {
+            size_t size = parts[i].iov_len < added - scanned ? parts[i].iov_len : added - scanned;
+            size_t used;
+            enum scan scan = chunk_scan(&connection->chunks, parts[i].iov_base, size,
+                                        connection->server->config.body_max, &used, &refusal);
+            if (scan == SCAN_REFUSED) {
+                refuse(connection, &refusal);
+                return;
+            }
+            if (scan == SCAN_END) {
+                connection_set_phase(connection, PHASE_HANDLING);
+                return;
+            }
+            scanned += size;
+        }
+        added -= scanned;
+        if (added > 0 && evbuffer_ptr_set(input, &at, scanned, EVBUFFER_PTR_ADD) != 0)
+            panic(EXIT_STATUS_BUG, "an evbuffer is shorter than its reported length");
+    }
+}
+
+/* The input begins with a valid head of `size` bytes. */
+static void head_passed(struct connection *connection, size_t size)
+{
+    struct evbuffer *input = bufferevent_get_input(connection->bev);
+    struct head *head = &connection->head;
+    size_t rest = evbuffer_get_length(input) - size;
+    if (!head->has_body) {
+        connection_set_phase(connection, PHASE_HANDLING);
+        return;
+    }
+    /* An unexpected body: the request is answered, but nothing after it is trusted. */
+    if (head->method == HTTP_GET || head->method == HTTP_HEAD || head->method == HTTP_OTHER)
+        head->close = true;
+    if (head->body_unread) {
+        /* evhttp would read the body as the next request. */
+        if (rest > 0) {
+            hide_input(connection);
+            restore_input(connection, size);
+        }
+        connection_set_phase(connection, PHASE_HANDLING);
+        return;
+    }
+    connection->chunks = (struct chunk_scanner){ 0 };
+    connection->body_left = head->content_length;
+    connection->body_size = 0;
+    connection_limit_input(connection, head->chunked
+                                          ? connection->server->config.body_max + CHUNK_SLACK
+                                          : head->content_length);
+    connection_set_phase(connection, PHASE_BODY);
+    if (rest > 0)
+        filter_body(connection, rest);
+}
+
+static void filter_head(struct connection *connection)
+{
+    struct evbuffer *input = bufferevent_get_input(connection->bev);
+    const struct http_config *config = &connection->server->config;
+    struct refusal refusal;
+    size_t end = 0, seen = connection->partial_size;
+    bool hidden = seen > 0;
+    if (hidden)
+        hide_input(connection);
+    size_t size = hidden ? connection->partial_size : evbuffer_get_length(input);
+    const unsigned char *data = hidden ? connection->partial : evbuffer_pullup(input, -1);
+    switch (head_scan(data, size, seen, config->headers_max, &end, &refusal)) {
+    case SCAN_MORE:
+        if (!hidden)
+            hide_input(connection);
+        if (connection->phase == PHASE_IDLE)
+            connection_set_phase(connection, PHASE_HEAD);
+        return;
+    case SCAN_REFUSED:
+        refuse(connection, &refusal);
+        return;
+    case SCAN_END:
+        break;
+    }
+    bool is_h2 = h2_begins(connection, slice_of(data, end));
+    if (!is_h2 && !head_parse(data, end, config->body_max, &connection->head, &refusal)) {
+        refuse(connection, &refusal);
+        return;
+    }
+    if (hidden)
+        restore_input(connection, size);
+    if (is_h2)
+        h2_start(connection);
+    else
+        head_passed(connection, end);
+}
+
+/* Validates the last `added` bytes of the input. */
+static void filter_input(struct connection *connection, size_t added)
+{
+    switch (connection->phase) {
+    case PHASE_IDLE:
+    case PHASE_HEAD:
+        filter_head(connection);
+        break;
+    case PHASE_BODY:
+        filter_body(connection, added);
+        break;
+    case PHASE_HANDLING:
+    case PHASE_WRITING:
+        break; /* pipelined: validated later */
+    case PHASE_H2:
+        break;
+    case PHASE_TUNNEL:
+        connection->since_ms = connection->server->now_ms;
+        break;
+    case PHASE_CLOSING:
+        connection_drain(connection);
+        break;
+    }
+}
+
+static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *info, void *arg)
+{
+    struct connection *connection = arg;
+    (void)input;
+    /* Reading may have paused in the middle of a record. */
+    if (info->n_deleted > 0 && connection->secure &&
+        (bufferevent_get_enabled(connection->bev) & EV_READ) != 0)
+        tls_resume_reading(connection->bev);
+    if (info->n_added == 0 || connection->editing)
+        return;
+    if (connection->opening)
+        connection_opened(connection);
+    connection->server->stats.bytes_in += info->n_added;
+    filter_input(connection, info->n_added);
+}
+
+void input_filter_attach(struct connection *connection)
+{
+    connection->input_watch =
+        evbuffer_add_cb(bufferevent_get_input(connection->bev), on_input, connection);
+    require_memory(connection->input_watch != NULL);
+}
+
+void input_filter_next(struct connection *connection)
+{
+    connection_release(connection);
+    if (connection->watermark_raised)
+        connection_limit_input(connection, 0);
+    if (connection->head.close || connection->server->stopping) {
+        connection_close_gracefully(connection);
+        return;
+    }
+    connection_set_phase(connection, PHASE_IDLE);
+    size_t ahead = evbuffer_get_length(bufferevent_get_input(connection->bev));
+    if (ahead > 0)
+        filter_input(connection, ahead);
+    else if (connection->secure)
+        tls_resume_reading(connection->bev); /* evhttp is about to enable reading */
+}

@@ -1,0 +1,188 @@
+/* request.c - one request as the handler sees it: decoded, with lengths. */
+#include "request.h"
+
+#include <holdfast/percent.h>
+
+#include <holdfast/panic.h>
+
+#include <stdlib.h>
+#include <strings.h>
+
+static void decode_target(struct http_request *request, struct refusal *refusal)
+{
+    const char *target = request->target.data;
+    const char *mark = memchr(target, '?', request->target.size);
+    size_t path_size = mark != NULL ? (size_t)(mark - target) : request->target.size;
+    size_t size;
+    if (!percent_decode(slice_of(target, path_size), false, request->space, &size)) {
+        refusal_bad(refusal, "a percent sign in the path must be followed by two hex digits");
+        return;
+    }
+    request->path = slice_of(request->space, size);
+    if (mark == NULL)
+        return;
+    const char *wrong = query_parse(slice_of(mark + 1, request->target.size - path_size - 1),
+                                    &request->query, request->space + size);
+    if (wrong != NULL)
+        refusal_bad(refusal, wrong);
+}
+
+/* The address from accept(): it cannot be queried once the client has reset the connection. */
+static void keep_peer(struct http_request *request)
+{
+    char *address = NULL;
+    ev_uint16_t port;
+    evhttp_connection_get_peer(request->connection->evcon, &address, &port);
+    *stpncpy(request->peer, address != NULL ? address : "", sizeof request->peer - 1) = '\0';
+}
+
+static struct http_request *allocate(struct connection *connection, const char *target,
+                                     size_t size)
+{
+    /* Not zeroed: `query` and `space` are large, and mostly unused. */
+    struct http_request *request = memory_grow(NULL, 1, size);
+    memset(request, 0, offsetof(struct http_request, query.parameters));
+    request->server = connection->server;
+    request->connection = connection;
+    request->target = slice_text(target);
+    keep_peer(request);
+    return request;
+}
+
+struct http_request *request_of_stream(struct connection *connection, struct grpc_stream *stream,
+                                       const char *path, struct slice headers, struct slice body)
+{
+    struct http_request *request = /* it has no query */
+        allocate(connection, path, offsetof(struct http_request, query.parameters));
+    request->stream = stream;
+    request->method = HTTP_POST;
+    request->path = request->target;
+    request->headers = headers;
+    request->body = body;
+    return request;
+}
+
+struct http_request *request_new(struct connection *connection, struct evhttp_request *ev,
+                                 struct refusal *refusal)
+{
+    const char *uri = evhttp_request_get_uri(ev);
+    struct http_request *request = allocate(connection, uri, sizeof *request + strlen(uri) + 1);
+    request->ev = ev;
+    request->method = connection->head.method;
+    refusal->status = 0;
+    decode_target(request, refusal);
+    connection->request = request;
+    connection->server->pending++;
+    return request;
+}
+
+enum http_method http_request_method(const struct http_request *request)
+{
+    return request->method;
+}
+
+struct slice http_request_path(const struct http_request *request)
+{
+    return request->path;
+}
+
+struct slice http_request_target(const struct http_request *request)
+{
+    return request->target;
+}
+
+struct slice http_request_body(struct http_request *request)
+{
+    if (request->ev == NULL)
+        return request->body;
+    struct evbuffer *body = evhttp_request_get_input_buffer(request->ev);
+    size_t size = evbuffer_get_length(body);
+    return slice_of(size > 0 ? evbuffer_pullup(body, -1) : NULL, size);
+}
+
+struct blob *http_request_body_blob(const struct http_request *request)
+{
+    struct evbuffer *body = evhttp_request_get_input_buffer(request->ev);
+    struct blob *blob = blob_new(evbuffer_get_length(body));
+    if (evbuffer_copyout(body, blob->data, blob->size) != (ev_ssize_t)blob->size)
+        panic(EXIT_STATUS_BUG, "an evbuffer is shorter than its reported length");
+    return blob;
+}
+
+const char *http_request_certificate(const struct http_request *request)
+{
+    struct connection *connection = request->connection;
+    if (connection == NULL || !connection->secure)
+        return NULL;
+    if (connection->common_name[0] == '\0' &&
+        !tls_common_name(connection->bev, connection->common_name))
+        return NULL;
+    return connection->common_name;
+}
+
+bool http_request_matches_host(const struct http_request *request, const char *host)
+{
+    return request->connection != NULL && tls_matches_host(request->connection->bev, host);
+}
+
+void http_request_peer(const struct http_request *request, char out[HTTP_PEER_MAX])
+{
+    memcpy(out, request->peer, HTTP_PEER_MAX);
+}
+
+const char *request_find_header(struct slice headers, const char *name)
+{
+    for (size_t at = 0; at < headers.size;) {
+        const char *own = (const char *)headers.data + at;
+        size_t size = strlen(own) + 1;
+        if (strcasecmp(own, name) == 0)
+            return own + size;
+        at += size + strlen(own + size) + 1;
+    }
+    return NULL;
+}
+
+const char *http_request_header(const struct http_request *request, const char *name)
+{
+    if (request->ev == NULL)
+        return request_find_header(request->headers, name);
+    return evhttp_find_header(evhttp_request_get_input_headers(request->ev), name);
+}
+
+bool http_request_query(const struct http_request *request, const char *name, struct slice *value)
+{
+    const struct query_parameter *parameter = query_find(&request->query, name);
+    if (parameter == NULL)
+        return false;
+    *value = parameter->value;
+    return true;
+}
+
+const char *http_request_unknown_query(const struct http_request *request, const char *const *known)
+{
+    for (unsigned i = 0; i < request->query.n; i++) {
+        const char *name = request->query.parameters[i].name;
+        const char *const *at = known;
+        while (*at != NULL && strcmp(*at, name) != 0)
+            at++;
+        if (*at == NULL)
+            return name;
+    }
+    return NULL;
+}
+
+void http_request_trust(struct http_request *request)
+{
+    if (request->connection != NULL)
+        request->connection->trusted = true;
+}
+
+void http_request_set_user(struct http_request *request, void *user)
+{
+    request->user = user;
+}
+
+void *http_request_user(const struct http_request *request)
+{
+    return request->user;
+}

@@ -1,0 +1,22 @@
+/* error_response.h - error responses that do not come from the handler. */
+#ifndef HTTP_RESPONSE_ERROR_RESPONSE_H
+#define HTTP_RESPONSE_ERROR_RESPONSE_H
+
+#include "../server_state.h"
+
+enum { ERROR_BODY_MAX = 2048, ERROR_HEADERS_MAX = 8 };
+
+struct error_response {
+    char body[ERROR_BODY_MAX];
+    size_t body_size;
+    struct http_header headers[ERROR_HEADERS_MAX];
+    size_t n_headers;
+};
+
+/* Counts the refusal and lets the server's owner format it. */
+void refuse_describe(struct http_server *server, const struct refusal *refusal,
+                     struct error_response *out);
+/* Answers the current request, which evhttp has not seen yet, and closes the connection. */
+void refuse(struct connection *connection, const struct refusal *refusal);
+
+#endif

@@ -1,0 +1,126 @@
+/* reply.c - the usual way to answer: a response in one piece.
+ *
+ * It is written to the connection's output, and evhttp is notified that the request is done. */
+#include "reply.h"
+
+#include "../connection.h"
+#include "../request/input_filter.h"
+#include "../evict.h"
+
+#include <holdfast/panic.h>
+
+#include <event2/http_struct.h>
+#include <stdlib.h>
+
+void reply_drop(struct http_request *request)
+{
+    /* evhttp left its half to us when it lost the connection; without one this only frees. */
+    if (request->server != NULL)
+        evhttp_send_reply_end(request->ev);
+    free(request);
+}
+
+struct connection *reply_claim(struct http_request *request)
+{
+    ASSERT(!request->answered);
+    request->answered = true;
+    if (request->server != NULL)
+        request->server->pending--;
+    struct connection *connection = request->connection;
+    if (connection == NULL)
+        reply_drop(request);
+    return connection;
+}
+
+static void write_response(struct connection *connection, struct response *response,
+                           struct slice body, struct evbuffer *out)
+{
+    struct http_server *server = connection->server;
+    size_t before = evbuffer_get_length(out);
+    response->close = connection->head.close || server->stopping;
+    response->keep_alive10 = connection->head.http10;
+    response_write(out, server->date, response, body);
+    server->stats.bytes_out += evbuffer_get_length(out) - before;
+    connection->unwritten = UINT64_MAX;
+    connection_set_phase(connection, PHASE_WRITING);
+}
+
+void reply_write(struct connection *connection, struct response *response, struct slice body)
+{
+    write_response(connection, response, body, bufferevent_get_output(connection->bev));
+}
+
+static void on_sent(struct evhttp_request *ev, void *connection)
+{
+    (void)ev;
+    input_filter_next(connection);
+}
+
+static void on_written(struct bufferevent *bev, void *arg)
+{
+    struct connection *connection = arg;
+    if (evbuffer_get_length(bufferevent_get_output(bev)) == 0)
+        evhttp_send_reply_end(connection->answered); /* evhttp sets its own callbacks again */
+}
+
+static void on_event(struct bufferevent *bev, short what, void *connection)
+{
+    (void)bev, (void)what;
+    connection_abort(connection);
+}
+
+/* evhttp would take the next write callback for the end of the response.  With TLS callbacks are
+ * deferred, and one for earlier output may still be pending. */
+void reply_end(struct http_request *request)
+{
+    struct connection *connection = request->connection;
+    struct evhttp_request *ev = request->ev;
+    connection->request = NULL;
+    ev->chunked = 0; /* if the request was chunked, evhttp would end the response with a chunk */
+    evhttp_request_set_on_complete_cb(ev, on_sent, connection);
+    free(request);
+    if (evbuffer_get_length(bufferevent_get_output(connection->bev)) == 0) {
+        evhttp_send_reply_end(ev);
+        return;
+    }
+    ev->userdone = 1; /* if the connection ends now, evhttp frees it */
+    connection->answered = ev;
+    bufferevent_setwatermark(connection->bev, EV_WRITE, 0, 0);
+    bufferevent_setcb(connection->bev, NULL, on_written, on_event, connection);
+}
+
+void http_reply(struct http_request *request, int status, const char *content_type,
+                const struct http_header *headers, size_t n_headers, struct slice body)
+{
+    struct response response = { .status = status,
+                                 .content_type = content_type,
+                                 .headers = headers,
+                                 .n_headers = n_headers,
+                                 .body_size = body.size };
+    struct connection *connection = reply_claim(request);
+    if (connection == NULL)
+        return;
+    if (!response_has_body(status) || request->method == HTTP_HEAD)
+        body.size = 0;
+    if (connection->secure) {
+        write_response(connection, &response, body, connection->server->tls_output);
+        tls_write(connection->bev, connection->server->tls_output);
+    } else {
+        reply_write(connection, &response, body);
+    }
+    http_write_now(connection->bev);
+    size_t left = evbuffer_get_length(bufferevent_get_output(connection->bev));
+    if (left > HELD_SMALL)
+        connection_hold(connection, left);
+    reply_end(request);
+}
+
+bool http_reply_fits(struct http_request *request, size_t size)
+{
+    if (size <= HELD_SMALL || request->server == NULL || request->connection == NULL ||
+        evict_for_bytes(request->connection, size))
+        return true;
+    /* The client may have pipelined more such requests. */
+    request->connection->head.close = true;
+    return false;
+}

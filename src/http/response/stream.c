@@ -1,0 +1,143 @@
+/* stream.c - responses whose body is sent in parts: downloads of a known size, and live events.
+ *
+ * A part goes to the socket at once, so an idle stream has no event and an empty buffer.  Output
+ * accumulates only if the client lags; the sender must then wait until it has drained below the
+ * stream's window.  Meanwhile the connection has our callbacks: evhttp would take empty output for
+ * the end of the response. */
+#include "../connection.h"
+#include "../evict.h"
+#include "reply.h"
+
+#include <holdfast/panic.h>
+
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { LIVE_WINDOW = 16 * 1024 }; /* small, because there may be thousands of live streams */
+
+struct http_stream {
+    struct http_request *request;
+    struct http_stream_events events;
+    uint64_t missing; /* of the announced size */
+    size_t window;    /* a client with more unsent bytes is lagging */
+    bool chunked;
+    bool lagging; /* `ready` is due */
+};
+
+static void on_written(struct bufferevent *bev, void *arg)
+{
+    struct http_stream *stream = arg;
+    size_t left = evbuffer_get_length(bufferevent_get_output(bev));
+    if (left == 0)
+        bufferevent_disable(bev, EV_WRITE);
+    if (!stream->lagging || left > stream->window)
+        return;
+    stream->lagging = false;
+    connection_release(stream->request->connection);
+    stream->events.ready(stream->events.arg);
+}
+
+static void on_event(struct bufferevent *bev, short what, void *arg)
+{
+    struct http_stream *stream = arg;
+    (void)bev, (void)what;
+    connection_abort(stream->request->connection);
+}
+
+static void on_lost(void *arg)
+{
+    struct http_stream *stream = arg;
+    stream->events.lost(stream->events.arg);
+    reply_drop(stream->request);
+    free(stream);
+}
+
+struct http_stream *http_reply_stream(struct http_request *request, const char *content_type,
+                                      const struct http_header *headers, size_t n_headers,
+                                      uint64_t size, const struct http_stream_events *events)
+{
+    ASSERT(request->method != HTTP_HEAD);
+    struct connection *connection = reply_claim(request);
+    if (connection == NULL)
+        return NULL;
+    struct http_stream *stream = memory_new(sizeof *stream);
+    struct response response = { .status = 200,
+                                 .content_type = content_type,
+                                 .headers = headers,
+                                 .n_headers = n_headers,
+                                 .body_size = (size_t)size };
+    /* Thousands of streams may stay open for a long time, and the query is no longer needed. */
+    request = memory_grow(request, 1, offsetof(struct http_request, query));
+    connection->request = stream->request = request;
+    connection->lost = on_lost;
+    connection->lost_arg = stream;
+    connection->endless = size == HTTP_STREAM_LIVE;
+    stream->events = *events;
+    stream->missing = size;
+    stream->window = connection->endless ? LIVE_WINDOW : HTTP_STREAM_PART;
+    if (connection->endless) {
+        stream->chunked = !connection->head.http10;
+        connection->head.close = connection->head.close || !stream->chunked;
+        response.body_size = stream->chunked ? BODY_CHUNKED : BODY_TO_CLOSE;
+    }
+    reply_write(connection, &response, slice_of(NULL, 0));
+    bufferevent_setwatermark(connection->bev, EV_WRITE, stream->window, 0);
+    bufferevent_setcb(connection->bev, NULL, on_written, on_event, stream);
+    bufferevent_disable(connection->bev, EV_WRITE);
+    http_write_now(connection->bev);
+    return stream;
+}
+
+bool http_stream_fits(struct http_stream *stream, size_t size)
+{
+    return size <= HELD_SMALL || evict_for_bytes(stream->request->connection, size);
+}
+
+static void add(struct evbuffer *out, const char *bytes, size_t size)
+{
+    require_memory(evbuffer_add(out, bytes, size) == 0);
+}
+
+bool http_stream_send(struct http_stream *stream, struct blob *bytes)
+{
+    struct connection *connection = stream->request->connection;
+    struct evbuffer *out = bufferevent_get_output(connection->bev);
+    bool writing = evbuffer_get_length(out) > 0;
+    size_t size = bytes->size;
+    char line[24];
+    ASSERT(size > 0 && (connection->endless || size <= stream->missing));
+    if (!connection->endless)
+        stream->missing -= size;
+    connection->server->stats.bytes_out += size;
+    if (stream->chunked)
+        add(out, line, (size_t)snprintf(line, sizeof line, "%zx\r\n", size));
+    http_add_blob(out, bytes);
+    if (stream->chunked)
+        add(out, "\r\n", 2);
+    if (!writing)
+        http_write_now(connection->bev);
+    stream->lagging = stream->lagging || evbuffer_get_length(out) > stream->window;
+    if (stream->lagging)
+        connection_hold(connection, size);
+    return !stream->lagging;
+}
+
+void http_stream_end(struct http_stream *stream)
+{
+    struct connection *connection = stream->request->connection;
+    connection->lost = NULL;
+    connection->endless = false;
+    if (stream->missing > 0) {
+        connection_abort(connection);
+        reply_drop(stream->request);
+    } else {
+        if (stream->chunked) {
+            add(bufferevent_get_output(connection->bev), "0\r\n\r\n", 5);
+            bufferevent_enable(connection->bev, EV_WRITE);
+        }
+        bufferevent_setwatermark(connection->bev, EV_WRITE, 0, 0);
+        reply_end(stream->request);
+    }
+    free(stream);
+}

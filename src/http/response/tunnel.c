@@ -1,0 +1,81 @@
+/* tunnel.c - connections taken over from HTTP after a 101.
+ *
+ * They have our callbacks, and evhttp's request stays open until the connection ends, so evhttp
+ * never reads from them again. */
+#include "../connection.h"
+#include "reply.h"
+
+#include <holdfast/panic.h>
+
+#include <stdlib.h>
+
+struct http_tunnel {
+    struct http_request *request;
+    struct http_tunnel_events events;
+};
+
+static void on_read(struct bufferevent *bev, void *arg)
+{
+    struct http_tunnel *tunnel = arg;
+    if (!tunnel->events.input(tunnel->events.arg, bufferevent_get_input(bev)))
+        connection_abort(tunnel->request->connection);
+}
+
+static void on_written(struct bufferevent *bev, void *arg)
+{
+    (void)arg;
+    /* TLS callbacks are deferred, so more may have been added. */
+    if (evbuffer_get_length(bufferevent_get_output(bev)) == 0)
+        bufferevent_disable(bev, EV_WRITE);
+}
+
+static void on_event(struct bufferevent *bev, short what, void *arg)
+{
+    struct http_tunnel *tunnel = arg;
+    (void)bev, (void)what;
+    connection_abort(tunnel->request->connection);
+}
+
+static void on_lost(void *arg)
+{
+    struct http_tunnel *tunnel = arg;
+    tunnel->events.lost(tunnel->events.arg);
+    reply_drop(tunnel->request);
+    free(tunnel);
+}
+
+struct http_tunnel *http_reply_tunnel(struct http_request *request,
+                                      const struct http_header *headers, size_t n_headers,
+                                      struct slice first, size_t input_max,
+                                      const struct http_tunnel_events *events)
+{
+    struct connection *connection = reply_claim(request);
+    if (connection == NULL)
+        return NULL;
+    struct response response = { .status = 101, .headers = headers, .n_headers = n_headers };
+    struct http_tunnel *tunnel = memory_new(sizeof *tunnel);
+    tunnel->request = request;
+    tunnel->events = *events;
+    connection->lost = on_lost;
+    connection->lost_arg = tunnel;
+    reply_write(connection, &response, slice_of(NULL, 0));
+    connection_set_phase(connection, PHASE_TUNNEL);
+    bufferevent_setcb(connection->bev, on_read, on_written, on_event, tunnel);
+    bufferevent_set_timeouts(connection->bev, NULL, NULL);
+    bufferevent_setwatermark(connection->bev, EV_READ, 0, input_max);
+    bufferevent_enable(connection->bev, EV_READ);
+    http_tunnel_write(tunnel, first);
+    return tunnel;
+}
+
+void http_tunnel_write(struct http_tunnel *tunnel, struct slice bytes)
+{
+    struct bufferevent *bev = tunnel->request->connection->bev;
+    require_memory(evbuffer_add(bufferevent_get_output(bev), bytes.data, bytes.size) == 0);
+    http_write_now(bev);
+}
+
+void http_tunnel_close(struct http_tunnel *tunnel)
+{
+    connection_abort(tunnel->request->connection);
+}

@@ -1,0 +1,152 @@
+/* timeouts.c - see timeouts.h.
+ *
+ * evhttp has only inactivity timeouts, which a client avoids by sending a byte now and then.  Here
+ * each phase has a deadline.  Its precision is the interval of the sweep, an eighth of the shortest
+ * deadline, so a request needs neither a timer nor the current time. */
+#include "timeouts.h"
+
+#include "accept.h"
+#include "connection.h"
+#include "response/error_response.h"
+#include "evict.h"
+#include "grpc/h2.h"
+#include "connection_tls.h"
+
+#include <holdfast/clock.h>
+
+#include <poll.h>
+#include <stdio.h>
+
+enum { INTERVAL_MIN_MS = 5, INTERVAL_MAX_MS = 500, LINGER_MS = 2000,
+       SWEEPS_PER_CHECK = 8 /* whether the client of an idle stream is still there */ };
+
+uint32_t sweep_interval_ms(const struct http_config *config)
+{
+    const uint32_t timeouts[] = { config->headers_timeout_ms, config->body_timeout_ms,
+                                  config->idle_timeout_ms, config->write_timeout_ms };
+    uint32_t interval = INTERVAL_MAX_MS;
+    for (size_t i = 0; i < sizeof timeouts / sizeof timeouts[0]; i++)
+        if (timeouts[i] / 8 < interval)
+            interval = timeouts[i] / 8;
+    return interval > INTERVAL_MIN_MS ? interval : INTERVAL_MIN_MS;
+}
+
+void sweep_tick(struct http_server *server)
+{
+    server->now_ms = clock_monotonic_ms();
+    evutil_date_rfc1123(server->date, sizeof server->date, NULL);
+}
+
+static void refuse_timed_out(struct connection *connection, const char *what, uint32_t limit_ms)
+{
+    struct refusal refusal;
+    refusal_set(&refusal, 408, "request_timeout", "%s did not arrive within %u ms", what, limit_ms);
+    connection->server->stats.timeouts++;
+    refuse(connection, &refusal);
+}
+
+static void abort_timed_out(struct connection *connection)
+{
+    connection->server->stats.timeouts++;
+    connection_abort(connection);
+}
+
+/* Nothing is read while a request is handled, so libevent does not notice it.  A client that has
+ * only shut down its sending side looks the same. */
+static bool has_hung_up(const struct connection *connection)
+{
+    struct pollfd poll_fd = { .fd = connection->fd, .events = POLLRDHUP };
+    return poll(&poll_fd, 1, 0) == 1;
+}
+
+/* A client may read slowly, but must read. */
+static void check_output(struct connection *connection)
+{
+    struct http_server *server = connection->server;
+    size_t left = evbuffer_get_length(bufferevent_get_output(connection->bev));
+    bool waits_for_us = connection->lost != NULL && left == 0;
+    /* TLS removes a large piece from the output when all of it is written. */
+    uint64_t progress = connection->secure ? tls_written(connection->bev) : left;
+    if (waits_for_us && (server->sweeps + (unsigned)connection->fd) % SWEEPS_PER_CHECK == 0 &&
+        has_hung_up(connection)) {
+        connection_abort(connection);
+    } else if (progress != connection->unwritten || waits_for_us) {
+        connection->unwritten = progress;
+        connection->since_ms = server->now_ms;
+    } else if (server->now_ms - connection->since_ms > server->config.write_timeout_ms) {
+        abort_timed_out(connection);
+    }
+}
+
+static void check_pending_request(struct connection *connection, uint64_t passed_ms)
+{
+    struct http_server *server = connection->server;
+    /* No request: evhttp does not consider it complete, though the intake does.  Otherwise the
+     * handler has its own deadline. */
+    if (connection->request == NULL) {
+        if (passed_ms > server->config.headers_timeout_ms)
+            abort_timed_out(connection);
+        return;
+    }
+    if (passed_ms >= server->config.evict_after_ms && server->cancel != NULL &&
+        has_hung_up(connection) && server->cancel(server->arg, connection->request, HTTP_HUNG_UP))
+        connection_abort(connection);
+}
+
+static void check_deadline(struct connection *connection)
+{
+    const struct http_config *config = &connection->server->config;
+    uint64_t passed = connection->server->now_ms - connection->since_ms;
+    switch (connection->phase) {
+    case PHASE_IDLE:
+    case PHASE_TUNNEL:
+        if (passed > config->idle_timeout_ms ||
+            (passed > config->headers_timeout_ms && !tls_is_open(connection->bev)))
+            abort_timed_out(connection);
+        break;
+    case PHASE_HEAD:
+        if (passed > config->headers_timeout_ms)
+            refuse_timed_out(connection, "the headers", config->headers_timeout_ms);
+        break;
+    case PHASE_BODY:
+        if (passed > config->body_timeout_ms)
+            refuse_timed_out(connection, "the body", config->body_timeout_ms);
+        break;
+    case PHASE_HANDLING:
+        check_pending_request(connection, passed);
+        break;
+    case PHASE_WRITING:
+        check_output(connection);
+        break;
+    case PHASE_H2:
+        h2_sweep(connection);
+        break;
+    case PHASE_CLOSING:
+        if (passed > LINGER_MS)
+            connection_abort(connection);
+        break;
+    }
+}
+
+void sweep(evutil_socket_t fd, short what, void *arg)
+{
+    struct http_server *server = arg;
+    struct connection *next;
+    (void)fd;
+    (void)what;
+    sweep_tick(server);
+    server->sweeps++;
+    for (struct connection *c = TAILQ_FIRST(&server->connections); c != NULL; c = next) {
+        next = TAILQ_NEXT(c, entry);
+        if (c->is_deferred)
+            continue;
+        if (c->secure && !connection_tls_is_valid(c))
+            connection_abort(c);
+        else
+            check_deadline(c);
+    }
+    evict_trim(server);
+    if (server->paused && !server->paused_by_owner)
+        evict_for_connections(server);
+    accept_resume(server);
+}

@@ -1,0 +1,12 @@
+/* timeouts.h - deadlines: one timer looks at every connection. */
+#ifndef HTTP_TIMEOUTS_H
+#define HTTP_TIMEOUTS_H
+
+#include "server_state.h"
+
+/* Updates the server's time and Date. */
+void sweep_tick(struct http_server *server);
+uint32_t sweep_interval_ms(const struct http_config *config);
+void sweep(evutil_socket_t fd, short what, void *server); /* the timer's callback */
+
+#endif

@@ -1,0 +1,98 @@
+/* frame_body.c - see frame_body.h. */
+#include "frame_body.h"
+
+#include <holdfast/clock.h>
+#include <holdfast/http.h>
+#include <holdfast/log.h>
+#include <holdfast/panic.h>
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { LOG_INTERVAL_MS = 10 * 1000 };
+
+void endpoint_wake(struct endpoint *endpoint)
+{
+    event_active(endpoint->turn_end, EV_TIMEOUT, 0);
+}
+
+bool log_due(uint64_t *last_ms)
+{
+    uint64_t now_ms = clock_monotonic_ms();
+    if (*last_ms != 0 && now_ms - *last_ms < LOG_INTERVAL_MS)
+        return false;
+    *last_ms = now_ms;
+    return true;
+}
+
+/* ---- writing */
+
+size_t body_size(const struct frame_queue *queue, uint32_t *n_frames)
+{
+    size_t size = ENVELOPE_SIZE;
+    for (*n_frames = 0; *n_frames < queue->n; ++*n_frames) {
+        size_t more = frame_queue_at(queue, *n_frames)->size;
+        if (size + more > PEER_BODY_MAX)
+            break;
+        size += more;
+    }
+    return size;
+}
+
+void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue, uint32_t n_frames,
+                struct evbuffer *out)
+{
+    struct envelope envelope = { .cluster = endpoint->config.cluster,
+                                 .from = endpoint->config.self,
+                                 .to = to,
+                                 .n_frames = n_frames,
+                                 .cluster_version = cluster_version_supported() };
+    unsigned char head[ENVELOPE_SIZE];
+    size_t before = evbuffer_get_length(out);
+    memcpy(envelope.incarnation, endpoint->config.incarnation, INCARNATION_SIZE);
+    envelope_encode(&envelope, head);
+    require_memory(evbuffer_add(out, head, sizeof head) == 0);
+    for (uint32_t i = 0; i < n_frames; i++)
+        http_add_blob(out, frame_queue_pop(queue));
+    endpoint->stats.bodies_out += n_frames > 0;
+    endpoint->stats.frames_out += n_frames;
+    endpoint->stats.bytes_out += evbuffer_get_length(out) - before;
+}
+
+/* ---- taking */
+
+static enum verdict decode_and_deliver(struct endpoint *endpoint, struct blob *body,
+                                       const struct sender *sender, struct envelope *envelope,
+                                       char *why)
+{
+    const char *error;
+    if (envelope_decode(blob_slice(body), envelope, &error) != OK) {
+        snprintf(why, REFUSAL_MAX, "%s", error);
+        return VERDICT_REFUSED;
+    }
+    if (sender->expected != 0 && envelope->from != sender->expected) {
+        snprintf(why, REFUSAL_MAX, "the sender is not the expected node");
+        return VERDICT_REFUSED;
+    }
+    envelope->raft_addr = sender->raft_addr[0] != '\0' ? sender->raft_addr : NULL;
+    endpoint->stats.bodies_in += envelope->n_frames > 0;
+    endpoint->stats.frames_in += envelope->n_frames;
+    endpoint->stats.bytes_in += body->size;
+    struct slice frames = slice_of(body->data + ENVELOPE_SIZE, body->size - ENVELOPE_SIZE);
+    return endpoint->events.on_body(endpoint->events.arg, envelope, body, frames, why);
+}
+
+enum verdict body_deliver(struct endpoint *endpoint, struct blob *body, const struct sender *sender,
+                       raft_id *from, char *why)
+{
+    struct envelope envelope = { 0 };
+    enum verdict verdict = decode_and_deliver(endpoint, body, sender, &envelope, why);
+    blob_unref(body);
+    *from = envelope.from;
+    if (verdict == VERDICT_REFUSED) {
+        endpoint->stats.refused_in++;
+        if (log_due(&endpoint->refusal_logged_ms))
+            log_warn("refused a peer", "peer=%016" PRIx64 " why=\"%s\"", envelope.from, why);
+    }
+    return verdict;
+}

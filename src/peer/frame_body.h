@@ -1,0 +1,56 @@
+/* frame_body.h - bodies between nodes, and what all connections to and from peers share.
+ *
+ * A body is an envelope and frames (docs/internals/PROTOCOL.md). */
+#ifndef PEER_FRAME_BODY_H
+#define PEER_FRAME_BODY_H
+
+#include "frame_queue.h"
+
+#include <holdfast/peer.h>
+
+#include <event2/buffer.h>
+#include <event2/event.h>
+#include <sys/queue.h>
+
+#define RAFT_ADDR_HEADER "Holdfast-Raft-Addr"
+#define STREAM_PROTOCOL "holdfast" /* in the Upgrade header of greetings */
+
+struct stream;
+TAILQ_HEAD(streams, stream);
+
+/* One node's side of all its peer connections. */
+struct endpoint {
+    struct transport_config config;
+    char raft_addr[ADDRESS_MAX + 1]; /* where peers reach this node */
+    struct event_base *base;
+    struct evdns_base *dns;
+    struct network_events events;
+    bool started;           /* events is valid; frames may leave */
+    struct event *turn_end; /* activated by hand */
+    uint64_t refusal_logged_ms;
+    struct streams streams; /* from other nodes (inbound.c) */
+    struct network_stats stats;
+};
+
+/* Runs the end of the turn, which sends queued frames and reports losses. */
+void endpoint_wake(struct endpoint *endpoint);
+/* Limits a log line to one in ten seconds. */
+bool log_due(uint64_t *last_ms);
+
+/* The sender of a body, as far as its envelope does not say it. */
+struct sender {
+    raft_id expected; /* 0: any node */
+    char raft_addr[ADDRESS_MAX + 1]; /* "": unknown */
+};
+
+/* The size of a body with as many frames of the queue as fit, and their number. */
+size_t body_size(const struct frame_queue *queue, uint32_t *n_frames);
+/* Appends an envelope to `to` and the first n_frames of the queue, which leave it. */
+void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue, uint32_t n_frames,
+                struct evbuffer *out);
+/* Hands a body to the node, and takes its reference.  `from` is valid if it was not refused, `why`
+ * (REFUSAL_MAX bytes) if it was. */
+enum verdict body_deliver(struct endpoint *endpoint, struct blob *body, const struct sender *sender,
+                       raft_id *from, char *why);
+
+#endif

@@ -1,0 +1,252 @@
+/* tls_connection.c - TLS connections as bufferevents.
+ *
+ * libevent's bufferevents for OpenSSL have gaps that a server would notice: each piece of output
+ * becomes a record and a system call of its own, input that OpenSSL has read already is forgotten
+ * when reading pauses, and a connection closes without notifying the peer.  The functions here fill
+ * these gaps. */
+#include "tls_private.h"
+
+#include "tls_state.h"
+
+#include <holdfast/panic.h>
+
+#include <arpa/inet.h>
+#include <event2/buffer.h>
+#include <event2/bufferevent.h>
+#include <event2/bufferevent_ssl.h>
+#include <event2/bufferevent_struct.h>
+#include <event2/event.h>
+#include <openssl/err.h>
+#include <openssl/x509v3.h>
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    WRITE_MAX = 64 * 1024, /* in one piece, which is copied if it is scattered */
+};
+
+static SSL *new_connection(struct tls *tls, bool server)
+{
+    pthread_mutex_lock(&tls->lock);
+    SSL_CTX *context = server ? tls->server : tls->client;
+    SSL *ssl = context != NULL ? SSL_new(context) : NULL;
+    pthread_mutex_unlock(&tls->lock);
+    require_memory(ssl != NULL);
+    return ssl;
+}
+
+static struct bufferevent *new_bufferevent(struct event_base *base, SSL *ssl, int options,
+                                           enum bufferevent_ssl_state state)
+{
+    struct bufferevent *bev =
+        bufferevent_openssl_socket_new(base, -1, ssl, state, options | BEV_OPT_CLOSE_ON_FREE);
+    require_memory(bev != NULL);
+    bufferevent_openssl_set_allow_dirty_shutdown(bev, 1);
+    return bev;
+}
+
+struct bufferevent *tls_accept(struct tls *tls, struct event_base *base)
+{
+    return new_bufferevent(base, new_connection(tls, true), 0, BUFFEREVENT_SSL_ACCEPTING);
+}
+
+static bool is_ip(const char *host)
+{
+    unsigned char address[16];
+    return inet_pton(AF_INET, host, address) == 1 || inet_pton(AF_INET6, host, address) == 1;
+}
+
+struct bufferevent *tls_connect(struct tls *tls, struct event_base *base, const char *host,
+                                unsigned key, int options)
+{
+    SSL *ssl = new_connection(tls, false);
+    cluster_key_choose(ssl, key);
+    int set = host == NULL  ? 1
+              : is_ip(host) ? X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host)
+                          : SSL_set1_host(ssl, host) && SSL_set_tlsext_host_name(ssl, host);
+    require_memory(set == 1);
+    return new_bufferevent(base, ssl, options, BUFFEREVENT_SSL_CONNECTING);
+}
+
+/* ---- the other side's identity */
+
+bool tls_is_secure(struct bufferevent *bev)
+{
+    return bufferevent_openssl_get_ssl(bev) != NULL;
+}
+
+bool tls_is_open(struct bufferevent *bev)
+{
+    const SSL *ssl = bufferevent_openssl_get_ssl(bev);
+    return ssl == NULL || SSL_is_init_finished(ssl);
+}
+
+/* The caller frees it. */
+static SSL_CTX *take_context(struct tls *tls, bool server)
+{
+    pthread_mutex_lock(&tls->lock);
+    SSL_CTX *context = server ? tls->server : tls->client;
+    SSL_CTX_up_ref(context);
+    pthread_mutex_unlock(&tls->lock);
+    return context;
+}
+
+unsigned tls_keys(struct tls *tls)
+{
+    SSL_CTX *context = take_context(tls, true);
+    unsigned n = cluster_key_context_is(context) ? cluster_key_count(context) : 1;
+    SSL_CTX_free(context);
+    return n;
+}
+
+static bool matches_host(X509 *certificate, const char *host)
+{
+    return certificate != NULL &&
+           (is_ip(host) ? X509_check_ip_asc(certificate, host, 0)
+                        : X509_check_host(certificate, host, 0, 0, NULL)) == 1;
+}
+
+bool tls_own_matches_host(struct tls *tls, const char *host)
+{
+    SSL_CTX *context = take_context(tls, true);
+    bool good =
+        cluster_key_context_is(context) || matches_host(SSL_CTX_get0_certificate(context), host);
+    SSL_CTX_free(context);
+    return good;
+}
+
+bool tls_is_accepted(struct tls *tls, struct bufferevent *bev)
+{
+    SSL *ssl = bufferevent_openssl_get_ssl(bev);
+    if (ssl == NULL || !SSL_is_init_finished(ssl))
+        return true;
+    SSL_CTX *context = take_context(tls, SSL_is_server(ssl));
+    bool good = cluster_key_is_used(ssl) ? cluster_key_accepts(context, ssl)
+                                         : certificates_accept(context, ssl);
+    SSL_CTX_free(context);
+    return good;
+}
+
+/* NULL: no verified certificate. */
+static X509 *certificate_of(struct bufferevent *bev)
+{
+    const SSL *ssl = bufferevent_openssl_get_ssl(bev);
+    if (ssl == NULL || !SSL_is_init_finished(ssl) || SSL_get_verify_result(ssl) != X509_V_OK)
+        return NULL;
+    return SSL_get0_peer_certificate(ssl);
+}
+
+bool tls_has_expired(struct bufferevent *bev)
+{
+    const X509 *certificate = certificate_of(bev);
+    return certificate != NULL && !cluster_key_is_used(bufferevent_openssl_get_ssl(bev)) &&
+           X509_cmp_current_time(X509_get0_notAfter(certificate)) < 0;
+}
+
+bool tls_common_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1])
+{
+    const X509 *certificate = certificate_of(bev);
+    const X509_NAME *subject = certificate != NULL ? X509_get_subject_name(certificate) : NULL;
+    int slot = subject != NULL ? X509_NAME_get_index_by_NID(subject, NID_commonName, -1) : -1;
+    /* Several names are ambiguous: accept none. */
+    if (slot < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, slot) >= 0)
+        return false;
+    unsigned char *text = NULL;
+    int size = ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(
+                                              X509_NAME_get_entry(subject, slot)));
+    bool good = size > 0 && size <= IDENTITY_NAME_MAX && memchr(text, '\0', (size_t)size) == NULL;
+    if (good) {
+        memcpy(out, text, (size_t)size);
+        out[size] = '\0';
+    }
+    OPENSSL_free(text);
+    return good;
+}
+
+bool tls_matches_host(struct bufferevent *bev, const char *host)
+{
+    const SSL *ssl = bufferevent_openssl_get_ssl(bev);
+    return ssl == NULL || cluster_key_is_used(ssl) || matches_host(certificate_of(bev), host);
+}
+
+/* ---- why it failed */
+
+bool tls_why_failed(struct bufferevent *bev, char *out, size_t size)
+{
+    SSL *ssl = bufferevent_openssl_get_ssl(bev);
+    unsigned long error = 0, next;
+    out[0] = '\0';
+    if (ssl == NULL)
+        return false;
+    /* Newest first; some are results of SSL_get_error, not OpenSSL error codes. */
+    while ((next = bufferevent_get_openssl_error(bev)) != 0)
+        error = ERR_GET_LIB(next) != 0 ? next : error;
+    const char *reason = error != 0 ? ERR_reason_error_string(error) : NULL;
+    long verified = SSL_get_verify_result(ssl);
+    if (ERR_GET_REASON(error) == SSL_R_CERTIFICATE_VERIFY_FAILED && verified != X509_V_OK)
+        reason = X509_verify_cert_error_string(verified);
+    bool plain_http =
+        ERR_GET_LIB(error) == ERR_LIB_SSL && ERR_GET_REASON(error) == SSL_R_HTTP_REQUEST;
+    /* OpenSSL looks for certificates then, and complains about these. */
+    if (reason != NULL && !plain_http && cluster_key_context_is(SSL_get_SSL_CTX(ssl)))
+        reason = "the other side does not have the same cluster key";
+    if (reason != NULL)
+        snprintf(out, size, "%s", reason);
+    return plain_http;
+}
+
+/* ---- input and output */
+
+static void write_from(struct bufferevent *bev, struct evbuffer *bytes)
+{
+    SSL *ssl = bufferevent_openssl_get_ssl(bev);
+    size_t size = evbuffer_get_length(bytes);
+    if (size == 0 || size > WRITE_MAX || !SSL_is_init_finished(ssl))
+        return;
+    const unsigned char *data = evbuffer_pullup(bytes, -1);
+    require_memory(data != NULL);
+    ERR_clear_error();
+    /* libevent retries a blocked or failed write from the same first byte, and then reports any
+     * failure. */
+    if (SSL_write(ssl, data, (int)size) > 0)
+        evbuffer_drain(bytes, size);
+    ERR_clear_error();
+}
+
+void tls_write_now(struct bufferevent *bev)
+{
+    write_from(bev, bufferevent_get_output(bev));
+}
+
+void tls_write(struct bufferevent *bev, struct evbuffer *bytes)
+{
+    struct evbuffer *out = bufferevent_get_output(bev);
+    if (evbuffer_get_length(out) == 0)
+        write_from(bev, bytes);
+    if (evbuffer_get_length(bytes) > 0)
+        require_memory(evbuffer_add_buffer(out, bytes) == 0);
+}
+
+void tls_resume_reading(struct bufferevent *bev)
+{
+    SSL *ssl = bufferevent_openssl_get_ssl(bev);
+    if (ssl != NULL && SSL_pending(ssl) > 0)
+        event_active(&bev->ev_read, EV_READ, 0);
+}
+
+uint64_t tls_written(struct bufferevent *bev)
+{
+    const SSL *ssl = bufferevent_openssl_get_ssl(bev);
+    return BIO_number_written(SSL_get_wbio(ssl));
+}
+
+void tls_close_notify(struct bufferevent *bev)
+{
+    SSL *ssl = bufferevent_openssl_get_ssl(bev);
+    if (ssl == NULL || !SSL_is_init_finished(ssl) ||
+        (SSL_get_shutdown(ssl) & SSL_SENT_SHUTDOWN) != 0)
+        return;
+    ERR_clear_error();
+    (void)SSL_shutdown(ssl);
+    ERR_clear_error();
+}

@@ -1,0 +1,96 @@
+/* test_transport_latency.c - peers that are far: bodies follow each other without waiting, in order. */
+#include "delay_proxy.h"
+#include "peer_fixture.h"
+
+enum { DELAY_MS = 10, FRAMES = 8, EVERY_MS = 10 };
+
+static struct delay *delay;
+
+static void setup(void)
+{
+    peers_setup();
+    delay = delay_new(base, nodes[1].port, DELAY_MS);
+}
+
+static void teardown(void)
+{
+    delay_free(delay); /* before the event base: that ends what the delay has let go */
+    peers_teardown();
+}
+
+/* One after the other; how many bodies they left in. */
+static uint64_t send_in_sequence(void)
+{
+    char text[32];
+    uint64_t before = stats_of(&nodes[0]).bodies_out;
+    nodes[1].frames = 0;
+    memset(nodes[1].trail, 0, sizeof nodes[1].trail);
+    for (int i = 0; i < FRAMES; i++) {
+        snprintf(text, sizeof text, "frame %d", i);
+        send_text(&nodes[0], &nodes[1], LANE_BULK, false, text);
+        tool_turn(base, EVERY_MS);
+    }
+    WAIT(nodes[1].frames, FRAMES);
+    ck_assert_str_eq(nodes[1].trail, "01234567");
+    return stats_of(&nodes[0]).bodies_out - before;
+}
+
+static void connect_peers(void)
+{
+    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", delay_port(delay));
+    nodes[1].frames = 0;
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "hello");
+    WAIT(nodes[1].frames, 1);
+}
+
+START_TEST(a_far_peer_is_not_waited_for)
+{
+    connect_peers();
+    ck_assert_uint_eq(send_in_sequence(), FRAMES);
+}
+END_TEST
+
+START_TEST(a_few_frames_that_may_linger_leave_together)
+{
+    connect_peers();
+    struct network *network = transport_network(nodes[0].transport);
+    network->ops->linger(network, nodes[1].id, 4 * EVERY_MS);
+    ck_assert_uint_le(send_in_sequence(), FRAMES / 2);
+    /* An answer takes what waits with it. */
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "waits");
+    uint64_t start = clock_monotonic_ms();
+    network->ops->linger(network, nodes[1].id, 60000);
+    send_text(&nodes[0], &nodes[1], LANE_BULK, true, "!answer");
+    WAIT(nodes[1].frames, FRAMES + 2);
+    ck_assert_uint_lt(clock_monotonic_ms() - start, 10000);
+}
+END_TEST
+
+START_TEST(a_far_peer_that_goes_and_comes_is_found_again)
+{
+    connect_peers();
+    send_in_sequence();
+    delay_free(delay);
+    WAIT(nodes[0].unreachable[LANE_BULK], 1);
+    delay = delay_new(base, nodes[1].port, DELAY_MS);
+    connect_peers();
+    send_in_sequence();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("transport_far");
+    TCase *far = tcase_create("far");
+    tcase_add_checked_fixture(far, setup, teardown);
+    tcase_set_timeout(far, 30);
+    tcase_add_test(far, a_far_peer_is_not_waited_for);
+    tcase_add_test(far, a_few_frames_that_may_linger_leave_together);
+    tcase_add_test(far, a_far_peer_that_goes_and_comes_is_found_again);
+    suite_add_tcase(suite, far);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? 0 : 1;
+}

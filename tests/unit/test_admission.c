@@ -1,0 +1,370 @@
+/* test_admission.c - credentials, root tokens, rates and the audit log. */
+#include "src/admission/credential.h"
+#include "src/admission/rate_limiter.h"
+
+#include <holdfast/base64.h>
+#include <holdfast/values.h>
+
+#include <check.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static char why[WHY_MAX];
+
+/* ---- the header */
+
+START_TEST(a_header_is_bearer_or_basic)
+{
+    static const struct {
+        const char *header, *name, *secret; /* secret NULL: refused */
+    } cases[] = {
+        { "Bearer 0123456789abcdef", "", "0123456789abcdef" },
+        { "bearer   0123456789abcdef", "", "0123456789abcdef" },
+        { "Basic cm9vdDowMTIzNDU2Nzg5YWJjZGVm", "root", "0123456789abcdef" },
+        { "Basic OjAxMjM0NTY3ODlhYmNkZWY=", "", "0123456789abcdef" },
+        { "", NULL, NULL },
+        { "Bearer", NULL, NULL },
+        { "Bearer ", NULL, NULL },
+        { "Bearer 0123456789abcde", NULL, NULL },
+        { "Bearer 0123456789abcdef x", NULL, NULL },
+        { "Bearer 0123456789abcdef\t", NULL, NULL },
+        { "Bearer 0123456789abc\xc3\xa9g", NULL, NULL },
+        { "0123456789abcdef", NULL, NULL },
+        { "Digest 0123456789abcdef", NULL, NULL },
+        { "BearerX 0123456789abcdef", NULL, NULL },
+        { "Basic cm9vdDowMTIzNDU2Nzg5YWJjZGVm=", NULL, NULL },
+        { "Basic MDEyMzQ1Njc4OWFiY2RlZg==", NULL, NULL },         /* no colon */
+        { "Basic cm8AdDowMTIzNDU2Nzg5YWJjZGVm", NULL, NULL },     /* NUL in the name */
+        { "Basic cm9vdDowMTIzNDU2Nzg5YWJjZGUA", NULL, NULL },     /* and in the token */
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct authorization parsed;
+        bool good = credential_read(cases[i].header, &parsed, why);
+        ck_assert_msg(good == (cases[i].secret != NULL), "\"%s\": %s", cases[i].header, good ? "accepted" : why);
+        if (good) {
+            ck_assert_str_eq(parsed.name, cases[i].name);
+            ck_assert_str_eq(parsed.secret, cases[i].secret);
+        }
+    }
+}
+END_TEST
+
+START_TEST(a_header_of_any_length_is_read_or_refused)
+{
+    for (size_t size = 0; size < 1024; size++) {
+        char text[1024 + 32] = "Bearer ", basic[2048] = "Basic ";
+        struct authorization parsed;
+        memset(text + 7, 'x', size);
+        ck_assert(credential_read(text, &parsed, why) ==
+                  (size >= CREDENTIAL_SECRET_MIN && size <= CREDENTIAL_SECRET_MAX));
+        text[6] = ':';
+        basic[6 + base64_encode(BASE64_STANDARD, slice_of(text, size + 7), basic + 6)] = '\0';
+        ck_assert(credential_read(basic, &parsed, why) ==
+                  (size >= CREDENTIAL_SECRET_MIN && size <= CREDENTIAL_SECRET_MAX));
+    }
+}
+END_TEST
+
+START_TEST(a_new_token_is_recognised_by_its_text)
+{
+    struct auth_token token = { 0 }, other = { 0 };
+    char text[TOKEN_TEXT_SIZE + 1], second[TOKEN_TEXT_SIZE + 1];
+    struct credential credential = { 0 };
+    token_make(&token, text);
+    token_make(&other, second);
+    ck_assert_str_ne(text, second);
+    ck_assert(credential_is_token(slice_text(text), &credential));
+    ck_assert(credential.id == token.id);
+    ck_assert(auth_same_digest(credential.digest, token.digest));
+    ck_assert(!auth_same_digest(credential.digest, other.digest));
+    text[TOKEN_TEXT_SIZE - 1] = text[TOKEN_TEXT_SIZE - 1] == 'A' ? 'B' : 'A';
+    ck_assert(credential_is_token(slice_text(text), &credential));
+    ck_assert(!auth_same_digest(credential.digest, token.digest));
+    text[0] = 'H';
+    ck_assert(!credential_is_token(slice_text(text), &credential));
+    ck_assert(!credential_is_token(slice_of(second, TOKEN_TEXT_SIZE - 1), &credential));
+}
+END_TEST
+
+/* ---- root tokens */
+
+static char directory[] = "/tmp/holdfast-gate-XXXXXX", path[64], audit[64];
+
+static void write_file(const char *text, mode_t mode)
+{
+    char fresh[80];
+    snprintf(fresh, sizeof fresh, "%s.new", path);
+    FILE *file = fopen(fresh, "w");
+    ck_assert(file != NULL && fputs(text, file) >= 0 && fclose(file) == 0);
+    ck_assert(chmod(fresh, mode) == 0 && rename(fresh, path) == 0);
+}
+
+static enum credential_kind kind_of(struct admission *admission, const char *authorization, uint64_t now_ms)
+{
+    struct credential credential;
+    return admission_identify(admission, authorization, NULL, now_ms, &credential, why) ? credential.kind : CREDENTIAL_UNCHECKED;
+}
+
+START_TEST(root_tokens_can_be_changed_without_a_gap)
+{
+    struct admission_config config = { .auth = true, .root_token_file = path };
+    struct admission *admission;
+    write_file("# the first\n0123456789abcdef-old\n", 0600);
+    ck_assert_msg(admission_open(&config, &admission, why), "%s", why);
+    ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-old", 10000), CREDENTIAL_ROOT);
+    ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-new", 10000), CREDENTIAL_UNCHECKED);
+    write_file("0123456789abcdef-new\r\n0123456789abcdef-old", 0600);
+    ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-new", 11000), CREDENTIAL_ROOT);
+    ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-old", 11000), CREDENTIAL_ROOT);
+    write_file("0123456789abcdef-new\n", 0600);
+    ck_assert(admission_reload(admission, why));
+    ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-old", 11001), CREDENTIAL_UNCHECKED);
+    write_file("short\n", 0600); /* a mistake locks nobody out */
+    ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-new", 13000), CREDENTIAL_ROOT);
+    ck_assert(!admission_reload(admission, why));
+    ck_assert_ptr_nonnull(strstr(why, "holdfast keygen"));
+    write_file("# none is left\n", 0600); /* the last can be taken back, too */
+    ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-new", 15000), CREDENTIAL_UNCHECKED);
+    ck_assert(admission_reload(admission, why));
+    admission_close(admission);
+}
+END_TEST
+
+START_TEST(a_bad_file_of_root_tokens_is_refused_with_what_helps)
+{
+    struct admission_config config = { .auth = true, .root_token_file = path };
+    struct admission *admission;
+    struct auth_token token = { 0 };
+    char text[TOKEN_TEXT_SIZE + 1];
+    token_make(&token, text);
+    const struct {
+        const char *text, *help;
+        mode_t mode;
+    } cases[] = { { "0123456789abcdef\n", "chmod", 0640 }, { "", "holdfast keygen", 0600 },
+                  { "short\n", "holdfast keygen", 0600 },     { text, "holdfast keygen", 0600 },
+                  { "0123456789 abcdef\n", "space", 0600 } };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        write_file(cases[i].text, cases[i].mode);
+        ck_assert(!admission_open(&config, &admission, why));
+        ck_assert_msg(strstr(why, cases[i].help) != NULL && strstr(why, "01234") == NULL, "%s", why);
+    }
+}
+END_TEST
+
+/* ---- rates */
+
+START_TEST(a_rate_allows_a_burst_and_then_its_even_share)
+{
+    struct rate_limiter *limiter = rate_limiter_new(10, 1000, 64);
+    for (int i = 0; i < 10; i++) {
+        ck_assert(rate_limiter_wait_ms(limiter, 7, 5000) == 0);
+        rate_limiter_charge(limiter, 7, 1, 5000);
+    }
+    uint64_t wait = rate_limiter_wait_ms(limiter, 7, 5000);
+    ck_assert(wait > 0 && wait <= 101);
+    ck_assert(rate_limiter_wait_ms(limiter, 8, 5000) == 0); /* another sender */
+    ck_assert(rate_limiter_wait_ms(limiter, 7, 5000 + wait) == 0);
+    rate_limiter_charge(limiter, 7, 100, 5000 + wait); /* a large one passes, and is paid for later */
+    wait = rate_limiter_wait_ms(limiter, 7, 6000);
+    ck_assert(wait > 8000 && wait < 10000);
+    rate_limiter_charge(limiter, 7, UINT64_MAX, 6000);
+    rate_limiter_charge(limiter, 7, UINT64_MAX, 6000);
+    ck_assert(rate_limiter_wait_ms(limiter, 7, 6000) > 1000000);
+    rate_limiter_free(limiter);
+}
+END_TEST
+
+START_TEST(many_senders_do_not_free_one_that_is_over_its_limit)
+{
+    struct rate_limiter *limiter = rate_limiter_new(10, 1000, 64);
+    rate_limiter_charge(limiter, 7, 100, 5000);
+    for (uint64_t i = 100; i < 10000; i++)
+        rate_limiter_charge(limiter, i, 1, 5000);
+    ck_assert(rate_limiter_wait_ms(limiter, 7, 5000) > 0);
+    rate_limiter_free(limiter);
+}
+END_TEST
+
+static uint64_t sender_at(struct admission *admission, const char *address)
+{
+    return admission_client_key(admission, &(struct credential){ .kind = CREDENTIAL_NONE }, address);
+}
+
+START_TEST(addresses_of_one_network_count_together)
+{
+    struct admission *admission;
+    ck_assert(admission_open(&(struct admission_config){ .identity_rate = 1 }, &admission, why));
+    ck_assert(sender_at(admission, "10.0.0.1") == sender_at(admission, "::ffff:10.0.0.1"));
+    ck_assert(sender_at(admission, "10.0.0.1") != sender_at(admission, "10.0.0.2"));
+    ck_assert(sender_at(admission, "2001:db8:1:2::1") == sender_at(admission, "2001:db8:1:2:ffff::9"));
+    ck_assert(sender_at(admission, "2001:db8:1:2::1") != sender_at(admission, "2001:db8:1:3::1"));
+    ck_assert(sender_at(admission, "fe80::1%eth0") == sender_at(admission, "fe80::2"));
+    admission_close(admission);
+}
+END_TEST
+
+START_TEST(an_invented_token_counts_for_its_address)
+{
+    struct admission *admission;
+    struct auth_token token = { 0 }, invented = { 0 };
+    struct credential verified = { .kind = CREDENTIAL_TOKEN }, unknown = verified;
+    char text[TOKEN_TEXT_SIZE + 1];
+    ck_assert(admission_open(&(struct admission_config){ .identity_rate = 1 }, &admission, why));
+    uint64_t address = sender_at(admission, "10.0.0.1");
+    token_make(&token, text);
+    ck_assert(credential_is_token(slice_text(text), &verified));
+    ck_assert(admission_client_key(admission, &verified, "10.0.0.1") == address);
+    admission_set_verified(admission, &verified, true);
+    uint64_t own = admission_client_key(admission, &verified, "10.0.0.1");
+    ck_assert(own != address && own == admission_client_key(admission, &verified, "10.0.0.2"));
+    for (int i = 0; i < 50000; i++) { /* and pushes nobody out */
+        token_make(&invented, text);
+        ck_assert(credential_is_token(slice_text(text), &unknown));
+        admission_set_verified(admission, &unknown, false);
+        ck_assert(admission_client_key(admission, &unknown, "10.0.0.1") == address);
+    }
+    ck_assert(admission_client_key(admission, &verified, "10.0.0.1") == own);
+    admission_set_verified(admission, &verified, false);
+    ck_assert(admission_client_key(admission, &verified, "10.0.0.1") == address);
+    admission_close(admission);
+}
+END_TEST
+
+START_TEST(all_tokens_of_a_cluster_have_a_share_of_their_own)
+{
+    struct admission *admission;
+    struct credential credential = { .kind = CREDENTIAL_TOKEN };
+    unsigned own = 0;
+    ck_assert(admission_open(&(struct admission_config){ .identity_rate = 1 }, &admission, why));
+    uint64_t address = sender_at(admission, "10.0.0.1");
+    for (int again = 0; again < 2; again++)
+        for (unsigned i = 0; i < TOKENS_MAX; i++) {
+            memcpy(credential.digest, &i, sizeof i);
+            own += admission_client_key(admission, &credential, "10.0.0.1") != address;
+            admission_set_verified(admission, &credential, true);
+        }
+    ck_assert_uint_ge(own, TOKENS_MAX - 20);
+    admission_close(admission);
+}
+END_TEST
+
+START_TEST(an_address_with_many_failures_is_slowed_down_for_a_while)
+{
+    struct admission *admission;
+    unsigned n = 0;
+    ck_assert(admission_open(&(struct admission_config){ .auth = true }, &admission, why));
+    ck_assert(!admission_has_failures(admission, 1000));
+    for (; admission_lockout_ms(admission, "10.0.0.1", 1000) == 0 && n < 1000; n++)
+        admission_count_failure(admission, "10.0.0.1", 1000);
+    ck_assert_uint_eq(n, 20);
+    ck_assert(admission_has_failures(admission, 1000));
+    ck_assert(admission_lockout_ms(admission, "10.0.0.2", 1000) == 0);
+    ck_assert(admission_lockout_ms(admission, "10.0.0.1", 5000) == 0);
+    ck_assert(!admission_has_failures(admission, 200 * 1000));
+    admission_close(admission);
+}
+END_TEST
+
+/* ---- the audit log */
+
+static void expect_audit(const char *text)
+{
+    char got[256] = "";
+    FILE *file = fopen(audit, "r");
+    ck_assert_ptr_nonnull(file);
+    got[fread(got, 1, sizeof got - 1, file)] = '\0';
+    fclose(file);
+    ck_assert_str_eq(got, text);
+}
+
+START_TEST(the_audit_log_is_private_and_opened_anew)
+{
+    struct admission_config config = { .audit_log = audit };
+    struct admission *admission;
+    struct stat about;
+    char old[80];
+    umask(0);
+    ck_assert(admission_open(&config, &admission, why));
+    ck_assert(stat(audit, &about) == 0 && (about.st_mode & 0777) == 0600);
+    admission_audit(admission, slice_text("{\"a\":1}\n"));
+    admission_close(admission); /* writes what is there */
+    expect_audit("{\"a\":1}\n");
+    ck_assert(admission_open(&config, &admission, why));
+    snprintf(old, sizeof old, "%s.1", audit);
+    ck_assert(rename(audit, old) == 0);
+    ck_assert(admission_reload(admission, why));
+    admission_audit(admission, slice_text("{\"b\":2}\n"));
+    admission_close(admission);
+    expect_audit("{\"b\":2}\n");
+    unlink(old);
+}
+END_TEST
+
+START_TEST(refusals_that_come_too_fast_are_counted)
+{
+    struct admission *admission;
+    unsigned lines = 0;
+    ck_assert(admission_open(&(struct admission_config){ .audit_log = audit }, &admission, why));
+    for (int i = 0; i < 10000; i++)
+        lines += admission_may_audit(admission, 1, 5000);
+    ck_assert_uint_eq(lines, 600);
+    ck_assert(admission_may_audit(admission, 2, 5000));
+    ck_assert(admission_may_audit(admission, 1, 6000));
+    ck_assert_uint_eq(admission_take_omitted(admission, 5000), 0);
+    admission_count_omitted(admission);
+    ck_assert_uint_eq(admission_take_omitted(admission, 5000), 1);
+    admission_count_omitted(admission);
+    admission_count_omitted(admission);
+    ck_assert_uint_eq(admission_take_omitted(admission, 5999), 0);
+    ck_assert_uint_eq(admission_take_omitted(admission, 6000), 2);
+    ck_assert_uint_eq(admission_take_omitted(admission, 9000), 0);
+    admission_close(admission);
+}
+END_TEST
+
+START_TEST(a_full_disk_stops_nobody)
+{
+    struct admission *admission;
+    ck_assert(admission_open(&(struct admission_config){ .audit_log = "/dev/full" }, &admission, why));
+    for (int i = 0; i < 200 * 1000; i++)
+        admission_audit(admission, slice_text("{\"what\":\"a line that finds no place on the disk of this machine\"}\n"));
+    admission_close(admission);
+    ck_assert(!admission_open(&(struct admission_config){ .audit_log = "/nowhere/audit" }, &admission, why));
+    ck_assert_ptr_nonnull(strstr(why, "/nowhere/audit"));
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("gate");
+    TCase *tests = tcase_create("gate");
+    if (mkdtemp(directory) == NULL)
+        return 1;
+    snprintf(path, sizeof path, "%s/tokens", directory);
+    snprintf(audit, sizeof audit, "%s/audit", directory);
+    suite_add_tcase(suite, tests);
+    tcase_add_test(tests, a_header_is_bearer_or_basic);
+    tcase_add_test(tests, a_header_of_any_length_is_read_or_refused);
+    tcase_add_test(tests, a_new_token_is_recognised_by_its_text);
+    tcase_add_test(tests, root_tokens_can_be_changed_without_a_gap);
+    tcase_add_test(tests, a_bad_file_of_root_tokens_is_refused_with_what_helps);
+    tcase_add_test(tests, a_rate_allows_a_burst_and_then_its_even_share);
+    tcase_add_test(tests, many_senders_do_not_free_one_that_is_over_its_limit);
+    tcase_add_test(tests, addresses_of_one_network_count_together);
+    tcase_add_test(tests, an_invented_token_counts_for_its_address);
+    tcase_add_test(tests, all_tokens_of_a_cluster_have_a_share_of_their_own);
+    tcase_add_test(tests, an_address_with_many_failures_is_slowed_down_for_a_while);
+    tcase_add_test(tests, the_audit_log_is_private_and_opened_anew);
+    tcase_add_test(tests, refusals_that_come_too_fast_are_counted);
+    tcase_add_test(tests, a_full_disk_stops_nobody);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    unlink(path);
+    unlink(audit);
+    rmdir(directory);
+    return failed > 0;
+}

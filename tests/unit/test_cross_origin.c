@@ -1,0 +1,89 @@
+/* test_cross_origin.c - which requests of browsers a node serves. */
+#include "src/api/security/cross_origin.h"
+
+#include <check.h>
+#include <stdlib.h>
+#include <string.h>
+
+static const struct browser_rules rules = { .own_addr = "db.example.com:8001",
+                                            .hosts = "lb.example.net,.cluster.local",
+                                            .origins = "https://app.example.com,http://localhost:3000" };
+
+static bool may(struct browser_headers headers)
+{
+    struct problem problem = { 0 };
+    bool allowed = browser_request_allowed(&rules, &headers, &problem);
+    ck_assert(allowed == (problem.message[0] == '\0'));
+    ck_assert(allowed || (problem.err == ERR_FORBIDDEN && strstr(problem.hint, "--allow-") != NULL));
+    return allowed;
+}
+
+START_TEST(programs_are_served)
+{
+    ck_assert(may((struct browser_headers){ .host = "localhost:8001" }));
+    ck_assert(may((struct browser_headers){ .host = "127.0.0.1:8001", .reads = true }));
+    ck_assert(may((struct browser_headers){ .host = "[::1]:8001" }));
+    ck_assert(may((struct browser_headers){ .host = "node1" }));
+    ck_assert(may((struct browser_headers){ 0 }));
+}
+END_TEST
+
+START_TEST(a_name_that_leads_here_by_surprise_is_refused)
+{
+    ck_assert(!may((struct browser_headers){ .host = "evil.example.org:8001", .reads = true }));
+    ck_assert(!may((struct browser_headers){ .host = "127.0.0.1.evil.org", .reads = true }));
+    ck_assert(!may((struct browser_headers){ .host = "xlb.example.net" }));
+    ck_assert(!may((struct browser_headers){ .host = "cluster.local.evil.org" }));
+}
+END_TEST
+
+START_TEST(names_that_the_operator_knows_are_served)
+{
+    ck_assert(may((struct browser_headers){ .host = "DB.example.com:8001" }));
+    ck_assert(may((struct browser_headers){ .host = "lb.example.net" }));
+    ck_assert(may((struct browser_headers){ .host = "holdfast-0.holdfast.default.svc.cluster.local:8001" }));
+}
+END_TEST
+
+START_TEST(pages_of_other_origins_are_refused)
+{
+    ck_assert(!may((struct browser_headers){ .host = "localhost:8001", .origin = "https://evil.org" }));
+    ck_assert(!may((struct browser_headers){ .host = "localhost:8001", .origin = "null" }));
+    ck_assert(!may((struct browser_headers){ .host = "localhost:8001", .origin = "http://localhost:80" }));
+    ck_assert(!may((struct browser_headers){ .host = "localhost:8001", .fetch_site = "cross-site",
+                                             .fetch_mode = "no-cors", .reads = true }));
+    ck_assert(!may((struct browser_headers){ .host = "localhost:8001", .fetch_site = "same-site",
+                                             .fetch_mode = "cors", .reads = true }));
+    ck_assert(!may((struct browser_headers){ .host = "localhost:8001", .fetch_site = "cross-site",
+                                             .fetch_mode = "navigate" })); /* a form */
+}
+END_TEST
+
+START_TEST(own_pages_allowed_ones_and_links_are_served)
+{
+    ck_assert(may((struct browser_headers){ .host = "localhost:8001", .origin = "http://localhost:8001" }));
+    ck_assert(may((struct browser_headers){ .host = "localhost:8001", .origin = "http://localhost:3000" }));
+    ck_assert(may((struct browser_headers){ .host = "localhost:8001", .origin = "https://app.example.com",
+                                            .fetch_site = "cross-site" }));
+    ck_assert(may((struct browser_headers){ .host = "localhost:8001", .fetch_site = "same-origin" }));
+    ck_assert(may((struct browser_headers){ .host = "localhost:8001", .fetch_site = "cross-site",
+                                            .fetch_mode = "navigate", .reads = true }));
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("browsers");
+    TCase *tcase = tcase_create("browsers");
+    tcase_add_test(tcase, programs_are_served);
+    tcase_add_test(tcase, a_name_that_leads_here_by_surprise_is_refused);
+    tcase_add_test(tcase, names_that_the_operator_knows_are_served);
+    tcase_add_test(tcase, pages_of_other_origins_are_refused);
+    tcase_add_test(tcase, own_pages_allowed_ones_and_links_are_served);
+    suite_add_tcase(suite, tcase);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_NORMAL);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
