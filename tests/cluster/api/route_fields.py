@@ -102,6 +102,7 @@ WAIT = duration(MAX["WATCH_HEARTBEAT_MIN_MS"], MAX["WATCH_WAIT_MAX_MS"])
 ANY_DURATION = choice([f"{2**63 - 1}ms"], ["", f"{2**63}ms"], ["0s"])
 BODY_SIZE = choice([MAX["REQUEST_BODY_MAX"]], [MAX["REQUEST_BODY_MAX"] + 1], [0])
 HEADER = choice(others=["", "x" * 8000])
+VERSION = choice(refused=["", -1, 0, 2**53], others=[2**53 - 1]) # must match the cluster
 REVISION = choice([2**64 - 2], ["", 2**64], [0, 1, 2**64 - 1], query={"timeout": "10ms"})
 OPERATIONS = count(MAX["BATCH_OPS_MAX"])
 IDEMPOTENCY_KEY = "k" * MAX["IDEMPOTENCY_KEY_MAX"]
@@ -113,6 +114,7 @@ FIELDS = {
     "name": NAME, "role": NAME, "user": NAME, "token": NAME, "roles[]": NAME,
     "member": ANY_NAME, "to": ANY_NAME, "replace": ANY_NAME, "file": ANY_NAME, "cursor": ANY_KEY,
     "addMember.name": ANY_NAME, "http_addr": ANY_KEY, "raft_addr": address(), "id": choice(refused=["", "0" * 16, "f" * 17], others=["f" * 16]),
+    "format_version": VERSION, "cluster_version": VERSION,
     "path.lease": ID, "query.lease": ID,
     "timeout": choice(["60s"], ["", "0s", "60001ms"]), "max_stale": ANY_DURATION,
     "ttl": TTL, "idempotency_window": TTL, "NewToken.ttl": ANY_DURATION, "wait": WAIT, "heartbeat": WAIT,
