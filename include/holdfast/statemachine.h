@@ -285,7 +285,7 @@ bool statemachine_configuration(const struct statemachine *sm, struct configurat
                                 raft_index *index);
 /* Sets the initial configuration, which is the same on every node, including one that joins later
  * and replays the whole log.  It applies until an entry replaces it, and is kept for joining nodes
- * (row `first`).  Stored with the next batch.  ASSERT: no configuration is known yet. */
+ * (row `initial_configuration`).  Stored with the next batch.  ASSERT: no configuration is known yet. */
 void statemachine_bootstrap(struct statemachine *sm, const struct configuration *configuration);
 /* The cluster's initial configuration.  False if unknown. */
 bool statemachine_first_configuration(const struct statemachine *sm, struct configuration *out);

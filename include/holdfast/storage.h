@@ -23,9 +23,9 @@ struct storage_link {
 };
 
 /* A store's free space, limited by its map and its disk. */
-struct store_room {
+struct store_space {
     uint64_t bytes;        /* excludes a reserve for essential writes: votes, deletes... */
-    uint64_t last_bytes;   /* includes half of that reserve */
+    uint64_t emergency_bytes;   /* includes half of that reserve */
     uint64_t pinned_bytes; /* freed pages that an open reader still pins */
     long pinned_by;        /* pid of the oldest reader; 0: none, or this process making a copy */
 };
@@ -81,7 +81,7 @@ struct log_stats {
     uint64_t commits, entries_written, bytes_written;
     uint64_t commit_us_total, commit_us_max; /* time in the transactions' commits */
     uint64_t map_bytes, used_bytes;          /* pages in use, not file size */
-    struct store_room room;
+    struct store_space space;
 };
 
 struct log_store;
@@ -129,7 +129,7 @@ struct state_change {
 struct state_trim {
     enum state_table table;
     struct slice below; /* only rows with smaller keys */
-    size_t most;        /* maximum number of rows; 0: none */
+    size_t max_rows;    /* maximum number of rows; 0: none */
     size_t done;        /* how many were deleted */
 };
 
@@ -146,7 +146,7 @@ struct state_stats {
     uint64_t commits, changes_written, commit_us_total, commit_us_max;
     uint64_t map_bytes, used_bytes;
     uint64_t history_bytes; /* of used_bytes; 0 until the first flush */
-    struct store_room room;
+    struct store_space space;
 };
 
 struct state_store;
@@ -310,7 +310,7 @@ MUST_CHECK enum err snapshot_lmdb_open(struct data_directory *dir, struct state_
                                        const struct storage_options *options,
                                        struct snapshot_store **out, char *message);
 
-/* ---- a data directory from outside: for commands (look.h reads one) */
+/* ---- a data directory from outside: for commands (readonly.h reads one) */
 
 /* Atomically creates the data directory `path` (absent or empty) from the snapshot `file`.  The
  * contents are verified first; checking the file's size and checksum is up to the caller.  The log

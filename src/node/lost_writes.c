@@ -16,7 +16,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static const char ROW[] = "lost";
+static const char ROW[] = "lost_writes";
 
 static void stop(struct node *node, const char *what)
 {

@@ -8,7 +8,7 @@
 
 #include <sha256.h>
 
-static const char ROW[] = "receipts";
+static const char ROW[] = "receipt_key";
 
 struct receipts {
     unsigned char key[RECEIPT_KEY_SIZE];

@@ -59,7 +59,7 @@ static void check_quota(struct node *node, uint64_t used)
 }
 
 /* The process whose long read pins the space that is missing; 0: none. */
-static long pinned_by(const struct store_room *room, uint64_t need)
+static long pinned_by(const struct store_space *room, uint64_t need)
 {
     return room->bytes <= need && room->bytes + room->pinned_bytes > need ? room->pinned_by : 0;
 }
@@ -77,7 +77,7 @@ static void raise_alarm(struct node *node, const struct log_stats *log,
         log_error("a process reading the data directory is pinning free pages; writes are "
                   "refused until it exits or finishes its read",
                   "pid=%ld log_pinned=%" PRIu64 " state_pinned=%" PRIu64 " todo=\"kill -9 %ld\"",
-                  space->pinned_by, log->room.pinned_bytes, state->room.pinned_bytes,
+                  space->pinned_by, log->space.pinned_bytes, state->space.pinned_bytes,
                   space->pinned_by);
     else if (alarm && !space->alarm && !space->full)
         log_error("a majority of the members is nearly out of space; writes are refused",
@@ -86,10 +86,10 @@ static void raise_alarm(struct node *node, const struct log_stats *log,
         log_error("the storage is nearly full, writes are refused",
                   "log_room=%" PRIu64 " log_map=%" PRIu64 " state_room=%" PRIu64
                   " state_map=%" PRIu64 " needed=%" PRIu64,
-                  log->room.bytes, log->map_bytes, state->room.bytes, state->map_bytes, need);
+                  log->space.bytes, log->map_bytes, state->space.bytes, state->map_bytes, need);
     if (!alarm && space->alarm)
         log_info("storage space is available again", "log_room=%" PRIu64 " state_room=%" PRIu64,
-                 log->room.bytes, state->room.bytes);
+                 log->space.bytes, state->space.bytes);
     space->alarm = alarm;
     if (!alarm)
         space->pinned_by = 0;
@@ -160,7 +160,7 @@ static uint64_t flush_bytes(const struct node *node)
 /* The history never takes room that the data needs. */
 static void limit_history(struct node *node, const struct state_stats *state)
 {
-    uint64_t capacity = state->used_bytes + state->room.bytes, bytes = node->config.history_bytes;
+    uint64_t capacity = state->used_bytes + state->space.bytes, bytes = node->config.history_bytes;
     if (node->config.quota > 0)
         capacity = least(capacity, node->config.quota);
     bool lack = node->space->full || node->space->at_quota;
@@ -187,14 +187,14 @@ static void check(struct node *node)
     flush += least(node->answers_bytes, IDEMPOTENCY_BYTES_MAX);
     check_quota(node, state.used_bytes + need);
     /* Zero free bytes means full, even with nothing in flight. */
-    space->full = log.room.bytes <= need || state.room.bytes <= flush;
+    space->full = log.space.bytes <= need || state.space.bytes <= flush;
     if (space->full) {
-        long by_log = pinned_by(&log.room, need);
-        space->pinned_by = by_log != 0 ? by_log : pinned_by(&state.room, flush);
+        long by_log = pinned_by(&log.space, need);
+        space->pinned_by = by_log != 0 ? by_log : pinned_by(&state.space, flush);
     }
-    space->pinned = log.room.pinned_bytes != 0 || state.room.pinned_bytes != 0;
+    space->pinned = log.space.pinned_bytes != 0 || state.space.pinned_bytes != 0;
     uint64_t memory = least(node->config.cache_bytes, FLUSH_BYTES_MAX);
-    uint64_t most = least(memory, least(log.room.bytes, state.room.bytes) / 2);
+    uint64_t most = least(memory, least(log.space.bytes, state.space.bytes) / 2);
     space->flush_bytes = most < FLUSH_BYTES_MIN ? FLUSH_BYTES_MIN : most;
     space->members_full = false;
     if (node->role == RAFT_LEADER)
@@ -206,11 +206,11 @@ static void check(struct node *node)
     space->unchecked_bytes = 0;
     space->look = (struct space_look){
         .at_ms = node_now(node),
-        .exhausted = log.room.last_bytes <= need || state.room.last_bytes <= flush,
+        .exhausted = log.space.emergency_bytes <= need || state.space.emergency_bytes <= flush,
         .log_used_bytes = log.used_bytes,
-        .log_free_bytes = log.room.bytes + log.room.pinned_bytes,
+        .log_free_bytes = log.space.bytes + log.space.pinned_bytes,
         .needed_bytes = need,
-        .free_bytes = space->full ? 0 : least(log.room.bytes - need, state.room.bytes - flush),
+        .free_bytes = space->full ? 0 : least(log.space.bytes - need, state.space.bytes - flush),
         .last = raft_last_index(node->raft),
         .changes = space->look.changes + changed,
     };

@@ -4,14 +4,14 @@
  * it:
  *
  *     configuration   42 simple
- *                     0123456789abcdef voter,life=5a0c6f1e2b3d4f59 localhost:9001
+ *                     0123456789abcdef voter,incarnation=5a0c6f1e2b3d4f59 localhost:9001
  *                     89abcdef01234567 learner,replaces=0123456789abcdef localhost:9004
  *     cluster_version 1
- *     first           the same, for the initial configuration
+ *     initial_configuration   the same, for the cluster's first one
  *     removed         76543210fedcba98 ...
  *
- * The first line gives the entry that it came from, and whether it is joint (or unborn: before the
- * first entry).  The cluster version has its own row because it outlasts a restore. */
+ * The first line gives the entry that it came from, and whether it is joint (or bootstrapping:
+ * no entry yet).  The cluster version has its own row because it outlasts a restore. */
 #include "statemachine_private.h"
 
 #include <holdfast/text.h>
@@ -19,7 +19,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static const char ROW[] = "configuration", ROW_FIRST[] = "first", ROW_REMOVED[] = "removed";
+static const char ROW[] = "configuration", ROW_FIRST[] = "initial_configuration",
+                  ROW_REMOVED[] = "removed";
 
 enum { REMOVED_TEXT_MAX = REMOVED_MAX * 17 + 1 };
 
@@ -31,7 +32,7 @@ static int write_member(const struct configuration *configuration, uint32_t i, c
     const struct raft_member *member = &configuration->members.at[i];
     char replaces[32] = "", incarnation[32] = "";
     if (member->incarnation != 0)
-        snprintf(incarnation, sizeof incarnation, ",life=%016" PRIx64, member->incarnation);
+        snprintf(incarnation, sizeof incarnation, ",incarnation=%016" PRIx64, member->incarnation);
     if (configuration->replaces[i] != 0)
         snprintf(replaces, sizeof replaces, ",replaces=%016" PRIx64, configuration->replaces[i]);
     return snprintf(out, room, "%016" PRIx64 " %s%s%s%s%s %s\n", member->id,
@@ -48,7 +49,9 @@ static void put_row(struct statemachine *sm, const char *row, raft_index index,
     static char text[CONFIGURATION_TEXT_MAX];
     const struct raft_members *members = &configuration->members;
     int size = snprintf(text, sizeof text, "%" PRIu64 " %s\n", index,
-                        members->joint ? "joint" : members->bootstrapping ? "unborn" : "simple");
+                        members->joint           ? "joint"
+                        : members->bootstrapping ? "bootstrapping"
+                                                 : "simple");
     for (uint32_t i = 0; i < members->n; i++)
         size += write_member(configuration, i, text + size, sizeof text - (size_t)size);
     ASSERT(size > 0 && (size_t)size < sizeof text);
@@ -103,8 +106,8 @@ static bool parse_roles(char *text, struct configuration *out, uint32_t i)
             member->old_voter = true;
         else if (strcmp(word, "stays") == 0)
             out->stays[i] = true;
-        else if (strncmp(word, "life=", 5) == 0) {
-            if (!text_read_id(slice_text(word + 5), &member->incarnation))
+        else if (strncmp(word, "incarnation=", 12) == 0) {
+            if (!text_read_id(slice_text(word + 12), &member->incarnation))
                 return false;
         } else if (strncmp(word, "replaces=", 9) != 0 ||
                    !text_read_id(slice_text(word + 9), &out->replaces[i]))
@@ -124,7 +127,7 @@ static bool parse_configuration(struct slice text, uint16_t version, raft_index 
         return false;
     out->members.version = version;
     out->members.joint = strcmp(kind, "joint") == 0;
-    out->members.bootstrapping = strcmp(kind, "unborn") == 0;
+    out->members.bootstrapping = strcmp(kind, "bootstrapping") == 0;
     if (!out->members.joint && !out->members.bootstrapping && strcmp(kind, "simple") != 0)
         return false;
     for (uint32_t i = 0; at < stop; i++) {

@@ -195,7 +195,7 @@ void history_seal(struct history *history, struct state_job *job)
     if (history->trimmed < history->first) {
         changes_write_key((struct change_position){ history->first, 0 }, history->trim_key);
         job->trim.below = slice_of(history->trim_key, sizeof history->trim_key);
-        job->trim.most = TRIM_ROWS + 2 * (size_t)history->n_open;
+        job->trim.max_rows = TRIM_ROWS + 2 * (size_t)history->n_open;
         history->trimming = history->first;
     }
     history->n_sealed = history->n_open;
@@ -215,7 +215,7 @@ static void release_sealed(struct history *history)
 
 void history_flushed(struct history *history, const struct state_job *job)
 {
-    history->excess = job->trim.most > 0 && job->trim.done == job->trim.most;
+    history->excess = job->trim.max_rows > 0 && job->trim.done == job->trim.max_rows;
     if (!history->excess)
         history->trimmed = history->trimming;
     release_sealed(history);

@@ -43,7 +43,7 @@ static enum err load_digest(struct statemachine *sm)
 static enum err load_doubt(struct statemachine *sm)
 {
     struct slice text;
-    enum err err = get_text(sm, "doubt", &text);
+    enum err err = get_text(sm, "divergence", &text);
     if (err != OK)
         return err == ERR_NOT_FOUND ? OK : err;
     for (int doubt = DOUBT_UNDECIDED; doubt <= DOUBT_DIFFERS; doubt++) {
@@ -94,11 +94,11 @@ static void put_doubt(struct statemachine *sm)
     char text[META_TEXT_SIZE];
     sm->doubt_unsaved = false;
     if (sm->doubt == DOUBT_NONE) {
-        pending_delete(&sm->open, TABLE_META, slice_text("doubt"));
+        pending_delete(&sm->open, TABLE_META, slice_text("divergence"));
         return;
     }
     snprintf(text, sizeof text, "%s%" PRIu64, doubt_names[sm->doubt], sm->doubt_index);
-    put_text(sm, "doubt", text);
+    put_text(sm, "divergence", text);
 }
 
 static void put_meta(struct statemachine *sm)

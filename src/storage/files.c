@@ -1,7 +1,7 @@
 /* files.c - see files.h.  Each step that changes a disk is one at which the tests can die. */
 #include "files.h"
-#include "lmdb_env.h"
-#include "step.h"
+#include "lmdb/lmdb_env.h"
+#include "crash_point.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -26,7 +26,7 @@ void files_make_directory(int *code, const char *path, const char *name)
         *code = files_join(full, path, name);
     if (*code == 0 && mkdir(full, 0700) != 0)
         *code = errno;
-    storage_step("files: directory made");
+    crash_point("files: directory made");
 }
 
 void files_sync(int *code, const char *path, const char *name)
@@ -44,7 +44,7 @@ void files_sync(int *code, const char *path, const char *name)
     if (fsync(fd) != 0)
         *code = errno;
     close(fd);
-    storage_step("files: flushed");
+    crash_point("files: flushed");
 }
 
 void files_move(int *code, const char *path, const char *from, const char *to)
@@ -56,7 +56,7 @@ void files_move(int *code, const char *path, const char *from, const char *to)
         *code = files_join(full_to, path, to);
     if (*code == 0 && rename(full_from, full_to) != 0)
         *code = errno;
-    storage_step("files: moved");
+    crash_point("files: moved");
 }
 
 static void remove_one(int *code, const char *path, const char *name, bool directory)
@@ -66,7 +66,7 @@ static void remove_one(int *code, const char *path, const char *name, bool direc
         *code = files_join(full, path, name);
     if (*code == 0 && (directory ? rmdir(full) : unlink(full)) != 0 && errno != ENOENT)
         *code = errno;
-    storage_step("files: removed one");
+    crash_point("files: removed one");
 }
 
 void files_remove(int *code, const char *path, const char *name)

@@ -139,9 +139,9 @@ static void step(const char *name)
         die(name);
 }
 
-void storage_step(const char *name);
+void crash_point(const char *name);
 
-void storage_step(const char *name)
+void crash_point(const char *name)
 {
     pthread_mutex_lock(&mutex);
     step(name);
@@ -247,37 +247,37 @@ int fsync(int fd)
 
 int rename(const char *from, const char *to)
 {
-    storage_step("before a rename");
+    crash_point("before a rename");
     return (int)syscall(SYS_renameat, AT_FDCWD, from, AT_FDCWD, to);
 }
 
 int mkdir(const char *path, mode_t mode)
 {
-    storage_step("before a mkdir");
+    crash_point("before a mkdir");
     return (int)syscall(SYS_mkdirat, AT_FDCWD, path, mode);
 }
 
 int rmdir(const char *path)
 {
-    storage_step("before an rmdir");
+    crash_point("before an rmdir");
     return (int)syscall(SYS_unlinkat, AT_FDCWD, path, AT_REMOVEDIR);
 }
 
 int unlink(const char *path)
 {
-    storage_step("before an unlink");
+    crash_point("before an unlink");
     return (int)syscall(SYS_unlinkat, AT_FDCWD, path, 0);
 }
 
 int ftruncate(int fd, off_t size)
 {
-    storage_step("before an ftruncate");
+    crash_point("before an ftruncate");
     return (int)syscall(SYS_ftruncate, fd, size);
 }
 
 int fallocate(int fd, int mode, off_t offset, off_t size)
 {
-    storage_step("before an fallocate");
+    crash_point("before an fallocate");
     if (crash_shared != NULL && atomic_load(&crash_shared->no_room) > 0) {
         atomic_fetch_sub(&crash_shared->no_room, 1);
         errno = ENOSPC;

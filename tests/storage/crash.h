@@ -1,6 +1,6 @@
 /* crash.h - processes that die at a chosen step, and what they told before.
  *
- * A step is a storage_step of the storage sources, or a system call that changes a disk: this
+ * A step is a crash_point of the storage sources, or a system call that changes a disk: this
  * program defines pwrite, write, writev, fdatasync, fsync, rename, mkdir, rmdir, unlink, ftruncate and
  * fallocate itself, and LMDB, a shared library, calls those.  At the chosen step the process kills
  * itself; with `power_loss`, each page that was written and not flushed is first undone or

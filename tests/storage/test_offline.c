@@ -1,7 +1,7 @@
 /* test_offline.c - what commands do with a data directory or a snapshot file from outside. */
 #include "harness.h"
 
-#include <holdfast/look.h>
+#include <holdfast/readonly.h>
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -153,10 +153,10 @@ static enum err verify_restored(void)
 {
     struct verifier verifier;
     struct look *look;
-    ck_assert_msg(look_open(path, LOOK_STATE, &look, message) == OK, "%s", message);
+    ck_assert_msg(readonly_open(path, READONLY_STATE, &look, message) == OK, "%s", message);
     verifier_init(&verifier, NULL);
-    enum err err = look_verify(look, &verifier);
-    look_close(look);
+    enum err err = readonly_verify(look, &verifier);
+    readonly_close(look);
     ck_assert_uint_eq(verifier.keys, 3);
     return err;
 }
@@ -237,7 +237,7 @@ static bool on_row(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-static bool on_item(void *arg, const struct look_item *item)
+static bool on_item(void *arg, const struct readonly_item *item)
 {
     struct seen *seen = arg;
     seen->n++;
@@ -247,7 +247,7 @@ static bool on_item(void *arg, const struct look_item *item)
     return true;
 }
 
-static bool on_entry(void *arg, const struct look_entry *entry)
+static bool on_entry(void *arg, const struct readonly_entry *entry)
 {
     struct seen *seen = arg;
     seen->first = seen->n++ == 0 ? entry->index : seen->first;
@@ -256,12 +256,12 @@ static bool on_entry(void *arg, const struct look_entry *entry)
     return seen->n < 5;
 }
 
-static struct look *open_look(enum look_env which)
+static struct look *open_look(enum readonly_env which)
 {
     struct look *look;
-    enum err err = look_open(a.dir, which, &look, message);
+    enum err err = readonly_open(a.dir, which, &look, message);
     ck_assert_msg(err == OK, "%s", message);
-    ck_assert_int_eq(look_begin(look), OK);
+    ck_assert_int_eq(readonly_begin(look), OK);
     return look;
 }
 
@@ -269,48 +269,48 @@ static struct look *open_look(enum look_env which)
 START_TEST(a_log_can_be_looked_at)
 {
     struct seen meta = { 0 }, some = { 0 }, later = { 0 };
-    struct look_stats stats;
+    struct readonly_stats stats;
     uint64_t behind, count;
     raft_index first, last;
     harness_close(&a);
-    struct look *log = open_look(LOOK_LOG);
-    ck_assert_int_eq(look_rows(log, on_row, &meta), OK);
+    struct look *log = open_look(READONLY_LOG);
+    ck_assert_int_eq(readonly_rows(log, on_row, &meta), OK);
     ck_assert_uint_ge(meta.n, 9);
-    ck_assert(look_number(log, "base_index", &behind));
+    ck_assert(readonly_number(log, "base_index", &behind));
     ck_assert_uint_eq(behind, 40);
-    ck_assert(!look_number(log, "no such row", &behind));
-    ck_assert(!look_number(log, "format", &behind)); /* no number */
-    ck_assert_int_eq(look_bounds(log, &first, &last, &count), OK);
+    ck_assert(!readonly_number(log, "no such row", &behind));
+    ck_assert(!readonly_number(log, "format", &behind)); /* no number */
+    ck_assert_int_eq(readonly_bounds(log, &first, &last, &count), OK);
     ck_assert(first == 41 && last == 50 && count == 10);
-    ck_assert_int_eq(look_entries(log, 1, on_entry, &some), OK);
+    ck_assert_int_eq(readonly_entries(log, 1, on_entry, &some), OK);
     ck_assert_uint_eq(some.first, 41);
     ck_assert_uint_eq(some.last, 45); /* as it was told to stop */
-    ck_assert_int_eq(look_entries(log, 48, on_entry, &later), OK);
+    ck_assert_int_eq(readonly_entries(log, 48, on_entry, &later), OK);
     ck_assert_uint_eq(later.n, 3);
     ck_assert_uint_eq(some.broken + later.broken, 0);
-    ck_assert_int_eq(look_stats(log, &stats), OK);
+    ck_assert_int_eq(readonly_stats(log, &stats), OK);
     ck_assert_uint_eq(stats.entries[1], 10);
     ck_assert_uint_le(stats.used_bytes, stats.file_bytes);
-    look_close(log);
+    readonly_close(log);
 }
 END_TEST
 
 START_TEST(a_state_can_be_looked_at)
 {
     struct seen all = { 0 }, from = { 0 }, behind = { 0 };
-    struct look_stats stats;
+    struct readonly_stats stats;
     harness_close(&a);
-    struct look *state = open_look(LOOK_STATE);
-    ck_assert_int_eq(look_items(state, TABLE_KV, slice_of(NULL, 0), false, on_item, &all), OK);
-    ck_assert_int_eq(look_items(state, TABLE_KV, slice_text("b"), false, on_item, &from), OK);
-    ck_assert_int_eq(look_items(state, TABLE_KV, slice_text("b"), true, on_item, &behind), OK);
+    struct look *state = open_look(READONLY_STATE);
+    ck_assert_int_eq(readonly_items(state, TABLE_KV, slice_of(NULL, 0), false, on_item, &all), OK);
+    ck_assert_int_eq(readonly_items(state, TABLE_KV, slice_text("b"), false, on_item, &from), OK);
+    ck_assert_int_eq(readonly_items(state, TABLE_KV, slice_text("b"), true, on_item, &behind), OK);
     ck_assert(all.n == 3 && from.n == 2 && behind.n == 1);
     ck_assert_uint_eq(all.broken, 0);
-    ck_assert_int_eq(look_stats(state, &stats), OK);
+    ck_assert_int_eq(readonly_stats(state, &stats), OK);
     ck_assert_uint_eq(stats.entries[TABLE_KV], 3);
     ck_assert_uint_eq(stats.entries[TABLE_MEMBERS], 1);
-    look_close(state);
-    ck_assert_int_eq(look_open(base, LOOK_STATE, &state, message), ERR_NOT_FOUND);
+    readonly_close(state);
+    ck_assert_int_eq(readonly_open(base, READONLY_STATE, &state, message), ERR_NOT_FOUND);
     expect_said("there is no");
 }
 END_TEST
@@ -318,15 +318,15 @@ END_TEST
 /* Without a try of the lock, during which no node could start. */
 START_TEST(who_holds_a_directory_is_seen)
 {
-    struct look_directory found;
-    ck_assert_int_eq(look_directory(a.dir, &found, message), OK);
+    struct directory_scan found;
+    ck_assert_int_eq(directory_scan(a.dir, &found, message), OK);
     ck_assert(found.log && found.state && found.lock && found.running);
     ck_assert_int_eq(found.holder, getpid());
     ck_assert_str_eq(found.other, "");
     harness_close(&a);
-    ck_assert_int_eq(look_directory(a.dir, &found, message), OK);
+    ck_assert_int_eq(directory_scan(a.dir, &found, message), OK);
     ck_assert(!found.running && !found.creating && !found.old_state && !found.incoming);
-    ck_assert_int_eq(look_directory("/nowhere/at/all", &found, message), ERR_NOT_FOUND);
+    ck_assert_int_eq(directory_scan("/nowhere/at/all", &found, message), ERR_NOT_FOUND);
 }
 END_TEST
 

@@ -1,6 +1,6 @@
 /* test_client_bench.c - the pure parts of `holdfast bench`: what its requests are, when they are due,
  * how what they took is shown. */
-#include "src/cli/bench.h"
+#include "src/cli/bench/bench.h"
 #include <holdfast/text.h>
 
 #include <holdfast/limits.h>

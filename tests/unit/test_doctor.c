@@ -1,5 +1,5 @@
 /* test_doctor.c - what the doctor makes of what was seen of a cluster. */
-#include "src/tools/doctor.h"
+#include "src/tools/doctor/doctor.h"
 
 #include <holdfast/wire.h>
 
@@ -47,7 +47,7 @@ static void teardown(void)
 
 static void expect(unsigned problems, unsigned warnings, const char *line)
 {
-    doctor_judge(&report, &cluster);
+    doctor_diagnose(&report, &cluster);
     fflush(report.out);
     ck_assert_msg(report.n[FINDING_PROBLEM] == problems && report.n[FINDING_WARNING] == warnings,
                   "expected %u problems and %u warnings of\n%s", problems, warnings, text);

@@ -1,5 +1,5 @@
 /* test_inspect.c - entries, items, bytes, times and sizes as inspect prints them. */
-#include "src/tools/inspect.h"
+#include "src/tools/inspect/inspect.h"
 
 #include <check.h>
 #include <stdlib.h>
@@ -66,7 +66,7 @@ static void write_entry(bool json, raft_index index, enum raft_kind kind, struct
     static struct kv_op ops[BATCH_OPS_MAX];
     struct record record = { index, 7, kind, 1795488714009, payload };
     struct blob *blob = record_encode(&record);
-    struct look_entry entry = { .index = index, .bytes = blob_slice(blob), .record = record };
+    struct readonly_entry entry = { .index = index, .bytes = blob_slice(blob), .record = record };
     inspect_write_entry(out, json, &entry, ops);
     entry.err = ERR_CORRUPT;
     if (index == 13)
@@ -154,7 +154,7 @@ START_TEST(what_is_damaged_or_unknown_is_shown_as_such)
            "\"time\":\"2026-11-24T02:51:54.009Z\"}\n"
            "{\"index\":13,\"kind\":\"damaged\",\"size\":32,\"damaged\":true}\n");
     /* Sound by its checksum, and still no item of a key. */
-    const struct look_item item = { .table = TABLE_KV, .key = slice_text("k"),
+    const struct readonly_item item = { .table = TABLE_KV, .key = slice_text("k"),
                                     .content = slice_text("short") };
     inspect_write_item(out, true, &item);
     expect("{\"table\":\"kv\",\"key\":\"k\",\"size\":5,\"damaged\":true}\n");
@@ -176,7 +176,7 @@ START_TEST(roles_and_tokens_are_shown_without_secrets)
     write_entry(false, 1, RAFT_DATA, blob_slice(as));
     expect("1         term 7    auth      2026-11-24T02:51:54.009Z      115 B  by token 0000000000000007: set "
            "token 00000000000000ab billing: app  expires 2026-11-24T02:51:54.009Z\n");
-    const struct look_item items[] = {
+    const struct readonly_item items[] = {
         { .table = TABLE_AUTH, .key = slice_text("rapp"), .content = blob_slice(made[0]) },
         { .table = TABLE_AUTH, .key = slice_text("t12345678"), .content = blob_slice(made[1]) },
         { .table = TABLE_AUTH, .key = slice_text("c"), .content = slice_of("\0\0\1\xa2\x0a\x91\x15\x19", 8) },

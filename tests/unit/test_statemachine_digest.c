@@ -220,8 +220,8 @@ START_TEST(rows_that_make_no_sense_are_refused_at_start)
 {
     static const struct { const char *key, *value; } cases[] = {
         { "digest", "" }, { "digest", "12" }, { "digest", "000000000000000g" },
-        { "digest", "00000000000000000" }, { "doubt", "" }, { "doubt", "differs" },
-        { "doubt", "differs x" }, { "doubt", "perhaps 7" },
+        { "digest", "00000000000000000" }, { "divergence", "" }, { "divergence", "differs" },
+        { "divergence", "differs x" }, { "divergence", "perhaps 7" },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct machine m;

@@ -1,7 +1,7 @@
 /* log_memory.c - the log store on a memory disk: one thread, the same contract. */
 #include "memory_disk.h"
-#include "../meta.h"
-#include "../runs.h"
+#include "../meta_rows.h"
+#include "../term_runs.h"
 
 #include <holdfast/panic.h>
 
@@ -164,7 +164,7 @@ static void log_stats_get(struct log_store *store, struct log_stats *out)
     out->map_bytes = log->options.log_map_bytes > 0 ? log->options.log_map_bytes
                                                     : (uint64_t)1 << DEFAULT_BYTES_LOG2;
     out->used_bytes = log->disk->log.bytes;
-    out->room = memory_room(out->map_bytes, out->used_bytes);
+    out->space = memory_space(out->map_bytes, out->used_bytes);
 }
 
 static void log_close(struct log_store *store)

@@ -2,8 +2,8 @@
  * would be stored, so that a flipped bit is noticed by the same checksums.  What is written
  * when, and what a crash loses, is for its owner to say. */
 #include "memory_disk.h"
-#include "../meta.h"
-#include "../value.h"
+#include "../meta_rows.h"
+#include "../value_checksum.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/panic.h>
@@ -12,11 +12,11 @@
 
 /* ---- the log */
 
-struct store_room memory_room(uint64_t map_bytes, uint64_t used_bytes)
+struct store_space memory_space(uint64_t map_bytes, uint64_t used_bytes)
 {
     uint64_t most = map_bytes / 10 * 9, last = map_bytes / 20 * 19;
-    return (struct store_room){ .bytes = most > used_bytes ? most - used_bytes : 0,
-                                .last_bytes = last > used_bytes ? last - used_bytes : 0 };
+    return (struct store_space){ .bytes = most > used_bytes ? most - used_bytes : 0,
+                                .emergency_bytes = last > used_bytes ? last - used_bytes : 0 };
 }
 
 struct blob *memory_log_at(const struct memory_log *log, raft_index index)

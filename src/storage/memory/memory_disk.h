@@ -2,7 +2,7 @@
 #ifndef STORAGE_MEMORY_MEMORY_DISK_H
 #define STORAGE_MEMORY_MEMORY_DISK_H
 
-#include "../queue.h"
+#include "../job_queue.h"
 
 #include <holdfast/storage.h>
 
@@ -77,7 +77,7 @@ void memory_settle(struct memory_disk *disk);
 void memory_incoming_drop(struct memory_disk *disk);
 
 /* The platters. */
-struct store_room memory_room(uint64_t map_bytes, uint64_t used_bytes);
+struct store_space memory_space(uint64_t map_bytes, uint64_t used_bytes);
 void memory_log_erase_from(struct memory_log *log, raft_index first);
 void memory_log_move_base(struct memory_log *log, raft_index base, raft_term base_term);
 void memory_log_append(struct memory_log *log, raft_index index, struct slice record);

@@ -4,8 +4,8 @@
  * tables always give the same bytes:
  *
  *     table (1), size of key (4), size of what is stored (4), key, what is stored */
-#include "../meta.h"
-#include "../snapshot_info.h"
+#include "../meta_rows.h"
+#include "../snapshot/snapshot_info.h"
 #include "memory_disk.h"
 
 #include <holdfast/panic.h>

@@ -1,6 +1,6 @@
 /* state_memory.c - the state store on a memory disk: one thread, the same contract. */
 #include "memory_disk.h"
-#include "../value.h"
+#include "../value_checksum.h"
 
 #include <holdfast/panic.h>
 
@@ -39,7 +39,7 @@ static struct state_memory *self(struct state_store *store)
 static void trim(struct memory_disk *disk, struct state_trim *trim)
 {
     struct memory_row *row;
-    for (trim->done = 0; trim->done < trim->most; trim->done++) {
+    for (trim->done = 0; trim->done < trim->max_rows; trim->done++) {
         row = memory_table_first(&disk->tables[trim->table]);
         if (row == NULL || slice_compare(row->key, trim->below) >= 0)
             return;
@@ -258,7 +258,7 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
                                                         : (uint64_t)1 << DEFAULT_BYTES_LOG2;
     out->used_bytes = state->disk->state_bytes;
     out->history_bytes = 0;
-    out->room = memory_room(out->map_bytes, out->used_bytes);
+    out->space = memory_space(out->map_bytes, out->used_bytes);
 }
 
 static void state_close(struct state_store *store)

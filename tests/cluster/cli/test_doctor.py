@@ -92,9 +92,9 @@ class Directory(unittest.TestCase):
                 ("state", "keys", "30", "state", ("31 keys", "count is 30")),
                 ("state", "incarnation", "0" * 32, "identity", ("different incarnations",)),
                 ("state", "applied_index", "1000", "log", ("the state has reached 1000", "lost its tail")),
-                ("state", "doubt", "differs 12", "state", ("agree on different data (differs 12)",)),
+                ("state", "divergence", "differs 12", "state", ("agree on different data (differs 12)",)),
                 ("log", "removed", "nobody wants it", "membership", ("was removed", "nobody wants it")),
-                ("log", "lost", "the log ends early", "log", ("has lost data that it acknowledged",)),
+                ("log", "lost_writes", "the log ends early", "log", ("has lost data that it acknowledged",)),
                 ("log", "install", "5000 2", "state", ("snapshot at entry 5000", "not in snapshot.incoming"))):
             with self.subTest(row=key):
                 shutil.rmtree(self.path)

@@ -1,0 +1,91 @@
+/* readonly.h - read-only inspection of a data directory, whether or not its node is running.
+ *
+ * Does not lock the directory or change data; LMDB registers the reader in lock.mdb, as for its own
+ * tools.  Damaged records are reported, and the walk continues.  Single-threaded. */
+#ifndef HOLDFAST_READONLY_H
+#define HOLDFAST_READONLY_H
+
+#include <holdfast/verify.h>
+
+/* ---- the directory */
+
+struct directory_scan {
+    bool exists, lock, log, state; /* the last two: with a data file in it */
+    bool creating, old_state, incoming, copies; /* temporary files and directories */
+    char other[256];           /* one unexpected file name, or "" */
+    bool running;              /* a process holds the lock */
+    long holder;               /* its pid, from the LOCK file; 0: unknown */
+    bool incoming_known;       /* the incoming snapshot's info could be read */
+    bool incoming_verified;
+    struct snapshot_info incoming_info;
+    uint64_t disk_free_bytes, disk_bytes; /* of the file system; 0: not known */
+};
+
+/* ERR_NOT_FOUND (there is no such directory), ERR_IO, with a sentence in `message`. */
+MUST_CHECK enum err directory_scan(const char *path, struct directory_scan *out, char *message);
+
+/* ---- an environment */
+
+enum readonly_env { READONLY_LOG, READONLY_STATE };
+
+struct look;
+
+/* Opens `<path>/log` or `<path>/state`.  ERR_NOT_FOUND: it does not exist; ERR_FOREIGN: not ours,
+ * or of another format; ERR_CORRUPT, ERR_IO; each with a sentence in `message`
+ * (STORAGE_MESSAGE_MAX). */
+MUST_CHECK enum err readonly_open(const char *path, enum readonly_env which, struct look **out,
+                              char *message);
+void readonly_close(struct look *look); /* NULL is fine */
+
+/* A read sees one consistent state from begin to end, and pins its pages.  On a running node, keep
+ * reads short and resume in a new one. */
+MUST_CHECK enum err readonly_begin(struct look *look);
+void readonly_end(struct look *look);
+
+/* Each callback returns false to stop; what it is given lives until look_end. */
+typedef bool readonly_row_fn(void *arg, struct slice key, struct slice text);
+/* The rows of `meta`, in the order of their keys. */
+MUST_CHECK enum err readonly_rows(struct look *look, readonly_row_fn *fn, void *arg);
+/* One such row; false if absent, or not text shorter than `size` bytes. */
+bool readonly_row(struct look *look, const char *key, char *out, size_t size);
+bool readonly_number(struct look *look, const char *key, uint64_t *out); /* decimal */
+
+struct readonly_entry {
+    raft_index index;
+    struct slice bytes;   /* as stored */
+    enum err err;         /* OK, or ERR_CORRUPT: it does not match its checksum */
+    struct record record; /* if OK */
+};
+typedef bool readonly_entry_fn(void *arg, const struct readonly_entry *entry);
+/* Visits the log entries from `first` on, in order, continuing past gaps. */
+MUST_CHECK enum err readonly_entries(struct look *look, raft_index first, readonly_entry_fn *fn,
+                                     void *arg);
+/* 0 and 0: there are none. */
+MUST_CHECK enum err readonly_bounds(struct look *look, raft_index *first, raft_index *last,
+                                uint64_t *count);
+
+struct readonly_item {
+    enum state_table table;
+    struct slice key;
+    struct slice content; /* what was stored, without its checksum if it matches */
+    enum err err;         /* OK, ERR_CORRUPT */
+};
+typedef bool readonly_item_fn(void *arg, const struct readonly_item *item);
+/* Visits the state's items, starting at `first` (after it, if `behind`). */
+MUST_CHECK enum err readonly_items(struct look *look, enum state_table table, struct slice first,
+                               bool behind, readonly_item_fn *fn, void *arg);
+/* Runs the verifier on the state, in one read of its own. */
+MUST_CHECK enum err readonly_verify(struct look *look, struct verifier *verifier);
+
+struct readonly_stats {
+    uint64_t map_bytes, file_bytes, used_bytes, page_bytes;
+    uint64_t transaction;    /* the last one */
+    uint64_t entries[STATE_TABLES]; /* of the state, by table; of the log: [0] meta, [1] log */
+};
+MUST_CHECK enum err readonly_stats(struct look *look, struct readonly_stats *out);
+
+/* Called for each reader; `reads` false: it holds a slot but is idle. */
+typedef void readonly_reader_fn(void *arg, long pid, bool reads, uint64_t transaction);
+void readonly_readers(struct look *look, readonly_reader_fn *fn, void *arg);
+
+#endif

@@ -1,0 +1,257 @@
+/* bench.c - holdfast bench: a load against a cluster, from its flags to its result.
+ *
+ * It creates the keys if the load reads them, runs the load, and deletes the keys it wrote.  An
+ * interrupt stops only the current phase: the result is printed and the keys are
+ * deleted.  A second interrupt ends the process. */
+#include "bench.h"
+#include "../interrupt.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/clock.h>
+#include <holdfast/text.h>
+
+#include <inttypes.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { SECONDS_DEFAULT = 10, SHOW_EVERY_US = 1000 * 1000, KEYS_TRIES = 5 };
+
+/* ---- interrupts */
+
+static atomic_bool interrupted;
+static char *farewell; /* signal handlers may call write(), not printf() */
+static size_t farewell_size;
+
+static void on_interrupt(int number)
+{
+    /* A closed terminal may send SIGHUP twice. */
+    if (!atomic_exchange(&interrupted, true) || number == SIGHUP)
+        return;
+    ssize_t written = write(STDERR_FILENO, farewell, farewell_size);
+    (void)written;
+    interrupt_exit(number);
+}
+
+/* ---- on a terminal */
+
+struct progress {
+    const struct bench *bench;
+    bool show, told;
+    uint64_t shown_us, shown;
+};
+
+static bool is_time(struct progress *progress)
+{
+    uint64_t now_us = clock_monotonic_us();
+    if (atomic_load(&interrupted) && !progress->told && progress->show)
+        fprintf(stderr, "\nstopping; interrupt again to exit immediately%s\n",
+                progress->bench->plan.keep ? "" : ", leaving the keys in place");
+    progress->told = atomic_load(&interrupted);
+    if (!progress->show || now_us < progress->shown_us + SHOW_EVERY_US)
+        return false;
+    progress->shown_us = now_us;
+    return true;
+}
+
+static bool on_look(void *arg, const struct bench_result *result)
+{
+    struct progress *progress = arg;
+    struct histogram all = result->reads;
+    char until[32] = "", p50[TEXT_DURATION_MAX], p99[TEXT_DURATION_MAX];
+    if (is_time(progress)) {
+        histogram_merge(&all, &result->writes);
+        if (progress->bench->plan.seconds != 0)
+            snprintf(until, sizeof until, " of %" PRIu64, progress->bench->plan.seconds);
+        text_duration(histogram_quantile(&all, 500), p50);
+        text_duration(histogram_quantile(&all, 990), p99);
+        fprintf(stderr,
+                "\r%" PRIu64 "%s s  %" PRIu64 "/s  p50 %s  p99 %s  failed %" PRIu64 "\033[K",
+                (result->elapsed_us + 500000) / 1000000, until, all.count - progress->shown, p50,
+                p99, result->failed);
+        progress->shown = all.count;
+    }
+    return !atomic_load(&interrupted);
+}
+
+/* ---- the phases */
+
+/* Creates all keys, or deletes those that were written; returns the exit status. */
+static int change_keys(struct bench *bench, struct session *session, struct progress *progress,
+                       enum holdfast_op_type type)
+{
+    bool makes = type == HOLDFAST_OP_SET;
+    uint64_t most = makes ? bench_batch_max(bench) : BATCH_OPS_MAX, done = 0;
+    uint32_t numbers[BATCH_OPS_MAX], next = 0;
+    int status = COMMAND_OK;
+    while (next < bench->plan.keys && status == COMMAND_OK &&
+           !(makes && atomic_load(&interrupted))) {
+        size_t n = 0;
+        for (; next < bench->plan.keys && n < most; next++)
+            if (makes || atomic_load(&bench->written[next]))
+                numbers[n++] = next;
+        struct holdfast_result *result = NULL;
+        for (int tries = 0; n > 0 && tries < KEYS_TRIES;
+             tries++) { /* idempotent */
+            holdfast_result_free(result);
+            result = bench_send_batch(session->db, bench, numbers, n, type);
+            if (result->outcome != HOLDFAST_UNKNOWN)
+                break;
+        }
+        if (result != NULL && result->error != HOLDFAST_OK) {
+            status = (int)client_status_of(result);
+            fprintf(stderr, "holdfast: %s\n", result->message);
+        }
+        for (size_t i = 0; result != NULL && i < result->n_ops; i++)
+            bench->deleted += !makes && result->ops[i].ok;
+        holdfast_result_free(result);
+        done += n;
+        bench->made = makes ? done : bench->made;
+        if (is_time(progress))
+            fprintf(stderr, "\r%s keys: %" PRIu64 "\033[K", makes ? "making" : "deleting", done);
+    }
+    return status;
+}
+
+static int measure(struct bench *bench, struct session *session, struct progress *progress,
+                   struct bench_result *result)
+{
+    bool reads = bench->plan.kind == BENCH_GET || bench->plan.kind == BENCH_MIXED;
+    uint64_t began_us = clock_monotonic_us();
+    int status = reads ? change_keys(bench, session, progress, HOLDFAST_OP_SET) : COMMAND_OK;
+    bench->made_us = clock_monotonic_us() - began_us;
+    if (status != COMMAND_OK)
+        return status;
+    if (!atomic_load(&interrupted) && !bench_run(bench, session, on_look, progress, result))
+        return COMMAND_USAGE;
+    bench->interrupted = atomic_load(&interrupted);
+    if (progress->show)
+        fputs("\r\033[K", stderr);
+    if (result->elapsed_us == 0) {
+        fputs("holdfast: interrupted before the load began; there is no result\n", stderr);
+        return COMMAND_NOT_FOUND;
+    }
+    if (result->failed > 0 && result->reads.count + result->writes.count == 0) {
+        fputs("holdfast: no request succeeded\n", stderr);
+        return COMMAND_NO_CLUSTER;
+    }
+    return result->failed > 0 ? COMMAND_NOT_FOUND : COMMAND_OK;
+}
+
+/* The text comes before the keys are deleted, which may take long; JSON includes that. */
+static int run(struct bench *bench, struct session *session, const struct client_flags *flags)
+{
+    struct progress progress = { .bench = bench, .show = isatty(STDERR_FILENO) && !flags->json };
+    struct bench_result result = { .n_failures = 0 };
+    if (!flags->json) {
+        fputs("writes keys under ", stderr);
+        text_quote(stderr, slice_of(bench->prefix.data, bench->prefix.size), HOLDFAST_KEY_MAX);
+        fputs(bench->plan.keep ? ", and keeps them\n" : ", and deletes them at the end\n", stderr);
+    }
+    int status = measure(bench, session, &progress, &result), left = COMMAND_OK;
+    bool measured = result.elapsed_us > 0;
+    if (measured && !flags->json)
+        bench_print_text(bench, &result);
+    fflush(stdout);
+    if (!bench->plan.keep)
+        left = change_keys(bench, session, &progress, HOLDFAST_OP_DELETE);
+    if (progress.show)
+        fputs("\r\033[K", stderr);
+    if (left != COMMAND_OK)
+        bench_print_left(stderr, bench);
+    if (measured && flags->json)
+        bench_print_json(bench, &result);
+    else if (measured)
+        printf(bench->plan.keep ? "the keys are kept\n" : "deleted %" PRIu64 " keys\n",
+               bench->deleted);
+    for (size_t i = 0; i < result.n_failures; i++)
+        holdfast_result_free(result.failures[i].first);
+    return left != COMMAND_OK ? left : status;
+}
+
+/* ---- preparation */
+
+static int check_plan(struct bench *bench)
+{
+    struct bench_plan *plan = &bench->plan;
+    if (bench->prefix.size == 0)
+        return usage_error(
+            "an empty prefix would mix its keys with all others; use at least one byte");
+    if (bench->prefix.size + BENCH_KEY_DIGITS > HOLDFAST_KEY_MAX)
+        return usage_error("--prefix has more than %d bytes; the keys are %d digits longer",
+                           HOLDFAST_KEY_MAX - BENCH_KEY_DIGITS, BENCH_KEY_DIGITS);
+    if (plan->kind == BENCH_BATCH && plan->batch > bench_batch_max(bench))
+        return usage_error("--batch=%" PRIu64
+                           " is more than a request may hold; with this --value-size "
+                           "it is at most %" PRIu64,
+                           plan->batch, bench_batch_max(bench));
+    if (plan->seconds == 0 && plan->requests == 0)
+        plan->seconds = SECONDS_DEFAULT;
+    if (plan->seed == 0)
+        random_bytes(&plan->seed, sizeof(uint32_t));
+    return COMMAND_OK;
+}
+
+/* The first requests, which also learn the nodes that the clients begin with. */
+static int check_prefix(const struct bench *bench, struct session *session,
+                        const struct client_flags *flags)
+{
+    struct holdfast_range range = HOLDFAST_RANGE_INIT;
+    struct holdfast_result *page = holdfast_info(session->db, &bench->call), *next;
+    range.prefix = bench->prefix;
+    range.keys_only = true;
+    range.limit = 1;
+    bool more = page->error == HOLDFAST_OK;
+    while (more) { /* a page may be empty */
+        range.cursor = page->more ? page->cursor : NULL;
+        next = holdfast_list(session->db, &range, &bench->call);
+        holdfast_result_free(page);
+        page = next;
+        more = page->error == HOLDFAST_OK && page->n_kvs == 0 && page->more;
+    }
+    if (page->error != HOLDFAST_OK)
+        return client_fail(session, flags, page);
+    bool empty = page->n_kvs == 0 || flags->force;
+    if (!empty) {
+        fputs("holdfast: there are keys under this --prefix already, the first is ", stderr);
+        text_quote(stderr, slice_of(page->kvs[0].key.data, page->kvs[0].key.size),
+                   HOLDFAST_KEY_MAX);
+        fputs("; choose another, or use --force to let the benchmark overwrite and delete the "
+              "keys it uses\n",
+              stderr);
+    }
+    holdfast_result_free(page);
+    return empty ? COMMAND_OK : COMMAND_USAGE;
+}
+
+int client_bench(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    struct bench bench = { .plan = flags->bench,
+                           .call = client_call(flags),
+                           .forced = flags->force };
+    (void)argc, (void)argv;
+    if (!client_key(flags->prefix, flags->percent, &bench.prefix))
+        return COMMAND_USAGE;
+    int status = check_plan(&bench);
+    if (status == COMMAND_OK)
+        status = check_prefix(&bench, session, flags);
+    if (status != COMMAND_OK)
+        return status;
+    char *value = memory_new(bench.plan.value_size);
+    memset(value, 'v', bench.plan.value_size);
+    bench.value = holdfast_bytes(value, bench.plan.value_size);
+    bench.written = memory_new_array(bench.plan.keys, 1);
+    FILE *out = open_memstream(&farewell, &farewell_size);
+    fputs("\nholdfast: aborted; ", out);
+    bench_print_left(out, &bench);
+    fclose(out);
+    atomic_store(&interrupted, false);
+    interrupt_catch(on_interrupt);
+    status = run(&bench, session, flags);
+    interrupt_restore();
+    free(farewell);
+    free(bench.written);
+    free(value);
+    return status;
+}

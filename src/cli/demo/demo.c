@@ -1,0 +1,200 @@
+/* demo.c - `holdfast demo`: a cluster on this machine in one command. */
+#include "demo.h"
+#include "../interrupt.h"
+
+#include "../commands.h"
+#include "playground.h"
+
+#include <event2/event.h>
+#include <signal.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/signalfd.h>
+#include <unistd.h>
+
+enum { FIRST_LEADER_WITHIN_MS = 20000, RESTART_AFTER_S = 3 };
+
+struct demo_flags {
+    bool tour;
+    const char *dir;
+    uint64_t nodes;
+};
+
+#define AT(member) .at = offsetof(struct demo_flags, member)
+
+static const struct flag flag_table[] = {
+    { "tour", NULL, "write, read, kill the leader, show that nothing is lost, and exit", flag_true,
+      AT(tour) },
+    { "dir", "DIR", "keep the data in DIR (default: a temporary directory)", flag_text, AT(dir) },
+    { "nodes", "N", "number of nodes", flag_count, AT(nodes), .fallback = "3", .min = 1,
+      .max = DEMO_NODES_MAX },
+    { .name = NULL },
+};
+
+static const struct usage usage = {
+    .arguments = "",
+    .summary = "runs a cluster on this machine until Ctrl-C, and prints commands to try",
+    .flags = flag_table,
+};
+
+static int read_flags(int argc, char **argv, struct demo_flags *flags)
+{
+    int status = command_read(&usage, &argc, argv, flags);
+    if (status != COMMAND_CONTINUE)
+        return status;
+    if (flags->dir != NULL && (flags->dir[0] == '\0' || strlen(flags->dir) >= DEMO_PATH_MAX - 64))
+        return usage_error("--dir: the path must be 1 to %d bytes", DEMO_PATH_MAX - 65);
+    if (flags->tour && flags->nodes < 3)
+        return usage_error("--tour kills a node: it needs --nodes=3 or more");
+    return COMMAND_CONTINUE;
+}
+
+/* Uses this executable's path, since it may not be installed. */
+static void print_client_lines(const struct demo *demo)
+{
+    char program[DEMO_PATH_MAX];
+    ssize_t size = readlink("/proc/self/exe", program, sizeof program - 1);
+    if (size > 0)
+        program[size] = '\0';
+    else
+        snprintf(program, sizeof program, "holdfast");
+    fputs("  export HOLDFAST_ENDPOINTS=localhost:", stdout);
+    for (unsigned i = 0; i < demo->n_nodes; i++)
+        printf("%s%u", i > 0 ? "," : "", demo->nodes[i].http_port);
+    printf("\n  %s put greeting hello\n  %s status\n", program, program);
+}
+
+static void print_lines_to_try(const struct demo *demo, unsigned leader)
+{
+    const char *first = demo->nodes[0].url, *other = demo->nodes[demo->n_nodes - 1].url;
+    printf("\nThe cluster is running; %s leads.  Any node accepts any request:\n\n",
+           demo->nodes[leader].name);
+    for (unsigned i = 0; i < demo->n_nodes; i++)
+        printf("  %s  %s   process %d, its log is in %s\n", demo->nodes[i].name, demo->nodes[i].url,
+               (int)demo->nodes[i].pid, demo->nodes[i].log_path);
+    if (demo->page != NULL)
+        printf("\nWatch Raft work, and kill nodes, in a browser:\n\n  %s\n", demo->page);
+    puts("\nTry in another terminal:\n");
+    print_client_lines(demo);
+    printf("  curl -X PUT %s/kv/hello -d '{\"value\":\"world\"}'\n"
+           "  curl %s/kv/hello\n"
+           "  curl -X DELETE %s/kv/hello\n"
+           "  curl %s/cluster/info\n"
+           "  curl %s/status\n"
+           "  mdb_stat -a %s/node1/log\n"
+           "  kill -9 %d        # the leader: see which node takes over\n\n"
+           "Ctrl-C stops the cluster.\n",
+           first, other, first, first, other, demo->dir, (int)demo->nodes[leader].pid);
+    fflush(stdout);
+}
+
+/* ---- until Ctrl-C
+ *
+ * A node that another program has killed stays down for a while, so the user can watch the others
+ * react, and is then restarted.  One that was killed on the web page waits for its button. */
+
+struct watch {
+    struct demo *demo;
+    struct event_base *base;
+    struct event *signals, *restart;
+};
+
+static void on_signal(evutil_socket_t fd, short what, void *arg)
+{
+    const struct timeval missing = { .tv_sec = RESTART_AFTER_S };
+    struct watch *watch = arg;
+    struct signalfd_siginfo signal;
+    (void)what;
+    if (read(fd, &signal, sizeof signal) != sizeof signal)
+        return;
+    if (signal.ssi_signo != SIGCHLD) {
+        event_base_loopbreak(watch->base);
+    } else if (demo_reap(watch->demo) > 0) {
+        printf("Killed nodes are restarted in %d seconds.\n", RESTART_AFTER_S);
+        fflush(stdout);
+        event_add(watch->restart, &missing);
+    }
+}
+
+static void on_restart(evutil_socket_t fd, short what, void *arg)
+{
+    struct watch *watch = arg;
+    (void)fd, (void)what;
+    for (unsigned i = 0; i < watch->demo->n_nodes; i++) {
+        struct demo_node *node = &watch->demo->nodes[i];
+        if (node->pid == 0 && node->killed && demo_start_node(watch->demo, i))
+            printf("%s was restarted as process %d.\n", node->name, (int)node->pid);
+    }
+    fflush(stdout);
+}
+
+static bool stay(struct demo *demo, struct event_base *base, const sigset_t *watched)
+{
+    struct watch watch = { .demo = demo, .base = base };
+    int fd = signalfd(-1, watched, SFD_CLOEXEC);
+    watch.signals = fd < 0 ? NULL : event_new(base, fd, EV_READ | EV_PERSIST, on_signal, &watch);
+    watch.restart = event_new(base, -1, 0, on_restart, &watch);
+    bool fine = watch.signals != NULL && watch.restart != NULL &&
+                event_add(watch.signals, NULL) == 0 && event_base_dispatch(base) == 0;
+    if (watch.signals != NULL)
+        event_free(watch.signals);
+    if (watch.restart != NULL)
+        event_free(watch.restart);
+    if (fd >= 0)
+        close(fd);
+    return fine;
+}
+
+static bool start(struct demo *demo, const struct demo_flags *flags, int *leader)
+{
+    printf("Starting %u nodes; their data is in %s\n", demo->n_nodes, demo->dir);
+    for (unsigned i = 0; i < demo->n_nodes; i++)
+        if (!demo_start_node(demo, i))
+            return false;
+    *leader = demo_wait_leader(demo, FIRST_LEADER_WITHIN_MS);
+    return *leader >= 0 && (!flags->tour || demo_tour(demo));
+}
+
+static bool run(struct demo *demo, const struct demo_flags *flags, const sigset_t *watched)
+{
+    int leader;
+    if (!demo_open(demo, flags->dir, (unsigned)flags->nodes))
+        return false;
+    if (flags->tour)
+        return start(demo, flags, &leader);
+    struct event_base *base = event_base_new();
+    struct playground *playground = base != NULL ? playground_new(base, demo) : NULL;
+    demo->page = playground != NULL ? playground_url(playground) : NULL;
+    bool fine = (playground == NULL || demo_add_network(demo)) && start(demo, flags, &leader);
+    if (fine) {
+        print_lines_to_try(demo, (unsigned)leader);
+        fine = base != NULL && stay(demo, base, watched);
+        puts("\nStopping.");
+    }
+    playground_free(playground);
+    if (base != NULL)
+        event_base_free(base);
+    demo->page = NULL;
+    return fine;
+}
+
+int demo_command(int argc, char **argv)
+{
+    struct demo_flags flags = { 0 };
+    int status = read_flags(argc, argv, &flags);
+    if (status != COMMAND_CONTINUE)
+        return status;
+    /* Taken by sigwait alone; the children get their own mask back. */
+    sigset_t watched;
+    sigemptyset(&watched);
+    interrupt_add_signals(&watched);
+    sigaddset(&watched, SIGCHLD);
+    sigprocmask(SIG_BLOCK, &watched, NULL);
+
+    static struct demo demo;
+    bool fine = run(&demo, &flags, &watched);
+    demo_close(&demo, fine);
+    return fine ? COMMAND_OK : COMMAND_NOT_FOUND;
+}

@@ -1,0 +1,66 @@
+/* demo.h - a small cluster of child processes on loopback. */
+#ifndef CLI_DEMO_DEMO_H
+#define CLI_DEMO_DEMO_H
+
+#include <holdfast/client.h>
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+enum { DEMO_NODES_MAX = 7, DEMO_PATH_MAX = 2048 };
+
+struct demo_node {
+    char name[16];
+    uint16_t http_port, raft_port;
+    char url[HOLDFAST_URL_MAX];
+    char log_path[DEMO_PATH_MAX + 32];
+    pid_t pid;   /* 0: not running */
+    bool killed; /* by another program: started again soon */
+    bool paused;
+    uint16_t listen_port; /* behind the demo's network; 0: it listens on raft_port itself */
+    atomic_bool cut;      /* off from the other nodes */
+};
+
+struct demo {
+    char dir[DEMO_PATH_MAX];
+    bool dir_is_ours; /* made by this run under TMPDIR: removed at the end, if all went well */
+    unsigned n_nodes;
+    struct demo_node nodes[DEMO_NODES_MAX];
+    int held[3 * DEMO_NODES_MAX]; /* sockets that keep ports for nodes that are down */
+    unsigned n_held;
+    struct holdfast *db;
+    struct demo_network *network; /* or NULL */
+    const char *page; /* its origin may use the nodes; NULL: there is none */
+};
+
+/* Each prints to standard error what went wrong before it returns false. */
+
+/* Makes the directory and chooses ports: those of an earlier run in it, else 8001.. and 9001.. if
+ * they are all free, else free ones. `dir` NULL: a fresh directory. */
+bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes);
+/* Lets the nodes reach each other through demo_network.h; before they start. */
+bool demo_add_network(struct demo *demo);
+bool demo_start_node(struct demo *demo, unsigned i);
+/* Waits until a node says that it leads; -1 after the deadline or if a child died. */
+int demo_wait_leader(struct demo *demo, uint64_t within_ms);
+/* kill -9, and waits for the process to exit. */
+void demo_kill_node(struct demo *demo, unsigned i);
+/* Stops and continues the process. */
+void demo_pause_node(struct demo *demo, unsigned i, bool paused);
+/* Ctrl-C or SIGTERM is pending: give up soon. */
+bool demo_interrupted(void);
+/* Records and reports children that exited on their own.  Returns the count. */
+unsigned demo_reap(struct demo *demo);
+/* Stops all children in order, and frees. Prints what happens to the data: kept, or removed if it
+ * is a fresh directory and `fine`. */
+void demo_close(struct demo *demo, bool fine);
+
+/* The status of node `i`, or NULL after a one-second timeout.  The caller frees it. */
+struct holdfast_result *demo_status(struct demo *demo, unsigned i);
+
+/* The narrated tour; true if every step went well. */
+bool demo_tour(struct demo *demo);
+
+#endif

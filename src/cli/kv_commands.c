@@ -1,0 +1,209 @@
+/* kv_commands.c - get, put, delete, list. */
+#include "session.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+static void print_value(const struct client_flags *flags, const struct holdfast_result *result)
+{
+    fwrite(result->kvs[0].value.data, 1, result->kvs[0].value.size, stdout);
+    if (!flags->raw)
+        putchar('\n');
+}
+
+int client_get(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    struct holdfast_call call = client_call(flags);
+    struct holdfast_bytes key;
+    (void)argc;
+    if (!client_key(argv[0], flags->percent, &key))
+        return COMMAND_USAGE;
+    return client_show(session, flags, holdfast_get(session->db, key, &call), print_value);
+}
+
+static void print_put(const struct client_flags *flags, const struct holdfast_result *result)
+{
+    (void)flags;
+    printf("%s, revision %" PRIu64 "\n", result->created ? "created" : "updated", result->revision);
+}
+
+int client_put(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    struct holdfast_call call = client_call(flags);
+    struct holdfast_bytes key, value;
+    char *input = NULL;
+    (void)argc;
+    if (!client_key(argv[0], flags->percent, &key))
+        return COMMAND_USAGE;
+    value = holdfast_text(argv[1]);
+    if (strcmp(argv[1], "-") == 0) {
+        if (session->in_shell)
+            return usage_error("in the shell a value cannot come from standard input; quote it");
+        input = client_read_all(stdin, "standard input", HOLDFAST_VALUE_MAX, &value.size);
+        if (input == NULL)
+            return COMMAND_USAGE;
+        value.data = input;
+    }
+    struct holdfast_result *result = holdfast_put(session->db, key, value, &call);
+    free(input);
+    return client_show(session, flags, result, print_put);
+}
+
+static void print_deleted(const struct client_flags *flags, const struct holdfast_result *result)
+{
+    (void)flags;
+    printf("deleted %" PRIu64 ", revision %" PRIu64 "\n", result->deleted, result->revision);
+}
+
+int client_delete(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    struct holdfast_call call = client_call(flags);
+    struct holdfast_bytes key;
+    bool many = flags->prefix != NULL;
+    if ((argc == 1) == many)
+        return usage_error("delete takes a key, or --prefix=PREFIX for all keys with that prefix");
+    if (many && flags->condition.given)
+        return usage_error("--if-revision is for a single key, not for --prefix");
+    if (!client_key(many ? flags->prefix : argv[0], flags->percent, &key))
+        return COMMAND_USAGE;
+    if (many && key.size == 0)
+        return usage_error("an empty prefix would delete every key; use at least one byte");
+    return client_show(session, flags,
+                       many ? holdfast_delete_prefix(session->db, key, &call)
+                            : holdfast_delete(session->db, key, &call),
+                       print_deleted);
+}
+
+/* ---- list */
+
+static bool make_range(const struct client_flags *flags, int argc, char **argv,
+                       struct holdfast_range *range)
+{
+    if (argc == 1 && flags->prefix != NULL) {
+        usage_error("the prefix was given twice");
+        return false;
+    }
+    char *prefix = argc == 1 ? argv[0] : flags->prefix;
+    range->keys_only = flags->keys_only;
+    range->count_only = flags->count;
+    range->descending = flags->reverse;
+    return (prefix == NULL || client_key(prefix, flags->percent, &range->prefix)) &&
+           (flags->start == NULL || client_key(flags->start, flags->percent, &range->start)) &&
+           (flags->end == NULL || client_key(flags->end, flags->percent, &range->end));
+}
+
+static void print_lines(const struct client_flags *flags, const struct holdfast_result *page)
+{
+    for (size_t i = 0; i < page->n_kvs; i++) {
+        client_print_bytes(page->kvs[i].key, flags->percent);
+        if (!flags->keys_only) {
+            putchar('\t');
+            client_print_bytes(page->kvs[i].value, false);
+        }
+        putchar('\n');
+    }
+}
+
+/* The raw contents of a page's array. */
+static struct holdfast_bytes items_of(struct holdfast_bytes json)
+{
+    const char *p = json.data, *end = p + json.size, *begin = NULL;
+    bool quoted = false;
+    int depth = 0;
+    for (; p < end; p++) {
+        if (quoted && *p == '\\')
+            p++;
+        else if (*p == '"')
+            quoted = !quoted;
+        else if (quoted)
+            continue;
+        else if ((*p == '[' || *p == '{') && ++depth == 2)
+            begin = p + 1;
+        else if ((*p == ']' || *p == '}') && depth-- == 2)
+            break;
+    }
+    return begin == NULL || p >= end ? holdfast_bytes("", 0)
+                                     : holdfast_bytes(begin, (size_t)(p - begin));
+}
+
+/* Prints all pages as one document, without holding it in memory. */
+struct listing {
+    uint64_t count, revision; /* of the first page: all earlier writes are included */
+    bool begun;
+};
+
+static void print_items(struct listing *listing, const struct holdfast_result *page)
+{
+    struct holdfast_bytes items = items_of(page->json);
+    if (!listing->begun)
+        fputs("{\"kvs\":[", stdout);
+    else if (items.size > 0 && listing->count > 0)
+        putchar(',');
+    fwrite(items.data, 1, items.size, stdout);
+    listing->revision = listing->begun ? listing->revision : page->revision;
+    listing->count += page->n_kvs;
+    listing->begun = true;
+}
+
+static void print_end(const struct listing *listing, const char *cursor)
+{
+    printf("],\"count\":%" PRIu64 ",\"more\":%s", listing->count,
+           cursor != NULL ? "true" : "false");
+    if (cursor != NULL)
+        printf(",\"cursor\":\"%s\"", cursor);
+    printf(",\"revision\":%" PRIu64 "}\n", listing->revision);
+}
+
+static void print_count(const struct client_flags *flags, const struct holdfast_result *result)
+{
+    (void)flags;
+    printf("%" PRIu64 "\n", result->count);
+}
+
+static int count(struct session *session, const struct client_flags *flags,
+                 const struct holdfast_range *range)
+{
+    struct holdfast_call call = client_call(flags);
+    return client_show(session, flags, holdfast_list(session->db, range, &call), print_count);
+}
+
+int client_list(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    struct holdfast_call call = client_call(flags);
+    struct holdfast_range range = HOLDFAST_RANGE_INIT;
+    struct holdfast_result *page = NULL, *next;
+    struct client_flags plain = *flags;
+    struct listing listing = { 0 };
+    uint32_t left = (uint32_t)flags->limit;
+    int status = COMMAND_OK;
+    bool more = true;
+    if (!make_range(flags, argc, argv, &range))
+        return COMMAND_USAGE;
+    if (flags->count)
+        return count(session, flags, &range);
+    while (more) {
+        range.limit = flags->limit == 0 || left > 1000 ? 0 : left;
+        next = holdfast_list(session->db, &range, &call);
+        if (next->error != HOLDFAST_OK) {
+            plain.json =
+                flags->json && !listing.begun; /* otherwise the document is closed, with `more` */
+            status = client_fail(session, &plain, next);
+            break;
+        }
+        holdfast_result_free(page); /* its cursor was needed until now */
+        page = next;
+        client_note(session, page);
+        if (flags->json)
+            print_items(&listing, page);
+        else
+            print_lines(flags, page);
+        left -= page->n_kvs < left ? (uint32_t)page->n_kvs : left;
+        range.cursor = page->more ? page->cursor : NULL;
+        more = page->more && (flags->limit == 0 || left > 0) && !ferror(stdout);
+    }
+    if (listing.begun)
+        print_end(&listing, range.cursor);
+    holdfast_result_free(page);
+    return status;
+}

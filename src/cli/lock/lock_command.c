@@ -1,0 +1,258 @@
+/* lock_command.c - holdfast lock NAME [-- COMMAND ARG...]: runs a command while this process holds
+ * a lock.
+ *
+ * libholdfast renews the lock.  If that fails, the command is asked to exit when a quarter of the
+ * time to live is left, and killed before another client can acquire the lock. */
+#include "descendants.h"
+#include "../interrupt.h"
+#include "../session.h"
+
+#include <holdfast/clock.h>
+
+#include <cjson/cJSON.h>
+#include <errno.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+enum {
+    REVOKED_MS = 1000, /* time for the command to exit after the lock is revoked */
+    LOOK_MS = 250,     /* timers stop while the machine is suspended */
+    REST_MS = 10,      /* polling interval for leftover processes */
+    NOT_RUN = 127,
+};
+
+struct lock {
+    struct holdfast_lease *lease;
+    char token[24];
+    atomic_bool lost, revoked;
+    pid_t child;      /* 0: none */
+    uint64_t kill_ms; /* 0: it was not asked to exit */
+    bool ended;       /* the child; its descendants may still run */
+    bool interrupted; /* by a signal */
+    sigset_t signals, mask_before;
+};
+
+/* ---- the lock */
+
+static volatile sig_atomic_t cancelled_by; /* a signal that came before the lock was held */
+
+/* A second interrupt does not wait for the cluster.  A closed terminal may send SIGHUP twice. */
+static void on_interrupt(int number)
+{
+    if (cancelled_by != 0 && number != SIGHUP)
+        interrupt_exit(number);
+    cancelled_by = number;
+}
+
+static bool is_cancelled(void *arg)
+{
+    (void)arg;
+    return cancelled_by != 0;
+}
+
+/* On the library's thread. */
+static void on_lost(void *arg, bool revoked)
+{
+    struct lock *lock = arg;
+    lock->revoked = revoked;
+    lock->lost = true;
+    kill(getpid(), SIGCHLD); /* wakes hold() */
+}
+
+static int fail_held(struct session *session, const struct client_flags *flags,
+                     struct holdfast_result *result)
+{
+    char holder[TABLE_CELL_MAX], hint[TABLE_CELL_MAX + 64] = "allow more time with --wait";
+    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
+    client_cell(cJSON_GetObjectItemCaseSensitive(json, "error"), "holder", holder);
+    cJSON_Delete(json);
+    for (char *c = holder; *c != '\0'; c++) {
+        if ((unsigned char)*c < ' ')
+            *c = '?';
+    }
+    if (holder[0] != '\0')
+        snprintf(hint, sizeof hint, "the holder is \"%s\"; allow more time with --wait", holder);
+    return client_fail_with(session, flags, result, hint);
+}
+
+/* COMMAND_OK, or the exit status after a message.  Blocks the signals that hold() waits for; an
+ * interrupt before that ends the process. */
+static int take(struct lock *lock, struct session *session, const struct client_flags *flags,
+                const char *name)
+{
+    struct holdfast_lease_options options = HOLDFAST_LEASE_OPTIONS_INIT;
+    char host[100] = "", own[128];
+    gethostname(host, sizeof host - 1);
+    snprintf(own, sizeof own, "%s:%ld", host, (long)getpid());
+    options.ttl_ms = flags->lock_ttl_ms;
+    options.wait_ms = flags->wait.given ? flags->wait.ms : HOLDFAST_WAIT_FOREVER;
+    options.value = holdfast_text(flags->value != NULL ? flags->value : own);
+    options.lost = on_lost;
+    options.arg = lock;
+    options.cancelled = is_cancelled;
+    interrupt_catch(on_interrupt);
+    struct holdfast_result *result =
+        holdfast_lock(session->db, holdfast_text(name), &options, &lock->lease);
+    sigprocmask(SIG_BLOCK, &lock->signals, &lock->mask_before);
+    interrupt_restore();
+    if (cancelled_by != 0) {
+        holdfast_result_free(holdfast_lease_close(lock->lease));
+        interrupt_exit(cancelled_by);
+    }
+    if (result->error == HOLDFAST_CONDITION_FAILED)
+        return fail_held(session, flags, result);
+    if (result->error != HOLDFAST_OK)
+        return client_fail(session, flags, result);
+    snprintf(lock->token, sizeof lock->token, "%llu",
+             (unsigned long long)holdfast_lease_token(lock->lease));
+    holdfast_result_free(result);
+    return COMMAND_OK;
+}
+
+/* ---- the command */
+
+static bool start(struct lock *lock, char **argv)
+{
+    pid_t parent = getpid();
+    if (argv[0] == NULL)
+        return true;
+    descendants_adopt();
+    lock->child = fork();
+    if (lock->child == 0) {
+        sigprocmask(SIG_SETMASK, &lock->mask_before, NULL);
+        signal(SIGPIPE, SIG_DFL);
+        prctl(PR_SET_PDEATHSIG, SIGKILL); /* without this process nobody renews the lock */
+        if (getppid() != parent)
+            _exit(NOT_RUN);
+        setenv("HOLDFAST_LOCK_TOKEN", lock->token, 1);
+        execvp(argv[0], argv);
+        fprintf(stderr, "holdfast: cannot run %s: %s\n", argv[0], strerror(errno));
+        _exit(NOT_RUN);
+    }
+    if (lock->child < 0)
+        fprintf(stderr, "holdfast: cannot start a process: %s\n", strerror(errno));
+    return lock->child > 0;
+}
+
+/* True: the command has exited.  Also reaps its orphans. */
+static bool has_ended(struct lock *lock, int *status)
+{
+    int how;
+    for (pid_t pid; (pid = waitpid(-1, &how, WNOHANG)) > 0;) {
+        if (pid != lock->child)
+            continue;
+        *status = WIFEXITED(how) ? WEXITSTATUS(how) : 128 + WTERMSIG(how);
+        lock->interrupted |= WIFSIGNALED(how);
+        lock->ended = true;
+    }
+    return lock->ended;
+}
+
+static void signal_all(const struct lock *lock, int signal)
+{
+    kill(lock->child, signal); /* first, or a shell would go on to its next command */
+    descendants_signal(signal, lock->child);
+}
+
+/* Terminates the processes left by an interrupted command. */
+static void end_descendants(struct lock *lock)
+{
+    int status;
+    if (lock->kill_ms == 0) {
+        uint64_t left_ms = holdfast_lease_left_ms(lock->lease);
+        lock->kill_ms = clock_boot_ms() + (left_ms < REVOKED_MS ? left_ms : REVOKED_MS);
+        descendants_signal(SIGTERM, 0);
+    }
+    for (int kills = 0; kills < REVOKED_MS / REST_MS;) {
+        bool late = clock_boot_ms() + REST_MS >= lock->kill_ms;
+        has_ended(lock, &status);
+        if (descendants_signal(late ? SIGKILL : 0, 0) == 0)
+            return;
+        kills += late;
+        nanosleep(&(struct timespec){ 0, REST_MS * 1000000L }, NULL);
+    }
+}
+
+/* How long the command may still run, as far as is known; 0: it has been killed. */
+static uint64_t enforce(struct lock *lock)
+{
+    if (!lock->lost)
+        return LOOK_MS;
+    uint64_t now = clock_boot_ms();
+    if (lock->kill_ms == 0) {
+        lock->kill_ms = now + (lock->revoked ? REVOKED_MS : holdfast_lease_left_ms(lock->lease));
+        fprintf(stderr, "holdfast: the lock cannot be renewed%s\n",
+                lock->child != 0 ? "; stopping the command" : "");
+        if (lock->child != 0)
+            signal_all(lock, SIGTERM);
+    }
+    if (lock->child == 0)
+        return 0;
+    if (now < lock->kill_ms)
+        return lock->kill_ms - now;
+    signal_all(lock, SIGKILL);
+    waitpid(lock->child, NULL, 0);
+    return 0;
+}
+
+/* Waits for the command to exit or, without a command, for a signal. */
+static int hold(struct lock *lock)
+{
+    int status = COMMAND_OK;
+    while (!has_ended(lock, &status)) {
+        uint64_t left_ms = enforce(lock);
+        if (left_ms == 0) {
+            fputs("holdfast: the lock is lost\n", stderr);
+            return COMMAND_NO_CLUSTER;
+        }
+        struct timespec rest = { 0, (long)(left_ms < LOOK_MS ? left_ms : LOOK_MS) * 1000000 };
+        siginfo_t info;
+        int signal = sigtimedwait(&lock->signals, &info, &rest);
+        if (signal <= 0 || signal == SIGCHLD)
+            continue;
+        if (lock->child == 0)
+            return COMMAND_OK;
+        bool ends = signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
+        lock->interrupted |= ends;
+        if (info.si_code == SI_KERNEL) /* from the terminal: it has reached the command, too */
+            continue;
+        if (ends)
+            signal_all(lock, signal);
+        else
+            kill(lock->child, signal);
+    }
+    return lock->lost ? COMMAND_NO_CLUSTER : status;
+}
+
+int client_lock(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    static const int passed[] = { SIGCHLD, SIGQUIT, SIGUSR1, SIGUSR2 };
+    struct lock lock = { 0 };
+    if (session->in_shell)
+        return usage_error("lock is not available in the shell");
+    if (argv[0][0] == '\0' || strlen(argv[0]) > 256)
+        return usage_error("a lock name must be 1 to 256 bytes");
+    sigemptyset(&lock.signals);
+    for (size_t i = 0; i < sizeof passed / sizeof passed[0]; i++)
+        sigaddset(&lock.signals, passed[i]);
+    interrupt_add_signals(&lock.signals);
+    int status = take(&lock, session, flags, argv[0]);
+    if (status != COMMAND_OK)
+        return status;
+    if (argc == 1) {
+        printf("%s\n", lock.token);
+        fflush(stdout);
+    }
+    status = start(&lock, argv + 1) ? hold(&lock) : NOT_RUN;
+    if (lock.child > 0 && (lock.lost || lock.interrupted))
+        end_descendants(&lock);
+    holdfast_result_free(holdfast_lease_close(lock.lease));
+    return status;
+}

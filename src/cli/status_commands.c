@@ -1,0 +1,226 @@
+/* status_commands.c - status, info; stats and health of the shell. */
+#include "session.h"
+
+#include <cjson/cJSON.h>
+#include <inttypes.h>
+#include <string.h>
+
+enum { NODE_TIMEOUT_MS = 1500 }; /* timeout for one unresponsive node */
+
+static struct holdfast_call short_call(const struct client_flags *flags)
+{
+    struct holdfast_call call = client_call(flags);
+    if (call.timeout_ms == 0 || call.timeout_ms > NODE_TIMEOUT_MS)
+        call.timeout_ms = NODE_TIMEOUT_MS;
+    return call;
+}
+
+/* ---- status: one line for each node */
+
+struct census {
+    const struct client_flags *flags;
+    const struct holdfast_result *info; /* has the members; NULL: not known */
+    cJSON *rows;                        /* for people */
+    char seen[HOLDFAST_NODES_MAX][32];  /* ids of the nodes that are listed */
+    size_t n_seen;
+    unsigned answered, written;
+};
+
+/* A node may have two names: localhost and 127.0.0.1.  False: it is listed already. */
+static bool note(struct census *census, const char *id)
+{
+    for (size_t i = 0; i < census->n_seen; i++) {
+        if (strcmp(census->seen[i], id) == 0)
+            return false;
+    }
+    if (census->n_seen < HOLDFAST_NODES_MAX)
+        snprintf(census->seen[census->n_seen++], sizeof census->seen[0], "%s", id);
+    return true;
+}
+
+/* In JSON the nodes are an array of their responses. */
+static void write_json(struct census *census, struct holdfast_bytes json)
+{
+    const char *text = json.data;
+    while (json.size > 0 && text[json.size - 1] == '\n')
+        json.size--;
+    fputs(census->written++ == 0 ? "{\"nodes\":[" : ",", stdout);
+    fwrite(json.data, 1, json.size, stdout);
+}
+
+static void add_status(struct census *census, const char *address,
+                       const struct holdfast_result *result)
+{
+    const struct holdfast_status *status = result->status;
+    cJSON *row = cJSON_ParseWithLength(result->json.data, result->json.size);
+    const cJSON *fetch = cJSON_GetObjectItemCaseSensitive(row, "snapshot_fetch");
+    const cJSON *percent = cJSON_GetObjectItemCaseSensitive(fetch, "percent");
+    char state[24];
+    if (cJSON_IsNumber(percent)) { /* it gets the whole state from the leader */
+        snprintf(state, sizeof state, "fetching %.0f%%", percent->valuedouble);
+        cJSON_ReplaceItemInObjectCaseSensitive(row, "state", cJSON_CreateString(state));
+    }
+    if (status->leader_name[0] == '\0')
+        cJSON_ReplaceItemInObjectCaseSensitive(row, "leader_name",
+                                               cJSON_CreateString(status->leader));
+    cJSON_AddStringToObject(row, "endpoint", address);
+    cJSON_AddItemToArray(census->rows, row);
+}
+
+/* A member that was never started has no name yet, and is known by its raft address. */
+static void add_unreachable(struct census *census, const struct holdfast_member *member,
+                            const char *address)
+{
+    cJSON *row = cJSON_CreateObject();
+    if (member != NULL && census->flags->json)
+        cJSON_AddStringToObject(row, "id", member->id);
+    if (member != NULL)
+        cJSON_AddStringToObject(row, "name",
+                                member->name[0] != '\0' || census->flags->json ? member->name
+                                                                               : member->raft_addr);
+    if (member != NULL)
+        cJSON_AddStringToObject(row, "raft_addr", member->raft_addr);
+    cJSON_AddStringToObject(row, census->flags->json ? "http_addr" : "endpoint", address);
+    cJSON_AddStringToObject(row, "state", "unreachable");
+    if (!census->flags->json) {
+        cJSON_AddItemToArray(census->rows, row);
+        return;
+    }
+    char *text = cJSON_PrintUnformatted(row);
+    write_json(census, holdfast_text(text == NULL ? "{}" : text));
+    cJSON_free(text);
+    cJSON_Delete(row);
+}
+
+static void ask_node(struct session *session, const char *url, struct census *census)
+{
+    struct holdfast_call call = short_call(census->flags);
+    const char *address = strstr(url, "://") + 3;
+    call.node = url;
+    struct holdfast_result *result = holdfast_status(session->db, &call);
+    if (result->error != HOLDFAST_OK) {
+        /* With a list of the members, only those are listed as unreachable. */
+        if (census->info == NULL)
+            add_unreachable(census, NULL, address);
+    } else if (note(census, result->status->id)) {
+        census->answered++;
+        client_note(session, result);
+        if (census->flags->json)
+            write_json(census, result->json);
+        else
+            add_status(census, address, result);
+    }
+    holdfast_result_free(result);
+}
+
+int client_status(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    static const char *const headings[] = { "NODE",   "ENDPOINT", "STATE",    "LEADER", "TERM",
+                                            "COMMIT", "APPLIED",  "REVISION", "KEYS",   "DIGEST",
+                                            "UP",     "VERSION",  "ALARMS" };
+    static const char *const names[] = { "name",  "endpoint",     "state",         "leader_name",
+                                         "term",  "commit_index", "applied_index", "revision",
+                                         "keys",  "digest",       "uptime_ms",     "version",
+                                         "alarms" };
+    char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
+    struct census census = { .flags = flags };
+    struct holdfast_call call = short_call(flags);
+    (void)argc, (void)argv;
+    /* The library also learns the members that are not endpoints.  Their status is unknown unless
+     * we may connect to them. */
+    struct holdfast_result *info = holdfast_info(session->db, &call);
+    if (client_is_refused(info))
+        return client_fail(session, flags, info);
+    if (info->error == HOLDFAST_OK && info->n_members > 0 && !session->connect.only_endpoints)
+        census.info = info;
+    census.rows = cJSON_CreateArray();
+    size_t n = holdfast_nodes(session->db, urls, HOLDFAST_NODES_MAX);
+    for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++)
+        ask_node(session, urls[i], &census);
+    for (size_t i = 0; census.info != NULL && i < info->n_members; i++) {
+        if (note(&census, info->members[i].id))
+            add_unreachable(&census, &info->members[i], info->members[i].http_addr);
+    }
+    if (flags->json)
+        puts(census.written == 0 ? "{\"nodes\":[]}" : "]}");
+    else
+        client_print_rows(census.rows, sizeof names / sizeof names[0], headings, names);
+    cJSON_Delete(census.rows);
+    holdfast_result_free(info);
+    if (census.answered > 0)
+        return COMMAND_OK;
+    fflush(stdout);
+    fprintf(stderr, "holdfast: no node answered; start the nodes, or name others with --endpoints "
+                    "or HOLDFAST_ENDPOINTS\n");
+    return COMMAND_NO_CLUSTER;
+}
+
+/* ---- info: the cluster, and one line for each member */
+
+static void print_info(const struct client_flags *flags, const struct holdfast_result *result)
+{
+    static const char *const headings[] = { "NAME", "ID",    "ROLE", "HTTP",
+                                            "RAFT", "MATCH", "LAG",  "LAST CONTACT" };
+    static const char *const names[] = { "name",      "id",          "role", "http_addr",
+                                         "raft_addr", "match_index", "lag",  "last_contact_ms" };
+    static const char *const shown[][2] = {
+        { "cluster", "cluster_id" }, { "leader", "leader_name" },  { "leader at", "leader_url" },
+        { "term", "term" },          { "commit", "commit_index" }, { "revision", "revision" }
+    };
+    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
+    (void)flags;
+    for (size_t i = 0; i < sizeof shown / sizeof shown[0]; i++) {
+        char cell[TABLE_CELL_MAX];
+        client_cell(json, shown[i][1], cell);
+        if (cell[0] != '\0')
+            printf("%-10s %s\n", shown[i][0], cell);
+    }
+    putchar('\n');
+    client_print_rows(cJSON_GetObjectItemCaseSensitive(json, "members"),
+                      sizeof names / sizeof names[0], headings, names);
+    cJSON_Delete(json);
+}
+
+int client_info(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    struct holdfast_call call = client_call(flags);
+    (void)argc, (void)argv;
+    struct holdfast_result *result = holdfast_info(session->db, &call);
+    return client_show(session, flags, result, print_info);
+}
+
+/* ---- documents */
+
+/* Indented in text mode, unchanged in JSON mode. */
+static int print_document(struct session *session, const struct client_flags *flags,
+                          const char *path)
+{
+    struct holdfast_call call = client_call(flags);
+    struct holdfast_result *result = holdfast_document(session->db, path, &call);
+    if (result->http_status == 0 || result->code[0] != '\0')
+        return client_fail(session, flags, result);
+    int status = result->error == HOLDFAST_OK ? COMMAND_OK : COMMAND_NO_CLUSTER;
+    cJSON *json = flags->json ? NULL : cJSON_ParseWithLength(result->json.data, result->json.size);
+    char *text = json == NULL ? NULL : cJSON_Print(json);
+    if (text != NULL)
+        puts(text);
+    else
+        client_print_json(result);
+    client_note(session, result);
+    cJSON_free(text);
+    cJSON_Delete(json);
+    holdfast_result_free(result);
+    return status;
+}
+
+int client_stats(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    (void)argc, (void)argv;
+    return print_document(session, flags, "/stats");
+}
+
+int client_health(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    (void)argc, (void)argv;
+    return print_document(session, flags, "/health");
+}

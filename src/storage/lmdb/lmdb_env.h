@@ -1,0 +1,77 @@
+/* lmdb_env.h - an LMDB environment, opened the one way in which we use it. */
+#ifndef STORAGE_LMDB_LMDB_ENV_H
+#define STORAGE_LMDB_LMDB_ENV_H
+
+#include <holdfast/storage.h>
+
+#include <lmdb.h>
+
+/* Disk space reserved for essential writes: votes, deletions and rewritten pages. */
+enum { DISK_RESERVE_BYTES = 16 * 1024 * 1024 };
+
+enum { ENV_DBS_MAX = 8, ENV_READERS_MAX = 64, ENV_PATH_MAX = 4096 };
+
+/* In addition to LMDB's own codes and errno. */
+enum { LMDB_CUT_OFF = -30700 };
+
+/* The only place where LMDB's codes (and errno's, which LMDB returns too) become ours. */
+enum err lmdb_err(int code);
+
+/* Writes a sentence to `message` (STORAGE_MESSAGE_MAX bytes) and returns `err`. */
+enum err storage_fail(char *message, enum err err, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* The same for a code of LMDB or errno: "cannot <what> <path>: <why>; <what to do>". */
+enum err storage_fail_code(char *message, int code, const char *what, const char *path);
+
+/* Opens the environment in directory `path`, which must hold one already unless `create`. Full
+ * synchronous commits, read transactions not tied to threads. `map_bytes` 0: the default; less if
+ * the address space is too small. */
+MUST_CHECK enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_env **out,
+                                  char *message);
+
+/* Opens an existing environment and returns LMDB's code: a directory, or with MDB_NOSUBDIR a file;
+ * `flags` are added to MDB_NOTLS.  map_bytes 0: as large as the file says.  Checks the length. */
+int lmdb_open_existing(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out);
+/* Opens a snapshot file for reading.  verify_snapshot must have accepted it. */
+int lmdb_open_snapshot(const char *file, MDB_env **out);
+
+/* Writes the environment to the empty file `fd`, without its free pages.  0, errno or LMDB's
+ * code. */
+int lmdb_copy(MDB_env *env, int fd);
+
+/* 0, or LMDB_CUT_OFF: pages that are in use lie beyond the end of the file. */
+int lmdb_check_length(MDB_env *env);
+
+/* Bytes of the pages in use by the databases, the free list and the root. */
+uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n);
+uint64_t lmdb_map_bytes(MDB_env *env);
+
+/* A read transaction that is renewed for each use and keeps its place in the lock table. */
+struct lmdb_reader {
+    MDB_env *env;
+    MDB_txn *txn; /* NULL before the first use */
+};
+MUST_CHECK enum err lmdb_reader_begin(struct lmdb_reader *reader);
+void lmdb_reader_end(struct lmdb_reader *reader);
+void lmdb_reader_fini(struct lmdb_reader *reader);
+
+static inline MDB_val val_of(struct slice slice)
+{
+    return (MDB_val){ .mv_size = slice.size, .mv_data = (void *)(uintptr_t)slice.data };
+}
+
+static inline struct slice slice_of_val(MDB_val val)
+{
+    return slice_of(val.mv_data, val.mv_size);
+}
+
+/* The index in a key of the log; 0 if the key has the wrong size. */
+static inline raft_index index_of_key(MDB_val key)
+{
+    raft_index index = 0;
+    if (key.mv_size == sizeof index)
+        memcpy(&index, key.mv_data, sizeof index);
+    return index;
+}
+
+#endif

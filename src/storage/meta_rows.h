@@ -1,0 +1,38 @@
+/* meta_rows.h - the rows of the log's `meta`, as readable text. */
+#ifndef STORAGE_META_ROWS_H
+#define STORAGE_META_ROWS_H
+
+#include <holdfast/storage.h>
+
+/* The first word tells our files from others', the number tells layouts apart. */
+#define LOG_FORMAT "holdfast-log " FORMAT_VERSION_TEXT
+
+/* Why the cluster's id is not that of its first configuration; absent: it is. */
+#define META_ORIGIN "origin"
+#define META_RECOVERED_FROM " from cluster " /* and its id */
+
+enum {
+    IDENTITY_ROWS = 7,
+    VOTE_ROWS = 2,
+    BASE_ROWS = 2,
+    INCARNATION_TEXT = 2 * INCARNATION_SIZE + 1
+};
+
+void meta_put_text(struct meta_put *row, const char *key, const char *text);
+
+/* format, cluster, node_id, name, raft_addr, members, incarnation. */
+void meta_of_identity(const struct identity *identity, struct meta_put rows[IDENTITY_ROWS]);
+/* cluster: 16 hexadecimal digits. */
+void meta_of_cluster(uint64_t cluster, struct meta_put *row);
+/* term (decimal), vote (16 hexadecimal digits; all 0: no vote). */
+void meta_of_vote(raft_term term, raft_id vote, struct meta_put rows[VOTE_ROWS]);
+
+/* base_index, base_term: decimal. */
+void meta_of_base(raft_index base, raft_term base_term, struct meta_put rows[BASE_ROWS]);
+
+void meta_incarnation_text(const unsigned char in[INCARNATION_SIZE], char out[INCARNATION_TEXT]);
+
+/* False: it is not what the function above writes. */
+bool meta_parse_incarnation(const char *text, unsigned char out[INCARNATION_SIZE]);
+
+#endif

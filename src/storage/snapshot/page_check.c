@@ -1,0 +1,380 @@
+/* page_check.c - walks the B-trees of an LMDB file with plain reads, and checks each page before it
+ * uses anything in it.  The format is that of LMDB 0.9 on 64 bits (mdb.c): numbers as in memory.
+ *
+ * Page 0 and 1 are the meta pages, of which the one with the later transaction counts.  It names
+ * the roots of two trees: the free pages, and the names of the databases, which have trees of their
+ * own.  Each page belongs to one of these trees, to the free ones, or is unreferenced. */
+#include "page_check.h"
+#include "../files.h"
+
+#include <lmdb.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+enum {
+    PAGE_BRANCH = 1,
+    PAGE_LEAF = 2,
+    PAGE_OVERFLOW = 4,
+    PAGE_META = 8, /* flags of a page */
+    NODE_BIG = 1,
+    NODE_TREE = 2, /* flags of a node: its value is in pages of its own; is a tree */
+    PAGE_SIZE_MIN = 512,
+    PAGE_SIZE_MAX = 32 * 1024,
+    PAGE_HEADER_SIZE = 16,
+    NODE_HEADER_SIZE = 8,
+    KEY_MAX = 511,
+    VALUE_MAX = 256 << 20, /* far above any row; bounds what a forged file can make us allocate */
+    DEPTH_MAX = 30,        /* LMDB has room for 32 */
+    NOSUBDIR = 0x4000,     /* may have been on when the file was made */
+};
+
+static const uint32_t magic = 0xBEEFC0DE;
+
+struct page {
+    uint64_t number;
+    uint16_t pad, flags;
+    union {
+        struct { uint16_t lower, upper; }; /* the free space between the places of nodes and the
+                                            * nodes */
+        uint32_t n; /* of an overflow: the number of pages */
+    };
+    unsigned char rest[PAGE_SIZE_MAX - PAGE_HEADER_SIZE]; /* starts with uint16_t node offsets */
+};
+
+struct tree {
+    uint32_t pad;
+    uint16_t flags, depth;
+    uint64_t branches, leaves, overflows, entries, root;
+};
+
+struct meta {
+    uint32_t magic, version;
+    uint64_t address, map_size;
+    struct tree free, names;
+    uint64_t last_page, transaction;
+};
+
+struct node {
+    uint16_t low, high, flags, key_size;
+};
+
+struct key {
+    size_t size;
+    unsigned char bytes[KEY_MAX];
+};
+
+struct check {
+    int fd;
+    const struct page_visitor *visitor;
+    bool io_failed;
+    size_t page_size;
+    uint64_t file_pages;
+    struct meta meta;
+    unsigned char *seen; /* a bit for each page */
+};
+
+/* One tree on its way. */
+struct walk {
+    struct check *check;
+    struct tree said, found;
+    bool is_free, is_names;
+    struct key last; /* keys rise; size 0: there is none yet */
+    bool branched;   /* that was a branch's: the next may be equal */
+};
+
+/* ---- pages */
+
+static bool read_at(struct check *check, uint64_t page, size_t offset, void *out, size_t size)
+{
+    size_t got;
+    if (files_read(check->fd, out, size, page * check->page_size + offset, &got) != 0)
+        check->io_failed = true;
+    return !check->io_failed && got == size;
+}
+
+/* Each page has one place. */
+static bool take(struct check *check, uint64_t page)
+{
+    if (page < 2 || page > check->meta.last_page)
+        return false;
+    unsigned char bit = (unsigned char)(1u << (page % 8)), *byte = &check->seen[page / 8];
+    bool first = (*byte & bit) == 0;
+    *byte |= bit;
+    return first;
+}
+
+static bool read_meta(struct check *check, uint64_t page, struct meta *out)
+{
+    struct {
+        uint64_t number;
+        uint16_t pad, flags;
+        uint32_t n;
+        struct meta meta;
+    } found, again;
+    do { /* a commit may be writing it */
+        if (!read_at(check, page, 0, &found, sizeof found) ||
+            !read_at(check, page, 0, &again, sizeof again))
+            return false;
+    } while (memcmp(&found, &again, sizeof found) != 0);
+    *out = found.meta;
+    return (found.flags & PAGE_META) != 0 && out->magic == magic && out->version == 1;
+}
+
+/* ---- nodes */
+
+static bool node_at(const struct check *check, const struct page *page, uint32_t i,
+                    struct node *out, const unsigned char **content, size_t *left)
+{
+    uint16_t at;
+    memcpy(&at, page->rest + i * sizeof at, sizeof at);
+    if (at < page->upper || at % 2 != 0 || at + (size_t)NODE_HEADER_SIZE > check->page_size)
+        return false;
+    memcpy(out, (const unsigned char *)page + at, sizeof *out);
+    *content = (const unsigned char *)page + at + NODE_HEADER_SIZE;
+    *left = check->page_size - at - NODE_HEADER_SIZE;
+    return out->key_size <= KEY_MAX && out->key_size <= *left;
+}
+
+static uint32_t value_size(const struct node *node)
+{
+    return node->low | (uint32_t)node->high << 16;
+}
+
+static size_t node_size(const struct page *page, const struct node *node)
+{
+    size_t size = NODE_HEADER_SIZE + (size_t)node->key_size;
+    if (page->flags == PAGE_LEAF)
+        size += (node->flags & NODE_BIG) != 0 ? sizeof(uint64_t) : value_size(node);
+    return size + size % 2;
+}
+
+/* The nodes must fill the page after `upper` without overlapping. */
+static bool nodes_fit(const struct check *check, const struct page *page, uint32_t n)
+{
+    static _Thread_local unsigned char used[PAGE_SIZE_MAX / 2];
+    size_t sum = 0;
+    memset(used, 0, check->page_size / 2);
+    for (uint32_t i = 0; i < n; i++) {
+        struct node node;
+        const unsigned char *content;
+        size_t left;
+        if (!node_at(check, page, i, &node, &content, &left))
+            return false;
+        size_t size = node_size(page, &node);
+        size_t at = (size_t)(content - NODE_HEADER_SIZE - (const unsigned char *)page);
+        if (size > left + NODE_HEADER_SIZE || used[at / 2] != 0 || used[(at + size) / 2 - 1] != 0)
+            return false;
+        memset(used + at / 2, 1, size / 2);
+        sum += size;
+    }
+    return sum == check->page_size - page->upper;
+}
+
+/* ---- keys */
+
+static int compare(const struct walk *walk, const struct key *a, const unsigned char *b,
+                   size_t size)
+{
+    if (walk->is_free) { /* a number */
+        uint64_t left, right;
+        memcpy(&left, a->bytes, sizeof left);
+        memcpy(&right, b, sizeof right);
+        return (left > right) - (left < right);
+    }
+    int order = memcmp(a->bytes, b, a->size < size ? a->size : size);
+    return order != 0 ? order : (a->size > size) - (a->size < size);
+}
+
+static bool next_key(struct walk *walk, const unsigned char *key, size_t size, bool branch)
+{
+    if (size == 0 || (walk->is_free && size != sizeof(uint64_t)))
+        return false;
+    int order = walk->last.size > 0 ? compare(walk, &walk->last, key, size) : -1;
+    if (order > 0 || (order == 0 && !walk->branched))
+        return false;
+    walk->branched = branch;
+    walk->last.size = size;
+    memcpy(walk->last.bytes, key, size);
+    return true;
+}
+
+/* ---- values */
+
+/* A value in pages of its own; NULL if they are damaged.  If it was replaced by a smaller one in
+ * the same transaction, it has more pages than it needs. */
+static void *read_big(struct walk *walk, uint64_t first, size_t size)
+{
+    struct check *check = walk->check;
+    struct page head;
+    if (size > VALUE_MAX || first >= check->file_pages ||
+        !read_at(check, first, 0, &head, PAGE_HEADER_SIZE) || head.number != first ||
+        head.flags != PAGE_OVERFLOW || head.n > check->file_pages - first ||
+        head.n * check->page_size < PAGE_HEADER_SIZE + size)
+        return NULL;
+    walk->found.overflows += head.n;
+    for (uint64_t i = 0; i < head.n; i++)
+        if (!take(check, first + i))
+            return NULL;
+    void *value = memory_new(size + 1);
+    if (read_at(check, first, PAGE_HEADER_SIZE, value, size))
+        return value;
+    free(value);
+    return NULL;
+}
+
+static uint64_t number_at(const void *bytes, uint64_t i)
+{
+    uint64_t number;
+    memcpy(&number, (const char *)bytes + i * sizeof number, sizeof number);
+    return number;
+}
+
+/* A count, then as many numbers of free pages, the highest first.  Unused space may follow. */
+static bool check_free(struct check *check, struct slice list)
+{
+    size_t capacity = list.size / sizeof(uint64_t);
+    bool good =
+        capacity > 0 && list.size % sizeof(uint64_t) == 0 && number_at(list.data, 0) < capacity;
+    for (uint64_t i = 1; good && i <= number_at(list.data, 0); i++)
+        good = take(check, number_at(list.data, i)) &&
+               (i == 1 || number_at(list.data, i) < number_at(list.data, i - 1));
+    return good;
+}
+
+static bool check_tree(struct check *check, const struct tree *tree, bool is_free, bool is_names);
+
+static bool check_row(struct walk *walk, const struct node *node, struct slice key)
+{
+    const struct page_visitor *visitor = walk->check->visitor;
+    struct slice value = slice_of((const char *)key.data + key.size, value_size(node));
+    struct tree tree;
+    void *big = NULL;
+    walk->found.entries++;
+    if (walk->is_names) { /* nothing but databases, none of a special kind */
+        if (node->flags != NODE_TREE || value.size != sizeof tree)
+            return false;
+        memcpy(&tree, value.data, sizeof tree);
+        return tree.flags == 0 && (!visitor->database(visitor->arg, key) ||
+                                   check_tree(walk->check, &tree, false, false));
+    }
+    if (node->flags == NODE_BIG)
+        value.data = big = read_big(walk, number_at(value.data, 0), value.size);
+    bool good = node->flags == 0 || big != NULL;
+    if (good && walk->is_free)
+        good = check_free(walk->check, value);
+    else if (good)
+        visitor->row(visitor->arg, key, value);
+    free(big);
+    return good;
+}
+
+/* ---- trees */
+
+static bool check_page(struct walk *walk, uint64_t number, uint32_t depth);
+
+static bool check_nodes(struct walk *walk, const struct page *page, uint32_t n, uint32_t depth)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        struct node node;
+        const unsigned char *key;
+        size_t left;
+        bool leaf = page->flags == PAGE_LEAF;
+        if (!node_at(walk->check, page, i, &node, &key, &left))
+            return false;
+        /* The first key of a branch is not looked at: everything before the second is there. */
+        if ((leaf || i > 0) && !next_key(walk, key, node.key_size, !leaf))
+            return false;
+        uint64_t child = value_size(&node) | (uint64_t)node.flags << 32;
+        if (leaf ? !check_row(walk, &node, slice_of(key, node.key_size))
+                 : !check_page(walk, child, depth + 1))
+            return false;
+    }
+    return true;
+}
+
+static bool check_page(struct walk *walk, uint64_t number, uint32_t depth)
+{
+    struct check *check = walk->check;
+    if (depth > walk->said.depth || !take(check, number))
+        return false;
+    struct page *page = memory_new(sizeof *page);
+    bool leaf = depth == walk->said.depth;
+    bool good = read_at(check, number, 0, page, check->page_size) && page->number == number &&
+                page->flags == (leaf ? PAGE_LEAF : PAGE_BRANCH) && page->lower % 2 == 0 &&
+                page->lower > PAGE_HEADER_SIZE && page->lower <= page->upper &&
+                page->upper <= check->page_size;
+    uint32_t n = good ? (page->lower - (uint32_t)PAGE_HEADER_SIZE) / 2 : 0;
+    good = good && (leaf || n > 1 || walk->is_free) && nodes_fit(check, page, n) &&
+           check_nodes(walk, page, n, depth);
+    *(leaf ? &walk->found.leaves : &walk->found.branches) += 1;
+    free(page);
+    return good;
+}
+
+static bool check_tree(struct check *check, const struct tree *tree, bool is_free, bool is_names)
+{
+    if (tree->root == UINT64_MAX)
+        return tree->depth == 0 && tree->entries == 0 && tree->branches == 0 && tree->leaves == 0 &&
+               tree->overflows == 0;
+    struct walk *walk = memory_new(sizeof *walk);
+    *walk =
+        (struct walk) { .check = check, .said = *tree, .is_free = is_free, .is_names = is_names };
+    bool good = tree->depth > 0 && tree->depth <= DEPTH_MAX && check_page(walk, tree->root, 1) &&
+                walk->found.branches == tree->branches && walk->found.leaves == tree->leaves &&
+                walk->found.overflows == tree->overflows && walk->found.entries == tree->entries;
+    free(walk);
+    return good;
+}
+
+/* ---- the file */
+
+static bool check_metas(struct check *check)
+{
+    struct meta other;
+    struct stat file;
+    if (!read_meta(check, 0, &check->meta))
+        return false;
+    check->page_size = check->meta.free.pad;
+    if (check->page_size < PAGE_SIZE_MIN || check->page_size > PAGE_SIZE_MAX ||
+        (check->page_size & (check->page_size - 1)) != 0 || !read_meta(check, 1, &other) ||
+        other.free.pad != check->page_size)
+        return false;
+    bool second = check->meta.transaction < other.transaction;
+    if (second)
+        check->meta = other;
+    if (check->meta.transaction % 2 != second) /* LMDB would use the other one */
+        return false;
+    check->io_failed = fstat(check->fd, &file) != 0; /* only now: the file may be growing */
+    if (check->io_failed)
+        return false;
+    check->file_pages = (uint64_t)file.st_size / check->page_size;
+    /* A page is in the file, or its number is (see is_complete).  This bounds `seen`. */
+    const struct meta *meta = &check->meta;
+    return meta->transaction < UINT64_MAX / 2 &&
+           meta->last_page < check->file_pages + (uint64_t)file.st_size / sizeof(uint64_t) &&
+           (meta->free.flags & ~NOSUBDIR) == MDB_INTEGERKEY && meta->names.flags == 0;
+}
+
+/* LMDB does not write a page that a transaction took and gave back, so free pages may be missing at
+ * the end of the file.  All others must be there. */
+static bool is_complete(struct check *check)
+{
+    for (uint64_t page = check->file_pages; page <= check->meta.last_page; page++)
+        if (take(check, page))
+            return false;
+    return true;
+}
+
+enum err pages_check(int fd, const struct page_visitor *visitor)
+{
+    struct check check = { .fd = fd, .visitor = visitor };
+    bool good = check_metas(&check);
+    if (good)
+        check.seen = memory_new(check.meta.last_page / 8 + 1);
+    good = good && check_tree(&check, &check.meta.names, false, true) &&
+           check_tree(&check, &check.meta.free, true, false) && is_complete(&check);
+    free(check.seen);
+    return good ? OK : check.io_failed ? ERR_IO : ERR_CORRUPT;
+}

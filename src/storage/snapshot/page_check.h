@@ -1,0 +1,23 @@
+/* page_check.h - reads an LMDB file that cannot be trusted.
+ *
+ * LMDB trusts its pages: a wrong number in one crashes the process, now or at a later write.  This
+ * reader neither calls LMDB nor maps the file, so damage of any kind is only an error. */
+#ifndef STORAGE_SNAPSHOT_PAGE_CHECK_H
+#define STORAGE_SNAPSHOT_PAGE_CHECK_H
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+
+/* Slices are valid during the call. */
+struct page_visitor {
+    bool (*database)(void *arg, struct slice name); /* its rows follow; false skips its pages */
+    void (*row)(void *arg, struct slice key, struct slice value);
+    void *arg;
+};
+
+/* Checks every page of the latest transaction and visits the rows.  Another process may write the
+ * file if the caller holds a read transaction, which keeps these pages from being reused.
+ * ERR_CORRUPT: a page is missing, or LMDB would never have written it; ERR_IO. */
+MUST_CHECK enum err pages_check(int fd, const struct page_visitor *visitor);
+
+#endif

@@ -1,0 +1,193 @@
+/* verify.c - decides whether a state is complete and undamaged, for snapshot installation, restore
+ * and doctor.
+ *
+ * page_check.c reads the file without LMDB and delivers its rows.  Each row is checked by itself,
+ * and its checksum is added to a sum.  The rows of `meta` record what the totals must be.  Only a
+ * file that has passed all that is opened with LMDB, so that the state machine can try to load it.
+ */
+#include "../files.h"
+#include "../format_version.h"
+#include "page_check.h"
+#include "snapshot_info.h"
+#include "../lmdb/state_env.h"
+#include "../value_checksum.h"
+#include "verify_lmdb.h"
+
+#include <holdfast/text.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <unistd.h>
+
+#define FAULT(verifier, err, ...) storage_fail((verifier)->fault, err, __VA_ARGS__)
+
+void verifier_init(struct verifier *verifier, const struct state_checks *checks)
+{
+    *verifier = (struct verifier) { .checks = checks, .info = { .revision = 1 } };
+}
+
+/* ---- rows */
+
+static bool is(struct slice key, const char *name)
+{
+    return slice_equal(key, slice_text(name));
+}
+
+/* False: the row is malformed. */
+static bool read_meta(struct verifier *verifier, struct slice key, struct slice text)
+{
+    struct snapshot_info *info = &verifier->info;
+    if (is(key, "applied_index"))
+        return text_read_number(text, &info->index);
+    if (is(key, "applied_term"))
+        return text_read_number(text, &info->term);
+    if (is(key, "revision"))
+        return text_read_number(text, &info->revision);
+    if (is(key, "keys"))
+        return text_read_number(text, &info->keys);
+    if (is(key, "digest"))
+        return verifier->has_digest = text_read_id(text, &info->digest);
+    if (is(key, "cluster"))
+        return verifier->has_cluster = text_read_id(text, &verifier->cluster);
+    char *copy = is(key, "format")               ? verifier->format
+                 : is(key, META_CLUSTER_VERSION) ? verifier->cluster_version
+                                                 : NULL;
+    if (copy != NULL && text.size < META_TEXT_MAX)
+        slice_copy(copy, text);
+    return copy == NULL || text.size < META_TEXT_MAX;
+}
+
+void verifier_add(struct verifier *verifier, enum state_table table, struct slice key,
+                  struct slice stored)
+{
+    const struct state_checks *checks = verifier->checks;
+    const char *damage = NULL;
+    struct slice content;
+    uint64_t sum;
+    if (value_load_sum(table, key, stored, &content, &sum) != OK)
+        damage = "does not match its checksum";
+    else if (table == TABLE_META ? !read_meta(verifier, key, content)
+                                 : checks != NULL && !checks->row_decodes(table, key, content))
+        damage = "is malformed";
+    verifier->sum += table == TABLE_HISTORY ? 0 : sum; /* each node trims its own history */
+    verifier->keys += table == TABLE_KV;
+    verifier->damaged_rows += damage != NULL;
+    if (verifier->on_row != NULL)
+        verifier->on_row(verifier->arg, table, key, damage);
+}
+
+enum err verifier_compare(struct verifier *verifier)
+{
+    const struct snapshot_info *recorded = &verifier->info;
+    unsigned char keys[8];
+    little_endian_put(keys, verifier->keys, sizeof keys); /* as in src/statemachine/digest.c */
+    verifier->digest = verifier->sum + checksum(recorded->revision, slice_of(keys, sizeof keys));
+    if (verifier->damaged_rows > 0)
+        return FAULT(verifier, ERR_CORRUPT, "has %" PRIu64 " damaged row%s", verifier->damaged_rows,
+                     verifier->damaged_rows > 1 ? "s" : "");
+    if (verifier->meta_only)
+        return OK;
+    if (verifier->keys != recorded->keys)
+        return FAULT(verifier, ERR_CORRUPT,
+                     "holds %" PRIu64 " keys, but the recorded count is %" PRIu64, verifier->keys,
+                     recorded->keys);
+    if (verifier->has_digest && verifier->digest != recorded->digest)
+        return FAULT(verifier, ERR_CORRUPT,
+                     "has the digest %016" PRIx64 ", but %016" PRIx64 " was recorded: data has "
+                     "changed or is missing",
+                     verifier->digest, recorded->digest);
+    return OK;
+}
+
+enum err verifier_match(struct verifier *verifier, const struct snapshot_info *announced,
+                        uint64_t cluster)
+{
+    if (!snapshot_info_equal(&verifier->info, announced))
+        return FAULT(verifier, ERR_CORRUPT, "differs from what was announced");
+    if (verifier->has_cluster && verifier->cluster != cluster)
+        return FAULT(verifier, ERR_FOREIGN, "belongs to cluster %016" PRIx64 ", not %016" PRIx64,
+                     verifier->cluster, cluster);
+    return OK;
+}
+
+/* ---- files */
+
+struct scan {
+    struct verifier *verifier;
+    enum state_table table; /* the current one; STATE_TABLES: an unknown database */
+    unsigned n_tables;
+};
+
+static bool on_database(void *arg, struct slice name)
+{
+    struct scan *scan = arg;
+    scan->table = 0;
+    while (scan->table < STATE_TABLES && !is(name, state_table_names[scan->table]))
+        scan->table++;
+    scan->n_tables += scan->table < STATE_TABLES;
+    return scan->table == TABLE_META || !scan->verifier->meta_only;
+}
+
+static void on_row(void *arg, struct slice key, struct slice stored)
+{
+    struct scan *scan = arg;
+    if (scan->table < STATE_TABLES)
+        verifier_add(scan->verifier, scan->table, key, stored);
+}
+
+enum err verify_pages(struct verifier *verifier, int fd)
+{
+    char refusal[STORAGE_MESSAGE_MAX];
+    struct scan scan = { .verifier = verifier };
+    enum err err = pages_check(fd, &(struct page_visitor) { on_database, on_row, &scan });
+    if (err != OK)
+        return FAULT(verifier, err, "cannot be read after its first %" PRIu64 " keys: %s",
+                     verifier->keys,
+                     err == ERR_CORRUPT ? "a page is damaged or missing" : err_text(err));
+    if (verifier->format[0] == '\0')
+        return FAULT(verifier, ERR_CORRUPT, "is an LMDB environment, but not Holdfast's");
+    verifier->unsupported = format_check("it", STATE_FORMAT, verifier->format,
+                                         verifier->cluster_version, refusal) != OK;
+    if (verifier->unsupported)
+        return FAULT(verifier, ERR_CORRUPT, "%s", refusal + strlen("it "));
+    if (scan.n_tables != STATE_TABLES)
+        return FAULT(verifier, ERR_CORRUPT, "lacks one of its databases");
+    return verifier_compare(verifier);
+}
+
+enum err verify_load(struct verifier *verifier, MDB_env *env)
+{
+    enum err err = verifier->checks != NULL ? state_lmdb_try(env, verifier->checks->load) : OK;
+    return err == OK ? OK : FAULT(verifier, err, "cannot be loaded: %s", err_text(err));
+}
+
+enum err verify_snapshot(struct verifier *verifier, const char *file)
+{
+    MDB_env *env;
+    int fd = open(file, O_RDONLY | O_CLOEXEC);
+    int code = fd >= 0 ? files_checksum(fd, &verifier->info.size, &verifier->info.checksum) : errno;
+    enum err err = code == 0 ? verify_pages(verifier, fd) : OK;
+    if (fd >= 0)
+        close(fd);
+    if (code == 0 && err == OK && verifier->checks != NULL &&
+        (code = lmdb_open_snapshot(file, &env)) == 0) {
+        err = verify_load(verifier, env);
+        mdb_env_close(env);
+    }
+    if (code != 0)
+        return FAULT(verifier, code == ENOENT ? ERR_NOT_FOUND : lmdb_err(code),
+                     "cannot be read: %s", mdb_strerror(code));
+    return err;
+}
+
+void verify_explain(const struct verifier *verifier, const char *file, char *message)
+{
+    if (verifier->unsupported)
+        storage_fail(message, ERR_FOREIGN, "the backup %s", verifier->fault);
+    else
+        storage_fail(message, ERR_CORRUPT,
+                     "%.200s is not a complete, valid snapshot: it %s; use another one, or make "
+                     "one with: holdfast backup FILE",
+                     file, verifier->fault);
+}

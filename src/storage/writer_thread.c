@@ -1,0 +1,140 @@
+/* writer_thread.c - the thread that waits for the disk so that the loop need not.
+ *
+ * Jobs gather while a commit is under way, and the next commit takes them all: that is the
+ * whole of group commit.  One mutex, held to move a chain of pointers, never during a write.
+ * The queues have no bound of their own: proposals and the pending table, which feed them,
+ * are bounded (limits.h). */
+#include "writer_thread.h"
+
+#include <holdfast/panic.h>
+#include <holdfast/thread.h>
+
+#include <stdlib.h>
+#include <time.h>
+
+enum { PAUSE_MS = 50 };
+
+struct writer {
+    writer_work_fn *work;
+    void *arg;
+    storage_wake_fn *wake;
+    void *wake_arg;
+    pthread_t thread;
+
+    pthread_mutex_t mutex;
+    pthread_cond_t more; /* `down` is not empty, or `stopping` */
+    struct storage_queue down, up;
+    bool stopping;
+};
+
+/* Appends all queued jobs to those that `work` has left. False: nothing is left and the writer is
+ * to stop. */
+static bool take(struct writer *writer, struct storage_queue *jobs)
+{
+    pthread_mutex_lock(&writer->mutex);
+    while (STAILQ_EMPTY(jobs) && STAILQ_EMPTY(&writer->down) && !writer->stopping)
+        pthread_cond_wait(&writer->more, &writer->mutex);
+    STAILQ_CONCAT(jobs, &writer->down);
+    pthread_mutex_unlock(&writer->mutex);
+    return !STAILQ_EMPTY(jobs);
+}
+
+static void deliver(struct writer *writer, struct storage_queue *done)
+{
+    pthread_mutex_lock(&writer->mutex);
+    STAILQ_CONCAT(&writer->up, done);
+    pthread_mutex_unlock(&writer->mutex);
+    if (writer->wake != NULL)
+        writer->wake(writer->wake_arg);
+}
+
+/* Until there may be room again. False: the writer is to stop. */
+static bool pause_writing(struct writer *writer)
+{
+    struct timespec until;
+    clock_gettime(CLOCK_REALTIME, &until);
+    until.tv_nsec += PAUSE_MS * 1000000L;
+    until.tv_sec += until.tv_nsec / 1000000000;
+    until.tv_nsec %= 1000000000;
+    pthread_mutex_lock(&writer->mutex);
+    int code = 0;
+    while (!writer->stopping && code == 0)
+        code = pthread_cond_timedwait(&writer->more, &writer->mutex, &until);
+    bool go_on = !writer->stopping;
+    pthread_mutex_unlock(&writer->mutex);
+    return go_on;
+}
+
+static void *run(void *arg)
+{
+    struct writer *writer = arg;
+    struct storage_queue jobs = STAILQ_HEAD_INITIALIZER(jobs);
+    while (take(writer, &jobs)) {
+        struct storage_queue done = STAILQ_HEAD_INITIALIZER(done);
+        writer->work(writer->arg, &jobs, &done);
+        if (STAILQ_EMPTY(&done) && !pause_writing(writer)) {
+            take(writer, &jobs);
+            STAILQ_CONCAT(&done, &jobs); /* the remaining jobs; none was reported durable */
+        }
+        deliver(writer, &done);
+    }
+    return NULL;
+}
+
+struct writer *writer_new(const char *name, writer_work_fn *work, void *arg,
+                          const struct storage_options *wake)
+{
+    struct writer *writer = memory_new(sizeof *writer);
+    writer->work = work;
+    writer->arg = arg;
+    writer->wake = wake->wake;
+    writer->wake_arg = wake->wake_arg;
+    STAILQ_INIT(&writer->down);
+    STAILQ_INIT(&writer->up);
+    pthread_mutex_init(&writer->mutex, NULL);
+    pthread_cond_init(&writer->more, NULL);
+
+    if (!thread_start(&writer->thread, name, run, writer)) {
+        pthread_cond_destroy(&writer->more);
+        pthread_mutex_destroy(&writer->mutex);
+        free(writer);
+        return NULL;
+    }
+    return writer;
+}
+
+void writer_submit(struct writer *writer, struct storage_link *job)
+{
+    pthread_mutex_lock(&writer->mutex);
+    ASSERT(!writer->stopping);
+    bool idle = STAILQ_EMPTY(&writer->down);
+    STAILQ_INSERT_TAIL(&writer->down, job, next);
+    pthread_mutex_unlock(&writer->mutex);
+    if (idle)
+        pthread_cond_signal(&writer->more);
+}
+
+void writer_drain(struct writer *writer, writer_done_fn *done, void *arg)
+{
+    /* Taken whole first: `done` may submit, and what that finishes waits for the next drain. */
+    struct storage_queue ready = STAILQ_HEAD_INITIALIZER(ready);
+    pthread_mutex_lock(&writer->mutex);
+    STAILQ_CONCAT(&ready, &writer->up);
+    pthread_mutex_unlock(&writer->mutex);
+    struct storage_link *link;
+    while ((link = queue_pop(&ready)) != NULL)
+        done(arg, link);
+}
+
+void writer_close(struct writer *writer, writer_done_fn *done, void *arg)
+{
+    pthread_mutex_lock(&writer->mutex);
+    writer->stopping = true;
+    pthread_mutex_unlock(&writer->mutex);
+    pthread_cond_signal(&writer->more);
+    pthread_join(writer->thread, NULL);
+    writer_drain(writer, done, arg);
+    pthread_cond_destroy(&writer->more);
+    pthread_mutex_destroy(&writer->mutex);
+    free(writer);
+}

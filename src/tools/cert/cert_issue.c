@@ -1,0 +1,331 @@
+/* cert_issue.c - holdfast cert init and cert issue: a certificate authority in a directory, and
+ * what it signs.
+ *
+ * Keys are EC P-256.  A certificate serves a node as well as a client: nodes are both to each
+ * other. */
+#include "cert.h"
+
+#include <holdfast/clock.h>
+#include <holdfast/secret_file.h>
+
+#include <errno.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define DAY_MS (24ULL * 60 * 60 * 1000)
+enum { CA_DAYS = 3650, DAYS = 825, SKEW_SECONDS = 3600, SERIAL_BYTES = 16 };
+
+const char *cert_reason(void)
+{
+    unsigned long code = ERR_peek_last_error();
+    const char *reason = code == 0 ? NULL : ERR_reason_error_string(code);
+    return reason != NULL ? reason : "unknown error";
+}
+
+/* ---- files */
+
+void cert_path(char out[CERT_PATH_MAX], const char *dir, const char *name, const char *ending)
+{
+    if (strcmp(dir, ".") == 0)
+        snprintf(out, CERT_PATH_MAX, "%s.%s", name, ending);
+    else
+        snprintf(out, CERT_PATH_MAX, "%.3800s/%s.%s", dir, name, ending);
+}
+
+X509 *cert_read(const char *path)
+{
+    FILE *file = fopen(path, "re");
+    X509 *certificate = file != NULL ? PEM_read_X509(file, NULL, NULL, NULL) : NULL;
+    if (file != NULL)
+        fclose(file);
+    return certificate;
+}
+
+/* NULL with a sentence in `why`. */
+static EVP_PKEY *read_key(const char *path, char *why)
+{
+    char text[16 * 1024 + 1];
+    char no_password[] = "";
+    size_t size;
+    if (!secret_file_read(path, sizeof text - 1, text, &size, why))
+        return NULL;
+    BIO *bio = BIO_new_mem_buf(text, (int)size);
+    EVP_PKEY *key = PEM_read_bio_PrivateKey(bio, NULL, NULL, no_password);
+    BIO_free(bio);
+    OPENSSL_cleanse(text, sizeof text);
+    if (key == NULL)
+        reject(why, "%s contains no readable private key: %s", path, cert_reason());
+    return key;
+}
+
+/* Writes what `fill` printed to a memory BIO. */
+static bool write_bio(const char *path, BIO *bio, unsigned mode, bool replace, char *why)
+{
+    char *text;
+    long size = BIO_get_mem_data(bio, &text);
+    bool fine = size > 0 ? file_write_whole(path, text, (size_t)size, mode, replace, why)
+                         : reject(why, "cannot encode %s: %s", path, cert_reason());
+    BIO_free(bio);
+    return fine;
+}
+
+static bool write_key(const char *path, EVP_PKEY *key, char *why)
+{
+    BIO *bio = BIO_new(BIO_s_secmem());
+    PEM_write_bio_PKCS8PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL);
+    return write_bio(path, bio, 0600, false, why);
+}
+
+static bool write_certificate(const char *path, X509 *certificate, bool replace, char *why)
+{
+    BIO *bio = BIO_new(BIO_s_mem());
+    PEM_write_bio_X509(bio, certificate);
+    return write_bio(path, bio, 0644, replace, why);
+}
+
+/* The key in the file, or a new one, which is written there. */
+static EVP_PKEY *take_key(const char *path, bool existing, char *why)
+{
+    if (existing && access(path, F_OK) == 0)
+        return read_key(path, why);
+    EVP_PKEY *key = EVP_EC_gen("P-256");
+    if (key == NULL)
+        reject(why, "cannot create a key: %s", cert_reason());
+    else if (!write_key(path, key, why)) {
+        EVP_PKEY_free(key);
+        return NULL;
+    }
+    return key;
+}
+
+/* ---- certificates */
+
+static bool add_extension(X509 *certificate, X509 *issuer, int kind, const char *value)
+{
+    X509V3_CTX context;
+    X509V3_set_ctx(&context, issuer, certificate, NULL, NULL, 0);
+    X509_EXTENSION *extension = X509V3_EXT_nconf_nid(NULL, &context, kind, value);
+    bool fine = extension != NULL && X509_add_ext(certificate, extension, -1) == 1;
+    X509_EXTENSION_free(extension);
+    return fine;
+}
+
+static bool set_serial(X509 *certificate)
+{
+    unsigned char bytes[SERIAL_BYTES];
+    random_bytes(bytes, sizeof bytes);
+    bytes[0] = (unsigned char)((bytes[0] & 0x7f) | 0x40); /* positive, and of fixed length */
+    BIGNUM *number = BN_bin2bn(bytes, sizeof bytes, NULL);
+    bool fine = number != NULL && BN_to_ASN1_INTEGER(number, X509_get_serialNumber(certificate));
+    BN_free(number);
+    return fine;
+}
+
+/* Sets everything but names and extensions.  Backdated an hour to allow for clock skew. */
+static bool set_basics(X509 *certificate, EVP_PKEY *key, uint64_t valid_ms)
+{
+    time_t now = time(NULL);
+    uint64_t seconds = valid_ms / 1000;
+    return X509_set_version(certificate, X509_VERSION_3) == 1 && set_serial(certificate) &&
+           X509_time_adj_ex(X509_getm_notBefore(certificate), 0, -SKEW_SECONDS, &now) != NULL &&
+           X509_time_adj_ex(X509_getm_notAfter(certificate), (int)(seconds / 86400),
+                            (long)(seconds % 86400), &now) != NULL &&
+           X509_set_pubkey(certificate, key) == 1;
+}
+
+static bool set_name(X509 *certificate, const char *name)
+{
+    X509_NAME *subject = X509_get_subject_name(certificate);
+    return X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_UTF8, (const unsigned char *)name, -1,
+                                      -1, 0) == 1;
+}
+
+static bool fill_authority(X509 *ca, const X509 *before, EVP_PKEY *key, uint64_t valid_ms)
+{
+    char name[64];
+    uint32_t number;
+    random_bytes(&number, sizeof number);
+    /* A unique name: two authorities with the same name are easily confused. */
+    snprintf(name, sizeof name, "Holdfast CA %08x", number);
+    return set_basics(ca, key, valid_ms) &&
+           (before != NULL ? X509_set_subject_name(ca, X509_get_subject_name(before)) == 1
+                           : set_name(ca, name)) &&
+           X509_set_issuer_name(ca, X509_get_subject_name(ca)) == 1 &&
+           add_extension(ca, ca, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
+           add_extension(ca, ca, NID_key_usage, "critical,keyCertSign,cRLSign") &&
+           add_extension(ca, ca, NID_subject_key_identifier, "hash") &&
+           X509_sign(ca, key, EVP_sha256()) > 0;
+}
+
+static bool fill_member(X509 *certificate, EVP_PKEY *key, X509 *ca, EVP_PKEY *ca_key,
+                        const struct cert_names *names, uint64_t valid_ms)
+{
+    const char *uses = names->serves ? "serverAuth,clientAuth" : "clientAuth";
+    char hosts[CERT_NAMES_MAX * 257] = "";
+    size_t used = 0;
+    for (unsigned i = 0; i < names->n; i++)
+        used += (size_t)snprintf(hosts + used, sizeof hosts - used, "%s%s", i > 0 ? "," : "",
+                                 names->hosts[i]);
+    return set_basics(certificate, key, valid_ms) && set_name(certificate, names->name) &&
+           X509_set_issuer_name(certificate, X509_get_subject_name(ca)) == 1 &&
+           add_extension(certificate, ca, NID_basic_constraints, "critical,CA:FALSE") &&
+           add_extension(certificate, ca, NID_key_usage, "critical,digitalSignature") &&
+           add_extension(certificate, ca, NID_ext_key_usage, uses) &&
+           add_extension(certificate, ca, NID_subject_key_identifier, "hash") &&
+           add_extension(certificate, ca, NID_authority_key_identifier, "keyid:always") &&
+           add_extension(certificate, ca, NID_subject_alt_name, hosts) &&
+           X509_sign(certificate, ca_key, EVP_sha256()) > 0;
+}
+
+/* ---- holdfast cert init */
+
+static bool make_authority(const struct cert_asked *asked, const char *crt, const char *key_path,
+                           char *why)
+{
+    X509 *before = asked->renew ? cert_read(crt) : NULL;
+    if (asked->renew && before == NULL)
+        return reject(
+            why, "there is no authority in %s to renew; create one with: holdfast cert init", crt);
+    EVP_PKEY *key = take_key(key_path, asked->renew, why);
+    X509 *ca = X509_new();
+    bool fine = key != NULL;
+    if (fine &&
+        !fill_authority(ca, before, key, asked->valid_ms != 0 ? asked->valid_ms : CA_DAYS * DAY_MS))
+        fine = reject(why, "cannot create the certificate: %s", cert_reason());
+    fine = fine && write_certificate(crt, ca, asked->renew, why);
+    X509_free(before);
+    X509_free(ca);
+    EVP_PKEY_free(key);
+    return fine;
+}
+
+int cert_init(const struct cert_asked *asked, const char *dir)
+{
+    char crt[CERT_PATH_MAX], key[CERT_PATH_MAX], why[WHY_MAX], where[CERT_PATH_MAX + 16] = "";
+    if (mkdir(dir, 0700) != 0 && errno != EEXIST)
+        return usage_error("cannot create the directory %s: %s", dir, strerror(errno));
+    cert_path(crt, dir, "ca", "crt");
+    cert_path(key, dir, "ca", "key");
+    if (!asked->renew && (access(crt, F_OK) == 0 || access(key, F_OK) == 0))
+        return usage_error("there is an authority in %s already; issue certificates with: holdfast "
+                           "cert issue NAME HOST, extend its life with: holdfast cert init --renew",
+                           dir);
+    if (!make_authority(asked, crt, key, why))
+        return usage_error("%s", why);
+    if (strcmp(dir, ".") != 0)
+        snprintf(where, sizeof where, " --dir=%s", dir);
+    if (asked->renew) {
+        printf("%s: the same authority with a new expiry date; copy it to every node and client\n",
+               crt);
+        return COMMAND_OK;
+    }
+    printf("%s: the authority's certificate, for every node and client\n"
+           "%s: its key, which signs certificates: no node needs it, keep it private\n"
+           "Next, for each node, with all names and addresses by which it is reached:\n"
+           "  holdfast cert issue%s db1 10.0.0.1\n",
+           crt, key, where);
+    return COMMAND_OK;
+}
+
+/* ---- holdfast cert issue */
+
+/* The hosts follow the name; a renewed certificate keeps its own, too. */
+static bool read_names(const struct cert_asked *asked, int argc, char **argv, const char *crt,
+                       struct cert_names *names, char *why)
+{
+    if (asked->renew) {
+        X509 *before = cert_read(crt);
+        if (before == NULL)
+            return reject(why, "there is no certificate %s to renew; leave out --renew", crt);
+        cert_names_of(before, names);
+        names->serves = (X509_get_extended_key_usage(before) & XKU_SSL_SERVER) != 0;
+        X509_free(before);
+    }
+    names->serves = names->serves || argc > 1;
+    for (int i = 0; i < argc; i++) {
+        if (!cert_names_add(names, argv[i], why))
+            return false;
+    }
+    return true;
+}
+
+bool cert_open_authority(const char *dir, struct cert_authority *out, char *why)
+{
+    char crt[CERT_PATH_MAX], key[CERT_PATH_MAX];
+    cert_path(crt, dir, "ca", "crt");
+    cert_path(key, dir, "ca", "key");
+    *out = (struct cert_authority) { .certificate = cert_read(crt) };
+    if (out->certificate == NULL)
+        return reject(why,
+                      "there is no authority in %s: create one with holdfast cert init, or name "
+                      "its directory with --dir",
+                      dir);
+    out->key = read_key(key, why);
+    bool fine = out->key != NULL && (X509_check_private_key(out->certificate, out->key) == 1 ||
+                                     reject(why, "%s is not the key of %s", key, crt));
+    if (!fine)
+        cert_close_authority(out);
+    return fine;
+}
+
+void cert_close_authority(struct cert_authority *authority)
+{
+    X509_free(authority->certificate);
+    EVP_PKEY_free(authority->key);
+}
+
+static bool issue(const struct cert_asked *asked, const struct cert_names *names, const char *crt,
+                  const char *key_path, char *why)
+{
+    struct cert_authority ca;
+    if (!cert_open_authority(asked->dir, &ca, why))
+        return false;
+    X509 *certificate = X509_new();
+    EVP_PKEY *key = take_key(key_path, asked->renew, why);
+    bool fine = key != NULL;
+    if (fine && !fill_member(certificate, key, ca.certificate, ca.key, names,
+                             asked->valid_ms != 0 ? asked->valid_ms : DAYS * DAY_MS))
+        fine = reject(why, "cannot create the certificate: %s", cert_reason());
+    fine = fine && write_certificate(crt, certificate, asked->renew, why);
+    X509_free(certificate);
+    EVP_PKEY_free(key);
+    cert_close_authority(&ca);
+    return fine;
+}
+
+int cert_issue(const struct cert_asked *asked, int argc, char **argv)
+{
+    char crt[CERT_PATH_MAX], key[CERT_PATH_MAX], ca[CERT_PATH_MAX], why[WHY_MAX];
+    struct cert_names names = { .n = 0 };
+    if (!value_name(argv[0], names.name, why))
+        return usage_error("%s; the hosts and addresses go after the name", why);
+    if (strcmp(names.name, "ca") == 0)
+        return usage_error("ca is the authority's own name: choose another");
+    cert_path(crt, asked->dir, names.name, "crt");
+    cert_path(key, asked->dir, names.name, "key");
+    cert_path(ca, asked->dir, "ca", "crt");
+    if (!asked->renew && (access(crt, F_OK) == 0 || access(key, F_OK) == 0))
+        return usage_error("%s already has a certificate; to renew it, keeping its names and "
+                           "adding any you give: holdfast cert issue --renew %s%s",
+                           names.name, names.name, argc > 1 ? " HOST..." : "");
+    if (!read_names(asked, argc, argv, crt, &names, why) || !issue(asked, &names, crt, key, why))
+        return usage_error("%s", why);
+    printf("%s and %s: for", crt, key);
+    for (unsigned i = 0; i < names.n; i++)
+        printf(" %s", strchr(names.hosts[i], ':') + 1);
+    if (asked->renew)
+        printf("\nCopy %s over the old certificate; nodes reload it automatically.\n", crt);
+    else if (names.serves)
+        printf("\nFor a node: holdfast server --tls-cert=%s --tls-key=%s ...\n", crt, key);
+    else
+        printf("\nFor a client of nodes with --tls-client-ca=%s: holdfast status --cacert=%s "
+               "--cert=%s --key=%s\n"
+               "For a node, add the names and addresses by which it is reached.\n",
+               ca, ca, crt, key);
+    return COMMAND_OK;
+}

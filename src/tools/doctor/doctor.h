@@ -1,0 +1,131 @@
+/* doctor.h - `holdfast doctor`: checks a data directory or a cluster, and reports what
+ * is wrong and what to do. */
+#ifndef TOOLS_DOCTOR_DOCTOR_H
+#define TOOLS_DOCTOR_DOCTOR_H
+
+#include "../offline.h"
+#include "../readonly_walk.h"
+
+#include <holdfast/connect.h>
+#include <holdfast/json.h>
+#include <holdfast/readonly.h>
+#include <holdfast/text.h>
+
+/* ---- doctor_report.c: findings */
+
+enum severity { FINDING_OK, FINDING_WARNING, FINDING_PROBLEM, SEVERITIES };
+
+struct report {
+    FILE *out;
+    struct json *bundle; /* an open array that gets each finding, too; or NULL */
+    bool json;
+    bool progress; /* on a terminal: progress of a long scan */
+    unsigned n[SEVERITIES];
+    uint64_t shown_us; /* when the progress was last shown; 0: it is not on the screen */
+};
+
+/* One line.  `todo`: what to do, "" if nothing. */
+void report_find(struct report *report, enum severity severity, const char *about, const char *todo,
+                 const char *format, ...) __attribute__((format(printf, 5, 6)));
+#define problem(report, about, todo, ...)                                                          \
+    report_find(report, FINDING_PROBLEM, about, todo, __VA_ARGS__)
+#define warning(report, about, todo, ...)                                                          \
+    report_find(report, FINDING_WARNING, about, todo, __VA_ARGS__)
+#define fine(report, about, ...) report_find(report, FINDING_OK, about, "", __VA_ARGS__)
+void report_progress(struct report *report, const char *what, uint64_t done, uint64_t all);
+/* Prints the summary; returns the exit status. */
+int report_end(struct report *report);
+
+/* ---- doctor_bundle.c: one JSON document for a bug report */
+
+struct bundle {
+    const char *path;
+    FILE *file;
+    struct json json;
+};
+
+/* Creates the file and begins the findings.  Both print why they return false. */
+bool bundle_open(struct bundle *bundle, const char *path);
+bool bundle_close(struct bundle *bundle);
+
+/* ---- offline */
+
+struct patient {
+    struct report *report;
+    char path[OPTION_PATH_MAX];
+    struct directory_scan directory;
+    struct look *log, *state; /* NULL: cannot be read */
+    uint64_t base, base_term; /* before the state was read */
+    uint64_t applied;         /* of the state */
+    bool applied_known;
+    uint64_t install; /* 0: no snapshot was ever to be installed */
+};
+
+int doctor_offline(struct report *report, const char *path);
+void doctor_check_meta(struct patient *patient); /* identities, marks, space, readers */
+void doctor_check_log(struct patient *patient);
+void doctor_check_state(struct patient *patient);
+
+/* Reports a page that cannot be read (tool_guard).  In doctor_report.c. */
+void doctor_guard(const struct patient *patient, enum readonly_env which);
+
+extern const char doctor_replace[]; /* what to do about a node whose data is damaged */
+
+/* ---- online: observations of a cluster, and their diagnosis */
+
+struct seen_node {
+    char url[HOLDFAST_URL_MAX];
+    bool answers;
+    char why[HOLDFAST_MESSAGE_MAX]; /* it does not */
+    char id[20], name[NODE_NAME_MAX + 1], cluster[20], recovered_from[20], state[16], leader[20],
+        digest[20], version[32], alarms[128];
+    uint64_t term, commit, applied;
+    uint64_t heartbeat_ms;
+    uint64_t log_write_us; /* 0, UINT64_MAX: not known */
+    double round_trip_us, clock_ahead_ms; /* compared with a majority, as it has measured */
+    bool stopping, fetching;
+    bool waits; /* for the other first members of a new cluster */
+    bool clock_known;
+    int64_t clock_ms;     /* ahead of ours, */
+    int64_t clock_off_ms; /* possible error */
+};
+
+struct seen_member { /* as the leader sees it */
+    char id[20], name[NODE_NAME_MAX + 1], role[16], http_addr[ADDRESS_MAX + 1],
+        raft_addr[ADDRESS_MAX + 1];
+    uint64_t match, lag, silence_ms; /* UINT64_MAX: not known */
+    bool stuck;                      /* lag did not shrink between two samples */
+};
+
+struct seen_cluster {
+    uint32_t n_nodes, n_members;
+    struct seen_node nodes[HOLDFAST_NODES_MAX];
+    struct seen_member members[MEMBERS_MAX];
+    bool from_leader; /* the leader's view is available */
+    char id[20];      /* of the members' cluster; "": unknown */
+    char refused[512], hint[512]; /* why access was denied; "": it was not */
+};
+
+/* Ends the findings, and adds what each node reports. */
+void bundle_add_nodes(struct json *bundle, struct holdfast *db, const struct seen_cluster *cluster,
+                      uint32_t timeout_ms);
+
+int doctor_online(struct report *report, struct connect *connect, uint32_t timeout_ms);
+/* Parses a /status response; false if it is invalid. */
+bool doctor_read_status(struct holdfast_bytes json, uint64_t before_ms, uint64_t after_ms,
+                        struct seen_node *out);
+/* Parses a /cluster/info response. */
+void doctor_read_info(struct holdfast_bytes json, struct seen_cluster *out);
+/* Nodes of two clusters respond: true if the first cluster is the one to diagnose.  Both have the
+ * same list of nodes. */
+bool doctor_prefers(const struct seen_cluster *one, const struct seen_cluster *other);
+/* The node responds and belongs to the cluster being diagnosed. */
+bool doctor_takes_part(const struct seen_cluster *cluster, const struct seen_node *node);
+/* A member silent for longer counts as unreachable. */
+uint64_t doctor_heard_ms(const struct seen_cluster *cluster);
+/* The leader reaches exactly the members that we reach.  If not, a member may just have
+ * started or stopped. */
+bool doctor_views_agree(const struct seen_cluster *cluster);
+void doctor_diagnose(struct report *report, const struct seen_cluster *cluster);
+
+#endif

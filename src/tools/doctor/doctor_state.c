@@ -1,0 +1,63 @@
+/* doctor_state.c - runs the state verifier on a data directory, and turns its results into
+ * findings. */
+#include "doctor.h"
+
+#include <holdfast/node.h>
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+enum { DAMAGE_SHOWN_MAX = 10, KEY_SHOWN_MAX = 128 };
+
+struct state_check {
+    struct report *report;
+    struct verifier verifier;
+    uint64_t expected_keys;
+};
+
+static void on_row(void *arg, enum state_table table, struct slice key, const char *damage)
+{
+    static const char *const row_names[STATE_TABLES] = {
+        [TABLE_META] = "metadata row",
+        [TABLE_KV] = "value of key",
+        [TABLE_MEMBERS] = "announcement of member",
+        [TABLE_AUTH] = "role, token, lease or idempotency key",
+        [TABLE_HISTORY] = "list of changes",
+    };
+    struct state_check *check = arg;
+    char *quoted = NULL;
+    size_t size;
+    if (table == TABLE_KV)
+        report_progress(check->report, "state", check->verifier.keys, check->expected_keys);
+    if (damage == NULL || check->verifier.damaged_rows > DAMAGE_SHOWN_MAX)
+        return;
+    FILE *text = open_memstream(&quoted, &size);
+    text_quote(text, key, KEY_SHOWN_MAX);
+    fclose(text);
+    problem(check->report, "state", doctor_replace, "the %s %s %s", row_names[table], quoted,
+            damage);
+    free(quoted);
+}
+
+void doctor_check_state(struct patient *patient)
+{
+    struct state_check check = { .report = patient->report };
+    struct verifier *verifier = &check.verifier;
+    if (patient->state == NULL)
+        return;
+    doctor_guard(patient, READONLY_STATE);
+    if (readonly_begin(patient->state) == OK)
+        readonly_number(patient->state, "keys", &check.expected_keys);
+    readonly_end(patient->state);
+    verifier_init(verifier, &node_state_checks);
+    verifier->on_row = on_row;
+    verifier->arg = &check;
+    if (readonly_verify(patient->state, verifier) != OK)
+        problem(check.report, "state", doctor_replace, "%s", verifier->fault);
+    else
+        fine(check.report, "state",
+             "%" PRIu64 " keys at entry %" PRIu64 ", all match their checksums; %s %016" PRIx64,
+             verifier->keys, verifier->info.index,
+             verifier->has_digest ? "the digest matches:" : "no digest is recorded; it would be",
+             verifier->digest);
+}

@@ -1,0 +1,64 @@
+/* inspect.h - `holdfast inspect`: decodes a data directory for operators and scripts. */
+#ifndef TOOLS_INSPECT_INSPECT_H
+#define TOOLS_INSPECT_INSPECT_H
+
+#include "../offline.h"
+#include "../readonly_walk.h"
+
+#include <holdfast/json.h>
+#include <holdfast/readonly.h>
+#include <holdfast/text.h>
+
+enum { INSPECT_VIEW_US = 50 * 1000 };
+
+struct inspect {
+    char path[OPTION_PATH_MAX]; /* of the node's directory */
+    bool json;
+    uint64_t from, to, limit; /* UINT64_MAX: no bound */
+    struct slice prefix;
+    size_t table;     /* enum state_table */
+    uint64_t damaged; /* damaged items found */
+    FILE *out;        /* buffers output while a view is open */
+    char *text;
+    size_t text_size;
+};
+
+/* Each returns an exit status, and reports its errors. */
+int inspect_log(struct inspect *inspect);
+int inspect_state(struct inspect *inspect);
+int inspect_meta(struct inspect *inspect);
+
+/* On failure, prints an error and sets *status to the exit status. */
+struct look *inspect_open(struct inspect *inspect, enum readonly_env which, int *status);
+/* Prints what was written to inspect->out. */
+void inspect_print(struct inspect *inspect);
+/* The same, and closes.  Returns `status`, or says what failed. */
+int inspect_close(struct inspect *inspect, struct look *look, const char *what, enum err err,
+                  int status);
+
+/* inspect_auth.c: roles and tokens, without the digests of secrets.  `bytes`: a command that sets
+ * one. */
+void inspect_write_role(FILE *out, struct slice bytes);
+void inspect_write_role_json(struct json *json, struct slice bytes);
+void inspect_write_edit(FILE *out, struct slice bytes);
+void inspect_write_edit_json(struct json *json, struct slice bytes);
+void inspect_write_token(FILE *out, struct slice bytes);
+void inspect_write_token_json(struct json *json, struct slice bytes);
+void inspect_write_lease(FILE *out, const struct lease_info *lease);
+void inspect_write_lease_json(struct json *json, const struct lease_info *lease);
+
+/* inspect_idempotency.c; with `json` nothing is written to `out`. */
+void inspect_write_once(FILE *out, struct json *json, const struct idempotency *idempotency);
+bool inspect_is_answer(const struct readonly_item *item);
+void inspect_write_answer(FILE *out, struct json *json, const struct readonly_item *item);
+
+/* inspect_history.c: a part of a revision's changes (changes.h). */
+void inspect_write_changes(FILE *out, struct slice part);
+void inspect_write_changes_json(struct json *json, struct slice part);
+
+/* One line for one entry, with its newline; `ops` has BATCH_OPS_MAX elements. */
+void inspect_write_entry(FILE *out, bool json, const struct readonly_entry *entry,
+                         struct kv_op *ops);
+void inspect_write_item(FILE *out, bool json, const struct readonly_item *item);
+
+#endif

@@ -1,0 +1,488 @@
+/* inspect_log.c - `holdfast inspect log`: a line for each entry. */
+#include "inspect.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+enum { OPS_SHOWN_MAX = 8, PREVIEW_MAX = 48 };
+
+/* ---- operations */
+
+static const char *op_name(enum kv_op_type type)
+{
+    switch (type) {
+    case KV_SET:
+        return "set";
+    case KV_DELETE:
+        return "delete";
+    case KV_DELETE_PREFIX:
+        return "delete-prefix";
+    case KV_GET:
+        return "get";
+    case KV_ADD:
+        return "add";
+    case KV_LIST:
+        return "list";
+    case KV_COMPARE:
+        return "compare";
+    case KV_COMPARE_PREFIX:
+        return "compare_prefix";
+    case KV_RANGE:
+        return "range";
+    case KV_DELETE_RANGE:
+        return "delete-range";
+    case KV_GUARD:
+        return "guard";
+    case KV_SKIP:
+        return "skip";
+    }
+    return "?";
+}
+
+static const char *const aspects[] = {
+    [ASPECT_EXISTS] = "exists",     [ASPECT_VALUE] = "value",
+    [ASPECT_REVISION] = "revision", [ASPECT_CREATE_REVISION] = "create_revision",
+    [ASPECT_VERSION] = "version",   [ASPECT_LEASE] = "lease"
+};
+static const char *const relations[] = {
+    [RELATION_EQ] = "=",   [RELATION_NE] = "!=", [RELATION_LT] = "<",
+    [RELATION_LTE] = "<=", [RELATION_GT] = ">",  [RELATION_GTE] = ">="
+};
+
+static void write_keys(FILE *out, const struct kv_op *op)
+{
+    text_quote(out, op->key, PREVIEW_MAX);
+    fputs(op->ranged ? ".." : "", out);
+    if (op->end.size > 0)
+        text_quote(out, op->end, PREVIEW_MAX);
+}
+
+static void write_comparison(FILE *out, const struct kv_op *op)
+{
+    fputs(op->type == KV_COMPARE_PREFIX ? "each " : "", out);
+    write_keys(out, op);
+    if (op->aspect == ASPECT_EXISTS) {
+        fputs(op->number != 0 ? " exists" : " is absent", out);
+        return;
+    }
+    fprintf(out, " %s %s ", aspects[op->aspect], relations[op->relation]);
+    if (op->aspect == ASPECT_VALUE)
+        text_quote(out, op->value, PREVIEW_MAX);
+    else
+        fprintf(out, "%" PRIu64, op->number);
+}
+
+static void write_op(FILE *out, const struct kv_op *op)
+{
+    char size[TEXT_SIZE_MAX];
+    if (op->type == KV_GUARD || op->type == KV_SKIP)
+        fprintf(out, op->type == KV_GUARD ? "skip %u unless " : "skip %u", op->skip);
+    if (op->type == KV_SKIP)
+        return;
+    if (op->aspect != 0) {
+        write_comparison(out, op);
+        return;
+    }
+    fprintf(out, "%s ", op_name(op->type));
+    write_keys(out, op);
+    if (op->type == KV_ADD)
+        fprintf(out, " %+" PRId64, (int64_t)op->number);
+    if (op->type == KV_SET) {
+        text_size(op->value.size, size);
+        fprintf(out, " = %s ", size);
+        text_quote(out, op->value, PREVIEW_MAX);
+    }
+    if (op->lease != 0)
+        fprintf(out, " with lease %016" PRIx64, op->lease);
+    if (op->ttl_ms != 0)
+        fprintf(out, " of %" PRIu64 " ms", op->ttl_ms);
+    if (op->condition == CONDITION_EXISTS)
+        fputs(" if it exists", out);
+    else if (op->condition == CONDITION_REVISION && op->revision == 0)
+        fputs(" if absent", out);
+    else if (op->condition == CONDITION_REVISION)
+        fprintf(out, " if at revision %" PRIu64, op->revision);
+}
+
+static void write_op_json(struct json *json, const struct kv_op *op)
+{
+    json_open(json, NULL, '{');
+    json_text(json, "op", op_name(op->type));
+    json_bytes(json, kv_op_has_prefix(op) ? "prefix" : "key", op->key);
+    if (op->type == KV_ADD) {
+        char by[24];
+        snprintf(by, sizeof by, "%" PRId64, (int64_t)op->number);
+        json_digits(json, "by", slice_text(by));
+    }
+    if (op->type == KV_LIST)
+        json_u64(json, "limit", op->number);
+    if (op->ranged)
+        json_bytes(json, "end", op->end);
+    if (op->skip > 0)
+        json_u64(json, "skip", op->skip);
+    if (op->aspect != 0) {
+        json_text(json, "aspect", aspects[op->aspect]);
+        json_text(json, "relation", relations[op->relation]);
+        if (op->aspect != ASPECT_VALUE)
+            json_u64(json, "number", op->number);
+    }
+    if (op->type == KV_SET || op->aspect == ASPECT_VALUE)
+        json_bytes(json, "value", op->value);
+    if (op->lease != 0)
+        json_id(json, "lease", op->lease);
+    if (op->ttl_ms != 0)
+        json_u64(json, "ttl_ms", op->ttl_ms);
+    if (op->condition == CONDITION_REVISION)
+        json_u64(json, "if_revision", op->revision);
+    if (op->condition == CONDITION_EXISTS)
+        json_bool(json, "if_exists", true);
+    json_close(json, '}');
+}
+
+/* ---- configurations */
+
+static const char *role_of(const struct raft_member *member)
+{
+    return member->leaving ? "leaving" : member->voter ? "voter" : "learner";
+}
+
+static void write_configuration(FILE *out, const struct configuration *c)
+{
+    fputs(c->members.joint ? "joint:" : "members:", out);
+    for (uint32_t i = 0; i < c->members.n; i++) {
+        const struct raft_member *member = &c->members.at[i];
+        fprintf(out, "%s %016" PRIx64 " %s %s", i > 0 ? "," : "", member->id, c->raft_addr[i],
+                role_of(member));
+        if (member->old_voter)
+            fputs(" old-voter", out);
+        if (c->stays[i])
+            fputs(" stays-learner", out);
+        if (c->replaces[i] != 0)
+            fprintf(out, " replaces %016" PRIx64, c->replaces[i]);
+    }
+}
+
+static void write_configuration_json(struct json *json, const struct configuration *c)
+{
+    json_bool(json, "joint", c->members.joint);
+    json_open(json, "members", '[');
+    for (uint32_t i = 0; i < c->members.n; i++) {
+        json_open(json, NULL, '{');
+        json_id(json, "id", c->members.at[i].id);
+        json_text(json, "raft_addr", c->raft_addr[i]);
+        json_text(json, "role", role_of(&c->members.at[i]));
+        json_bool(json, "old_voter", c->members.at[i].old_voter);
+        json_bool(json, "stays_learner", c->stays[i]);
+        if (c->replaces[i] != 0)
+            json_id(json, "replaces", c->replaces[i]);
+        json_close(json, '}');
+    }
+    json_close(json, ']');
+}
+
+/* ---- entries */
+
+struct decoded {
+    enum { NOOP, BATCH, TXN, ANNOUNCE, AUTH, CONFIGURATION, NO_COMMAND, DAMAGED } kind;
+    struct command command;
+    struct configuration configuration;
+};
+
+static const char *const kinds[] = { "noop", "batch",   "txn",     "announce",
+                                     "auth", "members", "unknown", "damaged" };
+
+static void decode(const struct readonly_entry *entry, struct kv_op *ops, struct decoded *out)
+{
+    const struct record *record = &entry->record;
+    if (entry->err != OK) {
+        out->kind = DAMAGED;
+    } else if (record->kind == RAFT_NOOP) {
+        out->kind = NOOP;
+    } else if (record->kind == RAFT_MEMBERS) {
+        enum err err = configuration_decode(record->payload, &out->configuration);
+        out->kind = err == OK ? CONFIGURATION : NO_COMMAND;
+    } else {
+        enum err err = command_decode(record->payload, ops, &out->command);
+        out->kind = err != OK                                 ? NO_COMMAND
+                    : out->command.type == COMMAND_BATCH    ? BATCH
+                    : out->command.type == COMMAND_PROGRAM  ? BATCH
+                    : out->command.type == COMMAND_TXN      ? TXN
+                    : out->command.type == COMMAND_ANNOUNCE ? ANNOUNCE
+                                                            : AUTH;
+    }
+}
+
+static void write_auth(FILE *out, const struct command *command)
+{
+    switch (command->type) {
+    case COMMAND_SET_ROLE:
+        fputs("set ", out);
+        inspect_write_role(out, command->subject);
+        break;
+    case COMMAND_SET_TOKEN:
+        fputs("set ", out);
+        inspect_write_token(out, command->subject);
+        break;
+    case COMMAND_EDIT_AUTH:
+        inspect_write_edit(out, command->subject);
+        break;
+    case COMMAND_DELETE_ROLE:
+    case COMMAND_DELETE_TOKEN:
+        fprintf(out, "delete %s %.*s", command->type == COMMAND_DELETE_ROLE ? "role" : "token",
+                (int)command->subject.size, (const char *)command->subject.data);
+        break;
+    case COMMAND_SET_LEASE:
+    case COMMAND_END_LEASE:
+        fputs(command->type == COMMAND_END_LEASE ? "end " : "set ", out);
+        inspect_write_lease(out, &command->lease);
+        break;
+    case COMMAND_COMPACT:
+        fprintf(out, "compact at revision %" PRIu64, command->revision);
+        break;
+    default:
+        fputs("clock update for token expiry", out);
+    }
+}
+
+static void write_auth_json(struct json *json, const struct command *command)
+{
+    if (command->type == COMMAND_SET_ROLE)
+        inspect_write_role_json(json, command->subject);
+    else if (command->type == COMMAND_EDIT_AUTH)
+        inspect_write_edit_json(json, command->subject);
+    else if (command->type == COMMAND_SET_TOKEN)
+        inspect_write_token_json(json, command->subject);
+    else if (command->type == COMMAND_SET_LEASE || command->type == COMMAND_END_LEASE)
+        inspect_write_lease_json(json, &command->lease);
+    else if (command->type == COMMAND_COMPACT)
+        json_u64(json, "compact", command->revision);
+    else if (command->type != COMMAND_TIME)
+        json_bytes(json, command->type == COMMAND_DELETE_ROLE ? "delete_role" : "delete_token",
+                   command->subject);
+}
+
+/* Prints as many operations from `first` to `end` as fit. */
+static void write_ops(FILE *out, const struct command *command, uint32_t first, uint32_t end)
+{
+    uint32_t n = end - first;
+    for (uint32_t i = 0; i < n && i < OPS_SHOWN_MAX; i++) {
+        fputs(i > 0 ? "; " : "", out);
+        write_op(out, &command->ops[first + i]);
+    }
+    if (n > OPS_SHOWN_MAX)
+        fprintf(out, "; and %" PRIu32 " more", n - OPS_SHOWN_MAX);
+}
+
+static void write_txn(FILE *out, const struct command *command)
+{
+    uint32_t behind_then = command->n_if + command->n_then;
+    fputs("if ", out);
+    write_ops(out, command, 0, command->n_if);
+    fputs(" then ", out);
+    write_ops(out, command, command->n_if, behind_then);
+    fputs(" else ", out);
+    write_ops(out, command, behind_then, command->n);
+}
+
+static void write_ops_json(struct json *json, const char *name, const struct command *command,
+                           uint32_t first, uint32_t end)
+{
+    json_open(json, name, '[');
+    for (uint32_t i = first; i < end; i++)
+        write_op_json(json, &command->ops[i]);
+    json_close(json, ']');
+}
+
+static void write_what(FILE *out, const struct decoded *decoded)
+{
+    const struct command *command = &decoded->command;
+    if ((decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH) &&
+        command->as != 0)
+        fprintf(out, "by token %016" PRIx64 ": ", command->as);
+    switch (decoded->kind) {
+    case NOOP:
+        fputs("a leader's first entry", out);
+        break;
+    case BATCH:
+        write_ops(out, command, 0, command->n);
+        break;
+    case TXN:
+        write_txn(out, command);
+        break;
+    case ANNOUNCE:
+        fprintf(out, "%016" PRIx64 " is ", command->member.id);
+        text_quote(out, command->member.name, PREVIEW_MAX);
+        fprintf(out, ", raft %.*s, http %.*s", (int)command->member.raft_addr.size,
+                (const char *)command->member.raft_addr.data, (int)command->member.http_addr.size,
+                (const char *)command->member.http_addr.data);
+        break;
+    case AUTH:
+        write_auth(out, command);
+        break;
+    case CONFIGURATION:
+        write_configuration(out, &decoded->configuration);
+        break;
+    case NO_COMMAND:
+        fputs("a command unknown to this version; it changes nothing", out);
+        break;
+    case DAMAGED:
+        fputs("does not match its checksum", out);
+        break;
+    }
+    if (decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH)
+        inspect_write_once(out, NULL, &command->idempotency);
+}
+
+static void write_json(FILE *out, const struct readonly_entry *entry, const struct decoded *decoded)
+{
+    struct json json;
+    char time[TEXT_TIME_MAX];
+    json_init_object(&json);
+    json_u64(&json, "index", entry->index);
+    json_text(&json, "kind", kinds[decoded->kind]);
+    json_u64(&json, "size", entry->bytes.size);
+    if (decoded->kind == DAMAGED) {
+        json_bool(&json, "damaged", true);
+    } else {
+        json_u64(&json, "term", entry->record.term);
+        json_u64(&json, "time_ms", entry->record.time_ms);
+        text_time(entry->record.time_ms, time);
+        json_text(&json, "time", time);
+    }
+    const struct command *command = &decoded->command;
+    if ((decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH) &&
+        command->as != 0)
+        json_id(&json, "by_token", command->as);
+    if (decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH)
+        inspect_write_once(out, &json, &command->idempotency);
+    if (decoded->kind == BATCH) {
+        write_ops_json(&json, "ops", command, 0, command->n);
+    } else if (decoded->kind == TXN) {
+        write_ops_json(&json, "if", command, 0, command->n_if);
+        write_ops_json(&json, "then", command, command->n_if, command->n_if + command->n_then);
+        write_ops_json(&json, "else", command, command->n_if + command->n_then, command->n);
+    } else if (decoded->kind == ANNOUNCE) {
+        json_id(&json, "id", decoded->command.member.id);
+        json_bytes(&json, "name", decoded->command.member.name);
+        json_bytes(&json, "raft_addr", decoded->command.member.raft_addr);
+        json_bytes(&json, "http_addr", decoded->command.member.http_addr);
+    } else if (decoded->kind == AUTH) {
+        write_auth_json(&json, &decoded->command);
+    } else if (decoded->kind == CONFIGURATION) {
+        write_configuration_json(&json, &decoded->configuration);
+    }
+    json_close(&json, '}');
+    json_print_line(&json, out);
+    json_fini(&json);
+}
+
+void inspect_write_entry(FILE *out, bool json, const struct readonly_entry *entry,
+                         struct kv_op *ops)
+{
+    struct decoded decoded;
+    decode(entry, ops, &decoded);
+    if (json) {
+        write_json(out, entry, &decoded);
+    } else {
+        char time[TEXT_TIME_MAX] = "-", size[TEXT_SIZE_MAX], term[24] = "-";
+        text_size(entry->bytes.size, size);
+        if (entry->err == OK) {
+            text_time(entry->record.time_ms, time);
+            snprintf(term, sizeof term, "%" PRIu64, entry->record.term);
+        }
+        fprintf(out, "%-8" PRIu64 "  term %-4s %-8s  %-24s  %9s  ", entry->index, term,
+                kinds[decoded.kind], time, size);
+        write_what(out, &decoded);
+        fputc('\n', out);
+    }
+}
+
+/* ---- the walk */
+
+struct log_walk {
+    struct inspect *inspect;
+    struct kv_op *ops;
+    raft_index last; /* to be shown */
+    uint64_t shown;
+};
+
+static void write_missing(struct inspect *inspect, raft_index from, raft_index to)
+{
+    struct json json;
+    inspect->damaged += to - from + 1;
+    if (!inspect->json) {
+        fprintf(inspect->out, "%-8" PRIu64 "  missing up to %" PRIu64 "\n", from, to);
+        return;
+    }
+    json_init_object(&json);
+    json_u64(&json, "index", from);
+    json_text(&json, "kind", "missing");
+    json_u64(&json, "up_to", to);
+    json_bool(&json, "damaged", true);
+    json_close(&json, '}');
+    json_print_line(&json, inspect->out);
+    json_fini(&json);
+}
+
+static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index expected,
+                     raft_term term)
+{
+    struct log_walk *walk = arg;
+    struct inspect *inspect = walk->inspect;
+    (void)term;
+    if (entry->index > expected && expected <= walk->last)
+        write_missing(inspect, expected, entry->index > walk->last ? walk->last : entry->index - 1);
+    if (entry->index > walk->last)
+        return false;
+    inspect->damaged += entry->err != OK;
+    inspect_write_entry(inspect->out, inspect->json, entry, walk->ops);
+    return ++walk->shown < inspect->limit && entry->index < walk->last;
+}
+
+static void rest(void *arg)
+{
+    const struct log_walk *walk = arg;
+    inspect_print(walk->inspect);
+}
+
+/* False with the exit status: there is nothing to be shown. */
+static bool find_range(const struct inspect *inspect, struct look *look, raft_index *last,
+                       int *status)
+{
+    raft_index first;
+    uint64_t count, base = 0;
+    char holds[80] = "is empty";
+    if (readonly_bounds(look, &first, last, &count) != OK)
+        return true; /* the walk will hit the same error */
+    readonly_number(look, "base_index", &base);
+    *status = COMMAND_OK;
+    if (count == 0 && inspect->from == 0 && inspect->to == UINT64_MAX)
+        return false; /* nothing was ever written, or all is in the state */
+    if (count > 0 && inspect->from <= *last && inspect->to > base) {
+        *last = inspect->to < *last ? inspect->to : *last;
+        return true;
+    }
+    if (count > 0)
+        snprintf(holds, sizeof holds, "holds entries %" PRIu64 " to %" PRIu64, first, *last);
+    *status = usage_error("the log %s; choose --from and --to in that range%s", holds,
+                          base > 0 ? " (earlier entries are in the state)" : "");
+    return false;
+}
+
+int inspect_log(struct inspect *inspect)
+{
+    int status = COMMAND_OK;
+    struct look *look = inspect_open(inspect, READONLY_LOG, &status);
+    if (look == NULL)
+        return status;
+    struct log_walk log = { .inspect = inspect, .last = UINT64_MAX };
+    struct walk walk = { look, INSPECT_VIEW_US, &log, NULL, rest };
+    enum err err = readonly_begin(look);
+    bool any = err != OK || find_range(inspect, look, &log.last, &status);
+    readonly_end(look);
+    log.ops = memory_new_array(BATCH_OPS_MAX, sizeof *log.ops);
+    if (err == OK && any)
+        err = walk_log(&walk, inspect->from, on_entry);
+    free(log.ops);
+    return inspect_close(inspect, look, "log", err, status);
+}

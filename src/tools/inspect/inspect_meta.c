@@ -1,0 +1,132 @@
+/* inspect_meta.c - `holdfast inspect meta`: metadata of both environments. */
+#include "inspect.h"
+
+#include <inttypes.h>
+
+struct meta_print {
+    struct inspect *inspect;
+    struct json json;
+};
+
+static bool on_row(void *arg, struct slice key, struct slice text)
+{
+    struct meta_print *print = arg;
+    FILE *out = print->inspect->out;
+    if (print->inspect->json) {
+        char name[META_KEY_MAX + 1];
+        snprintf(name, sizeof name, "%.*s", key.size < META_KEY_MAX ? (int)key.size : META_KEY_MAX,
+                 (const char *)key.data);
+        json_bytes(&print->json, name, text);
+        return true;
+    }
+    fprintf(out, "  %-22.*s ", (int)key.size, (const char *)key.data);
+    const char *at = text.data, *end = at + text.size; /* some rows have several lines */
+    while (at < end) {
+        const char *newline = memchr(at, '\n', (size_t)(end - at));
+        const char *stop = newline != NULL ? newline : end;
+        fprintf(out, "%.*s\n", (int)(stop - at), at);
+        at = newline != NULL ? newline + 1 : end;
+        if (at < end)
+            fprintf(out, "%25s", "");
+    }
+    if (text.size == 0)
+        fputc('\n', out);
+    return true;
+}
+
+static void write_size(FILE *out, const char *what, uint64_t bytes)
+{
+    char size[TEXT_SIZE_MAX];
+    text_size(bytes, size);
+    fprintf(out, "  %-22s %s\n", what, size);
+}
+
+static const char *name_of(enum readonly_env which)
+{
+    return which == READONLY_LOG ? "log" : "state";
+}
+
+struct facts {
+    struct readonly_stats stats;
+    raft_index first, last;
+    uint64_t count;
+};
+
+static enum err write_text(struct look *look, enum readonly_env which, struct meta_print *print,
+                           const struct facts *facts)
+{
+    FILE *out = print->inspect->out;
+    const struct readonly_stats *stats = &facts->stats;
+    fprintf(out, "%s: %s/%s\n", name_of(which), print->inspect->path, name_of(which));
+    enum err err = readonly_rows(look, on_row, print);
+    if (which == READONLY_STATE)
+        fprintf(out, "  %-22s %" PRIu64 " keys, %" PRIu64 " members\n", "(entries)",
+                stats->entries[TABLE_KV], stats->entries[TABLE_MEMBERS]);
+    else if (facts->count > 0)
+        fprintf(out, "  %-22s %" PRIu64 " to %" PRIu64 " (%" PRIu64 ")\n", "(entries)",
+                facts->first, facts->last, facts->count);
+    else
+        fprintf(out, "  %-22s none\n", "(entries)");
+    fprintf(out, "  %-22s %" PRIu64 " of %" PRIu64 " bytes\n", "(pages in use)",
+            stats->page_bytes > 0 ? stats->used_bytes / stats->page_bytes : 0, stats->page_bytes);
+    write_size(out, "(file)", stats->file_bytes);
+    write_size(out, "(map)", stats->map_bytes);
+    return err;
+}
+
+static enum err write_json(struct look *look, enum readonly_env which, struct meta_print *print,
+                           const struct facts *facts)
+{
+    struct json *json = &print->json;
+    const struct readonly_stats *stats = &facts->stats;
+    json_init_object(json);
+    json_text(json, "environment", name_of(which));
+    json_text(json, "path", print->inspect->path);
+    json_open(json, "rows", '{');
+    enum err err = readonly_rows(look, on_row, print);
+    json_close(json, '}');
+    if (which == READONLY_LOG) {
+        json_u64(json, "first_index", facts->first);
+        json_u64(json, "last_index", facts->last);
+        json_u64(json, "entries", facts->count);
+    } else {
+        json_u64(json, "keys", stats->entries[TABLE_KV]);
+        json_u64(json, "members", stats->entries[TABLE_MEMBERS]);
+    }
+    json_u64(json, "used_bytes", stats->used_bytes);
+    json_u64(json, "page_bytes", stats->page_bytes);
+    json_u64(json, "file_bytes", stats->file_bytes);
+    json_u64(json, "map_bytes", stats->map_bytes);
+    json_u64(json, "transaction", stats->transaction);
+    json_close(json, '}');
+    json_print_line(json, print->inspect->out);
+    json_fini(json);
+    return err;
+}
+
+static int show(struct inspect *inspect, enum readonly_env which)
+{
+    int status = COMMAND_OK;
+    struct facts facts = { .count = 0 };
+    struct meta_print print = { .inspect = inspect };
+    struct look *look = inspect_open(inspect, which, &status);
+    if (look == NULL)
+        return status;
+    enum err err = readonly_begin(look);
+    if (err == OK)
+        err = readonly_stats(look, &facts.stats);
+    if (err == OK && which == READONLY_LOG)
+        err = readonly_bounds(look, &facts.first, &facts.last, &facts.count);
+    if (err == OK)
+        err = (inspect->json ? write_json : write_text)(look, which, &print, &facts);
+    return inspect_close(inspect, look, name_of(which), err, status);
+}
+
+int inspect_meta(struct inspect *inspect)
+{
+    int log = show(inspect, READONLY_LOG);
+    if (!inspect->json)
+        putchar('\n');
+    int state = show(inspect, READONLY_STATE);
+    return log != COMMAND_OK ? log : state;
+}

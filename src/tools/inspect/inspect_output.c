@@ -1,0 +1,48 @@
+/* inspect_output.c - what the three parts of `holdfast inspect` share: opening, errors, and output
+ * that is buffered until no view is open. */
+#include "inspect.h"
+
+#include <stdlib.h>
+
+struct look *inspect_open(struct inspect *inspect, enum readonly_env which, int *status)
+{
+    char message[STORAGE_MESSAGE_MAX], line[512];
+    struct look *look;
+    snprintf(line, sizeof line,
+             inspect->json ? "{\"damaged\":true,\"environment\":\"%s\"}\n"
+                           : "damaged: a page of the %s cannot be read\n",
+             which == READONLY_LOG ? "log" : "state");
+    tool_guard(line);
+    enum err err = readonly_open(inspect->path, which, &look, message);
+    if (err != OK) {
+        usage_error("%s", message);
+        *status = err == ERR_CORRUPT ? COMMAND_NOT_FOUND : COMMAND_USAGE;
+        return NULL;
+    }
+    inspect->out = open_memstream(&inspect->text, &inspect->text_size);
+    if (inspect->out == NULL)
+        abort();
+    return look;
+}
+
+void inspect_print(struct inspect *inspect)
+{
+    fflush(inspect->out);
+    fwrite(inspect->text, 1, inspect->text_size, stdout);
+    rewind(inspect->out);
+}
+
+int inspect_close(struct inspect *inspect, struct look *look, const char *what, enum err err,
+                  int status)
+{
+    readonly_close(look);
+    inspect_print(inspect);
+    fclose(inspect->out);
+    free(inspect->text);
+    if (err == OK)
+        return status;
+    fflush(stdout);
+    fprintf(stderr, "holdfast: the %s in %s cannot be read further: %s\n", what, inspect->path,
+            err == ERR_CORRUPT ? "a page is damaged" : err_text(err));
+    return COMMAND_NOT_FOUND;
+}

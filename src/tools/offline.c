@@ -1,0 +1,102 @@
+/* offline.c - see offline.h. */
+#include "offline.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* ---- directories */
+
+/* A Holdfast directory, even if damaged: it has the lock file or an environment. */
+static bool is_node(const char *path)
+{
+    static const char *const signs[] = { "LOCK", "log/data.mdb", "state/data.mdb" };
+    for (size_t i = 0; i < sizeof signs / sizeof signs[0]; i++) {
+        char file[OPTION_PATH_MAX + 64];
+        snprintf(file, sizeof file, "%s/%s", path, signs[i]);
+        if (access(file, F_OK) == 0)
+            return true;
+    }
+    return false;
+}
+
+static bool join(char out[OPTION_PATH_MAX], const char *path, const char *name)
+{
+    return snprintf(out, OPTION_PATH_MAX, "%s/%s", path, name) < OPTION_PATH_MAX;
+}
+
+static bool find_only(const char *data_dir, char out[OPTION_PATH_MAX])
+{
+    char names[512] = "", path[OPTION_PATH_MAX];
+    unsigned n = 0;
+    struct dirent *entry;
+    DIR *dir = opendir(data_dir);
+    if (dir == NULL) {
+        usage_error("cannot read the data directory %s: %s; name it with --data-dir", data_dir,
+                    strerror(errno));
+        return false;
+    }
+    while ((entry = readdir(dir)) != NULL) {
+        if (entry->d_name[0] == '.' || !join(path, data_dir, entry->d_name) || !is_node(path))
+            continue;
+        size_t used = strlen(names);
+        snprintf(names + used, sizeof names - used, "%s%s", n > 0 ? ", " : "", entry->d_name);
+        memcpy(out, path, sizeof path);
+        n++;
+    }
+    closedir(dir);
+    if (n > 1)
+        usage_error("%s holds the data of more than one node; choose one with --id: %s", data_dir,
+                    names);
+    else if (n == 0)
+        usage_error(
+            "%s contains no node data: no node has ever started there; name the directory "
+            "with --data-dir, and the node with --id",
+            data_dir);
+    return n == 1;
+}
+
+bool tool_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX])
+{
+    char name[NODE_NAME_MAX + 1], why[WHY_MAX];
+    if (id == NULL && is_node(data_dir) && strlen(data_dir) < OPTION_PATH_MAX) {
+        snprintf(out, OPTION_PATH_MAX, "%s", data_dir);
+        return true;
+    }
+    if (id == NULL)
+        return find_only(data_dir, out);
+    if (!value_name(id, name, why)) {
+        usage_error("--id: %s", why);
+        return false;
+    }
+    if (join(out, data_dir, name) && is_node(out))
+        return true;
+    usage_error("%s/%s contains no node data: name the directory with --data-dir, and the node "
+                "with --id",
+                data_dir, name);
+    return false;
+}
+
+/* ---- files that cannot be read */
+
+static char guard_line[1024];
+
+static void on_fault(int number)
+{
+    ssize_t written = write(STDOUT_FILENO, guard_line, strlen(guard_line));
+    (void)number;
+    _exit(written < 0 ? COMMAND_USAGE : COMMAND_NOT_FOUND);
+}
+
+void tool_guard(const char *line)
+{
+    static const int signals[] = { SIGBUS, SIGSEGV, SIGABRT };
+    struct sigaction action = { .sa_handler = line == NULL ? SIG_DFL : on_fault };
+    fflush(stdout);
+    snprintf(guard_line, sizeof guard_line, "%s", line == NULL ? "" : line);
+    for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++)
+        sigaction(signals[i], &action, NULL);
+}

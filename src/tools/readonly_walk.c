@@ -1,0 +1,131 @@
+/* readonly_walk.c - see readonly_walk.h. */
+#include "readonly_walk.h"
+
+#include <holdfast/clock.h>
+
+enum { VIEW_BYTES = 1024 * 1024 }; /* if they are gathered to be printed */
+
+/* What both walks need within a view. */
+struct view {
+    struct walk *walk;
+    uint64_t began_us;
+    size_t bytes;
+    bool paused, ended;
+};
+
+static enum err begin_view(struct view *view)
+{
+    view->began_us = clock_monotonic_us();
+    view->bytes = 0;
+    view->paused = false;
+    enum err err = readonly_begin(view->walk->look);
+    if (err == OK && view->walk->begin != NULL)
+        view->walk->begin(view->walk->arg, view->walk->look);
+    return err;
+}
+
+static void end_view(struct view *view)
+{
+    readonly_end(view->walk->look);
+    if (view->walk->rest != NULL)
+        view->walk->rest(view->walk->arg);
+}
+
+/* False: the view ends, or the walk. */
+static bool goes_on(struct view *view, bool wanted, size_t bytes)
+{
+    view->ended = !wanted;
+    view->bytes += bytes;
+    view->paused = (view->walk->rest != NULL && view->bytes > VIEW_BYTES) ||
+                   clock_monotonic_us() - view->began_us > view->walk->view_us;
+    return !view->ended && !view->paused;
+}
+
+/* ---- the log */
+
+struct log_walk {
+    struct view view;
+    walk_entry_fn *fn;
+    raft_index next;
+    raft_term term; /* of the entry before, in this view */
+};
+
+static bool on_entry(void *arg, const struct readonly_entry *entry)
+{
+    struct log_walk *log = arg;
+    bool goes = true;
+    if (entry->index >= log->next) { /* the previous entry is read only for its term */
+        goes = goes_on(&log->view, log->fn(log->view.walk->arg, entry, log->next, log->term),
+                       entry->bytes.size);
+        log->next = entry->index + 1;
+    }
+    log->term = entry->err == OK ? entry->record.term : log->term;
+    return goes;
+}
+
+enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn)
+{
+    struct log_walk log = { .view = { .walk = walk, .paused = true }, .fn = fn, .next = first };
+    enum err err = OK;
+    while (err == OK && log.view.paused && !log.view.ended) {
+        uint64_t base = 0;
+        err = begin_view(&log.view);
+        if (err != OK)
+            break;
+        /* Between two views the node may have trimmed the head, or replaced the tail. */
+        log.term = 0;
+        readonly_number(walk->look, "base_index", &base);
+        if (log.next <= base + 1) {
+            log.next = base + 1;
+            readonly_number(walk->look, "base_term", &log.term);
+        }
+        err = readonly_entries(walk->look, log.next > base + 1 ? log.next - 1 : log.next, on_entry,
+                               &log);
+        end_view(&log.view);
+    }
+    return err;
+}
+
+/* ---- the state */
+
+struct state_walk {
+    struct view view;
+    readonly_item_fn *fn;
+    struct slice prefix;
+    unsigned char key[KEY_SIZE_MAX]; /* the last one */
+    size_t key_size;
+};
+
+static bool on_item(void *arg, const struct readonly_item *item)
+{
+    struct state_walk *state = arg;
+    if (!slice_has_prefix(item->key, state->prefix) || item->key.size > sizeof state->key)
+        return false;
+    memcpy(state->key, item->key.data, item->key.size);
+    state->key_size = item->key.size;
+    return goes_on(&state->view, state->fn(state->view.walk->arg, item), item->content.size);
+}
+
+enum err walk_state(struct walk *walk, enum state_table table, struct slice prefix,
+                    readonly_item_fn *fn)
+{
+    struct state_walk state = { .view = { .walk = walk, .paused = true },
+                                .fn = fn,
+                                .prefix = prefix };
+    enum err err = OK;
+    if (prefix.size > KEY_SIZE_MAX)
+        return OK; /* no key is this long */
+    while (err == OK && state.view.paused && !state.view.ended) {
+        unsigned char from[KEY_SIZE_MAX]; /* state.key changes during the walk */
+        bool behind = state.key_size > 0;
+        size_t size = behind ? state.key_size : prefix.size;
+        if (size > 0)
+            memcpy(from, behind ? state.key : prefix.data, size);
+        err = begin_view(&state.view);
+        if (err != OK)
+            break;
+        err = readonly_items(walk->look, table, slice_of(from, size), behind, on_item, &state);
+        end_view(&state.view);
+    }
+    return err;
+}

@@ -1,0 +1,29 @@
+/* readonly_walk.h - iterates over a log or a state in short-lived views.
+ *
+ * A view pins the pages of the environment, and a running node needs them back.  So results are
+ * printed between two views: the reader of our output may be slow. */
+#ifndef TOOLS_READONLY_WALK_H
+#define TOOLS_READONLY_WALK_H
+
+#include <holdfast/readonly.h>
+
+struct walk {
+    struct look *look;
+    uint64_t view_us;                            /* how long a view may last */
+    void *arg;                                   /* of all callbacks */
+    void (*begin)(void *arg, struct look *look); /* a view begins; or NULL */
+    void (*rest)(void *arg);                     /* after each view; or NULL */
+};
+
+/* Returns false to end the walk.  `expected`: the next expected index; `term`: that of the entry
+ * before, 0 if that is not known. */
+typedef bool walk_entry_fn(void *arg, const struct readonly_entry *entry, raft_index expected,
+                           raft_term term);
+/* From `first` on, or from the first entry that the log should hold. */
+MUST_CHECK enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn);
+
+/* The items of a table whose keys begin with `prefix`. */
+MUST_CHECK enum err walk_state(struct walk *walk, enum state_table table, struct slice prefix,
+                               readonly_item_fn *fn);
+
+#endif

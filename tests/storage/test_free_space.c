@@ -1,0 +1,176 @@
+/* test_free_space.c - what other processes read in a store's files is seen, counted, and waited for; who has
+ * died is forgotten. */
+#include "harness.h"
+
+#include <lmdb.h>
+
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { SIZE = 100 * 1000, MAP = 8 * 1024 * 1024 };
+
+static struct harness h;
+static raft_index written;
+static uint32_t jobs;
+
+/* A process that reads the log, and stops within its transaction. */
+static pid_t start_reader(const char *name)
+{
+    char path[128];
+    int ends[2];
+    snprintf(path, sizeof path, "%s/%s", h.dir, name);
+    ck_assert_int_eq(pipe(ends), 0);
+    pid_t pid = fork();
+    ck_assert_int_ge(pid, 0);
+    if (pid == 0) {
+        MDB_env *env;
+        MDB_txn *txn;
+        if (mdb_env_create(&env) != 0 || mdb_env_open(env, path, 0, 0640) != 0 ||
+            mdb_txn_begin(env, NULL, MDB_RDONLY, &txn) != 0 || write(ends[1], "", 1) != 1)
+            _exit(1);
+        for (;;)
+            pause();
+    }
+    close(ends[1]);
+    char byte;
+    ck_assert_int_eq(read(ends[0], &byte, 1), 1);
+    close(ends[0]);
+    return pid;
+}
+
+static void end_reader(pid_t pid)
+{
+    ck_assert_int_eq(kill(pid, SIGKILL), 0);
+    ck_assert_int_eq(waitpid(pid, NULL, 0), pid);
+}
+
+/* One more entry, and the one before it goes: the log stays as it is, in ever other pages. */
+static void write_entry(void)
+{
+    if (written > 0)
+        submit(&h, job_base(++jobs, written, 1));
+    written++;
+    submit(&h, job_entries(++jobs, written, 1, 1, SIZE));
+}
+
+static void count_done(void *arg, struct log_job *job)
+{
+    ++*(uint32_t *)arg;
+    log_job_free(job);
+}
+
+/* Until all have come back, or the time is over. */
+static bool all_written(unsigned ms)
+{
+    static uint32_t done;
+    for (unsigned waited = 0; waited < ms && done < jobs; waited++) {
+        nanosleep(&(struct timespec){ 0, 1000000 }, NULL);
+        h.log->ops->drain(h.log, count_done, &done);
+    }
+    return done == jobs;
+}
+
+static struct store_space room(void)
+{
+    struct log_stats stats;
+    h.log->ops->stats(h.log, &stats);
+    return stats.space;
+}
+
+static void setup(void)
+{
+    written = jobs = 0;
+    harness_init(&h, KIND_LMDB);
+    harness_close(&h);
+    struct storage_options options = { .log_map_bytes = MAP };
+    ck_assert_int_eq(data_directory_open(h.dir, &h.identity, &h.data_directory, h.message), OK);
+    ck_assert_int_eq(log_lmdb_open(h.data_directory, &options, &h.log, h.message), OK);
+    write_entry();
+    ck_assert(all_written(30000));
+}
+
+static void teardown(void)
+{
+    h.log->ops->close(h.log);
+    h.log = NULL;
+    harness_fini(&h);
+}
+
+START_TEST(pages_that_a_reader_keeps_are_no_room)
+{
+    uint64_t before = room().bytes;
+    pid_t reader = start_reader("log");
+    for (unsigned i = 0; i < 20; i++)
+        write_entry();
+    ck_assert(all_written(30000));
+    struct store_space now = room();
+    ck_assert_int_eq(now.pinned_by, reader);
+    ck_assert_uint_ge(now.pinned_bytes, 18 * SIZE);
+    ck_assert_uint_le(now.bytes + 18 * SIZE, before);
+    ck_assert_uint_eq(room().pinned_bytes, now.pinned_bytes); /* none is counted twice */
+    end_reader(reader);
+    now = room();
+    ck_assert_int_eq(now.pinned_by, 0);
+    ck_assert_uint_eq(now.pinned_bytes, 0);
+    ck_assert_uint_ge(now.bytes + 2 * SIZE, before);
+}
+END_TEST
+
+/* Each dies within a transaction; the log writes many times what its map holds. */
+START_TEST(dead_readers_keep_nothing)
+{
+    for (unsigned i = 0; i < 20; i++) {
+        end_reader(start_reader("log"));
+        for (unsigned j = 0; j < 20; j++)
+            write_entry();
+        ck_assert(all_written(30000));
+    }
+}
+END_TEST
+
+/* The map is full only because somebody reads: no write is lost or told as done, and all go on later. */
+START_TEST(a_map_that_a_reader_has_filled_is_waited_for)
+{
+    pid_t reader = start_reader("log");
+    for (unsigned i = 0; i < 200; i++)
+        write_entry();
+    ck_assert(!all_written(300));
+    end_reader(reader);
+    ck_assert(all_written(30000));
+    expect_bounds(&h, written - 1, 1, written);
+}
+END_TEST
+
+START_TEST(who_waits_for_room_can_be_closed)
+{
+    pid_t reader = start_reader("log");
+    for (unsigned i = 0; i < 200; i++)
+        write_entry();
+    h.log->ops->close(h.log);
+    end_reader(reader);
+    struct storage_options options = { .log_map_bytes = MAP };
+    ck_assert_int_eq(log_lmdb_open(h.data_directory, &options, &h.log, h.message), OK);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("storage room");
+    TCase *tcase = tcase_create("readers");
+    tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_set_timeout(tcase, 60);
+    tcase_add_test(tcase, pages_that_a_reader_keeps_are_no_room);
+    tcase_add_test(tcase, dead_readers_keep_nothing);
+    tcase_add_test(tcase, a_map_that_a_reader_has_filled_is_waited_for);
+    tcase_add_test(tcase, who_waits_for_room_can_be_closed);
+    suite_add_tcase(suite, tcase);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_NORMAL);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
