@@ -35,11 +35,11 @@ struct node_config {
      * configuration takes precedence, and this one may then be empty. */
     struct node_peer members[MEMBERS_MAX];
     uint32_t n_members;
-    bool begins;               /* they bootstrap the cluster, with this node; else it exists */
+    bool bootstraps;               /* they bootstrap the cluster, with this node; else it exists */
     uint32_t election_min_ms, election_max_ms, heartbeat_ms;
     uint32_t batch_entries;    /* entries in one append message */
     uint32_t linger_ms;        /* batching delay for followers that a commit does not need */
-    uint32_t illness_ms;       /* symptoms lasting this long are an illness; 0: no probes */
+    uint32_t degraded_after_ms;       /* symptoms lasting this long are an illness; 0: no probes */
     uint32_t flush_ms;         /* longest time that applied state waits for the state store */
     uint64_t log_keep;         /* applied and flushed entries kept for lagging followers */
     uint64_t log_keep_bytes;   /* approximate size limit of those entries */
@@ -50,7 +50,8 @@ struct node_config {
                                              * in memory */
     uint64_t quota;            /* bytes of pages that the state may use; 0: up to the map size */
     uint64_t seed;
-    unsigned char secret[RECEIPT_KEY_SIZE]; /* random; a new data directory keeps it (receipt.h) */
+    unsigned char
+        secret[RECEIPT_KEY_SIZE]; /* random; a new data directory keeps it (ack_receipt.h) */
     bool pre_vote, check_quorum;
 };
 
@@ -95,9 +96,9 @@ struct network_events node_network_events(struct node *node);
 /* Called by readers of the state machine that got ERR_CORRUPT or ERR_IO. */
 void node_damaged(struct node *node, enum err err);
 
-/* Updates only illness_ms, linger_ms, flush_ms, log_keep, quota, snapshot_rate, cache_bytes and the
- * history limits. */
-void node_tune(struct node *node, const struct node_config *config);
+/* Updates only degraded_after_ms, linger_ms, flush_ms, log_keep, quota, snapshot_rate, cache_bytes
+ * and the history limits. */
+void node_reconfigure(struct node *node, const struct node_config *config);
 
 void node_run(struct node *node);
 void node_read_large(struct node *node);
@@ -133,7 +134,7 @@ struct node_status {
                          * clients see it only with CONSISTENCY_STALE */
     uint64_t compacted; /* statemachine_compacted */
     uint64_t digest; /* of the state after the applied entry */
-    enum state_doubt doubt;
+    enum state_divergence divergence;
     bool has_identities;        /* roles or tokens */
     bool auth_enabled;
     uint64_t wall_ms;           /* this node's wall clock */
@@ -196,7 +197,7 @@ struct node_member {
     uint64_t silence_ms; /* since its last message; UINT64_MAX: never; 0: this node */
     uint64_t acknowledge_us; /* on the leader: how long it takes to acknowledge entries, smoothed;
                                 0: not known */
-    bool has_vitals;         /* it answers probes, or is this node; else these are 0: */
+    bool has_health;         /* it answers probes, or is this node; else these are 0: */
     uint32_t round_trip_us;  /* from this node */
     int64_t clock_ahead_ms;  /* relative to this node's clock */
     struct member_health health;

@@ -214,10 +214,10 @@ struct watch_cursor {
     uint64_t revision;         /* the first that was not examined yet */
     uint32_t part;             /* of that revision's changes (changes.h); 0: all of them */
     bool previous;             /* include the replaced values */
-    bool at_once;              /* complete without waiting, even if nothing has changed */
+    bool no_wait;              /* complete without waiting, even if nothing has changed */
     bool needs_leader;         /* end with ERR_NO_LEADER if the node is cut off from the cluster */
 };
-bool watch_holds(const struct watch_cursor *cursor, struct slice key); /* in its range */
+bool watch_contains(const struct watch_cursor *cursor, struct slice key); /* in its range */
 
 /* Encoded changes (changes.h), in order. */
 struct watch_parts {

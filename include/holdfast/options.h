@@ -66,7 +66,7 @@ struct options {
     uint64_t stop_timeout_ms;
     char trace_url[OPTION_PATH_MAX]; /* of a collector, or "" */
     uint64_t trace_per_million;      /* requests that begin a trace */
-    uint64_t illness_ms;
+    uint64_t degraded_after_ms;
     uint64_t slow_ms; /* requests that take this long are logged */
     uint64_t connections_max;
     uint64_t http_threads;
@@ -77,7 +77,7 @@ struct options {
 
 /* Options with a special use.  The server accepts all options. */
 enum option_group {
-    OPTION_ENTERS = 1 << 0, /* how a node joins a cluster */
+    OPTION_BOOTSTRAP = 1 << 0, /* how a node joins a cluster */
     OPTION_RESTORE = 1 << 1,
     OPTION_RECOVER = 1 << 2,
     OPTION_LIVE = 1 << 3, /* takes effect when the options are reloaded */

@@ -52,7 +52,7 @@ raft_index statemachine_applied(const struct statemachine *sm);
 raft_term statemachine_applied_term(const struct statemachine *sm);
 uint64_t statemachine_revision(const struct statemachine *sm); /* 1 when empty */
 uint64_t statemachine_keys(const struct statemachine *sm);
-uint64_t statemachine_answers(const struct statemachine *sm); /* stored idempotency keys */
+uint64_t statemachine_idempotency_keys(const struct statemachine *sm); /* stored idempotency keys */
 
 /* Equal on all nodes at the same applied index; see src/statemachine/digest.c. */
 uint64_t statemachine_digest(const struct statemachine *sm);
@@ -61,16 +61,17 @@ uint64_t statemachine_digest(const struct statemachine *sm);
 MUST_CHECK enum err statemachine_walk_digest(struct statemachine *sm, uint64_t *out);
 
 /* How this state compares with the other nodes'.  Stored with the state, so copies include it. */
-enum state_doubt {
-    DOUBT_NONE,
-    DOUBT_UNDECIDED, /* no digest has a majority */
-    DOUBT_DIFFERS,   /* a majority agrees on a different digest */
+enum state_divergence {
+    DIVERGENCE_NONE,
+    DIVERGENCE_UNDECIDED, /* no digest has a majority */
+    DIVERGENCE_CONFIRMED,   /* a majority agrees on a different digest */
 };
-enum state_doubt statemachine_doubt(const struct statemachine *sm);
+enum state_divergence statemachine_divergence(const struct statemachine *sm);
 /* The index at which the mismatch was found. */
-raft_index statemachine_doubt_index(const struct statemachine *sm);
+raft_index statemachine_divergence_index(const struct statemachine *sm);
 /* Durable with the next batch. */
-void statemachine_set_doubt(struct statemachine *sm, enum state_doubt doubt, raft_index index);
+void statemachine_set_divergence(struct statemachine *sm, enum state_divergence divergence,
+                                 raft_index index);
 
 /* ---- the pending table */
 
@@ -139,7 +140,7 @@ enum { LIST_COUNT_MAX = 1000 * 1000, PAGE_WORK_MAX = 16 * 1024 };
 MUST_CHECK enum err statemachine_list(struct statemachine *sm, const struct list_query *query,
                                       list_item_fn *item, void *arg, struct list_result *out);
 
-/* ---- counting in parts, between which entries may be applied (src/statemachine/count.c) */
+/* ---- counting in parts, between which entries may be applied (src/statemachine/kv/count.c) */
 
 struct kv_count {
     uint64_t keys;
@@ -168,7 +169,7 @@ void statemachine_estimate(struct statemachine *sm, const struct list_query *que
 void statemachine_follow(struct statemachine *sm, struct kv_count *count);
 struct kv_count *statemachine_followed(const struct statemachine *sm);
 
-/* ---- the history (src/statemachine/history.c): the retained changes of past revisions */
+/* ---- the history (src/statemachine/kv/history.c): the retained changes of past revisions */
 
 /* Limits the history by size and age; 0 bytes keeps only the latest changes, in memory.  The
  * default is to keep everything. */
@@ -191,7 +192,7 @@ MUST_CHECK enum err statemachine_read_changes(struct statemachine *sm, struct ch
 bool statemachine_replaced_value(struct statemachine *sm, const struct kv_change *change,
                                  struct slice *value, uint64_t *work);
 
-/* ---- the state as of an earlier revision (src/statemachine/past.c)
+/* ---- the state as of an earlier revision (src/statemachine/kv/historical_read.c)
  *
  * Take a slot, gather until it is ready, then, before anything else is applied, read_begin, show,
  * and read as usual. */
@@ -208,7 +209,7 @@ MUST_CHECK enum err statemachine_past_gather(struct statemachine *sm, struct pas
 void statemachine_past_show(struct statemachine *sm, struct past *past); /* until read_end */
 void statemachine_past_release(struct past *past);                       /* NULL is fine */
 
-/* ---- roles and tokens (src/statemachine/identities.c)
+/* ---- roles and tokens (src/statemachine/auth_store.c)
  *
  * Tokens expire by the state's clock: the latest time stamp of all entries since the first role or
  * token was made.  So every node authorizes an entry in the same way, whatever its own clock
@@ -285,7 +286,8 @@ bool statemachine_configuration(const struct statemachine *sm, struct configurat
                                 raft_index *index);
 /* Sets the initial configuration, which is the same on every node, including one that joins later
  * and replays the whole log.  It applies until an entry replaces it, and is kept for joining nodes
- * (row `initial_configuration`).  Stored with the next batch.  ASSERT: no configuration is known yet. */
+ * (row `initial_configuration`).  Stored with the next batch.  ASSERT: no configuration is known
+ * yet. */
 void statemachine_bootstrap(struct statemachine *sm, const struct configuration *configuration);
 /* The cluster's initial configuration.  False if unknown. */
 bool statemachine_first_configuration(const struct statemachine *sm, struct configuration *out);

@@ -2,16 +2,16 @@
  * A frame that does not decode ends its body; Raft is built for loss. */
 #include "inbox.h"
 
-#include "clients.h"
-#include "core.h"
-#include "digests.h"
-#include "log_writer.h"
-#include "membership.h"
-#include "pace.h"
+#include "requests/requests.h"
+#include "replication/raft_core.h"
+#include "health/digest_check.h"
+#include "replication/log_writer.h"
+#include "membership/membership.h"
+#include "replication/follower_pacing.h"
 #include "peers.h"
-#include "probes.h"
-#include "snapshots.h"
-#include "space.h"
+#include "health/health_probes.h"
+#include "snapshot/snapshots.h"
+#include "health/disk_full.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,26 +1,26 @@
 /* node.c - the node's lifecycle: startup from the stores, loop turns and shutdown.  Also passes
  * events between the modules. */
-#include "access.h"
-#include "apply_log.h"
-#include "clients.h"
-#include "compact.h"
-#include "configs.h"
-#include "core.h"
-#include "digests.h"
+#include "requests/authorization.h"
+#include "replication/apply_log.h"
+#include "requests/requests.h"
+#include "replication/log_compaction.h"
+#include "membership/configs.h"
+#include "replication/raft_core.h"
+#include "health/digest_check.h"
 #include "inbox.h"
-#include "log_writer.h"
-#include "membership.h"
-#include "outbox.h"
-#include "pace.h"
+#include "replication/log_writer.h"
+#include "membership/membership.h"
+#include "replication/outbox.h"
+#include "replication/follower_pacing.h"
 #include "peers.h"
-#include "probes.h"
-#include "promise.h"
-#include "receipt.h"
-#include "stamp.h"
-#include "snapshots.h"
-#include "space.h"
+#include "health/health_probes.h"
+#include "replication/leader_promise.h"
+#include "membership/ack_receipt.h"
+#include "replication/entry_timestamp.h"
+#include "snapshot/snapshots.h"
+#include "health/disk_full.h"
 #include "status.h"
-#include "watches.h"
+#include "requests/watches.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -479,10 +479,10 @@ static void stop(struct node *node, uint64_t now_ms)
     }
 }
 
-void node_tune(struct node *node, const struct node_config *config)
+void node_reconfigure(struct node *node, const struct node_config *config)
 {
     node->config.linger_ms = config->linger_ms;
-    node->config.illness_ms = config->illness_ms;
+    node->config.degraded_after_ms = config->degraded_after_ms;
     node->config.flush_ms = config->flush_ms;
     node->config.log_keep = config->log_keep;
     node->config.quota = config->quota;

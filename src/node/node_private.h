@@ -5,14 +5,14 @@
  *
  *   node.c        the node's life and its turns; knows all modules and passes on what they report
  *   inbox.c       frames from peers, each handed to its module
- *   clients.h     requests of clients: writes, reads, questions about the cluster
+ *   requests.h     requests of clients: writes, reads, questions about the cluster
  *   watches.h     clients that wait for changes
  *   membership.h  membership changes and peer identity
- *   apply_log.h, compact.h, snapshots.h, digests.h, space.h, probes.h
- *   access.h      authorizes client requests
- *   batching.h, wide.h  when writes are proposed
- *   core.h        steps the Raft core and carries out its updates
- *   outbox.h, pace.h, log_writer.h, configs.h, peers.h
+ *   apply_log.h, log_compaction.h, snapshots.h, digest_check.h, disk_full.h, health_probes.h
+ *   authorization.h      authorizes client requests
+ *   batching.h, expensive_writes.h  when writes are proposed
+ *   raft_core.h        steps the Raft core and carries out its updates
+ *   outbox.h, follower_pacing.h, log_writer.h, configs.h, peers.h
  *
  * Numbers such as (B37) and (I9) refer to the lists in docs/internals/TESTING.md. */
 #ifndef NODE_NODE_PRIVATE_H
@@ -136,7 +136,7 @@ static inline bool node_is_catching_up(const struct node *node)
 /* The state differs from the others', or may: no client may see it. */
 static inline bool node_is_doubted(const struct node *node)
 {
-    return statemachine_doubt(node->sm) != DOUBT_NONE;
+    return statemachine_divergence(node->sm) != DIVERGENCE_NONE;
 }
 
 #endif

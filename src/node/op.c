@@ -47,7 +47,7 @@ void op_next_page(struct op *op)
 
 /* ---- changes */
 
-bool watch_holds(const struct watch_cursor *cursor, struct slice key)
+bool watch_contains(const struct watch_cursor *cursor, struct slice key)
 {
     return slice_compare(key, cursor->lower) >= 0 &&
            (cursor->upper.size == 0 || slice_compare(key, cursor->upper) < 0);

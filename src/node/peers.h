@@ -32,13 +32,13 @@ struct peer {
     uint32_t last_request;      /* in that life */
 
     raft_index cut_short; /* outbox.c: the last append to it was sent only up to here; 0: whole */
-    struct {                    /* pace.c, on the leader: how quickly it acknowledges */
+    struct {                    /* follower_pacing.c, on the leader: how quickly it acknowledges */
         raft_index timed;       /* this entry's acknowledgement is awaited; 0: none */
         uint64_t since_us;      /* when it was sent */
         uint64_t ack_us;        /* smoothed; 0: not known */
         uint32_t linger_ms;     /* as set in the network */
     } pace;
-    struct {                    /* digests.c, in this round */
+    struct {                    /* digest_check.c, in this round */
         bool answered;
         enum digest_status answer;
         uint64_t digest;
@@ -51,12 +51,12 @@ struct peer {
         raft_index index;
         uint64_t proof;
     } receipt;
-    struct {                    /* space.c: its last reported free space */
+    struct {                    /* disk_full.c: its last reported free space */
         bool known;
         uint64_t bytes;
         raft_index index;
     } room;
-    struct {                    /* probes.c */
+    struct {                    /* health_probes.c */
         uint64_t sent_us, answered_us; /* when the last report left, and the last answered one */
         uint64_t valid_until_ms;       /* of the following */
         struct timings trips;

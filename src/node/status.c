@@ -2,14 +2,14 @@
  * operation. */
 #include "status.h"
 
-#include "clients.h"
-#include "configs.h"
-#include "log_writer.h"
+#include "requests/requests.h"
+#include "membership/configs.h"
+#include "replication/log_writer.h"
 #include "peers.h"
-#include "probes.h"
-#include "snapshots.h"
-#include "space.h"
-#include "watches.h"
+#include "health/health_probes.h"
+#include "snapshot/snapshots.h"
+#include "health/disk_full.h"
+#include "requests/watches.h"
 
 #include <stdio.h>
 
@@ -53,7 +53,7 @@ void node_status(const struct node *node, struct node_status *out)
         .keys = statemachine_keys(node->sm),
         .catching_up = node_is_catching_up(node),
         .digest = statemachine_digest(node->sm),
-        .doubt = statemachine_doubt(node->sm),
+        .divergence = statemachine_divergence(node->sm),
         .auth_enabled = statemachine_auth_enabled(node->sm),
         .has_identities = statemachine_has_identities(node->sm),
         .heartbeat_ms = node->config.heartbeat_ms,
@@ -85,7 +85,7 @@ void node_stats(struct node *node, struct node_stats *out)
 {
     *out = node->stats;
     out->reads_waiting = node->n_reads;
-    out->idempotency_keys = statemachine_answers(node->sm);
+    out->idempotency_keys = statemachine_idempotency_keys(node->sm);
     out->proposals_waiting = node->n_writes;
     out->proposals_waiting_bytes = node->writes_bytes;
     out->pending_bytes = statemachine_unsaved_bytes(node->sm);

@@ -1,7 +1,7 @@
 /* process.c - `holdfast server`: puts a node together from its modules, runs it until a
  * signal, and takes it apart in the reverse order. */
 #include "process.h"
-#include "service.h"
+#include "systemd_notify.h"
 
 #include <holdfast/address.h>
 #include <holdfast/clock.h>
@@ -285,7 +285,7 @@ static int open_node(struct process *process)
     host.damaged = damaged;
     host.is_root = is_root;
     host.traced = traced;
-    process->config.begins = !server_has_joined(&process->config.identity);
+    process->config.bootstraps = !server_has_joined(&process->config.identity);
     enum err err =
         node_new(&process->config, &host, process->log, process->state, process->snapshots,
                  transport_network(process->transport), &process->node, message);

@@ -15,7 +15,7 @@ static void apply(struct process *process)
     const struct options *options = &process->options;
     server_tune(options, &process->config);
     log_set_level((enum log_level)options->log_level);
-    node_tune(process->node, &process->config);
+    node_reconfigure(process->node, &process->config);
     const struct api_config api = { .default_timeout_ms = (uint32_t)options->timeout_ms,
                                     .max_timeout_ms = (uint32_t)options->timeout_max_ms,
                                     .idempotency_window_ms =
@@ -41,7 +41,7 @@ static void take_over(struct process *process, const struct options *fresh, stru
 {
     for (const struct flag *flag = options_table; flag->name != NULL; flag++) {
         bool live = (flag->groups & OPTION_LIVE) != 0;
-        if ((flag->groups & OPTION_ENTERS) != 0 || is_same(flag, &process->options, fresh))
+        if ((flag->groups & OPTION_BOOTSTRAP) != 0 || is_same(flag, &process->options, fresh))
             continue;
         add_name(live ? out->changed : out->needs_restart, sizeof out->changed, flag->name);
         if (live)

@@ -7,7 +7,7 @@
  *
  * The key's own row names its lease, too.  A batch that sets and deletes keys notes what becomes of
  * their leases, and carries it out once it has succeeded as a whole. */
-#include "shares.h"
+#include "fair_share.h"
 #include "statemachine_private.h"
 
 #include <stdlib.h>

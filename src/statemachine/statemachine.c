@@ -17,8 +17,8 @@ enum { META_TEXT_SIZE = 48, META_ROWS = 4 };
 
 static const char *const meta_names[META_ROWS] = { "applied_index", "applied_term", "revision",
                                                    "keys" };
-static const char *const doubt_names[] = { [DOUBT_UNDECIDED] = "undecided ",
-                                           [DOUBT_DIFFERS] = "differs " };
+static const char *const doubt_names[] = { [DIVERGENCE_UNDECIDED] = "undecided ",
+                                           [DIVERGENCE_CONFIRMED] = "differs " };
 
 static enum err get_text(struct statemachine *sm, const char *name, struct slice *text)
 {
@@ -46,13 +46,13 @@ static enum err load_doubt(struct statemachine *sm)
     enum err err = get_text(sm, "divergence", &text);
     if (err != OK)
         return err == ERR_NOT_FOUND ? OK : err;
-    for (int doubt = DOUBT_UNDECIDED; doubt <= DOUBT_DIFFERS; doubt++) {
-        size_t size = strlen(doubt_names[doubt]);
-        struct slice name = slice_of(doubt_names[doubt], size);
+    for (int divergence = DIVERGENCE_UNDECIDED; divergence <= DIVERGENCE_CONFIRMED; divergence++) {
+        size_t size = strlen(doubt_names[divergence]);
+        struct slice name = slice_of(doubt_names[divergence], size);
         if (!slice_has_prefix(text, name))
             continue;
         text = slice_of((const char *)text.data + size, text.size - size);
-        sm->doubt = (enum state_doubt)doubt;
+        sm->divergence = (enum state_divergence)divergence;
         return text_read_number(text, &sm->doubt_index) ? OK : ERR_CORRUPT;
     }
     return ERR_CORRUPT;
@@ -93,11 +93,11 @@ static void put_doubt(struct statemachine *sm)
 {
     char text[META_TEXT_SIZE];
     sm->doubt_unsaved = false;
-    if (sm->doubt == DOUBT_NONE) {
+    if (sm->divergence == DIVERGENCE_NONE) {
         pending_delete(&sm->open, TABLE_META, slice_text("divergence"));
         return;
     }
-    snprintf(text, sizeof text, "%s%" PRIu64, doubt_names[sm->doubt], sm->doubt_index);
+    snprintf(text, sizeof text, "%s%" PRIu64, doubt_names[sm->divergence], sm->doubt_index);
     put_text(sm, "divergence", text);
 }
 
@@ -228,19 +228,20 @@ bool statemachine_urgent(const struct statemachine *sm)
     return sm->doubt_unsaved || sm->urgent;
 }
 
-enum state_doubt statemachine_doubt(const struct statemachine *sm)
+enum state_divergence statemachine_divergence(const struct statemachine *sm)
 {
-    return sm->doubt;
+    return sm->divergence;
 }
 
-raft_index statemachine_doubt_index(const struct statemachine *sm)
+raft_index statemachine_divergence_index(const struct statemachine *sm)
 {
     return sm->doubt_index;
 }
 
-void statemachine_set_doubt(struct statemachine *sm, enum state_doubt doubt, raft_index index)
+void statemachine_set_divergence(struct statemachine *sm, enum state_divergence divergence,
+                                 raft_index index)
 {
-    sm->doubt = doubt;
+    sm->divergence = divergence;
     sm->doubt_index = index;
     sm->doubt_unsaved = true;
 }

@@ -6,9 +6,9 @@
 #ifndef STATEMACHINE_STATEMACHINE_PRIVATE_H
 #define STATEMACHINE_STATEMACHINE_PRIVATE_H
 
-#include "history.h"
-#include "pending.h"
-#include "row.h"
+#include "kv/history.h"
+#include "kv/pending.h"
+#include "kv/row.h"
 
 #include <holdfast/panic.h>
 #include <holdfast/statemachine.h>
@@ -72,7 +72,7 @@ struct statemachine {
     raft_index durable;
     bool bootstrapped; /* the initial configuration has not been sealed yet */
     struct state_job job;
-    enum state_doubt doubt;
+    enum state_divergence divergence;
     raft_index doubt_index; /* at which it arose */
     bool doubt_unsaved;
     bool failed;        /* the store failed, perhaps mid-entry: no more batches are sealed */
@@ -99,7 +99,7 @@ struct statemachine {
     uint32_t n_held;
 };
 
-/* ---- past.c */
+/* ---- historical_read.c */
 
 /* Narrows the range to what the table covers.  True: it ends earlier than it should, with the key
  * *last. */
@@ -121,7 +121,7 @@ static inline struct pending *layer(struct statemachine *sm, int i)
     return i == 1 ? &sm->open : &sm->sealed;
 }
 
-/* ---- view.c: a key through all layers */
+/* ---- layered_get.c: a key through all layers */
 
 /* Opens the store's read unless it is open; closes it unless a reader has it. */
 MUST_CHECK enum err view_open_store(struct statemachine *sm);
@@ -227,7 +227,7 @@ uint64_t members_sum(const struct statemachine *sm); /* of digest_item over thei
 
 void members_forget(struct statemachine *sm, raft_id id);
 
-/* ---- identities.c */
+/* ---- auth_store.c */
 
 MUST_CHECK enum err identities_load(struct statemachine *sm);
 void identities_fini(struct statemachine *sm);
@@ -267,7 +267,7 @@ void leases_grant(struct statemachine *sm, const struct command *command,
 enum err leases_end(struct statemachine *sm, struct command *command, uint64_t *id);
 void leases_drop(struct statemachine *sm, uint64_t id); /* fine if it is gone */
 
-/* ---- answers.c */
+/* ---- idempotency.c */
 
 void answers_init(struct statemachine *sm);
 void answers_fini(struct statemachine *sm);

@@ -97,7 +97,7 @@ static void start_node(void)
     struct storage_options storage = { .wake = storage_wake };
     struct node_config config = { .http_addr = "node1.example:8001",
                                   .n_members = 1,
-                                  .begins = true,
+                                  .bootstraps = true,
                                   .election_min_ms = 20,
                                   .election_max_ms = 40,
                                   .heartbeat_ms = 5,

@@ -9,8 +9,8 @@ import sources
 LAYERED = {
     "clock.c": {"base", "client"},  # the library does not link src/base
     "configuration.c": {"statemachine", "wire"},
-    "idempotency.c": {"api", "client"},
-    "leases.c": {"api/rest", "client", "node", "statemachine"},
+    "idempotency.c": {"api", "client", "statemachine"},
+    "leases.c": {"api/rest", "client", "statemachine"},
     "members.c": {"raft", "statemachine"},
     "recover.c": {"storage", "tools"},
     "txn.c": {"api/rest", "statemachine"},

@@ -12,7 +12,7 @@ static void expect_bytes(struct holdfast_bytes bytes, const void *data, size_t s
 
 START_TEST(get_returns_value_and_revisions)
 {
-    fake_answer(a, 200, "Holdfast-Revision: 61\r\n", GET_DONE);
+    fake_respond(a, 200, "Holdfast-Revision: 61\r\n", GET_DONE);
     open_a(2000);
     struct holdfast_result *r = get("k");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -32,9 +32,9 @@ END_TEST
 
 START_TEST(get_decodes_base64_values)
 {
-    fake_answer(a, 200, NULL, "{\"key_b64\":\"AAE=\",\"value_b64\":\"/wAQ\",\"revision\":2}");
-    fake_answer(a, 200, NULL, "{\"key\":\"k\",\"value_b64\":\"\",\"revision\":2}");
-    fake_answer(a, 200, NULL, "{\"key\":\"k\",\"value_b64\":\"=wAQ\",\"revision\":2}");
+    fake_respond(a, 200, NULL, "{\"key_b64\":\"AAE=\",\"value_b64\":\"/wAQ\",\"revision\":2}");
+    fake_respond(a, 200, NULL, "{\"key\":\"k\",\"value_b64\":\"\",\"revision\":2}");
+    fake_respond(a, 200, NULL, "{\"key\":\"k\",\"value_b64\":\"=wAQ\",\"revision\":2}");
     open_a(2000);
     struct holdfast_result *r = get("k");
     expect_bytes(r->kvs[0].key, "\x00\x01", 2);
@@ -52,7 +52,7 @@ END_TEST
 START_TEST(put_sends_the_bytes_and_the_condition)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
-    fake_answer(a, 200, NULL, PUT_DONE);
+    fake_respond(a, 200, NULL, PUT_DONE);
     open_a(1000);
     call.conditional = true;
     call.if_revision = 57;
@@ -74,7 +74,7 @@ END_TEST
 
 START_TEST(an_empty_value_is_put)
 {
-    fake_answer(a, 200, NULL, PUT_DONE);
+    fake_respond(a, 200, NULL, PUT_DONE);
     open_a(2000);
     struct holdfast_result *r = holdfast_put(db, holdfast_text("k"), holdfast_bytes(NULL, 0), NULL);
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -104,7 +104,7 @@ static const struct {
 
 START_TEST(any_key_reaches_the_server_unchanged)
 {
-    fake_answer(a, 200, NULL, GET_DONE);
+    fake_respond(a, 200, NULL, GET_DONE);
     open_a(2000);
     struct holdfast_result *r =
         holdfast_get(db, holdfast_bytes(key_cases[_i].key, key_cases[_i].size), NULL);
@@ -142,11 +142,11 @@ START_TEST(list_returns_a_page_and_its_cursor)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
     struct holdfast_call call = HOLDFAST_CALL_INIT;
-    fake_answer(a, 200, NULL,
+    fake_respond(a, 200, NULL,
                 "{\"kvs\":[{\"key\":\"app/1\",\"value\":\"x\",\"revision\":4},"
                 "{\"key_b64\":\"/w==\",\"value\":\"\",\"revision\":5}],"
                 "\"count\":2,\"more\":true,\"cursor\":\"c+1\",\"revision\":61}");
-    fake_answer(a, 200, NULL, "{\"kvs\":[],\"count\":0,\"more\":false,\"revision\":61}");
+    fake_respond(a, 200, NULL, "{\"kvs\":[],\"count\":0,\"more\":false,\"revision\":61}");
     open_a(2000);
     range.prefix = holdfast_text("app/&");
     range.limit = 2;
@@ -170,7 +170,7 @@ START_TEST(list_returns_a_page_and_its_cursor)
     holdfast_result_free(next);
     holdfast_result_free(r);
 
-    fake_answer(a, 200, NULL, "{\"kvs\":[],\"count\":1000000,\"more\":true,\"revision\":61}");
+    fake_respond(a, 200, NULL, "{\"kvs\":[],\"count\":1000000,\"more\":true,\"revision\":61}");
     range.count_only = true; /* and there are more than are counted */
     range.cursor = "";
     r = holdfast_list(db, &range, NULL);
@@ -195,7 +195,7 @@ START_TEST(batch_is_written_and_read)
           .key = holdfast_text("c"),
           .value = holdfast_bytes("\0\xc0", 2) },
     };
-    fake_answer(
+    fake_respond(
         a, 200, NULL,
         "{\"revision\":63,\"results\":[{\"type\":\"set\",\"key\":\"a\",\"ok\":true,"
         "\"revision\":63},{\"type\":\"get\",\"key_b64\":\"/w==\",\"ok\":true,\"found\":false},"
@@ -220,12 +220,12 @@ END_TEST
 
 START_TEST(errors_carry_code_hint_and_revision)
 {
-    fake_answer(
+    fake_respond(
         a, 412, NULL,
         "{\"error\":{\"code\":\"condition_failed\",\"message\":\"the key is at revision 9\","
         "\"hint\":\"read it again\",\"retryable\":false,\"outcome\":\"not_applied\","
         "\"revision\":9,\"operation\":3}}");
-    fake_answer(
+    fake_respond(
         a, 404, NULL,
         "{\"error\":{\"code\":\"key_not_found\",\"message\":\"no such key\",\"retryable\":false,"
         "\"outcome\":\"not_applied\"}}");
@@ -247,7 +247,7 @@ END_TEST
 
 START_TEST(status_and_info_are_parsed)
 {
-    fake_answer(
+    fake_respond(
         a, 200, NULL,
         "{\"id\":\"18446744073709551615\",\"name\":\"node1\",\"state\":\"leader\",\"term\":7,"
         "\"leader\":\"18446744073709551615\",\"commit_index\":42,\"applied_index\":41,"
@@ -275,8 +275,8 @@ END_TEST
 
 START_TEST(documents_come_as_they_are)
 {
-    fake_answer(a, 503, NULL, "[-]leader none\n");
-    fake_answer(a, 200, NULL, "ok\n");
+    fake_respond(a, 503, NULL, "[-]leader none\n");
+    fake_respond(a, 200, NULL, "ok\n");
     open_a(1000);
     struct holdfast_result *r = holdfast_document(db, "/readyz?verbose", NULL);
     expect_end(r, HOLDFAST_SERVER_ERROR, HOLDFAST_NOT_APPLIED);
@@ -358,7 +358,7 @@ START_TEST(the_token_is_sent_and_can_be_replaced)
 {
     open_with_token("hf_one");
     for (int i = 0; i < 2; i++) {
-        fake_answer(a, 200, NULL, GET_DONE);
+        fake_respond(a, 200, NULL, GET_DONE);
         holdfast_result_free(get("k"));
         struct fake_request request = fake_request(a, (unsigned)i);
         ck_assert_ptr_nonnull(strstr(request.headers, i == 0 ? "Authorization: Bearer hf_one\r\n"
@@ -376,7 +376,7 @@ START_TEST(a_token_keeps_plain_nodes_elsewhere_unknown)
     for (int with_token = 0; with_token < 2; with_token++) {
         char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
         open_with_token(with_token ? "hf_one" : NULL);
-        fake_answer(a, 200, leader, GET_DONE);
+        fake_respond(a, 200, leader, GET_DONE);
         holdfast_result_free(get("k"));
         ck_assert_uint_eq(holdfast_nodes(db, urls, HOLDFAST_NODES_MAX), with_token ? 1 : 2);
         holdfast_close(db);
@@ -388,10 +388,10 @@ END_TEST
 START_TEST(refusals_have_errors_of_their_own)
 {
     open_a(2000);
-    fake_answer(a, 401, NULL,
+    fake_respond(a, 401, NULL,
                 "{\"error\":{\"code\":\"unauthenticated\",\"message\":\"m\",\"retryable\":false,"
                 "\"outcome\":\"not_applied\"}}");
-    fake_answer(a, 403, NULL,
+    fake_respond(a, 403, NULL,
                 "{\"error\":{\"code\":\"forbidden\",\"message\":\"m\",\"retryable\":false,"
                 "\"outcome\":\"not_applied\"}}");
     struct holdfast_result *r = put("k", "v");

@@ -100,7 +100,7 @@ static void expect_sentence(void)
 
 START_TEST(get_prints_the_value_and_a_newline)
 {
-    fake_answer(fake, 200, NULL, "{\"key\":\"k\",\"value\":\"world\",\"revision\":58}");
+    fake_respond(fake, 200, NULL, "{\"key\":\"k\",\"value\":\"world\",\"revision\":58}");
     ck_assert_int_eq(run("get", "k"), 0);
     ck_assert_str_eq(out, "world\n");
     ck_assert_str_eq(err, "");
@@ -109,7 +109,7 @@ END_TEST
 
 START_TEST(get_raw_prints_the_bytes_alone)
 {
-    fake_answer(fake, 200, NULL, "{\"key\":\"k\",\"value_b64\":\"/wAKDQ==\",\"revision\":58}");
+    fake_respond(fake, 200, NULL, "{\"key\":\"k\",\"value_b64\":\"/wAKDQ==\",\"revision\":58}");
     ck_assert_int_eq(run("get", "-raw", "k"), 0); /* one dash does as well */
     ck_assert_uint_eq(out_size, 4);
     ck_assert_mem_eq(out, "\xff\0\n\r", 4);
@@ -118,7 +118,7 @@ END_TEST
 
 START_TEST(get_takes_percent_encoded_keys)
 {
-    fake_answer(fake, 200, NULL, "{\"key_b64\":\"AA==\",\"value\":\"x\",\"revision\":58}");
+    fake_respond(fake, 200, NULL, "{\"key_b64\":\"AA==\",\"value\":\"x\",\"revision\":58}");
     ck_assert_int_eq(run("get", "--percent", "%00a%20%25"), 0);
     expect_target(0, "/kv?key=%00a%20%25&");
     ck_assert_int_eq(run("get", "--percent", "100%"), 2);
@@ -130,7 +130,7 @@ END_TEST
 START_TEST(get_json_prints_the_answer_as_it_came)
 {
     static const char response[] = "{\"key\":\"k\",\"value\":\"world\",\"revision\":58,\"more\":[1]}";
-    fake_answer(fake, 200, NULL, response);
+    fake_respond(fake, 200, NULL, response);
     ck_assert_int_eq(run("get", "k", "--output=json"), 0);
     ck_assert_mem_eq(out, response, strlen(response));
     ck_assert_str_eq(out + strlen(response), "\n");
@@ -139,7 +139,7 @@ END_TEST
 
 START_TEST(put_takes_its_value_from_standard_input)
 {
-    fake_answer(fake, 200, NULL, PUT_DONE);
+    fake_respond(fake, 200, NULL, PUT_DONE);
     ck_assert_int_eq(run_with("a\0b\n", 4, "put", "k", "-", "--if-revision=0", NULL), 0);
     ck_assert_str_eq(out, "created, revision 58\n");
     struct fake_request request = fake_request(fake, 0);
@@ -151,7 +151,7 @@ END_TEST
 
 START_TEST(put_takes_arguments_after_two_dashes_as_they_are)
 {
-    fake_answer(fake, 200, NULL, PUT_DONE);
+    fake_respond(fake, 200, NULL, PUT_DONE);
     ck_assert_int_eq(run("put", "--", "-k", "--v"), 0);
     ck_assert_str_eq(fake_request(fake, 0).body, "--v");
     expect_target(0, "/kv/-k?raw&");
@@ -170,10 +170,10 @@ END_TEST
 
 START_TEST(list_follows_the_cursor_and_escapes_what_is_not_text)
 {
-    fake_answer(fake, 200, NULL,
+    fake_respond(fake, 200, NULL,
                 "{\"kvs\":[{\"key\":\"a\",\"value\":\"1\\n2\",\"revision\":4}],\"count\":1,"
                 "\"more\":true,\"cursor\":\"c1\",\"revision\":61}");
-    fake_answer(
+    fake_respond(
         fake, 200, NULL,
         "{\"kvs\":[{\"key_b64\":\"G/8=\",\"value\":\"\xc3\xa4\",\"revision\":4}],\"count\":1,"
         "\"more\":false,\"revision\":61}");
@@ -186,7 +186,7 @@ END_TEST
 
 START_TEST(list_stops_at_its_limit)
 {
-    fake_answer(fake, 200, NULL,
+    fake_respond(fake, 200, NULL,
                 "{\"kvs\":[{\"key\":\"a b\"},{\"key\":\"b\"}],\"count\":2,\"more\":true,"
                 "\"cursor\":\"c1\",\"revision\":61}");
     ck_assert_int_eq(run("list", "--limit=2", "--keys-only", "--percent", "--reverse"), 0);
@@ -198,10 +198,10 @@ END_TEST
 
 START_TEST(list_prints_one_document_for_all_pages)
 {
-    fake_answer(fake, 200, NULL,
+    fake_respond(fake, 200, NULL,
                 "{\"kvs\":[{\"key\":\"a\",\"value\":\"\\\"]\\\\\"}],\"count\":1,\"more\":true,"
                 "\"cursor\":\"c1\",\"revision\":61}");
-    fake_answer(fake, 200, NULL,
+    fake_respond(fake, 200, NULL,
                 "{\"kvs\":[{\"key\":\"b\",\"value\":\"2\"}],\"count\":1,\"more\":false,\"revision\":62}");
     ck_assert_int_eq(run("list", "--output=json"), 0);
     ck_assert_str_eq(out, "{\"kvs\":[{\"key\":\"a\",\"value\":\"\\\"]\\\\\"},{\"key\":\"b\","
@@ -211,9 +211,9 @@ END_TEST
 
 START_TEST(a_list_that_breaks_off_says_so_in_its_document)
 {
-    fake_answer(fake, 200, NULL,
+    fake_respond(fake, 200, NULL,
                 "{\"kvs\":[{\"key\":\"a\"}],\"count\":1,\"more\":true,\"cursor\":\"c1\",\"revision\":61}");
-    fake_answer(fake, 400, NULL, ERROR("bad_request", "false", "not_applied"));
+    fake_respond(fake, 400, NULL, ERROR("bad_request", "false", "not_applied"));
     ck_assert_int_eq(run("list", "--output=json", "--keys-only"), 2);
     ck_assert_str_eq(out, "{\"kvs\":[{\"key\":\"a\"}],\"count\":1,\"more\":true,\"cursor\":\"c1\","
                           "\"revision\":61}\n");
@@ -223,7 +223,7 @@ END_TEST
 
 START_TEST(list_counts)
 {
-    fake_answer(fake, 200, NULL, "{\"kvs\":[],\"count\":12345,\"more\":false,\"revision\":61}");
+    fake_respond(fake, 200, NULL, "{\"kvs\":[],\"count\":12345,\"more\":false,\"revision\":61}");
     ck_assert_int_eq(run("list", "--count", "--prefix=a"), 0);
     ck_assert_str_eq(out, "12345\n");
 }
@@ -231,7 +231,7 @@ END_TEST
 
 START_TEST(delete_by_prefix_is_never_implied)
 {
-    fake_answer(fake, 200, NULL, "{\"deleted\":12,\"revision\":62}");
+    fake_respond(fake, 200, NULL, "{\"deleted\":12,\"revision\":62}");
     ck_assert_int_eq(run("delete", "--prefix=app/"), 0);
     ck_assert_str_eq(out, "deleted 12, revision 62\n");
     ck_assert_int_eq(run("delete", "--prefix="), 2);
@@ -254,7 +254,7 @@ END_TEST
 START_TEST(batch_from_arguments_lines_and_json)
 {
     for (int i = 0; i < 3; i++)
-        fake_answer(fake, 200, NULL, BATCH_DONE);
+        fake_respond(fake, 200, NULL, BATCH_DONE);
     ck_assert_int_eq(run("batch", "set", "a b", "1", "get", "a b", "delete", "c"), 0);
     ck_assert_str_eq(out, "set a b: created\nget a b: 1\ndelete c: not found\nrevision 63\n");
     ck_assert_int_eq(run_text("# first\nset \"a b\" 1\n\n get 'a b'  # here\ndelete c", "batch"),
@@ -270,7 +270,7 @@ START_TEST(batch_deletes_by_prefix_in_two_spellings)
     static const char asked[] =
         "{\"operations\":[{\"type\":\"delete_prefix\",\"prefix\":\"app/\"}]}";
     for (int i = 0; i < 2; i++)
-        fake_answer(fake, 200, NULL, "{\"revision\":63,\"results\":[{\"type\":\"delete_prefix\","
+        fake_respond(fake, 200, NULL, "{\"revision\":63,\"results\":[{\"type\":\"delete_prefix\","
                                      "\"prefix\":\"app/\",\"deleted\":3}]}");
     ck_assert_int_eq(run_text("delete-prefix app/", "batch"), 0);
     ck_assert_int_eq(run_text("delete --prefix=app/", "batch"), 0);
@@ -295,7 +295,7 @@ END_TEST
 
 START_TEST(batch_adds_and_lists)
 {
-    fake_answer(fake, 200, NULL,
+    fake_respond(fake, 200, NULL,
                 "{\"revision\":9,\"results\":[{\"type\":\"add\",\"key\":\"n\",\"ok\":true,\"value\":\"-4\",\"revision\":9},"
                 "{\"type\":\"list\",\"prefix\":\"a\",\"ok\":true,\"kvs\":[{\"key\":\"a1\",\"value\":\"x\"},{\"key\":\"a2\","
                 "\"value\":\"y\"}],\"count\":2,\"more\":true},{\"type\":\"list\",\"prefix\":\"\",\"ok\":true,\"kvs\":[{\"key\":\"z\","
@@ -317,7 +317,7 @@ END_TEST
 START_TEST(txn_from_arguments_lines_and_json)
 {
     for (int i = 0; i < 3; i++)
-        fake_answer(fake, 200, NULL, "{\"succeeded\":true,\"revision\":64,\"results\":[{\"type\":\"set\",\"key\":\"lock\","
+        fake_respond(fake, 200, NULL, "{\"succeeded\":true,\"revision\":64,\"results\":[{\"type\":\"set\",\"key\":\"lock\","
                                      "\"ok\":true,\"revision\":64,\"created\":true}]}");
     ck_assert_int_eq(run("txn", "if", "lock", "absent", "each", "app/", "revision", "<=", "60", "b", "value", "ne", "x",
                          "then", "set", "lock", "me", "else", "get", "lock", "get", "b"), 0);
@@ -330,7 +330,7 @@ START_TEST(txn_from_arguments_lines_and_json)
         expect_target(i, "/txn?");
     }
     /* A script can tell. */
-    fake_answer(fake, 200, NULL, "{\"succeeded\":false,\"revision\":64,\"results\":[]}");
+    fake_respond(fake, 200, NULL, "{\"succeeded\":false,\"revision\":64,\"results\":[]}");
     ck_assert_int_eq(run("txn", "if", "lock", "absent"), 1);
     ck_assert_str_eq(out, "a comparison does not hold\nrevision 64\n");
 }
@@ -356,7 +356,7 @@ START_TEST(status_is_a_table_of_all_nodes)
     char list[256], dead[64];
     int fd = refusing_port(dead);
     fake_set_info(fake, "{\"members\":[]}");
-    fake_answer(
+    fake_respond(
         fake, 200, NULL,
         "{\"id\":\"a1\",\"name\":\"node1\",\"state\":\"leader\",\"term\":7,\"leader\":\"a1\","
         "\"leader_name\":\"node1\",\"commit_index\":42,\"applied_index\":41,\"revision\":9,"
@@ -381,7 +381,7 @@ START_TEST(status_lists_the_members_and_no_former_ones)
                         "{\"id\":\"a1\",\"name\":\"node1\",\"role\":\"leader\",\"http_addr\":\"127.0.0.1:1\"},"
                         "{\"id\":\"a2\",\"name\":null,\"role\":\"voter\",\"raft_addr\":\"db2:9\",\"http_addr\":null}]}");
     for (int i = 0; i < 2; i++)
-        fake_answer(fake, 200, NULL, "{\"id\":\"a1\",\"name\":\"node1\",\"state\":\"leader\"}\n");
+        fake_respond(fake, 200, NULL, "{\"id\":\"a1\",\"name\":\"node1\",\"state\":\"leader\"}\n");
     snprintf(endpoints, sizeof endpoints, "%s,%s", fake_url(fake), former);
     ck_assert_int_eq(run("status", "--endpoints", endpoints), 0);
     ck_assert_ptr_nonnull(strstr(strstr(out, "\ndb2:9  -  "), "  unreachable"));
@@ -436,7 +436,7 @@ END_TEST
 
 START_TEST(a_change_of_members_with_an_unknown_end_points_to_the_members)
 {
-    fake_answer(fake, 504, NULL, ERROR("timeout", "false", "unknown"));
+    fake_respond(fake, 504, NULL, ERROR("timeout", "false", "unknown"));
     ck_assert_int_eq(run("member", "remove", "node3"), 4);
     expect_sentence();
     ck_assert_ptr_nonnull(strstr(err, "holdfast member list"));
@@ -530,10 +530,10 @@ END_TEST
 
 START_TEST(a_script_runs_line_by_line)
 {
-    fake_answer(fake, 200, NULL, PUT_DONE);
-    fake_answer(fake, 404, NULL, ERROR("key_not_found", "false", "not_applied"));
-    fake_answer(fake, 200, NULL, BATCH_DONE);
-    fake_answer(fake, 200, NULL, "{\"requests\":{\"x\":1}}");
+    fake_respond(fake, 200, NULL, PUT_DONE);
+    fake_respond(fake, 404, NULL, ERROR("key_not_found", "false", "not_applied"));
+    fake_respond(fake, 200, NULL, BATCH_DONE);
+    fake_respond(fake, 200, NULL, "{\"requests\":{\"x\":1}}");
     ck_assert_int_eq(
         run_text("# a comment\n\nput \"a b\" 'c \"d\"'\nget none\n"
                  "batch\nset \"a b\" 1\nget \"a b\"\ndelete c\nend\nstats\nquit\nget never\n",
@@ -552,7 +552,7 @@ END_TEST
 
 START_TEST(a_script_goes_on_after_a_wrong_line_and_fails)
 {
-    fake_answer(fake, 200, NULL, PUT_DONE);
+    fake_respond(fake, 200, NULL, PUT_DONE);
     ck_assert_int_eq(
         run_text("frobnicate\nput 'k\nput k v --endpoints=x\nput k -\nshell\nput k v\n", "shell"),
         2);
@@ -581,7 +581,7 @@ START_TEST(a_role_is_set_by_words_and_printed_alike)
                                "{\"key\":\"a:b=c\",\"access\":\"write\"},"
                                "{\"prefix\":\"\",\"access\":\"read\"},"
                                "{\"admin\":[\"members\",\"backup\"]}]}";
-    fake_answer(fake, 200, NULL, role);
+    fake_respond(fake, 200, NULL, role);
     ck_assert_int_eq(run("role", "set", "a pp", "read:app/", "write=a:b=c", "read:",
                          "admin:members,backup"),
                      0);
@@ -596,7 +596,7 @@ END_TEST
 
 START_TEST(a_new_token_prints_its_secret_alone)
 {
-    fake_answer(fake, 201, NULL,
+    fake_respond(fake, 201, NULL,
                 "{\"id\":\"9f2c000000000000\",\"name\":\"billing\",\"roles\":[\"app\",\"b\"],"
                 "\"expires\":\"2027-01-21T00:00:00Z\",\"token\":\"hf_secret\"}");
     ck_assert_int_eq(run("token", "create", "billing", "--role=app,b", "--ttl=720h"), 0);
@@ -609,8 +609,8 @@ END_TEST
 
 START_TEST(refusals_name_the_command_that_helps)
 {
-    fake_answer(fake, 401, NULL, ERROR("unauthenticated", "false", "not_applied"));
-    fake_answer(fake, 403, NULL, ERROR("forbidden", "false", "not_applied"));
+    fake_respond(fake, 401, NULL, ERROR("unauthenticated", "false", "not_applied"));
+    fake_respond(fake, 403, NULL, ERROR("forbidden", "false", "not_applied"));
     ck_assert_int_eq(run("get", "k"), 2);
     ck_assert_ptr_nonnull(strstr(err, "holdfast token create"));
     ck_assert_int_eq(run("put", "k", "v"), 2);
@@ -620,10 +620,10 @@ END_TEST
 
 START_TEST(whoami_says_what_one_may)
 {
-    fake_answer(fake, 200, NULL,
+    fake_respond(fake, 200, NULL,
                 "{\"identity\":\"billing\",\"kind\":\"token\",\"roles\":[\"app\"],"
                 "\"permissions\":[{\"prefix\":\"app/\",\"access\":\"read\"}],\"expires\":null}");
-    fake_answer(fake, 200, NULL, "{\"auth\":false,\"kind\":\"anyone\"}");
+    fake_respond(fake, 200, NULL, "{\"auth\":false,\"kind\":\"anyone\"}");
     ck_assert_int_eq(run("whoami"), 0);
     ck_assert_str_eq(out, "billing (token)\n  roles   app\n  may     read:app/\n");
     ck_assert_int_eq(run("whoami"), 0);

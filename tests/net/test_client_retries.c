@@ -23,9 +23,9 @@ static uint64_t now_ms(void)
 
 START_TEST(a_write_is_repeated_when_it_was_not_applied)
 {
-    fake_answer(a, 503, "Retry-After: 1\r\n", NO_LEADER);
-    fake_answer(a, 503, NULL, NO_LEADER);
-    fake_answer(a, 200, NULL, PUT_DONE);
+    fake_respond(a, 503, "Retry-After: 1\r\n", NO_LEADER);
+    fake_respond(a, 503, NULL, NO_LEADER);
+    fake_respond(a, 200, NULL, PUT_DONE);
     open_a(4000);
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -40,8 +40,8 @@ START_TEST(a_refused_connection_leads_to_the_next_endpoint)
     char dead[64], both[256];
     int fd = refusing_port(dead);
     snprintf(both, sizeof(both), "%s,%s", dead, fake_url(a));
-    fake_answer(a, 200, NULL, PUT_DONE);
-    fake_answer(a, 200, NULL, PUT_DONE);
+    fake_respond(a, 200, NULL, PUT_DONE);
+    fake_respond(a, 200, NULL, PUT_DONE);
     open_db(both, 2000);
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -77,8 +77,8 @@ START_TEST(a_read_is_repeated_when_the_connection_breaks)
 {
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
     fake_add(a, (struct fake_step) { .kind = FAKE_CUT, .status = 200, .body = GET_DONE });
-    fake_answer(a, 200, NULL, "garbage {");
-    fake_answer(a, 200, NULL, GET_DONE);
+    fake_respond(a, 200, NULL, "garbage {");
+    fake_respond(a, 200, NULL, GET_DONE);
     open_a(3000);
     struct holdfast_result *r = get("k");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -90,7 +90,7 @@ END_TEST
 START_TEST(a_silent_node_does_not_cost_a_read_all_its_time)
 {
     fake_add(a, (struct fake_step) { .kind = FAKE_SILENT });
-    fake_answer(b, 200, NULL, GET_DONE);
+    fake_respond(b, 200, NULL, GET_DONE);
     open_a_b(1600);
     struct holdfast_result *r = get("k");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -128,7 +128,7 @@ static void expect_put(const char *key, enum holdfast_outcome outcome)
 START_TEST(a_key_is_acknowledged_only_if_no_copy_can_be_on_its_way)
 {
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
-    fake_answer(a, 504, NULL, TIMEOUT_UNKNOWN);
+    fake_respond(a, 504, NULL, TIMEOUT_UNKNOWN);
     fake_add(a, (struct fake_step) { .status = 200, .body = PUT_DONE, .forever = true });
     open_a(20000);
     for (int i = 0; i < 4; i++)
@@ -165,7 +165,7 @@ START_TEST(a_write_whose_connection_broke_is_unknown_and_not_repeated)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
-    fake_answer(b, 200, NULL, PUT_DONE);
+    fake_respond(b, 200, NULL, PUT_DONE);
     open_a_b(1000);
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_BROKEN_ANSWER, HOLDFAST_UNKNOWN);
@@ -179,10 +179,10 @@ END_TEST
 START_TEST(a_write_on_a_kept_connection_that_breaks_is_sent_once)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
-    fake_answer(a, 200, NULL, PUT_DONE);
+    fake_respond(a, 200, NULL, PUT_DONE);
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
-    fake_answer(a, 200, NULL, PUT_DONE);
-    fake_answer(b, 200, NULL, PUT_DONE);
+    fake_respond(a, 200, NULL, PUT_DONE);
+    fake_respond(b, 200, NULL, PUT_DONE);
     open_a(1000);
     struct holdfast_result *r = put("k", "1");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -212,7 +212,7 @@ END_TEST
 START_TEST(a_write_that_the_node_calls_unknown_is_not_repeated)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
-    fake_answer(a, 504, NULL, TIMEOUT_UNKNOWN);
+    fake_respond(a, 504, NULL, TIMEOUT_UNKNOWN);
     open_a_b(1000);
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_TIMEOUT, HOLDFAST_UNKNOWN);
@@ -236,7 +236,7 @@ static const char *const garbage[] = {
 START_TEST(a_write_answered_with_garbage_is_unknown)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
-    fake_answer(a, _i % 2 == 0 ? 200 : 502, NULL, garbage[_i / 2]);
+    fake_respond(a, _i % 2 == 0 ? 200 : 502, NULL, garbage[_i / 2]);
     open_a_b(1000);
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_BROKEN_ANSWER, HOLDFAST_UNKNOWN);
@@ -249,7 +249,7 @@ START_TEST(an_answer_beyond_the_limit_is_cut)
 {
     struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
     options.answer_max = 100 * 1000;
-    fake_add(a, (struct fake_step) { .kind = FAKE_ANSWER, .status = 200, .filler = 64 << 20 });
+    fake_add(a, (struct fake_step) { .kind = FAKE_RESPOND, .status = 200, .filler = 64 << 20 });
     ck_assert(holdfast_open(fake_url(a), &options, &db, NULL) == HOLDFAST_OK);
     struct holdfast_result *r = get("k");
     expect_end(r, HOLDFAST_TOO_LARGE, HOLDFAST_NOT_APPLIED);
@@ -276,10 +276,10 @@ END_TEST
 
 START_TEST(an_overloaded_node_is_given_the_time_it_asks_for)
 {
-    fake_answer(a, 429, "Retry-After: 1\r\n",
+    fake_respond(a, 429, "Retry-After: 1\r\n",
                 "{\"error\":{\"code\":\"overloaded\",\"message\":\"too many writes wait\","
                 "\"retryable\":true,\"outcome\":\"not_applied\"}}");
-    fake_answer(a, 200, NULL, PUT_DONE);
+    fake_respond(a, 200, NULL, PUT_DONE);
     open_a(4000);
     uint64_t before = now_ms();
     struct holdfast_result *r = put("k", "v");
@@ -378,8 +378,8 @@ START_TEST(the_leader_named_in_an_answer_is_asked_next)
 {
     char leader[128];
     snprintf(leader, sizeof(leader), "Holdfast-Leader: %s\r\n", fake_url(b));
-    fake_answer(a, 200, leader, PUT_DONE);
-    fake_answer(b, 200, leader, PUT_DONE);
+    fake_respond(a, 200, leader, PUT_DONE);
+    fake_respond(b, 200, leader, PUT_DONE);
     open_a(2000); /* b is no endpoint */
     struct holdfast_result *r = put("k", "1");
     ck_assert_str_eq(r->leader, fake_url(b));
@@ -396,8 +396,8 @@ START_TEST(a_leader_that_is_gone_is_forgotten)
     char leader[128], dead[64];
     int fd = refusing_port(dead);
     snprintf(leader, sizeof(leader), "Holdfast-Leader: %s\r\n", dead);
-    fake_answer(a, 200, leader, PUT_DONE);
-    fake_answer(a, 200, NULL, PUT_DONE);
+    fake_respond(a, 200, leader, PUT_DONE);
+    fake_respond(a, 200, NULL, PUT_DONE);
     open_a(2000);
     holdfast_result_free(put("k", "1"));
     struct holdfast_result *r = put("k", "2");
@@ -412,8 +412,8 @@ START_TEST(a_redirect_is_followed_with_method_body_and_our_own_path)
 {
     char location[128];
     snprintf(location, sizeof(location), "Location: %s/kv/other?raw\r\n", fake_url(b));
-    fake_answer(a, 307, location, "");
-    fake_answer(b, 200, NULL, PUT_DONE);
+    fake_respond(a, 307, location, "");
+    fake_respond(b, 200, NULL, PUT_DONE);
     open_a(2000);
     struct holdfast_result *r = put("mine", "v");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -468,9 +468,9 @@ START_TEST(a_handle_outlives_its_only_endpoint)
              "{\"members\":[{\"id\":\"2\",\"role\":\"voter\",\"http_addr\":\"%s\"}]}",
              fake_url(b) + strlen("http://"));
     fake_set_info(a, info);
-    fake_answer(a, 200, NULL, GET_DONE);
-    fake_answer(a, 200, NULL, GET_DONE);
-    fake_answer(b, 200, NULL, PUT_DONE);
+    fake_respond(a, 200, NULL, GET_DONE);
+    fake_respond(a, 200, NULL, GET_DONE);
+    fake_respond(b, 200, NULL, PUT_DONE);
     open_a(2000);
     holdfast_result_free(get("k"));
     ck_assert_uint_eq(fake_info_count(a), 0); /* one call, one request */
@@ -490,9 +490,9 @@ START_TEST(only_endpoints_means_only_endpoints)
     char leader[256];
     snprintf(leader, sizeof(leader), "Holdfast-Leader: %s\r\nLocation: %s/\r\n", fake_url(b),
              fake_url(b));
-    fake_answer(a, 200, leader, PUT_DONE);
-    fake_answer(a, 307, leader, "");
-    fake_answer(a, 200, leader, PUT_DONE);
+    fake_respond(a, 200, leader, PUT_DONE);
+    fake_respond(a, 307, leader, "");
+    fake_respond(a, 200, leader, PUT_DONE);
     options.only_endpoints = true;
     ck_assert(holdfast_open(fake_url(a), &options, &db, NULL) == HOLDFAST_OK);
     holdfast_result_free(put("k", "1"));
@@ -508,7 +508,7 @@ END_TEST
 START_TEST(a_named_node_is_asked_and_no_other)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
-    fake_answer(b, 200, NULL, "{\"state\":\"follower\"}");
+    fake_respond(b, 200, NULL, "{\"state\":\"follower\"}");
     open_a(1000);
     call.node = fake_url(b);
     struct holdfast_result *r = holdfast_status(db, &call);

@@ -118,7 +118,7 @@ static void type_end(void)
 
 static void respond_to_greeting(void)
 {
-    fake_answer(fake, 200, NULL, "{\"state\":\"follower\",\"version\":\"0.1.0\"}");
+    fake_respond(fake, 200, NULL, "{\"state\":\"follower\",\"version\":\"0.1.0\"}");
 }
 
 START_TEST(the_prompt_shows_the_node_and_then_the_leader)
@@ -126,7 +126,7 @@ START_TEST(the_prompt_shows_the_node_and_then_the_leader)
     char leader[128], prompt[128];
     respond_to_greeting();
     snprintf(leader, sizeof leader, "Holdfast-Leader: %s\r\n", fake_url(fake));
-    fake_answer(fake, 200, leader, "{\"key\":\"k\",\"value\":\"w o r l d\",\"revision\":58}");
+    fake_respond(fake, 200, leader, "{\"key\":\"k\",\"value\":\"w o r l d\",\"revision\":58}");
     start_shell();
     expect("Holdfast 0.1.0 at ");
     snprintf(prompt, sizeof prompt, "%s> ", fake_url(fake) + strlen("http://"));
@@ -175,10 +175,10 @@ END_TEST
 START_TEST(tab_completes_commands_and_keys)
 {
     respond_to_greeting();
-    fake_answer(fake, 200, NULL,
+    fake_respond(fake, 200, NULL,
                 "{\"kvs\":[{\"key\":\"app/one\",\"revision\":4}],\"count\":1,"
                 "\"more\":false,\"revision\":61}");
-    fake_answer(fake, 200, NULL, "{\"key\":\"app/one\",\"value\":\"found it\",\"revision\":58}");
+    fake_respond(fake, 200, NULL, "{\"key\":\"app/one\",\"value\":\"found it\",\"revision\":58}");
     start_shell();
     expect("> ");
     type("ge\tapp/\t\n");
@@ -195,7 +195,7 @@ END_TEST
 START_TEST(a_batch_is_asked_for_line_by_line)
 {
     respond_to_greeting();
-    fake_answer(fake, 200, NULL,
+    fake_respond(fake, 200, NULL,
                 "{\"revision\":63,\"results\":[{\"type\":\"delete\",\"key\":\"a\",\"ok\":true,"
                 "\"deleted\":1}]}");
     start_shell();
@@ -221,7 +221,7 @@ END_TEST
 START_TEST(an_interrupt_clears_the_line)
 {
     respond_to_greeting();
-    fake_answer(fake, 200, NULL, "{\"key\":\"k\",\"value\":\"found it\",\"revision\":58}");
+    fake_respond(fake, 200, NULL, "{\"key\":\"k\",\"value\":\"found it\",\"revision\":58}");
     start_shell();
     expect("> ");
     type("put k half\003");

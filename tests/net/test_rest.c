@@ -43,7 +43,7 @@ START_TEST(a_key_is_put_read_and_deleted)
 {
     rest_expect_body(rest_put(&rest, "/kv/hello", "{\"value\":\"world\"}"), 200,
                      "{\"key\":\"hello\",\"revision\":2,\"version\":1,\"created\":true}");
-    const struct rest_answer *response = rest_put(&rest, "/kv/hello", "{\"value\":\"again\"}");
+    const struct rest_response *response = rest_put(&rest, "/kv/hello", "{\"value\":\"again\"}");
     rest_expect_body(response, 200,
                      "{\"key\":\"hello\",\"revision\":3,\"version\":2,\"created\":false}");
     ck_assert_str_eq(rest_header(response, "ETag"), "\"3\"");
@@ -75,14 +75,14 @@ START_TEST(head_is_get_without_the_body)
 {
     rest_put(&rest, "/kv/a", "{\"value\":\"12345\"}");
     size_t size = rest_get(&rest, "/kv/a")->body_size;
-    const struct rest_answer *response = rest_ask(&rest, "HEAD", "/kv/a", NULL, nothing());
+    const struct rest_response *response = rest_request(&rest, "HEAD", "/kv/a", NULL, nothing());
     rest_expect(response, 200);
     ck_assert_uint_eq(response->body_size, 0);
     ck_assert_uint_eq(strtoul(rest_header(response, "Content-Length"), NULL, 10), size);
     ck_assert_str_eq(rest_header(response, "ETag"), "\"2\"");
-    rest_expect(rest_ask(&rest, "HEAD", "/kv/absent", NULL, nothing()), 404);
-    rest_expect(rest_ask(&rest, "HEAD", "/kv?key=a", NULL, nothing()), 200);
-    rest_expect(rest_ask(&rest, "HEAD", "/leader", NULL, nothing()), 200);
+    rest_expect(rest_request(&rest, "HEAD", "/kv/absent", NULL, nothing()), 404);
+    rest_expect(rest_request(&rest, "HEAD", "/kv?key=a", NULL, nothing()), 200);
+    rest_expect(rest_request(&rest, "HEAD", "/leader", NULL, nothing()), 200);
     rest_expect(rest_get(&rest, "/kv/a"), 200); /* the connection is still in step */
 }
 END_TEST
@@ -100,14 +100,14 @@ START_TEST(what_the_client_has_already_is_not_sent_again)
     rest_put(&rest, "/kv/a", "{\"value\":\"1\"}");
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         snprintf(header, sizeof header, "If-None-Match: %s\r\n", rows[i].known);
-        const struct rest_answer *response = rest_ask(&rest, "GET", "/kv/a", header, nothing());
+        const struct rest_response *response = rest_request(&rest, "GET", "/kv/a", header, nothing());
         rest_expect(response, rows[i].status);
         ck_assert_str_eq(rest_header(response, "ETag"), "\"2\"");
         ck_assert(rows[i].status == 200 || response->body_size == 0);
-        rest_expect(rest_ask(&rest, "GET", "/kv/a?raw", header, nothing()), rows[i].status);
-        rest_expect(rest_ask(&rest, "HEAD", "/kv?key=a", header, nothing()), rows[i].status);
+        rest_expect(rest_request(&rest, "GET", "/kv/a?raw", header, nothing()), rows[i].status);
+        rest_expect(rest_request(&rest, "HEAD", "/kv?key=a", header, nothing()), rows[i].status);
     }
-    rest_expect(rest_ask(&rest, "GET", "/kv/absent", "If-None-Match: *\r\n", nothing()), 404);
+    rest_expect(rest_request(&rest, "GET", "/kv/absent", "If-None-Match: *\r\n", nothing()), 404);
 }
 END_TEST
 
@@ -128,8 +128,8 @@ START_TEST(values_come_back_byte_for_byte)
                                     slice_of("a\0b", 3),
                                     slice_of(large, VALUE_SIZE_MAX) };
     for (size_t i = 0; i < sizeof values / sizeof values[0]; i++) {
-        rest_expect(rest_ask(&rest, "PUT", "/kv/v", stream, values[i]), 200);
-        const struct rest_answer *response = rest_get(&rest, "/kv/v?raw");
+        rest_expect(rest_request(&rest, "PUT", "/kv/v", stream, values[i]), 200);
+        const struct rest_response *response = rest_get(&rest, "/kv/v?raw");
         rest_expect(response, 200);
         ck_assert(slice_equal(slice_of(response->body, response->body_size), values[i]));
         ck_assert_str_eq(rest_header(response, "Content-Type"), "application/octet-stream");
@@ -157,15 +157,15 @@ START_TEST(raw_bytes_are_asked_for_and_sent_in_three_ways)
 {
     static const char accept[] = "Accept: text/html, Application/Octet-Stream;q=0.9\r\n";
     static const char text[] = "Content-Type: text/plain; charset=utf-8\r\n";
-    rest_expect(rest_ask(&rest, "PUT", "/kv/a", text, slice_text("plain")), 200);
-    rest_expect_body(rest_ask(&rest, "GET", "/kv/a", accept, nothing()), 200, "plain");
-    rest_expect(rest_ask(&rest, "PUT", "/kv/a?raw", NULL, slice_text("raw")), 200);
+    rest_expect(rest_request(&rest, "PUT", "/kv/a", text, slice_text("plain")), 200);
+    rest_expect_body(rest_request(&rest, "GET", "/kv/a", accept, nothing()), 200, "plain");
+    rest_expect(rest_request(&rest, "PUT", "/kv/a?raw", NULL, slice_text("raw")), 200);
     rest_expect_body(rest_get(&rest, "/kv/a?raw=1"), 200, "raw");
     rest_expect(rest_put(&rest, "/kv/a?raw=1", "{\"value\":\"kept as it is\"}"), 200);
     rest_expect_body(rest_get(&rest, "/kv/a?raw"), 200, "{\"value\":\"kept as it is\"}");
-    ck_assert_str_eq(rest_text(rest_ask(&rest, "GET", "/kv/a?raw=0", accept, nothing()), "value"),
+    ck_assert_str_eq(rest_text(rest_request(&rest, "GET", "/kv/a?raw=0", accept, nothing()), "value"),
                      "{\"value\":\"kept as it is\"}");
-    rest_expect(rest_ask(&rest, "GET", "/kv/a", "Accept: */*\r\n", nothing()), 200);
+    rest_expect(rest_request(&rest, "GET", "/kv/a", "Accept: */*\r\n", nothing()), 200);
     rest_expect_error(rest_get(&rest, "/kv/absent?raw"), 404, "key_not_found", "not_applied", NULL,
                       NULL);
 }
@@ -176,7 +176,7 @@ START_TEST(json_is_taken_whatever_the_content_type)
     static const char *const types[] = { "", "Content-Type: application/json\r\n",
                                          "Content-Type: application/xml\r\n" };
     for (size_t i = 0; i < 3; i++) {
-        rest_expect(rest_ask(&rest, "PUT", "/kv/a", types[i], slice_text(" \n{\"value\":\"1\"} ")),
+        rest_expect(rest_request(&rest, "PUT", "/kv/a", types[i], slice_text(" \n{\"value\":\"1\"} ")),
                     200);
         ck_assert_str_eq(rest_text(rest_get(&rest, "/kv/a"), "value"), "1");
     }
@@ -202,7 +202,7 @@ START_TEST(a_key_is_any_bytes)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char body[64];
         snprintf(body, sizeof body, "{\"value\":\"%zu\"}", i);
-        const struct rest_answer *response = rest_put(&rest, rows[i].path, body);
+        const struct rest_response *response = rest_put(&rest, rows[i].path, body);
         rest_expect(response, 200);
         ck_assert_msg(strstr(response->body, rows[i].shown) != NULL, "%s", response->body);
         response = rest_get(&rest, rows[i].query); /* the two are one key */
@@ -237,24 +237,24 @@ START_TEST(conditions_guard_put_and_delete)
 {
     static const char absent[] = "If-None-Match: *\r\n", any[] = "If-Match: *\r\n";
     const struct slice body = slice_text("{\"value\":\"1\"}");
-    rest_expect_error(rest_ask(&rest, "PUT", "/kv/a", any, body), 412, "condition_failed",
+    rest_expect_error(rest_request(&rest, "PUT", "/kv/a", any, body), 412, "condition_failed",
                       "not_applied", "does not exist", NULL);
-    rest_expect(rest_ask(&rest, "PUT", "/kv/a", absent, body), 200);
-    const struct rest_answer *response = rest_ask(&rest, "PUT", "/kv/a", absent, body);
+    rest_expect(rest_request(&rest, "PUT", "/kv/a", absent, body), 200);
+    const struct rest_response *response = rest_request(&rest, "PUT", "/kv/a", absent, body);
     rest_expect_error(response, 412, "condition_failed", "not_applied", "exists, with revision 2",
                       NULL);
     ck_assert_double_eq(cJSON_GetObjectItem(rest_member(response, "error"), "revision")->valuedouble,
                         2);
-    rest_expect(rest_ask(&rest, "PUT", "/kv/a", "If-Match: \"2\"\r\n", body), 200);
-    rest_expect_error(rest_ask(&rest, "PUT", "/kv/a", "If-Match: \"2\"\r\n", body), 412,
+    rest_expect(rest_request(&rest, "PUT", "/kv/a", "If-Match: \"2\"\r\n", body), 200);
+    rest_expect_error(rest_request(&rest, "PUT", "/kv/a", "If-Match: \"2\"\r\n", body), 412,
                       "condition_failed", "not_applied", "has revision 3, not 2", NULL);
-    rest_expect(rest_ask(&rest, "PUT", "/kv/a", any, body), 200);
+    rest_expect(rest_request(&rest, "PUT", "/kv/a", any, body), 200);
     rest_expect(rest_put(&rest, "/kv/a?if_revision=4", "{\"value\":\"2\"}"), 200);
     rest_expect(rest_put(&rest, "/kv/a?if_revision=0", "{\"value\":\"2\"}"), 412);
     rest_expect(rest_put(&rest, "/kv/b?if_revision=0", "{\"value\":\"2\"}"), 200);
     rest_expect(rest_delete(&rest, "/kv/a?if_revision=4"), 412);
-    rest_expect(rest_ask(&rest, "DELETE", "/kv/a", "If-Match: \"5\"\r\n", nothing()), 200);
-    response = rest_ask(&rest, "DELETE", "/kv/a", "If-Match: \"5\"\r\n", nothing());
+    rest_expect(rest_request(&rest, "DELETE", "/kv/a", "If-Match: \"5\"\r\n", nothing()), 200);
+    response = rest_request(&rest, "DELETE", "/kv/a", "If-Match: \"5\"\r\n", nothing());
     rest_expect_error(response, 412, "condition_failed", "not_applied", "does not exist", NULL);
     ck_assert_double_eq(cJSON_GetObjectItem(rest_member(response, "error"), "revision")->valuedouble,
                         0);
@@ -303,7 +303,7 @@ static void walk(const char *order, bool backward)
     bool more = true;
     snprintf(target, sizeof target, "/kv?prefix=k&limit=7%s", order);
     while (more) {
-        const struct rest_answer *response = rest_get(&rest, target);
+        const struct rest_response *response = rest_get(&rest, target);
         const cJSON *item;
         rest_expect(response, 200);
         cJSON_ArrayForEach(item, rest_member(response, "kvs"))
@@ -403,7 +403,7 @@ END_TEST
 START_TEST(one_failed_condition_applies_nothing_and_is_named)
 {
     rest_put(&rest, "/kv/b", "{\"value\":\"old\"}");
-    const struct rest_answer *response =
+    const struct rest_response *response =
         rest_post(&rest, "/batch",
                   "{\"operations\":[{\"type\":\"set\",\"key\":\"a\",\"value\":\"1\"},"
                   "{\"type\":\"set\",\"key\":\"b\",\"value\":\"2\",\"if_revision\":7}]}");
@@ -483,7 +483,7 @@ END_TEST
 START_TEST(a_transaction_says_what_failed)
 {
     rest_expect(rest_put(&rest, "/kv/a", "{\"value\":\"x\"}"), 200);
-    const struct rest_answer *response =
+    const struct rest_response *response =
         rest_post(&rest, "/txn", "{\"if\":[{\"key\":\"a\",\"version\":2}],\"then\":[{\"type\":\"get\",\"key\":\"a\"}],"
                                  "\"else\":[{\"type\":\"set\",\"key\":\"b\",\"value\":\"1\"},{\"type\":\"add\",\"key\":\"a\"}]}");
     rest_expect_error(response, 409, "not_an_integer", "not_applied", "\"else\", operation 1", NULL);
@@ -502,7 +502,7 @@ START_TEST(a_batch_holds_1024_operations)
         at += sprintf(at, "%s{\"type\":\"set\",\"key\":\"k%u\",\"value\":\"v\"}", i > 0 ? "," : "",
                       i);
     strcpy(at, "]}");
-    const struct rest_answer *response = rest_post(&rest, "/batch", body);
+    const struct rest_response *response = rest_post(&rest, "/batch", body);
     rest_expect(response, 200);
     ck_assert_int_eq(cJSON_GetArraySize(rest_member(response, "results")), BATCH_OPS_MAX);
     strcpy(at, ",{\"type\":\"get\",\"key\":\"k\"}]}");
@@ -521,11 +521,11 @@ START_TEST(reads_say_how_fresh_they_are)
     for (size_t i = 0; i < 3; i++) {
         char target[64];
         snprintf(target, sizeof target, "/kv/a?consistency=%s", words[i]);
-        const struct rest_answer *response = rest_get(&rest, target);
+        const struct rest_response *response = rest_get(&rest, target);
         rest_expect(response, 200);
         ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), words[i]);
     }
-    const struct rest_answer *response = rest_get(&rest, "/kv/a?max_stale=10s");
+    const struct rest_response *response = rest_get(&rest, "/kv/a?max_stale=10s");
     ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), "stale");
     ck_assert_ptr_nonnull(strstr(rest_header(response, "Holdfast-Staleness"), "ms"));
     rest_expect(rest_get(&rest, "/kv/a?min_revision=2"), 200);
@@ -555,7 +555,7 @@ END_TEST
 
 START_TEST(a_write_that_is_not_durable_in_time_ends_as_unknown)
 {
-    const struct rest_answer *response;
+    const struct rest_response *response;
     for (int tries = 0;; tries++) {
         one_node_hold_disk(one, true);
         response = rest_put(&rest, "/kv/a?timeout=30ms", "{\"value\":\"1\"}");
@@ -582,7 +582,7 @@ START_TEST(every_answer_carries_the_standing_headers)
                                            "/nowhere",   "/health", "/kv/a?nonsense=1",
                                            "/livez" };
     for (size_t i = 0; i <= sizeof targets / sizeof targets[0]; i++) {
-        const struct rest_answer *response;
+        const struct rest_response *response;
         if (i < sizeof targets / sizeof targets[0])
             response = rest_get(&rest, targets[i]);
         else
@@ -599,7 +599,7 @@ END_TEST
 
 START_TEST(status_tells_of_this_node)
 {
-    const struct rest_answer *response = rest_get(&rest, "/status");
+    const struct rest_response *response = rest_get(&rest, "/status");
     char id[17];
     rest_expect(response, 200);
     snprintf(id, sizeof id, "%016llx", (unsigned long long)id_of_address("node1.example:9001"));
@@ -624,7 +624,7 @@ END_TEST
 
 START_TEST(cluster_info_tells_of_all_members)
 {
-    const struct rest_answer *response = rest_get(&rest, "/cluster/info");
+    const struct rest_response *response = rest_get(&rest, "/cluster/info");
     rest_expect(response, 200);
     ck_assert_str_eq(rest_text(response, "leader_name"), "node1");
     ck_assert_uint_eq(strlen(rest_text(response, "cluster_id")), 16);
@@ -641,7 +641,7 @@ START_TEST(cluster_info_tells_of_all_members)
 }
 END_TEST
 
-static double stat_of(const struct rest_answer *response, const char *group, const char *sub,
+static double stat_of(const struct rest_response *response, const char *group, const char *sub,
                       const char *name)
 {
     const cJSON *node = cJSON_GetObjectItem(rest_member(response, group), sub);
@@ -657,7 +657,7 @@ START_TEST(stats_count_what_was_done)
     rest_put(&rest, "/kv/a", "nonsense");
     rest_get(&rest, "/kv/absent");
     rest_get(&rest, "/nowhere");
-    const struct rest_answer *response = rest_get(&rest, "/stats");
+    const struct rest_response *response = rest_get(&rest, "/stats");
     rest_expect(response, 200);
     const cJSON *routes = cJSON_GetObjectItem(rest_member(response, "requests"), "by_route");
     const cJSON *put = cJSON_GetObjectItem(routes, "PUT /kv/{key}");
@@ -685,7 +685,7 @@ END_TEST
 
 START_TEST(probes_are_answered)
 {
-    const struct rest_answer *response = rest_get(&rest, "/health");
+    const struct rest_response *response = rest_get(&rest, "/health");
     rest_expect_body(response, 200,
                      "{\"healthy\":true,\"health\":\"true\",\"state\":\"leader\",\"alarms\":[]}");
     ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), "linearizable");
@@ -701,7 +701,7 @@ END_TEST
 
 START_TEST(version_and_root_help_people)
 {
-    const struct rest_answer *response = rest_get(&rest, "/version");
+    const struct rest_response *response = rest_get(&rest, "/version");
     rest_expect(response, 200);
     ck_assert_str_eq(rest_text(response, "holdfast"), PACKAGE_VERSION);
     ck_assert_double_eq(rest_number(response, "api"), 1);
@@ -715,7 +715,7 @@ END_TEST
 
 static bool damaged(void *arg)
 {
-    return one_node_damage(arg, "a");
+    return one_node_corrupt(arg, "a");
 }
 
 START_TEST(a_damaged_value_is_an_error_and_never_served)
@@ -724,7 +724,7 @@ START_TEST(a_damaged_value_is_an_error_and_never_served)
         "{\"value\":\"a value that is long enough to hold the damaged bit\"}";
     rest_expect(rest_put(&rest, "/kv/a", body), 200);
     rest_until(&rest, damaged, one); /* once it has reached the store */
-    const struct rest_answer *response = rest_get(&rest, "/kv/a");
+    const struct rest_response *response = rest_get(&rest, "/kv/a");
     rest_expect_error(response, 500, "internal", "not_applied", NULL, NULL);
     ck_assert_ptr_null(strstr(response->body, "/tmp"));
     rest_expect(rest_get(&rest, "/livez"), 200);

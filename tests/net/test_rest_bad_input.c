@@ -29,7 +29,7 @@ static void set_up(void)
 /* After whatever was done: nothing was applied, and the server serves. */
 static void tear_down(void)
 {
-    const struct rest_answer *response = rest_get(&rest, "/kv?keys_only=1");
+    const struct rest_response *response = rest_get(&rest, "/kv?keys_only=1");
     rest_expect(response, 200);
     ck_assert_double_eq(rest_number(response, "count"), 1);
     ck_assert_double_eq(rest_number(response, "revision"), 2);
@@ -38,7 +38,7 @@ static void tear_down(void)
     one_node_free(one);
 }
 
-static void expect_bad(const struct rest_answer *response, const char *message)
+static void expect_bad(const struct rest_response *response, const char *message)
 {
     rest_expect_error(response, 400, "bad_request", "not_applied", message, NULL);
     ck_assert(cJSON_IsFalse(cJSON_GetObjectItem(rest_member(response, "error"), "retryable")));
@@ -64,7 +64,7 @@ START_TEST(a_key_of_512_bytes)
     memset(target + 4, 'k', 512);
     static const char *const methods[] = { "GET", "DELETE", "PUT" };
     for (size_t i = 0; i < 3; i++)
-        rest_expect_error(rest_ask(&rest, methods[i], target, NULL,
+        rest_expect_error(rest_request(&rest, methods[i], target, NULL,
                                    slice_text(i == 2 ? "{\"value\":\"1\"}" : "")),
                           413, "too_large", "not_applied", "512 bytes; at most 511", NULL);
     memcpy(target, "/kv?key=", 8);
@@ -80,12 +80,12 @@ START_TEST(a_value_over_the_limit)
     size_t size = VALUE_SIZE_MAX + 1;
     char *body = malloc(size + 16);
     memset(body, 'v', size);
-    rest_expect_error(rest_ask(&rest, "PUT", "/kv/a?raw", NULL, slice_of(body, size)), 413,
+    rest_expect_error(rest_request(&rest, "PUT", "/kv/a?raw", NULL, slice_of(body, size)), 413,
                       "too_large", "not_applied", "1048577 bytes; at most 1048576", NULL);
     memcpy(body, "{\"value\":\"", 10);
     memset(body + 10, 'v', size);
     memcpy(body + 10 + size, "\"}", 2);
-    rest_expect_error(rest_ask(&rest, "PUT", "/kv/a", NULL, slice_of(body, size + 12)), 413,
+    rest_expect_error(rest_request(&rest, "PUT", "/kv/a", NULL, slice_of(body, size + 12)), 413,
                       "too_large", "not_applied", "at most 1048576", NULL);
     free(body);
 }
@@ -136,14 +136,14 @@ START_TEST(a_body_that_is_no_json)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         expect_bad(rest_put(&rest, "/kv/a", rows[i].body), rows[i].message);
-    expect_bad(rest_ask(&rest, "PUT", "/kv/a", NULL, slice_of("{\"value\":\"a\0b\"}", 15)),
+    expect_bad(rest_request(&rest, "PUT", "/kv/a", NULL, slice_of("{\"value\":\"a\0b\"}", 15)),
                "control character");
 }
 END_TEST
 
 START_TEST(the_hint_of_a_bad_put_is_a_line_that_works)
 {
-    const struct rest_answer *response = rest_put(&rest, "/kv/some%20key", "world");
+    const struct rest_response *response = rest_put(&rest, "/kv/some%20key", "world");
     rest_expect_error(response, 400, "bad_request", "not_applied", NULL,
                       secure_text("curl -X PUT 'http://localhost/kv/some%20key' -d '{\"value\":\"world\"}'"));
     rest_expect_error(rest_put(&rest, "/kv/a?timeout=5s", "world"), 400, "bad_request", "not_applied", NULL,
@@ -161,12 +161,12 @@ START_TEST(deep_nesting_and_floods)
     char *body = malloc(size);
     memset(body, '[', size);
     memcpy(body, "{\"value\":", 9);
-    expect_bad(rest_ask(&rest, "PUT", "/kv/a", NULL, slice_of(body, size)), "16 levels");
+    expect_bad(rest_request(&rest, "PUT", "/kv/a", NULL, slice_of(body, size)), "16 levels");
     size_t used = (size_t)sprintf(body, "{\"operations\":[");
     for (; used + 4 < size; used += 2)
         memcpy(body + used, "0,", 2);
     memcpy(body + used, "0]}", 3);
-    rest_expect_error(rest_ask(&rest, "POST", "/batch", NULL, slice_of(body, used + 3)), 413,
+    rest_expect_error(rest_request(&rest, "POST", "/batch", NULL, slice_of(body, used + 3)), 413,
                       "too_large", "not_applied", NULL, NULL);
     free(body);
 }
@@ -175,9 +175,9 @@ END_TEST
 START_TEST(an_encoding_we_do_not_speak)
 {
     static const char gzip[] = "Content-Encoding: gzip\r\n";
-    rest_expect_error(rest_ask(&rest, "PUT", "/kv/a?raw", gzip, slice_text("x")), 415,
+    rest_expect_error(rest_request(&rest, "PUT", "/kv/a?raw", gzip, slice_text("x")), 415,
                       "unsupported_media_type", "not_applied", "Content-Encoding", NULL);
-    rest_expect_error(rest_ask(&rest, "POST", "/batch", gzip, slice_text("x")), 415,
+    rest_expect_error(rest_request(&rest, "POST", "/batch", gzip, slice_text("x")), 415,
                       "unsupported_media_type", "not_applied", "Content-Encoding", NULL);
 }
 END_TEST
@@ -332,8 +332,8 @@ START_TEST(a_wrong_method)
         { "PUT", "/", "GET, HEAD" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        const struct rest_answer *response =
-            rest_ask(&rest, rows[i].method, rows[i].target, NULL, slice_text("{}"));
+        const struct rest_response *response =
+            rest_request(&rest, rows[i].method, rows[i].target, NULL, slice_text("{}"));
         rest_expect_error(response, 405, "method_not_allowed", "not_applied", "does not support",
                           rows[i].allow);
         ck_assert_str_eq(rest_header(response, "Allow"), rows[i].allow);
@@ -391,11 +391,11 @@ START_TEST(bad_conditions)
     };
     for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {
         expect_bad(
-            rest_ask(&rest, "PUT", "/kv/untouched", headers[i], slice_text("{\"value\":\"2\"}")),
+            rest_request(&rest, "PUT", "/kv/untouched", headers[i], slice_text("{\"value\":\"2\"}")),
             NULL);
-        expect_bad(rest_ask(&rest, "DELETE", "/kv/untouched", headers[i], slice_of(NULL, 0)), NULL);
+        expect_bad(rest_request(&rest, "DELETE", "/kv/untouched", headers[i], slice_of(NULL, 0)), NULL);
     }
-    expect_bad(rest_ask(&rest, "PUT", "/kv/untouched?if_revision=3", "If-Match: \"2\"\r\n",
+    expect_bad(rest_request(&rest, "PUT", "/kv/untouched?if_revision=3", "If-Match: \"2\"\r\n",
                         slice_text("{\"value\":\"2\"}")),
                "contradict");
     expect_bad(rest_put(&rest, "/kv/untouched?if_revision=x", "{\"value\":\"2\"}"), "a revision");
@@ -417,7 +417,7 @@ START_TEST(what_the_guard_refuses_looks_like_our_errors)
         { "GET /kv/a HTTP/9.9\r\nHost: x\r\n\r\n", 505, "http_version" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        const struct rest_answer *response = rest_raw(&rest, slice_text(rows[i].bytes));
+        const struct rest_response *response = rest_raw(&rest, slice_text(rows[i].bytes));
         rest_expect_error(response, rows[i].status, rows[i].code, "not_applied", NULL, NULL);
         ck_assert_str_eq(rest_header(response, "Holdfast-Node"), "node1");
     }

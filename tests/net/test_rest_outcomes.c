@@ -56,7 +56,7 @@ static struct slice nothing(void)
     return slice_of(NULL, 0);
 }
 
-static bool retryable(const struct rest_answer *response)
+static bool retryable(const struct rest_response *response)
 {
     return cJSON_IsTrue(cJSON_GetObjectItem(rest_member(response, "error"), "retryable"));
 }
@@ -90,7 +90,7 @@ START_TEST(each_end_of_a_write_is_told_truthfully)
         node->err = rows[i].err;
         node->outcome = rows[i].outcome;
         for (unsigned kind = 0; kind < 4; kind++) {
-            const struct rest_answer *response =
+            const struct rest_response *response =
                 kind == 0   ? rest_put(&rest, "/kv/a", put_body)
                 : kind == 1 ? rest_delete(&rest, "/kv/a")
                 : kind == 2 ? rest_delete(&rest, "/kv?prefix=a")
@@ -133,7 +133,7 @@ START_TEST(each_end_of_a_read_is_told)
         node->err = rows[i].err;
         node->outcome = OUTCOME_UNKNOWN; /* means nothing for a read */
         for (unsigned kind = 0; kind < 2; kind++) {
-            const struct rest_answer *response =
+            const struct rest_response *response =
                 rest_get(&rest, kind == 0 ? "/kv/a" : "/kv?prefix=a");
             rest_expect_error(response, rows[i].status, rows[i].code, "not_applied", NULL, NULL);
             ck_assert(retryable(response) == rows[i].retryable);
@@ -149,7 +149,7 @@ START_TEST(what_the_state_machine_refuses_names_the_operation)
     node->err = ERR_TOO_LARGE;
     node->outcome = OUTCOME_NOT_APPLIED;
     node->result = &result;
-    const struct rest_answer *response =
+    const struct rest_response *response =
         rest_post(&rest, "/batch",
                   "{\"operations\":[{\"type\":\"get\",\"key\":\"a\"},"
                   "{\"type\":\"delete_prefix\",\"prefix_b64\":\"/w==\"}]}");
@@ -243,7 +243,7 @@ END_TEST
 
 /* ---- redirects */
 
-static void expect_redirect(const struct rest_answer *response, const char *location)
+static void expect_redirect(const struct rest_response *response, const char *location)
 {
     rest_expect(response, 307);
     ck_assert_str_eq(rest_header(response, "Location"), secure_text(location));
@@ -298,7 +298,7 @@ START_TEST(a_leader_does_not_redirect_and_without_one_the_node_is_asked)
     node->status.leader = 0;
     node->status.leader_http[0] = '\0';
     node->err = ERR_NO_LEADER; /* none came while it waited */
-    const struct rest_answer *response = rest_put(&rest, "/kv/a?redirect", put_body);
+    const struct rest_response *response = rest_put(&rest, "/kv/a?redirect", put_body);
     rest_expect_error(response, 503, "no_leader", "not_applied", "leader", NULL);
     ck_assert_str_eq(rest_header(response, "Holdfast-Leader"), "");
     ck_assert_uint_eq(node->n_submitted, 2);
@@ -307,11 +307,11 @@ END_TEST
 
 /* ---- the node in trouble */
 
-static void expect_divergence(enum state_doubt doubt, const char *wanted)
+static void expect_divergence(enum state_divergence divergence, const char *wanted)
 {
-    node->status.doubt = doubt;
+    node->status.divergence = divergence;
     node->status.digest = 0xabc;
-    const struct rest_answer *response = rest_get(&rest, "/status");
+    const struct rest_response *response = rest_get(&rest, "/status");
     char *alarms = cJSON_PrintUnformatted(rest_member(response, "alarms"));
     ck_assert_str_eq(alarms, wanted);
     free(alarms);
@@ -338,12 +338,12 @@ START_TEST(status_names_state_and_alarms)
     node->status.disk_stalled = node->status.no_space = true;
     node->status.leader = 0;
     node->status.leader_http[0] = '\0';
-    const struct rest_answer *response = rest_get(&rest, "/status");
+    const struct rest_response *response = rest_get(&rest, "/status");
     char *alarms = cJSON_PrintUnformatted(rest_member(response, "alarms"));
     ck_assert_str_eq(alarms, "[\"disk_stalled\",\"no_space\"]");
     free(alarms);
-    expect_divergence(DOUBT_DIFFERS, "[\"disk_stalled\",\"no_space\",\"state_differs\"]");
-    expect_divergence(DOUBT_UNDECIDED, "[\"disk_stalled\",\"no_space\",\"state_undecided\"]");
+    expect_divergence(DIVERGENCE_CONFIRMED, "[\"disk_stalled\",\"no_space\",\"state_differs\"]");
+    expect_divergence(DIVERGENCE_UNDECIDED, "[\"disk_stalled\",\"no_space\",\"state_undecided\"]");
     response = rest_get(&rest, "/status");
     ck_assert(cJSON_IsNull(rest_member(response, "leader")));
     ck_assert(cJSON_IsNull(rest_member(response, "leader_name")));
@@ -352,7 +352,7 @@ START_TEST(status_names_state_and_alarms)
 }
 END_TEST
 
-static const cJSON *member_of(const struct rest_answer *response, int i, const char *name)
+static const cJSON *member_of(const struct rest_response *response, int i, const char *name)
 {
     const cJSON *member = cJSON_GetArrayItem(rest_member(response, "members"), i);
     const cJSON *node_ = cJSON_GetObjectItem(member, name);
@@ -373,7 +373,7 @@ START_TEST(cluster_info_has_the_leaders_word)
                                                  .silence_ms = i == 2 ? UINT64_MAX : i,
                                                  .voter = i != 2 };
     node->info = &info;
-    const struct rest_answer *response = rest_get(&rest, "/cluster/info");
+    const struct rest_response *response = rest_get(&rest, "/cluster/info");
     rest_expect(response, 200);
     ck_assert(cJSON_IsTrue(rest_member(response, "from_leader")));
     ck_assert_double_eq(rest_number(response, "commit_index"), 44);
@@ -396,7 +396,7 @@ START_TEST(cluster_info_without_a_leader_says_what_is_known)
     node->err = ERR_NO_LEADER;
     node->status.leader = 0;
     node->members[2].name[0] = node->members[2].http_addr[0] = '\0';
-    const struct rest_answer *response = rest_get(&rest, "/cluster/info");
+    const struct rest_response *response = rest_get(&rest, "/cluster/info");
     rest_expect(response, 200);
     ck_assert(cJSON_IsFalse(rest_member(response, "from_leader")));
     ck_assert(cJSON_IsNull(rest_member(response, "leader")));
@@ -430,7 +430,7 @@ START_TEST(health_says_why_it_is_bad)
         node->status.disk_stalled = rows[i].stalled;
         node->status.no_space = rows[i].full;
         node->status.stopping = rows[i].stopping;
-        const struct rest_answer *response = rest_get(&rest, "/health");
+        const struct rest_response *response = rest_get(&rest, "/health");
         rest_expect(response, rows[i].status);
         ck_assert(cJSON_IsTrue(rest_member(response, "healthy")) == (rows[i].status == 200));
         if (rows[i].why != NULL) {
@@ -459,7 +459,7 @@ END_TEST
 
 START_TEST(stats_show_the_network)
 {
-    const struct rest_answer *response = rest_get(&rest, "/stats");
+    const struct rest_response *response = rest_get(&rest, "/stats");
     rest_expect(response, 200);
     const cJSON *out = cJSON_GetObjectItem(rest_member(response, "raft"), "messages_out");
     ck_assert_double_eq(cJSON_GetObjectItemCaseSensitive(out, "append_reply")->valuedouble, 0);
@@ -489,7 +489,7 @@ START_TEST(a_stopping_server_answers_what_it_has_and_refuses_the_rest)
     rest_stop(&rest);
     ck_assert(!api_idle(rest.server));
     ck_assert_int_eq(secure_send(rest.fd, put_body, 13), 13);
-    const struct rest_answer *response = rest_end(&rest);
+    const struct rest_response *response = rest_end(&rest);
     rest_expect_error(response, 503, "shutting_down", "not_applied", NULL, NULL);
     ck_assert_str_eq(rest_header(response, "Connection"), "close");
     ck_assert_str_eq(rest_header(response, "Retry-After"), "1");

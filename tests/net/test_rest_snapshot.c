@@ -62,7 +62,7 @@ static void hang_up(void)
 START_TEST(it_comes_whole_with_its_headers)
 {
     for (uint32_t turn = 1; turn <= 3; turn++) {
-        const struct rest_answer *response = rest_get(&rest, "/snapshot");
+        const struct rest_response *response = rest_get(&rest, "/snapshot");
         rest_expect(response, 200);
         ck_assert_uint_eq(response->body_size, node->copy.size);
         for (size_t i = 0; i < response->body_size; i++)
@@ -88,7 +88,7 @@ START_TEST(one_byte_is_a_snapshot_too)
     node->copy.size = 1;
     rest_expect(rest_get(&rest, "/snapshot"), 200);
     node->copy.size = PART;
-    const struct rest_answer *response = rest_get(&rest, "/snapshot");
+    const struct rest_response *response = rest_get(&rest, "/snapshot");
     uint32_t two = 2;
     ck_assert_uint_eq(response->body_size, PART);
     rest_until(&rest, dropped, &two);

@@ -8,9 +8,9 @@
 #ifndef TESTS_SIM_REAL_H
 #define TESTS_SIM_REAL_H
 
-#include "src/node/configs.h"
-#include "src/node/log_writer.h"
-#include "src/node/snapshots.h"
+#include "src/node/membership/configs.h"
+#include "src/node/replication/log_writer.h"
+#include "src/node/snapshot/snapshots.h"
 #include "src/storage/memory/memory_disk.h"
 #include "tests/linear/linear.h"
 #include "tests/sim/sim.h"

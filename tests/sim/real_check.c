@@ -133,7 +133,7 @@ static void check_state(struct real_world *w, struct real_node *m)
     MUST(applied <= m->node->commit, "I6: n%u applies what is not committed", m->self + 1);
     MUST(statemachine_durable(sm) <= m->disk->log.last,
          "n%u has a state on disk that is newer than its log", m->self + 1);
-    MUST(statemachine_doubt(sm) == DOUBT_NONE, "I5: n%u finds that its state differs", m->self + 1);
+    MUST(statemachine_divergence(sm) == DIVERGENCE_NONE, "I5: n%u finds that its state differs", m->self + 1);
     if (!node_is_catching_up(m->node)) {
         MUST(applied >= m->shown, "I23: n%u shows entry %" PRIu64 " after entry %" PRIu64,
              m->self + 1, applied, m->shown);

@@ -292,7 +292,7 @@ static struct node_config config_of(struct real_world *w, uint32_t i)
     uint32_t times = sim_between(&w->random, 1, o->timeouts); /* as when the flag is being changed */
     struct node_config config = { .identity = w->node[i].identity,
                                   .n_members = o->first,
-                                  .begins = i < o->first,
+                                  .bootstraps = i < o->first,
                                   .election_min_ms = times * o->election_min_ms,
                                   .election_max_ms = times * o->election_max_ms,
                                   .heartbeat_ms = o->heartbeat_ms,

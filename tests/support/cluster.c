@@ -267,7 +267,7 @@ static void deliver(struct cluster *cluster, struct packet *packet)
     }
 }
 
-enum verdict cluster_say(struct cluster *cluster, uint32_t from, uint32_t to, struct blob *frame)
+enum verdict cluster_inject_frame(struct cluster *cluster, uint32_t from, uint32_t to, struct blob *frame)
 {
     const struct identity *identity = &cluster->members[from].identity;
     struct member *receiver = &cluster->members[to];
@@ -308,7 +308,7 @@ static void start(struct cluster *cluster, uint32_t i)
         memcpy(member->identity.raft_addr, member->moved_to, sizeof member->moved_to);
     struct node_config config = { .identity = member->identity,
                                   .n_members = member->joined ? member->n_told : cluster->n_first,
-                                  .begins = !member->joined,
+                                  .bootstraps = !member->joined,
                                   .election_min_ms = 150,
                                   .election_max_ms = 300,
                                   .heartbeat_ms = 50,
@@ -382,7 +382,7 @@ struct cluster *cluster_new(const struct cluster_options *options)
     return cluster;
 }
 
-uint32_t cluster_newcomer(struct cluster *cluster, uint32_t via)
+uint32_t cluster_add_joiner(struct cluster *cluster, uint32_t via)
 {
     uint32_t i = cluster->options.n++;
     ASSERT(i < CLUSTER_NODES_MAX);
@@ -630,7 +630,7 @@ uint32_t cluster_linger(struct cluster *cluster, uint32_t from, uint32_t to)
     return cluster->members[from].out[to][LANE_BULK].linger_ms;
 }
 
-uint64_t cluster_posted(struct cluster *cluster, uint32_t from, uint32_t to)
+uint64_t cluster_bulk_sends(struct cluster *cluster, uint32_t from, uint32_t to)
 {
     return cluster->members[from].out[to][LANE_BULK].posted;
 }

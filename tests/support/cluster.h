@@ -50,7 +50,7 @@ void cluster_wipe(struct cluster *cluster, uint32_t i); /* a down node gets an e
 struct memory_disk *cluster_disk(struct cluster *cluster, uint32_t i);
 /* A node with an empty disk and a new id, as after the answer to its wish to join: it has been told
  * what the cluster began with, as node `via` knows it.  Returns its place; adding it is the caller's. */
-uint32_t cluster_newcomer(struct cluster *cluster, uint32_t via);
+uint32_t cluster_add_joiner(struct cluster *cluster, uint32_t via);
 raft_id cluster_id(struct cluster *cluster, uint32_t i);
 const char *cluster_raft_addr(struct cluster *cluster, uint32_t i);
 /* Restarts under another raft address. */
@@ -64,13 +64,13 @@ void cluster_link(struct cluster *cluster, uint32_t from, uint32_t to, bool up);
 void cluster_isolate(struct cluster *cluster, uint32_t i, bool isolated);
 /* How long what `from` has for `to` on the bulk lane may wait for more; how often something left on it. */
 uint32_t cluster_linger(struct cluster *cluster, uint32_t from, uint32_t to);
-uint64_t cluster_posted(struct cluster *cluster, uint32_t from, uint32_t to);
+uint64_t cluster_bulk_sends(struct cluster *cluster, uint32_t from, uint32_t to);
 void cluster_set_loss(struct cluster *cluster, uint32_t percent);
 void cluster_hold_disk(struct cluster *cluster, uint32_t i, bool held);
 
 /* A frame in the name of `from`, which need not be up (takes the reference).  It arrives at once; the
  * verdict is the receiver's. */
-enum verdict cluster_say(struct cluster *cluster, uint32_t from, uint32_t to, struct blob *frame);
+enum verdict cluster_inject_frame(struct cluster *cluster, uint32_t from, uint32_t to, struct blob *frame);
 /* Is called with the frames of all that arrives at this node. */
 void cluster_listen(struct cluster *cluster, uint32_t to, void (*fn)(void *, struct slice), void *arg);
 

@@ -112,7 +112,7 @@ static bool answer(int fd, const struct fake_step *step)
 /* The step for this request, which is remembered. */
 static struct fake_step take_step(struct fake *fake, const struct fake_request *request)
 {
-    struct fake_step step = { .kind = FAKE_ANSWER, .status = 500, .body = "no step for this" };
+    struct fake_step step = { .kind = FAKE_RESPOND, .status = 500, .body = "no step for this" };
     pthread_mutex_lock(&fake->lock);
     if (strncmp(request->target, "/cluster/info", 13) == 0) {
         fake->n_info++;
@@ -120,7 +120,7 @@ static struct fake_step take_step(struct fake *fake, const struct fake_request *
         step.body = fake->info == NULL ? "{}" : fake->info;
     } else if (strcmp(request->target, "/readyz") == 0) {
         fake->n_ready++;
-        step.kind = fake->ready == 0 ? FAKE_SILENT : FAKE_ANSWER;
+        step.kind = fake->ready == 0 ? FAKE_SILENT : FAKE_RESPOND;
         step.status = fake->ready;
         step.body = "ok\n";
     } else {
@@ -150,7 +150,7 @@ static void *connection_main(void *pointer)
         struct fake_step step = take_step(arg.fake, &request);
         char rest;
         switch (step.kind) {
-        case FAKE_ANSWER:
+        case FAKE_RESPOND:
         case FAKE_CUT:
             open = answer(arg.fd, &step);
             break;
@@ -240,10 +240,10 @@ void fake_add(struct fake *fake, struct fake_step step)
     pthread_mutex_unlock(&fake->lock);
 }
 
-void fake_answer(struct fake *fake, int status, const char *headers, const char *body)
+void fake_respond(struct fake *fake, int status, const char *headers, const char *body)
 {
     fake_add(fake, (struct fake_step) {
-                       .kind = FAKE_ANSWER, .status = status, .headers = headers, .body = body });
+                       .kind = FAKE_RESPOND, .status = status, .headers = headers, .body = body });
 }
 
 void fake_set_info(struct fake *fake, const char *json)

@@ -11,7 +11,7 @@
 #include <stddef.h>
 
 enum fake_kind {
-    FAKE_ANSWER,
+    FAKE_RESPOND,
     FAKE_CLOSE,  /* read the whole request, then close without a word */
     FAKE_SILENT, /* read it and never answer */
     FAKE_CUT,    /* announce ten bytes more than are sent, then close */
@@ -39,7 +39,7 @@ struct fake;
 struct fake *fake_start(void); /* on 127.0.0.1, on a port that the kernel chose */
 const char *fake_url(const struct fake *fake);
 void fake_add(struct fake *fake, struct fake_step step);
-void fake_answer(struct fake *fake, int status, const char *headers, const char *body);
+void fake_respond(struct fake *fake, int status, const char *headers, const char *body);
 void fake_set_info(struct fake *fake, const char *json);
 void fake_set_ready(struct fake *fake, int status); /* 0: it does not answer */
 unsigned fake_count(struct fake *fake);                          /* requests of the script so far */

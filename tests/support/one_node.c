@@ -93,7 +93,7 @@ struct one_node *one_node_new(void)
     struct storage_options storage = { .wake = storage_wake, .wake_arg = one };
     struct node_config config = { .http_addr = "node1.example:8001",
                                   .n_members = 1,
-                                  .begins = true,
+                                  .bootstraps = true,
                                   .election_min_ms = 20,
                                   .election_max_ms = 40,
                                   .heartbeat_ms = 5,
@@ -166,7 +166,7 @@ void one_node_hold_disk(struct one_node *one, bool held)
         ;
 }
 
-bool one_node_damage(struct one_node *one, const char *key)
+bool one_node_corrupt(struct one_node *one, const char *key)
 {
     return memory_disk_corrupt_state(one->disk, TABLE_KV, slice_text(key), 100);
 }

@@ -14,6 +14,6 @@ struct node *one_node_node(struct one_node *one);
 /* While held, nothing written becomes durable. */
 void one_node_hold_disk(struct one_node *one, bool held);
 /* A bit of this key's stored value turns over; false: it is not in the store. */
-bool one_node_damage(struct one_node *one, const char *key);
+bool one_node_corrupt(struct one_node *one, const char *key);
 
 #endif

@@ -38,7 +38,7 @@ static uint64_t cpu_us(void *arg)
     return clock_thread_cpu_us();
 }
 
-static struct rest_answer last;
+static struct rest_response last;
 
 static void forget_last(void)
 {
@@ -195,7 +195,7 @@ static bool complete(const char *bytes, size_t size, bool head_only, size_t *hea
     return size - *head_size >= strtoul(length + 18, NULL, 10);
 }
 
-static const struct rest_answer *receive(struct rest *rest, int fd, bool head_only)
+static const struct rest_response *receive(struct rest *rest, int fd, bool head_only)
 {
     uint64_t until = clock_monotonic_ms() + PATIENCE_MS;
     size_t size = 0, capacity = 64 * 1024, head_size = 0;
@@ -248,9 +248,9 @@ void rest_begin(struct rest *rest, const char *method, const char *target, const
     head_only = strcmp(method, "HEAD") == 0;
 }
 
-const struct rest_answer *rest_end(struct rest *rest)
+const struct rest_response *rest_end(struct rest *rest)
 {
-    const struct rest_answer *answer = receive(rest, rest->fd, head_only);
+    const struct rest_response *answer = receive(rest, rest->fd, head_only);
     if (strcasecmp(rest_header(answer, "Connection"), "close") == 0) {
         close(rest->fd);
         rest->fd = -1;
@@ -258,48 +258,48 @@ const struct rest_answer *rest_end(struct rest *rest)
     return answer;
 }
 
-const struct rest_answer *rest_ask(struct rest *rest, const char *method, const char *target,
+const struct rest_response *rest_request(struct rest *rest, const char *method, const char *target,
                                    const char *headers, struct slice body)
 {
     rest_begin(rest, method, target, headers, body);
     return rest_end(rest);
 }
 
-const struct rest_answer *rest_get(struct rest *rest, const char *target)
+const struct rest_response *rest_get(struct rest *rest, const char *target)
 {
-    return rest_ask(rest, "GET", target, NULL, slice_of(NULL, 0));
+    return rest_request(rest, "GET", target, NULL, slice_of(NULL, 0));
 }
 
-const struct rest_answer *rest_delete(struct rest *rest, const char *target)
+const struct rest_response *rest_delete(struct rest *rest, const char *target)
 {
-    return rest_ask(rest, "DELETE", target, NULL, slice_of(NULL, 0));
+    return rest_request(rest, "DELETE", target, NULL, slice_of(NULL, 0));
 }
 
 /* As curl sends it. */
 static const char form[] = "Content-Type: application/x-www-form-urlencoded\r\n";
 
-const struct rest_answer *rest_put(struct rest *rest, const char *target, const char *body)
+const struct rest_response *rest_put(struct rest *rest, const char *target, const char *body)
 {
-    return rest_ask(rest, "PUT", target, form, slice_text(body));
+    return rest_request(rest, "PUT", target, form, slice_text(body));
 }
 
-const struct rest_answer *rest_post(struct rest *rest, const char *target, const char *body)
+const struct rest_response *rest_post(struct rest *rest, const char *target, const char *body)
 {
-    return rest_ask(rest, "POST", target, form, slice_text(body));
+    return rest_request(rest, "POST", target, form, slice_text(body));
 }
 
-const struct rest_answer *rest_raw(struct rest *rest, struct slice bytes)
+const struct rest_response *rest_raw(struct rest *rest, struct slice bytes)
 {
     int fd = connect_to(rest);
     send_all(rest, fd, bytes);
-    const struct rest_answer *answer = receive(rest, fd, false);
+    const struct rest_response *answer = receive(rest, fd, false);
     close(fd);
     return answer;
 }
 
 /* ---- what came */
 
-const char *rest_header(const struct rest_answer *answer, const char *name)
+const char *rest_header(const struct rest_response *answer, const char *name)
 {
     static char value[16 * 1024];
     size_t length = strlen(name);
@@ -316,13 +316,13 @@ const char *rest_header(const struct rest_answer *answer, const char *name)
     return "";
 }
 
-void rest_expect(const struct rest_answer *answer, int status)
+void rest_expect(const struct rest_response *answer, int status)
 {
     ck_assert_msg(answer->status == status, "expected %d, got %s%.400s", status, answer->head,
                   answer->body);
 }
 
-void rest_expect_body(const struct rest_answer *answer, int status, const char *body)
+void rest_expect_body(const struct rest_response *answer, int status, const char *body)
 {
     size_t size = strlen(body);
     bool same = strncmp(answer->body, body, size) == 0;
@@ -333,28 +333,28 @@ void rest_expect_body(const struct rest_answer *answer, int status, const char *
                   body, answer->body);
 }
 
-const cJSON *rest_member(const struct rest_answer *answer, const char *name)
+const cJSON *rest_member(const struct rest_response *answer, const char *name)
 {
     const cJSON *node = cJSON_GetObjectItemCaseSensitive(answer->json, name);
     ck_assert_msg(node != NULL, "there is no %s in %s", name, answer->body);
     return node;
 }
 
-double rest_number(const struct rest_answer *answer, const char *name)
+double rest_number(const struct rest_response *answer, const char *name)
 {
     const cJSON *node = rest_member(answer, name);
     ck_assert_msg(cJSON_IsNumber(node), "%s is no number in %s", name, answer->body);
     return node->valuedouble;
 }
 
-const char *rest_text(const struct rest_answer *answer, const char *name)
+const char *rest_text(const struct rest_response *answer, const char *name)
 {
     const char *text = cJSON_GetStringValue(rest_member(answer, name));
     ck_assert_msg(text != NULL, "%s is no text in %s", name, answer->body);
     return text;
 }
 
-static void expect_words(const cJSON *node, const char *words, const struct rest_answer *answer)
+static void expect_words(const cJSON *node, const char *words, const struct rest_response *answer)
 {
     const char *text = cJSON_GetStringValue(node);
     ck_assert_msg(text != NULL && (words != NULL ? strstr(text, words) != NULL : text[0] != '\0'),
@@ -362,7 +362,7 @@ static void expect_words(const cJSON *node, const char *words, const struct rest
                   node->string, answer->body);
 }
 
-void rest_expect_error(const struct rest_answer *answer, int status, const char *code,
+void rest_expect_error(const struct rest_response *answer, int status, const char *code,
                        const char *outcome, const char *message, const char *hint)
 {
     static const char *const names[] = { "code", "message", "hint", "retryable", "outcome" };

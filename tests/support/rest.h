@@ -25,7 +25,7 @@ struct rest {
     int fd; /* the kept connection, or -1 */
 };
 
-struct rest_answer {
+struct rest_response {
     int status;
     char *head; /* status line and headers, NUL-terminated */
     char *body; /* NUL-terminated behind body_size */
@@ -49,33 +49,33 @@ void rest_stop(struct rest *rest);
 /* One request on the kept connection.  `headers` are whole lines, each ending in \r\n, or NULL.
  * Content-Length is added for a body whose data is not NULL.  The answer lives until the next
  * request or rest_fini. */
-const struct rest_answer *rest_ask(struct rest *rest, const char *method, const char *target,
+const struct rest_response *rest_request(struct rest *rest, const char *method, const char *target,
                                    const char *headers, struct slice body);
-const struct rest_answer *rest_get(struct rest *rest, const char *target);
-const struct rest_answer *rest_put(struct rest *rest, const char *target, const char *body);
-const struct rest_answer *rest_delete(struct rest *rest, const char *target);
-const struct rest_answer *rest_post(struct rest *rest, const char *target, const char *body);
+const struct rest_response *rest_get(struct rest *rest, const char *target);
+const struct rest_response *rest_put(struct rest *rest, const char *target, const char *body);
+const struct rest_response *rest_delete(struct rest *rest, const char *target);
+const struct rest_response *rest_post(struct rest *rest, const char *target, const char *body);
 /* Any bytes, on a connection of their own. */
-const struct rest_answer *rest_raw(struct rest *rest, struct slice bytes);
+const struct rest_response *rest_raw(struct rest *rest, struct slice bytes);
 
 /* In two steps: the request leaves, the answer comes later. */
 void rest_begin(struct rest *rest, const char *method, const char *target, const char *headers,
                 struct slice body);
-const struct rest_answer *rest_end(struct rest *rest);
+const struct rest_response *rest_end(struct rest *rest);
 
 /* A header's value ("" if it is absent), valid until the next call. */
-const char *rest_header(const struct rest_answer *answer, const char *name);
+const char *rest_header(const struct rest_response *answer, const char *name);
 
 /* Fail with the whole answer shown. */
-void rest_expect(const struct rest_answer *answer, int status);
+void rest_expect(const struct rest_response *answer, int status);
 /* The body is exactly this, byte for byte; JSON ends in a line feed besides. */
-void rest_expect_body(const struct rest_answer *answer, int status, const char *body);
+void rest_expect_body(const struct rest_response *answer, int status, const char *body);
 /* An error object with the five members in order; message and hint contain these words (NULL:
  * anything, but not nothing). */
-void rest_expect_error(const struct rest_answer *answer, int status, const char *code,
+void rest_expect_error(const struct rest_response *answer, int status, const char *code,
                        const char *outcome, const char *message, const char *hint);
-const cJSON *rest_member(const struct rest_answer *answer, const char *name);
-double rest_number(const struct rest_answer *answer, const char *name);
-const char *rest_text(const struct rest_answer *answer, const char *name);
+const cJSON *rest_member(const struct rest_response *answer, const char *name);
+double rest_number(const struct rest_response *answer, const char *name);
+const char *rest_text(const struct rest_response *answer, const char *name);
 
 #endif

@@ -1,5 +1,5 @@
 /* test_diagnosis.c - a node is ill only if it is much worse than a majority, for a long time. */
-#include "../../src/node/diagnosis.h"
+#include "../../src/node/health/diagnosis.h"
 
 #include <check.h>
 
@@ -84,7 +84,7 @@ START_TEST(an_illness_begins_and_ends_slowly)
     }
     for (int look = 0; look < 60; look++)
         diagnosis_advance(&course, 1, 60);
-    for (int look = 0; look < RECOVERY_LOOKS; look++) {
+    for (int look = 0; look < RECOVERY_CHECKS; look++) {
         ck_assert_uint_eq(course.degraded, 1);
         diagnosis_advance(&course, 0, 60);
     }

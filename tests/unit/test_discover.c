@@ -1,6 +1,6 @@
 /* test_discover.c - who may begin a cluster, and with whom: single rounds, and thousands of stories with
  * lookups that change, answers that are late or lost, and nodes that see different sets. */
-#include "src/server/discover.h"
+#include "src/server/bootstrap/discover.h"
 
 #include <holdfast/wire.h>
 
@@ -66,7 +66,7 @@ static struct answer *hear_member(unsigned node, const char *first)
 
 static enum discovery_verdict judge(void)
 {
-    return discovery_judge(&discovery, &round_now, why);
+    return discovery_decide(&discovery, &round_now, why);
 }
 
 #define ck_waits(sentence)                                              \
@@ -304,7 +304,7 @@ static void step(struct player *player)
         get_answer(player, &player->round.answers[player->next++]);
         return;
     }
-    switch (discovery_judge(&player->discovery, &player->round, why)) {
+    switch (discovery_decide(&player->discovery, &player->round, why)) {
     case DISCOVERY_BEGIN:
         player->begun = true;
         player->first = player->discovery.ready;

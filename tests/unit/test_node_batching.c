@@ -1,6 +1,6 @@
 /* test_node_batching.c - when the leader proposes writes: batches and wide writes, in virtual time. */
-#include "src/node/batching.h"
-#include "src/node/wide.h"
+#include "src/node/requests/batching.h"
+#include "src/node/requests/expensive_writes.h"
 #include "tests/support/cluster.h"
 
 #include <check.h>

@@ -1,6 +1,6 @@
 /* test_node_digest.c - a node whose data differs from the others' is found, serves nobody, does not
  * lead, and goes on voting; where nobody can tell whose data is right, nobody serves. */
-#include "src/node/digests.h"
+#include "src/node/health/digest_check.h"
 #include "src/storage/memory/memory_disk.h"
 #include "tests/support/cluster.h"
 
@@ -65,29 +65,29 @@ static void serves_nobody(struct cluster *cluster, uint32_t node)
     ck_assert_uint_eq(cluster_now(cluster), before); /* at once */
 }
 
-static enum state_doubt doubt_of(struct cluster *cluster, uint32_t node)
+static enum state_divergence doubt_of(struct cluster *cluster, uint32_t node)
 {
     struct node_status status;
     node_status(cluster_node(cluster, node), &status);
-    return status.doubt;
+    return status.divergence;
 }
 
 struct wish {
     uint32_t node;
-    enum state_doubt doubt;
+    enum state_divergence divergence;
 };
 
 static bool has_doubt(struct cluster *cluster, void *arg)
 {
     const struct wish *wish = arg;
-    return doubt_of(cluster, wish->node) == wish->doubt;
+    return doubt_of(cluster, wish->node) == wish->divergence;
 }
 
-static void await_doubt(struct cluster *cluster, uint32_t node, enum state_doubt doubt)
+static void await_doubt(struct cluster *cluster, uint32_t node, enum state_divergence divergence)
 {
-    struct wish wish = { node, doubt };
+    struct wish wish = { node, divergence };
     ck_assert_msg(cluster_run_until(cluster, has_doubt, &wish, SOON_MS),
-                  "node %u: doubt %d, not %d", node, (int)doubt_of(cluster, node), (int)doubt);
+                  "node %u: doubt %d, not %d", node, (int)doubt_of(cluster, node), (int)divergence);
 }
 
 /* Changes the value of "a" in the node's store, as no command did; its checksum is right. */
@@ -156,7 +156,7 @@ START_TEST(nodes_that_apply_the_same_agree)
         node_status(cluster_node(cluster, i), &status[i]);
         ck_assert_uint_eq(status[i].applied, status[0].applied);
         ck_assert_uint_eq(status[i].digest, status[0].digest);
-        ck_assert_int_eq(status[i].doubt, DOUBT_NONE);
+        ck_assert_int_eq(status[i].divergence, DIVERGENCE_NONE);
     }
     cluster_free(cluster);
 }
@@ -169,7 +169,7 @@ START_TEST(a_follower_that_differs_serves_nobody_and_goes_on_voting)
     uint32_t odd = (leader + 1) % 3, other = (leader + 2) % 3;
     alter(cluster, odd);
     put_ends(cluster, leader, "2", OK); /* counts with what was there before */
-    await_doubt(cluster, odd, DOUBT_DIFFERS);
+    await_doubt(cluster, odd, DIVERGENCE_CONFIRMED);
     serves_nobody(cluster, odd);
     serves(cluster, leader);
     serves(cluster, other);
@@ -192,7 +192,7 @@ START_TEST(it_survives_a_restart)
     uint32_t odd = (leader + 1) % 3;
     alter(cluster, odd);
     put_ends(cluster, leader, "2", OK);
-    await_doubt(cluster, odd, DOUBT_DIFFERS);
+    await_doubt(cluster, odd, DIVERGENCE_CONFIRMED);
     cluster_run(cluster, 20); /* a disk write away, not a flush interval */
     cluster_crash(cluster, odd, 0);
     cluster_isolate(cluster, odd, true);
@@ -212,7 +212,7 @@ START_TEST(a_leader_that_differs_gives_way)
     struct cluster *cluster = with_data(3, 4, &leader);
     alter(cluster, leader);
     put_ends(cluster, leader, "2", OK);
-    await_doubt(cluster, leader, DOUBT_DIFFERS);
+    await_doubt(cluster, leader, DIVERGENCE_CONFIRMED);
     serves_nobody(cluster, leader);
     cluster_run(cluster, 2000);
     ck_assert_uint_ne(must_lead(cluster), leader);
@@ -231,7 +231,7 @@ START_TEST(an_idle_cluster_finds_it_too)
     uint32_t odd = (leader + 1) % 3;
     alter_while_down(cluster, odd);
     cluster_restart(cluster, odd);
-    await_doubt(cluster, odd, DOUBT_DIFFERS);
+    await_doubt(cluster, odd, DIVERGENCE_CONFIRMED);
     serves(cluster, leader);
     cluster_free(cluster);
 }
@@ -250,7 +250,7 @@ START_TEST(one_that_catches_up_is_compared_where_it_arrives)
         ck_assert_int_eq(op.err, OK);
     }
     cluster_restart(cluster, odd);
-    await_doubt(cluster, odd, DOUBT_DIFFERS);
+    await_doubt(cluster, odd, DIVERGENCE_CONFIRMED);
     serves(cluster, leader);
     cluster_free(cluster);
 }
@@ -262,8 +262,8 @@ START_TEST(of_two_that_differ_neither_serves)
     struct cluster *cluster = with_data(2, 7, &leader);
     alter(cluster, 1 - leader);
     put_ends(cluster, leader, "2", OK);
-    await_doubt(cluster, leader, DOUBT_UNDECIDED);
-    await_doubt(cluster, 1 - leader, DOUBT_UNDECIDED);
+    await_doubt(cluster, leader, DIVERGENCE_UNDECIDED);
+    await_doubt(cluster, 1 - leader, DIVERGENCE_UNDECIDED);
     serves_nobody(cluster, 0);
     serves_nobody(cluster, 1);
     cluster_run(cluster, SOON_MS);
@@ -291,16 +291,16 @@ START_TEST(a_member_who_comes_back_decides)
         cluster_crash(cluster, away, 0);
         alter(cluster, odd);
         put_ends(cluster, leader, "2", OK);
-        await_doubt(cluster, odd, DOUBT_UNDECIDED);
-        await_doubt(cluster, right, DOUBT_UNDECIDED);
+        await_doubt(cluster, odd, DIVERGENCE_UNDECIDED);
+        await_doubt(cluster, right, DIVERGENCE_UNDECIDED);
         serves_nobody(cluster, odd);
         serves_nobody(cluster, right);
         cluster_run(cluster, SOON_MS);
         serves_nobody(cluster, right);
 
         cluster_restart(cluster, away);
-        await_doubt(cluster, odd, DOUBT_DIFFERS);
-        await_doubt(cluster, right, DOUBT_NONE);
+        await_doubt(cluster, odd, DIVERGENCE_CONFIRMED);
+        await_doubt(cluster, right, DIVERGENCE_NONE);
         cluster_run(cluster, SOON_MS);
         ck_assert_uint_ne(must_lead(cluster), odd);
         serves(cluster, right);
@@ -328,7 +328,7 @@ START_TEST(a_write_on_its_way_ends_as_unknown)
     for (uint32_t i = 1; i < 3; i++)
         cluster_hold_disk(cluster, (leader + i) % 3, true); /* nothing more is committed */
     client_put(cluster, leader, &write, "b", "1", 9000);
-    await_doubt(cluster, leader, DOUBT_DIFFERS);
+    await_doubt(cluster, leader, DIVERGENCE_CONFIRMED);
     ck_assert(!write.done);
     for (uint32_t i = 1; i < 3; i++)
         cluster_hold_disk(cluster, (leader + i) % 3, false);

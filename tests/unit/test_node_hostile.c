@@ -3,7 +3,7 @@
  *
  * HOLDFAST_HOSTILE_SEEDS: how many storms of each kind (20); HOLDFAST_HOSTILE_FROM: the first. */
 #include "tests/support/cluster.h"
-#include "tests/support/hostile.h"
+#include "tests/support/hostile_peer.h"
 
 #include <holdfast/log.h>
 
@@ -68,7 +68,7 @@ START_TEST(nobody_can_make_up_an_acknowledgement)
         struct frame frame = { .type = FRAME_ACKNOWLEDGED, .request = term };
         frame.acknowledged.term = term;
         frame.acknowledged.index = 1000000;
-        cluster_say(cluster, evil, victim, frame_encode(&frame));
+        cluster_inject_frame(cluster, evil, victim, frame_encode(&frame));
         cluster_run(cluster, 50);
         ck_assert_ptr_null(cluster_refused(cluster, victim));
     }
@@ -115,20 +115,20 @@ START_TEST(one_leader_cannot_condemn_the_data_of_all)
                                .raft.msg = leaders(RAFT_HEARTBEAT, term_of(i) + 1, i) };
         frame.raft.msg.heartbeat.commit = 1; /* committed in another term */
         frame.raft.msg.heartbeat.commit_term = term_of(i) + 1;
-        cluster_say(cluster, evil, i, frame_encode(&frame));
+        cluster_inject_frame(cluster, evil, i, frame_encode(&frame));
         frame.raft.msg.heartbeat.commit = frame.raft.msg.heartbeat.commit_term = 0;
-        cluster_say(cluster, evil, i, frame_encode(&frame));
+        cluster_inject_frame(cluster, evil, i, frame_encode(&frame));
         struct node_status status;
         node_status(cluster_node(cluster, i), &status);
-        ck_assert_int_eq(status.doubt, DOUBT_UNDECIDED);
+        ck_assert_int_eq(status.divergence, DIVERGENCE_UNDECIDED);
         ck_assert_uint_eq(status.leader, cluster_id(cluster, evil));
         frame = (struct frame){ .type = FRAME_DIGEST, .request = UINT64_MAX };
         frame.digest.term = status.term;
         frame.digest.index = frame.digest.agreed_index = status.applied;
         frame.digest.agreed = 666;
-        cluster_say(cluster, evil, i, frame_encode(&frame));
+        cluster_inject_frame(cluster, evil, i, frame_encode(&frame));
         node_status(cluster_node(cluster, i), &status);
-        ck_assert_int_eq(status.doubt, DOUBT_UNDECIDED);
+        ck_assert_int_eq(status.divergence, DIVERGENCE_UNDECIDED);
     }
     cluster_run(cluster, 5000);
     must_serve();
@@ -166,7 +166,7 @@ static void append_strangers(uint32_t to, raft_term term, uint32_t n)
         bytes[i] = blob_slice(records[i]);
         blob_unref(payload);
     }
-    ck_assert_int_eq(cluster_say(cluster, evil, to, frame_encode(&frame)), VERDICT_ACCEPTED);
+    ck_assert_int_eq(cluster_inject_frame(cluster, evil, to, frame_encode(&frame)), VERDICT_ACCEPTED);
     for (uint32_t i = 0; i < n; i++)
         blob_unref(records[i]);
 }
@@ -190,7 +190,7 @@ END_TEST
 
 static void hear(void *arg, struct slice frames)
 {
-    hostile_hears(arg, frames);
+    hostile_observe(arg, frames);
 }
 
 static void restart_all(void)
@@ -232,15 +232,15 @@ static void storm(uint64_t seed, bool lies)
     uint32_t besieged = (evil + 1) % N;
     static struct client_op ops[TURNS];
     for (uint32_t turn = 0; turn < TURNS; turn++) {
-        if (lies && hostile_draw(&h, 100) == 0)
-            besiege(besieged, hostile_draw(&h, 3) != 0);
-        uint32_t victim = (evil + 1 + (uint32_t)hostile_draw(&h, N - 1)) % N;
-        for (uint64_t n = hostile_draw(&h, 4); n > 0; n--)
-            cluster_say(cluster, evil, victim, hostile_frame(&h, cluster_id(cluster, victim)));
+        if (lies && hostile_random(&h, 100) == 0)
+            besiege(besieged, hostile_random(&h, 3) != 0);
+        uint32_t victim = (evil + 1 + (uint32_t)hostile_random(&h, N - 1)) % N;
+        for (uint64_t n = hostile_random(&h, 4); n > 0; n--)
+            cluster_inject_frame(cluster, evil, victim, hostile_frame(&h, cluster_id(cluster, victim)));
         client_put(cluster, victim, &ops[turn], "key", "value", 500);
-        cluster_run(cluster, hostile_draw(&h, 10) == 0 ? 400 : 5);
-        if (hostile_draw(&h, 50) == 0) {
-            cluster_crash(cluster, victim, hostile_draw(&h, 3));
+        cluster_run(cluster, hostile_random(&h, 10) == 0 ? 400 : 5);
+        if (hostile_random(&h, 50) == 0) {
+            cluster_crash(cluster, victim, hostile_random(&h, 3));
             cluster_restart(cluster, victim);
         }
     }

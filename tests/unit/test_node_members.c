@@ -96,7 +96,7 @@ static void await(struct cluster *cluster, uint32_t at, uint32_t i, bool member,
 
 static uint32_t join(struct cluster *cluster, uint32_t via)
 {
-    uint32_t i = cluster_newcomer(cluster, via);
+    uint32_t i = cluster_add_joiner(cluster, via);
     must_change(cluster, via, about(MEMBER_ADD, cluster, i));
     return i;
 }
@@ -158,7 +158,7 @@ END_TEST
 START_TEST(a_learner_that_is_to_stay_one_is_not_promoted_unasked)
 {
     struct cluster *cluster = calm_cluster(3, 3);
-    uint32_t i = cluster_newcomer(cluster, 0);
+    uint32_t i = cluster_add_joiner(cluster, 0);
     struct member_change add = about(MEMBER_ADD, cluster, i);
     add.stay_learner = true;
     must_change(cluster, 0, add);
@@ -280,7 +280,7 @@ START_TEST(a_dead_node_is_replaced_in_one_step)
     struct cluster *cluster = calm_cluster(3, 7);
     uint32_t leader = must_lead(cluster), dead = (leader + 1) % 3;
     cluster_crash(cluster, dead, 0);
-    uint32_t new = cluster_newcomer(cluster, leader);
+    uint32_t new = cluster_add_joiner(cluster, leader);
     struct member_change replace = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, dead),
                                      .new_id = cluster_id(cluster, new) };
     snprintf(replace.raft_addr, sizeof replace.raft_addr, "%s", cluster_raft_addr(cluster, new));
@@ -306,7 +306,7 @@ START_TEST(a_replacement_is_finished_by_the_next_leader)
 {
     struct cluster *cluster = calm_cluster(3, 8);
     uint32_t leader = must_lead(cluster);
-    uint32_t new = cluster_newcomer(cluster, leader);
+    uint32_t new = cluster_add_joiner(cluster, leader);
     cluster_crash(cluster, new, 0); /* it does not catch up yet */
     struct member_change replace = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, leader),
                                      .new_id = cluster_id(cluster, new) };
@@ -434,7 +434,7 @@ START_TEST(a_learner_that_never_came_is_dropped)
 {
     struct cluster *cluster = calm_cluster(3, 43);
     uint32_t leader = must_lead(cluster);
-    uint32_t new = cluster_newcomer(cluster, leader);
+    uint32_t new = cluster_add_joiner(cluster, leader);
     cluster_crash(cluster, new, 0);
     must_change(cluster, leader, about(MEMBER_ADD, cluster, new));
     cluster_run(cluster, 9 * 60 * 1000);
@@ -449,7 +449,7 @@ START_TEST(who_asks_again_from_its_address_takes_the_place_of_its_earlier_life)
 {
     struct cluster *cluster = calm_cluster(3, 44);
     uint32_t leader = must_lead(cluster);
-    uint32_t new = cluster_newcomer(cluster, leader);
+    uint32_t new = cluster_add_joiner(cluster, leader);
     struct member_change lost = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, (leader + 1) % 3),
                                   .new_id = 99 };
     snprintf(lost.raft_addr, sizeof lost.raft_addr, "%s", cluster_raft_addr(cluster, new));
@@ -465,7 +465,7 @@ START_TEST(a_learner_that_lost_its_disk_is_let_in_at_once)
 {
     struct cluster *cluster = calm_cluster(3, 45);
     uint32_t leader = must_lead(cluster);
-    uint32_t new = cluster_newcomer(cluster, leader);
+    uint32_t new = cluster_add_joiner(cluster, leader);
     struct member_change add = about(MEMBER_ADD, cluster, new);
     struct client_op op;
     add.stay_learner = true;

@@ -248,24 +248,24 @@ START_TEST(a_doubt_is_kept_beside_the_state)
     machine_flush(&m);
     uint64_t digest = digest_of(&m);
     ck_assert(!statemachine_urgent(m.sm));
-    statemachine_set_doubt(m.sm, DOUBT_UNDECIDED, 1);
+    statemachine_set_divergence(m.sm, DIVERGENCE_UNDECIDED, 1);
     ck_assert(statemachine_urgent(m.sm));
     machine_flush(&m); /* though no entry was applied */
     ck_assert(!statemachine_urgent(m.sm));
     machine_crash(&m, 0);
-    ck_assert_int_eq(statemachine_doubt(m.sm), DOUBT_UNDECIDED);
+    ck_assert_int_eq(statemachine_divergence(m.sm), DIVERGENCE_UNDECIDED);
 
-    statemachine_set_doubt(m.sm, DOUBT_DIFFERS, 1042);
+    statemachine_set_divergence(m.sm, DIVERGENCE_CONFIRMED, 1042);
     machine_flush(&m);
     machine_crash(&m, 0);
-    ck_assert_int_eq(statemachine_doubt(m.sm), DOUBT_DIFFERS);
-    ck_assert_uint_eq(statemachine_doubt_index(m.sm), 1042);
+    ck_assert_int_eq(statemachine_divergence(m.sm), DIVERGENCE_CONFIRMED);
+    ck_assert_uint_eq(statemachine_divergence_index(m.sm), 1042);
     ck_assert_uint_eq(digest_of(&m), digest);
 
-    statemachine_set_doubt(m.sm, DOUBT_NONE, 0);
+    statemachine_set_divergence(m.sm, DIVERGENCE_NONE, 0);
     machine_flush(&m);
     machine_crash(&m, 0);
-    ck_assert_int_eq(statemachine_doubt(m.sm), DOUBT_NONE);
+    ck_assert_int_eq(statemachine_divergence(m.sm), DIVERGENCE_NONE);
     machine_fini(&m);
 }
 END_TEST

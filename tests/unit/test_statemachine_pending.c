@@ -1,5 +1,5 @@
 /* test_statemachine_pending.c - the ordered map of changes: order, seeks, and what it weighs. */
-#include "src/statemachine/pending.h"
+#include "src/statemachine/kv/pending.h"
 #include "test_statemachine_support.h"
 
 static void put(struct pending *pending, enum state_table table, const char *key, const char *row)

@@ -37,8 +37,8 @@ void alarms_of(const struct api *api, const struct node_status *status, bool rai
     raised[ALARM_NO_SPACE] = status->no_space;
     raised[ALARM_QUOTA] = status->at_quota;
     raised[ALARM_NO_SNAPSHOT_SPACE] = status->no_snapshot_space;
-    raised[ALARM_STATE_DIFFERS] = status->doubt == DOUBT_DIFFERS;
-    raised[ALARM_STATE_UNDECIDED] = status->doubt == DOUBT_UNDECIDED;
+    raised[ALARM_STATE_DIFFERS] = status->divergence == DIVERGENCE_CONFIRMED;
+    raised[ALARM_STATE_UNDECIDED] = status->divergence == DIVERGENCE_UNDECIDED;
     raised[ALARM_CERTIFICATE_EXPIRES] =
         tls_status_days_left(api, status->wall_ms) < CERTIFICATE_WARN_DAYS;
     raised[ALARM_AUTH_OPEN] = status->has_identities && !status->auth_enabled &&

@@ -12,7 +12,7 @@ static const char *local_fault_text(const struct node_status *status)
         return "this node is stopping";
     if (status->disk_stalled)
         return "the disk of this node has stalled";
-    if (status->doubt != DOUBT_NONE)
+    if (status->divergence != DIVERGENCE_NONE)
         return "this node's data differs from the other members'";
     if (status->at_quota)
         return "the data has used up its quota";
@@ -25,7 +25,7 @@ static const char *local_fault_code(const struct node_status *status)
 {
     return status->stopping              ? "shutting_down"
            : status->disk_stalled        ? "disk_stalled"
-           : status->doubt != DOUBT_NONE ? "state_differs"
+           : status->divergence != DIVERGENCE_NONE ? "state_differs"
                                          : "no_space";
 }
 
@@ -92,7 +92,7 @@ static void readyz_done(struct call *call)
     const struct node_status *status = &call->node;
     char lines[128] = "";
 
-    bool leader = status->leader != 0, agreed = status->doubt == DOUBT_NONE;
+    bool leader = status->leader != 0, agreed = status->divergence == DIVERGENCE_NONE;
     add_line(lines, sizeof lines, leader, leader ? "leader ok" : "leader unknown");
     add_line(lines, sizeof lines, !status->disk_stalled,
              status->disk_stalled ? "disk stalled" : "disk ok");

@@ -162,7 +162,7 @@ static void next(struct call *call)
         send_text(call, watch_format_synced(&watching->text, revision));
         break;
     case STAGE_CHANGES:
-        watching->watch.at_once = watching->open != 0;
+        watching->watch.no_wait = watching->open != 0;
         call_watch(call, &watching->watch, on_changes);
         break;
     }
@@ -252,7 +252,7 @@ static void polled(struct call *call)
         call_fail_err(call, ERR_TOO_LARGE,
                       "a revision is too large for a single response; watch without wait");
     } else {
-        watching->watch.at_once = true;
+        watching->watch.no_wait = true;
         call_watch(call, &watching->watch, polled);
     }
 }
@@ -268,7 +268,7 @@ static void start_watch(struct call *call)
         call_watch(call, &watching->watch, polled);
         return;
     }
-    watching->watch.at_once = true;
+    watching->watch.no_wait = true;
     call_watch(call, &watching->watch, begin);
 }
 

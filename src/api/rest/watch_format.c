@@ -77,7 +77,7 @@ static uint32_t write_revision(struct json *out, const struct watch_format *text
     for (; i < parts->n && watch_part_revision(parts->at[i]) == revision; i++) {
         struct kv_change change;
         for (size_t at = 0; changes_next(blob_slice(parts->at[i]), &at, &change);)
-            if (watch_holds(watch, change.key))
+            if (watch_contains(watch, change.key))
                 write_change(out, text, &change);
     }
     json_close(out, ']');
@@ -120,7 +120,7 @@ struct blob *watch_format_initial(const struct watch_format *text, const struct 
     struct json out;
     struct kv_item item;
     size_t at = 0;
-    if (!kv_page_next(page, &at, &item) || !watch_holds(watch, item.key))
+    if (!kv_page_next(page, &at, &item) || !watch_contains(watch, item.key))
         return NULL;
     at = 0;
     json_init(&out);

@@ -5,7 +5,7 @@
  *
  * It sends to all other founding members.  At the end it prints what it has sent, and why it was
  * refused. */
-#include "tests/support/hostile.h"
+#include "tests/support/hostile_peer.h"
 
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
@@ -49,7 +49,7 @@ static enum verdict on_body(void *arg, const struct envelope *envelope, struct b
         if (h->ids[i] == envelope->from)
             h->incarnations[i] = raft_incarnation_of(envelope->incarnation);
     p->bodies++;
-    hostile_hears(h, frames);
+    hostile_observe(h, frames);
     return VERDICT_ACCEPTED;
 }
 
@@ -75,7 +75,7 @@ static void on_refused(void *arg, raft_id peer, const char *why)
 static struct blob *damage(struct hostile *h, struct blob *frame)
 {
     struct blob *damaged = blob_copy(blob_slice(frame));
-    damaged->data[hostile_draw(h, damaged->size)] ^= (unsigned char)(1u << hostile_draw(h, 8));
+    damaged->data[hostile_random(h, damaged->size)] ^= (unsigned char)(1u << hostile_random(h, 8));
     blob_unref(frame);
     return damaged;
 }
@@ -85,12 +85,12 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     struct program *p = arg;
     struct hostile *h = &p->hostile;
     (void)fd, (void)what;
-    for (uint64_t n = hostile_draw(h, FRAMES_MAX); n > 0 && h->n_ids > 1; n--) {
-        raft_id to = h->ids[1 + hostile_draw(h, h->n_ids - 1)];
+    for (uint64_t n = hostile_random(h, FRAMES_MAX); n > 0 && h->n_ids > 1; n--) {
+        raft_id to = h->ids[1 + hostile_random(h, h->n_ids - 1)];
         struct blob *frame = hostile_frame(h, to);
-        if (hostile_draw(h, DAMAGED_IN) == 0)
+        if (hostile_random(h, DAMAGED_IN) == 0)
             frame = damage(h, frame);
-        p->network->ops->send(p->network, to, (enum lane)hostile_draw(h, LANES), true, frame);
+        p->network->ops->send(p->network, to, (enum lane)hostile_random(h, LANES), true, frame);
         p->sent++;
     }
 }

@@ -10,7 +10,7 @@
 static bool is_raised(const struct node_status *node, Etcd__AlarmType type)
 {
     return type == ETCD__ALARM_TYPE__NOSPACE ? node->no_space || node->at_quota
-                                              : node->doubt != DOUBT_NONE;
+                                             : node->divergence != DIVERGENCE_NONE;
 }
 
 static void reply_status(struct call *call)

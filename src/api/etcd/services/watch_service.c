@@ -183,7 +183,7 @@ static void send_events(struct watcher *watcher, uint64_t end)
     size_t bytes = 0;
     for (uint32_t i = 0; i < watcher->buffered.n && revision_of(parts[i]) < end; i++) {
         for (size_t at = 0; changes_next(blob_slice(parts[i]), &at, &change);) {
-            if (!watch_holds(&watcher->watch, change.key) ||
+            if (!watch_contains(&watcher->watch, change.key) ||
                 (change.exists ? watcher->no_puts : watcher->no_deletes))
                 continue;
             Etcd__Event *event =
@@ -208,7 +208,7 @@ static void on_changes(struct call *call);
 static void read_changes(struct watcher *watcher)
 {
     struct call *call = watcher->call;
-    watcher->watch.at_once = watcher->resumed || watcher->watch.part > 0 ||
+    watcher->watch.no_wait = watcher->resumed || watcher->watch.part > 0 ||
                              watcher->next <= watching_of(watcher)->progress;
     atomic_store_explicit(&call->op.cancelled, false, memory_order_relaxed);
     call->parameters.timeout_ms = watcher->notifies ? NOTIFY_MS : WATCH_WAIT_MAX_MS;
@@ -230,7 +230,7 @@ static void deliver(struct watcher *watcher, uint64_t end)
     }
     if (first < end)
         send_events(watcher, end);
-    else if (watcher->notifies && !watcher->watch.at_once && !behind && watching->progress == 0 &&
+    else if (watcher->notifies && !watcher->watch.no_wait && !behind && watching->progress == 0 &&
              end != watcher->future)
         respond(watcher->stream, end - 1, (Etcd__WatchResponse){ .watch_id = watcher->id });
     release_buffered(watcher);
@@ -296,7 +296,7 @@ static void read_first(struct call *call)
     if (watcher->next > call->node.revision + 1)
         watcher->future = watcher->next;
     watcher->watch.revision = watcher->next;
-    watcher->watch.at_once = true;
+    watcher->watch.no_wait = true;
     call_watch(call, &watcher->watch, on_first_read);
 }
 

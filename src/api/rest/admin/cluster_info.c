@@ -38,7 +38,7 @@ static void write_progress(struct json *out, const struct leader_view *info,
 static void write_health(struct json *out, const struct node_member *member)
 {
     const struct member_health *health = &member->health;
-    if (!member->has_vitals)
+    if (!member->has_health)
         return;
     json_open(out, "degraded", '[');
     for (int i = 0; i < DEGRADATIONS; i++)

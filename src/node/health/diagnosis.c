@@ -1,0 +1,90 @@
+/* diagnosis.c - see diagnosis.h. */
+#include "diagnosis.h"
+
+enum {
+    SLOW_US = 50 * 1000, /* a faster log write or round trip is never a symptom */
+    SLOWER_TIMES = 5,
+    ELECTION_PART = 3, /* a long election timeout says that long distances are expected */
+    CLOCK_OFF_MS = 1000,
+};
+
+#define UNKNOWN INT64_MAX
+
+/* The smallest bound that covers the values of a majority of the voters. */
+static int64_t majority_bound(const struct examination *all, const int64_t *values)
+{
+    int64_t bound = UNKNOWN;
+    for (uint32_t i = 0; i < all->n; i++) {
+        uint32_t voters = 0, within = 0;
+        for (uint32_t j = 0; j < all->n; j++) {
+            voters += all->at[j].voter;
+            within += all->at[j].voter && values[j] <= values[i];
+        }
+        if (within > voters / 2 && values[i] < bound)
+            bound = values[i];
+    }
+    return bound;
+}
+
+static int64_t known(uint32_t us)
+{
+    return us > 0 ? (int64_t)us : UNKNOWN;
+}
+
+uint32_t diagnosis_majority_us(const struct examination *all, uint32_t member)
+{
+    const struct member_health *health = &all->at[member].health;
+    int64_t trips[MEMBERS_MAX] = { 0 };
+    for (uint32_t i = 0; i < all->n; i++)
+        if (i != member)
+            trips[i] = known(health_round_trip_us(health, all->at[i].id));
+    int64_t bound = majority_bound(all, trips);
+    return bound != UNKNOWN ? (uint32_t)bound : 0;
+}
+
+int64_t diagnosis_clock_ms(const struct examination *all)
+{
+    for (int64_t sign = -1; sign <= 1; sign += 2) {
+        int64_t offsets[MEMBERS_MAX] = { 0 };
+        for (uint32_t i = 0; i < all->n; i++)
+            offsets[i] = sign * all->at[i].clock_ahead_ms;
+        int64_t bound = majority_bound(all, offsets);
+        if (bound < 0)
+            return -sign * bound;
+    }
+    return 0;
+}
+
+static bool is_slow(const struct examination *all, const int64_t *times_us)
+{
+    int64_t own = times_us[all->self];
+    return own != UNKNOWN && own > SLOW_US && own / SLOWER_TIMES > majority_bound(all, times_us);
+}
+
+uint8_t diagnosis_symptoms(const struct examination *all)
+{
+    int64_t disks[MEMBERS_MAX] = { 0 }, trips[MEMBERS_MAX] = { 0 };
+    for (uint32_t i = 0; i < all->n; i++) {
+        disks[i] = known(all->at[i].health.log_write_us);
+        trips[i] = known(diagnosis_majority_us(all, i));
+    }
+    bool far = trips[all->self] / 1000 > all->election_min_ms / ELECTION_PART;
+    int64_t clock_ms = diagnosis_clock_ms(all);
+    return (uint8_t)(is_slow(all, disks) << DEGRADED_DISK |
+                     (far && is_slow(all, trips)) << DEGRADED_NETWORK |
+                     (clock_ms > CLOCK_OFF_MS || clock_ms < -CLOCK_OFF_MS) << DEGRADED_CLOCK);
+}
+
+void diagnosis_advance(struct course *course, uint8_t symptoms, uint32_t onset_looks)
+{
+    /* GCC 12 at -O2 miscompiles a comparison of the two single bits. */
+    unsigned contradicted = course->degraded ^ symptoms;
+    for (int i = 0; i < DEGRADATIONS; i++) {
+        bool degraded = course->degraded >> i & 1;
+        course->looks[i] = (contradicted >> i & 1) ? course->looks[i] + 1 : 0;
+        if (course->looks[i] < (degraded ? RECOVERY_CHECKS : onset_looks))
+            continue;
+        course->degraded ^= (uint8_t)(1 << i);
+        course->looks[i] = 0;
+    }
+}

@@ -1,0 +1,435 @@
+/* digest_check.c - verifies that all nodes hold the same data.
+ *
+ * The leader asks every node, itself included, for the state digest at its last log index, which no
+ * node can be far past.  Each replies once it has applied that entry.  The digest reported by a
+ * majority of the voters is agreed.  The leader sends it to nodes that reported another or none,
+ * and each compares it with its own.  A node that differs neither serves clients nor leads until it
+ * is replaced, even after a restart.  Its digests no longer count; its Raft vote does.
+ *
+ * The leader itself may be faulty, so its claim is not final.  The node stops serving and asks the
+ * other members for their digests.  It marks itself as different only if a majority, counting the
+ * leader, confirms the claim.  Otherwise it resumes once a leader sends a matching agreed digest.
+ *
+ * If a majority replies but no digest has a majority, all nodes that replied stop serving.  The
+ * leader keeps asking, so that a returning member can break the tie.  The Raft core is not
+ * involved. */
+#include "digest_check.h"
+
+#include "../membership/configs.h"
+#include "../peers.h"
+
+#include <inttypes.h>
+
+enum {
+    NEWEST_MAX = 1024, /* entries for which the state's digest is remembered */
+    ASKED_MAX = 8,     /* additional digests remembered because they were requested */
+    REPEAT = 10,       /* election timeouts after which the same question is asked again */
+};
+
+struct mark {
+    raft_index index; /* 0: none */
+    uint64_t digest;  /* of the state after this entry */
+};
+
+struct digests {
+    struct mark newest[NEWEST_MAX]; /* by index */
+    struct mark asked[ASKED_MAX];
+    uint32_t n_asked;
+    struct mark agreed;        /* by a majority of the voters, the last that this node knows of */
+    bool counted;              /* this node has counted their answers itself */
+    uint64_t inquiry;          /* request that verifies a leader's claim with the peers; 0: none */
+    struct mark claimed;
+
+    /* the current round, on leader and follower */
+    uint64_t round;            /* its number */
+    raft_term round_term;
+    raft_index index;
+    raft_id wanted_by;         /* the leader waits until this node has applied it; 0: no */
+    uint64_t round_ms, due_ms; /* as leader: begun; next turn */
+    bool decided, undecided;   /* as leader: there is a majority; all differ */
+    bool missed;               /* as leader: a node could not supply a digest */
+    bool news;                 /* for the next turn: the doubt changed, or our digest is ready */
+};
+
+/* ---- this node's past digests */
+
+static bool digest_at(const struct node *node, raft_index index, uint64_t *out)
+{
+    const struct digests *d = node->digests;
+    const struct mark *mark = &d->newest[index % NEWEST_MAX];
+    for (uint32_t i = 0; i < ASKED_MAX && mark->index != index; i++)
+        if (d->asked[i].index == index)
+            mark = &d->asked[i];
+    *out = mark->digest;
+    return index > 0 && mark->index == index;
+}
+
+/* Remembers a digest until the round's result arrives. */
+static void keep(struct node *node, raft_index index, uint64_t digest)
+{
+    struct digests *d = node->digests;
+    d->asked[d->n_asked++ % ASKED_MAX] = (struct mark){ index, digest };
+}
+
+/* ---- doubt */
+
+static void say_doubt(const struct node *node, enum state_divergence divergence, raft_index index)
+{
+    if (divergence == DIVERGENCE_CONFIRMED)
+        log_error("this node's data differs from the majority's; it serves no clients until it "
+                  "is replaced: remove this member and add a new one with an empty data directory",
+                  "index=%" PRIu64 " digest=%016" PRIx64 " agreed_index=%" PRIu64
+                  " agreed=%016" PRIx64, statemachine_applied(node->sm),
+                  statemachine_digest(node->sm), index, node->digests->agreed.digest);
+    else if (divergence == DIVERGENCE_UNDECIDED)
+        log_error("the members hold different data and no majority agrees; the affected members "
+                  "serve no clients until one does: start the members that are down, or restore "
+                  "a backup",
+                  "index=%" PRIu64, index);
+    else
+        log_info("this node's data matches the majority's; serving again",
+                 "index=%" PRIu64, index);
+}
+
+static void set_doubt(struct node *node, enum state_divergence divergence, raft_index index)
+{
+    if (statemachine_divergence(node->sm) == divergence ||
+        statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED)
+        return;
+    say_doubt(node, divergence, index);
+    statemachine_set_divergence(node->sm, divergence, index);
+    node->digests->news = true;
+    node_wake(node);
+}
+
+void digest_contradicted(struct node *node, raft_index index)
+{
+    set_doubt(node, DIVERGENCE_UNDECIDED, index);
+}
+
+/* ---- a leader says that this node differs: do the others agree? */
+
+static void count_witnesses(struct node *node)
+{
+    struct digests *d = node->digests;
+    uint32_t voters = configs_voters(configs_current(node)), agree = 0;
+    for (uint32_t i = 0; i < node->n_peers; i++)
+        agree += node->peers[i].digest.witness && configs_is_voter(node, node->peers[i].id);
+    if (2 * agree <= voters)
+        return;
+    d->inquiry = 0;
+    set_doubt(node, DIVERGENCE_CONFIRMED, d->claimed.index);
+}
+
+static void inquire(struct node *node)
+{
+    struct digests *d = node->digests;
+    struct frame frame = { .type = FRAME_DIGEST, .request = ++node->next_request };
+    frame.digest.term = node->term;
+    frame.digest.index = d->agreed.index;
+    d->inquiry = frame.request;
+    d->claimed = d->agreed;
+    set_doubt(node, DIVERGENCE_UNDECIDED, d->agreed.index);
+    for (uint32_t i = 0; i < node->n_peers; i++) {
+        struct peer *peer = &node->peers[i];
+        peer->digest.witness = peer->id == node->leader;
+        if (peer->member && !peer->digest.witness)
+            peers_send(node, peer->id, LANE_CONTROL, false, &frame);
+    }
+    count_witnesses(node);
+}
+
+/* Compares with what is agreed, if this node knows its own. */
+static void judge(struct node *node)
+{
+    const struct mark *agreed = &node->digests->agreed;
+    uint64_t own;
+    if (!digest_at(node, agreed->index, &own))
+        return;
+    if (own != agreed->digest && statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED)
+        return;
+    if (own != agreed->digest) {
+        if (node->digests->counted)
+            set_doubt(node, DIVERGENCE_CONFIRMED, agreed->index);
+        else
+            inquire(node);
+        return;
+    }
+    node->stats.digests_agreed++;
+    if (agreed->index >= statemachine_divergence_index(node->sm))
+        set_doubt(node, DIVERGENCE_NONE, agreed->index);
+}
+
+/* ---- the leader asks */
+
+static void ask(struct node *node, const struct peer *peer)
+{
+    const struct digests *d = node->digests;
+    struct frame frame = { .type = FRAME_DIGEST, .request = d->round };
+    frame.digest.term = node->term;
+    frame.digest.index = d->index;
+    frame.digest.agreed_index = d->agreed.index;
+    frame.digest.agreed = d->agreed.digest;
+    frame.digest.undecided = d->undecided;
+    peers_send(node, peer->id, LANE_CONTROL, false, &frame);
+}
+
+static bool votes(const struct peer *peer)
+{
+    return peer->digest.answered && peer->digest.answer == DIGEST_KNOWN;
+}
+
+static void log_odd(struct peer *peer, raft_index index)
+{
+    if (!peer->digest.logged)
+        log_error("a member's data differs from the majority's; it serves no clients until it is "
+                  "replaced",
+                  "member=%s index=%" PRIu64, peer->raft_addr, index);
+    peer->digest.logged = true;
+}
+
+/* Each turn asks those that have not answered, or differ.  All learn once how the round has ended,
+ * as soon as it has. */
+static void ask_all(struct node *node, bool turn)
+{
+    const struct digests *d = node->digests;
+    bool ended = d->decided || d->undecided;
+    for (uint32_t i = 0; i < node->n_peers; i++) {
+        struct peer *peer = &node->peers[i];
+        bool agrees = d->decided && votes(peer) && peer->digest.digest == d->agreed.digest;
+        bool knows =
+            peer->digest.answered && peer->digest.answer == DIGEST_DIVERGED; /* it differs */
+        if (knows || (d->decided && votes(peer) && !agrees))
+            log_odd(peer, d->index);
+        if (knows || (agrees && peer->digest.told) || (!turn && (!ended || peer->digest.told)))
+            continue;
+        peer->digest.told = ended;
+        ask(node, peer);
+    }
+}
+
+static void begin_round(struct node *node, uint64_t now_ms)
+{
+    struct digests *d = node->digests;
+    uint64_t own;
+    d->round = ++node->next_request;
+    d->round_term = node->term;
+    d->round_ms = now_ms;
+    d->index = raft_last_index(node->raft);
+    d->decided = d->undecided = d->missed = false;
+    for (uint32_t i = 0; i < node->n_peers; i++)
+        node->peers[i].digest.answered = node->peers[i].digest.told = false;
+    if (digest_at(node, d->index, &own))
+        keep(node, d->index, own);
+}
+
+/* ---- the answers */
+
+struct count {
+    uint64_t votes[RAFT_MEMBERS_MAX];
+    uint32_t n, voters, best;
+    uint64_t digest; /* of the best */
+};
+
+static void count_vote(struct count *count, uint64_t digest)
+{
+    uint32_t same = 1;
+    for (uint32_t i = 0; i < count->n; i++)
+        same += count->votes[i] == digest;
+    count->votes[count->n++] = digest;
+    if (same > count->best) {
+        count->best = same;
+        count->digest = digest;
+    }
+}
+
+static bool own_vote(const struct node *node, uint64_t *own)
+{
+    return statemachine_divergence(node->sm) != DIVERGENCE_CONFIRMED &&
+           digest_at(node, node->digests->index, own);
+}
+
+static void count_votes(struct node *node, struct count *count)
+{
+    struct raft_progress members[RAFT_MEMBERS_MAX];
+    uint32_t n = raft_progress(node->raft, members);
+    *count = (struct count){ 0 };
+    for (uint32_t i = 0; i < n; i++) {
+        const struct peer *peer = peers_find(node, members[i].id);
+        uint64_t own;
+        if (!members[i].voter)
+            continue;
+        count->voters++;
+        if (members[i].id == node->config.identity.id && own_vote(node, &own))
+            count_vote(count, own);
+        else if (peer != NULL && votes(peer))
+            count_vote(count, peer->digest.digest);
+    }
+}
+
+/* Waits for all replies before giving up on a majority: the faulty node may have replied first. */
+static void decide(struct node *node)
+{
+    struct digests *d = node->digests;
+    struct count count;
+    count_votes(node, &count);
+    if (2 * count.best > count.voters) {
+        d->agreed = (struct mark){ d->index, count.digest };
+        d->counted = true;
+        d->undecided = false;
+        if (!d->decided)
+            judge(node);
+        d->decided = true;
+        return;
+    }
+    bool late = node_now(node) >= d->round_ms + node->config.election_max_ms;
+    if (d->undecided || 2 * count.n <= count.voters || (count.n < count.voters && !late))
+        return;
+    d->undecided = true;
+    uint64_t own;
+    if (digest_at(node, d->index, &own))
+        set_doubt(node, DIVERGENCE_UNDECIDED, d->index);
+}
+
+void digest_on_reply(struct node *node, raft_id from, const struct frame *frame)
+{
+    struct digests *d = node->digests;
+    struct peer *peer = peers_find(node, from);
+    if (d->inquiry != 0 && frame->request == d->inquiry) {
+        peer->digest.witness = frame->digest_reply.status == DIGEST_KNOWN &&
+                               frame->digest_reply.digest == d->claimed.digest;
+        count_witnesses(node);
+        return;
+    }
+    if (node->role != RAFT_LEADER || d->round_term != node->term || frame->request != d->round)
+        return;
+    peer->digest.answered = true;
+    peer->digest.answer = frame->digest_reply.status;
+    peer->digest.digest = frame->digest_reply.digest;
+    d->missed = d->missed || !votes(peer);
+    decide(node);
+    ask_all(node, false);
+}
+
+/* ---- followers */
+
+static void answer(struct node *node, raft_id to, uint64_t request, raft_index index)
+{
+    struct frame frame = { .type = FRAME_DIGEST_REPLY, .request = request };
+    uint64_t own;
+    if (statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED) {
+        frame.digest_reply.status = DIGEST_DIVERGED;
+    } else if (digest_at(node, index, &own)) {
+        frame.digest_reply.status = DIGEST_KNOWN;
+        frame.digest_reply.digest = own;
+        keep(node, index, own);
+    }
+    peers_send(node, to, LANE_CONTROL, true, &frame);
+}
+
+void digest_on_question(struct node *node, raft_id from, const struct frame *frame)
+{
+    struct digests *d = node->digests;
+    if (from != node->leader) { /* another follower inquires */
+        answer(node, from, frame->request, frame->digest.index);
+        return;
+    }
+    if (frame->digest.term != node->term)
+        return;
+    if (d->round_term == node->term && frame->request < d->round)
+        return; /* the network has delayed it */
+    d->round_term = node->term;
+    d->round = frame->request;
+    /* An agreed digest for a future entry is kept until that entry is applied. */
+    if (frame->digest.agreed_index > 0 && d->agreed.index <= statemachine_applied(node->sm)) {
+        d->agreed = (struct mark){ frame->digest.agreed_index, frame->digest.agreed };
+        d->counted = false;
+        judge(node);
+    }
+    uint64_t own;
+    if (frame->digest.undecided && digest_at(node, frame->digest.index, &own))
+        set_doubt(node, DIVERGENCE_UNDECIDED, frame->digest.index);
+    d->wanted_by = 0;
+    if (frame->digest.index <= statemachine_applied(node->sm)) {
+        answer(node, from, frame->request, frame->digest.index);
+        return;
+    }
+    d->wanted_by = from;
+    d->index = frame->digest.index;
+}
+
+void digest_applied(struct node *node)
+{
+    struct digests *d = node->digests;
+    raft_index index = statemachine_applied(node->sm);
+    d->newest[index % NEWEST_MAX] =
+        (struct mark){ index, statemachine_digest(node->sm) };
+    if (index == d->agreed.index)
+        judge(node);
+    if (index != d->index)
+        return;
+    keep(node, index, statemachine_digest(node->sm));
+    if (node->role == RAFT_LEADER)
+        d->news = true;
+    else if (d->wanted_by != 0)
+        answer(node, d->wanted_by, d->round, index);
+    d->wanted_by = 0;
+}
+
+/* ---- turns */
+
+uint64_t digest_deadline(const struct node *node)
+{
+    bool leads = node->role == RAFT_LEADER && node->n_peers > 0;
+    return leads ? node->digests->due_ms : UINT64_MAX;
+}
+
+static bool wants_a_round(const struct node *node, uint64_t now_ms)
+{
+    const struct digests *d = node->digests;
+    return d->round_term != node->term ||
+           now_ms >= d->round_ms + REPEAT * (uint64_t)node->config.election_min_ms ||
+           ((d->decided || d->missed) && d->index < raft_last_index(node->raft));
+}
+
+bool digest_run(struct node *node, uint64_t now_ms)
+{
+    struct digests *d = node->digests;
+    bool news = d->news;
+    d->news = false;
+    bool leads = node->role == RAFT_LEADER && node->n_peers > 0;
+    bool due = leads && now_ms >= d->due_ms;
+    if (leads && news && d->round_term == node->term)
+        decide(node);
+    if (due) {
+        d->due_ms = now_ms + node->config.election_min_ms;
+        if (wants_a_round(node, now_ms))
+            begin_round(node, now_ms);
+        decide(node);
+    }
+    if (due || (leads && news && d->round_term == node->term))
+        ask_all(node, due);
+    return news && node_is_doubted(node);
+}
+
+void digest_start(struct node *node)
+{
+    if (node->digests == NULL)
+        node->digests = memory_new(sizeof *node->digests);
+    struct digests *d = node->digests;
+    raft_index index = statemachine_applied(node->sm);
+    memset(d->newest, 0, sizeof d->newest);
+    memset(d->asked, 0, sizeof d->asked);
+    d->newest[index % NEWEST_MAX] =
+        (struct mark){ index, statemachine_digest(node->sm) };
+    if (node_is_doubted(node))
+        log_error("this node's data was found to differ from the other members'; it serves no "
+                  "clients",
+                  "index=%" PRIu64 " since=%" PRIu64, index,
+                  statemachine_divergence_index(node->sm));
+}
+
+raft_index digest_asked(const struct node *node)
+{
+    return node->digests->index;
+}

@@ -1,0 +1,22 @@
+/* health_probes.h - the status report that each member sends to every other one, once a second.
+ *
+ * A report has the sender's free space (disk_full.h) and its measurements of disk and links.  The
+ * reply measures the round trip and the clocks.  So every node knows the state of all links, and
+ * diagnoses itself (diagnosis.h).  An ill leader hands over to a healthy voter.  Safety depends on
+ * none of this. */
+#ifndef NODE_HEALTH_HEALTH_PROBES_H
+#define NODE_HEALTH_HEALTH_PROBES_H
+
+#include "../node_private.h"
+
+void probes_start(struct node *node);
+void probes_run(struct node *node, uint64_t now_ms);
+uint64_t probes_deadline(const struct node *node);
+void probes_on_report(struct node *node, raft_id from, const struct frame *frame);
+void probes_on_reply(struct node *node, raft_id from, const struct frame *frame);
+
+/* These fill in the results of the last check. */
+void probes_status(const struct node *node, struct node_status *out);
+void probes_member(const struct node *node, struct node_member *member);
+
+#endif

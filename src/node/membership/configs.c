@@ -1,0 +1,301 @@
+/* configs.c - the configurations of the log, as the Raft core has them, with the addresses that go
+ * with the ids.  All members that one of them names are peers.
+ *
+ * The list holds the configuration at the applied index and all later ones; on overflow it keeps
+ * the newest, as in the Raft core.  An entry that is erased takes its configuration with it. */
+#include "configs.h"
+
+#include "../peers.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { CONFIGS_MAX = RAFT_CONFIGS_MAX + 1 };
+
+const struct configuration *configs_current(const struct node *node)
+{
+    ASSERT(node->configs->n > 0);
+    return &node->configs->at[node->configs->n - 1].configuration;
+}
+
+raft_index configs_last_index(const struct node *node)
+{
+    return node->configs->at[node->configs->n - 1].index;
+}
+
+uint32_t configs_voters(const struct configuration *configuration)
+{
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < configuration->members.n; i++)
+        voters += configuration->members.at[i].voter;
+    return voters;
+}
+
+bool configs_unborn(const struct node *node)
+{
+    return configs_current(node)->members.bootstrapping &&
+           raft_last_index(node->raft) == raft_first_index(node->raft) - 1;
+}
+
+bool configs_is_voter(const struct node *node, raft_id id)
+{
+    const struct raft_members *members = &configs_current(node)->members;
+    int i = configuration_slot(configs_current(node), id);
+    return i >= 0 && (members->at[i].voter || members->at[i].old_voter);
+}
+
+bool configs_is_leaving(const struct node *node)
+{
+    raft_id self = node->config.identity.id;
+    return configuration_slot(&node->configs->at[0].configuration, self) >= 0 &&
+           configuration_slot(configs_current(node), self) < 0;
+}
+
+bool configs_single(const struct node *node)
+{
+    const struct raft_members *members = &configs_current(node)->members;
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < members->n; i++)
+        voters += members->at[i].voter || members->at[i].old_voter;
+    return voters == 1 && configs_is_voter(node, node->config.identity.id);
+}
+
+raft_incarnation configs_life(const struct node *node, raft_id id)
+{
+    for (uint32_t i = node->configs->n; i-- > 0;) {
+        const struct configuration *configuration = &node->configs->at[i].configuration;
+        int place = configuration_slot(configuration, id);
+        if (place >= 0 && configuration->members.at[place].incarnation != 0)
+            return configuration->members.at[place].incarnation;
+    }
+    return 0;
+}
+
+/* ---- peers */
+
+static void meet_members(struct node *node, const struct configuration *configuration)
+{
+    for (uint32_t i = 0; i < configuration->members.n; i++) {
+        raft_id id = configuration->members.at[i].id;
+        if (id == node->config.identity.id)
+            continue;
+        struct peer *peer = peers_find(node, id);
+        if (peer == NULL && (peer = peers_add(node, id, configuration->raft_addr[i])) == NULL)
+            continue;
+        if (!peer->member && !peer->moved && peer->raft_addr[0] == '\0')
+            peers_set_address(node, peer, configuration->raft_addr[i]);
+        peer->member = true;
+    }
+}
+
+/* The latest configuration takes precedence, including for slots in a full peer table. */
+static void update_peers(struct node *node)
+{
+    bool was[PEERS_MAX];
+    raft_id ids[PEERS_MAX];
+    uint32_t n = node->n_peers;
+    for (uint32_t i = 0; i < n; i++) {
+        was[i] = node->peers[i].member;
+        ids[i] = node->peers[i].id;
+        node->peers[i].member = false;
+    }
+    for (uint32_t i = node->configs->n; i-- > 0;)
+        meet_members(node, &node->configs->at[i].configuration);
+    for (uint32_t i = 0; i < n; i++) {
+        struct peer *peer = peers_find(node, ids[i]);
+        if (was[i] && peer != NULL && !peer->member)
+            peer->last_ms = node_now(node);
+    }
+}
+
+static const char *address_of(struct node *node, const struct configuration *configuration,
+                              uint32_t i)
+{
+    raft_id id = configuration->members.at[i].id;
+    const struct peer *peer = peers_find(node, id);
+    if (id == node->config.identity.id)
+        return node->config.identity.raft_addr;
+    return peer != NULL ? peer->raft_addr : configuration->raft_addr[i];
+}
+
+/* ---- the list */
+
+static void append(struct node *node, raft_index index, const struct configuration *configuration)
+{
+    struct configs *configs = node->configs;
+    if (configs->n == CONFIGS_MAX) {
+        configs->n--;
+        memmove(configs->at, configs->at + 1, configs->n * sizeof *configs->at);
+    }
+    configs->at = memory_grow(configs->at, configs->n + 1, sizeof *configs->at);
+    configs->at[configs->n++] = (struct config_at){ index, *configuration };
+}
+
+void configs_push(struct node *node, raft_index index, const struct configuration *configuration)
+{
+    append(node, index, configuration);
+    update_peers(node);
+}
+
+void configs_truncate(struct node *node, raft_index first)
+{
+    uint32_t before = node->configs->n;
+    while (node->configs->n > 1 && node->configs->at[node->configs->n - 1].index >= first)
+        node->configs->n--;
+    if (node->configs->n < before)
+        update_peers(node);
+}
+
+void configs_applied(struct node *node, raft_index index)
+{
+    uint32_t drop = 0;
+    while (drop + 1 < node->configs->n && node->configs->at[drop + 1].index <= index)
+        drop++;
+    node->configs->n -= drop;
+    memmove(node->configs->at, node->configs->at + drop,
+            node->configs->n * sizeof *node->configs->at);
+    if (drop > 0)
+        update_peers(node);
+}
+
+void configs_install(struct node *node, raft_index index, const struct configuration *configuration,
+                     bool keep)
+{
+    if (keep)
+        configs_applied(node, index);
+    else
+        node->configs->n = 1;
+    node->configs->at[0] = (struct config_at){ index, *configuration };
+    update_peers(node);
+}
+
+void configs_installed(struct node *node)
+{
+    struct config_at base;
+    if (!statemachine_configuration(node->sm, &base.configuration, &base.index))
+        return;
+    configs_applied(node, statemachine_applied(node->sm));
+    node->configs->at[0] = base;
+    update_peers(node);
+}
+
+void configs_complete(struct node *node, const struct raft_members *members,
+                      const struct configuration *wanted, struct configuration *out)
+{
+    const struct configuration *current = configs_current(node);
+    const struct configuration *sources[] = { wanted != NULL ? wanted : current, current };
+    memset(out, 0, sizeof *out);
+    out->members = *members;
+    for (uint32_t i = 0; i < members->n; i++) {
+        bool learner = !members->at[i].voter && !members->at[i].leaving;
+        int k = -1;
+        for (size_t s = 0; s < 2 && k < 0; s++) {
+            k = configuration_slot(sources[s], members->at[i].id);
+            if (k < 0)
+                continue;
+            snprintf(out->raft_addr[i], sizeof out->raft_addr[i], "%s",
+                     address_of(node, sources[s], (uint32_t)k));
+            out->stays[i] = learner && sources[s]->stays[k];
+            out->replaces[i] = learner ? sources[s]->replaces[k] : 0;
+        }
+        ASSERT(k >= 0);
+    }
+}
+
+void configs_log(const struct node *node)
+{
+    const struct configuration *current = configs_current(node);
+    log_info("membership changed", "index=%" PRIu64 " voters=%u members=%u joint=%s",
+             configs_last_index(node), configs_voters(current), current->members.n,
+             current->members.joint ? "yes" : "no");
+}
+
+/* ---- startup */
+
+struct collection {
+    struct node *node;
+    raft_index next;
+    bool unsupported; /* an entry raises the cluster version beyond this program */
+};
+
+static bool collect(void *arg, raft_index index, struct slice bytes)
+{
+    struct collection *collection = arg;
+    struct record record;
+    struct configuration configuration;
+    if (record_decode(index, bytes, &record) == OK && record.kind == RAFT_MEMBERS) {
+        enum err err = configuration_decode(record.payload, &configuration);
+        collection->unsupported = collection->unsupported || err == ERR_FOREIGN;
+        if (err == OK)
+            append(collection->node, index, &configuration);
+    }
+    collection->next = index + 1;
+    return true;
+}
+
+static void told_configuration(const struct node_config *config, struct configuration *out)
+{
+    memset(out, 0, sizeof *out);
+    out->members.n = config->n_members;
+    out->members.bootstrapping = config->bootstraps;
+    /* A joining node learns the cluster version from the log. */
+    out->members.version = config->bootstraps ? cluster_version_supported() : CLUSTER_VERSION_FIRST;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        out->members.at[i] = (struct raft_member){ .id = config->members[i].id,
+                                                   .voter = !config->members[i].learner };
+        memcpy(out->raft_addr[i], config->members[i].raft_addr, sizeof out->raft_addr[i]);
+    }
+}
+
+enum err configs_boot(struct node *node, raft_index first, raft_index last, char *message)
+{
+    struct config_at base;
+    raft_index applied = statemachine_applied(node->sm);
+    node->configs = memory_new(sizeof *node->configs);
+    if (!statemachine_configuration(node->sm, &base.configuration, &base.index)) {
+        told_configuration(&node->config, &base.configuration);
+        base.index = 0;
+        if (!configuration_valid(&base.configuration)) {
+            snprintf(message, STORAGE_MESSAGE_MAX,
+                     "this node does not know its cluster yet: name a member with --join");
+            return ERR_NOT_FOUND;
+        }
+        statemachine_bootstrap(node->sm, &base.configuration);
+    }
+    append(node, base.index, &base.configuration);
+    struct collection collection = { node, applied + 1 > first ? applied + 1 : first, false };
+    enum err err = OK;
+    if (collection.next <= last)
+        err = node->log->ops->read(node->log, collection.next, collect, &collection);
+    if (collection.unsupported) {
+        snprintf(message, STORAGE_MESSAGE_MAX,
+                 "the log needs a higher cluster version than this program supports (%u); install "
+                 "the version that the other nodes run",
+                 cluster_version_supported());
+        return ERR_FOREIGN;
+    }
+    if (err == OK)
+        update_peers(node);
+    else
+        snprintf(message, STORAGE_MESSAGE_MAX, "log entry %" PRIu64 " cannot be read: %s",
+                 collection.next, err_text(err));
+    return err;
+}
+
+struct raft_config_at *configs_for_boot(const struct node *node, uint32_t *n)
+{
+    *n = node->configs->n - 1;
+    struct raft_config_at *out = memory_new_array(*n + 1, sizeof *out);
+    for (uint32_t i = 0; i < *n; i++)
+        out[i] = (struct raft_config_at){ node->configs->at[i + 1].index,
+                                          node->configs->at[i + 1].configuration.members };
+    return out;
+}
+
+void configs_fini(struct node *node)
+{
+    if (node->configs != NULL)
+        free(node->configs->at);
+    free(node->configs);
+}

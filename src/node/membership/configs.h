@@ -1,0 +1,51 @@
+/* configs.h - the configurations of the log: the members, and where they are reached. */
+#ifndef NODE_MEMBERSHIP_CONFIGS_H
+#define NODE_MEMBERSHIP_CONFIGS_H
+
+#include "../node_private.h"
+
+struct configs {
+    struct config_at {
+        raft_index index; /* of its log entry */
+        struct configuration configuration;
+    } *at;                /* [0]: as of the applied index; then those after it in the log */
+    uint32_t n;
+};
+
+/* Reads them from the state and the log.  ERR_NOT_FOUND: neither they nor node->config name the
+ * members. */
+MUST_CHECK enum err configs_boot(struct node *node, raft_index first, raft_index last,
+                                 char *message);
+void configs_fini(struct node *node);
+/* For raft_init: an array (malloc'ed) of those after the first. */
+struct raft_config_at *configs_for_boot(const struct node *node, uint32_t *n);
+
+const struct configuration *configs_current(const struct node *node);
+/* The log index of the current configuration. */
+raft_index configs_last_index(const struct node *node);
+uint32_t configs_voters(const struct configuration *configuration);
+/* The first members are still waiting for each other. */
+bool configs_unborn(const struct node *node);
+/* The log holds a configuration without this node, which was a member until then. */
+bool configs_is_leaving(const struct node *node);
+bool configs_is_voter(const struct node *node, raft_id id);
+bool configs_single(const struct node *node); /* this node is the only voter */
+/* The data directory that the log records for this member; 0: none. */
+raft_incarnation configs_life(const struct node *node, raft_id id);
+
+/* Entries from `first` on are erased; then these are appended. */
+void configs_truncate(struct node *node, raft_index first);
+void configs_push(struct node *node, raft_index index, const struct configuration *configuration);
+/* Builds a configuration from the Raft core's members.  Addresses and learner plans come from
+ * `wanted` (or NULL) and the current configuration. */
+void configs_complete(struct node *node, const struct raft_members *members,
+                      const struct configuration *wanted, struct configuration *out);
+void configs_applied(struct node *node, raft_index index);
+/* A snapshot replaces the log up to `index`, or the whole log if !keep. */
+void configs_install(struct node *node, raft_index index, const struct configuration *configuration,
+                     bool keep);
+/* The state machine was reopened on an installed snapshot. */
+void configs_installed(struct node *node);
+void configs_log(const struct node *node);
+
+#endif

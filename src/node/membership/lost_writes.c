@@ -1,0 +1,115 @@
+/* lost_writes.c - a node that has forgotten what it acknowledged is not the same voter any more
+ * (RULE: identity): its directory is an old copy, or its disk lied.
+ *
+ * The leader returns a node's latest receipt of this term when that node starts, or refuses an
+ * append below the receipt's index (most such refusals are only late, and the Raft core ignores
+ * them).  Within a term, a log never shrinks below an index acknowledged in that term, even if
+ * messages are delayed, lost or duplicated.  So a node with a shorter log has lost writes.  It
+ * records that durably, stops, and refuses to restart. */
+#include "membership.h"
+
+#include "../health/digest_check.h"
+#include "../replication/log_writer.h"
+#include "../peers.h"
+#include "ack_receipt.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+static const char ROW[] = "lost_writes";
+
+static void stop(struct node *node, const char *what)
+{
+    char why[REFUSAL_MAX];
+    snprintf(why, sizeof why,
+             "%s: this is an old copy of the data directory, or the disk has lost writes; it "
+             "must not vote again: replace the member with one that has an empty data directory",
+             what);
+    node->host.refused(node->host.arg, why);
+}
+
+void lost_load(struct node *node)
+{
+    char text[META_TEXT_MAX];
+    if (node->log->ops->meta_get(node->log, ROW, text) == OK)
+        stop(node, text);
+}
+
+/* A later leader holds all that was committed before it (§5.4.3): so one of the two has lost
+ * entries that were acknowledged, as when a majority came back with old copies of their disks.  If
+ * the leader's entry is committed, too, a majority follows it, and clients must not see two
+ * histories: this node stops serving. Its data is the only trace of what was lost. */
+void lost_on_contradiction(struct node *node, const struct raft_update *update)
+{
+    raft_index index = update->contradiction.index;
+    struct peer *leader = peers_find(node, update->contradiction.leader);
+    if (leader != NULL && peers_may_log(node, leader))
+        log_error("a leader's log differs from what is committed here: acknowledged writes were "
+                  "lost there, or this node belongs to another history; keep a copy of this data "
+                  "directory before you replace it",
+                  "leader=%s index=%" PRIu64 " committed_there=%s", leader->raft_addr, index,
+                  update->contradiction.committed ? "yes" : "no");
+    if (update->contradiction.committed)
+        digest_contradicted(node, index);
+}
+
+/* Returns a member's newest receipt to it, if its index is above `below`. */
+static void return_receipt(struct node *node, raft_id to, raft_index below)
+{
+    const struct peer *peer = peers_find(node, to);
+    if (node->role != RAFT_LEADER || peer == NULL || peer->receipt.term != node->term ||
+        peer->receipt.index <= below)
+        return;
+    struct frame frame = { .type = FRAME_ACKNOWLEDGED, .request = peer->receipt.proof };
+    frame.acknowledged.term = peer->receipt.term;
+    frame.acknowledged.index = peer->receipt.index;
+    peers_send(node, to, LANE_CONTROL, false, &frame);
+}
+
+void lost_on_greeting(struct node *node, raft_id from)
+{
+    return_receipt(node, from, 0);
+}
+
+void lost_on_refusal(struct node *node, const struct raft_msg *msg)
+{
+    if (msg->term == node->term && !msg->append_reply.ok)
+        return_receipt(node, msg->from, msg->append_reply.conflict);
+}
+
+static void keep_receipt(struct peer *peer, const struct frame *frame)
+{
+    if (peer->receipt.term == frame->acknowledged.term &&
+        peer->receipt.index >= frame->acknowledged.index)
+        return;
+    peer->receipt.term = frame->acknowledged.term;
+    peer->receipt.index = frame->acknowledged.index;
+    peer->receipt.proof = frame->request;
+}
+
+void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *frame)
+{
+    raft_index last = raft_last_index(node->raft), index = frame->acknowledged.index;
+    raft_term term = frame->acknowledged.term;
+    if (node->role == RAFT_LEADER && term == node->term) {
+        keep_receipt(peers_find(node, from), frame);
+        return;
+    }
+    /* A receipt from a term later than this node's also proves a loss. */
+    if (node->lost || term < node->term || (term == node->term && last >= index) ||
+        !receipt_is_own(node, frame))
+        return;
+    node->lost = true;
+    char text[META_TEXT_MAX];
+    snprintf(text, sizeof text,
+             "the log ends at entry %" PRIu64 ", but entry %" PRIu64
+             " was acknowledged here in term %" PRIu64, last, index, term);
+    log_writer_save_row(node, ROW, text);
+}
+
+void lost_saved(struct node *node, const struct log_job *job)
+{
+    const char *text = log_writer_saved_row(job, ROW);
+    if (text != NULL)
+        stop(node, text);
+}

@@ -1,0 +1,59 @@
+/* membership.h - membership changes and peer identity checks. */
+#ifndef NODE_MEMBERSHIP_MEMBERSHIP_H
+#define NODE_MEMBERSHIP_MEMBERSHIP_H
+
+#include "../node_private.h"
+
+/* ---- member_requests.c: requests to change the members or the leader (OP_CHANGE) */
+
+void change_submit(struct node *node, struct op *op);
+void change_run(struct node *node, uint64_t now_ms);
+void change_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
+void change_new_leader(struct node *node);
+void change_on_unsent(struct node *node, raft_id to, uint64_t request);
+void change_on_reply(struct node *node, raft_id from, const struct frame *frame);
+
+/* ---- member_plan.c: what the configuration is to become */
+
+struct plan {
+    struct configuration to;
+    bool satisfied; /* there is nothing to do */
+    char why[CHANGE_WHY_MAX + 1]; /* the reason if the change is refused */
+};
+
+void plan_start(struct node *node);
+enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change);
+/* ERR_QUORUM_AT_RISK unless majorities of the new and the current voters responded since then. */
+enum err plan_check_quorum(const struct node *node, struct plan *plan, uint64_t since_ms);
+bool plan_learner_at(const struct node *node, const char *raft_addr);
+/* This node would have no vote any more: another one has to lead. */
+bool plan_removes_self(const struct node *node, const struct plan *plan);
+bool plan_may_begin(const struct node *node); /* no change is under way */
+enum raft_status plan_propose(struct node *node, const struct plan *plan);
+
+void plan_run(struct node *node, uint64_t now_ms); /* the leader's automatic changes */
+uint64_t plan_deadline(const struct node *node);
+void plan_new_leader(struct node *node); /* resets the learners' progress checks */
+
+/* ---- peer_identity.c: verifies a sender's id and data directory */
+
+/* Unless it is accepted, `why` (REFUSAL_MAX bytes) gets a sentence. */
+enum verdict identity_check(struct node *node, const struct envelope *envelope, char *why);
+
+/* Interprets a peer's refusal `*why`.  For REMOVED, advances `*why` to the reason. */
+enum identity_of_self { IDENTITY_FINE, IDENTITY_REPLACED, IDENTITY_REMOVED };
+enum identity_of_self identity_refused(const struct node *node, raft_id by, const char **why);
+
+/* ---- lost_writes.c: this node has lost writes that it had acknowledged */
+
+void lost_load(struct node *node); /* stops if an earlier run recorded a loss */
+void lost_saved(struct node *node, const struct log_job *job);
+void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *frame);
+/* A leader's log differs from what is committed here. */
+void lost_on_contradiction(struct node *node, const struct raft_update *update);
+
+/* The leader's side: a peer has greeted this node, or refuses an append. */
+void lost_on_greeting(struct node *node, raft_id from);
+void lost_on_refusal(struct node *node, const struct raft_msg *msg);
+
+#endif

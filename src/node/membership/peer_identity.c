@@ -1,0 +1,287 @@
+/* peer_identity.c - each data directory has a random incarnation, and the log records each member's
+ * (RULE: identity).  So a node whose disk was wiped cannot come back under its old id and vote
+ * twice, whichever nodes met it before (B37).
+ *
+ * The Raft core counts no vote and no acknowledgement from another data directory.  Here such a
+ * node is refused with the reason, and stops. */
+#include "membership.h"
+
+#include "configs.h"
+#include "../peers.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { REFUSED_FOR_MS = 10 * 1000 };
+
+/* Refusals begin with a word that the refused node understands. */
+static const char REPLACED[] = "replaced", REMOVED[] = "removed", RECOVERED[] = "recovered",
+                  KNOWN[] = "known";
+
+/* A member of the cluster that this node was taken out of by `holdfast recover`. */
+static enum verdict refuse_former(struct node *node, const struct envelope *envelope, char *why)
+{
+    const struct identity *own = &node->config.identity;
+    snprintf(why, REFUSAL_MAX,
+             "%s: node %s has left the cluster %016" PRIx64 " by holdfast recover and formed the "
+             "cluster %016" PRIx64 "; to join it, a node needs an empty data directory and "
+             "--join=%s",
+             RECOVERED, own->name, own->recovered_from, own->cluster, own->raft_addr);
+    if (peers_may_log(node, NULL))
+        log_warn("refused a member of the old cluster, which this node left with holdfast recover",
+                 "from=%016" PRIx64 " raft_addr=%s advice=\"to add it, start it with an empty "
+                 "data directory and --join=%s\"", envelope->from,
+                 envelope->raft_addr != NULL ? envelope->raft_addr : "", own->raft_addr);
+    return VERDICT_REFUSED;
+}
+
+static void list_members(const struct node *node, char *out, size_t size)
+{
+    const struct configuration *current = configs_current(node);
+    size_t used = 0;
+    out[0] = '\0';
+    for (uint32_t i = 0; i < current->members.n && used < size; i++)
+        used += (size_t)snprintf(out + used, size - used, "%s%s", i > 0 ? "," : "",
+                                 current->raft_addr[i]);
+}
+
+/* Whether `cluster` is the id that the initial members would get without a restored backup. */
+static bool is_from_nothing(const struct node *node, uint64_t cluster)
+{
+    raft_id ids[MEMBERS_MAX];
+    for (uint32_t i = 0; i < node->config.n_members; i++)
+        ids[i] = node->config.members[i].id;
+    return node->config.n_members > 0 && cluster == cluster_id_of(ids, node->config.n_members);
+}
+
+/* The log records another data directory for it. */
+static bool has_another_disk(const struct node *node, const struct envelope *envelope)
+{
+    raft_incarnation recorded = configs_life(node, envelope->from);
+    return recorded != 0 && recorded != raft_incarnation_of(envelope->incarnation);
+}
+
+/* Whether another voter has this address.  A sender that claims this node's own address is
+ * misconfigured, for example with localhost on two machines. */
+static bool is_voters_address(const struct node *node, const char *raft_addr)
+{
+    const struct configuration *current = configs_current(node);
+    for (uint32_t i = 0; raft_addr != NULL && i < current->members.n; i++)
+        if (current->members.at[i].voter && current->members.at[i].id != node->config.identity.id &&
+            strcmp(current->raft_addr[i], raft_addr) == 0)
+            return true;
+    return false;
+}
+
+/* Whether this node bootstrapped an empty cluster alone and is still its only member. */
+static bool is_lone_founder(const struct node *node)
+{
+    const struct identity *own = &node->config.identity;
+    return configs_current(node)->members.n == 1 && own->cluster == cluster_id_of(&own->id, 1);
+}
+
+/* An unknown node is greeted: it may know another data directory under this node's id, and its
+ * answer says so. */
+static struct peer *meet(struct node *node, const struct envelope *envelope)
+{
+    struct peer *peer = NULL;
+    if (envelope->raft_addr != NULL && envelope->from != node->config.identity.id)
+        peer = peers_add(node, envelope->from, envelope->raft_addr);
+    if (peer != NULL) {
+        log_info("contacted by an unknown node", "peer=%016" PRIx64 " raft_addr=%s", peer->id,
+                 peer->raft_addr);
+        peers_greet(node, peer->id);
+    }
+    return peer;
+}
+
+static enum verdict refuse_cluster(struct node *node, const struct envelope *envelope, char *why)
+{
+    const struct identity *own = &node->config.identity;
+    /* A member of another cluster takes this node for one of its own.  This node may have lost its
+     * disk, and bootstrapped again with its old flags. */
+    if (is_lone_founder(node) && peers_find(node, envelope->from) != NULL)
+        peers_greet(node, envelope->from);
+    else if (is_lone_founder(node))
+        meet(node, envelope);
+    /* Also match by address: a member that was replaced there has a different id. */
+    if (has_another_disk(node, envelope) ||
+        (!configs_unborn(node) && is_voters_address(node, envelope->raft_addr))) {
+        snprintf(why, REFUSAL_MAX,
+                 "%s: the cluster %016" PRIx64 " still lists this node as a member; that is "
+                 "expected only after holdfast recover or restore",
+                 KNOWN, own->cluster);
+        return VERDICT_REFUSED;
+    }
+    if (own->recovered_from != 0 && envelope->cluster == own->recovered_from)
+        return refuse_former(node, envelope, why);
+    char members[REFUSAL_MAX / 2];
+    list_members(node, members, sizeof members);
+    int used = snprintf(why, REFUSAL_MAX,
+                        "node %s is in cluster %016" PRIx64
+                        " with the members %s; yours is %016" PRIx64 ": ",
+                        own->name, own->cluster, members, envelope->cluster);
+    if (configs_unborn(node) && is_from_nothing(node, envelope->cluster))
+        snprintf(why + used, REFUSAL_MAX - (size_t)used,
+                 "this cluster started from a backup: move your data directory away, and restore "
+                 "the same file too (holdfast restore FILE, then your flags)");
+    else if (node->leader != 0) /* else there may be nothing to join */
+        snprintf(why + used, REFUSAL_MAX - (size_t)used,
+                 "to join it, a new node needs an empty data directory and --join=%s instead of "
+                 "--peers",
+                 own->raft_addr);
+    else
+        snprintf(why + used, REFUSAL_MAX - (size_t)used,
+                 "one of the two has another cluster's data, or was "
+                 "started with other --peers");
+    if (peers_may_log(node, peers_find(node, envelope->from)))
+        log_error("rejected a node that belongs to another cluster",
+                  "from=%016" PRIx64 " its_cluster=%016" PRIx64 " own_cluster=%016" PRIx64
+                  " own_members=%s",
+                  envelope->from, envelope->cluster, own->cluster, members);
+    return VERDICT_REFUSED;
+}
+
+/* Applies regardless of the addressee: all the peers that the sender knew may have been
+ * replaced. */
+static bool refuse_removed(struct node *node, const struct envelope *envelope, char *why)
+{
+    const struct peer *peer = peers_find(node, envelope->from);
+    if ((peer != NULL && peer->member) || !statemachine_was_removed(node->sm, envelope->from))
+        return false;
+    /* A node without a data directory derives its id from its address alone.  If that id was
+     * removed, but a voter has the address, then that voter has lost its disk for the second
+     * time. */
+    if (is_voters_address(node, envelope->raft_addr))
+        snprintf(why, REFUSAL_MAX,
+                 "%s: the cluster knows the node at %s with another data directory", REPLACED,
+                 envelope->raft_addr);
+    else
+        snprintf(why, REFUSAL_MAX, "%s: this node was removed from the cluster %016" PRIx64,
+                 REMOVED, node->config.identity.cluster);
+    return true;
+}
+
+/* An older program could not apply the log. */
+static bool refuse_outdated(const struct node *node, const struct envelope *envelope, char *why)
+{
+    uint16_t version = configs_current(node)->members.version;
+    if (envelope->cluster_version >= version)
+        return false;
+    snprintf(why, REFUSAL_MAX,
+             "the cluster version is %u, and the sender supports only %u: install the version that "
+             "node %s runs",
+             version, envelope->cluster_version, node->config.identity.name);
+    return true;
+}
+
+/* Whether `id` is this node's predecessor at the same address, which peers keep contacting for a
+ * while.  Assumed true until this node sees its own membership. */
+static bool was_here(const struct node *node, raft_id id)
+{
+    if (configuration_slot(configs_current(node), node->config.identity.id) < 0)
+        return true;
+    for (uint32_t i = 0; i < node->configs->n; i++) {
+        const struct configuration *configuration = &node->configs->at[i].configuration;
+        int place = configuration_slot(configuration, id);
+        if (place >= 0 &&
+            strcmp(configuration->raft_addr[place], node->config.identity.raft_addr) == 0)
+            return true;
+    }
+    return statemachine_was_removed(node->sm, id);
+}
+
+enum verdict identity_check(struct node *node, const struct envelope *envelope, char *why)
+{
+    const struct identity *own = &node->config.identity;
+    if (envelope->cluster != own->cluster)
+        return refuse_cluster(node, envelope, why);
+    if (refuse_removed(node, envelope, why))
+        return VERDICT_REFUSED;
+    if (envelope->to != own->id) {
+        snprintf(why, REFUSAL_MAX, "this is node %s (%016" PRIx64 "), not %016" PRIx64, own->name,
+                 own->id, envelope->to);
+        return was_here(node, envelope->to) ? VERDICT_LATER : VERDICT_REFUSED;
+    }
+    if (envelope->from == own->id) {
+        snprintf(why, REFUSAL_MAX, "the sender has the id of this node");
+        return VERDICT_REFUSED;
+    }
+    /* An unknown sender may be the leader of a later configuration: "servers process incoming RPC
+     * requests without consulting their current configurations" (thesis 4.1). Or it was removed and
+     * does not know it yet (B10). */
+    struct peer *peer = peers_find(node, envelope->from);
+    if (peer == NULL && (peer = meet(node, envelope)) == NULL) {
+        snprintf(why, REFUSAL_MAX, "node %016" PRIx64 " is not a member", envelope->from);
+        return envelope->raft_addr == NULL ? VERDICT_REFUSED : VERDICT_LATER;
+    }
+    peer->last_ms = node_now(node);
+    peer->cluster_version = envelope->cluster_version;
+    if (refuse_outdated(node, envelope, why))
+        return VERDICT_REFUSED;
+    if (has_another_disk(node, envelope)) {
+        snprintf(why, REFUSAL_MAX,
+                 "%s: the cluster knows the node at %s with another data directory; with an empty "
+                 "one it "
+                 "could vote twice",
+                 REPLACED, peer->raft_addr);
+        if (peers_may_log(node, peer))
+            log_error("a peer came back with another data directory and is refused",
+                      "peer=%016" PRIx64 " raft_addr=%s", peer->id, peer->raft_addr);
+        return VERDICT_REFUSED;
+    }
+    if (envelope->raft_addr != NULL)
+        peers_heard_address(node, peer, envelope->raft_addr);
+    if (peers_runs_twice(peer, peer->last_ms)) {
+        snprintf(why, REFUSAL_MAX,
+                 "this node is running twice, on copies of one data directory: stop one and give "
+                 "it an empty directory");
+        return VERDICT_REFUSED;
+    }
+    peer->heard_ms = peer->last_ms;
+    return VERDICT_ACCEPTED;
+}
+
+static bool refuses(const struct node *node, const struct peer *peer)
+{
+    return peer->member && peer->refused_ms != 0 &&
+           node_now(node) < peer->refused_ms + REFUSED_FOR_MS;
+}
+
+/* Only members can report that this node was removed or replaced.  One may be faulty, so two must
+ * agree if there are that many.  Refusals repeat, so there is no need to wait for all.  A leader
+ * that still accepts this node overrides them. */
+static bool is_refused_by_members(const struct node *node)
+{
+    const struct peer *leader = peers_find(node, node->leader);
+    uint32_t members = 0, refusing = 0;
+    for (uint32_t i = 0; i < node->n_peers; i++) {
+        members += node->peers[i].member;
+        refusing += refuses(node, &node->peers[i]);
+    }
+    return refusing >= (members > 1 ? 2 : 1) &&
+           (node->leader == 0 || (leader != NULL && refuses(node, leader)));
+}
+
+static bool begins_with(const char *why, const char *word)
+{
+    return strncmp(why, word, strlen(word)) == 0;
+}
+
+/* A node with no data of its own believes a refusal from any member of its former cluster. */
+enum identity_of_self identity_refused(const struct node *node, raft_id by, const char **why)
+{
+    struct peer *peer = peers_find(node, by);
+    bool removed = begins_with(*why, REMOVED), replaced = begins_with(*why, REPLACED);
+    if (peer != NULL && (removed || replaced))
+        peer->refused_ms = node_now(node);
+    bool empty = is_lone_founder(node) ||
+                 (configs_unborn(node) && is_from_nothing(node, node->config.identity.cluster));
+    if (!empty && !is_refused_by_members(node))
+        return IDENTITY_FINE;
+    if (removed) {
+        *why += strlen(REMOVED) + 2;
+        return IDENTITY_REMOVED;
+    }
+    return replaced || (empty && begins_with(*why, KNOWN)) ? IDENTITY_REPLACED : IDENTITY_FINE;
+}

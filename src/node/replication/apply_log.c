@@ -1,0 +1,156 @@
+/* apply_log.c - the work of one turn is bounded, so that peers and clients are served in
+ * between. */
+#include "apply_log.h"
+
+#include "log_compaction.h"
+#include "log_writer.h"
+#include "../snapshot/snapshots.h"
+#include "../health/disk_full.h"
+
+enum {
+    TURN_WORK = 8 * 1024, /* keys changed or passed in one turn, see statemachine_apply_part */
+    IDLE_FLUSH_PART = 10, /* nothing applied for a tenth of the flush interval, */
+    IDLE_FLUSH_MS = 500,  /* or for this long: flush what there is */
+    /* After a crash, the entries since the last flush are applied again: about a second of work. */
+    REPLAY_ENTRIES_MAX = 300 * 1000,
+    REPLAY_BYTES_MAX = 256 * 1024 * 1024,
+};
+
+struct applying {
+    apply_fn *fn;
+    uint64_t work;          /* left for this turn */
+    uint64_t applied_ms;    /* when something was last applied */
+    uint64_t unsaved_ms;    /* since when applied state waits for the state store */
+    struct state_job *job;  /* sealed, waits for the log to be durable up to job_applied */
+    raft_index job_applied;
+    bool submitted;
+    uint64_t submitted_us;
+    uint64_t replay_bytes;  /* of entries applied since the last job was sealed */
+};
+
+static void publish_auth(struct node *node)
+{
+    bool enabled = statemachine_auth_enabled(node->sm);
+    if (node->auth_enabled == enabled)
+        return;
+    node->auth_enabled = enabled;
+    log_info("the cluster's auth setting applies", "enabled=%s", enabled ? "yes" : "no");
+}
+
+void apply_start(struct node *node)
+{
+    publish_auth(node);
+    if (node->applying == NULL)
+        node->applying = memory_new(sizeof *node->applying);
+    *node->applying = (struct applying){ .work = TURN_WORK,
+                                          .unsaved_ms = node_now(node),
+                                          .applied_ms = node_now(node) };
+}
+
+static void storage_failed(enum err err, const char *what)
+{
+    panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
+          "%s: %s; stopping and leaving the data untouched", what, err_text(err));
+}
+
+static bool apply_one(void *arg, raft_index index, struct slice bytes)
+{
+    struct node *node = arg;
+    struct applying *applying = node->applying;
+    if (index > node->commit || applying->work == 0 ||
+        statemachine_unsaved_bytes(node->sm) >= node->config.cache_bytes)
+        return false;
+    bool done;
+    struct record record;
+    enum err err = record_decode(index, bytes, &record);
+    if (err != OK)
+        storage_failed(err, "a log entry is damaged");
+    struct command_result result = { 0 };
+    err = statemachine_apply_part(node->sm, &record, &applying->work, &result, &done);
+    if (err != OK)
+        storage_failed(err, "the state cannot be read");
+    if (done) {
+        publish_auth(node);
+        node->stats.applied_entries++;
+        applying->replay_bytes += bytes.size;
+        applying->fn(node, &record, &result);
+    }
+    return done;
+}
+
+bool apply_run(struct node *node, apply_fn *fn)
+{
+    struct applying *applying = node->applying;
+    raft_index applied = statemachine_applied(node->sm);
+    if (applied >= node->commit || node->installing)
+        return false;
+    if (applying->work > 0) /* else this continues an earlier turn's work */
+        node->committed_us = node_now_us(node);
+    bool saved = !statemachine_unsaved(node->sm);
+    applying->work = TURN_WORK;
+    applying->fn = fn;
+    log_writer_read(node, applied + 1, apply_one, node);
+    if (applying->work == 0)
+        node_wake(node);
+    if (statemachine_applied(node->sm) == applied)
+        return false;
+    applying->applied_ms = node_now(node);
+    if (saved)
+        applying->unsaved_ms = applying->applied_ms;
+    return true;
+}
+
+/* ---- flushing */
+
+uint64_t apply_deadline(const struct node *node)
+{
+    const struct applying *applying = node->applying;
+    if (applying->job != NULL || node->installing || !statemachine_unsaved(node->sm))
+        return UINT64_MAX; /* nothing to flush, or it waits for the log's writer, which wakes the
+                              node */
+    /* Without the first flush a node that joined does not know its cluster after a restart. */
+    bool first = statemachine_durable(node->sm) == 0;
+    if (first || node->stopping || compact_is_urgent(node) || statemachine_urgent(node->sm) ||
+        serve_waits_for_flush(node) || space_wants_flush(node) ||
+        applying->replay_bytes >= REPLAY_BYTES_MAX ||
+        statemachine_applied(node->sm) - statemachine_durable(node->sm) >= REPLAY_ENTRIES_MAX)
+        return 0;
+    return least(applying->applied_ms +
+                     least(node->config.flush_ms / IDLE_FLUSH_PART, IDLE_FLUSH_MS),
+                 applying->unsaved_ms + node->config.flush_ms);
+}
+
+/* The state never gets ahead of the local log: a leader may apply what is durable on a majority
+ * without it, and must not find its state newer than its log after a crash. */
+void apply_flush(struct node *node)
+{
+    struct applying *applying = node->applying;
+    if (applying->job == NULL && node_now(node) >= apply_deadline(node)) {
+        applying->job = statemachine_seal(node->sm, &applying->job_applied);
+        applying->replay_bytes = 0;
+    }
+    bool ahead = applying->job_applied > node->durable;
+    if (applying->job == NULL || applying->submitted || ahead || node->installing)
+        return;
+    applying->submitted = true;
+    applying->submitted_us = node_now_us(node);
+    node->state->ops->submit(node->state, applying->job);
+}
+
+void apply_flushed(struct node *node, struct state_job *job)
+{
+    struct applying *applying = node->applying;
+    ASSERT(job == applying->job && applying->submitted);
+    statemachine_flushed(node->sm, job);
+    applying->job = NULL;
+    applying->submitted = false;
+    applying->unsaved_ms = node_now(node); /* what was applied meanwhile */
+    node->stats.flushes++;
+    histogram_add(&node->stats.flush_us, node_now_us(node) - applying->submitted_us);
+    node_wake(node); /* writes that waited for room in the pending table */
+}
+
+bool apply_is_flushing(const struct node *node)
+{
+    return node->applying->submitted;
+}

@@ -1,0 +1,118 @@
+/* follower_pacing.c - which followers get new entries at once.
+ *
+ * An entry is committed once a majority has it.  As many followers as that takes, the quickest
+ * ones, are sent it first and without delay; entries for the others are batched briefly
+ * (config.linger_ms), so that several writes travel, and are flushed to their disks, together. This
+ * affects latency only: a follower that turns slow delays one or two commits by a linger
+ * interval, and then another one takes its place among the quickest. */
+#include "follower_pacing.h"
+
+#include "../membership/configs.h"
+
+enum {
+    SMOOTHING = 8,       /* each new sample has weight 1/SMOOTHING */
+    LAG_MAX = 16 * 1024, /* a follower that is further behind has to catch up first */
+};
+
+void pace_sent(struct node *node, struct peer *peer, raft_index last)
+{
+    if (peer->pace.timed != 0)
+        return;
+    peer->pace.timed = last;
+    peer->pace.since_us = node_now_us(node);
+}
+
+static void set_linger(struct node *node, struct peer *peer, uint32_t linger_ms)
+{
+    if (peer->pace.linger_ms == linger_ms)
+        return;
+    peer->pace.linger_ms = linger_ms;
+    node->network->ops->linger(node->network, peer->id, linger_ms);
+}
+
+static bool keeps_up(const struct node *node, const struct raft_progress *progress)
+{
+    return !progress->probing && !progress->snapshot &&
+           progress->match + LAG_MAX >= raft_last_index(node->raft);
+}
+
+/* How many other voters a commit needs; UINT32_MAX: all. */
+static uint32_t needed(const struct node *node)
+{
+    const struct configuration *current = configs_current(node);
+    bool counts = configs_is_voter(node, node->config.identity.id);
+    return current->members.joint || !counts ? UINT32_MAX : configs_voters(current) / 2;
+}
+
+/* A follower's acknowledgement latency, or the age of its outstanding append if that is greater.
+ * UINT64_MAX for one that is lagging or unreachable. */
+static uint64_t delay_us(struct node *node, const struct raft_progress *member)
+{
+    const struct peer *peer = peers_find(node, member->id);
+    if (peer == NULL || peer->silent || !keeps_up(node, member))
+        return UINT64_MAX;
+    uint64_t waiting = peer->pace.timed != 0 ? node_now_us(node) - peer->pace.since_us : 0;
+    return waiting > peer->pace.ack_us ? waiting : peer->pace.ack_us;
+}
+
+/* The number of faster voters; ties go to the lower index. */
+static uint32_t rank(const struct raft_progress *members, const uint64_t *delays, uint32_t n,
+                     uint32_t i)
+{
+    uint32_t quicker = 0;
+    for (uint32_t j = 0; j < n; j++)
+        quicker += members[j].voter && (delays[j] < delays[i] || (delays[j] == delays[i] && j < i));
+    return quicker;
+}
+
+static void think(struct node *node)
+{
+    struct raft_progress members[RAFT_MEMBERS_MAX];
+    uint64_t delays[RAFT_MEMBERS_MAX];
+    uint32_t n = raft_progress(node->raft, members), most = needed(node);
+    for (uint32_t i = 0; i < n; i++)
+        delays[i] = delay_us(node, &members[i]);
+    for (uint32_t i = 0; i < n; i++) {
+        struct peer *peer = peers_find(node, members[i].id);
+        if (peer == NULL)
+            continue;
+        bool quick = most == UINT32_MAX || (members[i].voter && rank(members, delays, n, i) < most);
+        bool waits = !quick && delays[i] != UINT64_MAX;
+        set_linger(node, peer, waits ? node->config.linger_ms : 0);
+    }
+}
+
+void pace_acknowledged(struct node *node, const struct raft_msg *msg)
+{
+    struct peer *peer = peers_find(node, msg->from);
+    if (peer == NULL || node->role != RAFT_LEADER || !msg->append_reply.ok ||
+        peer->pace.timed == 0 || msg->append_reply.match < peer->pace.timed)
+        return;
+    uint64_t sample = node_now_us(node) - peer->pace.since_us, before = peer->pace.ack_us;
+    peer->pace.ack_us = before == 0 ? sample : before + sample / SMOOTHING - before / SMOOTHING;
+    peer->pace.timed = 0;
+    think(node);
+}
+
+/* Leadership changed or an append was lost: restart the measurement. */
+void pace_forget(struct node *node, struct peer *peer)
+{
+    peer->pace.timed = 0;
+    peer->pace.ack_us = 0;
+    set_linger(node, peer, 0);
+}
+
+void pace_urge(struct node *node, raft_id id)
+{
+    struct peer *peer = peers_find(node, id);
+    if (peer == NULL || peer->pace.linger_ms == 0)
+        return;
+    node->network->ops->linger(node->network, id, 0);
+    node->network->ops->linger(node->network, id, peer->pace.linger_ms);
+}
+
+bool pace_is_first(struct node *node, raft_id id)
+{
+    const struct peer *peer = peers_find(node, id);
+    return peer == NULL || peer->pace.linger_ms == 0;
+}

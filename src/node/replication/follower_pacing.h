@@ -1,0 +1,13 @@
+/* follower_pacing.h - which followers get new entries at once, and which a little later. */
+#ifndef NODE_REPLICATION_FOLLOWER_PACING_H
+#define NODE_REPLICATION_FOLLOWER_PACING_H
+
+#include "../peers.h"
+
+void pace_sent(struct node *node, struct peer *peer, raft_index last); /* entries up to `last` */
+void pace_acknowledged(struct node *node, const struct raft_msg *msg);
+void pace_forget(struct node *node, struct peer *peer);
+void pace_urge(struct node *node, raft_id id); /* the peer waits for what is queued for it */
+bool pace_is_first(struct node *node, raft_id id);
+
+#endif

@@ -1,0 +1,54 @@
+/* leader_promise.c - a restart must not shorten a promise, even if --election-timeout changes.  So
+ * the longest possible promise is stored in a log meta row before it is made, and kept until it
+ * expires. */
+#include "leader_promise.h"
+
+#include "log_writer.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+static const char ROW[] = "promised_ms";
+
+struct promise {
+    uint64_t born_ms;
+    uint32_t longest_ms; /* as stored in the meta row */
+    bool saving;
+};
+
+void promise_start(struct node *node)
+{
+    char text[META_TEXT_MAX];
+    node->promise = memory_new(sizeof *node->promise);
+    node->promise->born_ms = node_now(node);
+    if (node->log->ops->meta_get(node->log, ROW, text) == OK)
+        node->promise->longest_ms = (uint32_t)strtoul(text, NULL, 10);
+}
+
+uint32_t promise_longest_ms(const struct node *node)
+{
+    return node->promise->longest_ms;
+}
+
+void promise_sweep(struct node *node, uint64_t now_ms)
+{
+    uint32_t wanted = node->config.election_min_ms;
+    bool ended = now_ms >= node->promise->born_ms + node->promise->longest_ms;
+    if (node->promise->saving || wanted == node->promise->longest_ms ||
+        (wanted < node->promise->longest_ms && !ended))
+        return;
+    char text[META_TEXT_MAX];
+    snprintf(text, sizeof text, "%" PRIu32, wanted);
+    node->promise->saving = true;
+    log_writer_save_row(node, ROW, text);
+}
+
+void promise_saved(struct node *node, const struct log_job *job)
+{
+    const char *text = log_writer_saved_row(job, ROW);
+    if (text == NULL)
+        return;
+    node->promise->saving = false;
+    node->promise->longest_ms = (uint32_t)strtoul(text, NULL, 10);
+}

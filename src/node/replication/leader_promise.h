@@ -1,0 +1,14 @@
+/* leader_promise.h - how long this node promises to leaders to vote for no other node
+ * (docs/internals/RAFT.md, "Leases"). */
+#ifndef NODE_REPLICATION_LEADER_PROMISE_H
+#define NODE_REPLICATION_LEADER_PROMISE_H
+
+#include "../node_private.h"
+
+void promise_start(struct node *node);
+/* The longest promise that this node may send, or may have sent before it restarted. */
+uint32_t promise_longest_ms(const struct node *node);
+void promise_sweep(struct node *node, uint64_t now_ms);
+void promise_saved(struct node *node, const struct log_job *job);
+
+#endif

@@ -1,0 +1,127 @@
+/* log_compaction.c - how much of the log is kept, and when which part is dropped.
+ *
+ * Only what the state store holds durably may be dropped.  Some entries before that stay for
+ * followers that lag a little, so that they need no snapshot.  The log is shortened in steps of
+ * STEP_ENTRIES, which piggyback on regular log writes (log_writer.c), so no client's write waits
+ * for it. */
+#include "log_compaction.h"
+
+#include "raft_core.h"
+#include "log_writer.h"
+#include "../snapshot/snapshots.h"
+#include "../health/disk_full.h"
+
+#include <stdlib.h>
+
+enum {
+    STEP_ENTRIES = 512, /* dropped in one write of the log */
+    KEEP_PART = 4,      /* what is kept takes at most this part of the log's capacity */
+    TIGHT_PART = 8,     /* with less than this part of it free, nothing is kept */
+    FETCH_KEEPS = 4,    /* multiplies the bytes kept while a snapshot is being fetched */
+    GOAL_STEP_PART = 10, /* the goal moves by a tenth of what is kept, */
+    GOAL_STEP_MAX = 10000, /* at most by this many entries */
+    ENTRIES_FOR_A_MEAN = 16,
+};
+
+struct compaction {
+    raft_index goal; /* entries up to here may be dropped */
+    raft_index base; /* the log's base, as reported to the Raft core */
+    raft_index seen; /* durable state for which the goal was last considered, */
+    uint64_t seen_ms; /* and the time of the space check that was used */
+};
+
+void compact_start(struct node *node, raft_index base)
+{
+    if (node->compaction == NULL)
+        node->compaction = memory_new(sizeof *node->compaction);
+    *node->compaction = (struct compaction){ .goal = base, .base = base };
+}
+
+/* How large the log can become: its map or its disk, whichever is smaller. */
+static uint64_t capacity(const struct space_look *look)
+{
+    return look->log_used_bytes + look->log_free_bytes;
+}
+
+bool compact_is_urgent(const struct node *node)
+{
+    const struct space_look *look = space_last_look(node);
+    return look->log_free_bytes < look->needed_bytes + capacity(look) / TIGHT_PART;
+}
+
+static raft_index behind(raft_index index, uint64_t entries)
+{
+    return index > entries ? index - entries : 0;
+}
+
+/* Keeps the entries for a live follower that lags by at most twice the normal retention. */
+static raft_index spare_followers(struct node *node, raft_index goal, raft_index floor)
+{
+    struct raft_progress members[RAFT_MEMBERS_MAX];
+    uint32_t n = raft_progress(node->raft, members);
+    uint64_t now = node_now(node);
+    for (uint32_t i = 0; i < n; i++) {
+        const struct raft_progress *m = &members[i];
+        bool alive = m->last_contact != 0 &&
+                     now < m->last_contact + 10 * (uint64_t)node->config.election_max_ms;
+        if (m->id != node->config.identity.id && alive && !m->snapshot && m->match >= floor)
+            goal = least(goal, m->match);
+    }
+    return goal;
+}
+
+static void move_goal(struct node *node)
+{
+    struct compaction *c = node->compaction;
+    const struct space_look *look = space_last_look(node);
+    raft_index durable = statemachine_durable(node->sm);
+    if (durable == c->seen && look->at_ms == c->seen_ms) /* else followers have moved on, too */
+        return;
+    c->seen = durable;
+    c->seen_ms = look->at_ms;
+
+    uint64_t entries = raft_last_index(node->raft) - c->base;
+    uint64_t entry_bytes = entries < ENTRIES_FOR_A_MEAN ? 0 : look->log_used_bytes / entries;
+    uint64_t keep_bytes = least(node->config.log_keep_bytes, capacity(look) / KEEP_PART);
+    uint64_t keep = node->config.log_keep, step = 1;
+    raft_index goal = durable;
+    if (!compact_is_urgent(node)) {
+        if (entry_bytes > 0)
+            keep = least(keep, keep_bytes / entry_bytes);
+        step = least(keep / GOAL_STEP_PART + 1, GOAL_STEP_MAX);
+        goal = spare_followers(node, behind(durable, keep),
+                               keep < UINT64_MAX / 2 ? behind(durable, 2 * keep) : 0);
+        /* Keep the entries after a snapshot in transfer, or it would be stale on arrival.  The
+         * bound grows with the snapshot, so that a large transfer can finish (B54). */
+        uint64_t size;
+        raft_index oldest = serve_oldest(node, &size);
+        uint64_t bytes =
+            keep_bytes < UINT64_MAX / FETCH_KEEPS ? FETCH_KEEPS * keep_bytes : UINT64_MAX;
+        bytes = bytes < 2 * size ? 2 * size : bytes;
+        if (oldest < goal && (entry_bytes == 0 || durable - oldest <= bytes / entry_bytes))
+            goal = oldest;
+    }
+    if (goal >= c->goal + step)
+        c->goal = goal;
+}
+
+/* The Raft core learns how far the next step goes before anything is dropped. */
+void compact_run(struct node *node)
+{
+    struct compaction *c = node->compaction;
+    if (node->installing)
+        return;
+    move_goal(node);
+    if (c->base >= c->goal || log_writer_is_dropping(node))
+        return;
+    raft_index last = least(c->goal, c->base + STEP_ENTRIES);
+    raft_index known = raft_first_index(node->raft) - 1; /* it may have forgotten old terms */
+    if (last < known && known <= c->goal)
+        last = known;
+    raft_term term = raft_term_at(node->raft, last);
+    struct raft_event event = { .type = RAFT_COMPACTED, .compacted.last = last };
+    if (term == 0 || core_step(node, &event, NULL) != RAFT_OK)
+        return;
+    c->base = last;
+    log_writer_drop(node, last, term);
+}

@@ -1,0 +1,191 @@
+/* outbox.c - sends the core's messages: now, or when the write that they wait for is durable.
+ * An append is turned into frames here: its entries are fetched, split by number and size. */
+#include "outbox.h"
+
+#include "log_writer.h"
+#include "follower_pacing.h"
+#include "../peers.h"
+#include "leader_promise.h"
+#include "../membership/ack_receipt.h"
+
+enum {
+    HELD_MAX = 1024, /* messages that wait for their ticket; beyond, the oldest is dropped */
+    FRAME_BYTES_MAX = 1024 * 1024, /* of one append frame, but at least one entry */
+};
+
+struct outbox {
+    struct raft_msg held[HELD_MAX];
+    uint32_t n_held;
+    struct raft_msg own[HELD_MAX]; /* from this node to itself */
+    uint32_t n_own;
+};
+
+void outbox_start(struct node *node)
+{
+    node->outbox = memory_new(sizeof *node->outbox);
+}
+
+static bool is_answer(enum raft_msg_type type)
+{
+    return type == RAFT_VOTE_REPLY || type == RAFT_APPEND_REPLY || type == RAFT_HEARTBEAT_REPLY;
+}
+
+/* ---- appends */
+
+struct append {
+    struct node *node;
+    struct frame frame;      /* the one being filled; msg.append.n counts its records */
+    uint32_t left;           /* entries still asked for */
+    size_t frame_bytes, bytes;
+};
+
+static void append_flush(struct append *append)
+{
+    struct raft_msg *msg = &append->frame.raft.msg;
+    peers_send(append->node, msg->to, LANE_BULK, false, &append->frame);
+    msg->append.prev += msg->append.n;
+    msg->append.prev_term = raft_term_at(append->node->raft, msg->append.prev);
+    msg->append.n = 0;
+    append->frame_bytes = 0;
+}
+
+/* A record that comes from the log lives only while the log is being read, so a frame never mixes
+ * entries of the log with those of the tail, and is sent before the read ends. */
+static bool append_add(void *arg, raft_index index, struct slice record)
+{
+    struct append *append = arg;
+    struct raft_msg *msg = &append->frame.raft.msg;
+    if (append->bytes > 0 && append->bytes + record.size > APPEND_BYTES_MAX) {
+        if (msg->append.n > 0)
+            append_flush(append);
+        return false;
+    }
+    if (msg->append.n == append->node->config.batch_entries ||
+        (msg->append.n > 0 && append->frame_bytes + record.size > FRAME_BYTES_MAX))
+        append_flush(append);
+    append->frame.raft.record_bytes[msg->append.n++] = record;
+    append->frame_bytes += record.size;
+    append->bytes += record.size;
+    append->left--;
+    if (append->left == 0 || index + 1 == log_writer_memory_first(append->node))
+        append_flush(append);
+    return append->left > 0;
+}
+
+static void send_append(struct node *node, const struct raft_msg *msg)
+{
+    static struct slice records[RAFT_BATCH_MAX];
+    struct append append = { .node = node, .left = msg->append.n };
+    append.frame.type = FRAME_RAFT;
+    append.frame.raft.msg = *msg;
+    append.frame.raft.record_bytes = records;
+    append.frame.raft.msg.append.n = 0;
+    if (msg->append.n == 0) {
+        append_flush(&append);
+        return;
+    }
+    if (msg->append.prev + 1 < raft_first_index(node->raft))
+        return; /* it waited while its entries were dropped; the core knows of that */
+    struct peer *peer = peers_find(node, msg->to);
+    if (peer == NULL)
+        return; /* forgotten since this message was held */
+    if (peer->cut_short != 0 && msg->append.prev >= peer->cut_short)
+        return; /* the previous append was cut short */
+    log_writer_read(node, msg->append.prev + 1, append_add, &append);
+    pace_sent(node, peer, msg->append.prev + msg->append.n - append.left);
+    if (append.left > 0) { /* after this step, RAFT_SENT makes the core resend the rest */
+        peer->cut_short = msg->append.prev + msg->append.n - append.left;
+        node_wake(node);
+    }
+}
+
+/* ---- any message */
+
+/* Caps a promise at the stored duration, which a restart would honor. */
+static void cap_promise(struct node *node, struct raft_msg *msg)
+{
+    if (msg->type == RAFT_HEARTBEAT_REPLY &&
+        msg->heartbeat_reply.promise_ms > promise_longest_ms(node))
+        msg->heartbeat_reply.promise_ms = promise_longest_ms(node);
+}
+
+static void send_now(struct node *node, const struct raft_msg *msg)
+{
+    if (msg->to == node->config.identity.id) {
+        struct outbox *box = node->outbox;
+        ASSERT(box->n_own < HELD_MAX);
+        box->own[box->n_own++] = *msg;
+        node_wake(node);
+        return;
+    }
+    node->stats.msgs_out[msg->type]++;
+    if (msg->type == RAFT_APPEND) {
+        send_append(node, msg);
+        return;
+    }
+    struct frame frame = { .type = FRAME_RAFT, .raft.msg = *msg };
+    cap_promise(node, &frame.raft.msg);
+    /* A reply uses its request's lane, and releases the request that waits there. */
+    enum lane lane = msg->type == RAFT_APPEND_REPLY ? LANE_BULK : LANE_CONTROL;
+    peers_send(node, msg->to, lane, is_answer(msg->type), &frame);
+    if (msg->type == RAFT_APPEND_REPLY)
+        receipt_send(node, msg);
+}
+
+/* A message of an earlier term may be dropped, and an append must be: its entries may have been
+ * replaced since.  A pre-vote's term is not the sender's, so it is left alone. */
+static bool outdated(const struct node *node, const struct raft_msg *msg)
+{
+    bool pre = (msg->type == RAFT_VOTE && msg->vote.pre) ||
+               (msg->type == RAFT_VOTE_REPLY && msg->vote_reply.pre);
+    return !pre && msg->term != node->term;
+}
+
+/* Drops the oldest message to another node: Raft repeats what is lost between servers, but a
+ * candidate's own vote comes only once. */
+static void drop_one_held(struct node *node)
+{
+    struct outbox *box = node->outbox;
+    uint32_t i = 0;
+    while (i < box->n_held && box->held[i].to == node->config.identity.id)
+        i++;
+    ASSERT(i < box->n_held); /* at most one to itself for each unfinished write */
+    box->n_held--;
+    memmove(box->held + i, box->held + i + 1, (box->n_held - i) * sizeof *box->held);
+}
+
+/* RULE (durability 1): a message waits for its ticket. */
+void outbox_send(struct node *node, const struct raft_msg *msg)
+{
+    struct outbox *box = node->outbox;
+    if (msg->after <= node->durable_ticket) {
+        send_now(node, msg);
+        return;
+    }
+    if (box->n_held == HELD_MAX)
+        drop_one_held(node);
+    box->held[box->n_held++] = *msg;
+}
+
+void outbox_release(struct node *node)
+{
+    struct outbox *box = node->outbox;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < box->n_held; i++) {
+        if (box->held[i].after > node->durable_ticket)
+            box->held[kept++] = box->held[i];
+        else if (!outdated(node, &box->held[i]))
+            send_now(node, &box->held[i]);
+    }
+    box->n_held = kept;
+}
+
+bool outbox_take_own(struct node *node, struct raft_msg *msg)
+{
+    struct outbox *box = node->outbox;
+    if (box->n_own == 0)
+        return false;
+    *msg = box->own[0];
+    memmove(box->own, box->own + 1, --box->n_own * sizeof *box->own);
+    return true;
+}

@@ -1,0 +1,294 @@
+/* raft_core.c - steps the Raft core and carries out what its update asks for: writes of the log and
+ * messages. What else a step leads to is reported to node.c. */
+#include "raft_core.h"
+
+#include "../membership/configs.h"
+#include "log_writer.h"
+#include "outbox.h"
+#include "follower_pacing.h"
+#include "../peers.h"
+
+#include "entry_timestamp.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+struct core {
+    struct raft_update update; /* of the last step */
+    bool stepping;
+    bool unfit;                /* the Raft core knows that this node should not lead */
+};
+
+void core_start(struct node *node, const struct raft_config *config, const struct raft_boot *boot)
+{
+    node->core = memory_new(sizeof *node->core);
+    node->raft = memory_new(raft_size());
+    raft_init(node->raft, config, boot, node_now(node));
+    node->term = node->born_term = boot->term;
+    node->commit = boot->commit;
+}
+
+/* ---- what must be stored */
+
+/* All records of a proposal share one blob; each entry points into it. */
+static void encode_proposal(struct log_job *job, const struct op_list *ops, struct record record)
+{
+    size_t size = 0;
+    const struct op *op;
+    TAILQ_FOREACH (op, ops, link)
+        size += RECORD_HEADER_SIZE + op->write.command->size;
+    struct blob *blob = blob_new(size);
+
+    unsigned char *at = blob->data;
+    struct log_entry *entry = job->entries;
+    TAILQ_FOREACH (op, ops, link) {
+        record.payload = blob_slice(op->write.command);
+        record_encode_header(&record, at);
+        memcpy(at + RECORD_HEADER_SIZE, op->write.command->data, op->write.command->size);
+        entry->record = slice_of(at, RECORD_HEADER_SIZE + op->write.command->size);
+        entry->owner = blob_ref(blob);
+        at += entry->record.size;
+        record.index++;
+        entry++;
+    }
+    ASSERT(entry == job->entries + job->n);
+    blob_unref(blob);
+}
+
+/* The configuration that the core has just made, with the addresses that go with its ids. */
+static void encode_members(struct node *node, struct log_job *job,
+                           const struct configuration *wanted, struct record record)
+{
+    static struct configuration configuration;
+    configs_complete(node, raft_members(node->raft, NULL, NULL), wanted, &configuration);
+    configs_push(node, record.index, &configuration);
+    struct blob *payload = configuration_encode(&configuration);
+    record.payload = blob_slice(payload);
+    job->entries[0].owner = record_encode(&record);
+    job->entries[0].record = blob_slice(job->entries[0].owner);
+    blob_unref(payload);
+}
+
+static void take_received(struct node *node, struct log_job *job, const struct source *source)
+{
+    static struct configuration configuration;
+    uint32_t skip = node->core->update.save.skip;
+    for (uint32_t i = 0; i < job->n; i++) {
+        job->entries[i].record = source->bytes[skip + i];
+        job->entries[i].owner = blob_ref(source->owner);
+        if (source->records[skip + i].kind != RAFT_MEMBERS)
+            continue;
+        enum err err = configuration_decode(source->records[skip + i].payload, &configuration);
+        ASSERT(err == OK); /* already decoded once for the Raft core */
+        configs_push(node, job->first + i, &configuration);
+    }
+}
+
+static void add_entries(struct node *node, struct log_job *job, const struct source *source)
+{
+    const struct raft_update *u = &node->core->update;
+    struct record record = { .index = u->save.first, .term = u->term, .kind = RAFT_NOOP,
+                             .time_ms = stamp_take(node) };
+    job->first = u->save.first;
+    configs_truncate(node, job->first);
+    if (u->what & RAFT_SAVE_NOOP) {
+        job->entries[0].owner = record_encode(&record);
+        job->entries[0].record = blob_slice(job->entries[0].owner);
+    } else if (u->what & RAFT_SAVE_MEMBERS) {
+        record.kind = RAFT_MEMBERS;
+        encode_members(node, job, source->configuration, record);
+    } else if (source->ops != NULL) {
+        record.kind = RAFT_DATA;
+        encode_proposal(job, source->ops, record);
+    } else {
+        take_received(node, job, source);
+    }
+}
+
+/* A snapshot replaces the log up to `base`.  The row makes a restart finish the installation. */
+static void add_base(struct node *node, struct log_job *job, const struct source *source)
+{
+    const struct raft_update *u = &node->core->update;
+    job->base = u->save.base;
+    job->base_term = u->save.base_term;
+    snprintf(job->meta[0].key, META_KEY_MAX, "install");
+    snprintf(job->meta[0].text, META_TEXT_MAX, "%" PRIu64 " %" PRIu64, u->save.base,
+             u->save.base_term);
+    if (!u->save.keep)
+        job->first = u->save.base + 1;
+    if (source->configuration != NULL)
+        configs_install(node, u->save.base, source->configuration, u->save.keep);
+}
+
+/* The write that the step asks for; NULL: none. */
+static struct log_job *prepare_write(struct node *node, const struct source *source)
+{
+    const struct raft_update *u = &node->core->update;
+    bool entries = u->what & RAFT_SAVE_ENTRIES, base = u->what & RAFT_SAVE_BASE;
+    ASSERT(!entries || !base);
+    if (!entries && !base && !(u->what & RAFT_SAVE_VOTE))
+        return NULL;
+    struct log_job *job = log_job_new(entries ? u->save.n : 0, base);
+    job->ticket = u->ticket;
+    job->save_vote = u->what & RAFT_SAVE_VOTE;
+    job->term = u->term;
+    job->vote = u->vote;
+    if (entries)
+        add_entries(node, job, source);
+    if (base)
+        add_base(node, job, source);
+    log_writer_accept(node, job);
+    return job;
+}
+
+/* ---- one step */
+
+/* New entries for those followers that a commit needs, or all other messages. */
+static void send_messages(struct node *node, bool urgent)
+{
+    const struct raft_update *u = &node->core->update;
+    bool any = false;
+    for (uint32_t i = 0; i < u->n_msgs; i++) {
+        const struct raft_msg *msg = &u->msgs[i];
+        bool entries = msg->type == RAFT_APPEND && msg->append.n > 0;
+        if ((entries && pace_is_first(node, msg->to)) != urgent)
+            continue;
+        any = true;
+        outbox_send(node, msg);
+    }
+    if (urgent && any)
+        node->network->ops->flush(node->network);
+}
+
+static void log_role(struct node *node, enum raft_role role_before, raft_id leader_before)
+{
+    if (node->role == RAFT_LEADER && role_before != RAFT_LEADER) {
+        node->stats.terms_led++;
+        log_info("became leader", "term=%" PRIu64 " index=%" PRIu64, node->term,
+                 raft_last_index(node->raft));
+    } else if (node->role != RAFT_LEADER && role_before == RAFT_LEADER) {
+        node->stats.step_downs++;
+        log_info("stepped down", "term=%" PRIu64, node->term);
+    }
+    if (node->role == RAFT_CANDIDATE && role_before != RAFT_CANDIDATE) {
+        node->stats.elections_started++;
+        log_info("starting an election", "term=%" PRIu64, node->term);
+    }
+    node->stats.leader_changes += node->leader != leader_before;
+    if (node->leader == 0 && leader_before != 0)
+        log_info("lost the leader", "term=%" PRIu64, node->term);
+}
+
+enum raft_status core_step(struct node *node, struct raft_event *event, const struct source *source)
+{
+    static const struct source nothing;
+    struct core *core = node->core;
+    const struct raft_update *u = &core->update;
+    enum raft_role role = node->role;
+    raft_id leader = node->leader;
+    raft_term term = node->term;
+    ASSERT(!core->stepping);
+    core->stepping = true;
+    event->now = node_now(node);
+    enum raft_status status = raft_step(node->raft, event, &core->update);
+    if (status != RAFT_OK) {
+        core->stepping = false;
+        return status;
+    }
+    node->term = u->term;
+    node->leader = u->leader;
+    node->role = u->role;
+    node->commit = u->commit;
+
+    struct log_job *job = prepare_write(node, source != NULL ? source : &nothing);
+    /* "The leader can write to its disk in parallel with replicating to the followers" (thesis
+     * 10.2.1).  Followers that the commit needs come first, since their path takes longer. */
+    send_messages(node, true);
+    if (job != NULL)
+        log_writer_submit(node, job);
+    send_messages(node, false);
+    log_role(node, role, leader);
+    if (u->what & RAFT_NEW_MEMBERS)
+        configs_log(node);
+    node->on_step(node, u, u->leader != leader || u->term != term);
+    if (u->what & (RAFT_COMMITTED | RAFT_NEW_ROLE))
+        node_wake(node);
+    core->stepping = false;
+    return status;
+}
+
+bool core_is_stepping(const struct node *node)
+{
+    return node->core->stepping;
+}
+
+raft_ticket core_last_ticket(const struct node *node)
+{
+    return node->core->update.ticket;
+}
+
+bool core_hand_over(struct node *node, raft_id to)
+{
+    struct raft_event event = { .type = RAFT_TRANSFER, .transfer.to = to };
+    return core_step(node, &event, NULL) == RAFT_OK;
+}
+
+bool core_progress(const struct node *node, raft_id id, struct raft_progress *out)
+{
+    struct raft_progress all[RAFT_MEMBERS_MAX];
+    uint32_t n = raft_progress(node->raft, all);
+    for (uint32_t i = 0; i < n; i++) {
+        if (all[i].id == id) {
+            *out = all[i];
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- turns */
+
+uint64_t core_deadline(const struct node *node)
+{
+    return node->disk_stalled ? node->core->update.deadline
+                              : least(node->core->update.deadline, log_writer_stalls_at(node));
+}
+
+static void step(struct node *node, struct raft_event event)
+{
+    enum raft_status status = core_step(node, &event, NULL);
+    ASSERT(status != RAFT_INVALID || event.type == RAFT_RECV);
+}
+
+/* A leader must step down if its disk hangs (etcd #13527) or its data is wrong. */
+static void check_fitness(struct node *node)
+{
+    bool stalled = node_now(node) >= log_writer_stalls_at(node);
+    if (stalled && !node->disk_stalled)
+        log_warn("the disk is not responding", "oldest_write_ms=%" PRIu64,
+                 node_now(node) - log_writer_stalls_at(node) + node->config.election_max_ms);
+    else if (!stalled && node->disk_stalled)
+        log_info("the disk is responding again", "");
+    node->disk_stalled = stalled;
+    bool unfit = stalled || statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED;
+    if (unfit == node->core->unfit)
+        return;
+    node->core->unfit = unfit;
+    step(node, (struct raft_event){ .type = RAFT_DISK, .disk.stalled = unfit });
+}
+
+void core_turn(struct node *node)
+{
+    struct raft_msg own;
+    if (node_now(node) >= node->core->update.deadline)
+        step(node, (struct raft_event){ .type = RAFT_TICK });
+    check_fitness(node);
+    while (outbox_take_own(node, &own))
+        step(node, (struct raft_event){ .type = RAFT_RECV, .recv.msg = &own });
+    for (uint32_t i = 0; i < node->n_peers; i++) {
+        struct peer *peer = &node->peers[i];
+        raft_index last = peer->cut_short;
+        peer->cut_short = 0;
+        if (last != 0)
+            step(node, (struct raft_event){ .type = RAFT_SENT, .sent = { peer->id, last } });
+    }
+}

@@ -1,0 +1,210 @@
+/* authorization.c - authorizes operations against the roles and tokens that this node has applied.
+ *
+ * The local state may lag, and lack a token just created through another node.  So a denied op is
+ * rechecked against the latest state.  Every node checks a write once more when applying it. */
+#include "authorization.h"
+
+#include "../membership/configs.h"
+#include "../peers.h"
+
+#include <stdio.h>
+
+/* ---- what an op needs */
+
+static uint32_t areas_of(const struct op *op)
+{
+    uint32_t areas = op->need.areas;
+    if (op->type == OP_CHANGE)
+        areas |= AREA_MEMBERS;
+    if (op->type == OP_BACKUP_OPEN || op->type == OP_BACKUP_READ)
+        areas |= AREA_BACKUP;
+    if (op->type == OP_AUTH_LIST && !op->auth.own)
+        areas |= AREA_AUTH;
+    return areas;
+}
+
+static bool is_vouched(const struct op *op)
+{
+    return op->credential.kind == CREDENTIAL_ROOT || op->credential.kind == CREDENTIAL_NODE;
+}
+
+static bool needs_identity(const struct op *op)
+{
+    return op->need.identity || areas_of(op) != 0 || op_is_write(op) || op->type == OP_WATCH ||
+           (op_is_read(op) && op->type != OP_BARRIER);
+}
+
+/* ---- permission checks */
+
+static enum err judge_range(const struct auth_rights *rights, struct slice lower,
+                            struct slice upper, char *why)
+{
+    if (auth_allows_range(rights, ACCESS_READ, lower, upper))
+        return OK;
+    auth_describe_range(ACCESS_READ, lower, upper, why);
+    return ERR_FORBIDDEN;
+}
+
+static enum err judge_keys(const struct auth_rights *rights, const struct op *op, char *why)
+{
+    unsigned char buf[KEY_SIZE_MAX];
+    struct slice lower, upper;
+    if (op->type == OP_GET && !auth_allows_key(rights, ACCESS_READ, op->get.key)) {
+        auth_describe_key(ACCESS_READ, op->get.key, why);
+        return ERR_FORBIDDEN;
+    }
+    if (op->type == OP_LIST || op->type == OP_COUNT) {
+        list_query_range(op->type == OP_LIST ? &op->list.query : &op->count.query, buf, &lower,
+                         &upper);
+        return judge_range(rights, lower, upper, why);
+    }
+    if (op->type == OP_WATCH)
+        return judge_range(rights, op->watch.cursor->lower, op->watch.cursor->upper, why);
+    return OK;
+}
+
+/* A lease may have keys that other identities have bound to it. */
+static enum err judge_lease(struct node *node, const struct auth_rights *rights,
+                            const struct op *op, char *why)
+{
+    const struct lease *lease = statemachine_lease(node->sm, op->lease.id);
+    struct slice key = { 0 };
+    if (lease == NULL || !statemachine_owns_lease(lease, op->credential.id))
+        return OK;
+    while ((key = statemachine_lease_key(lease, key)).size > 0) {
+        if (auth_allows_key(rights, ACCESS_READ, key))
+            continue;
+        snprintf(why, AUTH_WHY_MAX + 1, "read on all keys of the lease");
+        return ERR_FORBIDDEN;
+    }
+    return OK;
+}
+
+enum err access_check(struct node *node, struct op *op)
+{
+    struct auth_identity identity;
+    struct credential *credential = &op->credential;
+    if (op->why != NULL) /* from an earlier check */
+        op_set_why(op, NULL);
+    if (credential->kind == CREDENTIAL_NODE)
+        return OK;
+    if (credential->kind == CREDENTIAL_UNCHECKED)
+        return statemachine_auth_enabled(node->sm) && needs_identity(op) ? ERR_UNAUTHENTICATED : OK;
+    if (credential->kind == CREDENTIAL_ROOT)
+        return node->host.is_root == NULL || node->host.is_root(node->host.arg, credential)
+                   ? OK
+                   : ERR_UNAUTHENTICATED;
+    if (credential->kind == CREDENTIAL_NONE ||
+        !statemachine_identify(node->sm, credential, &identity))
+        return needs_identity(op) ? ERR_UNAUTHENTICATED : OK;
+    memcpy(credential->name, identity.token->name.data, identity.token->name.size);
+    credential->name[identity.token->name.size] = '\0';
+    credential->id = identity.token->id;
+    credential->generation = identity.token->generation;
+    op->identity = credential->name;
+
+    char why[AUTH_WHY_MAX + 1];
+    uint32_t areas = areas_of(op);
+    enum err err = OK;
+    if (!auth_allows_areas(&identity.rights, areas)) {
+        auth_describe_areas(areas, why);
+        err = ERR_FORBIDDEN;
+    } else if (op->type == OP_LEASE_GET) {
+        err = judge_lease(node, &identity.rights, op, why);
+    } else {
+        err = judge_keys(&identity.rights, op, why);
+    }
+    if (err != OK)
+        op_set_why(op, why);
+    return err;
+}
+
+/* ---- writes */
+
+/* The command carries the identity from now on, also to the leader. */
+static enum err attach_identity(struct op *op, uint64_t token)
+{
+    if (op->write.command->size > COMMAND_SIZE_MAX - COMMAND_AS_SIZE)
+        return ERR_TOO_LARGE;
+    struct blob *wrapped =
+        command_encode_as_user(token, op->credential.generation, blob_slice(op->write.command));
+    blob_unref(op->write.command);
+    op->write.command = wrapped;
+    return OK;
+}
+
+static enum err judge_write(struct node *node, struct op *op)
+{
+    bool judged = op->credential.kind != CREDENTIAL_UNCHECKED && !is_vouched(op);
+    enum err err = access_check(node, op);
+    if (err == OK && is_vouched(op))
+        return attach_identity(op, 0);
+    return err == OK && judged ? attach_identity(op, op->credential.id) : err;
+}
+
+void access_explain(struct op *op, uint32_t failed_op)
+{
+    static struct kv_op ops[BATCH_OPS_MAX];
+    struct command command;
+    if (command_decode(blob_slice(op->write.command), ops, &command) != OK)
+        return;
+    char why[AUTH_WHY_MAX + 1];
+    const struct kv_op *failed = &ops[failed_op];
+    enum auth_access access = kv_op_writes(failed) ? ACCESS_WRITE : ACCESS_READ;
+    if (command.type == COMMAND_END_LEASE)
+        snprintf(why, sizeof why, "write on all keys of the lease");
+    else if (!command_has_ops(&command))
+        auth_describe_areas(command.type == COMMAND_COMPACT ? AREA_OPERATE : AREA_AUTH, why);
+    else if (failed_op >= command.n)
+        return;
+    else if (failed->ranged)
+        auth_describe_range(access, failed->key, failed->end, why);
+    else if (kv_op_has_prefix(failed))
+        auth_describe_prefix(access, failed->key, why);
+    else
+        auth_describe_key(access, failed->key, why);
+    op_set_why(op, why);
+}
+
+/* ---- on submission */
+
+static enum access refuse(struct op *op, enum err err)
+{
+    op->err = err;
+    return ACCESS_REFUSED;
+}
+
+/* Whether a denial is final: later entries cannot change it, or the op does not wait for them. */
+static bool is_final(struct node *node, const struct op *op)
+{
+    bool reads = op_is_read(op);
+    if (reads && op->read.consistency == CONSISTENCY_STALE)
+        return op->read.min_revision <= statemachine_revision(node->sm);
+    return op->credential.kind == CREDENTIAL_ROOT ||
+           !(reads || op_is_write(op) || op->type == OP_WATCH || op->type == OP_CHANGE);
+}
+
+enum access access_submit(struct node *node, struct op *op)
+{
+    enum credential_kind kind = op->credential.kind;
+    op->identity = kind == CREDENTIAL_ROOT ? AUTH_ROOT : "";
+    if (op->type == OP_BACKUP_CLOSE) /* a missing permission must not leak a copy */
+        return ACCESS_GRANTED;
+    if (kind == CREDENTIAL_NONE && needs_identity(op))
+        return refuse(op, ERR_UNAUTHENTICATED);
+    enum err err = op_is_write(op) ? judge_write(node, op) : access_check(node, op);
+    /* Where there are users, auth may just have been enabled. */
+    bool may_change =
+        kind == CREDENTIAL_UNCHECKED ? statemachine_has_identities(node->sm) : !is_vouched(op);
+    if (err == OK)
+        return op->type == OP_CHANGE && may_change ? ACCESS_LATER : ACCESS_GRANTED;
+    if (err != ERR_UNAUTHENTICATED && err != ERR_FORBIDDEN)
+        return ACCESS_LATER;
+    return is_final(node, op) ? refuse(op, err) : ACCESS_RECHECK;
+}
+
+bool access_admit(struct node *node, struct op *op)
+{
+    op->err = op_is_write(op) ? judge_write(node, op) : access_check(node, op);
+    return op->err == OK;
+}

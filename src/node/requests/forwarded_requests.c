@@ -1,0 +1,144 @@
+/* forwarded_requests.c - each request becomes an op of this node, whose result is sent back.
+ *
+ * A request names the term of the leader that it is meant for.  If that term began before this
+ * process started, an earlier run may have applied the request, and it must not be applied twice.
+ * So such a request is not answered at all. */
+#include "requests.h"
+
+#include "../membership/membership.h"
+#include "../replication/follower_pacing.h"
+#include "../peers.h"
+
+#include <stdlib.h>
+
+struct remote {
+    struct op op;
+    struct node *node;
+    raft_id from;
+    uint64_t request;
+    struct member_change change;
+    unsigned char trace[FORWARD_TRACE_SIZE];
+    uint64_t arrived_us; /* if it has a trace */
+};
+
+static struct remote *remote_new(struct node *node, raft_id from, uint64_t request,
+                                 enum op_type type, void (*done)(struct op *op))
+{
+    struct remote *remote = memory_new(sizeof *remote);
+    remote->node = node;
+    remote->from = from;
+    remote->request = request;
+    remote->op.type = type;
+    remote->op.done = done;
+    remote->op.user = remote;
+    return remote;
+}
+
+static void remote_free(struct remote *remote)
+{
+    op_clear(&remote->op);
+    free(remote);
+}
+
+static bool is_late_or_repeated(struct node *node, raft_id from, uint64_t request, raft_term term)
+{
+    return peers_repeats(peers_find(node, from), request) || term <= node->born_term;
+}
+
+static void refuse(struct node *node, struct op *op)
+{
+    op->err = ERR_NO_LEADER;
+    op->outcome = OUTCOME_NOT_APPLIED;
+    node->complete(node, op);
+}
+
+static void written(struct op *op)
+{
+    struct remote *remote = op->user;
+    struct blob *result = op->write.result != NULL ? result_encode(op->write.result) : NULL;
+    struct frame frame = { .type = FRAME_FORWARD_REPLY, .request = remote->request };
+    frame.forward_reply.err = result != NULL ? OK : op->err; /* the result holds its own */
+    frame.forward_reply.outcome = op->outcome;
+    if (result != NULL)
+        frame.forward_reply.result = blob_slice(result);
+    peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
+    const struct node_host *host = &remote->node->host;
+    if (op->write.trace.size > 0 && host->traced != NULL)
+        host->traced(host->arg, op, node_now_us(remote->node) - remote->arrived_us);
+    blob_unref(result);
+    remote_free(remote);
+}
+
+void remote_on_write(struct node *node, raft_id from, const struct frame *frame)
+{
+    if (is_late_or_repeated(node, from, frame->request, frame->forward.term))
+        return;
+    struct remote *remote = remote_new(node, from, frame->request, OP_WRITE, written);
+    remote->op.deadline_ms = node_now(node) + frame->forward.timeout_ms;
+    remote->op.write.local_only = true;
+    remote->op.write.command = blob_copy(frame->forward.command);
+    if (frame->forward.trace.size > 0) {
+        memcpy(remote->trace, frame->forward.trace.data, sizeof remote->trace);
+        remote->op.write.trace = slice_of(remote->trace, sizeof remote->trace);
+        remote->arrived_us = node_now_us(node);
+    }
+    node->stats.forwarded_in++;
+    if (frame->forward.term == node->term)
+        writes_submit(node, &remote->op);
+    else
+        refuse(node, &remote->op);
+}
+
+static void changed(struct op *op)
+{
+    struct remote *remote = op->user;
+    struct blob *configuration = NULL;
+    struct frame frame = { .type = FRAME_CHANGE_REPLY, .request = remote->request };
+    frame.change_reply.err = op->err;
+    frame.change_reply.outcome = op->outcome;
+    if (op->why != NULL)
+        frame.change_reply.why = slice_text(op->why);
+    if (op->change.configuration != NULL) {
+        configuration = configuration_encode(op->change.configuration);
+        frame.change_reply.configuration = blob_slice(configuration);
+    }
+    peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
+    blob_unref(configuration);
+    remote_free(remote);
+}
+
+void remote_on_change(struct node *node, raft_id from, const struct frame *frame)
+{
+    if (is_late_or_repeated(node, from, frame->request, frame->change.term))
+        return;
+    struct remote *remote = remote_new(node, from, frame->request, OP_CHANGE, changed);
+    remote->op.deadline_ms = node_now(node) + frame->change.timeout_ms;
+    remote->op.change.request = &remote->change;
+    remote->change = frame->change.change;
+    if (frame->change.term == node->term && node->role == RAFT_LEADER)
+        change_submit(node, &remote->op);
+    else
+        refuse(node, &remote->op);
+}
+
+static void index_known(struct op *op)
+{
+    struct remote *remote = op->user;
+    struct frame frame = { .type = FRAME_READ_INDEX_REPLY, .request = remote->request };
+    frame.read_index_reply.ok = op->err == OK;
+    frame.read_index_reply.index = op->err == OK ? op->read.index : 0;
+    peers_send(remote->node, remote->from, LANE_CONTROL, true, &frame);
+    remote_free(remote);
+}
+
+void remote_on_read_index(struct node *node, raft_id from, const struct frame *frame)
+{
+    struct remote *remote = remote_new(node, from, frame->request, OP_BARRIER, index_known);
+    remote->op.deadline_ms = node_now(node) + node->config.election_max_ms;
+    if (node->role != RAFT_LEADER) {
+        refuse(node, &remote->op);
+        return;
+    }
+    pace_urge(node, from); /* it will wait for what is committed */
+    reads_submit_index_only(node, &remote->op);
+}

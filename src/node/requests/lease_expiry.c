@@ -1,0 +1,55 @@
+/* lease_expiry.c - the leader proposes the end of leases that have expired. */
+#include "requests.h"
+
+enum {
+    ENDED_PER_TURN = 256,
+    SET_PER_TURN = 4096,
+    END_AGAIN_MS = 1000, /* the proposal may have failed */
+};
+
+static void end(struct node *node, struct lease *lease, uint64_t now_ms)
+{
+    struct op *op = memory_new(sizeof *op);
+    struct blob *plain = command_encode_expiry(&lease->info);
+    *op = (struct op) { .type = OP_WRITE,
+                        .deadline_ms = now_ms + END_AGAIN_MS,
+                        .write.local_only = true,
+                        .write.only_term = node->term,
+                        .write.command = command_encode_as_user(0, 0, blob_slice(plain)),
+                        .done = own_write_done };
+    blob_unref(plain);
+    node->stats.leases_expired += lease->ending != node->term;
+    lease->ending = node->term;
+    statemachine_lease_due(node->sm, lease, now_ms + END_AGAIN_MS);
+    writes_submit(node, op);
+}
+
+void leases_run(struct node *node, uint64_t now_ms)
+{
+    struct lease *lease = statemachine_first_due(node->sm);
+    if (node->role != RAFT_LEADER || node->stopping)
+        return;
+    leases_lead(node, now_ms);
+    for (int set = 0, over = 0; lease != NULL && lease->due_ms <= now_ms;
+         lease = statemachine_first_due(node->sm)) {
+        uint64_t due = leases_due_ms(node, lease, now_ms);
+        if (set++ == SET_PER_TURN || over == ENDED_PER_TURN) {
+            node_wake(node);
+            return;
+        }
+        lease->term = node->term;
+        if (due > now_ms) {
+            statemachine_lease_due(node->sm, lease, due);
+        } else {
+            end(node, lease, now_ms);
+            over++;
+        }
+    }
+}
+
+uint64_t leases_deadline(const struct node *node)
+{
+    const struct lease *first = statemachine_first_due(node->sm);
+    return first != NULL && node->role == RAFT_LEADER && !node->stopping ? first->due_ms
+                                                                         : UINT64_MAX;
+}

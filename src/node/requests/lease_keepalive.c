@@ -1,0 +1,136 @@
+/* lease_keepalive.c - keepalives.  When a lease ends is the leader's decision, by its own monotonic
+ * clock.
+ *
+ * A client may count on its lease from the moment when it *sent* the last keepalive that was
+ * answered.  So a lease must never end earlier, under any leader:
+ *
+ * - A keepalive is answered once a majority has confirmed that this node still leads, as for a
+ *   linearizable read.  Any later leader was elected after that moment, and gives each lease its
+ *   full time again.
+ * - Once the end was proposed it is irreversible in this term: the entry may be applied whatever
+ *   this node answers.  A later leader has applied it, or its log does not have it, before it
+ *   answers a keepalive.
+ * - An end that still waits to be proposed is dropped with its term, even if this node leads again.
+ *
+ * The state machine keeps the leases sorted by `due_ms`.  After an election each is revisited at
+ * its old deadline, so that a change of the leader costs nothing. */
+#include "requests.h"
+
+#include <stdlib.h>
+
+enum { DRIFT = 1000 }; /* clocks may differ by one part in this many */
+
+struct lease_times {
+    raft_term term;     /* led by this node, */
+    uint64_t since_ms;  /* from then on */
+};
+
+void leases_start(struct node *node)
+{
+    node->leases = memory_new(sizeof *node->leases);
+}
+
+static uint64_t full_ms(const struct lease *lease)
+{
+    return lease->info.ttl_ms + lease->info.ttl_ms / DRIFT + 1;
+}
+
+void leases_lead(struct node *node, uint64_t now_ms)
+{
+    if (node->leases->term != node->term)
+        *node->leases = (struct lease_times){ node->term, now_ms };
+}
+
+uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint64_t now_ms)
+{
+    uint64_t again_ms = node->leases->since_ms + full_ms(lease);
+    if (lease->due_ms == 0)
+        return now_ms + full_ms(lease);
+    return lease->term != node->term && again_ms > lease->due_ms ? again_ms : lease->due_ms;
+}
+
+/* ---- keepalives */
+
+void leases_encode_keepalive(struct op *op)
+{
+    blob_unref(op->write.command);
+    op->write.command = command_encode_keep_lease(op->keepalive.lease, op->keepalive.query_only);
+}
+
+/* Between nodes the times travel in the result of a KV_SET (wire.h). */
+void leases_decode_keepalive(struct op *op)
+{
+    const struct command_result *result = op->write.result;
+    if (op->err == OK && (result == NULL || result->n != 1)) { /* from a faulty leader */
+        op_clear_result(op);
+        op->err = ERR_INTERNAL;
+        op->outcome = OUTCOME_UNKNOWN;
+    }
+    op->keepalive.ttl_ms = op->err == OK ? result->results->version : 0;
+    op->keepalive.remaining_ms = op->err == OK ? result->results->revision : 0;
+}
+
+bool leases_is_kept(const struct op *op)
+{
+    struct slice command = command_without_as(blob_slice(op->write.command));
+    return command.size > 0 && *(const unsigned char *)command.data == COMMAND_KEEP_LEASE;
+}
+
+void leases_keep(struct node *node, struct op *op)
+{
+    op->write.confirming_term = node->term;
+    op->outcome = OUTCOME_NOT_APPLIED;
+    reads_submit_admission(node, op);
+}
+
+static enum err renew(struct node *node, const struct command *command, struct kv_result *result)
+{
+    uint64_t now_ms = node_now(node);
+    struct lease *lease = statemachine_lease(node->sm, command->lease.id);
+    if (node->role != RAFT_LEADER)
+        return ERR_NO_LEADER;
+    if (!statemachine_admits(node->sm, command))
+        return ERR_UNAUTHENTICATED;
+    bool ends = lease != NULL && lease->ending == node->term;
+    if (lease == NULL || !statemachine_owns_lease(lease, command->as))
+        return ERR_NO_LEASE;
+    if (!command->readonly && (ends || lease->info.single)) /* only a PUT renews a key's TTL */
+        return ERR_NO_LEASE;
+    if (!command->readonly) {
+        lease->term = node->term;
+        statemachine_lease_due(node->sm, lease, now_ms + full_ms(lease));
+        node_wake(node);
+    }
+    uint64_t due = leases_due_ms(node, lease, now_ms);
+    result->type = KV_SET;
+    result->version = lease->info.ttl_ms;
+    result->revision = due > now_ms && !ends ? least(due - now_ms, lease->info.ttl_ms) : 0;
+    return OK;
+}
+
+bool leases_confirmed(struct node *node, struct op *op)
+{
+    struct kv_op none[1];
+    struct kv_result renewed = { 0 };
+    struct command command;
+    struct command_result result = { .revision = statemachine_revision(node->sm),
+                                     .n = 1,
+                                     .results = &renewed };
+    if (!op_is_write(op) || op->write.confirming_term == 0)
+        return false;
+    if (op->write.confirming_term != node->term && node->role == RAFT_LEADER) {
+        leases_keep(node, op); /* an end may be in the log after an earlier term's read index */
+        return true;
+    }
+    op->write.confirming_term = 0;
+    op->err = command_decode(blob_slice(op->write.command), none, &command) != OK ||
+                      command.type != COMMAND_KEEP_LEASE
+                  ? ERR_BAD_REQUEST
+                  : renew(node, &command, &renewed);
+    if (op->err == OK) {
+        op->outcome = OUTCOME_APPLIED;
+        op_set_write_result(op, &result);
+    }
+    node->complete(node, op);
+    return true;
+}

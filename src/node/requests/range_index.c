@@ -1,0 +1,133 @@
+/* range_index.c - see range_index.h. */
+#include "range_index.h"
+
+#include <holdfast/panic.h>
+
+/* Of upper bounds, where size 0 is the greatest. */
+static int compare_upper(struct slice a, struct slice b)
+{
+    if (a.size == 0 || b.size == 0)
+        return (a.size == 0) - (b.size == 0);
+    return slice_compare(a, b);
+}
+
+static int compare(struct slice lower, struct slice upper, const struct range_node *node)
+{
+    int order = slice_compare(lower, node->lower);
+    return order != 0 ? order : compare_upper(upper, node->upper);
+}
+
+static void update_top(struct range_node *node)
+{
+    node->top = node->upper;
+    if (node->left != NULL && compare_upper(node->left->top, node->top) > 0)
+        node->top = node->left->top;
+    if (node->right != NULL && compare_upper(node->right->top, node->top) > 0)
+        node->top = node->right->top;
+}
+
+struct range_node *ranges_find(const struct ranges *ranges, struct slice lower, struct slice upper)
+{
+    struct range_node *node = ranges->root;
+    int order;
+    while (node != NULL && (order = compare(lower, upper, node)) != 0)
+        node = order < 0 ? node->left : node->right;
+    return node;
+}
+
+/* ---- changes.  They recurse as deep as the tree is: about twice its logarithm. */
+
+/* Splits the tree into the nodes below `at` and those above. */
+static void split(struct range_node *root, const struct range_node *at, struct range_node **below,
+                  struct range_node **above)
+{
+    if (root == NULL) {
+        *below = *above = NULL;
+        return;
+    }
+    if (compare(at->lower, at->upper, root) < 0) {
+        split(root->left, at, below, &root->left);
+        *above = root;
+    } else {
+        split(root->right, at, &root->right, above);
+        *below = root;
+    }
+    update_top(root);
+}
+
+static struct range_node *join(struct range_node *below, struct range_node *above)
+{
+    if (below == NULL || above == NULL)
+        return below != NULL ? below : above;
+    struct range_node *root = below->weight > above->weight ? below : above;
+    if (root == below)
+        below->right = join(below->right, above);
+    else
+        above->left = join(below, above->left);
+    update_top(root);
+    return root;
+}
+
+static struct range_node *insert(struct range_node *root, struct range_node *node)
+{
+    if (root == NULL || node->weight > root->weight) {
+        split(root, node, &node->left, &node->right);
+        root = node;
+    } else if (compare(node->lower, node->upper, root) < 0) {
+        root->left = insert(root->left, node);
+    } else {
+        root->right = insert(root->right, node);
+    }
+    update_top(root);
+    return root;
+}
+
+static struct range_node *take_out(struct range_node *root, struct range_node *node)
+{
+    ASSERT(root != NULL);
+    if (root == node)
+        return join(node->left, node->right);
+    if (compare(node->lower, node->upper, root) < 0)
+        root->left = take_out(root->left, node);
+    else
+        root->right = take_out(root->right, node);
+    update_top(root);
+    return root;
+}
+
+void ranges_insert(struct ranges *ranges, struct range_node *node)
+{
+    /* xorshift: weights need no secrecy, only a spread that no order of insertion undoes */
+    ranges->seed = ranges->seed != 0 ? ranges->seed : 0x9e3779b97f4a7c15;
+    ranges->seed ^= ranges->seed << 13;
+    ranges->seed ^= ranges->seed >> 7;
+    ranges->seed ^= ranges->seed << 17;
+    node->weight = ranges->seed;
+    node->left = node->right = NULL;
+    ranges->root = insert(ranges->root, node);
+}
+
+void ranges_remove(struct ranges *ranges, struct range_node *node)
+{
+    ranges->root = take_out(ranges->root, node);
+}
+
+struct range_node *ranges_holding(const struct ranges *ranges, struct slice key)
+{
+    struct range_node *node = ranges->root;
+    /* If some range on the left ends after the key, but none there holds it, then that range begins
+     * after the key, and so do this node's and all on the right: one way down is enough. */
+    while (node != NULL) {
+        if (node->left != NULL &&
+            (node->left->top.size == 0 || slice_compare(key, node->left->top) < 0)) {
+            node = node->left;
+            continue;
+        }
+        if (slice_compare(key, node->lower) < 0)
+            return NULL;
+        if (node->upper.size == 0 || slice_compare(key, node->upper) < 0)
+            return node;
+        node = node->right;
+    }
+    return NULL;
+}

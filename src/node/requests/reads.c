@@ -1,0 +1,526 @@
+/* reads.c - clients that read.  A linearizable read needs an index that was committed when it
+ * arrived (ReadIndex, thesis 6.4) and is served once that is applied; the reads of one loop turn
+ * share one request to the Raft core, or to the leader. */
+#include "requests.h"
+
+#include "authorization.h"
+#include "../replication/raft_core.h"
+#include "../peers.h"
+#include "../health/disk_full.h"
+
+enum {
+    ROUNDS_MAX = 2,        /* in flight; reads that come meanwhile share the next */
+    RECHECK_ELECTIONS = 2, /* election timeouts that a locally denied op may wait */
+    ASK_AGAIN_MS = 20,     /* after a leader that cannot be reached, or does not lead */
+    COUNT_WORK = 4 * 1024, /* keys counted in one turn */
+    WAITS_ENDED = 16,      /* in each sweep, while more than WAITS_MAX wait */
+};
+
+/* One read index request to the core (or to the leader) that many reads share. */
+struct round {
+    uint64_t tag;
+    uint64_t begun_ms;
+    raft_id asked; /* the leader that was asked; 0: the local core */
+    bool active;
+    struct op_list ops;
+};
+
+struct reads {
+    struct op_list asking;    /* wait for a round */
+    struct round rounds[ROUNDS_MAX];
+    struct op_list applying;  /* have their index, wait until it is applied */
+    struct op_list behind;    /* wait for a revision */
+    uint32_t n_behind;
+    uint32_t n_rechecks;      /* ops in READ_AUTH_RECHECK, in any list */
+    struct op_list counting;  /* wait for their count; the first one's is under way */
+    struct op_list large;     /* large reads waiting for their turn */
+    uint64_t ask_ms;          /* the leader is not asked before this */
+
+    /* how fresh the applied state is */
+    uint64_t fresh_ms;        /* it holds all that was committed anywhere before; 0: not known */
+    uint64_t fresh_next_ms;   /* the same once fresh_next_commit is applied; 0: none */
+    raft_index fresh_next_commit;
+};
+
+void reads_start(struct node *node)
+{
+    struct reads *r = node->reads = memory_new(sizeof *r);
+    node->catch_up_index = UINT64_MAX;
+    TAILQ_INIT(&r->asking);
+    TAILQ_INIT(&r->applying);
+    TAILQ_INIT(&r->behind);
+    TAILQ_INIT(&r->counting);
+    TAILQ_INIT(&r->large);
+    for (int i = 0; i < ROUNDS_MAX; i++)
+        TAILQ_INIT(&r->rounds[i].ops);
+}
+
+static void leave(struct node *node, struct op *op)
+{
+    node->n_reads--;
+    if (op->read.stage != READ_AUTH_RECHECK)
+        return;
+    node->reads->n_rechecks--;
+    op->deadline_ms = op->read.saved_deadline_ms;
+}
+
+static void done(struct node *node, struct op *op, enum err err, uint64_t staleness_ms)
+{
+    leave(node, op);
+    if (op->type == OP_COUNT && statemachine_followed(node->sm) == op->count.progress)
+        statemachine_follow(node->sm, NULL);
+    op->err = err;
+    op->read.staleness_ms = staleness_ms;
+    statemachine_past_release(op->read.past);
+    op->read.past = NULL;
+    node->complete(node, op);
+    node_damaged(node, err);
+}
+
+/* ---- freshness */
+
+void reads_note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit)
+{
+    if (fresh_ms <= node->reads->fresh_ms)
+        return;
+    if (commit <= statemachine_applied(node->sm)) {
+        node->reads->fresh_ms = fresh_ms;
+        node->reads->fresh_next_ms = 0;
+    } else if (node->reads->fresh_next_ms == 0) {
+        node->reads->fresh_next_ms = fresh_ms;
+        node->reads->fresh_next_commit = commit;
+    }
+}
+
+static uint64_t staleness_of(struct node *node)
+{
+    raft_index commit;
+    uint64_t now = node_now(node), fresh = raft_freshness(node->raft, now, &commit);
+    reads_note_fresh(node, fresh, commit);
+    if (node->reads->fresh_ms == 0)
+        return UINT64_MAX; /* has never heard of a leader */
+    return now > node->reads->fresh_ms ? now - node->reads->fresh_ms : 0;
+}
+
+/* ---- counts: small ones at once, others one after the other, a part in each turn */
+
+/* False: the op is done with an error. */
+static bool count_on(struct node *node, struct op *op)
+{
+    enum err err = statemachine_read_begin(node->sm);
+    if (err == OK) {
+        err = statemachine_count(node->sm, op->count.progress, COUNT_WORK);
+        statemachine_read_end(node->sm);
+    }
+    if (err != OK)
+        done(node, op, err, 0);
+    return err == OK;
+}
+
+/* True: the op may be served. */
+static bool counted(struct node *node, struct op *op)
+{
+    if (op->type != OP_COUNT)
+        return true;
+    struct kv_count *progress = op->count.progress;
+    if (progress == NULL) {
+        progress = op->count.progress = memory_new(sizeof *progress);
+        kv_count_begin(progress, &op->count.query);
+    }
+    if (!progress->complete && !count_on(node, op))
+        return false;
+    if (!progress->complete) {
+        TAILQ_INSERT_TAIL(&node->reads->counting, op, link);
+        node_wake(node);
+        return false;
+    }
+    op->count.keys = progress->keys;
+    op->count.more = progress->more;
+    return true;
+}
+
+/* ---- serving */
+
+static void leave_behind(struct node *node, struct op *op)
+{
+    TAILQ_REMOVE(&node->reads->behind, op, link);
+    node->reads->n_behind--;
+}
+
+static void read_later(struct node *node)
+{
+    if (node->host.read_later != NULL)
+        node->host.read_later(node->host.arg);
+    else
+        node_wake(node);
+}
+
+static void serve(struct node *node, struct op *op)
+{
+    if (node_is_doubted(node)) {
+        done(node, op, ERR_STATE_DIFFERS, 0);
+        return;
+    }
+    if (op->read.stage == READ_ADMISSION || op->read.stage == READ_AUTH_RECHECK) {
+        leave(node, op);
+        node->on_admission(node, op);
+        return;
+    }
+    if (op->read.min_revision > statemachine_revision(node->sm)) {
+        TAILQ_INSERT_TAIL(&node->reads->behind, op, link);
+        node->reads->n_behind++;
+        return;
+    }
+    enum err err = access_check(node, op);
+    if (err != OK) {
+        done(node, op, err, 0);
+        return;
+    }
+    if (!counted(node, op))
+        return;
+    uint64_t staleness = 0;
+    if (op->read.consistency == CONSISTENCY_STALE) {
+        staleness = staleness_of(node);
+        if (staleness > op->read.max_stale_ms) {
+            done(node, op, ERR_TOO_STALE, staleness);
+            return;
+        }
+    }
+    if (query_state(node, op, op->read.stage == READ_LARGE, &err)) {
+        done(node, op, err, staleness);
+        return;
+    }
+    if (TAILQ_EMPTY(&node->reads->large))
+        read_later(node);
+    TAILQ_INSERT_TAIL(&node->reads->large, op, link);
+}
+
+void node_read_large(struct node *node)
+{
+    struct op *op = op_list_pop(&node->reads->large);
+    if (op == NULL)
+        return;
+    op->read.stage = READ_LARGE;
+    if (node_now(node) >= op->deadline_ms)
+        done(node, op, ERR_TIMEOUT, 0);
+    else if (atomic_load_explicit(&op->cancelled, memory_order_relaxed))
+        done(node, op, ERR_OVERLOADED, 0);
+    else
+        serve(node, op);
+    if (!TAILQ_EMPTY(&node->reads->large))
+        read_later(node);
+}
+
+/* Answer all requests for the same range with this count: it holds for this moment. */
+static void serve_counted(struct node *node, const struct kv_count *count)
+{
+    struct kv_count result = *count;
+    struct op *op, *next;
+    TAILQ_FOREACH_SAFE (op, &node->reads->counting, link, next) {
+        if (!kv_count_same(op->count.progress, &result))
+            continue;
+        TAILQ_REMOVE(&node->reads->counting, op, link);
+        *op->count.progress = result;
+        serve(node, op);
+    }
+}
+
+void reads_count(struct node *node)
+{
+    struct op *op = TAILQ_FIRST(&node->reads->counting);
+    if (op == NULL)
+        return;
+    node_wake(node);
+    if (statemachine_followed(node->sm) != op->count.progress)
+        statemachine_follow(node->sm, op->count.progress);
+    TAILQ_REMOVE(&node->reads->counting, op, link);
+    if (!count_on(node, op))
+        return;
+    TAILQ_INSERT_HEAD(&node->reads->counting, op, link);
+    if (op->count.progress->complete)
+        serve_counted(node, op->count.progress);
+}
+
+static void gather(struct node *node, struct op *op)
+{
+    TAILQ_INSERT_TAIL(&node->reads->asking, op, link);
+    node_wake(node);
+}
+
+void reads_submit(struct node *node, struct op *op)
+{
+    node->n_reads++;
+    node->stats.reads++;
+    op->read.stage = READ_STATE;
+    if (op->read.min_revision < op->read.revision)
+        op->read.min_revision = op->read.revision;
+    if (node->stopping || node->removed)
+        done(node, op, ERR_SHUTTING_DOWN, 0);
+    else if (node_is_doubted(node))
+        done(node, op, ERR_STATE_DIFFERS, 0);
+    else if (node->n_reads > READS_MAX)
+        done(node, op, ERR_OVERLOADED, 0);
+    else if (op->read.consistency == CONSISTENCY_STALE)
+        serve(node, op);
+    else if (op->read.consistency == CONSISTENCY_LEASE && node_now(node) < raft_lease(node->raft) &&
+             statemachine_applied(node->sm) >= node->commit)
+        serve(node, op);
+    else
+        gather(node, op);
+}
+
+void reads_submit_admission(struct node *node, struct op *op)
+{
+    node->n_reads++;
+    op->read.stage = READ_ADMISSION;
+    if (node->stopping || node->removed)
+        done(node, op, ERR_SHUTTING_DOWN, 0);
+    else if (node->n_reads > READS_MAX)
+        done(node, op, ERR_OVERLOADED, 0);
+    else
+        gather(node, op);
+}
+
+void reads_submit_auth_recheck(struct node *node, struct op *op)
+{
+    uint64_t until = node_now(node) + (uint64_t)RECHECK_ELECTIONS * node->config.election_max_ms;
+    node->n_reads++;
+    node->reads->n_rechecks++;
+    op->read.stage = READ_AUTH_RECHECK;
+    op->read.saved_deadline_ms = op->deadline_ms;
+    op->deadline_ms = least(op->deadline_ms, until);
+    if (node->stopping || node->removed)
+        done(node, op, ERR_SHUTTING_DOWN, 0);
+    else if (node->reads->n_rechecks > AUTH_RECHECKS_MAX || node->n_reads > READS_MAX)
+        done(node, op, ERR_OVERLOADED, 0);
+    else
+        gather(node, op);
+}
+
+void reads_submit_index_only(struct node *node, struct op *op)
+{
+    node->n_reads++;
+    op->read.stage = READ_INDEX_ONLY;
+    if (node->n_reads > READS_MAX || node->stopping || node_is_doubted(node))
+        done(node, op, ERR_OVERLOADED, 0);
+    else
+        gather(node, op);
+}
+
+/* ---- rounds */
+
+static struct round *free_round(struct node *node)
+{
+    for (int i = 0; i < ROUNDS_MAX; i++)
+        if (!node->reads->rounds[i].active)
+            return &node->reads->rounds[i];
+    return NULL;
+}
+
+static void put_back(struct node *node, struct round *round)
+{
+    round->active = false;
+    TAILQ_CONCAT(&round->ops, &node->reads->asking, link); /* oldest first */
+    TAILQ_CONCAT(&node->reads->asking, &round->ops, link);
+}
+
+static void ask_again(struct node *node, struct round *round)
+{
+    put_back(node, round);
+    node_wake(node);
+}
+
+/* The node that was asked cannot be reached, or does not lead.  Delay the retry, or a refused
+ * connection would cause a busy loop. */
+static void ask_later(struct node *node, struct round *round)
+{
+    put_back(node, round);
+    node->reads->ask_ms = node_now(node) + ASK_AGAIN_MS;
+}
+
+/* A node that has just started needs one index for itself (node_is_catching_up). */
+static bool wants_round(const struct node *node)
+{
+    const struct reads *r = node->reads;
+    return !TAILQ_EMPTY(&r->asking) ||
+           (node->catch_up_index == UINT64_MAX && !r->rounds[0].active);
+}
+
+void reads_run(struct node *node)
+{
+    bool leader = node->role == RAFT_LEADER;
+    if (!wants_round(node) || (!leader && node->leader == 0) ||
+        (!leader && node->leader == node->config.identity.id) ||
+        (!leader && node_now(node) < node->reads->ask_ms))
+        return;
+    struct round *round = free_round(node);
+    if (round == NULL)
+        return;
+
+    uint64_t now = node_now(node);
+    round->active = true;
+    round->tag = ++node->next_request;
+    round->begun_ms = now;
+    round->asked = leader ? 0 : node->leader;
+    TAILQ_CONCAT(&round->ops, &node->reads->asking, link);
+    node->stats.read_rounds++;
+    if (!leader) {
+        struct frame frame = { .type = FRAME_READ_INDEX, .request = round->tag };
+        peers_send(node, round->asked, LANE_CONTROL, false, &frame);
+        return;
+    }
+    struct raft_event event = { .type = RAFT_READ, .read.tag = round->tag };
+    if (core_step(node, &event, NULL) != RAFT_OK)
+        put_back(node, round); /* for the next turn */
+}
+
+static void give_index(struct node *node, struct op *op, raft_index index)
+{
+    op->read.index = index;
+    if (op->read.stage == READ_INDEX_ONLY || index <= statemachine_applied(node->sm))
+        serve(node, op);
+    else
+        TAILQ_INSERT_TAIL(&node->reads->applying, op, link);
+}
+
+void reads_answered(struct node *node, uint64_t tag, bool ok, raft_index index)
+{
+    struct round *round = NULL;
+    for (int i = 0; i < ROUNDS_MAX; i++)
+        if (node->reads->rounds[i].active && node->reads->rounds[i].tag == tag)
+            round = &node->reads->rounds[i];
+    if (round == NULL)
+        return; /* abandoned; its reads were retried under another tag (B40) */
+    if (!ok) {
+        ask_later(node, round);
+        return;
+    }
+    node->catch_up_index = least(node->catch_up_index, index);
+    reads_note_fresh(node, round->begun_ms, index);
+    round->active = false;
+    struct op_list ready;
+    TAILQ_INIT(&ready);
+    TAILQ_CONCAT(&ready, &round->ops, link);
+    for (struct op *op; (op = op_list_pop(&ready)) != NULL;)
+        give_index(node, op, index);
+    if (!TAILQ_EMPTY(&node->reads->asking))
+        node_wake(node);
+}
+
+void reads_on_reply(struct node *node, raft_id from, const struct frame *frame)
+{
+    (void)from; /* no two rounds have the same tag */
+    reads_answered(node, frame->request, frame->read_index_reply.ok, frame->read_index_reply.index);
+}
+
+void reads_applied(struct node *node)
+{
+    raft_index applied = statemachine_applied(node->sm);
+    if (node->reads->fresh_next_ms != 0 && applied >= node->reads->fresh_next_commit) {
+        node->reads->fresh_ms = node->reads->fresh_next_ms;
+        node->reads->fresh_next_ms = 0;
+    }
+    struct op *op, *next;
+    TAILQ_FOREACH_SAFE (op, &node->reads->applying, link, next) {
+        if (op->read.index > applied)
+            continue;
+        TAILQ_REMOVE(&node->reads->applying, op, link);
+        serve(node, op);
+    }
+    TAILQ_FOREACH_SAFE (op, &node->reads->behind, link, next) {
+        if (op->read.min_revision > statemachine_revision(node->sm))
+            continue;
+        leave_behind(node, op);
+        serve(node, op);
+    }
+}
+
+/* A count needs nothing here: reads_count restarts one that the state machine does not follow. */
+void reads_release_state(struct node *node)
+{
+    struct op *op;
+    TAILQ_FOREACH(op, &node->reads->large, link)
+    {
+        statemachine_past_release(op->read.past);
+        op->read.past = NULL;
+    }
+}
+
+/* Requests to the old leader are sent to the new one. */
+void reads_new_leader(struct node *node)
+{
+    node->reads->ask_ms = 0;
+    for (int i = 0; i < ROUNDS_MAX; i++) {
+        struct round *round = &node->reads->rounds[i];
+        if (round->active && round->asked != 0 && round->asked != node->leader)
+            ask_again(node, round);
+    }
+    node_wake(node);
+}
+
+void reads_peer_lost(struct node *node, raft_id peer)
+{
+    for (int i = 0; i < ROUNDS_MAX; i++)
+        if (node->reads->rounds[i].active && node->reads->rounds[i].asked == peer)
+            ask_later(node, &node->reads->rounds[i]);
+}
+
+/* ---- giving up */
+
+static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enum err err)
+{
+    struct op_list over;
+    op_list_expire(list, now_ms, true, &over);
+    for (struct op *op; (op = op_list_pop(&over)) != NULL;) {
+        bool cancelled = atomic_load_explicit(&op->cancelled, memory_order_relaxed);
+        node->reads->n_behind -= list == &node->reads->behind;
+        done(node, op, cancelled && !node->stopping ? ERR_OVERLOADED : err, 0);
+    }
+}
+
+/* Evicts the longest waiters, since the newer ones will usually get their revision soon.  Only a
+ * few at a time, because a refused client may retry immediately. */
+static void end_longest_waits(struct node *node)
+{
+    for (int n = 0; n < WAITS_ENDED && node->reads->n_behind > WAITS_MAX; n++) {
+        struct op *op = TAILQ_FIRST(&node->reads->behind);
+        leave_behind(node, op);
+        done(node, op, ERR_OVERLOADED, 0);
+    }
+}
+
+void reads_sweep(struct node *node, uint64_t now_ms)
+{
+    struct reads *r = node->reads;
+    enum err waiting = node->stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
+    enum err asking = node->leader == 0 && !node->stopping ? ERR_NO_LEADER : waiting;
+    expire(node, &r->asking, now_ms, asking);
+    for (int i = 0; i < ROUNDS_MAX; i++) {
+        struct round *round = &r->rounds[i];
+        expire(node, &round->ops, now_ms, asking);
+        /* Retry a request that the leader has not answered. */
+        if (round->active && round->asked != 0 && now_ms != UINT64_MAX &&
+            now_ms >= round->begun_ms + node->config.election_max_ms)
+            ask_again(node, round);
+    }
+    /* The entries they wait for cannot be appended to a full log. */
+    bool stuck = space_last_look(node)->exhausted &&
+                 statemachine_applied(node->sm) == raft_last_index(node->raft);
+    expire(node, &r->applying, stuck ? UINT64_MAX : now_ms, stuck ? ERR_NO_SPACE : waiting);
+    expire(node, &r->behind, now_ms, waiting);
+    expire(node, &r->counting, now_ms, waiting);
+    expire(node, &r->large, now_ms, waiting);
+    end_longest_waits(node);
+}
+
+void reads_refuse_all(struct node *node, enum err err)
+{
+    struct reads *r = node->reads;
+    expire(node, &r->asking, UINT64_MAX, err);
+    for (int i = 0; i < ROUNDS_MAX; i++)
+        expire(node, &r->rounds[i].ops, UINT64_MAX, err); /* leaves the round empty */
+    expire(node, &r->applying, UINT64_MAX, err);
+    expire(node, &r->behind, UINT64_MAX, err);
+    expire(node, &r->counting, UINT64_MAX, err);
+    expire(node, &r->large, UINT64_MAX, err);
+}

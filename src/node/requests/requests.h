@@ -1,0 +1,107 @@
+/* requests.h - client requests: writes, reads and cluster information. */
+#ifndef NODE_REQUESTS_REQUESTS_H
+#define NODE_REQUESTS_REQUESTS_H
+
+#include "../node_private.h"
+
+#include <stdlib.h>
+
+/* The `done` callback of a write that the node itself submits: frees the op. */
+static inline void own_write_done(struct op *op)
+{
+    op_clear(op);
+    free(op);
+}
+
+/* ---- writes.c: gathered and proposed by the leader, or sent to it */
+
+void writes_start(struct node *node);
+void writes_submit(struct node *node, struct op *op);
+void writes_run(struct node *node); /* proposes what was gathered, or sends it to the leader */
+uint64_t writes_deadline(const struct node *node);
+bool writes_are_proposed(const struct node *node); /* nothing is left to propose */
+void writes_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
+void writes_refuse_all(struct node *node, enum err err); /* what was not proposed */
+
+void writes_applied(struct node *node, const struct record *record,
+                    const struct command_result *result);
+/* A snapshot has jumped over all entries up to `index`: their results are not known here. */
+void writes_jumped(struct node *node, raft_index index);
+void writes_logged(struct node *node); /* node->durable has moved */
+void writes_new_leader(struct node *node);
+
+void writes_on_unsent(struct node *node, raft_id to, uint64_t request);
+void writes_on_reply(struct node *node, raft_id from, const struct frame *frame);
+
+/* ---- lease_keepalive.c: keepalives, and how long leases live */
+
+void leases_start(struct node *node);
+/* This node leads; to be called in its first turn as leader. */
+void leases_lead(struct node *node, uint64_t now_ms);
+/* When the lease ends, as far as is known now. */
+uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint64_t now_ms);
+/* Turn an OP_KEEPALIVE into its command, and that command's result into its own. */
+void leases_encode_keepalive(struct op *op);
+void leases_decode_keepalive(struct op *op);
+/* A write with a COMMAND_KEEP_LEASE: the leader gives it to leases_keep, and the log must not get
+ * it. */
+bool leases_is_kept(const struct op *op);
+void leases_keep(struct node *node, struct op *op);
+/* A majority has confirmed that this node led when the op arrived.  False: the op did not come from
+ * leases_keep. */
+bool leases_confirmed(struct node *node, struct op *op);
+
+/* ---- lease_expiry.c */
+
+void leases_run(struct node *node, uint64_t now_ms); /* proposes the end of expired leases */
+uint64_t leases_deadline(const struct node *node);
+
+/* ---- reads.c */
+
+void reads_start(struct node *node);
+void reads_submit(struct node *node, struct op *op);
+/* Done once op->read.index is known. */
+void reads_submit_index_only(struct node *node, struct op *op);
+/* Waits like a linearizable read, then passes the op to node->on_admission. */
+void reads_submit_admission(struct node *node, struct op *op);
+/* The same for a locally denied op, with a short deadline and at most AUTH_RECHECKS_MAX. */
+void reads_submit_auth_recheck(struct node *node, struct op *op);
+void reads_run(struct node *node);
+void reads_count(struct node *node); /* this turn's part of the counts */
+void reads_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
+void reads_refuse_all(struct node *node, enum err err);
+
+/* The index for a round has come (or ok is false: ask again). */
+void reads_answered(struct node *node, uint64_t tag, bool ok, raft_index index);
+/* The same, from the leader's reply. */
+void reads_on_reply(struct node *node, raft_id from, const struct frame *frame);
+void reads_applied(struct node *node); /* the applied index or the revision has grown */
+/* Call before the state machine is replaced: unfinished reads start again in the new one. */
+void reads_release_state(struct node *node);
+void reads_new_leader(struct node *node);
+void reads_peer_lost(struct node *node, raft_id peer);
+
+/* The applied state holds all that was committed anywhere before `fresh_ms`, once `commit` is
+ * applied. */
+void reads_note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit);
+
+/* ---- queries.c: reads the state */
+
+/* Performs an authorized op's read.  False: not done yet; call again later with `large`. */
+bool query_state(struct node *node, struct op *op, bool large, enum err *err);
+
+/* ---- leader_info.c: the cluster as the leader sees it (OP_INFO) */
+
+void info_submit(struct node *node, struct op *op);
+void info_applied(struct node *node);
+void info_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
+void info_on_request(struct node *node, raft_id from, const struct frame *frame);
+void info_on_reply(struct node *node, raft_id from, const struct frame *frame);
+
+/* ---- forwarded_requests.c: client requests that followers forward to the leader */
+
+void remote_on_write(struct node *node, raft_id from, const struct frame *frame);
+void remote_on_change(struct node *node, raft_id from, const struct frame *frame);
+void remote_on_read_index(struct node *node, raft_id from, const struct frame *frame);
+
+#endif

@@ -1,0 +1,24 @@
+/* watches.h - clients that wait for changes of a key or of a range of keys (OP_WATCH).
+ *
+ * A watch that has seen everything waits in an index of ranges, and costs nothing until a key in
+ * its range changes.  One that is behind catches up from its position, with bounded work in each
+ * turn. */
+#ifndef NODE_REQUESTS_WATCHES_H
+#define NODE_REQUESTS_WATCHES_H
+
+#include "../node_private.h"
+
+void watches_start(struct node *node);
+void watches_fini(struct node *node);
+void watches_submit(struct node *node, struct op *op);
+void watches_applied(struct node *node);   /* after each entry */
+void watches_jumped(struct node *node, uint64_t revision); /* a snapshot replaced the state at
+                                                            * `revision` */
+void watches_run(struct node *node);
+void watches_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
+void watches_sweep_soon(struct node *node);             /* brings the next sweep forward */
+void watches_refuse_all(struct node *node, enum err err);
+uint32_t watches_count(const struct node *node);
+uint64_t watches_deadline(const struct node *node);
+
+#endif

@@ -1,0 +1,554 @@
+/* writes.c - a write completes when the entry at its index is applied.  If that entry has the
+ * write's term, the write was applied; otherwise it never will be.  Until then its outcome is
+ * unknown, and a timeout reports that (B48).  A write that was certainly not applied is retried
+ * until its deadline. */
+#include "requests.h"
+
+#include "authorization.h"
+#include "batching.h"
+#include "../membership/configs.h"
+#include "../replication/raft_core.h"
+#include "../replication/log_writer.h"
+#include "../replication/outbox.h"
+#include "../peers.h"
+#include "../health/disk_full.h"
+#include "expensive_writes.h"
+
+enum {
+    SMALL_BATCH_BYTES = 128 * 1024, /* up to here, a commit's time hardly grows with its size */
+    ADMISSIONS_PER_TURN = 64,       /* each may read from the state */
+};
+
+/* The queues of writes that are neither proposed nor forwarded.  The leader admits each write to
+ * the queue of its `enum width`; the last two hold the rest. */
+enum { GATHERING = NOT_WIDE, NOT_ADMITTED, KEEPALIVES, QUEUES };
+
+struct writes {
+    struct op_list queues[QUEUES];
+    struct batching batching;
+    bool waits_for_more;
+    struct { /* the last write of each kind */
+        raft_index index;
+        uint64_t proposed_us;
+        struct wide_pause pause;
+    } wide[NOT_WIDE];
+    struct op_list proposed;  /* by index; in this leadership or in an earlier one */
+    struct op_list forwarded; /* sent to the leader, not answered yet */
+    uint64_t give_up_ms;      /* on those that were sent to an earlier leader */
+    uint64_t hold_ms;         /* the leader is stopping: nothing is forwarded before this */
+};
+
+void writes_start(struct node *node)
+{
+    struct writes *w = node->writes = memory_new(sizeof *w);
+    for (int i = 0; i < QUEUES; i++)
+        TAILQ_INIT(&w->queues[i]);
+    TAILQ_INIT(&w->proposed);
+    TAILQ_INIT(&w->forwarded);
+}
+
+static void done(struct node *node, struct op *op, enum err err, enum outcome outcome)
+{
+    node->n_writes--;
+    node->writes_bytes -= op->write.command->size;
+    node->answers_bytes -= op->write.reserved_bytes;
+    /* Only the table of answers knows what became of the earlier copy. */
+    if (op->write.resent && (op->write.result == NULL || err == ERR_UNAUTHENTICATED)) {
+        op->write.result = NULL;
+        err = node->stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
+        outcome = OUTCOME_UNKNOWN;
+    }
+    op->err = err;
+    op->outcome = outcome;
+    if (err == ERR_FORBIDDEN && op->write.result != NULL)
+        access_explain(op, op->write.result->failed_op);
+    node->complete(node, op);
+}
+
+/* ---- submitting */
+
+static uint64_t in_flight(const struct node *node)
+{
+    return raft_last_index(node->raft) - statemachine_applied(node->sm);
+}
+
+/* Also true for revoking permissions, which must work when the storage is full. */
+static bool only_deletes(const struct command *command)
+{
+    struct auth_edit edit;
+    if (command->type == COMMAND_EDIT_AUTH && edit_decode(command->subject, &edit))
+        return edit.kind != EDIT_ADD_ROLE && edit.kind != EDIT_GRANT_ROLE &&
+               edit.kind != EDIT_GRANT_PERMISSION;
+    for (uint32_t i = 0; i < command->n; i++)
+        if (command->ops[i].type == KV_SET || command->ops[i].type == KV_ADD)
+            return false;
+    return command_has_ops(command) || command->type == COMMAND_DELETE_ROLE ||
+           command->type == COMMAND_DELETE_TOKEN || command->type == COMMAND_TIME ||
+           command->type == COMMAND_END_LEASE || command->type == COMMAND_COMPACT;
+}
+
+static enum err check(const struct node *node, const struct op *op)
+{
+    if (node->stopping || node->removed)
+        return ERR_SHUTTING_DOWN;
+    if (node_is_doubted(node))
+        return ERR_STATE_DIFFERS;
+    if (op->write.command->size > COMMAND_SIZE_MAX)
+        return ERR_TOO_LARGE;
+    if (node->n_writes >= PROPOSALS_MAX || node->writes_bytes >= PROPOSALS_BYTES_MAX)
+        return ERR_OVERLOADED;
+    return op->write.local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
+}
+
+/* Wide writes leave their queue slowly, and must not take the room of all others. */
+static bool is_full(const struct op_list *wide)
+{
+    const struct op *op;
+    size_t n = 0, bytes = 0;
+    TAILQ_FOREACH (op, wide, link) {
+        n++;
+        bytes += op->write.command->size;
+    }
+    return n >= EXPENSIVE_WRITES_MAX || bytes >= EXPENSIVE_WRITES_BYTES_MAX;
+}
+
+/* Every write passes here before it is proposed, also one that arrived under another leader. */
+static void admit(struct node *node, struct op *op)
+{
+    static struct kv_op steps[BATCH_OPS_MAX];
+    struct writes *w = node->writes;
+    struct command command;
+    bool known = command_decode(blob_slice(op->write.command), steps, &command) == OK;
+    /* The queue of a forbidden batch must not reveal what its keys hold.  Applying refuses it. */
+    bool batch = known && command_has_ops(&command) && statemachine_permits(node->sm, &command);
+    enum width width = batch ? width_of(node->sm, &command) : NOT_WIDE;
+    node->answers_bytes -= op->write.reserved_bytes;
+    op->write.reserved_bytes = batch ? wide_answer_bytes(node->sm, &command) : 0;
+    node->answers_bytes += op->write.reserved_bytes;
+    node->writes_bytes -= op->write.command->size; /* space_for_write adds it */
+    enum space_for space = space_for_write(node, op->write.command->size +
+                                                     least(op->write.reserved_bytes, WIDE_BYTES));
+    node->writes_bytes += op->write.command->size;
+    if (space == SPACE_FOR_NONE ||
+        (space == SPACE_FOR_DELETES && !(known && only_deletes(&command)))) {
+        done(node, op, ERR_NO_SPACE, OUTCOME_NOT_APPLIED);
+    } else if (width != NOT_WIDE && is_full(&w->queues[width])) {
+        done(node, op, ERR_OVERLOADED, OUTCOME_NOT_APPLIED);
+    } else {
+        TAILQ_INSERT_TAIL(&w->queues[width], op, link);
+        if (width == NOT_WIDE)
+            batching_arrived(&w->batching, in_flight(node));
+    }
+}
+
+/* For a later turn, which forwards or admits it. */
+static void defer(struct node *node, struct op *op)
+{
+    struct op_list *queue = &node->writes->queues[leases_is_kept(op) ? KEEPALIVES : NOT_ADMITTED];
+    TAILQ_INSERT_TAIL(queue, op, link);
+}
+
+void writes_submit(struct node *node, struct op *op)
+{
+    enum err err = check(node, op);
+    op->write.resent = false;
+    op->write.reserved_bytes = 0;
+    node->n_writes++;
+    node->writes_bytes += op->write.command->size;
+    if (err != OK) {
+        done(node, op, err, OUTCOME_NOT_APPLIED);
+        return;
+    }
+    op->write.since_us = node_now_us(node);
+    if (node->role == RAFT_LEADER && !leases_is_kept(op))
+        admit(node, op);
+    else
+        defer(node, op);
+    node_wake(node);
+}
+
+/* ---- proposing */
+
+static uint32_t take_batch(struct op_list *from, uint32_t max, struct op_list *batch)
+{
+    uint32_t n = 0;
+    size_t bytes = 0;
+    struct op *op;
+    TAILQ_INIT(batch);
+    while (n < max && (op = TAILQ_FIRST(from)) != NULL &&
+           (n == 0 || bytes + op->write.command->size <= APPEND_BYTES_MAX)) {
+        TAILQ_REMOVE(from, op, link);
+        TAILQ_INSERT_TAIL(batch, op, link);
+        bytes += op->write.command->size;
+        n++;
+    }
+    return n;
+}
+
+/* Inserts in index order.  Ops of an earlier leadership may have higher ones: their entries were
+ * erased. */
+static void insert_proposed(struct op_list *list, struct op *op)
+{
+    struct op *before = TAILQ_LAST(list, op_list);
+    while (before != NULL && before->write.proposed.index > op->write.proposed.index)
+        before = TAILQ_PREV(before, op_list, link);
+    if (before != NULL)
+        TAILQ_INSERT_AFTER(list, before, op, link);
+    else
+        TAILQ_INSERT_HEAD(list, op, link);
+}
+
+static void propose(struct node *node, enum width width)
+{
+    static enum raft_kind kinds[RAFT_BATCH_MAX];
+    struct writes *w = node->writes;
+    struct op_list batch;
+    struct op_list *from = &w->queues[width];
+    uint32_t n = take_batch(from, width == NOT_WIDE ? RAFT_BATCH_MAX : 1, &batch);
+    for (uint32_t i = 0; i < n; i++)
+        kinds[i] = RAFT_DATA;
+    raft_index index = raft_last_index(node->raft) + 1;
+    struct raft_event event = { .type = RAFT_PROPOSE, .propose = { kinds, n } };
+    if (core_step(node, &event, &(struct source){ .ops = &batch }) != RAFT_OK) {
+        TAILQ_CONCAT(&batch, from, link);
+        TAILQ_CONCAT(from, &batch, link);
+        return;
+    }
+    uint64_t now_us = node_now_us(node);
+    if (width == NOT_WIDE) {
+        batching_proposed(&w->batching, in_flight(node), log_writer_us(node), now_us);
+        for (int i = 0; i < NOT_WIDE; i++)
+            w->wide[i].pause.ordinary_us = now_us;
+    } else {
+        w->wide[width].index = index;
+        w->wide[width].proposed_us = now_us;
+    }
+    node->stats.proposals += n;
+    node->stats.proposal_batches++;
+    histogram_add(&node->stats.batch_entries, n);
+    for (struct op *op; (op = op_list_pop(&batch)) != NULL;) {
+        op->write.timing.queue_us = now_us - op->write.since_us;
+        histogram_add(&node->stats.queue_us, op->write.timing.queue_us);
+        op->write.since_us = now_us;
+        op->write.proposed.index = index++;
+        op->write.proposed.term = node->term;
+        insert_proposed(&w->proposed, op);
+    }
+}
+
+/* A forwarded command is never sent again, unless it has an idempotency key (RULE: reads and
+ * retries): if there is no answer, its outcome is unknown. */
+static void forward(struct node *node, struct op *op)
+{
+    op->write.forwarded = (struct forwarded) { node->leader, ++node->next_request };
+    struct frame frame = { .type = FRAME_FORWARD, .request = op->write.forwarded.request };
+    frame.forward.timeout_ms = op_time_left(op, node_now(node));
+    frame.forward.term = node->term;
+    frame.forward.trace = op->write.trace;
+    frame.forward.command = blob_slice(op->write.command);
+    TAILQ_INSERT_TAIL(&node->writes->forwarded, op, link);
+    node->stats.forwarded_out++;
+    peers_send(node, node->leader, LANE_BULK, false, &frame);
+}
+
+void writes_logged(struct node *node)
+{
+    uint64_t now_us = node_now_us(node);
+    struct op *op = TAILQ_LAST(&node->writes->proposed, op_list);
+    for (; op != NULL && op->write.timing.log_us == 0; op = TAILQ_PREV(op, op_list, link))
+        if (op->write.proposed.index <= node->durable)
+            op->write.timing.log_us = now_us > op->write.since_us ? now_us - op->write.since_us : 1;
+}
+
+/* This node leads: it answers keepalives itself. */
+static void keep_leases(struct node *node)
+{
+    for (struct op *op; (op = op_list_pop(&node->writes->queues[KEEPALIVES])) != NULL;) {
+        node->n_writes--;
+        node->writes_bytes -= op->write.command->size;
+        leases_keep(node, op);
+    }
+}
+
+static bool wide_is_due(const struct node *node, enum width width)
+{
+    const struct writes *w = node->writes;
+    const struct op *next = TAILQ_FIRST(&w->queues[width]);
+    if (next == NULL)
+        return false;
+    for (int i = 0; i < NOT_WIDE; i++) /* or its pause would include the time of the other kind */
+        if (statemachine_applied(node->sm) < w->wide[i].index)
+            return false;
+    return wide_pause_is_over(&w->wide[width].pause, next->write.since_us, node_now_us(node));
+}
+
+static bool batch_is_due(struct node *node)
+{
+    struct writes *w = node->writes;
+    if (TAILQ_EMPTY(&w->queues[GATHERING]))
+        return false;
+    if (node->n_writes > RAFT_BATCH_MAX || node->writes_bytes > SMALL_BATCH_BYTES)
+        return true;
+    w->waits_for_more = batching_wait(&w->batching, log_writer_us(node), node_now_us(node));
+    return !w->waits_for_more;
+}
+
+uint64_t writes_deadline(const struct node *node)
+{
+    const struct writes *w = node->writes;
+    return w->waits_for_more ? w->batching.until_us / 1000 + 1 : UINT64_MAX;
+}
+
+static void refuse_queue(struct node *node, int queue, enum err err)
+{
+    for (struct op *op; (op = op_list_pop(&node->writes->queues[queue])) != NULL;)
+        done(node, op, err, OUTCOME_NOT_APPLIED);
+}
+
+static void lead(struct node *node)
+{
+    struct op_list *waiting = &node->writes->queues[NOT_ADMITTED];
+    keep_leases(node);
+    for (int i = 0; i < ADMISSIONS_PER_TURN && !TAILQ_EMPTY(waiting); i++)
+        admit(node, op_list_pop(waiting));
+    if (!TAILQ_EMPTY(waiting))
+        node_wake(node);
+    for (int i = 0; i < NOT_WIDE && node->stopping; i++) /* they would delay the handover */
+        refuse_queue(node, i, ERR_SHUTTING_DOWN);
+    /* Group commit: while the log writes, proposals gather, and the next batch takes them all. */
+    if (node->n_log_writes > 0 || statemachine_unsaved_bytes(node->sm) >= node->config.cache_bytes)
+        return;
+    if (wide_is_due(node, WIDE_IN_READS))
+        propose(node, WIDE_IN_READS);
+    else if (wide_is_due(node, WIDE_IN_RESULTS))
+        propose(node, WIDE_IN_RESULTS);
+    else if (batch_is_due(node))
+        propose(node, NOT_WIDE);
+}
+
+void writes_run(struct node *node)
+{
+    struct writes *w = node->writes;
+    w->waits_for_more = false;
+    if (node->role == RAFT_LEADER) {
+        lead(node);
+        return;
+    }
+    const struct peer *leader = peers_find(node, node->leader);
+    if (leader == NULL || leader->silent || node_now(node) < w->hold_ms)
+        return; /* its successor will be known soon */
+    if (configs_is_leaving(node)) /* the leader ignores it; soon it knows that it is removed */
+        return;
+    struct op_list batch;
+    TAILQ_INIT(&batch);
+    for (int i = 0; i < QUEUES; i++)
+        TAILQ_CONCAT(&batch, &w->queues[i], link);
+    for (struct op *op; (op = op_list_pop(&batch)) != NULL;) {
+        if (op->write.local_only)
+            done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
+        else
+            forward(node, op);
+    }
+}
+
+bool writes_are_proposed(const struct node *node)
+{
+    const struct op_list *queues = node->writes->queues;
+    return TAILQ_EMPTY(&queues[GATHERING]) && TAILQ_EMPTY(&queues[NOT_ADMITTED]);
+}
+
+/* ---- the end of a write */
+
+/* Retries in a later turn, so that two nodes that disagree about the leader do not bounce a write
+ * back and forth. */
+static void retry(struct node *node, struct op *op)
+{
+    if (node->stopping || node->removed || op->write.local_only)
+        done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
+    else
+        defer(node, op);
+}
+
+static void answer(struct node *node, struct op *op, const struct command_result *result)
+{
+    if (node_is_doubted(node)) { /* other nodes may have a different result */
+        done(node, op, ERR_STATE_DIFFERS, OUTCOME_UNKNOWN);
+        return;
+    }
+    uint64_t committed_us = node->committed_us;
+    if (committed_us > op->write.since_us) {
+        op->write.timing.replicate_us = committed_us - op->write.since_us;
+        histogram_add(&node->stats.replicate_us, op->write.timing.replicate_us);
+    }
+    op_set_write_result(op, result);
+    done(node, op, result->err, result->err == OK ? OUTCOME_APPLIED : OUTCOME_NOT_APPLIED);
+    histogram_add(&node->stats.answer_us, node_now_us(node) - committed_us);
+}
+
+/* The entry at `index` had this term and result.  Result NULL: a snapshot took the place of all
+ * entries up to there, and their results are not known here. */
+static void settle(struct node *node, raft_index index, raft_term term,
+                   const struct command_result *result)
+{
+    struct op_list *proposed = &node->writes->proposed;
+    struct op *op;
+    while ((op = TAILQ_FIRST(proposed)) != NULL && op->write.proposed.index <= index) {
+        TAILQ_REMOVE(proposed, op, link);
+        if (result == NULL)
+            done(node, op, ERR_TIMEOUT, OUTCOME_UNKNOWN);
+        else if (op->write.proposed.index == index && op->write.proposed.term == term)
+            answer(node, op, result);
+        else
+            retry(node, op);
+    }
+}
+
+void writes_applied(struct node *node, const struct record *record,
+                    const struct command_result *result)
+{
+    struct writes *w = node->writes;
+    settle(node, record->index, record->term, result);
+    for (int i = 0; i < NOT_WIDE; i++) /* with the time that writing a large answer took */
+        if (w->wide[i].index == record->index)
+            wide_pause_begin(&w->wide[i].pause, result, w->wide[i].proposed_us, node->committed_us,
+                             node_now_us(node));
+}
+
+void writes_jumped(struct node *node, raft_index index)
+{
+    settle(node, index, 0, NULL);
+}
+
+/* ---- answers of the leader */
+
+/* Takes the op with this request off the list; NULL: it has ended meanwhile. */
+static struct op *take_forwarded(struct node *node, raft_id to, uint64_t request)
+{
+    struct op *op;
+    TAILQ_FOREACH (op, &node->writes->forwarded, link)
+        if (op->write.forwarded.request == request && op->write.forwarded.leader == to)
+            break;
+    if (op != NULL)
+        TAILQ_REMOVE(&node->writes->forwarded, op, link);
+    return op;
+}
+
+void writes_on_unsent(struct node *node, raft_id to, uint64_t request)
+{
+    struct op *op = take_forwarded(node, to, request);
+    if (op != NULL)
+        retry(node, op);
+}
+
+void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
+{
+    static struct kv_result results[BATCH_OPS_MAX];
+    struct command_result result;
+    enum err err = frame->forward_reply.err;
+    enum outcome outcome = frame->forward_reply.outcome;
+    struct op *op = take_forwarded(node, from, frame->request);
+    if (op == NULL)
+        return;
+    if (err == ERR_SHUTTING_DOWN && from == node->leader)
+        node->writes->hold_ms = node_now(node) + node->config.election_min_ms;
+    if ((err == ERR_NO_LEADER || err == ERR_SHUTTING_DOWN) && outcome == OUTCOME_NOT_APPLIED) {
+        retry(node, op);
+        return;
+    }
+    if (frame->forward_reply.result.size > 0) {
+        if (result_decode(frame->forward_reply.result, results, &result) == OK) {
+            op_set_write_result(op, &result);
+            err = result.err;
+        } else {
+            err = ERR_INTERNAL;
+            outcome = OUTCOME_UNKNOWN;
+        }
+    }
+    if (err != OK && outcome == OUTCOME_APPLIED) /* only a faulty leader says both */
+        outcome = OUTCOME_UNKNOWN;
+    done(node, op, err, outcome);
+}
+
+/* A write with an idempotency key is sent again to the next leader.  Its client sent it once, and
+ * may acknowledge the key as soon as it has the answer.  So the first copy must not enter the log
+ * after the second: a leader proposes a forwarded copy in the term that it names, or never. */
+static bool is_outdated(const struct node *node, const struct op *op)
+{
+    return (op->write.only_term != 0 && op->write.only_term != node->term) ||
+           (op->write.local_only && command_is_idempotent(blob_slice(op->write.command)));
+}
+
+static void resend_repeatable(struct node *node)
+{
+    struct writes *w = node->writes;
+    struct op *op, *next;
+    TAILQ_FOREACH_SAFE (op, &w->forwarded, link, next) {
+        if (node->leader == 0 || op->write.forwarded.leader == node->leader ||
+            !command_is_idempotent(blob_slice(op->write.command)))
+            continue;
+        TAILQ_REMOVE(&w->forwarded, op, link);
+        defer(node, op);
+        op->write.resent = true;
+        node_wake(node);
+    }
+}
+
+static void drop_outdated(struct node *node, struct op_list *queue)
+{
+    struct op *op, *next;
+    TAILQ_FOREACH_SAFE (op, queue, link, next) {
+        if (!is_outdated(node, op))
+            continue;
+        TAILQ_REMOVE(queue, op, link);
+        done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
+    }
+}
+
+/* The old leader may still answer for a moment, but not later. */
+void writes_new_leader(struct node *node)
+{
+    for (int i = 0; i < NOT_WIDE; i++)
+        node->writes->wide[i].index = 0;
+    for (int i = 0; i < KEEPALIVES; i++)
+        drop_outdated(node, &node->writes->queues[i]);
+    resend_repeatable(node);
+    node->writes->hold_ms = 0;
+    node->writes->give_up_ms = node_now(node) + node->config.election_min_ms;
+}
+
+/* ---- giving up */
+
+/* What has not been proposed or sent is certainly not applied; the outcome of the others is
+ * unknown. */
+static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enum outcome outcome)
+{
+    struct op_list over;
+    enum err err = ERR_TIMEOUT;
+    if (node->stopping)
+        err = ERR_SHUTTING_DOWN;
+    else if (outcome == OUTCOME_NOT_APPLIED)
+        err = node->leader == 0 ? ERR_NO_LEADER : ERR_OVERLOADED;
+    op_list_expire(list, now_ms, outcome == OUTCOME_NOT_APPLIED, &over);
+    for (struct op *op; (op = op_list_pop(&over)) != NULL;)
+        done(node, op, err, outcome);
+}
+
+void writes_sweep(struct node *node, uint64_t now_ms)
+{
+    struct writes *w = node->writes;
+    struct op *op;
+    TAILQ_FOREACH (op, &w->forwarded, link)
+        if (now_ms >= w->give_up_ms && node->leader != 0 &&
+            op->write.forwarded.leader != node->leader)
+            op->deadline_ms = 0;
+    for (int i = 0; i < QUEUES; i++)
+        expire(node, &w->queues[i], now_ms, OUTCOME_NOT_APPLIED);
+    expire(node, &w->proposed, now_ms, OUTCOME_UNKNOWN);
+    expire(node, &w->forwarded, now_ms, OUTCOME_UNKNOWN);
+}
+
+void writes_refuse_all(struct node *node, enum err err)
+{
+    for (int i = 0; i < QUEUES; i++)
+        refuse_queue(node, i, err);
+}

@@ -1,0 +1,485 @@
+/* snapshot_fetch.c - a follower whose next entries the leader no longer has fetches the leader's
+ * state.
+ *
+ * It opens a snapshot, pulls it part by part into the snapshot store, has it verified, and tells
+ * the Raft core.  One fetch at a time; after any failure it restarts a little later, and the store
+ * keeps the parts already received of the same file (B54, B55).
+ *
+ * The order of the installation makes a crash harmless: the core agrees; one write of the log
+ * erases what the snapshot covers and says that it is to be installed; when that is durable the
+ * state store swaps; then the state machine is reopened.  From the first of these on nothing is
+ * applied or flushed (node->installing): what would be applied next is inside the snapshot.  The
+ * old state is read until the swap. */
+#include "snapshots.h"
+
+#include "../membership/configs.h"
+#include "../replication/raft_core.h"
+#include "../replication/log_writer.h"
+#include "../peers.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+enum {
+    PART_BYTES = 256 * 1024,  /* asked for at a time, unless configured */
+    WINDOW = 8,               /* parts asked for and not yet stored */
+    /* in election timeouts: */
+    ASK_TIMEOUTS = 4,         /* before a request is retried */
+    LOST_TIMEOUTS = 10,       /* without progress before the fetch restarts */
+    LEFT_TIMEOUTS = 4,        /* the same, if the sender is not the current leader */
+    UNWANTED_TIMEOUTS = 10,   /* the leader no longer says that a snapshot is needed */
+    REST_MAX_TIMEOUTS = 8,    /* maximum of the exponential backoff after a failure */
+    REST_MIN_MS = 50,
+};
+
+struct fetch {
+    enum {
+        IDLE,
+        OPENING,    /* waiting for the sender to offer a snapshot */
+        BEGINNING,  /* the store checks how much it already has */
+        READING,
+        VERIFYING,
+        SAVING,     /* the log's write, so that a crash ends in the new state or the old one */
+        INSTALLING, /* the state store swaps */
+    } phase;
+    raft_id from;
+    uint32_t turn; /* 0: ask the leader; if it lacks space for a copy, each member in turn */
+    uint64_t request, file;
+    struct snapshot_info info;
+    uint64_t asked_ms;         /* when the last request was sent */
+    uint64_t moved_ms;         /* when there was progress last */
+    uint64_t wanted_ms;        /* when the core last asked for a snapshot */
+    uint64_t rest_ms, next_ms; /* after a failure: how long, until when */
+    uint64_t begun_ms;
+    bool has_configuration;
+    struct configuration configuration;
+    uint64_t stored;           /* bytes of the file written so far */
+    uint64_t damaged;          /* checksum of the last that was found damaged; 0: none */
+    struct slot {              /* the parts that follow */
+        uint64_t asked_ms;     /* 0: not yet */
+        struct blob *bytes;    /* NULL: not here yet */
+    } window[WINDOW];
+    struct snapshot_job job;
+    bool job_out;
+    raft_ticket ticket;        /* SAVING: of the log's write */
+};
+
+void fetch_start(struct node *node)
+{
+    node->fetch = memory_new(sizeof *node->fetch);
+}
+
+static uint64_t timeouts(const struct node *node, uint32_t n)
+{
+    return n * (uint64_t)node->config.election_max_ms;
+}
+
+static uint32_t part_size(const struct node *node)
+{
+    return node->config.snapshot_part > 0 ? node->config.snapshot_part : PART_BYTES;
+}
+
+/* ---- aborting and restarting */
+
+static void forget_window(struct fetch *fetch)
+{
+    for (int i = 0; i < WINDOW; i++)
+        blob_unref(fetch->window[i].bytes);
+    memset(fetch->window, 0, sizeof fetch->window);
+}
+
+static void reset(struct node *node)
+{
+    forget_window(node->fetch);
+    node->fetch->phase = IDLE;
+    node->fetch->request = node->fetch->file = 0;
+}
+
+static void rest(struct node *node)
+{
+    struct fetch *fetch = node->fetch;
+    reset(node);
+    fetch->rest_ms = least(2 * fetch->rest_ms + REST_MIN_MS, timeouts(node, REST_MAX_TIMEOUTS));
+    fetch->next_ms = node_now(node) + fetch->rest_ms;
+}
+
+/* Any member's snapshot will do if the leader's log continues from it.  The leader has a turn of
+ * its own, because this node's configuration may be too old to list it. */
+static raft_id choose_sender(const struct node *node)
+{
+    const struct raft_members *members = &configs_current(node)->members;
+    uint32_t turn = node->fetch->turn % (members->n + 1);
+    raft_id id = turn > 0 ? members->at[turn - 1].id : node->leader;
+    return id != node->config.identity.id ? id : node->leader;
+}
+
+static void ask_open(struct node *node)
+{
+    struct fetch *fetch = node->fetch;
+    raft_id sender = choose_sender(node);
+    if (sender != 0 && sender != node->config.identity.id)
+        fetch->from = sender;
+    fetch->request = ++node->next_request;
+    fetch->asked_ms = node_now(node);
+    struct frame frame = { .type = FRAME_SNAPSHOT_OPEN, .request = fetch->request };
+    frame.snapshot_open.applied = statemachine_applied(node->sm);
+    frame.snapshot_open.damaged = fetch->damaged;
+    peers_send(node, fetch->from, LANE_CONTROL, false, &frame);
+}
+
+static void open_anew(struct node *node)
+{
+    struct fetch *fetch = node->fetch;
+    reset(node);
+    fetch->phase = OPENING;
+    fetch->moved_ms = node_now(node);
+    ask_open(node);
+}
+
+void fetch_wanted(struct node *node)
+{
+    struct fetch *fetch = node->fetch;
+    uint64_t now = node_now(node);
+    if (node->snapshots == NULL || node->leader == 0 || node->leader == node->config.identity.id)
+        return;
+    fetch->wanted_ms = now;
+    if (fetch->phase != IDLE || fetch->job_out || now < fetch->next_ms)
+        return;
+    fetch->from = node->leader;
+    fetch->turn = 0;
+    fetch->begun_ms = now;
+    log_info("needs a snapshot", "leader=%016" PRIx64 " applied=%" PRIu64, node->leader,
+             statemachine_applied(node->sm));
+    open_anew(node);
+}
+
+/* ---- the store */
+
+static void submit(struct node *node, struct snapshot_job job)
+{
+    struct fetch *fetch = node->fetch;
+    ASSERT(!fetch->job_out);
+    fetch->job = job;
+    fetch->job_out = true;
+    node->snapshots->ops->submit(node->snapshots, &fetch->job);
+}
+
+static void store_next(struct node *node)
+{
+    struct fetch *fetch = node->fetch;
+    if (fetch->phase != READING || fetch->job_out)
+        return;
+    if (fetch->stored == fetch->info.size) {
+        fetch->phase = VERIFYING;
+        fetch->asked_ms = node_now(node);
+        submit(node, (struct snapshot_job) { .type = SNAPSHOT_VERIFY,
+                                             .info = fetch->info,
+                                             .checks = &node_state_checks });
+        return;
+    }
+    struct blob *next = fetch->window[0].bytes;
+    if (next != NULL)
+        submit(node, (struct snapshot_job){ .type = SNAPSHOT_WRITE,
+                                             .info = fetch->info,
+                                             .offset = fetch->stored,
+                                             .size = next->size,
+                                             .bytes = blob_ref(next) });
+}
+
+/* ---- requests and replies */
+
+static void ask_part(struct node *node, uint64_t offset, uint64_t size)
+{
+    struct fetch *fetch = node->fetch;
+    struct frame frame = { .type = FRAME_SNAPSHOT_READ, .request = ++node->next_request };
+    frame.snapshot_read.file = fetch->file;
+    frame.snapshot_read.offset = offset;
+    frame.snapshot_read.size = (uint32_t)size;
+    fetch->asked_ms = node_now(node);
+    peers_send(node, fetch->from, LANE_BULK, true, &frame);
+}
+
+static void ask_parts(struct node *node)
+{
+    struct fetch *fetch = node->fetch;
+    uint64_t now = node_now(node), offset = fetch->stored;
+    for (int i = 0; i < WINDOW && offset < fetch->info.size; i++, offset += part_size(node)) {
+        struct slot *slot = &fetch->window[i];
+        bool asked = slot->asked_ms != 0;
+        if (slot->bytes != NULL || (asked && now < slot->asked_ms + timeouts(node, ASK_TIMEOUTS)))
+            continue;
+        node->stats.snapshot_parts_repeated += asked;
+        slot->asked_ms = now;
+        ask_part(node, offset, least(part_size(node), fetch->info.size - offset));
+    }
+}
+
+void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *frame)
+{
+    struct fetch *fetch = node->fetch;
+    if (fetch->phase != OPENING || fetch->from != from || frame->request != fetch->request ||
+        fetch->job_out)
+        return;
+    uint64_t now = node_now(node);
+    if (frame->snapshot_open_reply.file == 0) {
+        /* Adjust asked_ms so that the retry is due after `wait`. */
+        uint64_t late = timeouts(node, ASK_TIMEOUTS);
+        uint64_t wait = least(frame->snapshot_open_reply.wait_ms, late);
+        fetch->turn += frame->snapshot_open_reply.wait_ms >= SNAPSHOT_NO_SPACE_MS;
+        fetch->moved_ms = now + wait; /* the next sender gets a full timeout */
+        fetch->asked_ms = now - (late - wait);
+        return;
+    }
+    if (frame->snapshot_open_reply.info.index <= statemachine_applied(node->sm)) {
+        rest(node);
+        return;
+    }
+    struct slice bytes = frame->snapshot_open_reply.configuration;
+    fetch->has_configuration = bytes.size > 0;
+    if (fetch->has_configuration && configuration_decode(bytes, &fetch->configuration) != OK) {
+        rest(node);
+        return;
+    }
+    fetch->file = frame->snapshot_open_reply.file;
+    fetch->info = frame->snapshot_open_reply.info;
+    fetch->phase = BEGINNING;
+    fetch->moved_ms = now;
+    submit(node, (struct snapshot_job){ .type = SNAPSHOT_BEGIN, .info = fetch->info });
+}
+
+void fetch_on_part(struct node *node, raft_id from, const struct frame *frame)
+{
+    struct fetch *fetch = node->fetch;
+    if (fetch->phase != READING || fetch->from != from ||
+        frame->snapshot_part.file != fetch->file)
+        return;
+    struct slice bytes = frame->snapshot_part.bytes;
+    if (bytes.size == 0) { /* the sender dropped the file or restarted */
+        open_anew(node);
+        return;
+    }
+    uint64_t ahead = frame->snapshot_part.offset - fetch->stored, place = ahead / part_size(node);
+    if (frame->snapshot_part.offset < fetch->stored || ahead % part_size(node) != 0 ||
+        place >= WINDOW || fetch->window[place].bytes != NULL ||
+        frame->snapshot_part.total != fetch->info.size ||
+        bytes.size != least(part_size(node), fetch->info.size - frame->snapshot_part.offset))
+        return;
+    fetch->window[place].bytes = blob_copy(bytes);
+    fetch->moved_ms = node_now(node);
+    node->stats.snapshot_parts_in++;
+    node->stats.snapshot_bytes_in += bytes.size;
+    store_next(node);
+}
+
+/* ---- completions */
+
+static void on_begun(struct node *node, const struct snapshot_job *job)
+{
+    struct fetch *fetch = node->fetch;
+    if (job->err != OK || job->offset > fetch->info.size) {
+        log_warn("a snapshot cannot be stored", "err=%s", err_name(job->err));
+        rest(node);
+        return;
+    }
+    node->stats.snapshots_resumed += job->offset > 0;
+    log_info("fetching a snapshot",
+             "from=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64 " already_here=%" PRIu64,
+             fetch->from, fetch->info.index, fetch->info.size, job->offset);
+    fetch->phase = READING;
+    fetch->stored = job->offset;
+    fetch->moved_ms = node_now(node);
+    ask_parts(node);
+    store_next(node);
+}
+
+static void on_written(struct node *node, const struct snapshot_job *job)
+{
+    struct fetch *fetch = node->fetch;
+    if (job->err != OK) {
+        log_warn("a part of a snapshot cannot be stored", "err=%s", err_name(job->err));
+        rest(node);
+        return;
+    }
+    fetch->stored += job->size;
+    blob_unref(fetch->window[0].bytes);
+    memmove(fetch->window, fetch->window + 1, sizeof fetch->window - sizeof fetch->window[0]);
+    fetch->window[WINDOW - 1] = (struct slot){ 0 };
+    ask_parts(node);
+    store_next(node);
+}
+
+/* The core accepts the snapshot unless it already has those entries. */
+static void offer_to_core(struct node *node)
+{
+    struct fetch *fetch = node->fetch;
+    const struct configuration *configuration =
+        fetch->has_configuration ? &fetch->configuration : NULL;
+    const struct raft_members members =
+        configuration != NULL ? configuration->members : *raft_members(node->raft, NULL, NULL);
+    struct raft_event event = { .type = RAFT_INSTALLED };
+    event.installed.last = fetch->info.index;
+    event.installed.last_term = fetch->info.term;
+    event.installed.members = &members;
+    if (fetch->info.index > statemachine_applied(node->sm) &&
+        fetch->info.revision >= statemachine_revision(node->sm) &&
+        core_step(node, &event, &(struct source){ .configuration = configuration }) == RAFT_OK &&
+        core_last_ticket(node) != 0) {
+        fetch->ticket = core_last_ticket(node);
+        fetch->phase = SAVING;
+        fetch->asked_ms = node_now(node);
+        node->installing = true;
+        return;
+    }
+    log_info("a fetched snapshot is no longer needed", "index=%" PRIu64, fetch->info.index);
+    rest(node);
+    submit(node, (struct snapshot_job){ .type = SNAPSHOT_ABORT });
+}
+
+static void on_verified(struct node *node, const struct snapshot_job *job)
+{
+    struct fetch *fetch = node->fetch;
+    if (job->err == OK) {
+        offer_to_core(node);
+        return;
+    }
+    log_error("a fetched snapshot is damaged and was dropped", "from=%016" PRIx64 " index=%" PRIu64
+              " err=%s", fetch->from, fetch->info.index, err_name(job->err));
+    node->stats.snapshots_damaged++;
+    if (job->err == ERR_CORRUPT)
+        fetch->damaged = fetch->info.checksum;
+    rest(node);
+}
+
+void fetch_done(struct node *node, struct snapshot_job *job)
+{
+    struct fetch *fetch = node->fetch;
+    ASSERT(job == &fetch->job && fetch->job_out);
+    fetch->job_out = false;
+    node_wake(node);
+    /* It may have been given up while the store was busy with it. */
+    if (job->type == SNAPSHOT_BEGIN && fetch->phase == BEGINNING)
+        on_begun(node, job);
+    else if (job->type == SNAPSHOT_WRITE && fetch->phase == READING &&
+             job->offset == fetch->stored)
+        on_written(node, job);
+    else if (job->type == SNAPSHOT_VERIFY && fetch->phase == VERIFYING)
+        on_verified(node, job);
+}
+
+/* ---- turns */
+
+/* Requests one byte periodically, so that the sender keeps the entries after the snapshot. */
+static void stay_in_touch(struct node *node, uint64_t now)
+{
+    if (now >= node->fetch->asked_ms + timeouts(node, ASK_TIMEOUTS))
+        ask_part(node, 0, 1);
+}
+
+static bool is_needless(const struct node *node, uint64_t now)
+{
+    const struct fetch *fetch = node->fetch;
+    return node->role == RAFT_LEADER ||
+           (fetch->phase == READING && fetch->info.index <= node->commit) ||
+           (fetch->phase == OPENING &&
+            now >= fetch->wanted_ms + timeouts(node, UNWANTED_TIMEOUTS));
+}
+
+static uint64_t patience(const struct node *node)
+{
+    bool left = node->leader != 0 && node->leader != node->fetch->from;
+    return timeouts(node, left ? LEFT_TIMEOUTS : LOST_TIMEOUTS);
+}
+
+void fetch_run(struct node *node)
+{
+    struct fetch *fetch = node->fetch;
+    uint64_t now = node_now(node);
+    if (fetch->phase == VERIFYING || fetch->phase >= SAVING) {
+        stay_in_touch(node, now);
+        return;
+    }
+    if ((fetch->phase != OPENING && fetch->phase != READING) || node->stopping)
+        return;
+    if (is_needless(node, now)) {
+        log_info("no longer needs a snapshot", "applied=%" PRIu64, statemachine_applied(node->sm));
+        reset(node);
+    } else if (now >= fetch->moved_ms + patience(node)) {
+        fetch->turn += fetch->phase == OPENING && fetch->turn > 0;
+        open_anew(node);
+    } else if (fetch->phase == READING) {
+        ask_parts(node);
+    } else if (now >= fetch->asked_ms + timeouts(node, ASK_TIMEOUTS)) {
+        ask_open(node);
+    }
+}
+
+uint64_t fetch_deadline(const struct node *node)
+{
+    const struct fetch *fetch = node->fetch;
+    uint64_t late = timeouts(node, ASK_TIMEOUTS);
+    if (fetch->phase == IDLE || fetch->phase == BEGINNING || node->stopping)
+        return UINT64_MAX;
+    if (fetch->phase != READING)
+        return fetch->asked_ms + late;
+    uint64_t due = fetch->moved_ms + patience(node);
+    for (int i = 0; i < WINDOW; i++) {
+        const struct slot *slot = &fetch->window[i];
+        if (slot->asked_ms != 0 && slot->bytes == NULL)
+            due = least(due, slot->asked_ms + late);
+    }
+    return due;
+}
+
+bool fetch_begins_install(struct node *node)
+{
+    struct fetch *fetch = node->fetch;
+    if (fetch->phase != SAVING || fetch->ticket > node->durable_ticket)
+        return false;
+    fetch->phase = INSTALLING;
+    return true;
+}
+
+void fetch_installed(struct node *node)
+{
+    struct fetch *fetch = node->fetch;
+    uint64_t revision = statemachine_revision(node->sm);
+    statemachine_free(node->sm);
+    node->sm = NULL;
+    enum err err = statemachine_new(node->state, &node->sm);
+    if (err != OK || statemachine_applied(node->sm) != fetch->info.index ||
+        statemachine_revision(node->sm) < revision)
+        panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
+              "the installed snapshot cannot be read: %s; stopping and leaving the data "
+              "untouched; replace this member with a new one on an empty --data-dir",
+              err != OK ? err_text(err) : "it differs from what was verified");
+    uint64_t ms = node_now(node) - fetch->begun_ms;
+    node->stats.snapshots_installed++;
+    node->stats.snapshot_ms += ms;
+    log_info("installed a snapshot", "from=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64
+             " ms=%" PRIu64 " revision=%" PRIu64, fetch->from, fetch->info.index, fetch->info.size,
+             ms, statemachine_revision(node->sm));
+    node->installing = false;
+    fetch->rest_ms = fetch->next_ms = 0;
+    reset(node);
+}
+
+void fetch_status(const struct node *node, struct node_status *out)
+{
+    const struct fetch *fetch = node->fetch;
+    out->fetching = fetch->phase != IDLE;
+    if (fetch->phase < READING)
+        return;
+    out->fetch_bytes = fetch->stored;
+    out->fetch_size = fetch->info.size;
+}
+
+raft_id fetch_sender(const struct node *node)
+{
+    return node->fetch->phase != IDLE ? node->fetch->from : 0;
+}
+
+void fetch_end(struct node *node)
+{
+    forget_window(node->fetch); /* what a job holds was the store's to drop */
+    free(node->fetch);
+}

@@ -1,0 +1,74 @@
+/* discover.h - finding the other nodes by a name, and agreeing on the set that begins a cluster.
+ *
+ * What a node does is decided by one function without I/O, discovery_decide, once a round.  In a
+ * round the name is looked up, and every address found is sent GET /raft/whois on the raft port.
+ * discover_rules.c has the rules, and the proof that they cannot lead to two clusters. */
+#ifndef SERVER_BOOTSTRAP_DISCOVER_H
+#define SERVER_BOOTSTRAP_DISCOVER_H
+
+#include <holdfast/values.h>
+
+enum { CONTACTS_MAX = 32 };
+
+/* Addresses of possible nodes: IP:port, sorted, without duplicates. */
+struct contacts {
+    uint32_t n;
+    uint32_t total; /* found; more than n only where that is CONTACTS_MAX */
+    char at[CONTACTS_MAX][ADDRESS_MAX + 1];
+};
+
+/* Asks DNS; may take seconds.  `server` is IP:port, or "" for those of resolv.conf.  A name that is
+ * not there, or not yet, is found at no address.  False with a sentence in `why` (WHY_MAX bytes):
+ * DNS could not be asked. */
+bool discover_look_up(const struct discover_source *source, const char *server,
+                      struct contacts *out, char *why);
+
+enum response_kind {
+    ANSWER_NONE,   /* none, or not that of a Holdfast node */
+    ANSWER_WAITS,  /* a node that belongs to no cluster yet; also this node itself */
+    ANSWER_MEMBER, /* a node with a data directory */
+};
+
+struct answer {
+    enum response_kind kind;
+    char contact[ADDRESS_MAX + 1];   /* the address that was asked */
+    char raft_addr[ADDRESS_MAX + 1]; /* its --raft-addr */
+    uint64_t nonce;                  /* of a waiting node: random, per process */
+    uint64_t cluster;                /* a member's */
+    uint32_t expect;                 /* of a waiting node: its --expect, or 0 */
+    struct address_list set; /* a waiting node is ready for it; a member's cluster began with it */
+    bool vacant; /* of a member: this node is one of the first members and has never started */
+};
+
+enum { ANSWERS_MAX = 2 * CONTACTS_MAX };
+
+/* One round.  All answers were asked for after the judgement of the round before. */
+struct round {
+    struct contacts seen;
+    uint32_t n;
+    struct answer answers[ANSWERS_MAX];
+};
+
+/* What a node that waits remembers from round to round. */
+struct discovery {
+    const char *raft_addr;
+    uint64_t nonce;
+    uint32_t expect;           /* 0: joins only */
+    struct address_list ready; /* announced to all that ask; n = 0: none */
+    struct address_list left;  /* announced before; others may still rely on it */
+    struct contacts before;    /* of the last round */
+    bool looked_before;
+    struct contacts known; /* where the nodes of `ready` and `left` were met */
+};
+
+enum discovery_verdict {
+    DISCOVERY_WAIT,  /* for what `why` says */
+    DISCOVERY_BEGIN, /* with discovery->ready as the first members */
+    DISCOVERY_JOIN,  /* the cluster of any node that answered as a member */
+};
+
+/* `why` has WHY_MAX bytes, and is always set. */
+enum discovery_verdict discovery_decide(struct discovery *discovery, const struct round *round,
+                                       char *why);
+
+#endif

@@ -1,0 +1,285 @@
+/* discover_rules.c - decides whether a node without a data directory bootstraps, joins or waits.
+ *
+ * A node is *waiting*, *ready* for a set of raft addresses, or permanently a member (it then has a
+ * data directory).  It reports this state on request.
+ *
+ *   1. It becomes ready for a set S of N = --expect nodes, itself included, when two consecutive
+ *      lookups return the same N addresses and all of them report that they are waiting.  It also
+ *      does, regardless of DNS, when a member reports that its cluster began with S and that this
+ *      node never started.
+ *   2. It bootstraps with S when it is ready for S and, in a round that began after that, every
+ *      other node of S reports being ready for S or a member of a cluster that began with S.
+ *   3. To switch to another set or to join, it first stops being ready for S.  It then waits until
+ *      enough nodes of S, itself included, report being neither ready for S nor members of it, so
+ *      that the rest is not a majority of S.
+ *
+ * So two clusters with a node in common never both become live.  A cluster's id is the hash of its
+ * initial set, nodes of different clusters refuse each other, and each node creates one directory.
+ * A set is live only once a majority of it has bootstrapped.  Suppose S and T share node X.  By 2,
+ * X was ready for both, say for S first.  By 3, after X stopped, it heard from a set M that
+ * intersects every majority of S that they were not ready for S.  For S to become live, a node of M
+ * must bootstrap with it later.  That node must become ready again and then ask X (2), which is not
+ * ready.  If X returns to S, the same argument applies to T.
+ *
+ * If a set can no longer be agreed on, because one of its nodes is permanently gone, nodes leave it
+ * by 3 when DNS returns the next one.  Limitations: a restarted process forgets what it was ready
+ * for, and two DNS names, or two views of one, without a common node form two clusters. */
+#include "discover.h"
+
+#include <holdfast/text.h>
+#include <holdfast/wire.h>
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- sets */
+
+static bool has(const struct address_list *set, const char *address)
+{
+    for (uint32_t i = 0; i < set->n; i++)
+        if (strcmp(set->at[i], address) == 0)
+            return true;
+    return false;
+}
+
+static bool same(const struct address_list *a, const struct address_list *b)
+{
+    if (a->n != b->n)
+        return false;
+    for (uint32_t i = 0; i < a->n; i++)
+        if (!has(b, a->at[i]))
+            return false;
+    return true;
+}
+
+static bool same_contacts(const struct contacts *a, const struct contacts *b)
+{
+    if (a->n != b->n || a->total != b->total)
+        return false;
+    for (uint32_t i = 0; i < a->n; i++)
+        if (strcmp(a->at[i], b->at[i]) != 0)
+            return false;
+    return true;
+}
+
+static bool is_self(const struct discovery *discovery, const struct answer *answer)
+{
+    return answer->kind == ANSWER_WAITS && answer->nonce == discovery->nonce;
+}
+
+/* Ready for this set, or a member of the cluster that began with it. */
+static bool stands_by(const struct answer *answer, const struct address_list *set)
+{
+    raft_id ids[MEMBERS_MAX];
+    if (answer->kind == ANSWER_NONE || !same(&answer->set, set) || set->n > VOTERS_MAX)
+        return false;
+    for (uint32_t i = 0; i < set->n; i++)
+        ids[i] = id_of_address(set->at[i]);
+    return answer->kind == ANSWER_WAITS || answer->cluster == cluster_id_of(ids, set->n);
+}
+
+/* The answer of the node with this address; NULL: there is none. */
+static const struct answer *answer_of(const struct round *round, const char *raft_addr)
+{
+    for (uint32_t i = 0; i < round->n; i++)
+        if (round->answers[i].kind != ANSWER_NONE &&
+            strcmp(round->answers[i].raft_addr, raft_addr) == 0)
+            return &round->answers[i];
+    return NULL;
+}
+
+static const struct answer *answer_at(const struct round *round, const char *contact)
+{
+    for (uint32_t i = 0; i < round->n; i++)
+        if (strcmp(round->answers[i].contact, contact) == 0)
+            return &round->answers[i];
+    return NULL;
+}
+
+/* ---- rule 2 */
+
+static bool all_stand_by(const struct discovery *discovery, const struct round *round, char *why)
+{
+    const struct address_list *set = &discovery->ready;
+    for (uint32_t i = 0; i < set->n; i++) {
+        if (strcmp(set->at[i], discovery->raft_addr) == 0)
+            continue;
+        const struct answer *answer = answer_of(round, set->at[i]);
+        if (answer != NULL && stands_by(answer, set))
+            continue;
+        return reject(why, "ready to form a cluster of %u; %s %s", set->n, set->at[i],
+                      answer == NULL ? "does not answer"
+                                     : "is not ready for the same set of nodes yet");
+    }
+    return true;
+}
+
+/* ---- rule 3 */
+
+static bool is_free_of(const struct discovery *discovery, const struct round *round, char *why)
+{
+    const struct address_list *left = &discovery->left;
+    uint32_t free_nodes = 0;
+    for (uint32_t i = 0; i < left->n; i++) {
+        const struct answer *answer = answer_of(round, left->at[i]);
+        if (strcmp(left->at[i], discovery->raft_addr) == 0)
+            free_nodes++;
+        else if (answer != NULL && !same(&answer->set, left))
+            free_nodes++;
+    }
+    if (left->n == 0 || left->n - free_nodes < left->n / 2 + 1)
+        return true;
+    return reject(why,
+                  "this node was ready to form a cluster with others (%.200s ...) before DNS "
+                  "changed: too few of them confirm that it was not formed",
+                  left->at[0]);
+}
+
+/* ---- rule 1 */
+
+/* A member's cluster in which this node has a place that it never took: *out is set. */
+static bool is_awaited(const struct discovery *discovery, const struct round *round,
+                       struct address_list *out)
+{
+    out->n = 0;
+    for (uint32_t i = 0; i < round->n; i++) {
+        const struct answer *answer = &round->answers[i];
+        if (answer->kind != ANSWER_MEMBER || !has(&answer->set, discovery->raft_addr))
+            continue;
+        if (!answer->vacant)
+            return false;
+        if (out->n == 0 && stands_by(answer, &answer->set))
+            *out = answer->set;
+    }
+    return out->n > 0;
+}
+
+static bool any_member(const struct round *round)
+{
+    for (uint32_t i = 0; i < round->n; i++)
+        if (round->answers[i].kind == ANSWER_MEMBER)
+            return true;
+    return false;
+}
+
+/* All the addresses that DNS shows answer that they wait, and are N nodes. */
+static bool all_wait(const struct discovery *discovery, const struct round *round,
+                     struct address_list *out, char *why)
+{
+    bool self = false;
+    out->n = 0;
+    for (uint32_t i = 0; i < round->seen.n; i++) {
+        const char *contact = round->seen.at[i];
+        const struct answer *answer = answer_at(round, contact);
+        if (answer == NULL || answer->kind != ANSWER_WAITS)
+            return reject(why, "found %u addresses, as expected; %s does not answer yet",
+                          round->seen.n, contact);
+        if (has(out, answer->raft_addr))
+            return reject(why,
+                          "two of the addresses found belong to nodes with raft-addr %s; each "
+                          "node needs its own, reachable by the others",
+                          answer->raft_addr);
+        if (!is_self(discovery, answer) && answer->expect != discovery->expect)
+            return reject(why, "%s expects %u nodes, this one %u: start all with the same --expect",
+                          answer->raft_addr, answer->expect, discovery->expect);
+        self = self || is_self(discovery, answer);
+        memcpy(out->at[out->n++], answer->raft_addr, sizeof out->at[0]);
+    }
+    if (!self)
+        snprintf(why, WHY_MAX,
+                 "found %u addresses, but none belongs to this node (raft-addr %s)",
+                 round->seen.n, discovery->raft_addr);
+    qsort(out->at, out->n, sizeof out->at[0], text_compare);
+    return self;
+}
+
+/* The set to begin with; n = 0 and a sentence in `why`: there is none yet. */
+static void wanted_set(const struct discovery *discovery, const struct round *round, bool twice,
+                       struct address_list *out, char *why)
+{
+    uint32_t expect = discovery->expect;
+    out->n = 0;
+    if (expect == 0) {
+        snprintf(why, WHY_MAX,
+                 "no cluster member is among the %u addresses found; to create a new cluster, "
+                 "start its first nodes with --expect=N",
+                 round->seen.total);
+    } else if (round->seen.total > expect) {
+        snprintf(why, WHY_MAX,
+                 "found %u addresses, more than the %u expected: cannot decide which of them "
+                 "should form the cluster",
+                 round->seen.total, expect);
+    } else if (round->seen.total < expect) {
+        snprintf(why, WHY_MAX, "%u of %u expected addresses found", round->seen.total, expect);
+    } else if (!all_wait(discovery, round, out, why)) {
+        out->n = 0;
+    } else if (!twice) {
+        snprintf(why, WHY_MAX, "found %u addresses, as expected; repeating the lookup to confirm",
+                 expect);
+        out->n = 0;
+    }
+}
+
+/* ---- the whole */
+
+static void remember_contacts(struct discovery *discovery, const struct round *round)
+{
+    struct contacts *known = &discovery->known;
+    known->n = 0;
+    for (uint32_t i = 0; i < round->n && known->n < CONTACTS_MAX; i++) {
+        const struct answer *answer = &round->answers[i];
+        /* A node that misses a round is retried at its known address. */
+        bool silent = answer->kind == ANSWER_NONE && discovery->ready.n + discovery->left.n > 0;
+        if (silent || has(&discovery->ready, answer->raft_addr) ||
+            has(&discovery->left, answer->raft_addr))
+            memcpy(known->at[known->n++], answer->contact, sizeof known->at[0]);
+    }
+}
+
+static enum discovery_verdict decide(struct discovery *discovery, const struct round *round,
+                                     bool twice, char *why)
+{
+    struct address_list want = { .n = 0 };
+    struct address_list *ready = &discovery->ready, *left = &discovery->left;
+    if (ready->n > 0 && all_stand_by(discovery, round, why))
+        return DISCOVERY_BEGIN;
+    bool awaited = discovery->expect > 0 && is_awaited(discovery, round, &want);
+    bool joins = !awaited && any_member(round);
+    if (!awaited && !joins) {
+        char reason[WHY_MAX] = "";
+        wanted_set(discovery, round, twice, &want, reason);
+        if (want.n == 0 && ready->n == 0)
+            snprintf(why, WHY_MAX, "%s", reason);
+        if (want.n == 0)
+            return DISCOVERY_WAIT; /* what was promised stays so */
+    }
+    if (ready->n > 0 && !joins && same(ready, &want))
+        return DISCOVERY_WAIT;
+    if (ready->n > 0) {
+        *left = *ready;
+        ready->n = 0;
+        snprintf(why, WHY_MAX, "the set of nodes has changed");
+        return DISCOVERY_WAIT;
+    }
+    if ((joins || !same(left, &want)) && !is_free_of(discovery, round, why))
+        return DISCOVERY_WAIT;
+    left->n = 0;
+    if (joins)
+        return DISCOVERY_JOIN;
+    *ready = want;
+    snprintf(why, WHY_MAX, "ready to form a cluster of %u", ready->n);
+    return DISCOVERY_WAIT;
+}
+
+enum discovery_verdict discovery_decide(struct discovery *discovery, const struct round *round,
+                                       char *why)
+{
+    why[0] = '\0';
+    bool twice = discovery->looked_before && same_contacts(&discovery->before, &round->seen);
+    enum discovery_verdict verdict = decide(discovery, round, twice, why);
+    discovery->before = round->seen;
+    discovery->looked_before = true;
+    remember_contacts(discovery, round);
+    return verdict;
+}

@@ -1,0 +1,216 @@
+/* first_start.c - the identity of this node.  Every node computes the same first configuration from
+ * the raft addresses, without communication. */
+#include "../process.h"
+
+#include <holdfast/clock.h>
+
+#include <stdlib.h>
+#include <string.h>
+
+static int by_address(const void *a, const void *b)
+{
+    const struct node_peer *first = a, *second = b;
+    return strcmp(first->raft_addr, second->raft_addr);
+}
+
+static void add_member(struct node_config *config, const char *raft_addr)
+{
+    struct node_peer *member = &config->members[config->n_members++];
+    member->id = id_of_address(raft_addr);
+    memcpy(member->raft_addr, raft_addr, strlen(raft_addr) + 1);
+}
+
+static bool join_members(struct node_config *config, char *why)
+{
+    char *out = config->identity.members;
+    size_t used = 0;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        int printed = snprintf(out + used, META_TEXT_MAX - used, "%s%s", i > 0 ? "," : "",
+                               config->members[i].raft_addr);
+        if (printed < 0 || (size_t)printed >= META_TEXT_MAX - used)
+            return reject(why,
+                          "the members' raft addresses exceed %d bytes in total: use shorter "
+                          "names or IP addresses",
+                          META_TEXT_MAX - 1);
+        used += (size_t)printed;
+    }
+    return true;
+}
+
+static bool ids_differ(const struct node_config *config, char *why)
+{
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        for (uint32_t j = i + 1; j < config->n_members; j++) {
+            if (config->members[i].id == config->members[j].id)
+                return reject(why, "the addresses %s and %s give the same node id: change one",
+                              config->members[i].raft_addr, config->members[j].raft_addr);
+        }
+    }
+    return true;
+}
+
+void server_data_path(const struct options *options, char *out, size_t size)
+{
+    snprintf(out, size, "%s/%s", options->data_dir, options->id);
+}
+
+void server_tune(const struct options *options, struct node_config *config)
+{
+    config->linger_ms = (uint32_t)options->linger_ms;
+    config->degraded_after_ms = (uint32_t)options->degraded_after_ms;
+    config->flush_ms = (uint32_t)options->flush_ms;
+    config->log_keep = options->log_keep;
+    config->quota = options->quota;
+    config->snapshot_rate = options->snapshot_rate;
+    config->cache_bytes = options->cache_bytes;
+    config->history_bytes = options->history_bytes;
+    config->history_age_ms = options->history_age_ms;
+}
+
+static void take_settings(struct process *process)
+{
+    const struct options *options = &process->options;
+    struct node_config *config = &process->config;
+    memcpy(config->http_addr, options->http_addr, sizeof config->http_addr);
+    config->election_min_ms = (uint32_t)options->election.min_ms;
+    config->election_max_ms = (uint32_t)options->election.max_ms;
+    config->heartbeat_ms = (uint32_t)options->heartbeat_ms;
+    config->batch_entries = (uint32_t)options->batch_entries;
+    config->log_keep_bytes = LOG_KEEP_BYTES_MAX;
+    server_tune(options, config);
+    config->pre_vote = config->check_quorum = true;
+    random_bytes(&config->seed, sizeof config->seed);
+    random_bytes(config->secret, sizeof config->secret);
+}
+
+/* The addresses stored in the directory: the node may have crashed before it stored a
+ * configuration.  A node that joined asks them again; for a node that began the cluster they are
+ * the first members. */
+static void use_stored_members(struct process *process)
+{
+    struct identity *identity = &process->config.identity;
+    struct address_list *join = &process->options.join;
+    bool joined = server_has_joined(identity);
+    const char *at = joined ? strchr(identity->members, ' ') + 1 : identity->members;
+    while (*at != '\0') {
+        char address[ADDRESS_MAX + 1];
+        size_t size = strcspn(at, ",");
+        snprintf(address, sizeof address, "%.*s", (int)size, at);
+        if (!joined && process->config.n_members < VOTERS_MAX)
+            add_member(&process->config, address);
+        if (joined && join->n < VOTERS_MAX && address_valid(slice_text(address)))
+            memcpy(join->at[join->n++], address, sizeof address);
+        at += size + (at[size] == ',');
+    }
+}
+
+/* *same: --peers names the members that the directory was made for. */
+static bool compare_members(struct process *process, bool *same, char *why)
+{
+    struct identity stored = process->config.identity;
+    if (!server_first_members(&process->options, &process->config, why))
+        return false;
+    *same = process->config.identity.cluster == stored.cluster &&
+            process->config.identity.id == stored.id;
+    process->config.identity = stored;
+    process->config.n_members = 0;
+    return true;
+}
+
+/* The first start named other members than this one, which a mistyped address does, or this one
+ * joins instead; and it came to nothing.  *cleared: the directory holds no node any more. */
+static bool begins_anew(struct process *process, const char *path, bool *cleared, char *why)
+{
+    const struct identity *stored = &process->config.identity;
+    bool joins = process->options.join.n > 0, same = false;
+    char message[STORAGE_MESSAGE_MAX];
+    *cleared = false;
+    if ((process->options.peers.n == 0 && !joins) || server_has_joined(stored))
+        return true;
+    if (!joins && !compare_members(process, &same, why))
+        return false;
+    enum err err = same ? ERR_NOT_FOUND : data_directory_clear_unused(path, message);
+    if (err != OK && err != ERR_NOT_FOUND)
+        return reject(why, "%s", message);
+    *cleared = err == OK;
+    if (*cleared)
+        log_info(
+            "recreating an unused data directory that was created for other members",
+            "members_then=%s", stored->members);
+    return true;
+}
+
+/* The identity comes from the data directory, regardless of --peers.  A node without one that joins
+ * gets it from the cluster.  *known is false if it comes from the first configuration instead. */
+static bool join_identity(struct process *process, bool *known, char *why)
+{
+    const struct options *options = &process->options;
+    struct identity *identity = &process->config.identity;
+    bool discovers = options->discover.kind != DISCOVER_NONE;
+    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], message[STORAGE_MESSAGE_MAX];
+    enum err err = ERR_NOT_FOUND;
+    server_data_path(options, path, sizeof path);
+    if (options->storage == STORAGE_LMDB)
+        err = data_directory_identity(path, identity, message);
+    if (err != OK && err != ERR_NOT_FOUND)
+        return reject(why, "%s", message);
+    bool cleared = false;
+    if (err == OK && !begins_anew(process, path, &cleared, why))
+        return false;
+    *known = err == OK && !cleared;
+    if (*known && strcmp(identity->name, options->id) != 0)
+        return reject(why, "the data directory %.200s belongs to the node named %s, not to %s",
+                      path, identity->name, options->id);
+    if (*known) {
+        memcpy(process->stored_raft_addr, identity->raft_addr, sizeof identity->raft_addr);
+        process->may_move = options->join.n > 0 || discovers;
+        if (options->join.n == 0)
+            use_stored_members(process);
+        return true;
+    }
+    memset(identity, 0, sizeof *identity);
+    if (options->join.n == 0 && !discovers)
+        return true;
+    *known = true;
+    process->must_join = !discovers;
+    process->must_discover = discovers;
+    memcpy(identity->name, options->id, sizeof identity->name);
+    memcpy(identity->raft_addr, options->raft_addr, sizeof identity->raft_addr);
+    memcpy(process->stored_raft_addr, options->raft_addr, sizeof options->raft_addr);
+    return true;
+}
+
+bool server_first_members(const struct options *options, struct node_config *config, char *why)
+{
+    struct identity *identity = &config->identity;
+
+    config->n_members = 0;
+    add_member(config, options->raft_addr);
+    for (uint32_t i = 0; i < options->peers.n; i++)
+        add_member(config, options->peers.at[i]);
+    qsort(config->members, config->n_members, sizeof config->members[0], by_address);
+    if (!join_members(config, why) || !ids_differ(config, why))
+        return false;
+
+    raft_id ids[MEMBERS_MAX];
+    for (uint32_t i = 0; i < config->n_members; i++)
+        ids[i] = config->members[i].id;
+    identity->cluster = cluster_id_of(ids, config->n_members);
+    identity->id = id_of_address(options->raft_addr);
+    memcpy(identity->name, options->id, sizeof identity->name);
+    memcpy(identity->raft_addr, options->raft_addr, sizeof identity->raft_addr);
+    return true;
+}
+
+bool server_begin(struct process *process, char *why)
+{
+    memcpy(process->stored_raft_addr, process->options.raft_addr, sizeof process->stored_raft_addr);
+    return server_first_members(&process->options, &process->config, why);
+}
+
+bool server_identity(struct process *process, char *why)
+{
+    bool known;
+    take_settings(process);
+    return join_identity(process, &known, why) && (known || server_begin(process, why));
+}

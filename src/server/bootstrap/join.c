@@ -1,0 +1,257 @@
+/* join.c - joining an existing cluster: any of its nodes is asked on its raft port, and the answer
+ * contains the identity of this node.
+ *
+ * The request can be repeated.  A node that crashes between the answer and its first start asks
+ * again from the same raft address with a new id, and replaces the member that never started. */
+#include "../process.h"
+
+#include <holdfast/address.h>
+#include <holdfast/clock.h>
+#include <holdfast/http_client.h>
+#include <holdfast/json.h>
+#include <holdfast/panic.h>
+#include <holdfast/text.h>
+
+#include <cjson/cJSON.h>
+#include <event2/event.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+enum { ASK_TIMEOUT_MS = 5000, AGAIN_MS = 500, LOG_AGAIN_MS = 10 * 1000, UNKNOWN_MAX = 20 };
+enum { ANSWER_MAX = 1024 * 1024 };
+
+static const char JOINED[] = "joined "; /* begins the members row of a node that joined */
+
+bool server_has_joined(const struct identity *identity)
+{
+    return strncmp(identity->members, JOINED, strlen(JOINED)) == 0;
+}
+
+/* ---- the request */
+
+static void write_question(struct json *json, const struct process *process)
+{
+    const struct options *options = &process->options;
+    json_open(json, NULL, '{');
+    json_id(json, "id", process->config.identity.id);
+    json_text(json, "name", options->id);
+    json_text(json, "raft_addr", options->raft_addr);
+    json_text(json, "http_addr", options->http_addr);
+    json_u64(json, "format_version", FORMAT_VERSION);
+    json_u64(json, "cluster_version", cluster_version_supported());
+    if (options->learner)
+        json_bool(json, "learner", true);
+    if (options->replace[0] != '\0')
+        json_text(json, "replace", options->replace);
+    json_close(json, '}');
+}
+
+/* ---- the answer */
+
+bool server_read_id(const cJSON *object, const char *name, uint64_t *out)
+{
+    const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(object, name));
+    return text != NULL && text_read_id(slice_text(text), out);
+}
+
+static bool read_member(const cJSON *json, struct node_peer *out)
+{
+    const char *raft_addr =
+        cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "raft_addr"));
+    const char *role = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "role"));
+    if (!server_read_id(json, "id", &out->id) || out->id == 0 || raft_addr == NULL ||
+        role == NULL || !address_valid(slice_text(raft_addr)))
+        return false;
+    snprintf(out->raft_addr, sizeof out->raft_addr, "%s", raft_addr);
+    out->learner = strcmp(role, "learner") == 0;
+    return true;
+}
+
+static bool read_answer(struct process *process, struct slice text)
+{
+    struct node_config *config = &process->config;
+    cJSON *json = cJSON_ParseWithLength(text.data, text.size);
+    const cJSON *member;
+    bool good = server_read_id(json, "cluster_id", &config->identity.cluster);
+    config->n_members = 0;
+    cJSON_ArrayForEach(member, cJSON_GetObjectItemCaseSensitive(json, "first_members")) good =
+        good && config->n_members < MEMBERS_MAX &&
+        read_member(member, &config->members[config->n_members++]);
+    /* For information only: the members it joined, shortened if necessary. */
+    char *out = config->identity.members;
+    size_t used = (size_t)snprintf(out, META_TEXT_MAX, "%s", JOINED), first = used;
+    struct node_peer peer;
+    cJSON_ArrayForEach(member, cJSON_GetObjectItemCaseSensitive(json, "members"))
+    {
+        good = good && read_member(member, &peer);
+        if (good && used + strlen(peer.raft_addr) + 2 < META_TEXT_MAX)
+            used += (size_t)snprintf(out + used, META_TEXT_MAX - used, "%s%s",
+                                     used > first ? "," : "", peer.raft_addr);
+    }
+    cJSON_Delete(json);
+    return good && config->n_members > 0;
+}
+
+/* ---- asking until there is an answer */
+
+/* What a member says when it does not let this node in, or "": it says nothing. */
+struct refusal {
+    char code[64], message[320], hint[240];
+};
+
+static void copy_text(const cJSON *object, const char *name, char *out, size_t size)
+{
+    const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(object, name));
+    snprintf(out, size, "%s", text != NULL ? text : "");
+}
+
+static void read_refusal(const struct http_client_response *answer, struct refusal *out)
+{
+    cJSON *json = cJSON_ParseWithLength((const char *)answer->body->data, answer->body->size);
+    const cJSON *error = cJSON_GetObjectItemCaseSensitive(json, "error");
+    copy_text(error, "code", out->code, sizeof out->code);
+    copy_text(error, "message", out->message, sizeof out->message);
+    copy_text(error, "hint", out->hint, sizeof out->hint);
+    if (out->message[0] == '\0')
+        snprintf(out->message, sizeof out->message, "%s",
+                 answer->status == 0 ? answer->why : "the response is not from a Holdfast node");
+    cJSON_Delete(json);
+}
+
+/* Errors that do not go away.  A node that lags behind may not know the member that is to be
+ * replaced yet, so that error is final only after several tries. */
+static bool is_final(const struct refusal *refusal, unsigned *unknown)
+{
+    static const char *const codes[] = { "bad_request", "member_exists", "too_large",
+                                         "unsupported_media_type", "method_not_allowed" };
+    if (strcmp(refusal->code, "no_such_member") == 0)
+        return ++*unknown > UNKNOWN_MAX;
+    for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++)
+        if (strcmp(refusal->code, codes[i]) == 0)
+            return true;
+    return false;
+}
+
+static void log_waiting(const struct refusal *refusal, const char *asked, uint64_t *logged_ms)
+{
+    uint64_t now = clock_monotonic_ms();
+    if (*logged_ms != 0 && now - *logged_ms < LOG_AGAIN_MS)
+        return;
+    *logged_ms = now;
+    bool unknown = strcmp(refusal->code, "no_such_member") == 0;
+    log_warn(
+        "waiting to join the cluster", "asked=%s why=\"%s\" check=\"%s\"", asked, refusal->message,
+        unknown ? "does --replace name a member shown by holdfast member list"
+                : "are these raft addresses, is a node listening there, is there a leader");
+}
+
+static void on_response(void *arg, const struct http_client_response *response)
+{
+    struct http_client_response *out = arg;
+    *out = *response;
+    out->body = out->body != NULL ? blob_ref(out->body) : blob_new(0);
+}
+
+/* Waits for the response, whose body the caller releases.  Nothing else runs yet. */
+static void post(struct tls *tls, unsigned key, const char *address, struct slice question,
+                 struct http_client_response *out)
+{
+    struct http_client_request request = {
+        .address = address,
+        .tls = tls,
+        .key = key,
+        .method = "POST",
+        .path = "/cluster/members",
+        .headers = "Content-Type: application/json\r\n",
+        .body = question,
+        .response_max = ANSWER_MAX,
+        .connect_timeout_ms = ASK_TIMEOUT_MS,
+        .response_timeout_ms = ASK_TIMEOUT_MS,
+    };
+    struct event_base *base = event_base_new();
+    require_memory(base != NULL);
+    http_client_start(base, &request, on_response, out);
+    event_base_dispatch(base);
+    event_base_free(base);
+}
+
+enum joining { JOINING_ON, JOINING_DONE, JOINING_REFUSED };
+
+static enum joining ask_member(struct process *process, unsigned key, const char *address,
+                               struct slice question, struct refusal *refusal, unsigned *unknown,
+                               char *why)
+{
+    enum joining result = JOINING_ON;
+    struct http_client_response answer;
+    post(process->peer_tls, key, address, question, &answer);
+    if (answer.status == 200 && read_answer(process, blob_slice(answer.body))) {
+        result = JOINING_DONE;
+    } else if (answer.status == 200) {
+        snprintf(why, WHY_MAX, "the response from %.200s is not from a Holdfast node", address);
+        result = JOINING_REFUSED;
+    } else {
+        read_refusal(&answer, refusal);
+        if (strcmp(refusal->code, "tls_required") == 0) {
+            snprintf(why, WHY_MAX,
+                     "this cluster accepts only authenticated nodes: copy the cluster key from "
+                     "another node and add --cluster-key-file=FILE, or add --peer-cert, "
+                     "--peer-key and --peer-ca if the others have them");
+            result = JOINING_REFUSED;
+        } else if (is_final(refusal, unknown)) {
+            snprintf(why, WHY_MAX, "the cluster refuses this node: %s%s%s", refusal->message,
+                     refusal->hint[0] != '\0' ? "; " : "", refusal->hint);
+            result = JOINING_REFUSED;
+        }
+    }
+    blob_unref(answer.body);
+    return result;
+}
+
+static enum joining ask_members(struct process *process, struct slice question, char *why)
+{
+    const struct address_list *join = &process->options.join;
+    uint64_t logged_ms = 0;
+    unsigned unknown = 0, tries = 0;
+    for (uint32_t i = 0;; i = (i + 1) % join->n) {
+        struct refusal refusal;
+        if (strcmp(join->at[i], process->options.raft_addr) == 0)
+            continue;
+        enum joining result =
+            ask_member(process, tries++ / join->n, join->at[i], question, &refusal, &unknown, why);
+        if (result != JOINING_ON)
+            return result;
+        log_waiting(&refusal, join->at[i], &logged_ms);
+        struct timespec pause = { 0, AGAIN_MS * 1000000L };
+        nanosleep(&pause, NULL);
+    }
+}
+
+static bool names_others(const struct options *options)
+{
+    for (uint32_t i = 0; i < options->join.n; i++)
+        if (strcmp(options->join.at[i], options->raft_addr) != 0)
+            return true;
+    return false;
+}
+
+bool server_join(struct process *process, char *why)
+{
+    if (!names_others(&process->options))
+        return reject(why,
+                      "--join lists only this node: give another member's raft address");
+    if (process->config.identity.id == 0)
+        random_bytes(&process->config.identity.id, sizeof process->config.identity.id);
+    struct json body;
+    json_init(&body);
+    write_question(&body, process);
+    log_info("asking to join a cluster", "members=%u", process->options.join.n);
+    bool good = ask_members(process, json_slice(&body), why) == JOINING_DONE;
+    json_fini(&body);
+    if (good)
+        log_info("joined the cluster", "id=%016" PRIx64 " cluster=%016" PRIx64 " members=%u",
+                 process->config.identity.id, process->config.identity.cluster,
+                 process->config.n_members);
+    return good;
+}

@@ -1,0 +1,122 @@
+/* rejoin_advice.c - the command line that takes this node into a cluster as a new member: the
+ * flags that it was started with, but for those that say how it comes in, and its old directory put
+ * aside. */
+#include "process.h"
+
+#include <holdfast/address.h>
+#include <holdfast/log.h>
+#include <holdfast/panic.h>
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* With a blank before it. */
+static void print_word(FILE *out, const char *word)
+{
+    static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
+                                "-_=.,:/@%+[]";
+    fputc(' ', out);
+    if (word[strspn(word, plain)] == '\0') {
+        fputs(word, out);
+        return;
+    }
+    fputc('\'', out);
+    for (; *word != '\0'; word++)
+        *word == '\'' ? fputs("'\\''", out) : fputc(*word, out);
+    fputc('\'', out);
+}
+
+static void print_others(FILE *out, const struct process *process)
+{
+    struct node_member members[MEMBERS_MAX];
+    uint32_t n = process->node != NULL ? node_members(process->node, members) : 0;
+    const char *comma = "";
+    for (uint32_t i = 0; i < n; i++) {
+        if (members[i].id == process->config.identity.id)
+            continue;
+        fprintf(out, "%s%s", comma, members[i].raft_addr);
+        comma = ",";
+    }
+    if (comma[0] == '\0')
+        fputs("ADDRESS", out);
+}
+
+/* Where the old directory can be put: `mv` would put it into one that is there. */
+static void print_free_path(FILE *out, const char *path)
+{
+    char free_path[OPTION_PATH_MAX + NODE_NAME_MAX + 20];
+    snprintf(free_path, sizeof free_path, "%s.old", path);
+    for (unsigned n = 2; access(free_path, F_OK) == 0; n++)
+        snprintf(free_path, sizeof free_path, "%s.old%u", path, n);
+    print_word(out, free_path);
+}
+
+char *server_command_again(const struct process *process, const char *join, const char *replace)
+{
+    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], *text = NULL;
+    size_t size;
+    FILE *out = open_memstream(&text, &size);
+    if (out == NULL)
+        abort();
+    server_data_path(&process->options, path, sizeof path);
+    fputs("mv", out);
+    print_word(out, path);
+    print_free_path(out, path);
+    fputs(" && holdfast server", out);
+    for (int i = 1; i < process->argc; i++) {
+        const char *value;
+        const struct flag *flag = flags_find(options_table, 0, process->argv[i], &value);
+        if (flag == NULL) /* -- */
+            continue;
+        bool apart = flag->argument != NULL && value == NULL; /* the next word is its value */
+        if ((flag->groups & OPTION_BOOTSTRAP) == 0) {
+            print_word(out, process->argv[i]);
+            if (apart)
+                print_word(out, process->argv[i + 1]);
+        }
+        i += apart;
+    }
+    fputs(" --join=", out);
+    if (join != NULL)
+        fputs(join, out);
+    else
+        print_others(out, process);
+    if (replace != NULL)
+        fprintf(out, " --replace=%s", replace);
+    fclose(out);
+    return text;
+}
+
+void server_tell_alone(const struct process *process)
+{
+    const struct options *options = &process->options;
+    const struct identity *identity = &process->config.identity;
+    const struct address_list *asked = options->join.n > 0 ? &options->join : &options->peers;
+    struct node_member members[MEMBERS_MAX];
+    const char *other = NULL;
+    for (uint32_t i = asked->n; i > 0; i--)
+        if (strcmp(asked->at[i - 1], options->raft_addr) != 0)
+            other = asked->at[i - 1];
+    if (other == NULL || server_has_joined(identity) || identity->recovered_from != 0 ||
+        strchr(identity->members, ',') != NULL || node_members(process->node, members) > 1)
+        return;
+    char *command = server_command_again(process, other, NULL);
+    log_warn(
+        "this node ignores --join and --peers: it is the only member of its own cluster; to add "
+        "the others to it, start them with --join instead of --peers; to join them and discard "
+        "its data, stop it and run this",
+        "others=\"--join=%s\" command=\"%s\"", identity->raft_addr, command);
+    free(command);
+}
+
+void server_refused(const struct process *process, const char *why)
+{
+    const char *by =
+        process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
+    char *command = server_command_again(process, by, process->options.id);
+    log_error(
+        "to rejoin the cluster and fetch all data from the other members, run this",
+        "command=\"%s\"", command);
+    panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", why);
+}

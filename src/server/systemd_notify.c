@@ -1,0 +1,40 @@
+/* systemd_notify.c - the protocol of sd_notify(3): datagrams to the socket in NOTIFY_SOCKET.  The
+ * event loop feeds the watchdog itself, so a loop that hangs is restarted. */
+#include "systemd_notify.h"
+
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+void service_notify(const char *state)
+{
+    const char *path = getenv("NOTIFY_SOCKET");
+    struct sockaddr_un address = { .sun_family = AF_UNIX };
+    size_t size = path == NULL ? 0 : strlen(path);
+    if (size == 0 || size >= sizeof address.sun_path)
+        return;
+    memcpy(address.sun_path, path, size);
+    if (path[0] == '@')
+        address.sun_path[0] = '\0'; /* an abstract address */
+    int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (fd < 0)
+        return;
+    socklen_t length = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + size);
+    /* A lost report changes nothing: the watchdog reports again, and the manager has its timeouts.
+     */
+    (void)!sendto(fd, state, strlen(state), MSG_NOSIGNAL, (struct sockaddr *)&address, length);
+    close(fd);
+}
+
+void service_alive(uint64_t now_ms)
+{
+    static uint64_t due_ms;
+    const char *interval = getenv("WATCHDOG_USEC");
+    if (interval == NULL || now_ms < due_ms)
+        return;
+    due_ms = now_ms + strtoull(interval, NULL, 10) / 1000 / 3;
+    service_notify("WATCHDOG=1");
+}

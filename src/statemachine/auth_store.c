@@ -1,0 +1,731 @@
+/* auth_store.c - roles and tokens: authentication and permissions.
+ *
+ * All are kept in memory besides their rows in TABLE_AUTH, whose values are the commands that made
+ * them:
+ *
+ *     r<name of the role>             COMMAND_SET_ROLE
+ *     t<id, 8 bytes, big-endian>      COMMAND_SET_TOKEN
+ *     c                               the clock, 8 bytes, big-endian
+ *     e                               COMMAND_EDIT_AUTH, while auth is enabled
+ *     i...                            idempotency keys (idempotency.c)
+ *     l...                            leases (leases.c)
+ *
+ * The clock changes with every entry, so its row is written with each batch only; in the digest it
+ * counts at once. */
+#include "statemachine_private.h"
+
+#include <holdfast/text.h>
+
+#include <stdlib.h>
+
+struct role {
+    struct blob *row;
+    struct auth_role role; /* slices of the row */
+};
+
+struct token {
+    struct blob *row;
+    struct auth_token token;
+};
+
+struct identities {
+    uint32_t n_roles, n_tokens;
+    struct role *roles[ROLES_MAX];       /* by name */
+    struct token *tokens[TOKENS_MAX];    /* by id */
+    struct token *by_name[TOKENS_MAX];
+    struct blob *enabled;                /* its row, or NULL */
+    uint64_t clock_ms, next_expiry_ms;   /* 0: none */
+    uint64_t changes;                    /* permission changes since startup */
+};
+
+enum { KEY_ROLE = 'r', KEY_TOKEN = 't', KEY_CLOCK = 'c', KEY_ENABLED = 'e' };
+enum { AUTH_KEY_MAX = 1 + IDENTITY_NAME_MAX };
+
+/* ---- rows */
+
+static struct slice role_key(struct slice name, unsigned char out[AUTH_KEY_MAX])
+{
+    out[0] = KEY_ROLE;
+    memcpy(out + 1, name.data, name.size);
+    return slice_of(out, 1 + name.size);
+}
+
+static struct slice token_key(uint64_t id, unsigned char out[AUTH_KEY_MAX])
+{
+    out[0] = KEY_TOKEN;
+    big_endian_put(out + 1, id, 8);
+    return slice_of(out, 9);
+}
+
+static uint64_t clock_item(const struct identities *all)
+{
+    unsigned char value[8];
+    if (all->clock_ms == 0)
+        return 0;
+    big_endian_put(value, all->clock_ms, 8);
+    return digest_item(TABLE_AUTH, slice_of("c", 1), slice_of(value, sizeof value));
+}
+
+static void put_row(struct statemachine *sm, struct slice key, struct slice value)
+{
+    sm->sum += digest_item(TABLE_AUTH, key, value);
+    sm->identities->changes++;
+    memcpy(pending_put(&sm->open, TABLE_AUTH, key, value.size), value.data, value.size);
+}
+
+static void delete_row(struct statemachine *sm, struct slice key, const struct blob *value)
+{
+    sm->sum -= digest_item(TABLE_AUTH, key, blob_slice(value));
+    sm->identities->changes++;
+    pending_delete(&sm->open, TABLE_AUTH, key);
+}
+
+void identities_save_clock(struct statemachine *sm)
+{
+    if (sm->identities->clock_ms != 0)
+        big_endian_put(pending_put(&sm->open, TABLE_AUTH, slice_of("c", 1), 8),
+                       sm->identities->clock_ms, 8);
+}
+
+uint64_t identities_sum(const struct statemachine *sm)
+{
+    const struct identities *all = sm->identities;
+    unsigned char key[AUTH_KEY_MAX];
+    uint64_t sum = clock_item(all);
+    if (all->enabled != NULL)
+        sum += digest_item(TABLE_AUTH, slice_of("e", 1), blob_slice(all->enabled));
+    for (uint32_t i = 0; i < all->n_roles; i++)
+        sum += digest_item(TABLE_AUTH, role_key(all->roles[i]->role.name, key),
+                           blob_slice(all->roles[i]->row));
+    for (uint32_t i = 0; i < all->n_tokens; i++)
+        sum += digest_item(TABLE_AUTH, token_key(all->tokens[i]->token.id, key),
+                           blob_slice(all->tokens[i]->row));
+    return sum;
+}
+
+/* ---- lookups: the index of the match, or the insertion point */
+
+static uint32_t role_place(const struct identities *all, struct slice name, bool *found)
+{
+    uint32_t low = 0, high = all->n_roles;
+    while (low < high) {
+        uint32_t middle = (low + high) / 2;
+        if (slice_compare(all->roles[middle]->role.name, name) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    *found = high < all->n_roles && slice_equal(all->roles[high]->role.name, name);
+    return high;
+}
+
+static uint32_t token_place(const struct identities *all, uint64_t id, bool *found)
+{
+    uint32_t low = 0, high = all->n_tokens;
+    while (low < high) {
+        uint32_t middle = (low + high) / 2;
+        if (all->tokens[middle]->token.id < id)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    *found = high < all->n_tokens && all->tokens[high]->token.id == id;
+    return high;
+}
+
+static uint32_t name_place(const struct identities *all, struct slice name, bool *found)
+{
+    uint32_t low = 0, high = all->n_tokens;
+    while (low < high) {
+        uint32_t middle = (low + high) / 2;
+        if (slice_compare(all->by_name[middle]->token.name, name) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    *found = high < all->n_tokens && slice_equal(all->by_name[high]->token.name, name);
+    return high;
+}
+
+static const struct auth_role *find_role(const struct identities *all, struct slice name)
+{
+    bool found;
+    uint32_t i = role_place(all, name, &found);
+    if (auth_name_is_root(name))
+        return auth_root_role();
+    return found ? &all->roles[i]->role : NULL;
+}
+
+/* ---- the clock */
+
+static bool has_expired(const struct auth_token *token, uint64_t now_ms)
+{
+    return token->expires_ms != 0 && token->expires_ms <= now_ms;
+}
+
+static void find_next_expiry(struct identities *all)
+{
+    all->changes++; /* also when a token has expired */
+    all->next_expiry_ms = 0;
+    for (uint32_t i = 0; i < all->n_tokens; i++) {
+        uint64_t expires_ms = all->tokens[i]->token.expires_ms;
+        if (expires_ms > all->clock_ms &&
+            (all->next_expiry_ms == 0 || expires_ms < all->next_expiry_ms))
+            all->next_expiry_ms = expires_ms;
+    }
+}
+
+bool statemachine_has_identities(const struct statemachine *sm)
+{
+    return sm->identities->n_roles > 0 || sm->identities->n_tokens > 0;
+}
+
+bool statemachine_auth_enabled(const struct statemachine *sm)
+{
+    return sm->identities->enabled != NULL;
+}
+
+uint64_t statemachine_clock(const struct statemachine *sm)
+{
+    return sm->identities->clock_ms;
+}
+
+uint64_t statemachine_next_expiry(const struct statemachine *sm)
+{
+    return sm->identities->next_expiry_ms;
+}
+
+uint64_t statemachine_auth_version(const struct statemachine *sm)
+{
+    return sm->identities->changes;
+}
+
+static uint64_t clock_at(const struct statemachine *sm, const struct record *entry)
+{
+    uint64_t clock_ms = sm->identities->clock_ms;
+    return entry->time_ms > clock_ms ? entry->time_ms : clock_ms;
+}
+
+void identities_applied(struct statemachine *sm, const struct record *entry)
+{
+    struct identities *all = sm->identities;
+    if (all->clock_ms == 0 && all->n_roles == 0 && all->n_tokens == 0)
+        return;
+    if (entry->time_ms <= all->clock_ms)
+        return;
+    sm->sum -= clock_item(all);
+    all->clock_ms = entry->time_ms;
+    sm->sum += clock_item(all);
+    if (all->next_expiry_ms != 0 && all->next_expiry_ms <= all->clock_ms)
+        find_next_expiry(all);
+}
+
+/* ---- the in-memory tables */
+
+static void free_role(struct role *role)
+{
+    blob_unref(role->row);
+    free(role);
+}
+
+static void free_token(struct token *token)
+{
+    blob_unref(token->row);
+    free(token);
+}
+
+/* Adds or replaces a role.  False: the row is invalid, or the table is full. */
+static bool keep_role(struct identities *all, struct slice row)
+{
+    struct role *role = memory_new(sizeof *role);
+    bool found;
+    role->row = blob_copy(row);
+    if (!role_decode(blob_slice(role->row), &role->role)) {
+        free_role(role);
+        return false;
+    }
+    uint32_t i = role_place(all, role->role.name, &found);
+    if (!found && all->n_roles == ROLES_MAX) {
+        free_role(role);
+        return false;
+    }
+    if (found)
+        free_role(all->roles[i]);
+    else
+        memmove(&all->roles[i + 1], &all->roles[i], (all->n_roles++ - i) * sizeof all->roles[0]);
+    all->roles[i] = role;
+    return true;
+}
+
+/* The same for a token, whose id and name must be new. */
+static bool keep_token(struct identities *all, struct slice row)
+{
+    struct token *token = memory_new(sizeof *token);
+    bool has_id = false, has_name = false;
+    uint32_t i = 0, j = 0;
+    token->row = blob_copy(row);
+    bool valid = token_decode(blob_slice(token->row), &token->token);
+    if (valid) {
+        i = token_place(all, token->token.id, &has_id);
+        j = name_place(all, token->token.name, &has_name);
+    }
+    if (!valid || has_id || has_name || all->n_tokens == TOKENS_MAX) {
+        free_token(token);
+        return false;
+    }
+    memmove(&all->tokens[i + 1], &all->tokens[i], (all->n_tokens - i) * sizeof all->tokens[0]);
+    memmove(&all->by_name[j + 1], &all->by_name[j], (all->n_tokens - j) * sizeof all->by_name[0]);
+    all->tokens[i] = all->by_name[j] = token;
+    all->n_tokens++;
+    return true;
+}
+
+static void drop_token(struct statemachine *sm, uint32_t i)
+{
+    struct identities *all = sm->identities;
+    struct token *token = all->tokens[i];
+    unsigned char key[AUTH_KEY_MAX];
+    bool found;
+    uint32_t j = name_place(all, token->token.name, &found);
+    ASSERT(found && all->by_name[j] == token);
+    delete_row(sm, token_key(token->token.id, key), token->row);
+    all->n_tokens--;
+    memmove(&all->tokens[i], &all->tokens[i + 1], (all->n_tokens - i) * sizeof all->tokens[0]);
+    memmove(&all->by_name[j], &all->by_name[j + 1], (all->n_tokens - j) * sizeof all->by_name[0]);
+    free_token(token);
+}
+
+/* ---- commands */
+
+static enum err set_role(struct statemachine *sm, struct slice row, struct kv_result *result)
+{
+    struct identities *all = sm->identities;
+    struct auth_role role;
+    unsigned char key[AUTH_KEY_MAX];
+    bool found, valid = role_decode(row, &role);
+    ASSERT(valid); /* checked by command_decode */
+    uint32_t i = role_place(all, role.name, &found);
+    if (!found && all->n_roles == ROLES_MAX)
+        return ERR_TOO_LARGE;
+    if (found)
+        delete_row(sm, role_key(role.name, key), all->roles[i]->row);
+    valid = keep_role(all, row);
+    ASSERT(valid);
+    put_row(sm, role_key(role.name, key), row);
+    *result = (struct kv_result){ .type = KV_SET, .created = !found };
+    return OK;
+}
+
+static enum err edit_token(struct statemachine *sm, struct token *token,
+                           const struct auth_edit *edit)
+{
+    struct auth_token edited = token->token;
+    unsigned char key[AUTH_KEY_MAX];
+    enum err err = auth_edit_token(&edited, edit);
+    if (err != OK)
+        return err;
+    struct blob *row = command_encode_token(&edited);
+    ASSERT(row != NULL); /* a valid edit keeps it valid */
+    sm->sum -= digest_item(TABLE_AUTH, token_key(edited.id, key), blob_slice(token->row));
+    blob_unref(token->row);
+    token->row = row;
+    bool valid = token_decode(blob_slice(row), &token->token);
+    ASSERT(valid);
+    put_row(sm, token_key(edited.id, key), blob_slice(row));
+    return OK;
+}
+
+/* While auth is enabled, the user root stays, with the role root: it can disable it again. */
+static bool is_protected(const struct identities *all, struct slice name)
+{
+    return all->enabled != NULL && auth_name_is_root(name);
+}
+
+/* Also revokes it from all tokens, so that they do not gain a later role of the same name. */
+static enum err delete_role(struct statemachine *sm, struct slice name, struct kv_result *result)
+{
+    struct identities *all = sm->identities;
+    unsigned char key[AUTH_KEY_MAX];
+    bool found;
+    uint32_t i = role_place(all, name, &found);
+    const struct auth_edit revoke = { .kind = EDIT_REVOKE_ROLE, .role = name };
+    if (is_protected(all, name))
+        return ERR_BAD_REQUEST;
+    if (!found)
+        return ERR_NO_ROLE;
+    for (uint32_t j = 0; j < all->n_tokens; j++)
+        (void)edit_token(sm, all->tokens[j], &revoke);
+    delete_row(sm, role_key(name, key), all->roles[i]->row);
+    free_role(all->roles[i]);
+    all->n_roles--;
+    memmove(&all->roles[i], &all->roles[i + 1], (all->n_roles - i) * sizeof all->roles[0]);
+    *result = (struct kv_result){ .type = KV_DELETE, .found = true, .deleted = 1 };
+    return OK;
+}
+
+/* The token that expired first makes room; false: none has. */
+static bool drop_expired(struct statemachine *sm, uint64_t now_ms)
+{
+    struct identities *all = sm->identities;
+    uint32_t first = all->n_tokens;
+    for (uint32_t i = 0; i < all->n_tokens; i++)
+        if (has_expired(&all->tokens[i]->token, now_ms) &&
+            (first == all->n_tokens ||
+             all->tokens[i]->token.expires_ms < all->tokens[first]->token.expires_ms))
+            first = i;
+    if (first == all->n_tokens)
+        return false;
+    drop_token(sm, first);
+    return true;
+}
+
+static enum err set_token(struct statemachine *sm, struct slice row, uint64_t now_ms,
+                          struct kv_result *result)
+{
+    struct identities *all = sm->identities;
+    struct auth_token token;
+    unsigned char key[AUTH_KEY_MAX];
+    bool found, valid = token_decode(row, &token);
+    ASSERT(valid);
+    for (uint32_t i = 0; i < token.n_roles; i++)
+        if (find_role(all, token.roles[i]) == NULL)
+            return ERR_NO_ROLE;
+    *result = (struct kv_result){ .type = KV_SET, .created = true };
+    uint32_t i = token_place(all, token.id, &found);
+    if (found) /* the same request once more does no harm */
+        return slice_equal(blob_slice(all->tokens[i]->row), row) ? OK : ERR_TOKEN_EXISTS;
+    i = name_place(all, token.name, &found);
+    if (found && !has_expired(&all->by_name[i]->token, now_ms))
+        return ERR_TOKEN_EXISTS;
+    if (found)
+        drop_token(sm, token_place(all, all->by_name[i]->token.id, &found));
+    if (all->n_tokens == TOKENS_MAX && !drop_expired(sm, now_ms))
+        return ERR_TOO_LARGE;
+    valid = keep_token(all, row);
+    ASSERT(valid);
+    put_row(sm, token_key(token.id, key), row);
+    find_next_expiry(all);
+    return OK;
+}
+
+static enum err delete_token(struct statemachine *sm, struct slice name, struct kv_result *result)
+{
+    struct identities *all = sm->identities;
+    uint64_t id;
+    bool found;
+    uint32_t i = name_place(all, name, &found);
+    if (found)
+        id = all->by_name[i]->token.id;
+    else if (!text_read_id(name, &id))
+        return ERR_NO_TOKEN;
+    i = token_place(all, id, &found);
+    if (!found)
+        return ERR_NO_TOKEN;
+    if (is_protected(all, all->tokens[i]->token.name))
+        return ERR_BAD_REQUEST;
+    drop_token(sm, i);
+    find_next_expiry(all);
+    *result = (struct kv_result){ .type = KV_DELETE, .found = true, .deleted = 1 };
+    return OK;
+}
+
+static enum err edit_user(struct statemachine *sm, const struct auth_edit *edit)
+{
+    struct identities *all = sm->identities;
+    bool found;
+    uint32_t i = name_place(all, edit->user, &found);
+    if (!found)
+        return ERR_NO_TOKEN;
+    if (edit->kind == EDIT_GRANT_ROLE && find_role(all, edit->role) == NULL)
+        return ERR_NO_ROLE;
+    if (edit->kind == EDIT_REVOKE_ROLE && is_protected(all, edit->user) &&
+        is_protected(all, edit->role))
+        return ERR_BAD_REQUEST;
+    return edit_token(sm, all->by_name[i], edit);
+}
+
+static enum err edit_role(struct statemachine *sm, const struct auth_edit *edit,
+                          struct kv_result *result)
+{
+    struct identities *all = sm->identities;
+    bool found;
+    uint32_t i = role_place(all, edit->role, &found);
+    if (found == (edit->kind == EDIT_ADD_ROLE))
+        return found ? ERR_CONDITION_FAILED : ERR_NO_ROLE;
+    struct auth_role role = found ? all->roles[i]->role : (struct auth_role){ .name = edit->role };
+    enum err err = found ? auth_edit_role(&role, edit) : OK;
+    if (err != OK)
+        return err;
+    struct blob *row = command_encode_role(&role);
+    ASSERT(row != NULL);
+    err = set_role(sm, blob_slice(row), result);
+    blob_unref(row);
+    return err;
+}
+
+static enum err enable(struct statemachine *sm, struct slice row)
+{
+    struct identities *all = sm->identities;
+    bool found;
+    uint32_t i = name_place(all, slice_text(AUTH_ROOT), &found);
+    if (!found)
+        return ERR_NO_TOKEN;
+    if (!auth_has_role(&all->by_name[i]->token, slice_text(AUTH_ROOT)))
+        return ERR_CONDITION_FAILED;
+    if (all->enabled != NULL)
+        return OK;
+    all->enabled = blob_copy(row);
+    put_row(sm, slice_of("e", 1), row);
+    sm->urgent = true; /* or a crash would reopen the node until it has a leader again */
+    return OK;
+}
+
+static enum err apply_edit(struct statemachine *sm, struct slice bytes, struct kv_result *result)
+{
+    struct identities *all = sm->identities;
+    struct auth_edit edit;
+    bool valid = edit_decode(bytes, &edit);
+    ASSERT(valid);
+    *result = (struct kv_result){ .type = KV_SET };
+    if (auth_edit_has_user(edit.kind))
+        return edit_user(sm, &edit);
+    if (auth_edit_has_role(edit.kind))
+        return edit_role(sm, &edit, result);
+    if (edit.kind == EDIT_ENABLE)
+        return enable(sm, bytes);
+    if (all->enabled != NULL)
+        delete_row(sm, slice_of("e", 1), all->enabled);
+    blob_unref(all->enabled);
+    all->enabled = NULL;
+    return OK;
+}
+
+void identities_apply(struct statemachine *sm, const struct record *entry,
+                      const struct command *command, struct command_result *result)
+{
+    switch (command->type) {
+    case COMMAND_SET_ROLE:
+        result->err = set_role(sm, command->subject, result->results);
+        break;
+    case COMMAND_DELETE_ROLE:
+        result->err = delete_role(sm, command->subject, result->results);
+        break;
+    case COMMAND_SET_TOKEN:
+        result->err = set_token(sm, command->subject, clock_at(sm, entry), result->results);
+        break;
+    case COMMAND_DELETE_TOKEN:
+        result->err = delete_token(sm, command->subject, result->results);
+        break;
+    case COMMAND_EDIT_AUTH:
+        result->err = apply_edit(sm, command->subject, result->results);
+        break;
+    default: /* COMMAND_TIME: the entry's time is enough */
+        return;
+    }
+    result->n = result->err == OK;
+}
+
+/* ---- permission checks */
+
+static void fill_identity(const struct identities *all, const struct auth_token *token,
+                          struct auth_identity *out)
+{
+    out->token = token;
+    out->rights.n = 0;
+    for (uint32_t i = 0; i < token->n_roles; i++)
+        out->rights.roles[out->rights.n++] = find_role(all, token->roles[i]);
+}
+
+bool statemachine_identify(const struct statemachine *sm, const struct credential *credential,
+                           struct auth_identity *out)
+{
+    static const struct token nobody;
+    const struct identities *all = sm->identities;
+    struct slice name = slice_text(credential->name);
+    const struct token *token = &nobody;
+    bool found, valid;
+    if (credential->kind == CREDENTIAL_CERTIFICATE) {
+        uint32_t i = name_place(all, name, &found);
+        token = found ? all->by_name[i] : token;
+        valid = found && (token->token.certificate || token->token.generation != 0);
+    } else {
+        uint32_t i = token_place(all, credential->id, &found);
+        token = found ? all->tokens[i] : token;
+        /* Compare even for an unknown token, so that timing reveals nothing. */
+        bool same = auth_same_digest(token->token.digest, credential->digest);
+        valid = same && found && credential->kind == CREDENTIAL_TOKEN &&
+                !token->token.certificate &&
+                (name.size == 0 || slice_equal(name, token->token.name));
+    }
+    if (!valid || has_expired(&token->token, all->clock_ms))
+        return false;
+    fill_identity(all, &token->token, out);
+    return true;
+}
+
+bool statemachine_admits(const struct statemachine *sm, const struct command *command)
+{
+    const struct identities *all = sm->identities;
+    bool found;
+    if (command->as == 0)
+        return all->enabled == NULL || command->vouched || command->type == COMMAND_ANNOUNCE ||
+               command->type == COMMAND_TIME;
+    uint32_t i = token_place(all, command->as, &found);
+    return found && !has_expired(&all->tokens[i]->token, all->clock_ms) &&
+           command->generation == all->tokens[i]->token.generation;
+}
+
+static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
+{
+    enum auth_access access = kv_op_writes(op) ? ACCESS_WRITE : ACCESS_READ;
+    if (op->type == KV_SKIP)
+        return true;
+    bool reveals = op->type == KV_ADD || op->condition != CONDITION_NONE;
+    if (reveals && !auth_allows_key(rights, ACCESS_READ, op->key))
+        return false;
+    if (op->ranged)
+        return auth_allows_range(rights, access, op->key, op->end);
+    return kv_op_has_prefix(op) ? auth_allows_prefix(rights, access, op->key)
+                                : auth_allows_key(rights, access, op->key);
+}
+
+bool statemachine_permits(const struct statemachine *sm, const struct command *command)
+{
+    const struct record now = { .time_ms = sm->identities->clock_ms };
+    uint32_t failed_op;
+    return statemachine_admits(sm, command) &&
+           (command->as == 0 || identities_judge(sm, &now, command, &failed_op) == OK);
+}
+
+enum err identities_judge(const struct statemachine *sm, const struct record *entry,
+                          const struct command *command, uint32_t *failed_op)
+{
+    const struct identities *all = sm->identities;
+    struct auth_identity identity;
+    bool found;
+    uint32_t at = token_place(all, command->as, &found);
+    if (!found || has_expired(&all->tokens[at]->token, clock_at(sm, entry)))
+        return ERR_UNAUTHENTICATED;
+    fill_identity(all, &all->tokens[at]->token, &identity);
+    if (command->type == COMMAND_SET_LEASE)
+        return OK;
+    if (command->type == COMMAND_COMPACT)
+        return auth_allows_areas(&identity.rights, AREA_OPERATE) ? OK : ERR_FORBIDDEN;
+    if (!command_has_ops(command))
+        return auth_allows_areas(&identity.rights, AREA_AUTH) ? OK : ERR_FORBIDDEN;
+    /* Check the comparisons and both branches: the branch taken reveals what the keys hold. */
+    for (uint32_t i = 0; i < command->n; i++) {
+        if (may_op(&identity.rights, &command->ops[i]))
+            continue;
+        *failed_op = i;
+        return ERR_FORBIDDEN;
+    }
+    return OK;
+}
+
+/* ---- listing */
+
+void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struct auth_list *list)
+{
+    const struct identities *all = sm->identities;
+    bool found;
+    uint32_t at = name_place(all, list->user, &found);
+    at = token_place(all, found ? all->by_name[at]->token.id : token, &found);
+    list->n_roles = list->n_tokens = 0;
+    for (uint32_t i = 0; !list->own && i < all->n_tokens; i++)
+        list->tokens[list->n_tokens++] = blob_ref(all->tokens[i]->row);
+    for (uint32_t i = 0; !list->own && i < all->n_roles; i++)
+        list->roles[list->n_roles++] = blob_ref(all->roles[i]->row);
+    if (!list->own || !found)
+        return;
+    const struct auth_token *own = &all->tokens[at]->token;
+    list->tokens[list->n_tokens++] = blob_ref(all->tokens[at]->row);
+    for (uint32_t i = 0; i < own->n_roles; i++) {
+        uint32_t role = role_place(all, own->roles[i], &found);
+        if (found)
+            list->roles[list->n_roles++] = blob_ref(all->roles[role]->row);
+    }
+}
+
+void auth_list_clear(struct auth_list *list)
+{
+    for (uint32_t i = 0; i < list->n_roles; i++)
+        blob_unref(list->roles[i]);
+    for (uint32_t i = 0; i < list->n_tokens; i++)
+        blob_unref(list->tokens[i]);
+    list->n_roles = list->n_tokens = 0;
+}
+
+/* ---- load and free */
+
+static bool load_clock(struct identities *all, struct slice key, struct slice value)
+{
+    if (key.size != 1 || value.size != 8)
+        return false;
+    all->clock_ms = big_endian_get(value.data, 8);
+    return true;
+}
+
+static enum err load_one(struct statemachine *sm, struct slice key, struct slice value)
+{
+    struct identities *all = sm->identities;
+    unsigned char wanted[AUTH_KEY_MAX];
+    struct auth_role role;
+    struct auth_token token;
+    struct auth_edit edit;
+    bool valid = false;
+    switch (*(const char *)key.data) {
+    case KEY_ROLE:
+        valid = role_decode(value, &role) && slice_equal(key, role_key(role.name, wanted)) &&
+                keep_role(all, value);
+        break;
+    case KEY_TOKEN:
+        valid = token_decode(value, &token) && slice_equal(key, token_key(token.id, wanted)) &&
+                keep_token(all, value);
+        break;
+    case KEY_ENABLED:
+        valid = key.size == 1 && edit_decode(value, &edit) && edit.kind == EDIT_ENABLE;
+        if (valid)
+            all->enabled = blob_copy(value);
+        break;
+    case KEY_CLOCK:
+        valid = load_clock(all, key, value);
+        break;
+    case IDEMPOTENCY_ROW:
+        valid = answers_load(sm, key, value);
+        break;
+    case LEASE_ROW:
+        valid = leases_load(sm, key, value);
+        break;
+    }
+    return valid ? OK : ERR_CORRUPT;
+}
+
+enum err identities_load(struct statemachine *sm)
+{
+    const struct state_store_ops *ops = sm->store->ops;
+    struct slice key, value;
+    sm->identities = memory_new(sizeof *sm->identities);
+    struct state_cursor *cursor = ops->cursor_open(sm->store, TABLE_AUTH);
+    enum err err = ops->seek(cursor, slice_of(NULL, 0), false, &key, &value);
+    while (err == OK) {
+        err = load_one(sm, key, value);
+        if (err == OK)
+            err = ops->step(cursor, false, &key, &value);
+    }
+    ops->cursor_close(cursor);
+    find_next_expiry(sm->identities);
+    return err == ERR_NOT_FOUND ? OK : err;
+}
+
+void identities_fini(struct statemachine *sm)
+{
+    struct identities *all = sm->identities;
+    for (uint32_t i = 0; all != NULL && i < all->n_roles; i++)
+        free_role(all->roles[i]);
+    for (uint32_t i = 0; all != NULL && i < all->n_tokens; i++)
+        free_token(all->tokens[i]);
+    if (all != NULL)
+        blob_unref(all->enabled);
+    free(all);
+}
