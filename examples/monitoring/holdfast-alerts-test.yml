@@ -37,7 +37,7 @@ tests:
         alertname: HoldfastStorageFilling
         exp_alerts:
           - exp_labels: { severity: warning, job: holdfast, instance: a }
-            exp_annotations: { summary: "The state of a uses 90% of its room." }
+            exp_annotations: { summary: "The state of a uses 90% of its space." }
   - interval: 1m
     input_series:
       - { series: 'holdfast_certificate_expiry_timestamp_seconds{instance="a"}', values: "86400x9" }
@@ -62,4 +62,4 @@ tests:
         alertname: HoldfastDiskFilling
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
-            exp_annotations: { summary: "At this rate a has no room left in six hours." }
+            exp_annotations: { summary: "At this rate a has no space left in six hours." }

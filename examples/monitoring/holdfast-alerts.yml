@@ -44,13 +44,13 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The state of {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its room."
+          summary: "The state of {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its space."
       - alert: HoldfastDiskFilling
         expr: predict_linear(holdfast_state_free_bytes[1h], 6 * 3600) < 0
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "At this rate {{ $labels.instance }} has no room left in six hours."
+          summary: "At this rate {{ $labels.instance }} has no space left in six hours."
       - alert: HoldfastMemberDegraded
         expr: max by (job, member, cause) (holdfast_member_degraded) == 1
         labels: { severity: warning }

@@ -1,4 +1,4 @@
-/* admission.h - the checks between clients and the API handlers: credentials, rate limits and the
+/* admission.h - admission control for client requests: credentials, rate limits and the
  * audit log.
  *
  * Independent of HTTP and of the node: src/api calls it, and the node verifies the credentials
@@ -22,7 +22,7 @@ struct admission;
 
 /* False with a sentence in `why` (WHY_MAX of values.h): a file cannot be used. */
 bool admission_open(const struct admission_config *config, struct admission **out, char *why);
-/* Flushes the audit log.  The gate must no longer be in use.  NULL is fine. */
+/* Flushes the audit log.  It must no longer be in use.  NULL is fine. */
 void admission_close(struct admission *admission);
 /* Reads the root tokens again, and reopens the audit log, which may have been rotated.  False with
  * a sentence in `why`: the old root tokens stay valid. */
@@ -69,10 +69,10 @@ void admission_set_verified(struct admission *admission, const struct credential
  * until the cluster has recognised it, since any client can make up tokens. */
 uint64_t admission_client_key(const struct admission *admission,
                               const struct credential *credential, const char *address);
-/* Milliseconds that this sender must wait; 0: the request is admitted and charged `bytes`. */
+/* Milliseconds that this client must wait; 0: the request is admitted and charged `bytes`. */
 uint64_t admission_admit(struct admission *admission, uint64_t client_key, size_t bytes,
                          uint64_t now_ms);
-/* Counts bytes of an answer, which may delay later requests. */
+/* Counts bytes of a response, which may delay later requests. */
 void admission_charge(struct admission *admission, uint64_t client_key, uint64_t bytes,
                       uint64_t now_ms);
 bool admission_has_limits(
@@ -99,7 +99,7 @@ bool admission_has_audit(const struct admission *admission);
  * the line is dropped, and the log reports the loss. */
 void admission_audit(struct admission *admission, struct slice line);
 
-/* Whether to log a refusal.  False if this sender caused too many; call admission_count_omitted
+/* Whether to log a refusal.  False if this client caused too many; call admission_count_omitted
  * then. */
 bool admission_may_audit(struct admission *admission, uint64_t client_key, uint64_t now_ms);
 void admission_count_omitted(struct admission *admission);

@@ -3,8 +3,8 @@
 #ifndef HOLDFAST_API_H
 #define HOLDFAST_API_H
 
-#include <holdfast/err.h>
 #include <holdfast/admission.h>
+#include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/node.h>
 #include <holdfast/peer.h>
@@ -41,7 +41,7 @@ struct api_config {
     struct tracer *tracer; /* NULL: requests are not traced */
     api_reload_fn *reload; /* NULL: reloading is not supported */
     void *arg;
-    struct admission *admission;               /* borrowed; NULL: no access control */
+    struct admission *admission;     /* borrowed; NULL: no access control */
     const char *storage;             /* "lmdb" or "memory", as /status shows it */
     const char *lmdb_version;        /* as /version shows it; NULL: not known */
     const char *http_addr;           /* host:port of this node, for clients */
@@ -69,7 +69,7 @@ void api_reconfigure(struct api *api, const struct api_config *config);
 uint16_t api_port(const struct api *api); /* the one listened on */
 /* New requests are answered 503 shutting_down and their connections closed. */
 void api_stop(struct api *api);
-bool api_idle(const struct api *api); /* no request is waiting for its answer */
+bool api_idle(const struct api *api); /* no request is waiting for its response */
 /* Stops the HTTP threads and ends the streams.  Call it after the loop has stopped, before freeing
  * the node and its stores.  Delivers the tasks that the threads had queued for the node. */
 void api_detach(struct api *api);

@@ -32,8 +32,8 @@ struct grpc_stream;
 struct grpc_stream *grpc_stream_of(const struct http_request *request);
 
 /* `ready`: input has arrived or ended, or the client has caught up.  `lost`: the client is gone;
- * grpc_finish must still be called.  Without events, the server's `hurry` reports that.  False: it
- * is gone already. */
+ * grpc_finish must still be called.  Without events, the server's cancel callback reports that.
+ * False: it is gone already. */
 bool grpc_listen(struct grpc_stream *stream, const struct http_stream_events *events);
 
 /* The next message, the first included; valid until the caller returns to the event loop or calls
@@ -41,7 +41,7 @@ bool grpc_listen(struct grpc_stream *stream, const struct http_stream_events *ev
 bool grpc_receive(struct grpc_stream *stream, struct slice *message);
 bool grpc_input_ended(const struct grpc_stream *stream); /* no more will arrive */
 
-/* Queues a message of this size, which the caller writes to the returned place right away.  NULL:
+/* Queues a message of this size, which the caller writes to the returned buffer right away.  NULL:
  * it does not fit into held_max. */
 unsigned char *grpc_send(struct grpc_stream *stream, size_t size);
 /* The send queue is full: wait for `ready` before sending more. */

@@ -37,7 +37,7 @@ struct http_config {
     const struct http_server *port_owner;
     size_t headers_max, body_max;     /* bytes */
     uint32_t connections_max; /* at this limit idle connections are closed, or accepting pauses */
-    uint32_t evict_after_ms;        /* a connection idle for this long may be closed at a limit */
+    uint32_t evict_after_ms;  /* a connection idle for this long may be closed at a limit */
     size_t held_max;          /* total bytes of large bodies and unsent large responses */
     size_t held_max_all;      /* of all threads; a huge response needs only to fit into this */
     uint32_t headers_timeout_ms; /* from the first byte of a request to the end of its headers */
@@ -180,15 +180,15 @@ bool http_reply_fits(struct http_request *request, size_t size);
  * be closed for others. */
 void http_request_trust(struct http_request *request);
 
-/* Called from the event loop for a request that has been pending for still_ms or longer.  If the
- * client has disconnected, true closes the connection.  If its connection is needed for others,
+/* Called from the event loop for a request that has been pending for evict_after_ms or longer.  If
+ * the client has disconnected, true closes the connection.  If its connection is needed for others,
  * true promises a response soon, of whatever kind. */
 enum http_cancel_reason { HTTP_HUNG_UP, HTTP_CONNECTION_NEEDED };
 typedef bool http_cancel_fn(void *arg, struct http_request *request, enum http_cancel_reason why);
 void http_server_set_cancel(struct http_server *server,
-                            http_cancel_fn *hurry); /* none by default */
+                            http_cancel_fn *cancel); /* none by default */
 
-/* Adds headers to the errors that the server itself reports.  Fills at most `max` places and
+/* Adds headers to the errors that the server itself reports.  Fills at most `max` elements and
  * returns their number; the strings are valid until the next call.  None by default. */
 typedef size_t http_error_headers_fn(void *arg, struct http_header *out, size_t max);
 void http_server_set_error_headers(struct http_server *server, http_error_headers_fn *headers);

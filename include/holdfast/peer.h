@@ -22,7 +22,7 @@ struct network;
 
 struct network_ops {
     /* Queues one encoded frame (takes the reference).  A full queue drops its oldest frame.
-     * An `answer` does not linger. */
+     * An `urgent` frame does not linger. */
     void (*send)(struct network *, raft_id to, enum lane, bool urgent, struct blob *frame);
     /* Sends what is queued now instead of at the end of the turn. */
     void (*flush)(struct network *);

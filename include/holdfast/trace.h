@@ -54,7 +54,7 @@ void tracer_begin(struct tracer *tracer, const char *header, struct trace_contex
 void tracer_add(struct tracer *tracer, struct trace_span span);
 /* Adds a child of the context's span; both times are in microseconds before now. */
 void tracer_add_child(struct tracer *tracer, const struct trace_context *of, const char *name,
-                     uint64_t began_us, uint64_t ended_us);
+                      uint64_t began_us, uint64_t ended_us);
 
 struct tracer_stats {
     uint64_t spans, dropped, failures; /* failures: of requests to the collector */

@@ -1,12 +1,13 @@
-/* admission.c - combines the gate's parts and maps requests to senders. */
+/* admission.c - identifies a request's credential, and applies the rate limits.  Limits are
+ * keyed by a seeded hash of the identity or the address, the client key. */
 #include <holdfast/admission.h>
 
 #include "audit_writer.h"
 #include "credential.h"
-#include "verified_tokens.h"
 #include "rate_limiter.h"
-#include "token_cache.h"
 #include "root_tokens.h"
+#include "token_cache.h"
+#include "verified_tokens.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/limits.h>
@@ -27,13 +28,13 @@ enum {
 
 struct admission {
     bool auth;
-    uint64_t seed; /* random, so that clients cannot construct hash collisions */
+    uint64_t seed;                   /* random, so that clients cannot construct hash collisions */
     struct root_tokens *root_tokens; /* these may be NULL */
     struct audit *audit;
     struct rate_limiter *requests, *bytes, *identity_requests, *identity_bytes;
     struct rate_limiter *failures, *refusals; /* refusals: lines about them in the audit log */
     struct verified_tokens *verified;
-    atomic_uint_fast64_t failures_until_ms; /* all failures have expired by then */
+    atomic_uint_fast64_t failures_until_ms;   /* all failures have expired by then */
     atomic_uint_fast64_t omitted, omitted_ms; /* count since the last report; its time */
 };
 
@@ -118,7 +119,7 @@ bool admission_identify(struct admission *admission, const char *authorization,
                         const char *certificate, uint64_t now_ms, struct credential *out, char *why)
 {
     struct authorization parsed;
-    *out = (struct credential){ .kind = CREDENTIAL_NONE };
+    *out = (struct credential) { .kind = CREDENTIAL_NONE };
     if (authorization == NULL) {
         if (certificate == NULL || certificate[0] == '\0' ||
             strlen(certificate) > IDENTITY_NAME_MAX)

@@ -127,7 +127,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* ---- its users */
+/* ---- interface */
 
 bool audit_open(const char *path, struct audit **out, char *why)
 {

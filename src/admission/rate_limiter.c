@@ -1,4 +1,4 @@
-/* rate_limiter.c - a leaky bucket for each sender.
+/* rate_limiter.c - a leaky bucket for each client key.
  *
  * A request is admitted while the bucket is not full, and may overfill it: a large request is
  * always possible, but delays the next.  An empty bucket's slot can be reused.  The table is
@@ -72,7 +72,7 @@ static void leak(const struct rate_limiter *limiter, struct bucket *bucket, uint
     bucket->at_ms = now_ms;
 }
 
-/* The sender's bucket.  If it has none: with `make`, reuses the emptiest one; otherwise NULL. */
+/* The client's bucket.  If it has none: with `make`, reuses the emptiest one; otherwise NULL. */
 static struct bucket *find(struct rate_limiter *limiter, uint64_t client_key, uint64_t now_ms,
                            bool make)
 {
@@ -87,7 +87,7 @@ static struct bucket *find(struct rate_limiter *limiter, uint64_t client_key, ui
     }
     if (!make)
         return NULL;
-    *emptiest = (struct bucket){ .client_key = client_key, .at_ms = now_ms };
+    *emptiest = (struct bucket) { .client_key = client_key, .at_ms = now_ms };
     return emptiest;
 }
 

@@ -1,4 +1,7 @@
-/* rate_limiter.h - per-sender rate limits in a table of fixed size. */
+/* rate_limiter.h - per-client rate limits in a table of fixed size.
+ *
+ * With 10 units per 1000 ms, an idle client may use 10 at once.  The 11th is admitted once the
+ * bucket has begun to drain, and from then on one every 100 ms. */
 #ifndef ADMISSION_RATE_LIMITER_H
 #define ADMISSION_RATE_LIMITER_H
 
@@ -8,7 +11,7 @@
 struct rate_limiter;
 
 /* Allows `limit` units per `window_ms` (0: unlimited), as a burst or spread out; the allowance
- * refills evenly.  `senders` is the table size, a power of two; on overflow the senders with the
+ * refills evenly.  `n_buckets` is the table size, a power of two; on overflow the clients with the
  * least usage are evicted. */
 struct rate_limiter *rate_limiter_new(uint64_t limit, uint32_t window_ms, uint32_t n_buckets);
 void rate_limiter_free(struct rate_limiter *limiter);

@@ -1,4 +1,5 @@
-/* token_cache.c - see token_cache.h.  Validity is not cached: it is checked for each request. */
+/* token_cache.c - remembers the digests of recent Authorization headers, to save a SHA-256 per
+ * request.  Validity is not cached: it is checked for each request. */
 #include "token_cache.h"
 
 enum { SLOTS = 64, WORDS = (CACHED_HEADER_SIZE + 7) / 8 };

@@ -1,5 +1,5 @@
-/* verified_tokens.c - see verified_tokens.h.  A forgotten sender is only counted by its address
- * once more, so no lock is needed. */
+/* verified_tokens.c - a fixed, set-associative table of the tokens that the cluster has
+ * verified.  An evicted token is only limited by its address once more, so no lock is needed. */
 #include "verified_tokens.h"
 
 #include <holdfast/blob.h>

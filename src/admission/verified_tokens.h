@@ -1,6 +1,6 @@
-/* verified_tokens.h - senders whose token the cluster has recognised; each has its own rate limit.
+/* verified_tokens.h - the tokens that the cluster has verified; each has its own rate limit.
  *
- * Only a recognised sender can evict another, so invalid tokens cannot flush the table. */
+ * Only a verified token can evict another, so invalid tokens cannot flush the table. */
 #ifndef ADMISSION_VERIFIED_TOKENS_H
 #define ADMISSION_VERIFIED_TOKENS_H
 

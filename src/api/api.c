@@ -1,4 +1,5 @@
-/* api.c - starts and stops the server and its fronts. */
+/* api.c - starts and stops the client APIs of a node: creates the HTTP workers, and shuts them
+ * down in an order that leaves no call waiting for a node that is gone. */
 #include "call.h"
 #include "security/password_hasher.h"
 
@@ -7,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* The front on the node's loop listens if there is no worker. */
+/* The worker on the main loop listens only if there are no HTTP threads. */
 static enum err start_workers(struct api *api, char *message)
 {
     unsigned threads = api->config.http_threads;

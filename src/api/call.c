@@ -13,7 +13,7 @@
 
 /* ---- begin and end */
 
-/* Only the front's own thread writes the counter. */
+/* Only the worker's own thread writes the counter. */
 static void count_calls(struct worker *worker, int more)
 {
     uint64_t n = atomic_load_explicit(&worker->n_calls, memory_order_relaxed);
@@ -112,7 +112,7 @@ void call_from_main(struct call *call, struct worker *worker, void (*next)(struc
 
 /* ---- one operation */
 
-/* Reports to the gate whether the node recognised the token. */
+/* Reports to admission control whether the node recognised the token. */
 static void record_token_validity(const struct call *call)
 {
     struct admission *admission = call->worker->api->config.admission;

@@ -2,15 +2,21 @@
  *
  * A handler reads the request, then either answers at once (call_reply*, call_fail*) or submits
  * `op` to the node; `finish` is called when the op is completed, and answers or submits the next
- * one.  The answer ends the call: after call_reply*, call_fail* or call_submit it must not be
+ * one.  The response ends the call: after call_reply*, call_fail* or call_submit it must not be
  * touched.  Handlers see the node only through what comes back in `op`, `node` and the buffers that
- * they provided. */
+ * they provided.
+ *
+ * For example, PUT /kv/a on a worker thread:
+ *
+ *     worker     route_request -> call_admit -> call_dispatch -> kv_put -> call_write
+ *     main loop  node_submit ... the entry is committed and applied ... op->done
+ *     worker     finish = put_done -> call_reply_json -> the call is freed */
 #ifndef API_CALL_H
 #define API_CALL_H
 
 #include "http_worker.h"
-#include <holdfast/json.h>
 #include "problem.h"
+#include <holdfast/json.h>
 
 #include <stddef.h>
 
@@ -73,13 +79,13 @@ struct call {
     atomic_bool abandoned;             /* the result is not needed any more */
     bool hung_up;                      /* the client is known to be gone */
     struct node_status node;           /* when the last op was completed */
-    bool has_node_status;                   /* `node` is valid */
-    void *ctx;                        /* the handler's state; freed with the call */
-    void *ctx_data;                   /* the same, for data that can be freed earlier */
+    bool has_node_status;              /* `node` is valid */
+    void *ctx;                         /* the handler's state; freed with the call */
+    void *ctx_data;                    /* the same, for data that can be freed earlier */
     void (*stop)(struct call *);       /* see call_on_stop */
     void (*refused)(struct call *);    /* replaces `finish` if the node denies access; or NULL */
     bool is_probe;                     /* arrived on the probe port, which needs no credential */
-    uint64_t client_key;                   /* the rate-limit key, if `is_metered` */
+    uint64_t client_key;               /* the rate-limit key, if `is_metered` */
     bool is_metered;
     bool is_over_limit;                /* refused by a rate limit */
     char address[HTTP_PEER_MAX];       /* the client's, once answered, if there is an audit log */
@@ -88,7 +94,7 @@ struct call {
     struct task task;                  /* to another thread: */
     void (*next)(struct call *call);
 
-    /* headers of this answer, in addition to the common ones */
+    /* headers of this response, in addition to the common ones */
     uint64_t etag; /* a revision; 0: none */
     bool is_read;  /* Holdfast-Consistency */
     bool is_txn;   /* errors name the operation's branch */
@@ -96,14 +102,14 @@ struct call {
     uint64_t retry_after_s; /* 0: the default */
     const char *allow;
     const char *policy; /* Content-Security-Policy */
-    const char *origin; /* of an allowed web page, which may read the answer; borrowed from the
+    const char *origin; /* of an allowed web page, which may read the response; borrowed from the
                          * request */
     char *location; /* owned */
 };
 
 /* ---- call.c: the only way to the node */
 
-/* `request` (NULL: none) is open from now on, until it is taken for its answer. */
+/* `request` (NULL: none) is open from now on, until it is taken for its response. */
 struct call *call_new(struct worker *worker, struct http_request *request);
 struct http_request *call_take_request(struct call *call);
 /* Frees it, now or when its op is completed. */
@@ -112,7 +118,7 @@ void call_end(struct call *call);
  * result is valid until now. */
 struct op *call_prepare(struct call *call, enum op_type type);
 /* Submits call->op, new or once more, with the deadline and the consistency that the request's
- * parameters ask for.  On a worker's front the op and its completion cross threads, batched per
+ * parameters ask for.  On a worker thread the op and its completion cross threads, batched per
  * loop turn. */
 void call_submit_op(struct call *call, void (*finish)(struct call *));
 /* The same, but linearizable and by this node, whatever the parameters ask for. */
@@ -142,10 +148,10 @@ struct blob *call_command(const struct call *call);
 /* Caps the timeout at one second, for probes and for queries that can do without the leader. */
 void call_limit_timeout(struct call *call);
 uint64_t call_now_ms(const struct call *call);
-/* Run `next` on the node's thread when called on `front`'s, and vice versa. */
+/* Run `next` on the node's thread when called on `worker`'s, and vice versa. */
 void call_to_main(struct call *call, struct worker *worker, void (*next)(struct call *));
 void call_from_main(struct call *call, struct worker *worker, void (*next)(struct call *));
-/* The node's status: as of the call's last op, or else the front's cached copy. */
+/* The node's status: as of the call's last op, or else the worker's cached copy. */
 const struct node_status *call_node(struct call *call);
 const struct node_status *worker_node_status(struct worker *worker);
 /* By --auth, or because the cluster has auth enabled. */
@@ -155,7 +161,7 @@ bool call_needs_identity(const struct call *call);
 void call_on_stop(struct call *call, void (*stop)(struct call *));
 void call_stop_streams(struct worker *worker);
 
-/* ---- respond.c: answers */
+/* ---- respond.c: responses */
 
 void call_reply(struct call *call, int status, const char *content_type, struct slice body);
 /* Takes what `out` holds. */
@@ -208,18 +214,18 @@ void reply_common_headers(const struct worker *worker, const struct node_status 
 /* The body of an error for which there is no call. */
 size_t reply_error_body(const char *code, const char *message, char *out, size_t size);
 
-const char *reply_row_name(const struct api *api, size_t row); /* of front->counts */
+const char *reply_row_name(const struct api *api, size_t row); /* of worker->counts */
 /* One slot for each status that this server sends; the last one counts the rest. */
 extern const int reply_statuses[STATUS_SLOTS];
 
 /* ---- request_checks.c: runs before each handler */
 
-/* False with 401 or 429 in `problem`.  If the call is not `welcome`, `problem` keeps its error
+/* False with 401 or 429 in `problem`.  Without `origin_ok`, `problem` keeps its error
  * unless a rate limit applies. */
 bool call_admit(struct call *call, bool origin_ok, struct problem *problem);
 /* admission_identify for a token without "Bearer". */
 bool call_parse_token(const struct call *call, const char *token, struct credential *credential,
-                          char *why);
+                      char *why);
 /* The node has refused the call's operation: what the identity lacks. */
 void call_explain_denial(const struct call *call, struct problem *problem);
 /* Calls the handler of the call's route, if the client may use it. */

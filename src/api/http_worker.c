@@ -1,4 +1,5 @@
-/* http_worker.c - an HTTP event loop: its listener, thread and shutdown. */
+/* http_worker.c - one HTTP event loop: its listeners and their limits, its thread, and its
+ * shutdown.  Each complete request becomes a call here and goes to routes.c. */
 #include "handlers.h"
 
 #include <holdfast/panic.h>
@@ -48,8 +49,8 @@ static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_
     return may_end;
 }
 
-static size_t on_error_body(void *arg, int status, const char *code, const char *message,
-                             char *out, size_t size)
+static size_t on_error_body(void *arg, int status, const char *code, const char *message, char *out,
+                            size_t size)
 {
     (void)arg;
     (void)status;

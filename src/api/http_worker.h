@@ -1,12 +1,16 @@
-/* http_worker.h - the server and its fronts.
+/* http_worker.h - the API server and its HTTP workers.
  *
- * A front is one HTTP event loop: the node's own, or that of a worker thread (--http-threads).  It
- * owns its connections, its calls and its counters, and all handlers run on its thread. */
+ * A worker is one HTTP event loop: the node's main loop, or a thread of its own (--http-threads).
+ * It owns its connections, its calls and its counters, and all handlers run on its thread.
+ *
+ * With --http-threads=2, workers[1] and workers[2] share the client port.  workers[0] runs on the
+ * main loop, with the node, and serves only the raft port and the probe port.  Without threads it
+ * serves all three. */
 #ifndef API_HTTP_WORKER_H
 #define API_HTTP_WORKER_H
 
-#include "security/cross_origin.h"
 #include "parameters.h"
+#include "security/cross_origin.h"
 #include "task_queue.h"
 
 #include <holdfast/api.h>
@@ -22,14 +26,14 @@ enum route_class { CLASS_READ, CLASS_WRITE, CLASS_LIST, CLASS_BATCH, CLASS_OTHER
 
 enum { ROUTES_MAX = 64, STATUS_SLOTS = 24 };
 
-/* Answers by route and status.  Two rows more: for requests that match no route, and for etcd's
+/* Responses by route and status.  Two rows more: for requests that match no route, and for etcd's
  * API. */
 enum { ROW_NONE, ROW_ETCD, OTHER_ROWS };
 struct route_counts {
     uint64_t by_status[STATUS_SLOTS];
 };
 
-/* The headers of one answer, and the room for their values. */
+/* The headers of one response, and the buffers for their values. */
 struct reply_headers {
     struct http_header at[24];
     size_t n;
@@ -48,9 +52,9 @@ struct worker {
     TAILQ_HEAD(call_list, call) calls; /* not answered yet */
     struct call_list streams;          /* to be ended when the server stops (call_on_stop) */
     uint64_t written;                  /* the latest revision that a write in that API returned */
-    atomic_uint_fast64_t n_calls;      /* of `calls`; the node's loop looks at it, too */
+    atomic_uint_fast64_t n_calls;      /* of `calls`; the main loop reads it, too */
 
-    /* of a worker */
+    /* only with a thread */
     pthread_t thread;
     bool running;
     struct task_inbox inbox;
@@ -59,7 +63,7 @@ struct worker {
     struct task stop, end;
     struct event *refresh;   /* a timer, for `node` */
 
-    struct node_status node; /* for answers that no operation precedes */
+    struct node_status node; /* for responses that no operation precedes */
     bool refreshing;
     struct reply_headers error_headers;
     struct kv_op *ops;       /* BATCH_OPS_MAX elements, scratch within one function */
@@ -87,7 +91,7 @@ struct api {
     bool detached;            /* from the node: no operation may begin any more */
     const struct route *routes;
     size_t n_routes;
-    struct worker *workers;     /* [0] on the node's loop, which also serves the raft port */
+    struct worker *workers; /* [0] on the node's loop, which also serves the raft port */
     unsigned n_workers;
     struct task_inbox inbox;  /* what workers send to the node's loop */
 };
@@ -97,7 +101,7 @@ struct api {
 bool worker_init(struct worker *worker, struct api *api, struct event_base *base);
 /* Listens: at the server's address, or where `port_owner` does (NULL: none). */
 MUST_CHECK enum err worker_listen(struct worker *worker, const struct worker *port_owner,
-                                 char *message);
+                                  char *message);
 /* Also listens for probes, without TLS. */
 MUST_CHECK enum err worker_listen_probes(struct worker *worker, char *message);
 bool worker_start(struct worker *worker); /* a worker's thread.  False: it could not be created */

@@ -28,7 +28,7 @@ enum lock_wait_result {
     LOCK_FAILED,    /* see call->op.err */
 };
 
-/* Must be at the start of call->room, initially zeroed.  The slices live as long as the call. */
+/* Must be at the start of call->ctx, initially zeroed.  The slices live as long as the call. */
 struct lock_waiter {
     /* set by the handler */
     struct slice lower, upper; /* the lock's keys; `upper` is excluded */

@@ -1,4 +1,5 @@
-/* parameters.c - one table: parameter, bit, and the function that reads it. */
+/* parameters.c - parses and validates query parameters and conditional headers.  One table gives
+ * each parameter's name, bit and parser; a route accepts only the bits that it lists. */
 #include "parameters.h"
 
 #include <holdfast/limits.h>
@@ -102,7 +103,7 @@ static bool read_duration(const struct reading *r)
            fail_invalid(r, "a duration such as 500ms or 30s");
 }
 
-/* Between two answers, or until the only one. */
+/* Between two responses, or until the only one. */
 static bool read_wait(const struct reading *r)
 {
     uint64_t ms;

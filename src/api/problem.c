@@ -24,7 +24,7 @@ struct problem_quote problem_quote(struct slice bytes)
 
     quote.text[used++] = '"';
     for (size_t i = 0; i < bytes.size; i++) {
-        if (used + 4 + sizeof "\"..." > sizeof quote.text) { /* room for \xNN and the end */
+        if (used + 4 + sizeof "\"..." > sizeof quote.text) { /* space for \xNN and the end */
             memcpy(quote.text + used, "...", 3);
             used += 3;
             break;

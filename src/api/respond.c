@@ -1,8 +1,9 @@
-/* respond.c - answers: the headers that each one has, and the one error object. */
-#include "security/audit_line.h"
+/* respond.c - turns a call's result into an HTTP response: the common headers, the JSON error
+ * object with its hint and outcome, redirects to the leader, and the request counters. */
 #include "call.h"
 #include "monitoring/tls_status.h"
 #include "monitoring/trace_spans.h"
+#include "security/audit_line.h"
 
 #include <holdfast/admission.h>
 #include <holdfast/log.h>
@@ -285,7 +286,7 @@ static const char *default_hint(enum err err, enum outcome outcome)
         return "increase max_stale, ask another node, or use consistency=linearizable";
     case ERR_NO_SPACE:
         return "free disk space, or increase the map sizes; holdfast doctor shows which nodes lack "
-               "room, and their logs say why; reads still work";
+               "space, and their logs say why; reads still work";
     case ERR_SHUTTING_DOWN:
         return "ask another node";
     case ERR_STATE_DIFFERS:

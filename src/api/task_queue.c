@@ -1,4 +1,5 @@
-/* task_queue.c - task queues between threads. */
+/* task_queue.c - passes tasks between event loops, in batches: a mutex-protected queue, and an
+ * eventfd that wakes the receiver only when the queue was empty. */
 #include "task_queue.h"
 
 #include <holdfast/panic.h>

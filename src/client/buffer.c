@@ -15,7 +15,7 @@ void buffer_free(struct buffer *buffer)
     memset(buffer, 0, sizeof(*buffer));
 }
 
-/* Room for `size` more bytes and a NUL. */
+/* Reserves `size` more bytes and a NUL. */
 static bool buffer_reserve(struct buffer *buffer, size_t size)
 {
     if (buffer->failed)

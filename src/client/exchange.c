@@ -1,7 +1,7 @@
 /* exchange.c - one HTTP exchange with one node, and exactly how far it got.
  *
  * libcurl automatically retries a request, even a write, when a reused connection breaks
- * before the answer.  For a store that is forbidden: the first copy may have been applied.  So
+ * before the response.  For a store that is forbidden: the first copy may have been applied.  So
  * the callback that curl runs before each send allows only the first, and
  * "nothing left this machine" is reported only if the callback never ran. */
 #include "internal.h"
@@ -226,7 +226,7 @@ static enum exchange_end classify_end(CURLcode code, const struct sending *sendi
 
 /* Determines the outcome after curl returns. */
 static void record_outcome(const struct holdfast *db, const char *node, CURLcode code,
-                     const struct sending *sending, struct exchange *out)
+                           const struct sending *sending, struct exchange *out)
 {
     long status = 0;
     curl_easy_getinfo(sending->curl, CURLINFO_RESPONSE_CODE, &status);

@@ -1,4 +1,5 @@
-/* handle.c - opening and closing, and the pool of idle connections. */
+/* handle.c - opens and closes a library handle: its options, its credentials, and the pool of
+ * idle connections that its threads share. */
 #include "internal.h"
 
 #include <stdio.h>

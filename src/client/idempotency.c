@@ -78,7 +78,7 @@ enum write_key_next write_key_next_step(struct write_key *key, const struct hold
     return KEY_SEND_WITHOUT;
 }
 
-/* The answer is stored with the key, and so holds for all copies. */
+/* The response is stored with the key, and so holds for all copies. */
 static bool is_final(const struct holdfast_result *r)
 {
     return r->outcome == HOLDFAST_APPLIED || r->error == HOLDFAST_NOT_FOUND ||

@@ -58,7 +58,7 @@ void buffer_base64(struct buffer *buffer, struct holdfast_bytes bytes);
 struct result {
     struct holdfast_result public; /* first: it is what the caller holds */
     struct chunk *chunks;
-    struct buffer body; /* the answer's, to which `json` points */
+    struct buffer body; /* the response's, to which `json` points */
     bool failed;        /* memory ran out while filling it */
 };
 
@@ -112,7 +112,7 @@ bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
                   char out[HOLDFAST_URL_MAX]);
 void nodes_learn(struct nodes *nodes, const char *url); /* a member; already accepted */
 void nodes_set_leader(struct nodes *nodes, const char *url);
-/* `ready`: the answer shows that the node can serve. */
+/* `ready`: the response shows that the node can serve. */
 void nodes_on_response(struct nodes *nodes, const char *url, bool ready, uint64_t now_ms);
 void nodes_on_failure(struct nodes *nodes, const char *url, uint64_t now_ms);
 
@@ -152,7 +152,7 @@ struct request {
     bool has_body;
     bool is_write;      /* must not be sent twice without a key */
     bool takes_timeout; /* the node understands ?timeout= here */
-    bool is_document;   /* any answer will do, JSON or not, and ends the call */
+    bool is_document;   /* any response will do, JSON or not, and ends the call */
     bool wants_leader;
     bool any_node; /* a node without a leader serves it as well */
     bool is_stream; /* no retry once the response has started */
@@ -204,7 +204,7 @@ struct holdfast {
     struct connection *idle;
     uint32_t n_idle;
     uint64_t random;
-    uint64_t learn_at_ms; /* when to ask for the members next; 0: after the first answer */
+    uint64_t learn_at_ms;      /* when to ask for the members next; 0: after the first response */
     char token[TOKEN_MAX + 1]; /* "": none */
     char done[DONE_MAX][OWN_KEY_SIZE + 1];
     uint32_t n_done;
@@ -232,7 +232,7 @@ void tls_explain_required(const char *node, struct exchange *out);
 /* After a failed exchange: whether TLS was the reason.  Then nothing was applied, and `error` and
  * `hint` are written. */
 bool tls_explain_failure(const struct holdfast *db, const char *node, CURLcode code,
-                   struct exchange *out);
+                         struct exchange *out);
 
 /* ---- idempotency.c: the key of one call */
 
@@ -260,11 +260,11 @@ uint64_t monotonic_ms(void);
 
 /* ---- retry.c: runs a request to completion */
 
-/* Does the request and fills in what every answer has: error, outcome, message, json ...  Ends
+/* Does the request and fills in what every response has: error, outcome, message, json ...  Ends
  * with result->error OK only for a 2xx answer that is Holdfast's. */
 void call_run(struct holdfast *db, const struct request *request, const struct holdfast_call *call,
               struct result *result);
-/* Remembers the members that an answer to /cluster/info named. */
+/* Remembers the members that a response to /cluster/info named. */
 void learn_members(struct holdfast *db, struct result *info);
 
 /* ---- response_parser.c: JSON into results */

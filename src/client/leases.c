@@ -110,7 +110,7 @@ static void *renew_loop(void *arg)
     return NULL;
 }
 
-/* ---- life */
+/* ---- setup and teardown */
 
 static struct holdfast_lease *lease_new(struct holdfast *db,
                                         const struct holdfast_lease_options *options)
@@ -171,7 +171,7 @@ static struct holdfast_result *start(struct holdfast_lease *lease)
     return error == 0 ? NULL : fail(HOLDFAST_NO_MEMORY, "cannot start a thread to renew the lease");
 }
 
-/* Takes the lease and the answer to its request.  After a failure the lease expires by itself. */
+/* Takes the lease and the response to its request.  After a failure the lease expires by itself. */
 static struct holdfast_result *start_renewing(struct holdfast_lease *lease,
                                               struct holdfast_result *granted,
                                               struct holdfast_lease **out)
@@ -254,7 +254,7 @@ static struct holdfast_result *revoke_lease(struct holdfast_lease *lease)
     return holdfast_request(db, "DELETE", path, holdfast_bytes(NULL, 0), NULL);
 }
 
-/* Takes the lease and the answer to its request, which may have got the lock meanwhile. */
+/* Takes the lease and the response to its request, which may have got the lock meanwhile. */
 static struct holdfast_result *cancel_lock(struct holdfast_lease *lease,
                                            struct holdfast_result *response)
 {

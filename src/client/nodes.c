@@ -1,7 +1,7 @@
 /* nodes.c - the nodes that a handle knows, and the reported leader.
  *
- * Endpoints come from the caller and are never dropped.  Other URLs come from answers: a name in an
- * answer is untrusted, so nodes_accept decides which of them may be sent anything. */
+ * Endpoints come from the caller and are never dropped.  Other URLs come from responses: a name in
+ * a response is untrusted, so nodes_accept decides which of them may be sent anything. */
 #include "internal.h"
 
 #include <stdio.h>

@@ -470,7 +470,7 @@ struct holdfast_result *holdfast_request(struct holdfast *db, const char *method
     for (const char *p = path; valid && *p != '\0'; p++)
         valid = *p > ' ' && *p < 0x7f && *p != '#';
     if (!valid || (strcmp(method, "POST") != 0 && strcmp(method, "PUT") != 0 &&
-                      strcmp(method, "DELETE") != 0))
+                   strcmp(method, "DELETE") != 0))
         return refuse(result_new(), HOLDFAST_BAD_ARGUMENT,
                       "the method must be POST, PUT or DELETE; the path must begin with / and be "
                       "percent-encoded");

@@ -1,4 +1,4 @@
-/* response_parser.c - parses JSON responses into results.  Nothing in an answer is trusted: each
+/* response_parser.c - parses JSON responses into results.  Nothing in a response is trusted: each
  * member's type is checked, and a missing member is a BROKEN_ANSWER. */
 #include "internal.h"
 

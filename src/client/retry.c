@@ -30,7 +30,7 @@ struct call {
 
 enum verdict { CALL_DONE, CALL_TRY_NEXT };
 
-/* Updates the node list after an exchange.  `ready`: an answer other than 503 means
+/* Updates the node list after an exchange.  `ready`: a response other than 503 means
  * that the node can serve. */
 static void learn_from(struct call *call, const char *node, const struct exchange *exchange,
                        bool ready)
@@ -74,7 +74,7 @@ static void report_unreachable(struct call *call, const char *node, const struct
 
 /* No complete response arrived. */
 static enum verdict handle_failure(struct call *call, const char *node,
-                                  const struct exchange *exchange)
+                                   const struct exchange *exchange)
 {
     struct result *result = call->result;
     bool is_write = call->request->is_write;
@@ -122,7 +122,7 @@ static enum verdict handle_invalid_response(struct call *call, const char *node,
 }
 
 static enum verdict handle_error_response(struct call *call, const char *node, cJSON *json,
-                                struct exchange *exchange)
+                                          struct exchange *exchange)
 {
     struct holdfast_result *r = &call->result->public;
     bool retryable = false;

@@ -1,4 +1,4 @@
-/* tls_errors.c - certificates: curl's settings, and the messages for verification errors.
+/* tls_errors.c - sets curl's TLS options, and explains TLS failures.
  *
  * curl's messages are OpenSSL's.  Here they become a sentence that says what would be right. */
 #include "internal.h"
@@ -74,10 +74,10 @@ static bool explain_certificate(const struct holdfast *db, const char *node, str
     char hint[HOLDFAST_MESSAGE_MAX];
     if (strstr(reason, "expired") != NULL)
         return set_error(out, "replace it on that node: holdfast cert issue --renew NAME",
-                   "the certificate of %s has expired", node);
+                         "the certificate of %s has expired", node);
     if (strstr(reason, "not yet valid") != NULL)
         return set_error(out, "compare the clocks of both machines",
-                   "the certificate of %s is not valid yet", node);
+                         "the certificate of %s is not valid yet", node);
     if (strstr(reason, "match") != NULL) {
         snprintf(hint, sizeof(hint),
                  "holdfast cert show %s lists them; use one of these, or add a name: holdfast cert "
@@ -94,7 +94,8 @@ static bool explain_certificate(const struct holdfast *db, const char *node, str
         return false;
     if (db->cacert == NULL)
         return set_error(out, "name the cluster's authority: --cacert=ca.crt, or HOLDFAST_CACERT",
-                   "no authority that this machine trusts has signed the certificate of %s", node);
+                         "no authority that this machine trusts has signed the certificate of %s",
+                         node);
     snprintf(
         hint, sizeof(hint),
         "it may be a node of another cluster, or the file is out of date; holdfast cert show %s "
@@ -105,7 +106,7 @@ static bool explain_certificate(const struct holdfast *db, const char *node, str
 
 /* ---- plain text and TLS */
 
-/* Whether a TLS handshake with the port gets an answer in TLS.  Sends nothing else. */
+/* Whether a TLS handshake with the port gets a response in TLS.  Sends nothing else. */
 static bool speaks_tls(const char *node)
 {
     char url[HOLDFAST_URL_MAX + 16], error[CURL_ERROR_SIZE] = "";
@@ -150,12 +151,13 @@ static bool explain_refusal(const struct holdfast *db, const char *node, struct 
     const char *alert = strstr(out->error, "alert ");
     snprintf(reason, sizeof(reason), "%.*s", (int)strcspn(alert + 6, ","), alert + 6);
     if (db->cert == NULL)
-        return set_error(out,
-                   "give one that its authority has signed: --cert=NAME.crt --key=NAME.key; or, "
-                   "if that is the port for other nodes, use the port for clients, as in :8001",
-                   "%s requires a client certificate", node);
+        return set_error(
+            out,
+            "give one that its authority has signed: --cert=NAME.crt --key=NAME.key; or, "
+            "if that is the port for other nodes, use the port for clients, as in :8001",
+            "%s requires a client certificate", node);
     return set_error(out, "holdfast cert show prints its issuer and expiry",
-               "%s refuses the certificate in %.200s: %s", node, db->cert, reason);
+                     "%s refuses the certificate in %.200s: %s", node, db->cert, reason);
 }
 
 /* Alerts that end a handshake; others may come after a request was served. */

@@ -1,6 +1,6 @@
 /* watch.c - a watch that outlives its connections.
  *
- * Each request asks for the changes after the last complete revision.  Its answer is read line by
+ * Each request asks for the changes after the last complete revision.  Its response is read line by
  * line; when that ends with a transient error, the next request goes to another node. */
 #include "internal.h"
 
@@ -13,15 +13,15 @@ enum { PAUSE_MS = 20, HEARTBEAT_MS = 15 * 1000, HEARTBEAT_MAX_MS = SILENCE_MAX_S
 struct watching {
     const struct holdfast_watch *watch;
     uint64_t next;        /* the first revision that was not fully received; 0: any */
-    bool synced;          /* or nothing to be */
-    bool received;        /* a line of this answer */
-    bool stopped;          /* at the caller's request */
-    bool malformed;         /* a line was malformed */
+    bool synced;          /* the initial listing is complete, or was not requested */
+    bool received;        /* a line of this response */
+    bool stopped;         /* at the caller's request */
+    bool malformed;       /* a line was malformed */
     bool failed;          /* no memory */
     struct buffer line;
     cJSON *events;        /* of a revision that comes in several lines, or NULL */
-    struct result *end;   /* why the node ended the answer, or NULL */
-    bool is_transient;        /* that */
+    struct result *end;   /* why the node ended the response, or NULL */
+    bool is_transient;    /* that error is transient */
 };
 
 /* ---- lines */

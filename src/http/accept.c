@@ -1,4 +1,5 @@
-/* accept.c - see accept.h.  While accepting is paused, clients wait in the listen backlog. */
+/* accept.c - pauses and resumes accepting: at the connection limit, without descriptors, or on
+ * request.  Meanwhile clients wait in the listen backlog. */
 #include "accept.h"
 
 #include <event2/listener.h>

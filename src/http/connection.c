@@ -1,4 +1,5 @@
-/* connection.c - see connection.h. */
+/* connection.c - a connection's lifecycle: adopts the sockets that evhttp accepts, accounts for
+ * their buffered bytes, and closes them, at once or after the last response has been read. */
 #include "connection.h"
 
 #include "accept.h"
@@ -68,7 +69,7 @@ void connection_release(struct connection *connection)
     connection->held = 0;
 }
 
-/* ---- birth */
+/* ---- setup */
 
 static void defer(struct connection *connection)
 {
@@ -177,7 +178,7 @@ static void adopt(struct connection *connection)
     server->by_fd[connection->fd] = connection;
 }
 
-/* ---- the end */
+/* ---- shutdown */
 
 void connection_abort(struct connection *connection)
 {

@@ -1,4 +1,5 @@
-/* connection_tls.c - see connection_tls.h. */
+/* connection_tls.c - the TLS side of a server connection: reports failed handshakes, and
+ * rechecks the client's certificate after a reload or when it expires. */
 #include "connection_tls.h"
 
 #include <holdfast/log.h>
@@ -20,7 +21,7 @@ static void reply_to_plain_http(int fd)
         "\"hint\":\"write https:// instead of http://\"}}\n";
     char unread[4096];
     /* Closing with unread input would reset the connection, and the client might lose the
-     * answer. */
+     * response. */
     for (int i = 0; i < 8 && recv(fd, unread, sizeof unread, MSG_DONTWAIT) > 0; i++)
         ;
     (void)!send(fd, response, sizeof response - 1, MSG_DONTWAIT | MSG_NOSIGNAL);

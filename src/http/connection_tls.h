@@ -1,4 +1,4 @@
-/* connection_tls.h - what TLS adds to the life of a connection. */
+/* connection_tls.h - TLS checks and shutdown for a server connection. */
 #ifndef HTTP_CONNECTION_TLS_H
 #define HTTP_CONNECTION_TLS_H
 

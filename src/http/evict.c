@@ -1,4 +1,4 @@
-/* evict.c - see evict.h.
+/* evict.c - enforces the limits on connections and buffered bytes by closing idle connections.
  *
  * The memory for small bodies and responses is limited by the number of connections.  Larger ones
  * are counted, with one limit for all connections.  At either limit the connections that were idle
@@ -12,10 +12,10 @@
 #include <malloc.h>
 
 enum {
-    EVICT_FRACTION = 16,               /* at most 1 in this many connections is closed at a time */
+    EVICT_FRACTION = 16, /* at most 1 in this many connections is closed at a time */
     QUIET_MS = 10 * 1000,
     QUIET_REQUESTS = 10 * 1000,
-    TRIM_BYTES = 8 * 1024 * 1024,  /* give memory back only after a burst above this */
+    TRIM_BYTES = 8 * 1024 * 1024, /* give memory back only after a burst above this */
 };
 
 static uint64_t idle_ms(const struct connection *connection)

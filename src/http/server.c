@@ -1,12 +1,12 @@
 /* server.c - the HTTP server: creation, listening, and passing requests to the handler. */
 #include "accept.h"
 #include "connection.h"
-#include "request/input_filter.h"
+#include "evict.h"
 #include "grpc/h2.h"
 #include "listen.h"
-#include "response/error_response.h"
+#include "request/input_filter.h"
 #include "request/request.h"
-#include "evict.h"
+#include "response/error_response.h"
 #include "timeouts.h"
 
 #include <holdfast/log.h>
@@ -133,7 +133,8 @@ static void start_listening(struct http_server *server, const struct listeners *
     server->port = listeners->port;
 }
 
-/* The intake enforces the limits; evhttp's own are a little higher, as a second line of defence. */
+/* The input filter enforces the limits; evhttp's own are a little higher, as a second line of
+ * defence. */
 static void set_up_evhttp(struct http_server *server)
 {
     server->evhttp = evhttp_new(server->base);

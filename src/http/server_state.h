@@ -2,7 +2,13 @@
  *
  * A request's path: bufferevent input -> input_filter.c (evhttp sees only validated input) ->
  * evhttp's parser -> server.c -> the handler -> reply.c, stream.c or tunnel.c.  Files further down
- * that path use those further up; below all of them are connection.c and accept.c. */
+ * that path use those further up; below all of them are connection.c and accept.c.
+ *
+ * The phases of a connection:
+ *
+ *     IDLE -> HEAD -> BODY -> HANDLING -> WRITING -> IDLE, or CLOSING
+ *              |                 |
+ *              H2 (the preface)  TUNNEL (status 101) */
 #ifndef HTTP_SERVER_STATE_H
 #define HTTP_SERVER_STATE_H
 
@@ -53,9 +59,9 @@ struct connection {
     struct h2 *h2;    /* H2 */
     bool in_use;      /* H2: its handlers are running, so it must not be closed for others */
     bool editing;     /* we change the input ourselves */
-    bool shut;        /* LEAVING: the last response is sent */
-    bool input_closed;        /* LEAVING: the client sends no more, but may still read */
-    bool watermark_raised;        /* the read watermark is raised for a body */
+    bool shut;        /* CLOSING: the last response is sent */
+    bool input_closed;     /* CLOSING: the client sends no more, but may still read */
+    bool watermark_raised; /* the read watermark is raised for a body */
     uint64_t unwritten; /* WRITING: output left at the last sweep; TLS: bytes written until then */
 
     unsigned char *partial; /* an incomplete head, hidden from evhttp */
@@ -67,7 +73,7 @@ struct connection {
     size_t held;                 /* its bytes in server->held */
     bool trusted;                /* http_request_trust */
     bool endless;                /* it carries a live stream, or gRPC calls */
-    bool cancelled;                /* HANDLING: the handler was asked to answer soon, and will */
+    bool cancelled;              /* HANDLING: the handler was asked to answer soon, and will */
 };
 
 TAILQ_HEAD(connection_list, connection);
@@ -81,7 +87,7 @@ struct http_server {
     http_handler_fn *handler;
     http_error_body_fn *error_body;
     http_error_headers_fn *error_headers; /* or NULL */
-    http_cancel_fn *cancel;                 /* or NULL */
+    http_cancel_fn *cancel;               /* or NULL */
     void *arg;
 
     struct evhttp_bound_socket *sockets[8];
@@ -90,7 +96,7 @@ struct http_server {
     bool stopping;
     bool paused_by_owner; /* do not accept yet */
     bool paused;   /* not accepting: at the limit, or out of descriptors */
-    bool out_of_fds;  /* out of descriptors */
+    bool out_of_fds; /* out of descriptors */
 
     struct connection_list connections, deferred;
     struct connection **by_fd;

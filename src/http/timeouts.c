@@ -1,4 +1,4 @@
-/* timeouts.c - see timeouts.h.
+/* timeouts.c - the timeouts of all connections, checked by one periodic sweep.
  *
  * evhttp has only inactivity timeouts, which a client avoids by sending a byte now and then.  Here
  * each phase has a deadline.  Its precision is the interval of the sweep, an eighth of the shortest
@@ -7,18 +7,22 @@
 
 #include "accept.h"
 #include "connection.h"
-#include "response/error_response.h"
+#include "connection_tls.h"
 #include "evict.h"
 #include "grpc/h2.h"
-#include "connection_tls.h"
+#include "response/error_response.h"
 
 #include <holdfast/clock.h>
 
 #include <poll.h>
 #include <stdio.h>
 
-enum { INTERVAL_MIN_MS = 5, INTERVAL_MAX_MS = 500, LINGER_MS = 2000,
-       SWEEPS_PER_CHECK = 8 /* whether the client of an idle stream is still there */ };
+enum {
+    INTERVAL_MIN_MS = 5,
+    INTERVAL_MAX_MS = 500,
+    LINGER_MS = 2000,
+    SWEEPS_PER_CHECK = 8 /* whether the client of an idle stream is still there */
+};
 
 uint32_t sweep_interval_ms(const struct http_config *config)
 {
@@ -81,8 +85,8 @@ static void check_output(struct connection *connection)
 static void check_pending_request(struct connection *connection, uint64_t passed_ms)
 {
     struct http_server *server = connection->server;
-    /* No request: evhttp does not consider it complete, though the intake does.  Otherwise the
-     * handler has its own deadline. */
+    /* No request: evhttp does not consider it complete, though the input filter does.  Otherwise
+     * the handler has its own deadline. */
     if (connection->request == NULL) {
         if (passed_ms > server->config.headers_timeout_ms)
             abort_timed_out(connection);

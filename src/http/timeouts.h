@@ -1,4 +1,4 @@
-/* timeouts.h - deadlines: one timer looks at every connection. */
+/* timeouts.h - the periodic sweep that enforces the timeouts of all connections. */
 #ifndef HTTP_TIMEOUTS_H
 #define HTTP_TIMEOUTS_H
 

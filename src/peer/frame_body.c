@@ -1,4 +1,5 @@
-/* frame_body.c - see frame_body.h. */
+/* frame_body.c - packs queued frames behind an envelope into one body, and checks a received
+ * body's envelope before the node gets its frames. */
 #include "frame_body.h"
 
 #include <holdfast/clock.h>
@@ -59,7 +60,7 @@ void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue
     endpoint->stats.bytes_out += evbuffer_get_length(out) - before;
 }
 
-/* ---- taking */
+/* ---- receiving */
 
 static enum verdict decode_and_deliver(struct endpoint *endpoint, struct blob *body,
                                        const struct sender *sender, struct envelope *envelope,
@@ -83,7 +84,7 @@ static enum verdict decode_and_deliver(struct endpoint *endpoint, struct blob *b
 }
 
 enum verdict body_deliver(struct endpoint *endpoint, struct blob *body, const struct sender *sender,
-                       raft_id *from, char *why)
+                          raft_id *from, char *why)
 {
     struct envelope envelope = { 0 };
     enum verdict verdict = decode_and_deliver(endpoint, body, sender, &envelope, why);

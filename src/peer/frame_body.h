@@ -18,7 +18,7 @@
 struct stream;
 TAILQ_HEAD(streams, stream);
 
-/* One node's side of all its peer connections. */
+/* This node's end of all its peer connections. */
 struct endpoint {
     struct transport_config config;
     char raft_addr[ADDRESS_MAX + 1]; /* where peers reach this node */
@@ -51,6 +51,6 @@ void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue
 /* Hands a body to the node, and takes its reference.  `from` is valid if it was not refused, `why`
  * (REFUSAL_MAX bytes) if it was. */
 enum verdict body_deliver(struct endpoint *endpoint, struct blob *body, const struct sender *sender,
-                       raft_id *from, char *why);
+                          raft_id *from, char *why);
 
 #endif

@@ -14,7 +14,7 @@ struct frame_queue {
 
 void frame_queue_init(struct frame_queue *queue, uint32_t n_max, size_t bytes_max);
 void frame_queue_fini(struct frame_queue *queue);
-/* Takes the reference.  Returns how many of the oldest frames were dropped to make room.  A frame
+/* Takes the reference.  Returns how many of the oldest frames were dropped to make it fit.  A frame
  * larger than bytes_max is still queued, alone. */
 uint32_t frame_queue_push(struct frame_queue *queue, struct blob *frame);
 /* The i-th frame, counted from the oldest, 0; i < n.  Borrowed. */

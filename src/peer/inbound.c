@@ -1,4 +1,4 @@
-/* inbound.c - see inbound.h.
+/* inbound.c - receives frames from peers, on the raft port.
  *
  * A peer greets this node with a request, and streams bodies once that is accepted.  A plain POST
  * may carry one body, too.  The response only says whether it was accepted: what the node answers
@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
-enum { LENGTH_PREFIX_SIZE = 4 }; /* of what goes before each body of a stream */
+enum { LENGTH_PREFIX_SIZE = 4 }; /* of the length before each body of a stream */
 
 static const char json[] = "application/json";
 static const char octets[] = "application/octet-stream";
@@ -140,7 +140,8 @@ static void limit_streams(struct endpoint *endpoint, raft_id from)
 {
     struct stream *stream, *largest = NULL;
     uint32_t n = 0;
-    TAILQ_FOREACH (stream, &endpoint->streams, link) {
+    TAILQ_FOREACH(stream, &endpoint->streams, link)
+    {
         if (stream->sender.expected != from)
             continue;
         n++;
@@ -154,7 +155,7 @@ static void limit_streams(struct endpoint *endpoint, raft_id from)
 /* A certificate must name the host of the address that the sender says it has, and also the one
  * that this node knows it by: no member can pass for another one. */
 static bool certificate_matches(const struct peer_table *peers, struct http_request *request,
-                     const struct sender *sender, const struct blob *body)
+                                const struct sender *sender, const struct blob *body)
 {
     struct envelope envelope;
     const char *error;

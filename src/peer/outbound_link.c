@@ -1,5 +1,5 @@
-/* outbound_link.c - keeps the connection to one peer on one lane, and writes the queued frames to
- * it.
+/* outbound_link.c - the connection that carries one lane's frames to one peer: connecting, the
+ * greeting, pings, and reconnecting with backoff.
  *
  * The first request greets the peer with an envelope.  If the peer accepts, HTTP ends there (101)
  * and the connection carries bodies, each prefixed with its size.  No frame leaves before that, so
@@ -29,7 +29,7 @@ enum {
     BULK_BYTES_MAX = 16 * 1024 * 1024,
     UNWRITTEN_MAX = 1024 * 1024, /* above this in the connection's buffer, frames stay queued */
     LINGER_BYTES = 64 * 1024,    /* a queue above this does not linger */
-    BACKOFF_MIN_MS = 50,            /* doubled with each failure */
+    BACKOFF_MIN_MS = 50,         /* doubled with each failure */
     BACKOFF_MAX_MS = 1000,
     KEY_TICKS = 8, /* pings until the first cluster key is tried again */
     PINGS_MAX = 4, /* without an answer, spread over the timeout */
@@ -325,7 +325,7 @@ static void connect_link(struct link *link)
     evbuffer_free(envelope);
 }
 
-/* ---- when */
+/* ---- scheduling */
 
 /* Certificates or keys have changed; or the peer may have got the first key by now. */
 static bool must_renew(struct link *link)

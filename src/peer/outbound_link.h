@@ -1,7 +1,11 @@
 /* outbound_link.h - sends frames to one peer, on one lane.
  *
  * Each lane is a connection of this node's own, made when there is something to send and kept from
- * then on.  Answers are sent the same way: nothing but pings comes back on it. */
+ * then on.  Answers are sent the same way: nothing but pings comes back on it.
+ *
+ *     CLOSED -> CONNECTING -> OPEN -> RENEWING -> CLOSED       (new certificates or keys)
+ *                   |          |
+ *                   +----------+----> BACKOFF -> CLOSED        (after a failure) */
 #ifndef PEER_OUTBOUND_LINK_H
 #define PEER_OUTBOUND_LINK_H
 
@@ -26,14 +30,14 @@ struct link {
     struct bufferevent *bev;      /* OPEN and RENEWING */
     struct event *timer; /* the state's deadline; OPEN: the next ping */
     uint32_t pings;      /* sent since the peer last answered one */
-    uint32_t backoff_ms;    /* the next rest */
+    uint32_t backoff_ms; /* of the next failure */
     unsigned tls_version; /* of the certificates or keys that the connection was made with */
-    unsigned key;         /* the place of the cluster key */
+    unsigned key;         /* the index of the cluster key */
     uint32_t ticks;       /* of the timer since it was opened */
     struct frame_queue queue;
     struct event *linger; /* pending: the queue waits for more */
     uint32_t linger_ms;   /* 0: it never does */
-    bool urgent;          /* nor now */
+    bool urgent;          /* do not linger this time */
     bool overflowed;      /* frames were dropped since the last body */
     bool lost;            /* on_unreachable is due; the owner reports and clears it */
 };
@@ -51,11 +55,11 @@ void link_init(struct link *link, struct endpoint *endpoint, struct address *to,
 void link_fini(struct link *link);
 /* Queues a frame and takes its reference; an urgent one does not linger. */
 void link_push(struct link *link, struct blob *frame, bool urgent);
-/* Sends what is queued, or connects, unless the queue lingers or the link rests. */
+/* Sends what is queued, or connects, unless the queue lingers or the link is backing off. */
 void link_flush(struct link *link);
 /* How long small amounts may wait for more; with 0 what waits leaves now. */
 void link_linger(struct link *link, uint32_t ms);
-/* Ends a rest early: the peer was heard from. */
+/* Ends a backoff early: the peer was heard from. */
 void link_end_backoff(struct link *link);
 /* Closes the connection: the address has changed. */
 void link_reset(struct link *link);

@@ -14,7 +14,7 @@
 
 enum {
     SERVER_CONNECTIONS_MAX = 256,
-    SERVER_EVICT_AFTER_MS = 600, /* a peer that connects has something to say */
+    SERVER_EVICT_AFTER_MS = 600, /* a peer sends its greeting right after connecting */
     SERVER_HEADERS_MAX = 8 * 1024,
     SERVER_HEADERS_TIMEOUT_MS = 5000,
     SERVER_IDLE_TIMEOUT_MS = 600 * 1000,
@@ -104,7 +104,7 @@ static const struct network_ops ops = { .send = send_frame,
                                         .set_peer = set_peer,
                                         .forget_peer = forget_peer };
 
-/* ---- birth and death */
+/* ---- setup and teardown */
 
 /* Names are looked up without stopping the loop: /etc/hosts first, then the name servers. */
 static struct evdns_base *new_resolver(struct event_base *base)

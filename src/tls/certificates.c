@@ -134,7 +134,7 @@ SSL_CTX *certificates_context(const struct tls_files *files, bool server, char *
     return NULL;
 }
 
-/* ---- looking at certificates */
+/* ---- inspecting certificates */
 
 static int64_t expiry_of(const X509 *certificate)
 {

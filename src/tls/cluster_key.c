@@ -149,7 +149,7 @@ static int on_find_session(SSL *connection, const unsigned char *name, size_t si
 
 /* On the client.  `digest` is set when the server asked for another hash. */
 static int on_use_session(SSL *connection, const EVP_MD *digest, const unsigned char **name,
-                     size_t *size, SSL_SESSION **out)
+                          size_t *size, SSL_SESSION **out)
 {
     const struct cluster_keys *keys = keys_of(SSL_get_SSL_CTX(connection));
     const struct cluster_key *key = &keys->at[(uintptr_t)SSL_get_app_data(connection) % keys->n];

@@ -1,4 +1,5 @@
-/* context.c - what all contexts have in common. */
+/* context.c - the OpenSSL settings that certificates and cluster keys share: protocol versions,
+ * ciphers and ALPN. */
 #include "tls_private.h"
 
 #include <holdfast/values.h>

@@ -152,8 +152,8 @@ bool tls_common_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1])
     if (slot < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, slot) >= 0)
         return false;
     unsigned char *text = NULL;
-    int size = ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(
-                                              X509_NAME_get_entry(subject, slot)));
+    int size =
+        ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, slot)));
     bool good = size > 0 && size <= IDENTITY_NAME_MAX && memchr(text, '\0', (size_t)size) == NULL;
     if (good) {
         memcpy(out, text, (size_t)size);

@@ -1,4 +1,4 @@
-/* otlp.c - see otlp.h. */
+/* otlp.c - encodes a batch of spans as the JSON body of an OTLP/HTTP export request. */
 #include "otlp.h"
 
 #include <holdfast/hex.h>

@@ -1,5 +1,5 @@
-/* tracer.c - see trace.h.  Spans wait in a ring; the tracer's thread takes them once a second, or
- * when the ring is half full. */
+/* tracer.c - samples requests and exports their spans.  Spans wait in a ring; the tracer's
+ * thread takes them once a second, or when the ring is half full. */
 #include "otlp.h"
 
 #include <holdfast/clock.h>
@@ -208,7 +208,7 @@ void tracer_add(struct tracer *tracer, struct trace_span span)
 }
 
 void tracer_add_child(struct tracer *tracer, const struct trace_context *of, const char *name,
-                     uint64_t began_us, uint64_t ended_us)
+                      uint64_t began_us, uint64_t ended_us)
 {
     struct trace_span span = {
         .context = *of, .name = name, .began_us = began_us, .ended_us = ended_us

@@ -1,6 +1,6 @@
 /* fuzz_apply.c - commands of all kinds, applied to a state machine that flushes, dies and comes
  * back as the input says, to one that does not, and to the model (tests/support/kv_model.h): all
- * answers, lists and digests must be the same. */
+ * responses, lists and digests must be the same. */
 #include "tests/fuzz/fuzz.h"
 #include "tests/support/kv_model.h"
 #include "tests/unit/test_statemachine_support.h"
@@ -139,7 +139,7 @@ static void apply_bytes(struct fuzz_input *in)
     struct command command;
     struct slice bytes = fuzz_bytes(in, fuzz_u8(in));
     if (command_decode(bytes, ops, &command) == OK)
-        return; /* fuzz_command's affair; its keys may be too long for the model */
+        return; /* fuzz_command covers these; its keys may be too long for the model */
     struct blob *payload = blob_copy(bytes);
     FUZZ_MUST(machine_apply(&busy, blob_ref(payload))->err == ERR_BAD_REQUEST);
     FUZZ_MUST(machine_apply(&calm, payload)->err == ERR_BAD_REQUEST);
@@ -234,7 +234,7 @@ static void apply_idempotent(struct fuzz_input *in, uint8_t how)
     FUZZ_MUST(statemachine_digest(busy.sm) == statemachine_digest(calm.sm));
 }
 
-/* ---- what is a node's own affair */
+/* ---- local events: flushes and restarts */
 
 static void flush_or_restart(struct fuzz_input *in)
 {

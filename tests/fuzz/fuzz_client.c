@@ -1,11 +1,11 @@
-/* fuzz_client.c - what a hostile server may answer to the client library, and the addresses that it
- * may name.  The first byte of an input chooses the kind of answer that was expected. */
+/* fuzz_client.c - a hostile server's responses to the client library, and the addresses in them.
+ * The first byte of an input chooses the expected kind of response. */
 #include "src/client/internal.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <cjson/cJSON.h>
 
-static uint64_t sum; /* so that no look is optimized away */
+static uint64_t sum; /* so that no read is optimized away */
 
 /* Every byte that the result promises is there, and every text ends. */
 static void touch_bytes(struct holdfast_bytes bytes)

@@ -1,4 +1,4 @@
-/* fuzz_command.c - the payload of a log entry, and what applying one answers.
+/* fuzz_command.c - the payload of a log entry, and what applying one responses.
  *
  * What is accepted is within limits and encodes to the very same bytes. */
 #include "tests/fuzz/fuzz.h"

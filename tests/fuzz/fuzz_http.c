@@ -1,4 +1,4 @@
-/* fuzz_http.c - bytes of a connection, into the real HTTP server: guard, evhttp and answers.
+/* fuzz_http.c - bytes of a connection, into the real HTTP server: input filter, evhttp and responses.
  *
  * Each input goes in twice, over two connections: at once, and in pieces.  The server must see the
  * same requests in it and answer the same, once for each, in order; it must end the connection
@@ -28,7 +28,7 @@ enum {
 static struct event_base *base;
 static struct http_server *server;
 
-/* ---- what the server saw and said */
+/* ---- the server's transcript */
 
 struct transcript {
     uint32_t n_seen, n_answers;
@@ -108,7 +108,7 @@ static void set_up(void)
 
 /* ---- the client */
 
-/* Turns the loop until nothing moves any more; false: the server has ended the connection. */
+/* Runs the loop until nothing moves any more; false: the server has ended the connection. */
 static bool settle(int fd, struct transcript *transcript)
 {
     struct http_stats before, now;
@@ -150,7 +150,7 @@ static void send_all(int fd, struct slice bytes, unsigned cut, struct transcript
     }
 }
 
-/* ---- the answers, taken apart */
+/* ---- parsing the responses */
 
 static size_t number_after(const char *head, const char *name)
 {
@@ -169,7 +169,7 @@ static void parse_responses(struct transcript *transcript)
         *end = '\0';
         size_t length = number_after(at, "\r\nContent-Length: ");
         at = end + 4;
-        if (status == 100) /* whether the client had to wait is its own affair */
+        if (status == 100) /* it depends on timing */
             continue;
         FUZZ_MUST(transcript->n_answers < SEEN_MAX && (status == 200 || (status >= 400 && status <= 599)));
         bool head = transcript->n_answers < transcript->n_seen &&

@@ -1,5 +1,5 @@
 /* fuzz_linear.c - the reader of histories, and the checker on what it reads: a history that is
- * written down and read again is judged alike. */
+ * written down and read again gets the same verdict. */
 #include "tests/fuzz/fuzz.h"
 #include "tests/linear/linear.h"
 

@@ -1,6 +1,6 @@
-/* fuzz_peers.c - one Raft core among peers that say anything at all.
+/* fuzz_peers.c - one Raft core among peers that send arbitrary messages.
  *
- * Nobody can promise that such a cluster is consistent, but the core itself must stay sane: no
+ * Such a cluster cannot be consistent, but the core itself must stay sane: no
  * assertion fails, what it calls invalid changes nothing, term and commit index never fall, it
  * votes once a term, what it asks to be stored fits to its log, and its messages are such that
  * a peer's decoder takes them. */
@@ -29,7 +29,7 @@ static void check_message(const struct raft_msg *msg)
     unsigned char body[FRAME_OVERHEAD_MAX];
     struct frame frame = { .type = FRAME_RAFT }, out;
     static struct frame_scratch scratch;
-    FUZZ_MUST(msg->from == SELF && msg->to != 0); /* strangers are answered, too */
+    FUZZ_MUST(msg->from == SELF && msg->to != 0); /* non-members get replies, too */
     FUZZ_MUST(msg->after <= s.ticket);
     if (msg->to == SELF)
         return;
@@ -101,7 +101,7 @@ static void step(struct raft_event *event)
     }
 }
 
-/* ---- what peers say: mostly near the truth */
+/* ---- messages from peers: mostly plausible */
 
 static uint64_t near(struct fuzz_input *in, uint64_t truth)
 {

@@ -1,6 +1,5 @@
-/* fuzz_raft.c - a few Raft cores whose every turn of fortune is read from the input: who ticks,
- * which message arrives, is lost or comes again, what the disk has finished, who dies and comes
- * back, what clients ask.
+/* fuzz_raft.c - a few Raft cores whose events are all read from the input: ticks, delivered,
+ * lost and repeated messages, finished disk writes, crashes, restarts and client requests.
  *
  * The driver and the invariants are the simulator's (tests/sim/core_world.c, core_check.c); only
  * chance is replaced.  So core_run here is what the simulator calls a run. */
@@ -70,7 +69,7 @@ static void start(struct core_world *w)
     }
 }
 
-/* ---- turns of fortune */
+/* ---- events */
 
 static void tick(struct core_world *w, uint32_t i, bool wait)
 {

@@ -1,5 +1,5 @@
-/* panic.c - instead of base's, which the linker leaves out: a fuzzer keeps an input only if the
- * process aborts. */
+/* panic.c - replaces src/base/panic.c at link time: a fuzzer keeps an input only if the process
+ * aborts. */
 #include <holdfast/panic.h>
 
 #include <stdarg.h>

@@ -1,5 +1,5 @@
-/* pipe.c - instead of the product's address.c, which the linker leaves out: servers listen on an
- * unnamed local socket, whatever address they are given. */
+/* pipe.c - replaces src/http/listen.c at link time: servers listen on an unnamed local socket,
+ * whatever address they are given. */
 #include "tests/fuzz/pipe.h"
 
 #include "src/http/listen.h"
@@ -47,13 +47,13 @@ int pipe_connect(void)
     return fd;
 }
 
-bool pipe_read(int fd, unsigned char *out, size_t *size, size_t room)
+bool pipe_read(int fd, unsigned char *out, size_t *size, size_t capacity)
 {
     for (;;) {
-        ssize_t n = read(fd, out + *size, room - *size);
+        ssize_t n = read(fd, out + *size, capacity - *size);
         if (n <= 0)
             return n < 0 && errno == EAGAIN;
         *size += (size_t)n;
-        FUZZ_MUST(*size < room);
+        FUZZ_MUST(*size < capacity);
     }
 }

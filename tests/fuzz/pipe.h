@@ -10,6 +10,6 @@
 int pipe_connect(void);
 
 /* Reads what is there behind the *size bytes of `out`; false at the end of the connection. */
-bool pipe_read(int fd, unsigned char *out, size_t *size, size_t room);
+bool pipe_read(int fd, unsigned char *out, size_t *size, size_t capacity);
 
 #endif

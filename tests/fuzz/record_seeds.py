@@ -4,7 +4,7 @@
 usage: top_builddir=build tests/fuzz/record_seeds.py FOLDER
 
 etcdctl (grpc-go), the tests' gRPC client and curl talk to a node through a proxy.  Connections
-become inputs of h2, rest and gate; single messages, as protobuf and as JSON, inputs of message."""
+become inputs of h2, rest and auth; single messages, as protobuf and as JSON, inputs of message."""
 import base64
 import contextlib
 import json
@@ -150,7 +150,7 @@ def record_gateway(node, name, calls):
     requests = b"".join(sent)
     if name != "watch":  # the target rest expects every request to end
         save("rest", "gateway-" + name, requests)
-    save("gate", "gateway-" + name,
+    save("auth", "gateway-" + name,
          requests.replace(b"\r\nAccept:", b"\r\nAuthorization: Bearer " + TOKEN + b"\r\nAccept:"))
 
 

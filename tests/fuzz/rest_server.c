@@ -1,4 +1,5 @@
-/* rest_server.c - see rest_server.h. */
+/* rest_server.c - runs the API server and a one-node cluster in the fuzzer's thread, and checks
+ * that every response is well-formed. */
 #include "src/api/json_scan.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/pipe.h"

@@ -18,7 +18,7 @@ void rest_server_turn(void);
 void rest_server_limit_turns(int turns, int max);
 /* Turns until everything is answered.  False: the server has ended the connection. */
 bool rest_server_settle(int fd);
-/* Every answer is HTTP with one-line headers; JSON is JSON to the letter, errors have their members. */
+/* Every response is HTTP with one-line headers; JSON is JSON to the letter, errors have their members. */
 void rest_server_check_responses(void);
 /* An operation of the test's own, until it is done. */
 void rest_server_do(struct op *op);

@@ -1,4 +1,5 @@
-/* delay_proxy.c - see delay_proxy.h. */
+/* delay_proxy.c - a TCP proxy that adds a fixed latency in both directions, by queueing what it
+ * reads. */
 #include "delay_proxy.h"
 
 #include <holdfast/clock.h>

@@ -1,4 +1,4 @@
-/* delay_proxy.h - a relay of TCP connections that takes its time. */
+/* delay_proxy.h - a TCP proxy that adds latency. */
 #ifndef NET_DELAY_PROXY_H
 #define NET_DELAY_PROXY_H
 

@@ -1,4 +1,5 @@
-/* peer_fixture.c - see peer_fixture.h. */
+/* peer_fixture.c - several transports on one event loop, with test nodes that record and answer
+ * text frames. */
 #include "peer_fixture.h"
 
 struct event_base *base;
@@ -64,9 +65,9 @@ static enum verdict on_body(void *arg, const struct envelope *envelope, struct b
     struct node *node = arg;
     const unsigned char *at = frames.data;
     ck_assert_ptr_eq(frames.data, body->data + ENVELOPE_SIZE);
-    if (node->tells != 0) {
+    if (node->notifies != 0) {
         struct network *network = transport_network(node->transport);
-        network->ops->send(network, node->tells, LANE_BULK, false, frame_of("told", 4));
+        network->ops->send(network, node->notifies, LANE_BULK, false, frame_of("told", 4));
         network->ops->flush(network);
     }
     if (node->verdict != VERDICT_ACCEPTED) {

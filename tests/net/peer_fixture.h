@@ -31,7 +31,7 @@ struct node {
     char why[REFUSAL_MAX];
     enum verdict verdict;
     bool late;             /* answer from a timer, not from on_body */
-    raft_id tells;         /* from within on_body, whatever its verdict: "told" to this one, at once */
+    raft_id notifies;         /* from within on_body, whatever its verdict: "told" to this one, at once */
     raft_id asker;
     char question[64];
     struct event *timer;
@@ -51,8 +51,7 @@ void node_start(struct node *node);
 void set_peer_address(struct node *node, struct node *peer, const char *host, uint16_t port);
 struct network_stats stats_of(const struct node *node);
 
-/* What node `from` would say to node `to`, as somebody else says it on a connection of his own, which it
- * returns; `path` and query are his. */
+/* Sends a body from node `from` to node `to` at `path`, on a separate connection, which it returns. */
 int send_raw_body(const char *path, const char *text, struct node *from, struct node *to);
 
 void wait_count(const uint32_t *what, uint32_t at_least, const char *name);

@@ -1,4 +1,4 @@
-/* test_client.c - libholdfast: what its requests look like, and what it makes of answers. */
+/* test_client.c - libholdfast: what its requests look like, and what it makes of responses. */
 #include "tests/support/client_fixture.h"
 
 static void expect_bytes(struct holdfast_bytes bytes, const void *data, size_t size)
@@ -8,7 +8,7 @@ static void expect_bytes(struct holdfast_bytes bytes, const void *data, size_t s
     ck_assert_int_eq(((const char *)bytes.data)[size], '\0');
 }
 
-/* ---- plain answers */
+/* ---- plain responses */
 
 START_TEST(get_returns_value_and_revisions)
 {
@@ -116,7 +116,7 @@ START_TEST(any_key_reaches_the_server_unchanged)
 }
 END_TEST
 
-START_TEST(keys_that_are_none_are_refused_unsent)
+START_TEST(invalid_keys_are_rejected_before_sending)
 {
     static const char long_key[512] = "x";
     open_a(1000);
@@ -273,7 +273,7 @@ START_TEST(status_and_info_are_parsed)
 }
 END_TEST
 
-START_TEST(documents_come_as_they_are)
+START_TEST(documents_are_returned_unchanged)
 {
     fake_respond(a, 503, NULL, "[-]leader none\n");
     fake_respond(a, 200, NULL, "ok\n");
@@ -324,7 +324,7 @@ static const struct {
     { "a b\x01", NULL },
 };
 
-START_TEST(endpoints_are_read)
+START_TEST(endpoints_are_parsed)
 {
     char why[HOLDFAST_MESSAGE_MAX] = "", found[2048] = "";
     char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
@@ -370,7 +370,7 @@ START_TEST(the_token_is_sent_and_can_be_replaced)
 END_TEST
 
 /* What a node says of the others must not make the token cross the network in plain text. */
-START_TEST(a_token_keeps_plain_nodes_elsewhere_unknown)
+START_TEST(with_a_token_remote_plain_http_nodes_are_not_learned)
 {
     static const char leader[] = "Holdfast-Leader: http://192.0.2.1:8001\r\n";
     for (int with_token = 0; with_token < 2; with_token++) {
@@ -385,7 +385,7 @@ START_TEST(a_token_keeps_plain_nodes_elsewhere_unknown)
 }
 END_TEST
 
-START_TEST(refusals_have_errors_of_their_own)
+START_TEST(auth_failures_have_their_own_error_codes)
 {
     open_a(2000);
     fake_respond(a, 401, NULL,
@@ -414,15 +414,15 @@ int main(void)
     tcase_add_test(responses, put_sends_the_bytes_and_the_condition);
     tcase_add_test(responses, an_empty_value_is_put);
     tcase_add_loop_test(responses, any_key_reaches_the_server_unchanged, 0, COUNT(key_cases));
-    tcase_add_test(responses, keys_that_are_none_are_refused_unsent);
+    tcase_add_test(responses, invalid_keys_are_rejected_before_sending);
     tcase_add_test(responses, list_returns_a_page_and_its_cursor);
     tcase_add_test(responses, batch_is_written_and_read);
     tcase_add_test(responses, errors_carry_code_hint_and_revision);
     tcase_add_test(responses, status_and_info_are_parsed);
-    tcase_add_test(responses, documents_come_as_they_are);
-    tcase_add_loop_test(endpoints, endpoints_are_read, 0, COUNT(endpoint_cases));
+    tcase_add_test(responses, documents_are_returned_unchanged);
+    tcase_add_loop_test(endpoints, endpoints_are_parsed, 0, COUNT(endpoint_cases));
     tcase_add_test(tokens, the_token_is_sent_and_can_be_replaced);
-    tcase_add_test(tokens, a_token_keeps_plain_nodes_elsewhere_unknown);
-    tcase_add_test(tokens, refusals_have_errors_of_their_own);
+    tcase_add_test(tokens, with_a_token_remote_plain_http_nodes_are_not_learned);
+    tcase_add_test(tokens, auth_failures_have_their_own_error_codes);
     return run_suite(suite, cases, COUNT(cases));
 }

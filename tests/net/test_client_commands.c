@@ -1,5 +1,4 @@
-/* test_client_commands.c - the client's subcommands as a person or a script meets them: what
- * they print, where, and their exit status. */
+/* test_client_commands.c - the client's subcommands: their output and their exit status. */
 #include "tests/support/fake_http.h"
 
 #include <check.h>
@@ -127,7 +126,7 @@ START_TEST(get_takes_percent_encoded_keys)
 }
 END_TEST
 
-START_TEST(get_json_prints_the_answer_as_it_came)
+START_TEST(get_json_prints_the_response_unchanged)
 {
     static const char response[] = "{\"key\":\"k\",\"value\":\"world\",\"revision\":58,\"more\":[1]}";
     fake_respond(fake, 200, NULL, response);
@@ -149,7 +148,7 @@ START_TEST(put_takes_its_value_from_standard_input)
 }
 END_TEST
 
-START_TEST(put_takes_arguments_after_two_dashes_as_they_are)
+START_TEST(put_takes_arguments_after_two_dashes_literally)
 {
     fake_respond(fake, 200, NULL, PUT_DONE);
     ck_assert_int_eq(run("put", "--", "-k", "--v"), 0);
@@ -209,7 +208,7 @@ START_TEST(list_prints_one_document_for_all_pages)
 }
 END_TEST
 
-START_TEST(a_list_that_breaks_off_says_so_in_its_document)
+START_TEST(an_interrupted_list_is_marked_in_its_json)
 {
     fake_respond(fake, 200, NULL,
                 "{\"kvs\":[{\"key\":\"a\"}],\"count\":1,\"more\":true,\"cursor\":\"c1\",\"revision\":61}");
@@ -329,7 +328,7 @@ START_TEST(txn_from_arguments_lines_and_json)
         ck_assert_str_eq(fake_request(fake, i).body, TXN_ASKED);
         expect_target(i, "/txn?");
     }
-    /* A script can tell. */
+    /* The exit status shows which branch ran. */
     fake_respond(fake, 200, NULL, "{\"succeeded\":false,\"revision\":64,\"results\":[]}");
     ck_assert_int_eq(run("txn", "if", "lock", "absent"), 1);
     ck_assert_str_eq(out, "a comparison does not hold\nrevision 64\n");
@@ -424,7 +423,7 @@ static const struct {
     { 200, "garbage", 4 },
 };
 
-START_TEST(exit_statuses_tell_the_end)
+START_TEST(exit_statuses_reflect_the_outcome)
 {
     fake_add(fake, (struct fake_step) {
                        .status = ends[_i].http, .body = ends[_i].body, .forever = true });
@@ -434,7 +433,7 @@ START_TEST(exit_statuses_tell_the_end)
 }
 END_TEST
 
-START_TEST(a_change_of_members_with_an_unknown_end_points_to_the_members)
+START_TEST(a_member_change_with_unknown_outcome_suggests_listing_members)
 {
     fake_respond(fake, 504, NULL, ERROR("timeout", "false", "unknown"));
     ck_assert_int_eq(run("member", "remove", "node3"), 4);
@@ -444,7 +443,7 @@ START_TEST(a_change_of_members_with_an_unknown_end_points_to_the_members)
 }
 END_TEST
 
-START_TEST(a_write_that_a_silent_node_took_points_to_other_nodes)
+START_TEST(a_write_to_an_unresponsive_node_suggests_other_nodes)
 {
     fake_add(fake, (struct fake_step) { .kind = FAKE_SILENT });
     ck_assert_int_eq(run("put", "k", "v", "--timeout=200ms"), 4);
@@ -453,7 +452,7 @@ START_TEST(a_write_that_a_silent_node_took_points_to_other_nodes)
 }
 END_TEST
 
-START_TEST(no_cluster_is_status_three)
+START_TEST(an_unreachable_cluster_exits_with_status_3)
 {
     char dead[64];
     int fd = refusing_port(dead);
@@ -492,7 +491,7 @@ static const char *const wrong[][6] = {
     { "bench", "--prefix=", NULL },
 };
 
-START_TEST(wrong_usage_is_status_two_and_one_sentence)
+START_TEST(a_usage_error_exits_with_status_2_and_one_line)
 {
     const char *const *w = wrong[_i];
     ck_assert_int_eq(
@@ -503,7 +502,7 @@ START_TEST(wrong_usage_is_status_two_and_one_sentence)
 }
 END_TEST
 
-START_TEST(a_slip_in_a_flag_is_named)
+START_TEST(a_misspelled_flag_is_named)
 {
     run("get", "k", "--tiemout=5s");
     ck_assert_ptr_nonnull(strstr(err, "did you mean --timeout?"));
@@ -550,7 +549,7 @@ START_TEST(a_script_runs_line_by_line)
 }
 END_TEST
 
-START_TEST(a_script_goes_on_after_a_wrong_line_and_fails)
+START_TEST(a_script_continues_after_a_bad_line_and_fails)
 {
     fake_respond(fake, 200, NULL, PUT_DONE);
     ck_assert_int_eq(
@@ -561,7 +560,7 @@ START_TEST(a_script_goes_on_after_a_wrong_line_and_fails)
 }
 END_TEST
 
-START_TEST(the_shell_helps)
+START_TEST(the_shell_has_a_help_command)
 {
     ck_assert_int_eq(run_text("help\nhelp put\n", "shell"), 0);
     ck_assert_ptr_nonnull(strstr(out, "  health "));
@@ -574,7 +573,7 @@ END_TEST
 
 /* ---- roles and tokens */
 
-START_TEST(a_role_is_set_by_words_and_printed_alike)
+START_TEST(a_role_is_printed_in_the_syntax_that_sets_it)
 {
     static const char role[] = "{\"role\":\"app\",\"permissions\":["
                                "{\"prefix\":\"app/\",\"access\":\"read\"},"
@@ -594,7 +593,7 @@ START_TEST(a_role_is_set_by_words_and_printed_alike)
 }
 END_TEST
 
-START_TEST(a_new_token_prints_its_secret_alone)
+START_TEST(token_creation_prints_only_the_secret)
 {
     fake_respond(fake, 201, NULL,
                 "{\"id\":\"9f2c000000000000\",\"name\":\"billing\",\"roles\":[\"app\",\"b\"],"
@@ -607,7 +606,7 @@ START_TEST(a_new_token_prints_its_secret_alone)
 }
 END_TEST
 
-START_TEST(refusals_name_the_command_that_helps)
+START_TEST(auth_errors_suggest_a_command)
 {
     fake_respond(fake, 401, NULL, ERROR("unauthenticated", "false", "not_applied"));
     fake_respond(fake, 403, NULL, ERROR("forbidden", "false", "not_applied"));
@@ -618,7 +617,7 @@ START_TEST(refusals_name_the_command_that_helps)
 }
 END_TEST
 
-START_TEST(whoami_says_what_one_may)
+START_TEST(whoami_prints_the_permissions)
 {
     fake_respond(fake, 200, NULL,
                 "{\"identity\":\"billing\",\"kind\":\"token\",\"roles\":[\"app\"],"
@@ -641,14 +640,14 @@ int main(void)
     tcase_add_test(all, get_prints_the_value_and_a_newline);
     tcase_add_test(all, get_raw_prints_the_bytes_alone);
     tcase_add_test(all, get_takes_percent_encoded_keys);
-    tcase_add_test(all, get_json_prints_the_answer_as_it_came);
+    tcase_add_test(all, get_json_prints_the_response_unchanged);
     tcase_add_test(all, put_takes_its_value_from_standard_input);
-    tcase_add_test(all, put_takes_arguments_after_two_dashes_as_they_are);
+    tcase_add_test(all, put_takes_arguments_after_two_dashes_literally);
     tcase_add_test(all, put_refuses_a_value_that_is_too_large);
     tcase_add_test(all, list_follows_the_cursor_and_escapes_what_is_not_text);
     tcase_add_test(all, list_stops_at_its_limit);
     tcase_add_test(all, list_prints_one_document_for_all_pages);
-    tcase_add_test(all, a_list_that_breaks_off_says_so_in_its_document);
+    tcase_add_test(all, an_interrupted_list_is_marked_in_its_json);
     tcase_add_test(all, list_counts);
     tcase_add_test(all, delete_by_prefix_is_never_implied);
     tcase_add_test(all, batch_from_arguments_lines_and_json);
@@ -660,20 +659,20 @@ int main(void)
     tcase_add_test(all, status_is_a_table_of_all_nodes);
     tcase_add_test(all, status_lists_the_members_and_no_former_ones);
     tcase_add_test(all, info_is_a_table_of_members);
-    tcase_add_loop_test(all, exit_statuses_tell_the_end, 0, COUNT(ends));
-    tcase_add_test(all, a_change_of_members_with_an_unknown_end_points_to_the_members);
-    tcase_add_test(all, a_write_that_a_silent_node_took_points_to_other_nodes);
-    tcase_add_test(all, no_cluster_is_status_three);
-    tcase_add_loop_test(all, wrong_usage_is_status_two_and_one_sentence, 0, COUNT(wrong));
-    tcase_add_test(all, a_slip_in_a_flag_is_named);
+    tcase_add_loop_test(all, exit_statuses_reflect_the_outcome, 0, COUNT(ends));
+    tcase_add_test(all, a_member_change_with_unknown_outcome_suggests_listing_members);
+    tcase_add_test(all, a_write_to_an_unresponsive_node_suggests_other_nodes);
+    tcase_add_test(all, an_unreachable_cluster_exits_with_status_3);
+    tcase_add_loop_test(all, a_usage_error_exits_with_status_2_and_one_line, 0, COUNT(wrong));
+    tcase_add_test(all, a_misspelled_flag_is_named);
     tcase_add_test(all, every_command_has_help);
-    tcase_add_test(all, a_role_is_set_by_words_and_printed_alike);
-    tcase_add_test(all, a_new_token_prints_its_secret_alone);
-    tcase_add_test(all, refusals_name_the_command_that_helps);
-    tcase_add_test(all, whoami_says_what_one_may);
+    tcase_add_test(all, a_role_is_printed_in_the_syntax_that_sets_it);
+    tcase_add_test(all, token_creation_prints_only_the_secret);
+    tcase_add_test(all, auth_errors_suggest_a_command);
+    tcase_add_test(all, whoami_prints_the_permissions);
     tcase_add_test(all, a_script_runs_line_by_line);
-    tcase_add_test(all, a_script_goes_on_after_a_wrong_line_and_fails);
-    tcase_add_test(all, the_shell_helps);
+    tcase_add_test(all, a_script_continues_after_a_bad_line_and_fails);
+    tcase_add_test(all, the_shell_has_a_help_command);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

@@ -1,5 +1,5 @@
-/* test_client_retries.c - libholdfast against servers that behave badly on purpose: what is
- * repeated, what is not, whom it asks, and what the caller is told. */
+/* test_client_retries.c - libholdfast against misbehaving servers: what it retries, which node
+ * it picks, and which outcome it reports. */
 #include "tests/support/client_fixture.h"
 
 #include <pthread.h>
@@ -21,7 +21,7 @@ static uint64_t now_ms(void)
 
 /* ---- what is repeated */
 
-START_TEST(a_write_is_repeated_when_it_was_not_applied)
+START_TEST(a_write_is_retried_when_it_was_not_applied)
 {
     fake_respond(a, 503, "Retry-After: 1\r\n", NO_LEADER);
     fake_respond(a, 503, NULL, NO_LEADER);
@@ -54,7 +54,7 @@ START_TEST(a_refused_connection_leads_to_the_next_endpoint)
 }
 END_TEST
 
-START_TEST(what_a_node_answers_is_preferred_to_who_cannot_be_reached)
+START_TEST(a_nodes_error_is_preferred_to_a_connection_error)
 {
     char dead[64], both[256];
     int fd = refusing_port(dead);
@@ -73,7 +73,7 @@ START_TEST(what_a_node_answers_is_preferred_to_who_cannot_be_reached)
 }
 END_TEST
 
-START_TEST(a_read_is_repeated_when_the_connection_breaks)
+START_TEST(a_read_is_retried_when_the_connection_breaks)
 {
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
     fake_add(a, (struct fake_step) { .kind = FAKE_CUT, .status = 200, .body = GET_DONE });
@@ -87,7 +87,7 @@ START_TEST(a_read_is_repeated_when_the_connection_breaks)
 }
 END_TEST
 
-START_TEST(a_silent_node_does_not_cost_a_read_all_its_time)
+START_TEST(an_unresponsive_node_does_not_use_up_a_reads_timeout)
 {
     fake_add(a, (struct fake_step) { .kind = FAKE_SILENT });
     fake_respond(b, 200, NULL, GET_DONE);
@@ -125,7 +125,7 @@ static void expect_put(const char *key, enum holdfast_outcome outcome)
     holdfast_result_free(r);
 }
 
-START_TEST(a_key_is_acknowledged_only_if_no_copy_can_be_on_its_way)
+START_TEST(an_idempotency_key_is_acknowledged_only_with_no_attempt_in_flight)
 {
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
     fake_respond(a, 504, NULL, TIMEOUT_UNKNOWN);
@@ -142,7 +142,7 @@ START_TEST(a_key_is_acknowledged_only_if_no_copy_can_be_on_its_way)
 }
 END_TEST
 
-START_TEST(a_refused_key_is_left_out_only_if_that_is_safe)
+START_TEST(a_refused_idempotency_key_is_dropped_only_if_that_is_safe)
 {
     open_a(20000);
     fake_add(a, key_refusal);
@@ -159,9 +159,9 @@ START_TEST(a_refused_key_is_left_out_only_if_that_is_safe)
 }
 END_TEST
 
-/* ---- what is not (B48: only three ends, and the truth about which) */
+/* ---- what is not (the outcome must be reported truthfully) */
 
-START_TEST(a_write_whose_connection_broke_is_unknown_and_not_repeated)
+START_TEST(a_write_whose_connection_broke_is_unknown_and_not_retried)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
@@ -175,8 +175,8 @@ START_TEST(a_write_whose_connection_broke_is_unknown_and_not_repeated)
 }
 END_TEST
 
-/* libcurl alone would send it a second time: the kept connection closed before an answer. */
-START_TEST(a_write_on_a_kept_connection_that_breaks_is_sent_once)
+/* libcurl alone would send it a second time: the kept connection closed before a response. */
+START_TEST(a_write_on_a_reused_connection_that_breaks_is_sent_once)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_respond(a, 200, NULL, PUT_DONE);
@@ -194,7 +194,7 @@ START_TEST(a_write_on_a_kept_connection_that_breaks_is_sent_once)
 }
 END_TEST
 
-START_TEST(a_write_without_an_answer_in_time_is_unknown)
+START_TEST(a_write_that_times_out_has_an_unknown_outcome)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_add(a, (struct fake_step) { .kind = FAKE_SILENT });
@@ -209,7 +209,7 @@ START_TEST(a_write_without_an_answer_in_time_is_unknown)
 }
 END_TEST
 
-START_TEST(a_write_that_the_node_calls_unknown_is_not_repeated)
+START_TEST(a_write_with_unknown_outcome_is_not_retried)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_respond(a, 504, NULL, TIMEOUT_UNKNOWN);
@@ -245,7 +245,7 @@ START_TEST(a_write_answered_with_garbage_is_unknown)
 }
 END_TEST
 
-START_TEST(an_answer_beyond_the_limit_is_cut)
+START_TEST(a_response_over_the_size_limit_is_aborted)
 {
     struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
     options.answer_max = 100 * 1000;
@@ -258,7 +258,7 @@ START_TEST(an_answer_beyond_the_limit_is_cut)
 }
 END_TEST
 
-START_TEST(a_deadline_ends_the_tries)
+START_TEST(retries_stop_at_the_deadline)
 {
     char dead[64];
     int fd = refusing_port(dead);
@@ -274,7 +274,7 @@ START_TEST(a_deadline_ends_the_tries)
 }
 END_TEST
 
-START_TEST(an_overloaded_node_is_given_the_time_it_asks_for)
+START_TEST(retry_after_is_honoured)
 {
     fake_respond(a, 429, "Retry-After: 1\r\n",
                 "{\"error\":{\"code\":\"overloaded\",\"message\":\"too many writes wait\","
@@ -326,7 +326,7 @@ START_TEST(a_suspended_node_costs_a_write_a_fraction_of_its_time)
 }
 END_TEST
 
-START_TEST(a_write_that_no_node_took_was_not_applied)
+START_TEST(a_write_that_no_node_accepted_is_not_applied)
 {
     fake_set_ready(a, 0);
     fake_set_ready(b, 0);
@@ -338,7 +338,7 @@ START_TEST(a_write_that_no_node_took_was_not_applied)
 }
 END_TEST
 
-START_TEST(without_any_leader_the_caller_gets_the_words_of_a_node)
+START_TEST(without_a_leader_the_caller_gets_a_nodes_error_message)
 {
     fake_set_ready(a, 503);
     fake_set_ready(b, 503);
@@ -352,7 +352,7 @@ START_TEST(without_any_leader_the_caller_gets_the_words_of_a_node)
 }
 END_TEST
 
-START_TEST(the_members_are_asked_of_a_node_with_a_leader)
+START_TEST(the_member_list_comes_from_a_node_that_has_a_leader)
 {
     fake_set_ready(a, 503);
     fake_add(b, (struct fake_step) { .status = 200, .body = "{\"members\":[]}", .forever = true });
@@ -374,7 +374,7 @@ END_TEST
 
 /* ---- leaders, members, redirects */
 
-START_TEST(the_leader_named_in_an_answer_is_asked_next)
+START_TEST(the_leader_named_in_a_response_gets_the_next_request)
 {
     char leader[128];
     snprintf(leader, sizeof(leader), "Holdfast-Leader: %s\r\n", fake_url(b));
@@ -434,7 +434,7 @@ static const char *const bad_locations[] = {
     "",
 };
 
-START_TEST(redirects_that_lead_nowhere_end)
+START_TEST(unusable_redirects_end_the_call)
 {
     fake_add(a, (struct fake_step) {
                     .status = 307, .headers = bad_locations[_i], .body = "", .forever = true });
@@ -446,7 +446,7 @@ START_TEST(redirects_that_lead_nowhere_end)
 }
 END_TEST
 
-START_TEST(two_nodes_that_point_at_each_other_do_not_trap_a_call)
+START_TEST(a_redirect_loop_ends)
 {
     char to_a[128], to_b[128];
     snprintf(to_a, sizeof(to_a), "Location: %s/\r\n", fake_url(a));
@@ -484,7 +484,7 @@ START_TEST(a_handle_outlives_its_only_endpoint)
 }
 END_TEST
 
-START_TEST(only_endpoints_means_only_endpoints)
+START_TEST(only_endpoints_disables_member_discovery)
 {
     struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
     char leader[256];
@@ -505,7 +505,7 @@ START_TEST(only_endpoints_means_only_endpoints)
 }
 END_TEST
 
-START_TEST(a_named_node_is_asked_and_no_other)
+START_TEST(a_call_for_one_node_goes_to_no_other)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
     fake_respond(b, 200, NULL, "{\"state\":\"follower\"}");
@@ -519,7 +519,7 @@ START_TEST(a_named_node_is_asked_and_no_other)
 }
 END_TEST
 
-START_TEST(connections_are_kept)
+START_TEST(connections_are_reused)
 {
     fake_add(a, (struct fake_step) { .status = 200, .body = PUT_DONE, .forever = true });
     open_a(2000);
@@ -571,35 +571,35 @@ int main(void)
     Suite *suite = suite_create("client retries");
     TCase *retries = tcase_create("retries"), *nodes = tcase_create("nodes");
     TCase *cases[] = { retries, nodes };
-    tcase_add_test(retries, a_write_is_repeated_when_it_was_not_applied);
+    tcase_add_test(retries, a_write_is_retried_when_it_was_not_applied);
     tcase_add_test(retries, a_refused_connection_leads_to_the_next_endpoint);
-    tcase_add_test(retries, what_a_node_answers_is_preferred_to_who_cannot_be_reached);
-    tcase_add_test(retries, a_read_is_repeated_when_the_connection_breaks);
-    tcase_add_test(retries, a_silent_node_does_not_cost_a_read_all_its_time);
-    tcase_add_test(retries, a_write_whose_connection_broke_is_unknown_and_not_repeated);
-    tcase_add_test(retries, a_write_on_a_kept_connection_that_breaks_is_sent_once);
-    tcase_add_test(retries, a_write_without_an_answer_in_time_is_unknown);
-    tcase_add_test(retries, a_write_that_the_node_calls_unknown_is_not_repeated);
+    tcase_add_test(retries, a_nodes_error_is_preferred_to_a_connection_error);
+    tcase_add_test(retries, a_read_is_retried_when_the_connection_breaks);
+    tcase_add_test(retries, an_unresponsive_node_does_not_use_up_a_reads_timeout);
+    tcase_add_test(retries, a_write_whose_connection_broke_is_unknown_and_not_retried);
+    tcase_add_test(retries, a_write_on_a_reused_connection_that_breaks_is_sent_once);
+    tcase_add_test(retries, a_write_that_times_out_has_an_unknown_outcome);
+    tcase_add_test(retries, a_write_with_unknown_outcome_is_not_retried);
     tcase_add_loop_test(retries, a_write_answered_with_garbage_is_unknown, 0, 2 * COUNT(garbage));
-    tcase_add_test(retries, a_key_is_acknowledged_only_if_no_copy_can_be_on_its_way);
-    tcase_add_test(retries, a_refused_key_is_left_out_only_if_that_is_safe);
-    tcase_add_test(retries, an_answer_beyond_the_limit_is_cut);
-    tcase_add_test(retries, a_deadline_ends_the_tries);
-    tcase_add_test(retries, an_overloaded_node_is_given_the_time_it_asks_for);
+    tcase_add_test(retries, an_idempotency_key_is_acknowledged_only_with_no_attempt_in_flight);
+    tcase_add_test(retries, a_refused_idempotency_key_is_dropped_only_if_that_is_safe);
+    tcase_add_test(retries, a_response_over_the_size_limit_is_aborted);
+    tcase_add_test(retries, retries_stop_at_the_deadline);
+    tcase_add_test(retries, retry_after_is_honoured);
     tcase_add_test(nodes, a_node_without_a_leader_does_not_hold_up_a_request);
     tcase_add_test(nodes, a_suspended_node_costs_a_write_a_fraction_of_its_time);
-    tcase_add_test(nodes, a_write_that_no_node_took_was_not_applied);
-    tcase_add_test(nodes, without_any_leader_the_caller_gets_the_words_of_a_node);
-    tcase_add_test(nodes, the_members_are_asked_of_a_node_with_a_leader);
-    tcase_add_test(nodes, the_leader_named_in_an_answer_is_asked_next);
+    tcase_add_test(nodes, a_write_that_no_node_accepted_is_not_applied);
+    tcase_add_test(nodes, without_a_leader_the_caller_gets_a_nodes_error_message);
+    tcase_add_test(nodes, the_member_list_comes_from_a_node_that_has_a_leader);
+    tcase_add_test(nodes, the_leader_named_in_a_response_gets_the_next_request);
     tcase_add_test(nodes, a_leader_that_is_gone_is_forgotten);
     tcase_add_test(nodes, a_redirect_is_followed_with_method_body_and_our_own_path);
-    tcase_add_loop_test(nodes, redirects_that_lead_nowhere_end, 0, COUNT(bad_locations));
-    tcase_add_test(nodes, two_nodes_that_point_at_each_other_do_not_trap_a_call);
+    tcase_add_loop_test(nodes, unusable_redirects_end_the_call, 0, COUNT(bad_locations));
+    tcase_add_test(nodes, a_redirect_loop_ends);
     tcase_add_test(nodes, a_handle_outlives_its_only_endpoint);
-    tcase_add_test(nodes, only_endpoints_means_only_endpoints);
-    tcase_add_test(nodes, a_named_node_is_asked_and_no_other);
-    tcase_add_test(nodes, connections_are_kept);
+    tcase_add_test(nodes, only_endpoints_disables_member_discovery);
+    tcase_add_test(nodes, a_call_for_one_node_goes_to_no_other);
+    tcase_add_test(nodes, connections_are_reused);
     tcase_add_test(nodes, many_threads_share_a_handle);
     return run_suite(suite, cases, COUNT(cases));
 }

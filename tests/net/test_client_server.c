@@ -1,5 +1,5 @@
 /* test_client_server.c - libholdfast against a real server on a real node: what went in comes out,
- * byte for byte, and both sides mean the same by every answer. */
+ * byte for byte, and both sides mean the same by every response. */
 #include "tests/support/one_node.h"
 
 #include <holdfast/client.h>
@@ -111,7 +111,7 @@ START_TEST(values_come_back_byte_for_byte)
 }
 END_TEST
 
-START_TEST(keys_of_any_bytes_are_one_key_each)
+START_TEST(binary_keys_stay_distinct)
 {
     char longest[HOLDFAST_KEY_MAX], all[255];
     memset(longest, '%', sizeof longest);
@@ -164,7 +164,7 @@ START_TEST(keys_of_any_bytes_are_one_key_each)
 }
 END_TEST
 
-START_TEST(conditions_hold_or_tell_the_revision)
+START_TEST(a_failed_condition_reports_the_revision)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
     uint64_t revision = put("k", "1");
@@ -367,7 +367,7 @@ START_TEST(documents_have_the_shape_that_is_parsed)
 }
 END_TEST
 
-START_TEST(limits_are_named)
+START_TEST(limit_errors_name_the_limit)
 {
     struct holdfast_op *ops = calloc(1025, sizeof *ops);
     for (int i = 0; i < 1025; i++)
@@ -411,14 +411,14 @@ int main(void)
     tcase_set_timeout(all, 60);
     suite_add_tcase(suite, all);
     tcase_add_test(all, values_come_back_byte_for_byte);
-    tcase_add_test(all, keys_of_any_bytes_are_one_key_each);
-    tcase_add_test(all, conditions_hold_or_tell_the_revision);
+    tcase_add_test(all, binary_keys_stay_distinct);
+    tcase_add_test(all, a_failed_condition_reports_the_revision);
     tcase_add_test(all, batches_are_all_or_nothing);
     tcase_add_test(all, transactions_compare_and_count);
     tcase_add_test(all, lists_page_in_both_directions);
     tcase_add_test(all, reads_of_every_consistency);
     tcase_add_test(all, documents_have_the_shape_that_is_parsed);
-    tcase_add_test(all, limits_are_named);
+    tcase_add_test(all, limit_errors_name_the_limit);
     tcase_add_test(all, the_example_runs);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -140,7 +140,7 @@ START_TEST(the_prompt_shows_the_node_and_then_the_leader)
 }
 END_TEST
 
-START_TEST(lines_are_kept_for_the_user_alone)
+START_TEST(the_history_is_saved_in_a_private_file)
 {
     struct stat stat_of;
     char text[256] = "";
@@ -192,7 +192,7 @@ START_TEST(tab_completes_commands_and_keys)
 }
 END_TEST
 
-START_TEST(a_batch_is_asked_for_line_by_line)
+START_TEST(a_batch_is_entered_line_by_line)
 {
     respond_to_greeting();
     fake_respond(fake, 200, NULL,
@@ -242,9 +242,9 @@ int main(void)
     tcase_set_timeout(all, 40);
     suite_add_tcase(suite, all);
     tcase_add_test(all, the_prompt_shows_the_node_and_then_the_leader);
-    tcase_add_test(all, lines_are_kept_for_the_user_alone);
+    tcase_add_test(all, the_history_is_saved_in_a_private_file);
     tcase_add_test(all, tab_completes_commands_and_keys);
-    tcase_add_test(all, a_batch_is_asked_for_line_by_line);
+    tcase_add_test(all, a_batch_is_entered_line_by_line);
     tcase_add_test(all, an_interrupt_clears_the_line);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

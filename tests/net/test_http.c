@@ -1,7 +1,7 @@
-/* test_http.c - the guarded HTTP server, attacked with raw sockets.
+/* test_http.c - the HTTP server, attacked with raw sockets.
  *
- * Each door that evhttp leaves open has a test, here or in test_http_limits.c, that fails when
- * the guard is taken away. */
+ * Each gap in evhttp's checks has a test, here or in test_http_limits.c, that fails when
+ * our own check is removed. */
 #include "http_fixture.h"
 
 #include <holdfast/address.h>
@@ -31,7 +31,7 @@ START_TEST(a_request_is_answered_and_the_connection_kept)
 }
 END_TEST
 
-START_TEST(old_and_closing_clients_are_honoured)
+START_TEST(http_1_0_and_connection_close_are_honoured)
 {
     const char *close10 = "GET /a HTTP/1.0\r\n\r\n";
     const char *keep10 = "GET /a HTTP/1.0\r\nConnection: keep-alive\r\n\r\n";
@@ -116,7 +116,7 @@ START_TEST(a_client_that_waits_for_100_continue_gets_it)
 }
 END_TEST
 
-START_TEST(methods_that_nobody_knows_reach_the_handler_as_other)
+START_TEST(unknown_methods_reach_the_handler_as_other)
 {
     static const char *const methods[] = { "PATCH", "OPTIONS", "TRACE", "BREW", "get" };
     for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
@@ -154,7 +154,7 @@ START_TEST(head_204_and_304_have_no_body)
     check_status("head", 200);
     ck_assert_ptr_nonnull(strstr(got, "\r\nContent-Length: 5\r\n"));
     ck_assert_int_eq(strcmp(strstr(got, "\r\n\r\n"), "\r\n\r\n"), 0);
-    /* Whatever came after the headers would stand before this answer. */
+    /* Whatever came after the headers would stand before this response. */
     ck_assert(!exchange(fd, GET("/next"), strlen(GET("/next")), "/next"));
     check_status("after head", 200);
     ck_assert(!exchange(fd, GET("/204"), strlen(GET("/204")), "\r\n\r\n"));
@@ -275,7 +275,7 @@ START_TEST(a_post_without_a_length_has_no_body)
 }
 END_TEST
 
-START_TEST(a_refusal_reaches_a_client_that_has_ended_its_side)
+START_TEST(an_error_reaches_a_client_that_has_half_closed)
 {
     static const char *const bad[] = { "GET /a HTTP/1.1\nHost: a\n\n",
                                        "PUT /a HTTP/1.1\r\n" HOST "Content-Length: x\r\n\r\nabc" };
@@ -293,7 +293,7 @@ START_TEST(a_refusal_reaches_a_client_that_has_ended_its_side)
 }
 END_TEST
 
-START_TEST(a_refusal_comes_after_the_answers_that_are_due)
+START_TEST(an_error_follows_the_responses_to_earlier_requests)
 {
     const char *text = GET("/one") GET("/two") "GET /x HTTP/1.1\r\n\r\n" GET("/three");
     int fd = tool_connect(port);
@@ -308,7 +308,7 @@ END_TEST
 
 /* ---- pipelining and cuts */
 
-START_TEST(pipelined_requests_are_answered_in_order_however_they_are_cut)
+START_TEST(pipelined_requests_are_answered_in_order_however_they_are_split)
 {
     const char *text = GET("/first") POST("/body", "5", "12345") GET("/third?x=1")
         "PUT /c HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"
@@ -348,7 +348,7 @@ START_TEST(a_request_may_come_byte_by_byte)
 }
 END_TEST
 
-START_TEST(random_bytes_and_cuts_do_no_harm)
+START_TEST(random_bytes_and_splits_do_no_harm)
 {
     static const char *const parts[] = {
         GET("/a"), "HEAD /b HTTP/1.1\r\n" HOST "\r\n", POST("/c", "4", "abcd"), "\r\n", "\n", "5",
@@ -409,7 +409,7 @@ START_TEST(a_client_that_left_may_still_be_answered)
 }
 END_TEST
 
-START_TEST(a_stopped_server_answers_what_it_has_and_closes)
+START_TEST(a_stopped_server_completes_pending_requests_and_closes)
 {
     bool closed;
     int idle = tool_connect(port), fd = tool_connect(port);
@@ -445,7 +445,7 @@ START_TEST(a_request_outlives_its_server)
 }
 END_TEST
 
-START_TEST(addresses_that_are_wrong_or_taken_are_told)
+START_TEST(invalid_or_busy_listen_addresses_are_reported)
 {
     static const char *const wrong[] = { "", ":", "localhost", "localhost:", "localhost:x",
                                          "localhost:65536", "a b:1", "[::1:80", "::1:80",
@@ -485,26 +485,26 @@ int main(void)
     tcase_add_checked_fixture(tcase, fixture_setup, fixture_teardown);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, a_request_is_answered_and_the_connection_kept);
-    tcase_add_test(tcase, old_and_closing_clients_are_honoured);
+    tcase_add_test(tcase, http_1_0_and_connection_close_are_honoured);
     tcase_add_test(tcase, bodies_up_to_the_limit_come_back_byte_for_byte);
     tcase_add_test(tcase, chunked_bodies_are_read);
     tcase_add_test(tcase, a_client_that_waits_for_100_continue_gets_it);
-    tcase_add_test(tcase, methods_that_nobody_knows_reach_the_handler_as_other);
+    tcase_add_test(tcase, unknown_methods_reach_the_handler_as_other);
     tcase_add_test(tcase, queries_are_decoded_with_lengths);
     tcase_add_test(tcase, head_204_and_304_have_no_body);
     tcase_add_test(tcase, the_body_of_a_head_request_is_not_the_next_request);
     tcase_add_test(tcase, ambiguous_requests_are_refused_and_closed);
     tcase_add_test(tcase, a_head_request_that_is_refused_gets_no_body);
     tcase_add_test(tcase, a_post_without_a_length_has_no_body);
-    tcase_add_test(tcase, a_refusal_reaches_a_client_that_has_ended_its_side);
-    tcase_add_test(tcase, a_refusal_comes_after_the_answers_that_are_due);
-    tcase_add_test(tcase, pipelined_requests_are_answered_in_order_however_they_are_cut);
+    tcase_add_test(tcase, an_error_reaches_a_client_that_has_half_closed);
+    tcase_add_test(tcase, an_error_follows_the_responses_to_earlier_requests);
+    tcase_add_test(tcase, pipelined_requests_are_answered_in_order_however_they_are_split);
     tcase_add_test(tcase, a_request_may_come_byte_by_byte);
-    tcase_add_test(tcase, random_bytes_and_cuts_do_no_harm);
+    tcase_add_test(tcase, random_bytes_and_splits_do_no_harm);
     tcase_add_test(tcase, a_client_that_left_may_still_be_answered);
-    tcase_add_test(tcase, a_stopped_server_answers_what_it_has_and_closes);
+    tcase_add_test(tcase, a_stopped_server_completes_pending_requests_and_closes);
     tcase_add_test(tcase, a_request_outlives_its_server);
-    tcase_add_test(tcase, addresses_that_are_wrong_or_taken_are_told);
+    tcase_add_test(tcase, invalid_or_busy_listen_addresses_are_reported);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

@@ -19,7 +19,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-START_TEST(what_is_over_a_limit_is_refused_and_the_limit_named)
+START_TEST(an_oversized_request_is_refused_with_the_limit)
 {
     static char text[BODY_MAX + 2048];
     memset(text, 'a', sizeof text);
@@ -31,7 +31,7 @@ START_TEST(what_is_over_a_limit_is_refused_and_the_limit_named)
     ck_assert_ptr_nonnull(strstr(got, "4096"));
     check_refused_text("PUT /a HTTP/1.1\r\n" HOST "Content-Length: 1572865\r\n\r\n", 413);
     ck_assert_ptr_nonnull(strstr(got, "1572864"));
-    /* A client that does not wait to be told still gets to read why. */
+    /* A client that sends without waiting still gets to read why. */
     int n = snprintf(text, sizeof text,
                      "PUT /a HTTP/1.1\r\n" HOST "Content-Length: %d\r\n\r\n", BODY_MAX + 1);
     memset(text + n, 'a', BODY_MAX + 1);
@@ -45,10 +45,10 @@ START_TEST(what_is_over_a_limit_is_refused_and_the_limit_named)
 }
 END_TEST
 
-START_TEST(a_client_that_sends_on_is_heard_out_before_the_connection_ends)
+START_TEST(a_refused_body_is_drained_before_closing)
 {
     /* More than all buffers between hold: without it the client's writing fails, and many
-     * clients then never read the answer. */
+     * clients then never read the response. */
     static char block[1024 * 1024];
     int fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST
@@ -104,7 +104,7 @@ START_TEST(an_endless_chunk_size_line_is_cut_short)
 }
 END_TEST
 
-START_TEST(what_is_sent_ahead_is_bounded_while_a_request_is_handled)
+START_TEST(pipelined_input_is_bounded_while_a_request_is_handled)
 {
     int fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, GET("/hold")));
@@ -118,7 +118,7 @@ START_TEST(what_is_sent_ahead_is_bounded_while_a_request_is_handled)
 }
 END_TEST
 
-START_TEST(what_is_sent_ahead_is_bounded_while_an_answer_leaves)
+START_TEST(pipelined_input_is_bounded_while_a_response_is_sent)
 {
     int fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, GET("/big")));
@@ -172,7 +172,7 @@ static uint64_t drip(int fd, char byte)
     return clock_monotonic_ms() - start;
 }
 
-START_TEST(headers_that_drip_in_are_given_up)
+START_TEST(slow_headers_time_out)
 {
     int fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, "GET /a HTTP/1.1\r\n"));
@@ -184,7 +184,7 @@ START_TEST(headers_that_drip_in_are_given_up)
 }
 END_TEST
 
-START_TEST(bodies_that_drip_in_are_given_up)
+START_TEST(slow_bodies_time_out)
 {
     int fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: 1000\r\n\r\n"));
@@ -219,7 +219,7 @@ START_TEST(idle_connections_are_closed_and_pending_requests_are_not)
 }
 END_TEST
 
-START_TEST(a_reader_that_takes_nothing_is_cut)
+START_TEST(a_client_that_does_not_read_is_disconnected)
 {
     int fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, GET("/big")));
@@ -234,7 +234,7 @@ START_TEST(a_reader_that_takes_nothing_is_cut)
 END_TEST
 
 /* What the kernel keeps for us counts nowhere else. */
-START_TEST(little_waits_in_the_kernel_for_a_client_that_does_not_read)
+START_TEST(the_socket_buffer_stays_small_for_a_client_that_does_not_read)
 {
     enum { MOST = 128 * 1024 };
     fixture_restart(HELD);
@@ -252,7 +252,7 @@ START_TEST(little_waits_in_the_kernel_for_a_client_that_does_not_read)
 }
 END_TEST
 
-START_TEST(a_reader_that_is_slow_but_alive_gets_it_all)
+START_TEST(a_slow_reader_gets_the_whole_response)
 {
     int fd = tool_connect(port);
     uint64_t start = clock_monotonic_ms();
@@ -271,7 +271,7 @@ END_TEST
 
 /* ---- numbers of connections */
 
-START_TEST(accepting_pauses_at_the_cap_and_goes_on_below_it)
+START_TEST(accepting_pauses_at_the_connection_limit_and_resumes_below_it)
 {
     enum { ALL = CONNECTIONS + 4 };
     int fds[ALL];
@@ -331,7 +331,7 @@ START_TEST(a_request_whose_client_has_hung_up_holds_no_connection)
 }
 END_TEST
 
-START_TEST(at_the_cap_the_longest_waits_are_hurried)
+START_TEST(at_the_connection_limit_the_oldest_requests_are_cancelled)
 {
     int fds[CONNECTIONS + 1];
     fixture_restart(HELD);
@@ -346,7 +346,7 @@ START_TEST(at_the_cap_the_longest_waits_are_hurried)
     for (int i = 0; i < 200 && n_cancelled[HTTP_CONNECTION_NEEDED] == 0; i++)
         tool_turn(base, 10);
     ck_assert_uint_ge(n_cancelled[HTTP_CONNECTION_NEEDED], 1);
-    for (int i = 0; i < CONNECTIONS; i++) /* those that were asked to hurry close */
+    for (int i = 0; i < CONNECTIONS; i++) /* the cancelled requests close their connections */
         reply(held[i], 200, slice_text("held"));
     exchange(fds[CONNECTIONS], GET("/new"), strlen(GET("/new")), "/new");
     check_status("one more", 200);
@@ -355,7 +355,7 @@ START_TEST(at_the_cap_the_longest_waits_are_hurried)
 }
 END_TEST
 
-START_TEST(at_the_cap_those_that_are_still_for_longest_make_room)
+START_TEST(at_the_connection_limit_the_longest_idle_are_evicted)
 {
     int fds[CONNECTIONS - 1], fd;
     if (secure_wanted())
@@ -365,7 +365,7 @@ START_TEST(at_the_cap_those_that_are_still_for_longest_make_room)
         fds[i] = tool_connect(port);
     ck_assert(tool_send_text(base, fds[0], GET("/hold")));
     wait_held(1);
-    tool_turn(base, STILL_MS + 100); /* the others may yield now; none is over its time */
+    tool_turn(base, STILL_MS + 100); /* the others may be evicted now; none is over its time */
     ck_assert_uint_eq(stats().connections_open, CONNECTIONS - 1);
     exchange(fds[1], GET("/moves"), strlen(GET("/moves")), "/moves");
     fd = tool_connect(port);
@@ -400,7 +400,7 @@ static int send_part_of_body(int size)
     return fd;
 }
 
-START_TEST(large_bodies_are_refused_when_all_their_bytes_are_taken)
+START_TEST(large_bodies_are_refused_at_the_memory_limit)
 {
     bool closed;
     int small, fds[3];
@@ -419,7 +419,7 @@ START_TEST(large_bodies_are_refused_when_all_their_bytes_are_taken)
     small = tool_connect(port);
     exchange(small, POST("/a", "3", "abc"), strlen(POST("/a", "3", "abc")), "abc");
     check_status("small", 200);
-    /* Who has had time enough makes room. */
+    /* A connection that has been idle long enough is evicted. */
     tool_turn(base, STILL_MS + 50);
     int fd = send_part_of_body(1024 * 1024);
     ck_assert_uint_ge(stats().connections_evicted, 1);
@@ -433,7 +433,7 @@ START_TEST(large_bodies_are_refused_when_all_their_bytes_are_taken)
 }
 END_TEST
 
-START_TEST(an_answer_that_is_not_read_counts_until_it_is)
+START_TEST(an_unread_response_counts_against_the_memory_limit)
 {
     char path[4096];
     fixture_restart(HELD);
@@ -446,7 +446,7 @@ START_TEST(an_answer_that_is_not_read_counts_until_it_is)
     ck_assert_uint_ge(stats().bytes_held, BIG / 2);
     ck_assert(!http_reply_fits(held[0], HELD));
     ck_assert(http_reply_fits(held[0], 16 * 1024));
-    /* It is cut when room is wanted, and it has not moved for long. */
+    /* It is evicted when memory is needed and it has been idle for long. */
     for (int i = 0; i < 100 && stats().connections_evicted == 0; i++) {
         tool_turn(base, 10);
         (void)http_reply_fits(held[0], HELD);
@@ -460,7 +460,7 @@ START_TEST(an_answer_that_is_not_read_counts_until_it_is)
 }
 END_TEST
 
-START_TEST(who_is_trusted_is_not_refused_for_room)
+START_TEST(trusted_connections_are_exempt_from_the_memory_limit)
 {
     fixture_restart(64 * 1024);
     int fd = tool_connect(port);
@@ -509,7 +509,7 @@ static int without_descriptors(void)
     return strstr(got, "200 OK") != NULL ? 0 : 4;
 }
 
-START_TEST(want_of_descriptors_pauses_accepting)
+START_TEST(running_out_of_descriptors_pauses_accepting)
 {
     pid_t child = fork();
     ck_assert_int_ge(child, 0);
@@ -532,26 +532,26 @@ int main(void)
     suite_add_tcase(suite, tcase);
     tcase_add_checked_fixture(tcase, fixture_setup, fixture_teardown);
     tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, what_is_over_a_limit_is_refused_and_the_limit_named);
-    tcase_add_test(tcase, a_client_that_sends_on_is_heard_out_before_the_connection_ends);
+    tcase_add_test(tcase, an_oversized_request_is_refused_with_the_limit);
+    tcase_add_test(tcase, a_refused_body_is_drained_before_closing);
     tcase_add_test(tcase, an_endless_chunk_size_line_is_cut_short);
-    tcase_add_test(tcase, what_is_sent_ahead_is_bounded_while_a_request_is_handled);
-    tcase_add_test(tcase, what_is_sent_ahead_is_bounded_while_an_answer_leaves);
+    tcase_add_test(tcase, pipelined_input_is_bounded_while_a_request_is_handled);
+    tcase_add_test(tcase, pipelined_input_is_bounded_while_a_response_is_sent);
     tcase_add_test(tcase, a_flood_of_pipelined_requests_is_served_without_piling_up);
-    tcase_add_test(tcase, headers_that_drip_in_are_given_up);
-    tcase_add_test(tcase, bodies_that_drip_in_are_given_up);
+    tcase_add_test(tcase, slow_headers_time_out);
+    tcase_add_test(tcase, slow_bodies_time_out);
     tcase_add_test(tcase, idle_connections_are_closed_and_pending_requests_are_not);
-    tcase_add_test(tcase, a_reader_that_takes_nothing_is_cut);
-    tcase_add_test(tcase, little_waits_in_the_kernel_for_a_client_that_does_not_read);
-    tcase_add_test(tcase, a_reader_that_is_slow_but_alive_gets_it_all);
-    tcase_add_test(tcase, accepting_pauses_at_the_cap_and_goes_on_below_it);
+    tcase_add_test(tcase, a_client_that_does_not_read_is_disconnected);
+    tcase_add_test(tcase, the_socket_buffer_stays_small_for_a_client_that_does_not_read);
+    tcase_add_test(tcase, a_slow_reader_gets_the_whole_response);
+    tcase_add_test(tcase, accepting_pauses_at_the_connection_limit_and_resumes_below_it);
     tcase_add_test(tcase, a_request_whose_client_has_hung_up_holds_no_connection);
-    tcase_add_test(tcase, at_the_cap_the_longest_waits_are_hurried);
-    tcase_add_test(tcase, at_the_cap_those_that_are_still_for_longest_make_room);
-    tcase_add_test(tcase, large_bodies_are_refused_when_all_their_bytes_are_taken);
-    tcase_add_test(tcase, an_answer_that_is_not_read_counts_until_it_is);
-    tcase_add_test(tcase, who_is_trusted_is_not_refused_for_room);
-    tcase_add_test(tcase, want_of_descriptors_pauses_accepting);
+    tcase_add_test(tcase, at_the_connection_limit_the_oldest_requests_are_cancelled);
+    tcase_add_test(tcase, at_the_connection_limit_the_longest_idle_are_evicted);
+    tcase_add_test(tcase, large_bodies_are_refused_at_the_memory_limit);
+    tcase_add_test(tcase, an_unread_response_counts_against_the_memory_limit);
+    tcase_add_test(tcase, trusted_connections_are_exempt_from_the_memory_limit);
+    tcase_add_test(tcase, running_out_of_descriptors_pauses_accepting);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

@@ -1,4 +1,5 @@
-/* test_http_parser.c - the pure halves of the guard: decoders and the strict reading of bytes. */
+/* test_http_parser.c - the pure parsers of the HTTP server: percent-encoding, queries, heads and
+ * chunks. */
 #include "src/http/request/head_parser.h"
 #include <holdfast/percent.h>
 #include "src/http/request/query.h"
@@ -75,7 +76,7 @@ START_TEST(a_query_is_decoded_with_lengths)
 }
 END_TEST
 
-START_TEST(a_query_needs_exactly_its_space)
+START_TEST(query_decoding_stays_within_its_buffer)
 {
     /* Under a sanitizer or valgrind a byte too many shows. */
     static const char *const texts[] = { "a", "a&b&c", "a=&b=", "abc=def", "%41=%42&c" };
@@ -88,7 +89,7 @@ START_TEST(a_query_needs_exactly_its_space)
 }
 END_TEST
 
-START_TEST(a_wrong_query_is_refused)
+START_TEST(a_malformed_query_is_refused)
 {
     static const char *const wrong[] = { "=a",     "a=1&a=2", "a=%zz", "%zz=a",
                                          "a%00=b", "a&a",     "a=%4",  "%61=1&a=2" };
@@ -141,7 +142,7 @@ START_TEST(a_plain_request_passes)
 }
 END_TEST
 
-START_TEST(odd_heads_are_refused)
+START_TEST(malformed_request_heads_are_refused)
 {
 #define GET "GET / HTTP/1.1\r\n"
 #define HOST "Host: a\r\n"
@@ -208,7 +209,7 @@ START_TEST(odd_heads_are_refused)
 }
 END_TEST
 
-START_TEST(heads_that_are_unusual_but_right_pass)
+START_TEST(unusual_but_valid_request_heads_pass)
 {
     static const char *const texts[] = {
         "GET / HTTP/1.0\r\n\r\n",
@@ -232,7 +233,7 @@ START_TEST(heads_that_are_unusual_but_right_pass)
 }
 END_TEST
 
-START_TEST(a_nul_byte_is_refused_wherever_it_stands)
+START_TEST(a_nul_byte_is_refused_at_any_position)
 {
     const char text[] = "GET / HTTP/1.1\r\nHost: a\r\nA: bc\r\n\r\n";
     for (size_t i = 0; i < sizeof text - 3; i++) {
@@ -246,7 +247,7 @@ START_TEST(a_nul_byte_is_refused_wherever_it_stands)
 }
 END_TEST
 
-START_TEST(whether_the_connection_closes_follows_version_and_header)
+START_TEST(keep_alive_follows_the_version_and_the_connection_header)
 {
     static const struct {
         bool close;
@@ -270,7 +271,7 @@ START_TEST(whether_the_connection_closes_follows_version_and_header)
 }
 END_TEST
 
-START_TEST(a_head_is_found_however_it_is_cut)
+START_TEST(a_request_head_is_found_however_it_is_split)
 {
     const char *text = GET HOST "A: b\r\n\r\nrest";
     size_t whole = strlen(text) - 4;
@@ -288,7 +289,7 @@ START_TEST(a_head_is_found_however_it_is_cut)
 }
 END_TEST
 
-START_TEST(heads_that_are_too_long_are_told_from_lines_that_are)
+START_TEST(long_headers_and_a_long_uri_get_different_errors)
 {
     static char text[64 * 1024];
     size_t end;
@@ -338,7 +339,7 @@ static enum scan scan_chunks(const char *text, size_t step, size_t *total, int *
     return SCAN_MORE;
 }
 
-START_TEST(a_chunked_body_ends_where_it_says_however_it_is_cut)
+START_TEST(the_end_of_a_chunked_body_is_found_however_it_is_split)
 {
     const char *text = "5\r\nhello\r\n00b\r\nhello\r\n0\r\nx\r\n0\r\n\r\n" GET;
     for (size_t step = 1; step < 50; step++) {
@@ -350,7 +351,7 @@ START_TEST(a_chunked_body_ends_where_it_says_however_it_is_cut)
 }
 END_TEST
 
-START_TEST(odd_chunks_are_refused)
+START_TEST(malformed_chunks_are_refused)
 {
     static const struct {
         int status;
@@ -381,24 +382,24 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("guard");
+    Suite *suite = suite_create("http_parser");
     TCase *tcase = tcase_create("pure");
     suite_add_tcase(suite, tcase);
     tcase_add_test(tcase, percent_decodes_with_lengths);
     tcase_add_test(tcase, a_plus_is_a_space_in_queries_and_a_plus_in_paths);
     tcase_add_test(tcase, a_bad_percent_sequence_is_refused);
     tcase_add_test(tcase, a_query_is_decoded_with_lengths);
-    tcase_add_test(tcase, a_query_needs_exactly_its_space);
-    tcase_add_test(tcase, a_wrong_query_is_refused);
+    tcase_add_test(tcase, query_decoding_stays_within_its_buffer);
+    tcase_add_test(tcase, a_malformed_query_is_refused);
     tcase_add_test(tcase, a_plain_request_passes);
-    tcase_add_test(tcase, odd_heads_are_refused);
-    tcase_add_test(tcase, heads_that_are_unusual_but_right_pass);
-    tcase_add_test(tcase, a_nul_byte_is_refused_wherever_it_stands);
-    tcase_add_test(tcase, whether_the_connection_closes_follows_version_and_header);
-    tcase_add_test(tcase, a_head_is_found_however_it_is_cut);
-    tcase_add_test(tcase, heads_that_are_too_long_are_told_from_lines_that_are);
-    tcase_add_test(tcase, a_chunked_body_ends_where_it_says_however_it_is_cut);
-    tcase_add_test(tcase, odd_chunks_are_refused);
+    tcase_add_test(tcase, malformed_request_heads_are_refused);
+    tcase_add_test(tcase, unusual_but_valid_request_heads_pass);
+    tcase_add_test(tcase, a_nul_byte_is_refused_at_any_position);
+    tcase_add_test(tcase, keep_alive_follows_the_version_and_the_connection_header);
+    tcase_add_test(tcase, a_request_head_is_found_however_it_is_split);
+    tcase_add_test(tcase, long_headers_and_a_long_uri_get_different_errors);
+    tcase_add_test(tcase, the_end_of_a_chunked_body_is_found_however_it_is_split);
+    tcase_add_test(tcase, malformed_chunks_are_refused);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

@@ -62,7 +62,7 @@ START_TEST(a_key_is_put_read_and_deleted)
 }
 END_TEST
 
-START_TEST(what_changes_nothing_adds_no_revision)
+START_TEST(a_write_that_changes_nothing_adds_no_revision)
 {
     rest_put(&rest, "/kv/a", "{\"value\":\"1\"}");
     rest_expect(rest_delete(&rest, "/kv/absent"), 404);
@@ -87,7 +87,7 @@ START_TEST(head_is_get_without_the_body)
 }
 END_TEST
 
-START_TEST(what_the_client_has_already_is_not_sent_again)
+START_TEST(a_matching_etag_gets_304)
 {
     static const struct {
         const char *known;
@@ -140,7 +140,7 @@ START_TEST(values_come_back_byte_for_byte)
 }
 END_TEST
 
-START_TEST(a_value_that_is_no_text_comes_in_base64)
+START_TEST(a_binary_value_is_returned_in_base64)
 {
     rest_expect(rest_put(&rest, "/kv/v", "{\"value_b64\":\"AP8=\"}"), 200);
     ck_assert_str_eq(rest_text(rest_get(&rest, "/kv/v"), "value_b64"), "AP8=");
@@ -153,7 +153,7 @@ START_TEST(a_value_that_is_no_text_comes_in_base64)
 }
 END_TEST
 
-START_TEST(raw_bytes_are_asked_for_and_sent_in_three_ways)
+START_TEST(raw_mode_is_selected_by_parameter_or_header)
 {
     static const char accept[] = "Accept: text/html, Application/Octet-Stream;q=0.9\r\n";
     static const char text[] = "Content-Type: text/plain; charset=utf-8\r\n";
@@ -171,7 +171,7 @@ START_TEST(raw_bytes_are_asked_for_and_sent_in_three_ways)
 }
 END_TEST
 
-START_TEST(json_is_taken_whatever_the_content_type)
+START_TEST(json_is_accepted_with_any_content_type)
 {
     static const char *const types[] = { "", "Content-Type: application/json\r\n",
                                          "Content-Type: application/xml\r\n" };
@@ -372,7 +372,7 @@ END_TEST
 
 /* ---- batches */
 
-START_TEST(a_batch_is_applied_in_order_and_whole)
+START_TEST(a_batch_is_applied_in_order_and_atomically)
 {
     rest_put(&rest, "/kv/b", "{\"value\":\"old\"}");
     rest_expect_body(
@@ -456,7 +456,7 @@ END_TEST
 
 /* ---- transactions */
 
-START_TEST(a_transaction_is_the_contract_s_example)
+START_TEST(the_documented_transaction_example_works)
 {
     const char *body = "{\"if\":   [{\"key\":\"lock\",\"exists\":false}, {\"key\":\"a\",\"revision\":2}, {\"key\":\"b\",\"value\":\"x\"},"
                        " {\"prefix\":\"app/\",\"revision\":{\"lte\":60}}],"
@@ -480,7 +480,7 @@ START_TEST(a_transaction_is_the_contract_s_example)
 }
 END_TEST
 
-START_TEST(a_transaction_says_what_failed)
+START_TEST(a_transaction_error_names_the_operation)
 {
     rest_expect(rest_put(&rest, "/kv/a", "{\"value\":\"x\"}"), 200);
     const struct rest_response *response =
@@ -514,7 +514,7 @@ END_TEST
 
 /* ---- reads and how fresh they are */
 
-START_TEST(reads_say_how_fresh_they_are)
+START_TEST(reads_report_their_consistency)
 {
     rest_put(&rest, "/kv/a", "{\"value\":\"1\"}");
     static const char *const words[] = { "linearizable", "lease", "stale" };
@@ -576,7 +576,7 @@ END_TEST
 
 /* ---- the node */
 
-START_TEST(every_answer_carries_the_standing_headers)
+START_TEST(every_response_has_the_common_headers)
 {
     static const char *const targets[] = { "/kv/absent", "/kv",     "/status",
                                            "/nowhere",   "/health", "/kv/a?nonsense=1",
@@ -586,7 +586,7 @@ START_TEST(every_answer_carries_the_standing_headers)
         if (i < sizeof targets / sizeof targets[0])
             response = rest_get(&rest, targets[i]);
         else
-            do { /* the guard's; an HTTP thread learns of a new leader within 50 ms */
+            do { /* the HTTP server's own error; an HTTP thread learns of a new leader within 50 ms */
                 response = rest_raw(&rest, slice_text("GET /%zz HTTP/1.1\r\nHost: x\r\n\r\n"));
             } while (rest_header(response, "Holdfast-Leader")[0] == '\0');
         ck_assert_str_eq(rest_header(response, "Holdfast-Node"), "node1");
@@ -597,7 +597,7 @@ START_TEST(every_answer_carries_the_standing_headers)
 }
 END_TEST
 
-START_TEST(status_tells_of_this_node)
+START_TEST(status_describes_this_node)
 {
     const struct rest_response *response = rest_get(&rest, "/status");
     char id[17];
@@ -622,7 +622,7 @@ START_TEST(status_tells_of_this_node)
 }
 END_TEST
 
-START_TEST(cluster_info_tells_of_all_members)
+START_TEST(cluster_info_lists_all_members)
 {
     const struct rest_response *response = rest_get(&rest, "/cluster/info");
     rest_expect(response, 200);
@@ -650,7 +650,7 @@ static double stat_of(const struct rest_response *response, const char *group, c
     return node->valuedouble;
 }
 
-START_TEST(stats_count_what_was_done)
+START_TEST(stats_count_requests)
 {
     for (unsigned i = 0; i < 3; i++)
         rest_put(&rest, "/kv/a", "{\"value\":\"1\"}");
@@ -699,7 +699,7 @@ START_TEST(probes_are_answered)
 }
 END_TEST
 
-START_TEST(version_and_root_help_people)
+START_TEST(version_and_the_route_list_are_served)
 {
     const struct rest_response *response = rest_get(&rest, "/version");
     rest_expect(response, 200);
@@ -738,13 +738,13 @@ int main(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, a_key_is_put_read_and_deleted);
-    tcase_add_test(tcase, what_changes_nothing_adds_no_revision);
+    tcase_add_test(tcase, a_write_that_changes_nothing_adds_no_revision);
     tcase_add_test(tcase, head_is_get_without_the_body);
-    tcase_add_test(tcase, what_the_client_has_already_is_not_sent_again);
+    tcase_add_test(tcase, a_matching_etag_gets_304);
     tcase_add_test(tcase, values_come_back_byte_for_byte);
-    tcase_add_test(tcase, a_value_that_is_no_text_comes_in_base64);
-    tcase_add_test(tcase, raw_bytes_are_asked_for_and_sent_in_three_ways);
-    tcase_add_test(tcase, json_is_taken_whatever_the_content_type);
+    tcase_add_test(tcase, a_binary_value_is_returned_in_base64);
+    tcase_add_test(tcase, raw_mode_is_selected_by_parameter_or_header);
+    tcase_add_test(tcase, json_is_accepted_with_any_content_type);
     tcase_add_test(tcase, a_key_is_any_bytes);
     tcase_add_test(tcase, the_longest_key_has_511_bytes);
     tcase_add_test(tcase, conditions_guard_put_and_delete);
@@ -752,21 +752,21 @@ int main(void)
     tcase_add_test(tcase, pages_follow_each_other_without_gap_or_repeat);
     tcase_add_test(tcase, a_cursor_of_another_list_is_refused);
     tcase_add_test(tcase, delete_by_prefix_is_never_implied);
-    tcase_add_test(tcase, a_batch_is_applied_in_order_and_whole);
+    tcase_add_test(tcase, a_batch_is_applied_in_order_and_atomically);
     tcase_add_test(tcase, one_failed_condition_applies_nothing_and_is_named);
     tcase_add_test(tcase, a_batch_adds_and_lists);
-    tcase_add_test(tcase, a_transaction_is_the_contract_s_example);
-    tcase_add_test(tcase, a_transaction_says_what_failed);
+    tcase_add_test(tcase, the_documented_transaction_example_works);
+    tcase_add_test(tcase, a_transaction_error_names_the_operation);
     tcase_add_test(tcase, a_batch_holds_1024_operations);
-    tcase_add_test(tcase, reads_say_how_fresh_they_are);
+    tcase_add_test(tcase, reads_report_their_consistency);
     tcase_add_test(tcase, a_read_waits_for_its_revision);
     tcase_add_test(tcase, a_write_that_is_not_durable_in_time_ends_as_unknown);
-    tcase_add_test(tcase, every_answer_carries_the_standing_headers);
-    tcase_add_test(tcase, status_tells_of_this_node);
-    tcase_add_test(tcase, cluster_info_tells_of_all_members);
-    tcase_add_test(tcase, stats_count_what_was_done);
+    tcase_add_test(tcase, every_response_has_the_common_headers);
+    tcase_add_test(tcase, status_describes_this_node);
+    tcase_add_test(tcase, cluster_info_lists_all_members);
+    tcase_add_test(tcase, stats_count_requests);
     tcase_add_test(tcase, probes_are_answered);
-    tcase_add_test(tcase, version_and_root_help_people);
+    tcase_add_test(tcase, version_and_the_route_list_are_served);
     tcase_add_test(tcase, a_damaged_value_is_an_error_and_never_served);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

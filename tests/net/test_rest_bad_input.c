@@ -46,7 +46,7 @@ static void expect_bad(const struct rest_response *response, const char *message
 
 /* ---- keys and values */
 
-START_TEST(an_empty_key)
+START_TEST(an_empty_key_is_refused)
 {
     expect_bad(rest_put(&rest, "/kv/", "{\"value\":\"1\"}"), "key is empty; a key must have 1 to 511");
     expect_bad(rest_get(&rest, "/kv/"), "key is empty");
@@ -58,7 +58,7 @@ START_TEST(an_empty_key)
 }
 END_TEST
 
-START_TEST(a_key_of_512_bytes)
+START_TEST(a_key_of_512_bytes_is_refused)
 {
     char target[600] = "/kv/";
     memset(target + 4, 'k', 512);
@@ -75,7 +75,7 @@ START_TEST(a_key_of_512_bytes)
 }
 END_TEST
 
-START_TEST(a_value_over_the_limit)
+START_TEST(a_value_over_the_limit_is_refused)
 {
     size_t size = VALUE_SIZE_MAX + 1;
     char *body = malloc(size + 16);
@@ -91,7 +91,7 @@ START_TEST(a_value_over_the_limit)
 }
 END_TEST
 
-START_TEST(a_body_over_the_limit)
+START_TEST(a_body_over_the_limit_is_refused)
 {
     size_t size = REQUEST_BODY_MAX + 1;
     char *bytes = malloc(size + 256);
@@ -105,7 +105,7 @@ END_TEST
 
 /* ---- bodies */
 
-START_TEST(a_body_that_is_no_json)
+START_TEST(invalid_json_is_refused)
 {
     static const struct {
         const char *body, *message;
@@ -141,7 +141,7 @@ START_TEST(a_body_that_is_no_json)
 }
 END_TEST
 
-START_TEST(the_hint_of_a_bad_put_is_a_line_that_works)
+START_TEST(the_hint_for_a_bad_put_is_a_working_command)
 {
     const struct rest_response *response = rest_put(&rest, "/kv/some%20key", "world");
     rest_expect_error(response, 400, "bad_request", "not_applied", NULL,
@@ -155,7 +155,7 @@ START_TEST(the_hint_of_a_bad_put_is_a_line_that_works)
 }
 END_TEST
 
-START_TEST(deep_nesting_and_floods)
+START_TEST(deep_nesting_and_too_many_values_are_refused)
 {
     size_t size = 1024 * 1024;
     char *body = malloc(size);
@@ -172,7 +172,7 @@ START_TEST(deep_nesting_and_floods)
 }
 END_TEST
 
-START_TEST(an_encoding_we_do_not_speak)
+START_TEST(a_compressed_body_is_refused)
 {
     static const char gzip[] = "Content-Encoding: gzip\r\n";
     rest_expect_error(rest_request(&rest, "PUT", "/kv/a?raw", gzip, slice_text("x")), 415,
@@ -182,7 +182,7 @@ START_TEST(an_encoding_we_do_not_speak)
 }
 END_TEST
 
-START_TEST(a_bad_batch)
+START_TEST(an_invalid_batch_is_refused)
 {
     static const struct {
         const char *body, *message;
@@ -248,7 +248,7 @@ START_TEST(a_bad_batch)
 }
 END_TEST
 
-START_TEST(a_bad_transaction)
+START_TEST(an_invalid_transaction_is_refused)
 {
     static const struct {
         const char *body, *message;
@@ -287,7 +287,7 @@ END_TEST
 
 /* ---- paths, methods, parameters, headers */
 
-START_TEST(an_unknown_route)
+START_TEST(an_unknown_route_gets_404)
 {
     static const struct {
         const char *target, *hint;
@@ -316,7 +316,7 @@ START_TEST(an_unknown_route)
 }
 END_TEST
 
-START_TEST(a_wrong_method)
+START_TEST(a_wrong_method_gets_405)
 {
     static const struct {
         const char *method, *target, *allow;
@@ -341,7 +341,7 @@ START_TEST(a_wrong_method)
 }
 END_TEST
 
-START_TEST(bad_parameters)
+START_TEST(invalid_parameters_are_refused)
 {
     static const struct {
         const char *target, *message;
@@ -381,7 +381,7 @@ START_TEST(bad_parameters)
 }
 END_TEST
 
-START_TEST(bad_conditions)
+START_TEST(invalid_conditions_are_refused)
 {
     static const char *const headers[] = {
         "If-Match: 58\r\n",           "If-Match: \"x\"\r\n",
@@ -402,7 +402,7 @@ START_TEST(bad_conditions)
 }
 END_TEST
 
-START_TEST(what_the_guard_refuses_looks_like_our_errors)
+START_TEST(malformed_http_gets_the_usual_error_object)
 {
     static const struct {
         const char *bytes;
@@ -437,21 +437,21 @@ int main(void)
     TCase *tcase = tcase_create("bad input");
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, an_empty_key);
-    tcase_add_test(tcase, a_key_of_512_bytes);
-    tcase_add_test(tcase, a_value_over_the_limit);
-    tcase_add_test(tcase, a_body_over_the_limit);
-    tcase_add_test(tcase, a_body_that_is_no_json);
-    tcase_add_test(tcase, the_hint_of_a_bad_put_is_a_line_that_works);
-    tcase_add_test(tcase, deep_nesting_and_floods);
-    tcase_add_test(tcase, an_encoding_we_do_not_speak);
-    tcase_add_test(tcase, a_bad_batch);
-    tcase_add_test(tcase, a_bad_transaction);
-    tcase_add_test(tcase, an_unknown_route);
-    tcase_add_test(tcase, a_wrong_method);
-    tcase_add_test(tcase, bad_parameters);
-    tcase_add_test(tcase, bad_conditions);
-    tcase_add_test(tcase, what_the_guard_refuses_looks_like_our_errors);
+    tcase_add_test(tcase, an_empty_key_is_refused);
+    tcase_add_test(tcase, a_key_of_512_bytes_is_refused);
+    tcase_add_test(tcase, a_value_over_the_limit_is_refused);
+    tcase_add_test(tcase, a_body_over_the_limit_is_refused);
+    tcase_add_test(tcase, invalid_json_is_refused);
+    tcase_add_test(tcase, the_hint_for_a_bad_put_is_a_working_command);
+    tcase_add_test(tcase, deep_nesting_and_too_many_values_are_refused);
+    tcase_add_test(tcase, a_compressed_body_is_refused);
+    tcase_add_test(tcase, an_invalid_batch_is_refused);
+    tcase_add_test(tcase, an_invalid_transaction_is_refused);
+    tcase_add_test(tcase, an_unknown_route_gets_404);
+    tcase_add_test(tcase, a_wrong_method_gets_405);
+    tcase_add_test(tcase, invalid_parameters_are_refused);
+    tcase_add_test(tcase, invalid_conditions_are_refused);
+    tcase_add_test(tcase, malformed_http_gets_the_usual_error_object);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

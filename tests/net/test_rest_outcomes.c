@@ -1,5 +1,5 @@
-/* test_rest_outcomes.c - every end that an operation may have, as the client sees it; redirects; probes
- * of a node in trouble; the stop.  The node is scripted. */
+/* test_rest_outcomes.c - how the client sees each outcome of an operation; redirects; the probes
+ * of an unhealthy node; shutdown.  The node is scripted. */
 #include "tests/support/fake_node.h"
 #include "tests/support/rest.h"
 #include "tests/support/secure_socket.h"
@@ -61,15 +61,15 @@ static bool retryable(const struct rest_response *response)
     return cJSON_IsTrue(cJSON_GetObjectItem(rest_member(response, "error"), "retryable"));
 }
 
-/* ---- ends */
+/* ---- outcomes */
 
-START_TEST(each_end_of_a_write_is_told_truthfully)
+START_TEST(each_outcome_of_a_write_is_reported_truthfully)
 {
     static const struct {
         enum err err;
         enum outcome outcome;
         int status;
-        const char *code, *told;
+        const char *code, *outcome_name;
         bool retryable, retry_after;
     } rows[] = {
         { ERR_TIMEOUT, OUTCOME_UNKNOWN, 504, "timeout", "unknown", false, false },
@@ -96,7 +96,7 @@ START_TEST(each_end_of_a_write_is_told_truthfully)
                 : kind == 2 ? rest_delete(&rest, "/kv?prefix=a")
                             : rest_post(&rest, "/batch",
                                         "{\"operations\":[{\"type\":\"delete\",\"key\":\"a\"}]}");
-            rest_expect_error(response, rows[i].status, rows[i].code, rows[i].told, NULL, NULL);
+            rest_expect_error(response, rows[i].status, rows[i].code, rows[i].outcome_name, NULL, NULL);
             ck_assert_msg(retryable(response) == rows[i].retryable, "row %zu", i);
             ck_assert_str_eq(rest_header(response, "Retry-After"), rows[i].retry_after ? "1" : "");
         }
@@ -104,7 +104,7 @@ START_TEST(each_end_of_a_write_is_told_truthfully)
 }
 END_TEST
 
-START_TEST(an_unknown_end_of_a_change_of_members_points_to_the_members)
+START_TEST(a_member_change_with_unknown_outcome_hints_at_the_member_list)
 {
     node->err = ERR_TIMEOUT;
     node->outcome = OUTCOME_UNKNOWN;
@@ -113,7 +113,7 @@ START_TEST(an_unknown_end_of_a_change_of_members_points_to_the_members)
 }
 END_TEST
 
-START_TEST(each_end_of_a_read_is_told)
+START_TEST(each_error_of_a_read_is_reported)
 {
     static const struct {
         enum err err;
@@ -143,7 +143,7 @@ START_TEST(each_end_of_a_read_is_told)
 }
 END_TEST
 
-START_TEST(what_the_state_machine_refuses_names_the_operation)
+START_TEST(a_state_machine_error_names_the_operation)
 {
     struct command_result result = { .err = ERR_TOO_LARGE, .revision = 58, .failed_op = 1 };
     node->err = ERR_TOO_LARGE;
@@ -156,7 +156,7 @@ START_TEST(what_the_state_machine_refuses_names_the_operation)
     rest_expect_error(response, 413, "too_large", "not_applied", "operation 1", NULL);
     ck_assert_str_eq(cJSON_GetObjectItem(rest_member(response, "error"), "key_b64")->valuestring,
                      "/w==");
-    result.failed_op = 9; /* not one of ours: told without it */
+    result.failed_op = 9; /* out of range: reported without it */
     rest_expect_error(rest_delete(&rest, "/kv?prefix=a"), 413, "too_large", "not_applied", NULL,
                       NULL);
 }
@@ -272,7 +272,7 @@ START_TEST(a_follower_redirects_if_asked)
 }
 END_TEST
 
-START_TEST(a_redirecting_server_redirects_unasked)
+START_TEST(redirect_mode_redirects_by_default)
 {
     expect_redirect(rest_put(&rest, "/kv/a", put_body), "http://10.0.0.2:8001/kv/a");
     expect_redirect(rest_get(&rest, "/kv/a"), "http://10.0.0.2:8001/kv/a");
@@ -287,7 +287,7 @@ START_TEST(a_redirecting_server_redirects_unasked)
 }
 END_TEST
 
-START_TEST(a_leader_does_not_redirect_and_without_one_the_node_is_asked)
+START_TEST(there_is_no_redirect_on_the_leader_or_without_one)
 {
     node->err = ERR_OVERLOADED;
     node->outcome = OUTCOME_NOT_APPLIED;
@@ -360,7 +360,7 @@ static const cJSON *member_of(const struct rest_response *response, int i, const
     return node_;
 }
 
-START_TEST(cluster_info_has_the_leaders_word)
+START_TEST(cluster_info_reports_the_leaders_view)
 {
     static struct leader_view info;
     info.term = 7;
@@ -391,7 +391,7 @@ START_TEST(cluster_info_has_the_leaders_word)
 }
 END_TEST
 
-START_TEST(cluster_info_without_a_leader_says_what_is_known)
+START_TEST(cluster_info_without_a_leader_reports_the_local_view)
 {
     node->err = ERR_NO_LEADER;
     node->status.leader = 0;
@@ -409,7 +409,7 @@ START_TEST(cluster_info_without_a_leader_says_what_is_known)
 }
 END_TEST
 
-START_TEST(health_says_why_it_is_bad)
+START_TEST(health_reports_the_cause_of_failure)
 {
     static const struct {
         enum err err;
@@ -468,7 +468,7 @@ START_TEST(stats_show_the_network)
 }
 END_TEST
 
-/* ---- the end */
+/* ---- shutdown */
 
 static bool got_100_continue(void *arg)
 {
@@ -476,7 +476,7 @@ static bool got_100_continue(void *arg)
     return secure_recv(*(int *)arg, line, sizeof line - 1) > 0 && strstr(line, " 100 ") != NULL;
 }
 
-START_TEST(a_stopping_server_answers_what_it_has_and_refuses_the_rest)
+START_TEST(shutdown_completes_pending_requests_and_refuses_new_ones)
 {
     node->keep = true;
     rest_begin(&rest, "PUT", "/kv/a", NULL, slice_text(put_body)); /* waits in the node */
@@ -504,7 +504,7 @@ START_TEST(a_stopping_server_answers_what_it_has_and_refuses_the_rest)
 }
 END_TEST
 
-START_TEST(a_server_may_go_before_the_ops_of_its_node)
+START_TEST(the_server_can_be_freed_with_ops_pending)
 {
     node->keep = true;
     rest_begin(&rest, "PUT", "/kv/a", NULL, slice_text(put_body));
@@ -516,7 +516,7 @@ START_TEST(a_server_may_go_before_the_ops_of_its_node)
 }
 END_TEST
 
-START_TEST(a_client_that_goes_away_harms_nobody)
+START_TEST(a_client_may_disconnect_while_its_request_is_pending)
 {
     node->keep = true;
     static const char *const targets[] = { "/kv/a", "/kv?prefix=a", "/health", "/cluster/info" };
@@ -541,27 +541,27 @@ int main(void)
     Suite *suite = suite_create("answers");
     TCase *tcase = tcase_create("answers");
     tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_add_test(tcase, each_end_of_a_write_is_told_truthfully);
-    tcase_add_test(tcase, an_unknown_end_of_a_change_of_members_points_to_the_members);
-    tcase_add_test(tcase, each_end_of_a_read_is_told);
-    tcase_add_test(tcase, what_the_state_machine_refuses_names_the_operation);
+    tcase_add_test(tcase, each_outcome_of_a_write_is_reported_truthfully);
+    tcase_add_test(tcase, a_member_change_with_unknown_outcome_hints_at_the_member_list);
+    tcase_add_test(tcase, each_error_of_a_read_is_reported);
+    tcase_add_test(tcase, a_state_machine_error_names_the_operation);
     tcase_add_test(tcase, every_request_has_a_deadline);
     tcase_add_test(tcase, options_reach_the_node);
     tcase_add_test(tcase, a_bad_request_never_reaches_the_node);
     tcase_add_test(tcase, a_follower_redirects_if_asked);
-    tcase_add_test(tcase, a_leader_does_not_redirect_and_without_one_the_node_is_asked);
+    tcase_add_test(tcase, there_is_no_redirect_on_the_leader_or_without_one);
     tcase_add_test(tcase, status_names_state_and_alarms);
-    tcase_add_test(tcase, cluster_info_has_the_leaders_word);
-    tcase_add_test(tcase, cluster_info_without_a_leader_says_what_is_known);
-    tcase_add_test(tcase, health_says_why_it_is_bad);
+    tcase_add_test(tcase, cluster_info_reports_the_leaders_view);
+    tcase_add_test(tcase, cluster_info_without_a_leader_reports_the_local_view);
+    tcase_add_test(tcase, health_reports_the_cause_of_failure);
     tcase_add_test(tcase, probes_see_a_node_that_cannot_serve);
-    tcase_add_test(tcase, a_stopping_server_answers_what_it_has_and_refuses_the_rest);
-    tcase_add_test(tcase, a_server_may_go_before_the_ops_of_its_node);
-    tcase_add_test(tcase, a_client_that_goes_away_harms_nobody);
+    tcase_add_test(tcase, shutdown_completes_pending_requests_and_refuses_new_ones);
+    tcase_add_test(tcase, the_server_can_be_freed_with_ops_pending);
+    tcase_add_test(tcase, a_client_may_disconnect_while_its_request_is_pending);
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("redirecting");
     tcase_add_checked_fixture(tcase, set_up_redirecting, tear_down);
-    tcase_add_test(tcase, a_redirecting_server_redirects_unasked);
+    tcase_add_test(tcase, redirect_mode_redirects_by_default);
     tcase_add_test(tcase, stats_show_the_network);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

@@ -59,7 +59,7 @@ static void hang_up(void)
     rest.fd = -1;
 }
 
-START_TEST(it_comes_whole_with_its_headers)
+START_TEST(a_snapshot_arrives_complete_with_its_headers)
 {
     for (uint32_t turn = 1; turn <= 3; turn++) {
         const struct rest_response *response = rest_get(&rest, "/snapshot");
@@ -83,7 +83,7 @@ START_TEST(it_comes_whole_with_its_headers)
 }
 END_TEST
 
-START_TEST(one_byte_is_a_snapshot_too)
+START_TEST(a_snapshot_of_one_byte_is_sent)
 {
     node->copy.size = 1;
     rest_expect(rest_get(&rest, "/snapshot"), 200);
@@ -95,7 +95,7 @@ START_TEST(one_byte_is_a_snapshot_too)
 }
 END_TEST
 
-START_TEST(a_reader_that_stands_still_pins_two_parts)
+START_TEST(a_stalled_reader_holds_only_two_parts_in_memory)
 {
     uint32_t parts;
     begin_huge();
@@ -120,7 +120,7 @@ static bool dropped_while_read(void *arg)
 }
 
 /* It gives way to another, or the node stops: the client sees that bytes are missing. */
-START_TEST(a_copy_that_ends_early_cuts_the_answer)
+START_TEST(a_snapshot_that_ends_early_aborts_the_response)
 {
     begin_huge();
     node->err = ERR_OVERLOADED;
@@ -130,7 +130,7 @@ START_TEST(a_copy_that_ends_early_cuts_the_answer)
 }
 END_TEST
 
-START_TEST(a_copy_that_cannot_be_made_is_told)
+START_TEST(a_failure_to_create_the_snapshot_is_reported)
 {
     static const struct {
         enum err err;
@@ -162,8 +162,8 @@ START_TEST(a_copy_that_cannot_be_made_is_told)
 }
 END_TEST
 
-/* Who goes while the copy is made is not sent it, and the copy is dropped. */
-START_TEST(a_client_that_goes_early)
+/* If the client leaves while the snapshot is created, the snapshot is dropped. */
+START_TEST(a_client_that_disconnects_releases_the_snapshot)
 {
     uint32_t one = 1;
     node->keep = true;
@@ -181,7 +181,7 @@ START_TEST(a_client_that_goes_early)
 }
 END_TEST
 
-START_TEST(a_stop_cuts_it)
+START_TEST(shutdown_aborts_a_download)
 {
     uint32_t one = 1;
     begin_huge();
@@ -191,7 +191,7 @@ START_TEST(a_stop_cuts_it)
 }
 END_TEST
 
-START_TEST(a_server_that_goes_drops_it)
+START_TEST(freeing_the_server_releases_the_snapshot)
 {
     begin_huge();
 }
@@ -213,14 +213,14 @@ int main(void)
     TCase *tcase = tcase_create("snapshot");
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_add_test(tcase, it_comes_whole_with_its_headers);
-    tcase_add_test(tcase, one_byte_is_a_snapshot_too);
-    tcase_add_test(tcase, a_reader_that_stands_still_pins_two_parts);
-    tcase_add_test(tcase, a_copy_that_ends_early_cuts_the_answer);
-    tcase_add_test(tcase, a_copy_that_cannot_be_made_is_told);
-    tcase_add_test(tcase, a_client_that_goes_early);
-    tcase_add_test(tcase, a_stop_cuts_it);
-    tcase_add_test(tcase, a_server_that_goes_drops_it);
+    tcase_add_test(tcase, a_snapshot_arrives_complete_with_its_headers);
+    tcase_add_test(tcase, a_snapshot_of_one_byte_is_sent);
+    tcase_add_test(tcase, a_stalled_reader_holds_only_two_parts_in_memory);
+    tcase_add_test(tcase, a_snapshot_that_ends_early_aborts_the_response);
+    tcase_add_test(tcase, a_failure_to_create_the_snapshot_is_reported);
+    tcase_add_test(tcase, a_client_that_disconnects_releases_the_snapshot);
+    tcase_add_test(tcase, shutdown_aborts_a_download);
+    tcase_add_test(tcase, freeing_the_server_releases_the_snapshot);
     tcase_add_test(tcase, other_methods_are_refused);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

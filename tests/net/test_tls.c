@@ -1,4 +1,4 @@
-/* test_tls.c - who is let in by a port with TLS, and who no longer is once the files have changed. */
+/* test_tls.c - which clients a TLS port accepts, before and after its files change. */
 #include "net_tool.h"
 
 #include "tests/support/certificates.h"
@@ -188,17 +188,17 @@ START_TEST(only_valid_certificates_of_the_ca_are_accepted)
 {
     certificate_make(dir, "late", "ca", NULL, -1);
     certificate_make(dir, "other", "other", NULL, 100);
-    certificate_make(dir, "stranger", "other", NULL, 50);
+    certificate_make(dir, "foreign", "other", NULL, 50);
     certificate_make(dir, "thief", "ca", NULL, 50);
     certificate_revoke(dir, "thief", "ca");
     struct tls_files files = identity("node", "ca.crt");
     files.crl = path("ca.crl");
     open_server(&files);
     struct tls_files alice = identity("alice", "ca.crt"), late = identity("late", "ca.crt"),
-                     stranger = identity("stranger", "ca.crt"), thief = identity("thief", "ca.crt");
+                     foreign = identity("foreign", "ca.crt"), thief = identity("thief", "ca.crt");
     check_response(&alice, "alice");
     check_response(&late, "");
-    check_response(&stranger, "");
+    check_response(&foreign, "");
     check_response(&thief, "");
     ck_assert_uint_eq(n_handled, 1);
 }
@@ -348,7 +348,7 @@ START_TEST(bad_files_leave_the_old_ones_in_use)
 }
 END_TEST
 
-START_TEST(files_that_cannot_work_are_explained)
+START_TEST(unusable_tls_files_are_explained)
 {
     struct tls_files files = identity("node", "ca.crt");
     ck_assert_int_eq(chmod(path("node.key"), 0644), 0);
@@ -406,7 +406,7 @@ START_TEST(a_client_can_use_its_second_key)
 }
 END_TEST
 
-/* A stranger who shows a certificate instead of knowing the key. */
+/* A server that presents a certificate instead of knowing the key. */
 START_TEST(a_server_without_the_key_is_refused)
 {
     write_text("client", KEY_A);
@@ -438,9 +438,9 @@ START_TEST(a_key_that_is_removed_ends_its_connections)
 }
 END_TEST
 
-/* ---- strangers */
+/* ---- clients without TLS */
 
-START_TEST(plain_http_gets_a_sentence_and_no_service)
+START_TEST(plain_http_on_a_tls_port_gets_a_readable_error)
 {
     char got[1024];
     bool closed;
@@ -459,7 +459,7 @@ START_TEST(plain_http_gets_a_sentence_and_no_service)
 }
 END_TEST
 
-/* Neither silence nor a drip of bytes keeps a place for longer than the deadline. */
+/* Neither silence nor a drip of bytes keeps a connection for longer than the deadline. */
 START_TEST(a_handshake_has_a_deadline)
 {
     static const char hello[] = "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03";
@@ -498,12 +498,12 @@ int main(void)
         a_node_does_not_dial_a_peer_below_a_revoked_intermediate,
         an_intermediate_revokes_by_its_own_list,
         bad_files_leave_the_old_ones_in_use,
-        files_that_cannot_work_are_explained,
+        unusable_tls_files_are_explained,
         both_sides_must_know_a_key,
         a_client_can_use_its_second_key,
         a_server_without_the_key_is_refused,
         a_key_that_is_removed_ends_its_connections,
-        plain_http_gets_a_sentence_and_no_service,
+        plain_http_on_a_tls_port_gets_a_readable_error,
         a_handshake_has_a_deadline,
     };
     Suite *suite = suite_create("tls");

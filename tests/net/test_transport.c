@@ -18,7 +18,7 @@ START_TEST(frames_travel_both_ways)
 }
 END_TEST
 
-START_TEST(frames_of_one_turn_leave_in_one_exchange)
+START_TEST(frames_of_one_loop_turn_are_sent_in_one_body)
 {
     char text[32];
     for (int i = 0; i < 100; i++) {
@@ -34,7 +34,7 @@ START_TEST(frames_of_one_turn_leave_in_one_exchange)
 }
 END_TEST
 
-START_TEST(an_answer_comes_at_once_or_later)
+START_TEST(a_reply_may_be_immediate_or_delayed)
 {
     for (int i = 0; i < 20; i++) {
         nodes[1].late = i % 2 == 1;
@@ -46,7 +46,7 @@ START_TEST(an_answer_comes_at_once_or_later)
 }
 END_TEST
 
-/* Else clients, who may be thousands, come before heartbeats. */
+/* Otherwise thousands of clients could delay heartbeats. */
 START_TEST(both_ends_of_a_link_have_the_highest_priority)
 {
     const struct connection *taken;
@@ -74,7 +74,7 @@ START_TEST(lanes_do_not_wait_for_each_other)
 }
 END_TEST
 
-START_TEST(answers_leave_at_once)
+START_TEST(replies_are_sent_immediately)
 {
     uint64_t start = clock_monotonic_ms();
     for (uint32_t i = 1; i <= 10; i++) {
@@ -86,7 +86,7 @@ START_TEST(answers_leave_at_once)
 }
 END_TEST
 
-START_TEST(a_full_queue_drops_its_oldest_and_says_so_once)
+START_TEST(a_full_queue_drops_its_oldest_frames_and_reports_it_once)
 {
     char text[32];
     uint16_t port = nodes[1].port;
@@ -170,7 +170,7 @@ START_TEST(frames_may_be_sent_as_a_plain_post)
 }
 END_TEST
 
-START_TEST(a_refusal_reaches_the_refused_with_its_sentence)
+START_TEST(a_refused_peer_receives_the_reason)
 {
     nodes[1].verdict = VERDICT_REFUSED;
     send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "hello");
@@ -181,7 +181,7 @@ START_TEST(a_refusal_reaches_the_refused_with_its_sentence)
 }
 END_TEST
 
-START_TEST(what_a_peer_refused_unread_counts_as_unsent)
+START_TEST(frames_for_a_peer_that_refuses_the_greeting_count_as_unsent)
 {
     nodes[1].verdict = VERDICT_REFUSED;
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "never read");
@@ -191,7 +191,7 @@ START_TEST(what_a_peer_refused_unread_counts_as_unsent)
 }
 END_TEST
 
-START_TEST(a_node_that_says_later_is_asked_again)
+START_TEST(a_peer_that_is_not_ready_is_retried)
 {
     nodes[1].verdict = VERDICT_LATER;
     send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "too early");
@@ -226,12 +226,12 @@ START_TEST(a_peer_that_restarts_is_found_again)
 }
 END_TEST
 
-START_TEST(who_is_heard_from_is_tried_at_once)
+START_TEST(hearing_from_a_peer_ends_the_backoff)
 {
     uint16_t port = nodes[1].port;
     transport_free(nodes[1].transport);
     nodes[1].transport = NULL;
-    for (uint32_t i = 1; i <= 6; i++) { /* until the rest is long: 50, 100 ... 1000 ms */
+    for (uint32_t i = 1; i <= 6; i++) { /* until the backoff is long: 50, 100 ... 1000 ms */
         send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "anyone?");
         WAIT(nodes[0].unreachable[LANE_CONTROL], i);
     }
@@ -246,7 +246,7 @@ START_TEST(who_is_heard_from_is_tried_at_once)
 }
 END_TEST
 
-START_TEST(B28_dead_peers_do_not_disturb_the_others)
+START_TEST(dead_peers_do_not_disturb_the_others)
 {
     uint16_t silent;
     int fd = tool_listen(&silent); /* accepts in the kernel, never answers */
@@ -265,8 +265,8 @@ START_TEST(B28_dead_peers_do_not_disturb_the_others)
 }
 END_TEST
 
-/* What certainly never left may be sent to another; of the rest nobody knows. */
-START_TEST(frames_that_never_left_are_given_back)
+/* Frames that certainly never left may be sent elsewhere; the fate of the others is unknown. */
+START_TEST(unsent_frames_are_reported_to_the_node)
 {
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1); /* nobody listens */
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "one");
@@ -296,7 +296,7 @@ START_TEST(frames_that_never_left_are_given_back)
 }
 END_TEST
 
-START_TEST(a_silent_peer_is_given_up_after_the_deadline)
+START_TEST(a_peer_that_never_responds_times_out)
 {
     uint16_t silent;
     int fd = tool_listen(&silent);
@@ -311,7 +311,7 @@ START_TEST(a_silent_peer_is_given_up_after_the_deadline)
 }
 END_TEST
 
-START_TEST(a_peer_that_stops_answering_is_given_up)
+START_TEST(a_peer_that_stops_answering_pings_times_out)
 {
     uint16_t port;
     int listener = tool_listen(&port);
@@ -341,7 +341,7 @@ START_TEST(another_node_at_the_address_is_not_taken_for_the_peer)
 }
 END_TEST
 
-START_TEST(a_peer_may_move)
+START_TEST(a_peer_may_change_its_address)
 {
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1);
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "nobody there");
@@ -352,7 +352,7 @@ START_TEST(a_peer_may_move)
 }
 END_TEST
 
-START_TEST(names_of_the_hosts_file_are_understood)
+START_TEST(names_in_the_hosts_file_are_resolved)
 {
     set_peer_address(&nodes[0], &nodes[1], "localhost", nodes[1].port);
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?by name");
@@ -360,7 +360,7 @@ START_TEST(names_of_the_hosts_file_are_understood)
 }
 END_TEST
 
-START_TEST(a_name_that_nobody_knows_is_an_unreachable_peer)
+START_TEST(an_unresolvable_name_is_an_unreachable_peer)
 {
     set_peer_address(&nodes[0], &nodes[1], "no-such-host.invalid", nodes[1].port);
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "by name");
@@ -411,7 +411,7 @@ static uint64_t median_round_us(size_t size, bool pairs)
 }
 
 /* What a delayed acknowledgement costs would stand out: 40 ms against a fraction of one. */
-START_TEST(no_exchange_waits_for_a_delayed_acknowledgement)
+START_TEST(no_round_trip_waits_for_a_delayed_tcp_ack)
 {
     uint64_t small = median_round_us(20, false);
     uint64_t medium = median_round_us(20 * 1000, true);
@@ -430,7 +430,7 @@ static void ask(const char *text, char *out, size_t size)
     close(fd);
 }
 
-START_TEST(strangers_are_told_what_this_port_is_for)
+START_TEST(clients_on_the_raft_port_get_an_explanation)
 {
     char got[2048];
     ask("GET /kv/a HTTP/1.1\r\nHost: a\r\n\r\n", got, sizeof got);
@@ -455,7 +455,7 @@ START_TEST(strangers_are_told_what_this_port_is_for)
 }
 END_TEST
 
-/* A body that was overheard, sent once more. */
+/* Replays a captured body. */
 static int captured_body(const char *text, struct node *from, struct node *to, char *got, size_t size)
 {
     int fd = send_raw_body("/raft/bulk", text, from, to);
@@ -463,7 +463,7 @@ static int captured_body(const char *text, struct node *from, struct node *to, c
     return fd;
 }
 
-START_TEST(answers_do_not_go_to_whoever_repeats_what_he_overheard)
+START_TEST(replayed_request_gets_no_reply)
 {
     char got[2048];
     int fds[10];
@@ -484,7 +484,7 @@ START_TEST(answers_do_not_go_to_whoever_repeats_what_he_overheard)
 }
 END_TEST
 
-START_TEST(a_peer_gets_in_though_strangers_have_taken_every_place)
+START_TEST(a_peer_connects_although_others_fill_the_connection_limit)
 {
     enum { CROWD = 300 };
     static int fds[CROWD];
@@ -497,7 +497,7 @@ START_TEST(a_peer_gets_in_though_strangers_have_taken_every_place)
 }
 END_TEST
 
-START_TEST(an_address_that_is_taken_is_told_early)
+START_TEST(a_busy_address_is_reported_at_creation)
 {
     struct transport_config config = { .cluster = 7, .self = 1, .connect_timeout_ms = 1,
                                        .response_timeout_ms = 1 };
@@ -537,34 +537,34 @@ int main(void)
     tcase_add_checked_fixture(tcase, peers_setup, peers_teardown);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, frames_travel_both_ways);
-    tcase_add_test(tcase, frames_of_one_turn_leave_in_one_exchange);
-    tcase_add_test(tcase, an_answer_comes_at_once_or_later);
+    tcase_add_test(tcase, frames_of_one_loop_turn_are_sent_in_one_body);
+    tcase_add_test(tcase, a_reply_may_be_immediate_or_delayed);
     tcase_add_test(tcase, both_ends_of_a_link_have_the_highest_priority);
     tcase_add_test(tcase, lanes_do_not_wait_for_each_other);
-    tcase_add_test(tcase, answers_leave_at_once);
-    tcase_add_test(tcase, a_full_queue_drops_its_oldest_and_says_so_once);
+    tcase_add_test(tcase, replies_are_sent_immediately);
+    tcase_add_test(tcase, a_full_queue_drops_its_oldest_frames_and_reports_it_once);
     tcase_add_test(tcase, a_queue_is_bounded_by_bytes_too);
     tcase_add_test(tcase, a_peer_that_does_not_open_a_stream_gets_no_frames);
     tcase_add_test(tcase, frames_may_be_sent_as_a_plain_post);
-    tcase_add_test(tcase, a_refusal_reaches_the_refused_with_its_sentence);
-    tcase_add_test(tcase, what_a_peer_refused_unread_counts_as_unsent);
-    tcase_add_test(tcase, a_node_that_says_later_is_asked_again);
+    tcase_add_test(tcase, a_refused_peer_receives_the_reason);
+    tcase_add_test(tcase, frames_for_a_peer_that_refuses_the_greeting_count_as_unsent);
+    tcase_add_test(tcase, a_peer_that_is_not_ready_is_retried);
     tcase_add_test(tcase, a_peer_that_restarts_is_found_again);
-    tcase_add_test(tcase, who_is_heard_from_is_tried_at_once);
-    tcase_add_test(tcase, B28_dead_peers_do_not_disturb_the_others);
-    tcase_add_test(tcase, frames_that_never_left_are_given_back);
-    tcase_add_test(tcase, a_silent_peer_is_given_up_after_the_deadline);
-    tcase_add_test(tcase, a_peer_that_stops_answering_is_given_up);
+    tcase_add_test(tcase, hearing_from_a_peer_ends_the_backoff);
+    tcase_add_test(tcase, dead_peers_do_not_disturb_the_others);
+    tcase_add_test(tcase, unsent_frames_are_reported_to_the_node);
+    tcase_add_test(tcase, a_peer_that_never_responds_times_out);
+    tcase_add_test(tcase, a_peer_that_stops_answering_pings_times_out);
     tcase_add_test(tcase, another_node_at_the_address_is_not_taken_for_the_peer);
-    tcase_add_test(tcase, a_peer_may_move);
-    tcase_add_test(tcase, names_of_the_hosts_file_are_understood);
-    tcase_add_test(tcase, a_name_that_nobody_knows_is_an_unreachable_peer);
+    tcase_add_test(tcase, a_peer_may_change_its_address);
+    tcase_add_test(tcase, names_in_the_hosts_file_are_resolved);
+    tcase_add_test(tcase, an_unresolvable_name_is_an_unreachable_peer);
     tcase_add_test(tcase, large_frames_arrive_whole_in_bodies_within_the_limit);
-    tcase_add_test(tcase, no_exchange_waits_for_a_delayed_acknowledgement);
-    tcase_add_test(tcase, strangers_are_told_what_this_port_is_for);
-    tcase_add_test(tcase, answers_do_not_go_to_whoever_repeats_what_he_overheard);
-    tcase_add_test(tcase, a_peer_gets_in_though_strangers_have_taken_every_place);
-    tcase_add_test(tcase, an_address_that_is_taken_is_told_early);
+    tcase_add_test(tcase, no_round_trip_waits_for_a_delayed_tcp_ack);
+    tcase_add_test(tcase, clients_on_the_raft_port_get_an_explanation);
+    tcase_add_test(tcase, replayed_request_gets_no_reply);
+    tcase_add_test(tcase, a_peer_connects_although_others_fill_the_connection_limit);
+    tcase_add_test(tcase, a_busy_address_is_reported_at_creation);
     tcase_add_test(tcase, before_the_start_nothing_is_delivered_and_nothing_is_lost);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -1,4 +1,5 @@
-/* test_transport_latency.c - peers that are far: bodies follow each other without waiting, in order. */
+/* test_transport_latency.c - peer links with high latency: bodies are pipelined and stay in
+ * order. */
 #include "delay_proxy.h"
 #include "peer_fixture.h"
 
@@ -43,14 +44,14 @@ static void connect_peers(void)
     WAIT(nodes[1].frames, 1);
 }
 
-START_TEST(a_far_peer_is_not_waited_for)
+START_TEST(bodies_are_pipelined_on_a_slow_link)
 {
     connect_peers();
     ck_assert_uint_eq(send_in_sequence(), FRAMES);
 }
 END_TEST
 
-START_TEST(a_few_frames_that_may_linger_leave_together)
+START_TEST(lingering_frames_are_batched)
 {
     connect_peers();
     struct network *network = transport_network(nodes[0].transport);
@@ -66,7 +67,7 @@ START_TEST(a_few_frames_that_may_linger_leave_together)
 }
 END_TEST
 
-START_TEST(a_far_peer_that_goes_and_comes_is_found_again)
+START_TEST(a_distant_peer_is_reconnected_after_a_restart)
 {
     connect_peers();
     send_in_sequence();
@@ -84,9 +85,9 @@ int main(void)
     TCase *far = tcase_create("far");
     tcase_add_checked_fixture(far, setup, teardown);
     tcase_set_timeout(far, 30);
-    tcase_add_test(far, a_far_peer_is_not_waited_for);
-    tcase_add_test(far, a_few_frames_that_may_linger_leave_together);
-    tcase_add_test(far, a_far_peer_that_goes_and_comes_is_found_again);
+    tcase_add_test(far, bodies_are_pipelined_on_a_slow_link);
+    tcase_add_test(far, lingering_frames_are_batched);
+    tcase_add_test(far, a_distant_peer_is_reconnected_after_a_restart);
     suite_add_tcase(suite, far);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -90,7 +90,7 @@ END_TEST
 
 /* ---- root tokens */
 
-static char directory[] = "/tmp/holdfast-gate-XXXXXX", path[64], audit[64];
+static char directory[] = "/tmp/holdfast-auth-XXXXXX", path[64], audit[64];
 
 static void write_file(const char *text, mode_t mode)
 {
@@ -107,7 +107,7 @@ static enum credential_kind kind_of(struct admission *admission, const char *aut
     return admission_identify(admission, authorization, NULL, now_ms, &credential, why) ? credential.kind : CREDENTIAL_UNCHECKED;
 }
 
-START_TEST(root_tokens_can_be_changed_without_a_gap)
+START_TEST(root_tokens_can_be_rotated_without_downtime)
 {
     struct admission_config config = { .auth = true, .root_token_file = path };
     struct admission *admission;
@@ -132,7 +132,7 @@ START_TEST(root_tokens_can_be_changed_without_a_gap)
 }
 END_TEST
 
-START_TEST(a_bad_file_of_root_tokens_is_refused_with_what_helps)
+START_TEST(a_bad_root_token_file_is_refused_with_advice)
 {
     struct admission_config config = { .auth = true, .root_token_file = path };
     struct admission *admission;
@@ -155,7 +155,7 @@ END_TEST
 
 /* ---- rates */
 
-START_TEST(a_rate_allows_a_burst_and_then_its_even_share)
+START_TEST(a_rate_limit_allows_a_burst_and_then_a_steady_rate)
 {
     struct rate_limiter *limiter = rate_limiter_new(10, 1000, 64);
     for (int i = 0; i < 10; i++) {
@@ -176,7 +176,7 @@ START_TEST(a_rate_allows_a_burst_and_then_its_even_share)
 }
 END_TEST
 
-START_TEST(many_senders_do_not_free_one_that_is_over_its_limit)
+START_TEST(many_clients_do_not_evict_one_that_is_over_its_limit)
 {
     struct rate_limiter *limiter = rate_limiter_new(10, 1000, 64);
     rate_limiter_charge(limiter, 7, 100, 5000);
@@ -232,7 +232,7 @@ START_TEST(an_invented_token_counts_for_its_address)
 }
 END_TEST
 
-START_TEST(all_tokens_of_a_cluster_have_a_share_of_their_own)
+START_TEST(every_verified_token_has_its_own_rate_limit)
 {
     struct admission *admission;
     struct credential credential = { .kind = CREDENTIAL_TOKEN };
@@ -279,7 +279,7 @@ static void expect_audit(const char *text)
     ck_assert_str_eq(got, text);
 }
 
-START_TEST(the_audit_log_is_private_and_opened_anew)
+START_TEST(the_audit_log_is_private_and_can_be_reopened)
 {
     struct admission_config config = { .audit_log = audit };
     struct admission *admission;
@@ -302,7 +302,7 @@ START_TEST(the_audit_log_is_private_and_opened_anew)
 }
 END_TEST
 
-START_TEST(refusals_that_come_too_fast_are_counted)
+START_TEST(excess_refusals_are_counted_instead_of_logged)
 {
     struct admission *admission;
     unsigned lines = 0;
@@ -324,7 +324,7 @@ START_TEST(refusals_that_come_too_fast_are_counted)
 }
 END_TEST
 
-START_TEST(a_full_disk_stops_nobody)
+START_TEST(a_full_disk_does_not_block_the_audit_log_callers)
 {
     struct admission *admission;
     ck_assert(admission_open(&(struct admission_config){ .audit_log = "/dev/full" }, &admission, why));
@@ -338,8 +338,8 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("gate");
-    TCase *tests = tcase_create("gate");
+    Suite *suite = suite_create("admission");
+    TCase *tests = tcase_create("admission");
     if (mkdtemp(directory) == NULL)
         return 1;
     snprintf(path, sizeof path, "%s/tokens", directory);
@@ -348,17 +348,17 @@ int main(void)
     tcase_add_test(tests, a_header_is_bearer_or_basic);
     tcase_add_test(tests, a_header_of_any_length_is_read_or_refused);
     tcase_add_test(tests, a_new_token_is_recognised_by_its_text);
-    tcase_add_test(tests, root_tokens_can_be_changed_without_a_gap);
-    tcase_add_test(tests, a_bad_file_of_root_tokens_is_refused_with_what_helps);
-    tcase_add_test(tests, a_rate_allows_a_burst_and_then_its_even_share);
-    tcase_add_test(tests, many_senders_do_not_free_one_that_is_over_its_limit);
+    tcase_add_test(tests, root_tokens_can_be_rotated_without_downtime);
+    tcase_add_test(tests, a_bad_root_token_file_is_refused_with_advice);
+    tcase_add_test(tests, a_rate_limit_allows_a_burst_and_then_a_steady_rate);
+    tcase_add_test(tests, many_clients_do_not_evict_one_that_is_over_its_limit);
     tcase_add_test(tests, addresses_of_one_network_count_together);
     tcase_add_test(tests, an_invented_token_counts_for_its_address);
-    tcase_add_test(tests, all_tokens_of_a_cluster_have_a_share_of_their_own);
+    tcase_add_test(tests, every_verified_token_has_its_own_rate_limit);
     tcase_add_test(tests, an_address_with_many_failures_is_slowed_down_for_a_while);
-    tcase_add_test(tests, the_audit_log_is_private_and_opened_anew);
-    tcase_add_test(tests, refusals_that_come_too_fast_are_counted);
-    tcase_add_test(tests, a_full_disk_stops_nobody);
+    tcase_add_test(tests, the_audit_log_is_private_and_can_be_reopened);
+    tcase_add_test(tests, excess_refusals_are_counted_instead_of_logged);
+    tcase_add_test(tests, a_full_disk_does_not_block_the_audit_log_callers);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);

@@ -36,7 +36,7 @@ static bool agrees_text(const char *body)
     return agrees(slice_text(body));
 }
 
-START_TEST(plain_batches_are_taken)
+START_TEST(simple_batches_take_the_fast_path)
 {
     ck_assert(agrees_text("{\"operations\":[{\"type\":\"set\",\"key\":\"a\",\"value\":\"1\"}]}"));
     ck_assert(agrees_text("{\"operations\":[{\"type\":\"put\",\"key\":\"a\",\"value\":\"1\"}]}"));
@@ -45,7 +45,7 @@ START_TEST(plain_batches_are_taken)
 }
 END_TEST
 
-START_TEST(all_else_is_left_to_the_general_reader)
+START_TEST(other_batches_are_left_to_the_general_parser)
 {
     static const char *const bodies[] = {
         "", "{", "{}", "{\"operations\":[]}", "{\"operations\":[{}]}", "{\"operation\":[]}",
@@ -72,7 +72,7 @@ START_TEST(all_else_is_left_to_the_general_reader)
 }
 END_TEST
 
-START_TEST(a_batch_that_is_too_long_is_not_taken)
+START_TEST(an_overlong_batch_does_not_take_the_fast_path)
 {
     static char body[64 * (BATCH_OPS_MAX + 2)];
     for (uint32_t n = BATCH_OPS_MAX - 1; n <= BATCH_OPS_MAX + 1; n++) {
@@ -85,7 +85,7 @@ START_TEST(a_batch_that_is_too_long_is_not_taken)
 }
 END_TEST
 
-START_TEST(keys_have_the_general_readers_bounds)
+START_TEST(key_limits_match_the_general_parser)
 {
     char body[KEY_SIZE_MAX + 64], key[KEY_SIZE_MAX + 2];
     for (size_t size = KEY_SIZE_MAX - 1; size <= KEY_SIZE_MAX + 1; size++) {
@@ -97,7 +97,7 @@ START_TEST(keys_have_the_general_readers_bounds)
 }
 END_TEST
 
-START_TEST(damaged_batches_agree)
+START_TEST(both_parsers_agree_on_damaged_batches)
 {
     static const char seed_body[] =
         "{ \"operations\" : [{\"type\":\"set\",\"key\":\"a\xc3\xa4\",\"value\":\"b c\"},"
@@ -126,11 +126,11 @@ int main(void)
     Suite *suite = suite_create("fast");
     TCase *tcase = tcase_create("batches");
     tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, plain_batches_are_taken);
-    tcase_add_test(tcase, all_else_is_left_to_the_general_reader);
-    tcase_add_test(tcase, a_batch_that_is_too_long_is_not_taken);
-    tcase_add_test(tcase, keys_have_the_general_readers_bounds);
-    tcase_add_test(tcase, damaged_batches_agree);
+    tcase_add_test(tcase, simple_batches_take_the_fast_path);
+    tcase_add_test(tcase, other_batches_are_left_to_the_general_parser);
+    tcase_add_test(tcase, an_overlong_batch_does_not_take_the_fast_path);
+    tcase_add_test(tcase, key_limits_match_the_general_parser);
+    tcase_add_test(tcase, both_parsers_agree_on_damaged_batches);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -18,7 +18,7 @@ static bool may(struct browser_headers headers)
     return allowed;
 }
 
-START_TEST(programs_are_served)
+START_TEST(clients_without_browser_headers_are_served)
 {
     ck_assert(may((struct browser_headers){ .host = "localhost:8001" }));
     ck_assert(may((struct browser_headers){ .host = "127.0.0.1:8001", .reads = true }));
@@ -28,7 +28,7 @@ START_TEST(programs_are_served)
 }
 END_TEST
 
-START_TEST(a_name_that_leads_here_by_surprise_is_refused)
+START_TEST(dns_rebinding_is_refused)
 {
     ck_assert(!may((struct browser_headers){ .host = "evil.example.org:8001", .reads = true }));
     ck_assert(!may((struct browser_headers){ .host = "127.0.0.1.evil.org", .reads = true }));
@@ -37,7 +37,7 @@ START_TEST(a_name_that_leads_here_by_surprise_is_refused)
 }
 END_TEST
 
-START_TEST(names_that_the_operator_knows_are_served)
+START_TEST(allowed_host_names_are_served)
 {
     ck_assert(may((struct browser_headers){ .host = "DB.example.com:8001" }));
     ck_assert(may((struct browser_headers){ .host = "lb.example.net" }));
@@ -59,7 +59,7 @@ START_TEST(pages_of_other_origins_are_refused)
 }
 END_TEST
 
-START_TEST(own_pages_allowed_ones_and_links_are_served)
+START_TEST(same_origin_allowed_origins_and_links_are_served)
 {
     ck_assert(may((struct browser_headers){ .host = "localhost:8001", .origin = "http://localhost:8001" }));
     ck_assert(may((struct browser_headers){ .host = "localhost:8001", .origin = "http://localhost:3000" }));
@@ -75,11 +75,11 @@ int main(void)
 {
     Suite *suite = suite_create("browsers");
     TCase *tcase = tcase_create("browsers");
-    tcase_add_test(tcase, programs_are_served);
-    tcase_add_test(tcase, a_name_that_leads_here_by_surprise_is_refused);
-    tcase_add_test(tcase, names_that_the_operator_knows_are_served);
+    tcase_add_test(tcase, clients_without_browser_headers_are_served);
+    tcase_add_test(tcase, dns_rebinding_is_refused);
+    tcase_add_test(tcase, allowed_host_names_are_served);
     tcase_add_test(tcase, pages_of_other_origins_are_refused);
-    tcase_add_test(tcase, own_pages_allowed_ones_and_links_are_served);
+    tcase_add_test(tcase, same_origin_allowed_origins_and_links_are_served);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -1,5 +1,5 @@
-/* test_json.c - JSON in and out: exact, strict, and the same by the short way and the long.
- */
+/* test_json.c - JSON output and parsing: exact, strict, and the same by the fast path and the
+ * general parser. */
 #include <holdfast/base64.h>
 #include "src/api/json_scan.h"
 #include "src/api/rest/json_reader.h"
@@ -20,7 +20,7 @@ static void expect_out(struct json *out, const char *expected)
     json_fini(out);
 }
 
-START_TEST(commas_stand_between_and_only_there)
+START_TEST(commas_appear_only_between_elements)
 {
     struct json out;
     json_init(&out);
@@ -70,7 +70,7 @@ START_TEST(strings_are_escaped)
 }
 END_TEST
 
-START_TEST(what_is_no_text_comes_in_base64)
+START_TEST(binary_data_is_written_in_base64)
 {
     static const struct {
         struct slice bytes;
@@ -98,7 +98,7 @@ START_TEST(what_is_no_text_comes_in_base64)
 }
 END_TEST
 
-START_TEST(the_plain_prefix_ends_at_the_first_odd_byte)
+START_TEST(the_plain_prefix_ends_at_the_first_special_byte)
 {
     unsigned char bytes[40];
     for (size_t at = 0; at < 32; at++) {
@@ -131,7 +131,7 @@ END_TEST
 
 /* ---- base64 */
 
-START_TEST(base64_comes_back_and_has_one_form)
+START_TEST(base64_round_trips_and_is_canonical)
 {
     unsigned char bytes[256], back[256];
     char text[BASE64_ENCODED_SIZE(256)];
@@ -190,7 +190,7 @@ START_TEST(json_is_what_rfc_8259_says)
 }
 END_TEST
 
-START_TEST(each_byte_in_a_string_is_judged)
+START_TEST(each_byte_in_a_string_is_validated)
 {
     for (unsigned c = 0; c < 256; c++) {
         char body[] = "\"?\"";
@@ -210,7 +210,7 @@ START_TEST(each_byte_in_a_string_is_judged)
 }
 END_TEST
 
-START_TEST(an_escaped_nul_is_refused_with_a_way_out)
+START_TEST(an_escaped_nul_is_refused_with_a_hint)
 {
     struct problem problem;
     ck_assert(!json_scan_body(slice_text("{\"value\":\"a\\u0000b\"}"), &problem));
@@ -285,7 +285,7 @@ static const char *read_object(const char *body, struct json_value *values)
     return good ? NULL : problem.message;
 }
 
-START_TEST(members_are_known_single_and_of_their_type)
+START_TEST(members_must_be_known_unique_and_well_typed)
 {
     static const struct {
         const char *body, *message;
@@ -325,7 +325,7 @@ START_TEST(members_are_known_single_and_of_their_type)
 }
 END_TEST
 
-START_TEST(a_flood_of_members_ends_at_the_first_strange_one)
+START_TEST(parsing_stops_at_the_first_unknown_member)
 {
     size_t size = 16 * 1000, used = 1;
     char *body = malloc(size + 64);
@@ -339,7 +339,7 @@ START_TEST(a_flood_of_members_ends_at_the_first_strange_one)
 }
 END_TEST
 
-/* ---- in: the value of a PUT, by the short way and by the long */
+/* ---- in: the value of a PUT, by the fast path and the general parser */
 
 struct outcome_of {
     bool good;
@@ -377,7 +377,7 @@ static bool expect_same(struct slice body)
     return fast.good;
 }
 
-START_TEST(both_ways_to_a_value_agree)
+START_TEST(fast_path_and_general_parser_agree)
 {
     static const char *const bodies[] = {
         "{\"value\":\"world\"}",
@@ -420,7 +420,7 @@ START_TEST(both_ways_to_a_value_agree)
 }
 END_TEST
 
-START_TEST(both_ways_agree_on_damaged_bodies)
+START_TEST(fast_path_and_general_parser_agree_on_damaged_bodies)
 {
     static const char seed_body[] = "{ \"value\" : \"some text \xc3\xa4\" }";
     static const char bytes[] = "{}[]\",:\\ \n\xc3\xa4vu0ealue\0";
@@ -464,22 +464,22 @@ int main(void)
 {
     Suite *suite = suite_create("server_json");
     TCase *tcase = tcase_create("json");
-    tcase_add_test(tcase, commas_stand_between_and_only_there);
+    tcase_add_test(tcase, commas_appear_only_between_elements);
     tcase_add_test(tcase, numbers_keep_all_64_bits);
     tcase_add_test(tcase, strings_are_escaped);
-    tcase_add_test(tcase, what_is_no_text_comes_in_base64);
-    tcase_add_test(tcase, the_plain_prefix_ends_at_the_first_odd_byte);
+    tcase_add_test(tcase, binary_data_is_written_in_base64);
+    tcase_add_test(tcase, the_plain_prefix_ends_at_the_first_special_byte);
     tcase_add_test(tcase, large_output_grows);
-    tcase_add_test(tcase, base64_comes_back_and_has_one_form);
+    tcase_add_test(tcase, base64_round_trips_and_is_canonical);
     tcase_add_test(tcase, json_is_what_rfc_8259_says);
-    tcase_add_test(tcase, each_byte_in_a_string_is_judged);
-    tcase_add_test(tcase, an_escaped_nul_is_refused_with_a_way_out);
+    tcase_add_test(tcase, each_byte_in_a_string_is_validated);
+    tcase_add_test(tcase, an_escaped_nul_is_refused_with_a_hint);
     tcase_add_test(tcase, depth_and_number_of_values_have_a_bound);
     tcase_add_test(tcase, a_stream_is_parsed_value_by_value_with_exact_numbers);
-    tcase_add_test(tcase, members_are_known_single_and_of_their_type);
-    tcase_add_test(tcase, a_flood_of_members_ends_at_the_first_strange_one);
-    tcase_add_test(tcase, both_ways_to_a_value_agree);
-    tcase_add_test(tcase, both_ways_agree_on_damaged_bodies);
+    tcase_add_test(tcase, members_must_be_known_unique_and_well_typed);
+    tcase_add_test(tcase, parsing_stops_at_the_first_unknown_member);
+    tcase_add_test(tcase, fast_path_and_general_parser_agree);
+    tcase_add_test(tcase, fast_path_and_general_parser_agree_on_damaged_bodies);
     tcase_add_test(tcase, every_byte_goes_through_base64_and_back);
     tcase_set_timeout(tcase, 60);
     suite_add_tcase(suite, tcase);

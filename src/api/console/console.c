@@ -1,8 +1,8 @@
 /* console.c - GET /ui: the web console.  Its files, in console/, are built into the program.
  *
  * The page may load nothing from elsewhere, and no other page may show it in a frame. */
-#include "../handlers.h"
 #include "console.h"
+#include "../handlers.h"
 
 #include <holdfast/panic.h>
 

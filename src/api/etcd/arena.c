@@ -1,4 +1,5 @@
-/* arena.c - see arena.h. */
+/* arena.c - a bump allocator for decoded messages: a list of blocks that is freed as a whole
+ * when the call ends. */
 #include "arena.h"
 
 #include <stdlib.h>

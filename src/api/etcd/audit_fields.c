@@ -1,5 +1,6 @@
-/* audit_fields.c - see audit_fields.h.  Only the fields of this table are logged, so a new field
- * cannot put a value or a password into the log. */
+/* audit_fields.c - copies keys, leases and names from an etcd request into its audit line.  Only
+ * the fields of this table are logged, so a new field cannot put a value or a password into the
+ * log. */
 #include "audit_fields.h"
 
 static const struct {

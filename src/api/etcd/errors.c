@@ -1,4 +1,5 @@
-/* errors.c - see errors.h. */
+/* errors.c - maps our error codes to etcd's gRPC codes and texts, and those to the HTTP status
+ * and JSON of the gateway. */
 #include "errors.h"
 
 struct rpc_error error_of(enum err err, const char *message)

@@ -1,4 +1,5 @@
-/* key_range.c - see key_range.h. */
+/* key_range.c - converts etcd's `key` and `range_end` to a half-open range.  A bound longer than
+ * any key is shortened to one that selects the same keys. */
 #include "key_range.h"
 
 /* A bound that separates the same keys.  Size 0: it is above all of them. */

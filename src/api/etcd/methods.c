@@ -3,9 +3,15 @@
 #include "services/services.h"
 
 #define METHOD(name, gateway_path, type, handler, class_word, needs_word)                          \
-    { { .methods = HTTP_POST, .path = "/" name, .label = name, .class = CLASS_##class_word,        \
-        .handle = rpc_handle, .needs = NEEDS_##needs_word },                                       \
-      gateway_path, &etcd__##type##__descriptor, etcd_##handler }
+    {                                                                                              \
+        { .methods = HTTP_POST,                                                                    \
+          .path = "/" name,                                                                        \
+          .label = name,                                                                           \
+          .class = CLASS_##class_word,                                                             \
+          .handle = rpc_handle,                                                                    \
+          .needs = NEEDS_##needs_word },                                                           \
+            gateway_path, &etcd__##type##__descriptor, etcd_##handler                              \
+    }
 
 #define KV "etcdserverpb.KV/"
 #define MEMBER "etcdserverpb.Cluster/Member"

@@ -1,4 +1,5 @@
-/* range_read.c - see range_read.h.
+/* range_read.c - serves etcd's Range: reads page by page at one revision, then filters, sorts
+ * and limits.
  *
  * As in etcd, `count` is the number of all keys in the range, regardless of the limit and the
  * filters.  So a read always visits the whole range, at the end without values. */
@@ -97,9 +98,12 @@ struct kv_op range_op(struct arena *arena, const Etcd__RangeRequest *r)
                    r->min_create_revision != 0 || r->max_create_revision != 0;
     bool needs_all = r->limit <= 0 || filters || !is_by_key(r) || descends(r);
     uint64_t limit = needs_all ? UINT64_MAX : (uint64_t)r->limit + 1;
-    return (struct kv_op){ .type = KV_RANGE, .key = range.lower, .end = range.upper,
-                           .ranged = range.ranged, .keys_only = !needs_values(r),
-                           .number = r->count_only ? 0 : limit };
+    return (struct kv_op) { .type = KV_RANGE,
+                            .key = range.lower,
+                            .end = range.upper,
+                            .ranged = range.ranged,
+                            .keys_only = !needs_values(r),
+                            .number = r->count_only ? 0 : limit };
 }
 
 Etcd__RangeResponse *range_of_result(struct arena *arena, const Etcd__RangeRequest *request,

@@ -1,4 +1,5 @@
-/* rpc.c - see rpc.h. */
+/* rpc.c - what all etcd methods share: decoding the request from gRPC or JSON, accounting for
+ * the response's memory, and sending the response or the error. */
 #include "rpc.h"
 
 #include "audit_fields.h"
@@ -40,7 +41,7 @@ static void free_rpc(struct call *call)
     free(call->rpc);
 }
 
-/* ---- answers */
+/* ---- responses */
 
 uint64_t rpc_revision(const struct node_status *status)
 {

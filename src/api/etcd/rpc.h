@@ -1,8 +1,8 @@
 /* rpc.h - a call of etcd's API, whether it came by gRPC or through the JSON gateway.
  *
- * It is an ordinary `struct call`, which passes the same gate and submits the same operations.  Its
- * handler finds the decoded message in rpc->request.  It answers once with rpc_reply, rpc_fail or
- * call_fail*, or opens a stream (rpc_stream.h). */
+ * It is an ordinary `struct call`, which passes the same admission checks and submits the same
+ * operations.  Its handler finds the decoded message in rpc->request.  It answers once with
+ * rpc_reply, rpc_fail or call_fail*, or opens a stream (rpc_stream.h). */
 #ifndef API_ETCD_RPC_H
 #define API_ETCD_RPC_H
 
@@ -62,7 +62,7 @@ uint64_t rpc_revision(const struct node_status *status);
 Etcd__Header rpc_header(struct call *call, uint64_t revision);
 /* If the response has no header, it gets one with the revision that the last operation saw. */
 void rpc_reply(struct call *call, void *response);
-/* A `finish` that answers with the operation's error, or with nothing but a header. */
+/* A `finish` that responds with the operation's error, or with nothing but a header. */
 void rpc_reply_done(struct call *call);
 void rpc_fail(struct call *call, struct rpc_error error);
 

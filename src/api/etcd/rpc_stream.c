@@ -1,4 +1,5 @@
-/* rpc_stream.c - see rpc_stream.h. */
+/* rpc_stream.c - streaming etcd methods (Watch, LeaseKeepAlive, Snapshot, Observe) over gRPC or
+ * the JSON gateway: backpressure, child calls for concurrent operations, and closing. */
 #include "rpc_stream.h"
 
 #include <holdfast/panic.h>
@@ -147,7 +148,7 @@ bool stream_input_ended(const struct call *call)
     return call->rpc->stream->input_ended;
 }
 
-/* ---- the end */
+/* ---- shutdown */
 
 static void close_soon(struct call *call, struct rpc_error error)
 {
@@ -253,8 +254,9 @@ void stream_open(struct call *call, const struct stream_events *events)
     struct worker *worker = call->worker;
     struct rpc *rpc = call->rpc;
     struct rpc_stream *stream = rpc->stream = arena_take(&rpc->arena, sizeof *stream);
-    *stream = (struct rpc_stream){ .events = events, .leader_ms = call_now_ms(call),
-                                   .turn = evtimer_new(worker->base, on_turn, call) };
+    *stream = (struct rpc_stream) { .events = events,
+                                    .leader_ms = call_now_ms(call),
+                                    .turn = evtimer_new(worker->base, on_turn, call) };
     require_memory(stream->turn != NULL);
     event_priority_set(stream->turn, event_base_get_npriorities(worker->base) - 1);
     TAILQ_INIT(&stream->children);

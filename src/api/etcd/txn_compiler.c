@@ -1,4 +1,5 @@
-/* txn_compiler.c - see txn_compiler.h.  A transaction, nested or not, becomes
+/* txn_compiler.c - compiles etcd's Put, DeleteRange and Txn into a flat list of operations (a
+ * program), and builds the response from its results.  A transaction, nested or not, becomes
  *
  *     guard ...        one for each comparison; skips to `failure` unless it holds
  *     success ...

@@ -1,4 +1,4 @@
-/* txn_compiler.h - etcd's transactions as programs (wire.h), and their results as responses. */
+/* txn_compiler.h - etcd's transactions as flat lists of operations (programs, see wire.h). */
 #ifndef API_ETCD_TXN_COMPILER_H
 #define API_ETCD_TXN_COMPILER_H
 

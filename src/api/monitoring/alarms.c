@@ -1,4 +1,5 @@
-/* alarms.c - see alarms.h. */
+/* alarms.c - derives the alarms from the node's status.  An alarm has no state of its own, so it
+ * ends with its cause. */
 #include "alarms.h"
 
 #include "tls_status.h"

@@ -1,7 +1,7 @@
 /* collect_metrics.c - collects what /stats and /metrics report: from the node, then from thread to
  * thread, since each reads its own counters. */
-#include "tls_status.h"
 #include "metrics.h"
+#include "tls_status.h"
 
 #include <holdfast/panic.h>
 

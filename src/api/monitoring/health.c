@@ -47,8 +47,7 @@ static void health_done(struct call *call)
     json_text(&out, "state", info_state_name(status->role));
     if (why != NULL) {
         json_text(&out, "code",
-                         call->op.err != OK ? err_name(call->op.err)
-                                            : local_fault_code(status));
+                  call->op.err != OK ? err_name(call->op.err) : local_fault_code(status));
         json_text(&out, "why", why);
     }
     info_write_alarms(&out, call->worker->api, status);

@@ -36,7 +36,7 @@ struct metric {
     const char *help;
     enum metric_kind kind;
     enum metric_unit unit;
-    size_t at; /* in struct gathered: a uint64_t or a struct histogram */
+    size_t at; /* in struct collected: a uint64_t or a struct histogram */
 };
 
 extern const struct metric metrics_table[];
@@ -45,7 +45,7 @@ uint64_t metric_number(const struct metric *metric, const struct collected *coll
 const struct histogram *metric_histogram(const struct metric *metric,
                                          const struct collected *collected);
 
-/* collect_metrics.c: fills a struct gathered, which becomes the call's room, then calls `finish`.
+/* collect_metrics.c: fills a struct collected, which becomes call->ctx, then calls `finish`.
  */
 void metrics_collect(struct call *call, void (*finish)(struct call *call));
 

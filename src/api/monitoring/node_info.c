@@ -1,7 +1,7 @@
 /* node_info.c - information about this node: /status, /version, and the list of routes. */
+#include "../handlers.h"
 #include "alarms.h"
 #include "tls_status.h"
-#include "../handlers.h"
 
 #include <event2/event.h>
 #include <stdio.h>

@@ -4,8 +4,8 @@
  * see the first event.  Leader-only values are 0 on other nodes. */
 #include "../handlers.h"
 #include "alarms.h"
-#include "tls_status.h"
 #include "metrics.h"
+#include "tls_status.h"
 
 #include <holdfast/panic.h>
 

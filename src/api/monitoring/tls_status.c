@@ -1,4 +1,5 @@
-/* tls_status.c - see tls_status.h. */
+/* tls_status.c - reports the node's TLS setup: the URL scheme, the member "tls" of /status, and
+ * the earliest certificate expiry, for the alarm and the metric. */
 #include "tls_status.h"
 
 #include <holdfast/text.h>

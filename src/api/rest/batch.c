@@ -1,6 +1,6 @@
 /* batch.c - POST /batch: operations in order, in one log entry, all or nothing. */
-#include "batch_parser.h"
 #include "../handlers.h"
+#include "batch_parser.h"
 
 #include "json_reader.h"
 
@@ -8,7 +8,7 @@
 
 #include <stdio.h>
 
-/* ---- the answer */
+/* ---- the response */
 
 static void write_listed(struct json *out, const struct kv_result *result)
 {

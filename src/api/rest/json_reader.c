@@ -197,7 +197,7 @@ bool json_looks_like_object(struct slice body)
 }
 
 bool json_read_value_general(struct slice body, struct cJSON **tree, struct slice *value,
-                            struct problem *problem)
+                             struct problem *problem)
 {
     static const struct json_member_spec specs[] = {
         { "value", JSON_STRING },

@@ -65,7 +65,7 @@ bool json_read_value(struct slice body, struct cJSON **tree, struct slice *value
 
 /* The same by the general parser alone, for the tests. */
 bool json_read_value_general(struct slice body, struct cJSON **tree, struct slice *value,
-                            struct problem *problem);
+                             struct problem *problem);
 
 /* True if the first byte that is not white space is '{'. */
 bool json_looks_like_object(struct slice body);

@@ -1,4 +1,5 @@
-/* kv.c - one key: GET, HEAD, PUT, DELETE; and DELETE by prefix. */
+/* kv.c - the handlers of /kv for one key (GET, HEAD, PUT, DELETE) and for a delete by prefix.
+ * Each validates the request and submits one operation. */
 #include "../handlers.h"
 #include "../monitoring/tls_status.h"
 #include "json_reader.h"

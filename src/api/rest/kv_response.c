@@ -1,4 +1,5 @@
-/* kv_response.c - a key with its value and its revisions, as an answer. */
+/* kv_response.c - the response to a GET of one key: JSON or raw bytes, its ETag, and the
+ * remaining time to live, which takes a second operation at the leader. */
 #include "../handlers.h"
 
 #include <stdio.h>

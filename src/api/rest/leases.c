@@ -135,7 +135,7 @@ static void on_renewed(struct call *call)
         reply_ttl(call, call->replayed ? 201 : 200, keepalive->lease, keepalive->ttl_ms);
 }
 
-/* The stored answer of a grant is old, and its ttl_ms would count from this request: so a retry
+/* The stored response of a grant is old, and its ttl_ms would count from this request: so a retry
  * renews the lease first. */
 static void on_granted(struct call *call)
 {

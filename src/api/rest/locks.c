@@ -404,7 +404,7 @@ static void release_if_held(struct call *call)
         call_write(call, command_encode_end_lease(call->parameters.lease), reply_released);
     } else if (idempotency_is_given(&call->idempotency)) {
         /* An earlier copy may have released it.  Ending a lease that was never granted changes
-         * nothing, and returns the stored answer if there is one. */
+         * nothing, and returns the stored response if there is one. */
         call_write(call, command_encode_end_lease(random_id()), reply_released);
     } else {
         call_fail_err(call, ERR_NO_LEASE, "this lease does not hold the lock; it may have expired");

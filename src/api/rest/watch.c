@@ -8,13 +8,13 @@
 
 enum {
     HEARTBEAT_MS = 15 * 1000,
-    POLLED_BYTES_MAX = 8 * 1024 * 1024, /* of one revision in a single answer */
+    POLLED_BYTES_MAX = 8 * 1024 * 1024, /* of one revision in a single response */
 };
 
 /* What to send next.  With ?initial: the existing keys by page, a "synced" line, then changes. */
 enum stage { STAGE_CHANGES, STAGE_KEYS, STAGE_SYNCED };
 
-/* Stored in call->room. */
+/* Stored in call->ctx. */
 struct watching {
     enum stage stage;
     struct watch_cursor watch;
@@ -203,7 +203,7 @@ static void begin(struct call *call)
         on_changes(call);
 }
 
-/* ---- the long poll: one answer, with the first changes there are */
+/* ---- the long poll: one response, with the first changes there are */
 
 static void reply_polled(struct call *call)
 {

@@ -1,4 +1,5 @@
-/* watch_format.c - see watch_format.h. */
+/* watch_format.c - formats changes for GET /watch: one JSON line per revision, or the same as
+ * server-sent events.  A large revision is split into lines marked "more". */
 #include "watch_format.h"
 
 /* ---- the frame of a line */
@@ -94,7 +95,7 @@ static void write_heartbeat(struct json *out, const struct watch_format *text, u
 }
 
 struct blob *watch_format_changes(const struct watch_format *text, const struct watch_cursor *watch,
-                              const struct watch_parts *parts, uint64_t *open)
+                                  const struct watch_parts *parts, uint64_t *open)
 {
     struct json out;
     json_init(&out);
@@ -115,7 +116,7 @@ struct blob *watch_format_changes(const struct watch_format *text, const struct 
 }
 
 struct blob *watch_format_initial(const struct watch_format *text, const struct watch_cursor *watch,
-                                const struct kv_page *page, uint64_t revision)
+                                  const struct kv_page *page, uint64_t revision)
 {
     struct json out;
     struct kv_item item;
@@ -176,7 +177,7 @@ struct blob *watch_format_end(const struct watch_format *text, struct slice erro
 }
 
 void watch_format_add(struct json *out, const struct watch_format *text,
-                    const struct watch_cursor *watch, const struct watch_parts *parts)
+                      const struct watch_cursor *watch, const struct watch_parts *parts)
 {
     for (uint32_t i = 0; i < parts->n;) {
         json_open(out, NULL, '{');

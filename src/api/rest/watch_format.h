@@ -17,10 +17,10 @@ struct watch_format {
 /* One line for each revision in `parts`.  *open (in and out) is the revision that continues in a
  * later line, or 0.  The caller frees the result. */
 struct blob *watch_format_changes(const struct watch_format *text, const struct watch_cursor *watch,
-                              const struct watch_parts *parts, uint64_t *open);
+                                  const struct watch_parts *parts, uint64_t *open);
 /* The range's keys at a revision (NULL: none in this page), and the line that ends the listing. */
 struct blob *watch_format_initial(const struct watch_format *text, const struct watch_cursor *watch,
-                                const struct kv_page *page, uint64_t revision);
+                                  const struct kv_page *page, uint64_t revision);
 struct blob *watch_format_synced(const struct watch_format *text, uint64_t revision);
 /* All up to this revision has been sent. */
 struct blob *watch_format_heartbeat(const struct watch_format *text, uint64_t revision);
@@ -28,6 +28,6 @@ struct blob *watch_format_heartbeat(const struct watch_format *text, uint64_t re
 struct blob *watch_format_end(const struct watch_format *text, struct slice error);
 /* Adds these revisions to an array, each whole if the watch has got all of it. */
 void watch_format_add(struct json *out, const struct watch_format *text,
-                    const struct watch_cursor *watch, const struct watch_parts *parts);
+                      const struct watch_cursor *watch, const struct watch_parts *parts);
 
 #endif

@@ -7,9 +7,9 @@
 #include "audit_line.h"
 
 #include "../call.h"
+#include "../rest/admin/auth_json.h"
 #include "../rest/batch_parser.h"
 #include "../rest/json_reader.h"
-#include "../rest/admin/auth_json.h"
 
 #include <holdfast/admission.h>
 #include <holdfast/text.h>

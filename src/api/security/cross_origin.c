@@ -50,7 +50,7 @@ bool browser_origin_is_allowed(const struct browser_rules *rules, const char *or
     return list_has(rules->origins, origin, strlen(origin), false);
 }
 
-/* A link that the user followed: the page that holds the link sees nothing of the answer. */
+/* A link that the user followed: the page that holds the link sees nothing of the response. */
 static bool is_navigation(const struct browser_headers *headers)
 {
     return headers->reads && headers->fetch_mode != NULL &&

@@ -1,4 +1,4 @@
-/* cross_origin.h - blocks web pages from reaching a node through their visitor's browser. */
+/* cross_origin.h - protection against cross-origin requests and DNS rebinding. */
 #ifndef API_SECURITY_CROSS_ORIGIN_H
 #define API_SECURITY_CROSS_ORIGIN_H
 
@@ -23,7 +23,7 @@ struct browser_headers {
  * Sec-Fetch-Site. */
 bool browser_request_allowed(const struct browser_rules *rules,
                              const struct browser_headers *headers, struct problem *problem);
-/* This origin is in the list, so its pages may read the answers (CORS). */
+/* This origin is in the list, so its pages may read the responses (CORS). */
 bool browser_origin_is_allowed(const struct browser_rules *rules, const char *origin);
 
 #endif

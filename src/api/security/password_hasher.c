@@ -1,5 +1,6 @@
-/* password_hasher.c - see password_hasher.h.  Calls pass through the node's loop, like their
- * operations. */
+/* password_hasher.c - runs password hashes on a thread of their own, one at a time.  A call
+ * travels from its worker to the main loop, which owns the queue, to that thread, and back the
+ * same way. */
 #include "password_hasher.h"
 
 #include <holdfast/thread.h>
@@ -88,7 +89,7 @@ void hasher_stop(struct api *api)
     api->hasher = NULL;
 }
 
-/* ---- a call's way there and back */
+/* ---- queueing and completion */
 
 static void on_returned(struct call *call)
 {

@@ -1,13 +1,13 @@
 /* request_checks.c - the checks before every handler: credentials, rate limits and route
  * permissions.
  *
- * The route table says what each route needs.  The gate (src/gate) reads the credential; the node
+ * The route table says what each route needs.  src/admission reads the credential; the node
  * verifies it against the replicated roles and tokens: within the handler's own operation for key
  * routes, otherwise in a preceding operation.  On the raft port the transport has authenticated the
  * sender as a member of the cluster, or as a node that holds its key and may join; nothing in a
  * client's request can claim that. */
-#include "audit_line.h"
 #include "../call.h"
+#include "audit_line.h"
 
 #include <holdfast/admission.h>
 #include <holdfast/values.h>
@@ -25,7 +25,7 @@ static uint32_t areas_of(enum route_needs needs)
 /* ---- refusals */
 
 static bool fail_with_retry_after(struct call *call, uint64_t wait_ms, const char *what,
-                      struct problem *problem)
+                                  struct problem *problem)
 {
     call->is_over_limit = true;
     call->retry_after_s = (wait_ms + 999) / 1000;
@@ -86,7 +86,7 @@ void call_explain_denial(const struct call *call, struct problem *problem)
 /* ---- before the request is parsed */
 
 bool call_parse_token(const struct call *call, const char *token, struct credential *credential,
-                          char *why)
+                      char *why)
 {
     char header[512] = "Bearer "; /* anything truncated is too long for a token anyway */
     strncat(header, token, sizeof header - sizeof "Bearer ");
@@ -105,7 +105,7 @@ static bool read_credential(struct call *call, char *why)
                               &call->op.credential, why);
 }
 
-/* Auth was enabled before this node knew it, so the gate has ignored the credential. */
+/* Auth was enabled before this node knew it, so the credential was ignored. */
 static bool retry_with_credential(struct call *call)
 {
     struct op *op = &call->op;
@@ -172,9 +172,11 @@ static bool is_within_limits(struct call *call, struct problem *problem)
     size_t bytes = http_request_target(call->http).size + http_request_body(call->http).size;
     uint64_t wait_ms = admission_admit(admission, call->client_key, bytes, call_now_ms(call));
     call->worker->rate_limited += wait_ms > 0;
-    return wait_ms == 0 || fail_with_retry_after(call, wait_ms,
-                                     "rate limit exceeded (--request-rate, --request-bytes, "
-                                     "--identity-rate or --identity-bytes)", problem);
+    return wait_ms == 0 ||
+           fail_with_retry_after(call, wait_ms,
+                                 "rate limit exceeded (--request-rate, --request-bytes, "
+                                 "--identity-rate or --identity-bytes)",
+                                 problem);
 }
 
 bool call_admit(struct call *call, bool origin_ok, struct problem *problem)

@@ -171,7 +171,7 @@ unsigned char *grpc_send(struct grpc_stream *stream, size_t size)
     struct evbuffer_iovec space;
     if (stream->ended || stream->closed)
         return NULL;
-    /* A short answer is part of STREAM_COST: a write that was applied can always say so. */
+    /* A short response is part of STREAM_COST: a write that was applied can always say so. */
     if ((stream->responding || size > STREAM_COST / 4) && !fits(stream, size))
         return NULL;
     resume_output(stream);

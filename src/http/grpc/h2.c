@@ -1,4 +1,4 @@
-/* h2.c - see h2.h.  Drives an nghttp2 session from a bufferevent.
+/* h2.c - HTTP/2 connections: drives an nghttp2 session from a bufferevent.
  *
  * nghttp2 must not be re-entered from its callbacks, so they only mark streams as due.  Handlers
  * run afterwards, and all responses of one loop turn are sent in one write. */
@@ -179,7 +179,7 @@ static void on_written(struct bufferevent *bev, void *h2)
     on_turn(-1, 0, h2);
 }
 
-/* ---- the end */
+/* ---- shutdown */
 
 static void on_event(struct bufferevent *bev, short what, void *arg)
 {

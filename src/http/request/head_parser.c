@@ -196,7 +196,7 @@ static struct slice trim(struct slice text)
 }
 
 static bool parse_content_length(struct slice value, struct seen *seen, struct head *head,
-                         struct refusal *refusal)
+                                 struct refusal *refusal)
 {
     if (seen->length)
         return refusal_bad(refusal, "Content-Length is given twice");
@@ -208,7 +208,7 @@ static bool parse_content_length(struct slice value, struct seen *seen, struct h
 }
 
 static bool parse_transfer_encoding(struct slice value, struct seen *seen, struct head *head,
-                         struct refusal *refusal)
+                                    struct refusal *refusal)
 {
     if (seen->coding)
         return refusal_bad(refusal, "Transfer-Encoding is given twice");
@@ -311,7 +311,7 @@ static bool parse_header(struct slice line, struct seen *seen, struct head *head
 /* ---- the whole head */
 
 static bool check_head(const struct seen *seen, size_t body_max, struct head *head,
-                        struct refusal *refusal)
+                       struct refusal *refusal)
 {
     if (!seen->host && !head->http10)
         return refusal_bad(refusal, "the Host header is missing");

@@ -23,7 +23,7 @@ struct head {
     enum http_method method;
     bool body_unread;        /* evhttp reads no body after this method, whatever the head says */
     bool http10;
-    bool close;              /* the client wants the connection closed after the answer */
+    bool close; /* the client wants the connection closed after the response */
     bool has_body, chunked;
     uint64_t content_length; /* if has_body and not chunked */
     struct slice target;     /* path and query, within the bytes given */

@@ -1,4 +1,4 @@
-/* input_filter.c - see input_filter.h.
+/* input_filter.c - validates a connection's input before evhttp parses it.
  *
  * An evbuffer callback runs for new bytes before evhttp's own read callback.  Valid input stays
  * where it is, so a good request costs one scan and no copy.  An incomplete head is hidden in
@@ -9,9 +9,9 @@
 #include "input_filter.h"
 
 #include "../connection.h"
-#include "../response/error_response.h"
 #include "../evict.h"
 #include "../grpc/h2.h"
+#include "../response/error_response.h"
 
 #include <holdfast/panic.h>
 
@@ -129,8 +129,8 @@ static void head_passed(struct connection *connection, size_t size)
     connection->body_left = head->content_length;
     connection->body_size = 0;
     connection_limit_input(connection, head->chunked
-                                          ? connection->server->config.body_max + CHUNK_SLACK
-                                          : head->content_length);
+                                           ? connection->server->config.body_max + CHUNK_SLACK
+                                           : head->content_length);
     connection_set_phase(connection, PHASE_BODY);
     if (rest > 0)
         filter_body(connection, rest);

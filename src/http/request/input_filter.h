@@ -4,7 +4,7 @@
 
 #include "../server_state.h"
 
-/* From now on all input of this new connection passes the intake. */
+/* From now on all input of this new connection passes the filter. */
 void input_filter_attach(struct connection *connection);
 /* The response to the current request was sent: turns to the next request, or closes. */
 void input_filter_next(struct connection *connection);

@@ -1,4 +1,5 @@
-/* error_response.c - see error_response.h. */
+/* error_response.c - sends the errors that the HTTP server reports itself: malformed, too large
+ * or too slow requests.  The server's owner formats the body. */
 #include "error_response.h"
 
 #include "../connection.h"

@@ -4,8 +4,8 @@
 #include "reply.h"
 
 #include "../connection.h"
-#include "../request/input_filter.h"
 #include "../evict.h"
+#include "../request/input_filter.h"
 
 #include <holdfast/panic.h>
 

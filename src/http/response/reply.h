@@ -2,8 +2,8 @@
 #ifndef HTTP_RESPONSE_REPLY_H
 #define HTTP_RESPONSE_REPLY_H
 
-#include "response_writer.h"
 #include "../server_state.h"
+#include "response_writer.h"
 
 /* Marks a request as answered.  NULL: its server or connection is gone, and so is the request now.
  */

@@ -1,4 +1,5 @@
-/* response_writer.c - see response_writer.h.
+/* response_writer.c - formats the status line and the headers of a response, and writes output
+ * to the socket without waiting for the event loop.
  *
  * A response is written in one piece.  That avoids evhttp's own header handling: three allocations
  * and a printf for each header, and a new Date for each response. */

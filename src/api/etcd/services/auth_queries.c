@@ -1,4 +1,5 @@
-/* auth_queries.c - the methods of Auth that read.  Every identity may see itself and its roles. */
+/* auth_queries.c - the read-only methods of etcd's Auth service.  Every identity may see itself
+ * and its roles. */
 #include "services.h"
 
 #include <stdlib.h>

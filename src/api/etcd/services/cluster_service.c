@@ -183,8 +183,9 @@ static const struct node_member *take_member(struct call *call, enum member_chan
 static void add(struct call *call)
 {
     const Etcd__MemberAddRequest *request = call->rpc->request;
-    *change_of(call) = (struct member_change){ .type = MEMBER_ADD, .id = random_id() | 1,
-                                               .stay_learner = request->islearner };
+    *change_of(call) = (struct member_change) { .type = MEMBER_ADD,
+                                                .id = random_id() | 1,
+                                                .stay_learner = request->islearner };
     if (!rpc_failed(call, 0) && take_address(call, request->peerurls, request->n_peerurls))
         call_change(call, change_of(call), on_changed);
 }

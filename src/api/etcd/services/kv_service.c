@@ -1,4 +1,5 @@
-/* kv_service.c - Range, Put, DeleteRange, Txn and Compact. */
+/* kv_service.c - etcd's KV service.  Range is a read (range_read.c); Put, DeleteRange and Txn
+ * are compiled to one command (txn_compiler.c); Compact is a command of its own. */
 #include "../txn_compiler.h"
 #include "services.h"
 

@@ -263,7 +263,8 @@ static void on_changes(struct call *call)
         read_changes(watcher);
 }
 
-/* ---- creating: a read for the current revision, then a first look, which checks the permission */
+/* ---- creating: a read for the current revision, then a first read of changes, which checks the
+ * permission */
 
 static void on_first_read(struct call *call)
 {
@@ -345,8 +346,10 @@ static void create(struct call *call, const Etcd__WatchCreate *request)
     const char *why = why_refused(watching, request);
     if (why != NULL) {
         respond(call, rpc_revision(worker_node_status(call->worker)),
-                (Etcd__WatchResponse){ .watch_id = NO_WATCHER, .created = true, .canceled = true,
-                                       .cancel_reason = field_of_text(why) });
+                (Etcd__WatchResponse) { .watch_id = NO_WATCHER,
+                                        .created = true,
+                                        .canceled = true,
+                                        .cancel_reason = field_of_text(why) });
         return;
     }
     while (request->watch_id == 0 && find(watching, watching->next_id) != NULL)

@@ -1,8 +1,9 @@
-/* auth_json.c - see auth_json.h. */
+/* auth_json.c - parses and validates the JSON bodies that create roles and tokens, and writes
+ * both for responses and the audit log. */
 #include "auth_json.h"
 
-#include "../json_reader.h"
 #include "../../parameters.h"
+#include "../json_reader.h"
 
 #include <holdfast/limits.h>
 #include <holdfast/text.h>

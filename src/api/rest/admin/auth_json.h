@@ -24,7 +24,7 @@ bool token_check(const struct auth_token *token, struct problem *problem);
 
 /* the array's elements */
 void role_write_permissions(struct json *out, const struct auth_role *role);
-/* The members that each answer about a token has; the caller opens and closes the object. */
+/* The members that each response about a token has; the caller opens and closes the object. */
 void token_write_members(struct json *out, const struct auth_token *token);
 void token_write_expiry(struct json *out, uint64_t expires_ms);
 

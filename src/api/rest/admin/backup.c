@@ -13,7 +13,7 @@
 
 enum { NUMBER_TEXT = 24, SNAPSHOT_HEADERS = 7 };
 
-/* Stored in call->room. */
+/* Stored in call->ctx. */
 struct backup {
     struct http_stream *stream; /* NULL: it is over */
     struct backup_open_op file;
@@ -140,7 +140,7 @@ static void on_snapshot_created(struct call *call)
                     "too many snapshot downloads; this node serves %d at a time", BACKUPS_MAX);
         call_fail(call, &problem);
     } else if (err == ERR_NO_SPACE) {
-        call_fail_err(call, err, "this node's disk has no room for a copy of the state");
+        call_fail_err(call, err, "this node's disk has no space for a snapshot");
     } else {
         call_fail_op(call);
     }

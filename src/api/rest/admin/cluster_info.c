@@ -1,8 +1,8 @@
-/* cluster_info.c - what is known of the cluster: /cluster/info, /cluster/members, and for nodes
- * that look for others /raft/whois. */
+/* cluster_info.c - read-only views of the cluster: /cluster/info, /cluster/members, and
+ * /raft/whois for nodes that are discovering their peers. */
 #include "../../handlers.h"
 
-/* Submits the op with room for the members. */
+/* Submits the op with a buffer for the members. */
 static void submit_with_members(struct call *call, enum op_type type, void (*finish)(struct call *))
 {
     call->op.cluster = call->ctx = memory_new(sizeof *call->op.cluster);

@@ -282,7 +282,7 @@ static bool is_compatible(const struct call *call, const struct json_value *valu
 
 /* A joining node must present a certificate for the address that it requests. */
 static bool certificate_matches(const struct call *call, const struct member_change *change,
-                     struct problem *problem)
+                                struct problem *problem)
 {
     char host[256], why[ADDRESS_WHY_MAX];
     uint16_t port;
@@ -308,8 +308,7 @@ static void add(struct call *call)
     struct json_value values[BODY_MEMBERS];
     struct problem problem;
     struct cJSON *tree;
-    bool good = read_body(call, &tree, values, &problem) &&
-                is_compatible(call, values, &problem) &&
+    bool good = read_body(call, &tree, values, &problem) && is_compatible(call, values, &problem) &&
                 read_add(call->op.cluster, values, change_of(call), &problem) &&
                 certificate_matches(call, change_of(call), &problem);
     json_free(tree);

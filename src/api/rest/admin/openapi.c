@@ -76,7 +76,7 @@ static void add_parameters(cJSON *list, const struct route *route, const cJSON *
         add_reference(append_object(list), "parameters", "Idempotency-Key");
         add_reference(append_object(list), "parameters", "Idempotency-Done");
     }
-    cJSON_ArrayForEach (header, headers)
+    cJSON_ArrayForEach(header, headers)
         add_reference(append_object(list), "parameters", header->valuestring);
 }
 
@@ -129,9 +129,9 @@ static char *describe(const struct api *api)
     const cJSON *entry;
     cJSON_AddStringToObject(object_in(document, "info"), "version", PACKAGE_VERSION);
     for (size_t i = 0; i < api->n_routes; i++)
-        cJSON_ArrayForEach (entry, operations)
-            if (strcmp(text_of(entry, "route"), api->routes[i].label) == 0)
-                add_operation(object_in(document, "paths"), &api->routes[i], entry);
+        cJSON_ArrayForEach(
+            entry, operations) if (strcmp(text_of(entry, "route"), api->routes[i].label) == 0)
+            add_operation(object_in(document, "paths"), &api->routes[i], entry);
     char *text = cJSON_PrintUnformatted(document);
     cJSON_Delete(operations);
     cJSON_Delete(document);
@@ -141,7 +141,7 @@ static char *describe(const struct api *api)
 void openapi_get(struct call *call)
 {
     static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
-    static char *cached; /* for the life of the process */
+    static char *cached; /* until the process exits */
     pthread_mutex_lock(&mutex);
     if (cached == NULL)
         cached = describe(call->worker->api);

@@ -117,7 +117,7 @@ void tokens_delete(struct call *call)
 
 /* ---- GET /auth/whoami */
 
-/* `token`: NULL for root and for clients of an open gate; both have full access. */
+/* `token`: NULL for root and for any client while auth is off; both have full access. */
 static void reply_whoami(struct call *call, const char *kind, const struct auth_token *token,
                          const struct auth_list *list)
 {
