@@ -1,7 +1,7 @@
 /* auth.h - credentials, identities and permissions.
  *
- * Pure: no I/O, no clock.  The gate extracts a request's credential.  The node checks it against
- * the replicated roles and tokens; writes are checked at apply time. */
+ * Pure: no I/O, no clock.  src/admission extracts a request's credential.  The node checks it
+ * against the replicated roles and tokens; writes are checked at apply time. */
 #ifndef HOLDFAST_AUTH_H
 #define HOLDFAST_AUTH_H
 
@@ -15,9 +15,9 @@
 /* ---- credentials */
 
 enum credential_kind {
-    CREDENTIAL_UNCHECKED = 0, /* the gate is open: no checks, unless auth is enabled */
+    CREDENTIAL_UNCHECKED = 0, /* without --auth: no checks, unless etcd's auth is enabled */
     CREDENTIAL_NONE,          /* no credential */
-    CREDENTIAL_ROOT,  /* the root token with this `digest`, verified by the gate: full access */
+    CREDENTIAL_ROOT,  /* the root token with this `digest`, verified at admission: full access */
     CREDENTIAL_TOKEN, /* `id`, the secret's SHA-256 `digest`, and the required `name` ("": any) */
     CREDENTIAL_CERTIFICATE, /* `name`: the common name of a verified client certificate */
     CREDENTIAL_NODE,        /* this node or another member, not a client: may do everything */
@@ -55,6 +55,8 @@ const char *auth_access_name(enum auth_access access);
 enum auth_scope { SCOPE_KEY = 1, SCOPE_PREFIX = 2, SCOPE_ADMIN = 3, SCOPE_RANGE = 4 };
 const char *auth_scope_name(enum auth_scope scope); /* of `key`: "key", "prefix" or "start" */
 
+/* For example, { SCOPE_PREFIX, ACCESS_WRITE, .key = "app/" } allows reading and writing "app/a",
+ * and listing "app/x/", but not listing "ap". */
 struct auth_permission {
     enum auth_scope scope;
     enum auth_access access; /* KEY, PREFIX, RANGE */
@@ -74,10 +76,10 @@ struct auth_role {
 };
 
 struct auth_token {
-    uint64_t id;         /* not 0 */
-    struct slice name;   /* of the identity; unique */
-    bool certificate;    /* no secret: authenticates by a client certificate with this common
-                          * name */
+    uint64_t id;       /* not 0 */
+    struct slice name; /* of the identity; unique */
+    bool certificate;  /* no secret: authenticates by a client certificate with this common
+                        * name */
     unsigned char digest[AUTH_DIGEST_SIZE]; /* SHA-256 of the secret; zeros with `certificate` */
     /* Not 0: it is a user, whose secret is derived from a password and the salt.  Counts the
      * passwords that it has had.  A client certificate with its name is accepted, too. */
@@ -111,13 +113,13 @@ const char *auth_area_name(uint32_t area);
 /* ---- edits: changes to a part of a role or token, so that concurrent ones all take effect */
 
 enum auth_edit_kind {
-    EDIT_ENABLE = 1,        /* every node requires an identity from here on */
+    EDIT_ENABLE = 1, /* every node requires an identity from here on */
     EDIT_DISABLE,
-    EDIT_SET_PASSWORD,      /* user, salt, digest */
-    EDIT_GRANT_ROLE,        /* user, role */
+    EDIT_SET_PASSWORD, /* user, salt, digest */
+    EDIT_GRANT_ROLE,   /* user, role */
     EDIT_REVOKE_ROLE,
-    EDIT_ADD_ROLE,          /* role */
-    EDIT_GRANT_PERMISSION,  /* role, permission; replaces those for exactly the same keys */
+    EDIT_ADD_ROLE,         /* role */
+    EDIT_GRANT_PERMISSION, /* role, permission; replaces those for exactly the same keys */
     EDIT_REVOKE_PERMISSION,
 };
 
@@ -148,7 +150,7 @@ struct auth_rights {
 bool auth_allows_key(const struct auth_rights *rights, enum auth_access access, struct slice key);
 /* All keys with this prefix. */
 bool auth_allows_prefix(const struct auth_rights *rights, enum auth_access access,
-                     struct slice prefix);
+                        struct slice prefix);
 /* All keys from `lower` on, up to `upper`, excluded; size 0: no bound.  Several permissions may
  * cover it together. */
 bool auth_allows_range(const struct auth_rights *rights, enum auth_access access,
@@ -163,7 +165,7 @@ enum { AUTH_WHY_MAX = 240 };
 void auth_describe_key(enum auth_access access, struct slice key, char out[AUTH_WHY_MAX + 1]);
 void auth_describe_prefix(enum auth_access access, struct slice prefix, char out[AUTH_WHY_MAX + 1]);
 void auth_describe_range(enum auth_access access, struct slice lower, struct slice upper,
-                     char out[AUTH_WHY_MAX + 1]);
+                         char out[AUTH_WHY_MAX + 1]);
 void auth_describe_areas(uint32_t areas, char out[AUTH_WHY_MAX + 1]);
 
 /* ---- what an operation needs besides the keys that it names */

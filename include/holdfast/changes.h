@@ -6,7 +6,10 @@
  * revision; then each change starts from the result of the previous one.
  *
  * A list is cut into *parts* of about CHANGES_PART_BYTES, so that no revision is too large to be
- * passed on.  A part is written once and then shared by reference. */
+ * passed on.  A part is written once and then shared by reference.
+ *
+ * Example: a batch that sets the new key "a" and deletes "b" at revision 8 gives one part, (8, 0),
+ * with two changes: { "a", !existed, exists, after } and { "b", existed, !exists, before }. */
 #ifndef HOLDFAST_CHANGES_H
 #define HOLDFAST_CHANGES_H
 
@@ -41,8 +44,8 @@ struct change_list {
     uint64_t segment;    /* the oldest revision that `old_elsewhere` may refer to */
     struct blob **parts; /* n of them */
     uint32_t n, capacity;
-    unsigned char *room; /* the part that is being written */
-    size_t size, room_size;
+    unsigned char *buf; /* the part that is being written */
+    size_t size, buf_size;
     size_t bytes, old_bytes; /* of the closed parts; of replaced values */
 };
 
@@ -73,8 +76,8 @@ struct changes_head {
     struct change_position at;
     uint64_t position; /* bytes of all parts before it */
     uint64_t segment;  /* it needs no revision before this one */
-    uint64_t time_ms; /* when the leader proposed the entry, by its wall clock */
-    bool last;        /* the revision ends with this part */
+    uint64_t time_ms;  /* when the leader proposed the entry, by its wall clock */
+    bool last;         /* the revision ends with this part */
 };
 /* False: the bytes are not a valid part. */
 bool changes_read_head(struct slice part, struct changes_head *out);

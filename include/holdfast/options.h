@@ -90,7 +90,7 @@ size_t option_size(const struct flag *flag);
 
 /* Reads all four sources.  argv[0] is the command's name; arguments that are not flags move to the
  * front of argv, *argc of them.  FLAGS_INVALID: one sentence in `why` (WHY_MAX bytes) names the
- * place, be it a flag, a variable or file:line. */
+ * flag, the variable or file:line. */
 enum flags_end options_load(int *argc, char **argv, struct options *out, char *why);
 
 /* The same for a command of its own, as command_read does: COMMAND_CONTINUE or its exit status. The

@@ -4,8 +4,8 @@
 
 #include <holdfast/blob.h>
 
-/* Decodes into `out` (room for in.size bytes) and sets *size.  With `plus`, '+' is a space, as
- * HTML forms write it in queries.  False if a '%' is not followed by two hex digits. */
+/* Decodes into `out` (at least in.size bytes) and sets *size.  With `plus`, '+' is a space, as HTML
+ * forms write it in queries.  False if a '%' is not followed by two hex digits. */
 bool percent_decode(struct slice in, bool plus, unsigned char *out, size_t *size);
 
 #endif

@@ -7,8 +7,8 @@
 #include <stddef.h>
 #include <stdio.h>
 
-/* Reads a whole file of at most `max` bytes and appends a NUL; `out` has room for it.  False with a
- * sentence in `why` (WHY_MAX bytes), also for a file that others may read. */
+/* Reads a whole file of at most `max` bytes and appends a NUL; `out` holds max + 1 bytes.  False
+ * with a sentence in `why` (WHY_MAX bytes), also for a file that others may read. */
 bool secret_file_read(const char *path, size_t max, char *out, size_t *size, char *why);
 
 /* Writes a file atomically: it is synced before it gets its name.  `mode` ignores the umask.  An

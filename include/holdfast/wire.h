@@ -67,7 +67,7 @@ struct configuration {
     raft_id replaces[MEMBERS_MAX]; /* the member removed in the step that promotes it; 0: none */
 };
 
-/* What encoding asserts and decoding checks.  Decoding also requires each voter's life. */
+/* What encoding asserts and decoding checks.  Decoding also requires each voter's incarnation. */
 bool configuration_valid(const struct configuration *configuration);
 
 struct blob *configuration_encode(const struct configuration *configuration);
@@ -189,7 +189,7 @@ struct member_info {
 
 /* Exact size of the encoded batch. */
 size_t command_batch_size(const struct kv_op *ops, uint32_t n);
-/* Appends to `out`, which has room for the exact size. Returns bytes written. */
+/* Appends to `out`, which must hold that size. Returns bytes written. */
 size_t command_encode_batch(const struct kv_op *ops, uint32_t n, unsigned char *out);
 /* The same for a transaction: n_if comparisons, n_then operations applied if all of them hold, and
  * n_else applied otherwise.  The total is 0..BATCH_OPS_MAX. */
@@ -240,7 +240,7 @@ struct blob *command_encode_end_lease(uint64_t id);
 struct blob *command_encode_expiry(const struct lease_info *lease);
 /* The same, but fails with ERR_CONDITION_FAILED while a key is bound to the lease. */
 struct blob *command_encode_end_unused_lease(uint64_t id);
-/* `look`: reports the remaining time without renewing. */
+/* `readonly`: reports the remaining time without renewing. */
 struct blob *command_encode_keep_lease(uint64_t id, bool readonly);
 
 /* Decode a COMMAND_SET_ROLE or COMMAND_SET_TOKEN; slices borrow from `bytes`.  False if invalid. */
@@ -252,9 +252,9 @@ bool edit_decode(struct slice bytes, struct auth_edit *out); /* a COMMAND_EDIT_A
 
 struct idempotency {
     struct slice key;     /* size 0: the command only acknowledges others */
-    struct slice done;    /* keys whose answers are no longer needed, separated by spaces */
+    struct slice done;    /* keys whose results are no longer needed, separated by spaces */
     uint64_t fingerprint; /* of the request; a retry has the same one */
-    uint32_t window_ms;   /* how long the answer is kept */
+    uint32_t window_ms;   /* how long the result is kept */
 };
 static inline bool idempotency_is_given(const struct idempotency *idempotency)
 {
@@ -295,6 +295,11 @@ void idempotency_clock_encode(const struct idempotency_clock *clock,
                               unsigned char out[IDEMPOTENCY_CLOCK_SIZE]);
 bool idempotency_clock_decode(struct slice value, struct idempotency_clock *out);
 
+/* A decoded command.  An authenticated PUT with an idempotency key is three nested commands,
+ *
+ *     COMMAND_AS (token 7, COMMAND_IDEMPOTENT ("k1", COMMAND_BATCH (KV_SET "a" "1")))
+ *
+ * and decodes to type COMMAND_BATCH, as 7, idempotency.key "k1", n 1. */
 struct command {
     enum command_type type;    /* the inner command: never COMMAND_AS or COMMAND_IDEMPOTENT */
     uint64_t as;               /* id of the requesting token; 0: no permission check */
@@ -385,7 +390,10 @@ MUST_CHECK enum err result_decode(struct slice bytes, struct kv_result *results,
 
 enum { INCARNATION_SIZE = 16, ENVELOPE_SIZE = 64 };
 
-/* Identifies sender and receiver; starts every body, in both directions. */
+/* Identifies sender and receiver; starts every body, in both directions.  For example:
+ *
+ *     request   envelope (1 -> 2) | FRAME_RAFT: append, 2 records | FRAME_RAFT: heartbeat
+ *     response  envelope (2 -> 1) | any frames that server 2 has ready for server 1 */
 struct envelope {
     uint64_t cluster;                           /* id of the cluster */
     raft_id from, to;
@@ -443,7 +451,7 @@ struct member_change {
     enum member_change_type type;
     raft_id id;                       /* ADD: the new member; else the affected member */
     raft_id new_id;                 /* REPLACE */
-    char raft_addr[ADDRESS_MAX + 1];  /* ADD, REPLACE: the newcomer's; MOVE: the new one */
+    char raft_addr[ADDRESS_MAX + 1];  /* ADD, REPLACE: the new member's; MOVE: the new one */
     bool stay_learner;
     bool force;                       /* even if a learner is unresponsive or lagging */
 };
@@ -470,7 +478,7 @@ enum digest_status {
     DIGEST_DIVERGED = 2, /* the sender already knows that its state differs from the majority's */
 };
 
-/* A copy of the state as a file. */
+/* A snapshot of the state, as a file. */
 struct snapshot_info {
     raft_index index; /* the applied index that it holds */
     raft_term term;
@@ -485,7 +493,7 @@ const char *degradation_name(enum degradation degradation);
 /* A member's recent measurements. */
 struct member_health {
     uint32_t log_write_us; /* 0: not known */
-    uint8_t symptoms, degraded; /* bits by enum illness: at the last check; persistent */
+    uint8_t symptoms, degraded; /* bits by enum degradation: now; persistent */
     uint8_t n;             /* peers that answer it */
     raft_id peer[MEMBERS_MAX];
     uint32_t round_trip_us[MEMBERS_MAX];
@@ -601,7 +609,7 @@ MUST_CHECK enum err frame_decode(struct slice *rest, struct frame_scratch *scrat
 
 /* ---- identity */
 
-/* The core's name for a data directory. */
+/* The 64 bits of an incarnation that the Raft core uses. */
 raft_incarnation raft_incarnation_of(const unsigned char incarnation[INCARNATION_SIZE]);
 
 /* The Raft id that a static bootstrap gives to a raft address: a hash, never 0. */

@@ -1,4 +1,5 @@
-/* role_edits.c - what an edit does to a role or a token. */
+/* role_edits.c - applies a partial change, such as granting a permission or setting a password, to
+ * a role or a token. */
 #include <holdfast/auth.h>
 
 bool auth_edit_has_user(enum auth_edit_kind kind)

@@ -1,4 +1,4 @@
-/* address.c - reads host:port, and says which machines can reach it. */
+/* address.c - reads host:port, and recognises loopback and wildcard addresses. */
 #include <holdfast/address.h>
 #include <holdfast/blob.h>
 

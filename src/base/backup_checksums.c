@@ -1,4 +1,5 @@
-/* backup_checksums.c - see backup_checksums.h. */
+/* backup_checksums.c - computes XXH3 and SHA-256 of a backup in one pass, and writes and verifies
+ * the .sha256 file and the SHA-256 trailer of etcd's snapshots. */
 #include <holdfast/blob.h>
 #include <holdfast/hex.h>
 #include <holdfast/panic.h>

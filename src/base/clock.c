@@ -1,4 +1,4 @@
-/* clock.c - the kernel's clocks. */
+/* clock.c - reads the monotonic, boot, wall and thread CPU clocks. */
 #include <holdfast/clock.h>
 
 #include <time.h>

@@ -57,10 +57,10 @@ static bool read_pair(const char *format, struct pair *out)
 /* Finds the end of `value`: just before the next pair's name. */
 static const char *value_end(const char *value, const struct pair *pair)
 {
-    char mark[64];
-    snprintf(mark, sizeof mark, "%s %.*s=", pair->quoted ? "\"" : "", (int)strcspn(pair->next, "="),
-             pair->next);
-    const char *end = *pair->next != '\0' ? strstr(value, mark) : NULL;
+    char delimiter[64];
+    snprintf(delimiter, sizeof delimiter, "%s %.*s=", pair->quoted ? "\"" : "",
+             (int)strcspn(pair->next, "="), pair->next);
+    const char *end = *pair->next != '\0' ? strstr(value, delimiter) : NULL;
     if (end != NULL)
         return end;
     end = value + strlen(value);

@@ -1,4 +1,4 @@
-/* random.c - the kernel's random source. */
+/* random.c - reads random bytes from the kernel, for ids, seeds and secrets. */
 #include <holdfast/clock.h>
 #include <holdfast/panic.h>
 

@@ -1,4 +1,5 @@
-/* secret_file.c - see secret_file.h. */
+/* secret_file.c - reads keys and tokens, refusing files that other users can read, and writes files
+ * atomically through a temporary name. */
 #include <holdfast/descriptors.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/values.h>
@@ -67,9 +68,9 @@ bool secret_file_read(const char *path, size_t max, char *out, size_t *size, cha
                            "chgrp GROUP %s && chmod 640 %s", path, strerror(errno), path, path);
     if (fd < 0)
         return reject(why, "cannot read %s: %s", path, strerror(errno));
-    bool fine = read_open(fd, path, max, out, size, why);
+    bool ok = read_open(fd, path, max, out, size, why);
     close(fd);
-    return fine;
+    return ok;
 }
 
 /* Makes the new directory entry durable, if the file system supports it. */
@@ -95,20 +96,20 @@ bool file_write_whole(const char *path, const void *data, size_t size, unsigned 
     int fd = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return reject(why, "cannot create %s: %s", draft, strerror(errno));
-    bool fine =
+    bool ok =
         descriptors_write_all(fd, data, size) == size && fchmod(fd, mode) == 0 && fsync(fd) == 0;
     int error = errno;
     close(fd);
     /* link() refuses an existing name, rename() replaces it. */
-    if (fine && (replace ? rename(draft, path) : link(draft, path)) != 0) {
-        fine = false;
+    if (ok && (replace ? rename(draft, path) : link(draft, path)) != 0) {
+        ok = false;
         error = errno;
     }
-    if (!fine || !replace)
+    if (!ok || !replace)
         unlink(draft);
-    if (!fine && error == EEXIST)
+    if (!ok && error == EEXIST)
         return reject(why, "%s already exists and was not changed", path);
-    if (!fine)
+    if (!ok)
         return reject(why, "cannot write %s: %s", path, strerror(error));
     flush_folder(path);
     return true;

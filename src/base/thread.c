@@ -1,4 +1,4 @@
-/* thread.c - one way to start a thread. */
+/* thread.c - starts named threads with signals blocked, so that only the main loop gets them. */
 #include <holdfast/thread.h>
 
 #include <signal.h>

@@ -1,5 +1,5 @@
-/* election.c - standing for election and voting: §5.2, §5.4.1, PreVote (thesis 9.6) and loyalty
- * to a leader that is alive (thesis 4.2.3). */
+/* election.c - campaigning, and granting or refusing votes: §5.2, §5.4.1, PreVote (thesis 9.6) and
+ * leader stickiness (thesis 4.2.3). */
 #include "raft_state.h"
 
 /* Learners and servers that are not members never campaign.  In a joint configuration "any server
@@ -9,9 +9,9 @@
  * 4.6). */
 bool may_campaign(const struct raft *r)
 {
-    bool may = place_votes(r, r->self) || members_leaving(r);
-    return may && !members_know_other_life(r, r->config.self, r->config.incarnation) &&
-           !r->stalled && r->term < RAFT_NUMBER_MAX && r->trail.last < RAFT_NUMBER_MAX;
+    bool may = slot_is_voter(r, r->self) || members_leaving(r);
+    return may && !members_have_other_incarnation(r, r->config.self, r->config.incarnation) &&
+           !r->stalled && r->term < RAFT_NUMBER_MAX && r->log.last < RAFT_NUMBER_MAX;
 }
 
 /* The only voter need not wait.  But until the change that made it the only voter is committed, the
@@ -19,19 +19,19 @@ bool may_campaign(const struct raft *r)
 bool election_due(const struct raft *r)
 {
     return r->now >= r->election_deadline ||
-           (r->role == RAFT_FOLLOWER && r->members_index <= r->commit && raft_alone(r) &&
+           (r->role == RAFT_FOLLOWER && r->members_index <= r->commit && raft_is_only_voter(r) &&
             may_campaign(r));
 }
 
 static void request_votes(struct raft *r, bool pre, bool transfer)
 {
     for (uint32_t i = 0; i < r->members.n; i++) {
-        if (i == r->self || !place_votes(r, i))
+        if (i == r->self || !slot_is_voter(r, i))
             continue;
         struct raft_msg *msg = raft_message(r, RAFT_VOTE, r->members.at[i].id);
         msg->term = pre ? r->term + 1 : r->term;
-        msg->vote.last = r->trail.last;
-        msg->vote.last_term = trail_last_term(&r->trail);
+        msg->vote.last = r->log.last;
+        msg->vote.last_term = terms_last(&r->log);
         msg->vote.pre = pre;
         msg->vote.transfer = transfer;
     }
@@ -39,9 +39,9 @@ static void request_votes(struct raft *r, bool pre, bool transfer)
 
 void campaign(struct raft *r, bool transfer)
 {
-    /* In a transfer the leader itself asks for the election, so a pre-vote would tell nothing
-     * (thesis 9.6 with 3.10). */
-    if (r->config.pre_vote && !transfer && !raft_alone(r)) {
+    /* In a transfer the leader itself asks for the election, so a pre-vote is pointless (thesis 9.6
+     * with 3.10). */
+    if (r->config.pre_vote && !transfer && !raft_is_only_voter(r)) {
         become_precandidate(r);
         request_votes(r, true, false);
     } else {
@@ -73,25 +73,25 @@ void election_tick(struct raft *r)
  * rely on it (thesis 6.4.1). */
 static bool leader_is_alive(const struct raft *r)
 {
-    return r->role == RAFT_LEADER || r->now < r->loyal_until;
+    return r->role == RAFT_LEADER || r->now < r->promised_until;
 }
 
 /* "candidate's log is at least as up-to-date as receiver's log", §5.4.1. */
 static bool up_to_date(const struct raft *r, const struct raft_msg *msg)
 {
-    raft_term own = trail_last_term(&r->trail);
+    raft_term own = terms_last(&r->log);
     return msg->vote.last_term > own ||
-           (msg->vote.last_term == own && msg->vote.last >= r->trail.last);
+           (msg->vote.last_term == own && msg->vote.last >= r->log.last);
 }
 
 /* "votedFor is null or candidateId".  If this term's leader is known, another vote can only
- * disturb. Before the cluster is born a vote is granted once: the candidate may have led this
- * term, lost its disk, and ask again with an empty one.  Later its empty log gives it away
+ * disturb. During bootstrap a vote is granted once: the candidate may have led this term, lost its
+ * disk, and ask again with an empty one.  After bootstrap its empty log disqualifies it
  * (§5.4.1). */
 static bool may_vote(const struct raft *r, raft_id candidate)
 {
     if (r->vote == candidate)
-        return !members_unborn(r);
+        return !members_bootstrapping(r);
     return r->vote == 0 && r->leader == 0;
 }
 
@@ -140,7 +140,7 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
 
 /* RULE (identity): a candidate that lost its disk can reach the same term again.  A late vote for
  * the log that it had then is no vote for the log that it has now (§5.4.1). */
-static bool is_for_other_life(const struct raft *r, const struct raft_msg *msg)
+static bool is_for_other_incarnation(const struct raft *r, const struct raft_msg *msg)
 {
     return msg->vote_reply.candidate != r->config.incarnation;
 }
@@ -152,12 +152,12 @@ void on_vote_reply(struct raft *r, const struct raft_msg *msg)
     bool pre = msg->vote_reply.pre;
     bool asked = pre ? r->role == RAFT_PRECANDIDATE && msg->term == r->term + 1
                      : r->role == RAFT_CANDIDATE && msg->term == r->term;
-    if (!asked || !msg->vote_reply.granted || is_for_other_life(r, msg)) {
+    if (!asked || !msg->vote_reply.granted || is_for_other_incarnation(r, msg)) {
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
     }
-    r->granted[raft_place(r, msg->from)] = true;
-    r->granted_life[raft_place(r, msg->from)] = msg->incarnation;
+    r->granted[raft_slot(r, msg->from)] = true;
+    r->granted_incarnation[raft_slot(r, msg->from)] = msg->incarnation;
     if (!granted_by_majority(r))
         return;
     if (pre) {

@@ -9,25 +9,25 @@ void follow(struct raft *r, raft_id leader)
     if (r->role != RAFT_FOLLOWER)
         become_follower(r, r->term, leader);
     r->leader = leader;
-    if (r->loyal_until < r->now + r->config.election_min_ms)
-        r->loyal_until = r->now + r->config.election_min_ms;
+    if (r->promised_until < r->now + r->config.election_min_ms)
+        r->promised_until = r->now + r->config.election_min_ms;
     election_timer_reset(r);
 }
 
-/* The offset of the first entry in the message that the log does not hold; n: it holds all. 
- * Entries before the trail's base count as equal: they are committed, and so the same everywhere
- * (§5.4.3). */
+/* The offset of the first entry in the message that the log does not hold; n: it holds all.
+ * Entries before the base of the term index count as equal: they are committed, and so the same
+ * everywhere (§5.4.3). */
 static uint32_t first_new(const struct raft *r, const struct raft_msg *msg,
                           const struct raft_entry *entries)
 {
     raft_index prev = msg->append.prev;
     uint32_t i = 0;
-    if (prev < r->trail.base) {
-        raft_index forgotten = r->trail.base - prev - 1; /* the term of base itself is known */
+    if (prev < r->log.base) {
+        raft_index forgotten = r->log.base - prev - 1; /* the term of base itself is known */
         i = forgotten < msg->append.n ? (uint32_t)forgotten : msg->append.n;
     }
-    while (i < msg->append.n && prev + 1 + i <= r->trail.last &&
-           trail_term(&r->trail, prev + 1 + i) == entries[i].term)
+    while (i < msg->append.n && prev + 1 + i <= r->log.last &&
+           terms_at(&r->log, prev + 1 + i) == entries[i].term)
         i++;
     return i;
 }
@@ -35,7 +35,7 @@ static uint32_t first_new(const struct raft *r, const struct raft_msg *msg,
 /* The entry at `index` is committed here with another term than the leader's. */
 static bool differs(const struct raft *r, raft_index index, raft_term term)
 {
-    return index <= r->commit && index >= r->trail.base && trail_term(&r->trail, index) != term;
+    return index <= r->commit && index >= r->log.base && terms_at(&r->log, index) != term;
 }
 
 raft_index contradiction(const struct raft *r, const struct raft_msg *msg,
@@ -48,7 +48,7 @@ raft_index contradiction(const struct raft *r, const struct raft_msg *msg,
                        differs(r, msg->heartbeat.commit, msg->heartbeat.commit_term)
                    ? msg->heartbeat.commit
                    : 0;
-    raft_index settled = members_settled(r);
+    raft_index settled = members_known_commit(r);
     if (msg->type != RAFT_APPEND || msg->append.prev > settled)
         return 0;
     if (differs(r, msg->append.prev, msg->append.prev_term))
@@ -62,26 +62,26 @@ raft_index contradiction(const struct raft *r, const struct raft_msg *msg,
  * not after prev and not of a later term than the leader's there. */
 void append_refuse(struct raft *r, const struct raft_msg *msg)
 {
-    raft_index conflict = trail_find(&r->trail, msg->append.prev, msg->append.prev_term);
+    raft_index conflict = terms_find(&r->log, msg->append.prev, msg->append.prev_term);
     if (conflict > msg->append.prev)
-        conflict = msg->append.prev; /* the trail no longer knows the terms before its base */
+        conflict = msg->append.prev; /* the term index no longer knows the terms before its base */
     raft_emit(r, RAFT_TRACE_APPEND_REFUSED, msg->from, msg->append.prev, msg->append.prev_term,
               conflict);
     struct raft_msg *reply = raft_message(r, RAFT_APPEND_REPLY, msg->from);
     reply->append_reply.match = msg->append.prev;
     reply->append_reply.conflict = conflict;
-    reply->append_reply.conflict_term = trail_term(&r->trail, conflict);
+    reply->append_reply.conflict_term = terms_at(&r->log, conflict);
 }
 
 static bool prev_matches(const struct raft *r, const struct raft_msg *msg)
 {
     raft_index prev = msg->append.prev;
-    /* Committed entries match, compacted ones too.  Uncommitted entries whose term the trail has
-     * forgotten (after thousands of terms without a commit) cannot be compared, so they are not
+    /* Committed entries match, compacted ones too.  Uncommitted entries whose term the term index
+     * has forgotten (after thousands of terms without a commit) cannot be compared, so they are not
      * overwritten. */
-    if (prev < r->trail.base)
-        return r->trail.base <= r->commit;
-    return prev <= r->trail.last && trail_term(&r->trail, prev) == msg->append.prev_term;
+    if (prev < r->log.base)
+        return r->log.base <= r->commit;
+    return prev <= r->log.last && terms_at(&r->log, prev) == msg->append.prev_term;
 }
 
 /* Figure 2, 3 and 4: "If an existing entry conflicts with a new one, delete the existing entry
@@ -101,7 +101,7 @@ static void store(struct raft *r, const struct raft_msg *msg, const struct raft_
         uint32_t same = 1;
         while (i + same < n && entries[i + same].term == entries[i].term)
             same++;
-        raft_trail_append(r, entries[i].term, same);
+        raft_log_append(r, entries[i].term, same);
         i += same;
     }
 }
@@ -109,11 +109,11 @@ static void store(struct raft *r, const struct raft_msg *msg, const struct raft_
 /* If the entry here has the same term, then by Log Matching (§5.3: "if two entries in different
  * logs have the same index and term, then the logs are identical in all preceding entries")
  * everything up to it is what was committed. */
-static void commit_as_told(struct raft *r)
+static void commit_from_heartbeat(struct raft *r)
 {
-    if (r->told > r->commit && r->told <= r->trail.last &&
-        trail_term(&r->trail, r->told) == r->told_term)
-        raft_commit_to(r, r->told);
+    if (r->leader_commit > r->commit && r->leader_commit <= r->log.last &&
+        terms_at(&r->log, r->leader_commit) == r->leader_commit_term)
+        raft_commit_to(r, r->leader_commit);
 }
 
 void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_entry *entries)
@@ -128,7 +128,7 @@ void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_ent
     /* 5: "set commitIndex = min(leaderCommit, index of last new entry)": entries after it may still
      * be another leader's. */
     raft_commit_to(r, msg->append.commit < last_new ? msg->append.commit : last_new);
-    commit_as_told(r);
+    commit_from_heartbeat(r);
     struct raft_msg *reply = raft_message(r, RAFT_APPEND_REPLY, msg->from);
     reply->append_reply.ok = true;
     reply->append_reply.match = last_new;
@@ -140,10 +140,10 @@ void on_heartbeat(struct raft *r, const struct raft_msg *msg)
 {
     follow(r, msg->from);
     if (msg->heartbeat.commit > r->commit) {
-        r->told = msg->heartbeat.commit;
-        r->told_term = msg->heartbeat.commit_term;
+        r->leader_commit = msg->heartbeat.commit;
+        r->leader_commit_term = msg->heartbeat.commit_term;
     }
-    commit_as_told(r);
+    commit_from_heartbeat(r);
     struct raft_msg *reply = raft_message(r, RAFT_HEARTBEAT_REPLY, msg->from);
     reply->heartbeat_reply.round = msg->heartbeat.round;
     lease_promise(r, msg, reply);

@@ -4,16 +4,16 @@
 
 void heartbeat_all(struct raft *r)
 {
-    raft_term commit_term = trail_term(&r->trail, r->commit);
+    raft_term commit_term = terms_at(&r->log, r->commit);
     raft_msec confirmed = lease_confirmed(r, r->now);
-    for (uint32_t i = 0; i < r->n_places; i++) {
+    for (uint32_t i = 0; i < r->n_slots; i++) {
         if (i == r->self)
             continue;
-        struct raft_msg *msg = raft_message(r, RAFT_HEARTBEAT, r->place_id[i]);
+        struct raft_msg *msg = raft_message(r, RAFT_HEARTBEAT, r->slot_id[i]);
         msg->heartbeat.commit = commit_term > 0 ? r->commit : 0;
         msg->heartbeat.commit_term = commit_term;
         msg->heartbeat.round = r->round;
-        lease_ask(r, i, confirmed, msg);
+        lease_on_heartbeat_sent(r, i, confirmed, msg);
     }
 }
 
@@ -34,7 +34,7 @@ static raft_msec quorum_deadline(const struct raft *r)
     return (contact > r->quorum_since ? contact : r->quorum_since) + r->config.election_max_ms;
 }
 
-void lead_tick(struct raft *r)
+void leader_tick(struct raft *r)
 {
     /* "A leader in Raft steps down if an election timeout elapses without a successful round of
      * heartbeats to a majority of its cluster", thesis 6.2. */
@@ -44,21 +44,21 @@ void lead_tick(struct raft *r)
         return;
     }
     if (r->transfer_to != 0 && r->now >= r->transfer_deadline)
-        transfer_give_up(r);
+        transfer_abort(r);
     if (r->now < r->heartbeat_deadline)
         return;
     members_forget_departed(r);
-    for (uint32_t i = 0; i < r->n_places; i++)
-        progress_beat(&r->progress[i]);
+    for (uint32_t i = 0; i < r->n_slots; i++)
+        progress_on_heartbeat(&r->progress[i]);
     r->heartbeat_deadline = r->now + r->config.heartbeat_ms;
     r->round++; /* identifies the heartbeat that a reply echoes */
     heartbeat_all(r);
 }
 
-raft_msec lead_deadline(const struct raft *r)
+raft_msec leader_deadline(const struct raft *r)
 {
     raft_msec deadline = r->heartbeat_deadline;
-    if (r->config.check_quorum && !raft_alone(r) && quorum_deadline(r) < deadline)
+    if (r->config.check_quorum && !raft_is_only_voter(r) && quorum_deadline(r) < deadline)
         deadline = quorum_deadline(r);
     if (r->transfer_to != 0 && r->transfer_deadline < deadline)
         deadline = r->transfer_deadline;
@@ -69,20 +69,20 @@ raft_msec lead_deadline(const struct raft *r)
  * append without entries finds out whether anything was lost: the follower accepts it only if it
  * holds everything that was sent, so no batch is resent on a guess.  At most one per heartbeat
  * interval, however many read rounds are echoed. */
-static void nudge(struct raft *r, uint32_t place)
+static void retry_replication(struct raft *r, uint32_t slot)
 {
-    struct progress *p = &r->progress[place];
-    if (p->nudged)
+    struct progress *p = &r->progress[slot];
+    if (p->retried)
         return;
     if (p->state == PROGRESS_SNAPSHOT) {
-        p->nudged = true;
-        snapshot_offer(r, place);
+        p->retried = true;
+        snapshot_offer(r, slot);
     } else if (p->state == PROGRESS_PROBE && p->probe_sent) {
-        p->nudged = true;
-        replicate_probe_again(r, place);
+        p->retried = true;
+        replicate_probe_again(r, slot);
     } else if (p->late) {
-        p->nudged = true;
-        replicate_ask(r, place);
+        p->retried = true;
+        replicate_check_tail(r, slot);
     }
 }
 
@@ -92,13 +92,13 @@ void on_heartbeat_reply(struct raft *r, const struct raft_msg *msg)
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
     }
-    uint32_t place = raft_place(r, msg->from);
-    struct progress *p = replicate_heard(r, msg);
-    lease_answered(r, place, msg);
+    uint32_t slot = raft_slot(r, msg->from);
+    struct progress *p = replicate_note_reply(r, msg);
+    lease_on_reply(r, slot, msg);
     if (msg->heartbeat_reply.round > p->round) {
         p->round = msg->heartbeat_reply.round;
         read_release(r);
     }
-    nudge(r, place);
-    replicate_to(r, place);
+    retry_replication(r, slot);
+    replicate_to(r, slot);
 }

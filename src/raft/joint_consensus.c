@@ -71,22 +71,22 @@ static bool enter_joint(const struct raft_members *old, const struct raft_member
 }
 
 /* The data directory that a member's answers came from; 0: it has not answered yet. */
-static raft_incarnation life_of(const struct raft *r, raft_id id)
+static raft_incarnation incarnation_of(const struct raft *r, raft_id id)
 {
-    uint32_t i = members_find(&r->members, id), place = raft_place(r, id);
+    uint32_t i = members_find(&r->members, id), slot = raft_slot(r, id);
     if (i < r->members.n && r->members.at[i].incarnation != 0)
         return r->members.at[i].incarnation;
-    if (place == r->self)
+    if (slot == r->self)
         return r->config.incarnation;
-    return place < r->n_places ? r->progress[place].incarnation : 0;
+    return slot < r->n_slots ? r->progress[slot].incarnation : 0;
 }
 
-/* Fills in each member's life.  False: a voter has none yet. */
-static bool add_lives(const struct raft *r, struct raft_members *members)
+/* Fills in each member's incarnation.  False: a voter has none yet. */
+static bool add_incarnations(const struct raft *r, struct raft_members *members)
 {
     for (uint32_t i = 0; i < members->n; i++) {
         struct raft_member *member = &members->at[i];
-        member->incarnation = life_of(r, member->id);
+        member->incarnation = incarnation_of(r, member->id);
         if (member->incarnation == 0 && member->voter && r->config.incarnation != 0)
             return false;
     }
@@ -97,25 +97,25 @@ static bool add_lives(const struct raft *r, struct raft_members *members)
 
 static void append_members(struct raft *r, const struct raft_members *members)
 {
-    raft_index index = r->trail.last + 1;
+    raft_index index = r->log.last + 1;
     raft_save_entries(r, index, 0, 1);
     r->update->what |= RAFT_SAVE_MEMBERS;
     members_append(r, index, members);
-    raft_trail_append(r, r->term, 1);
+    raft_log_append(r, r->term, 1);
     r->quorum_since = r->now; /* new members have had no time to answer */
-    replicate_own(r);
+    replicate_to_self(r);
     replicate_to_all(r);
 }
 
 /* All first members have voted for this server, with empty logs, and their votes named their data
  * directories.  From this entry on only these directories count as the members. */
-void change_begin_cluster(struct raft *r)
+void change_bootstrap(struct raft *r)
 {
-    struct raft_members born = r->members;
-    born.bootstrapping = false;
-    for (uint32_t i = 0; i < born.n; i++)
-        born.at[i].incarnation = r->granted_life[i];
-    append_members(r, &born);
+    struct raft_members first = r->members;
+    first.bootstrapping = false;
+    for (uint32_t i = 0; i < first.n; i++)
+        first.at[i].incarnation = r->granted_incarnation[i];
+    append_members(r, &first);
 }
 
 /* One change at a time: two overlapping changes may have majorities that share no server.  And no
@@ -124,8 +124,8 @@ void change_begin_cluster(struct raft *r)
 static bool is_busy(const struct raft *r)
 {
     bool under_way = members_latest_index(r) > r->commit || r->members.joint;
-    bool own_commit = trail_term(&r->trail, r->commit) == r->term;
-    return under_way || !own_commit || r->trail.last + 1 > RAFT_NUMBER_MAX;
+    bool own_commit = terms_at(&r->log, r->commit) == r->term;
+    return under_way || !own_commit || r->log.last + 1 > RAFT_NUMBER_MAX;
 }
 
 enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
@@ -136,7 +136,7 @@ enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
     struct raft_members new = *wanted, next;
     if (new.joint || new.version < r->members.version || !members_are_valid(&new))
         return RAFT_INVALID;
-    if (is_busy(r) || !add_lives(r, &new))
+    if (is_busy(r) || !add_incarnations(r, &new))
         return RAFT_BUSY;
     if (!members_differ(&r->members, &new) || !enter_joint(&r->members, &new, &next))
         return RAFT_INVALID;
@@ -151,15 +151,15 @@ enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
 }
 
 /* "the leader steps down (returns to follower state) once it has committed the C_new log entry",
- * §6.  It tells the members that the entry is committed, and asks one of them to campaign at once,
- * so that they need not wait for an election timeout (thesis 3.10). */
+ * §6.  It notifies the members that the entry is committed, and asks one of them to campaign at
+ * once, so that they need not wait for an election timeout (thesis 3.10). */
 static void step_down_removed(struct raft *r)
 {
     heartbeat_all(r);
-    uint32_t heir = transfer_most_advanced(r);
-    if (r->transfer_to == 0 && heir < r->members.n) {
-        raft_message(r, RAFT_TIMEOUT_NOW, r->members.at[heir].id);
-        raft_emit(r, RAFT_TRACE_TRANSFER, r->members.at[heir].id, 2, 0, 0);
+    uint32_t successor = transfer_most_advanced(r);
+    if (r->transfer_to == 0 && successor < r->members.n) {
+        raft_message(r, RAFT_TIMEOUT_NOW, r->members.at[successor].id);
+        raft_emit(r, RAFT_TRACE_TRANSFER, r->members.at[successor].id, 2, 0, 0);
     }
     raft_emit(r, RAFT_TRACE_STEP_DOWN, RAFT_STEP_DOWN_REMOVED, r->term, 0, 0);
     become_follower(r, r->term, 0);
@@ -173,12 +173,12 @@ void change_advance(struct raft *r)
     if (members_latest_index(r) > r->commit)
         return;
     if (r->members.joint) {
-        if (r->trail.last + 1 > RAFT_NUMBER_MAX)
+        if (r->log.last + 1 > RAFT_NUMBER_MAX)
             return;
         struct raft_members new;
         leave_joint(&r->members, &new);
         append_members(r, &new);
-    } else if (!place_votes(r, r->self)) {
+    } else if (!slot_is_voter(r, r->self)) {
         step_down_removed(r);
     }
 }

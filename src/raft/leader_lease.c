@@ -1,10 +1,10 @@
 /* leader_lease.c - the promises of followers on which lease reads rely (thesis 6.4.1), and how
  * fresh the commit index is, on the leader and on followers.
  *
- * Every time here is when a question was sent, never when its answer arrived: an answer may have
- * waited in a socket while this process was paused.  A follower's promise begins when the
- * heartbeat arrives; the leader counts it from when the heartbeat was sent, so it always ends
- * first on the leader.
+ * Every time here is when a heartbeat or ping was sent, never when its reply arrived: a reply may
+ * have waited in a socket while this process was paused.  A follower's promise begins when the
+ * heartbeat arrives; the leader counts it from when the heartbeat was sent, so it always ends first
+ * on the leader.
  *
  * docs/internals/RAFT.md, "Leases", says why a lease of a majority is enough while configurations
  * change. */
@@ -28,34 +28,35 @@ raft_msec lease_confirmed(const struct raft *r, raft_msec now)
     return members_reached(r, answered);
 }
 
-void lease_ask(struct raft *r, uint32_t place, raft_msec confirmed, struct raft_msg *heartbeat)
+void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
+                             struct raft_msg *heartbeat)
 {
-    struct progress *p = &r->progress[place];
-    if (p->asked_round == 0) {
-        p->asked_round = r->round;
+    struct progress *p = &r->progress[slot];
+    if (p->timed_round == 0) {
+        p->timed_round = r->round;
         p->asked = r->now;
     }
-    raft_msec behind = confirmed < p->question_came ? p->question_came - confirmed : 0;
-    if (p->question == 0 || confirmed == 0 || behind > UINT32_MAX)
+    raft_msec behind = confirmed < p->ping_received ? p->ping_received - confirmed : 0;
+    if (p->ping == 0 || confirmed == 0 || behind > UINT32_MAX)
         return;
-    heartbeat->heartbeat.pong = p->question;
+    heartbeat->heartbeat.pong = p->ping;
     heartbeat->heartbeat.behind_ms = (uint32_t)behind;
 }
 
-void lease_answered(struct raft *r, uint32_t place, const struct raft_msg *reply)
+void lease_on_reply(struct raft *r, uint32_t slot, const struct raft_msg *reply)
 {
-    struct progress *p = &r->progress[place];
-    if (reply->heartbeat_reply.ping != 0 && reply->heartbeat_reply.ping != p->question) {
-        p->question = reply->heartbeat_reply.ping;
-        p->question_came = r->now;
+    struct progress *p = &r->progress[slot];
+    if (reply->heartbeat_reply.ping != 0 && reply->heartbeat_reply.ping != p->ping) {
+        p->ping = reply->heartbeat_reply.ping;
+        p->ping_received = r->now;
     }
-    if (p->asked_round == 0 || reply->heartbeat_reply.round < p->asked_round)
+    if (p->timed_round == 0 || reply->heartbeat_reply.round < p->timed_round)
         return;
     raft_msec promised = reply->heartbeat_reply.promise_ms;
-    p->asked_round = 0;
+    p->timed_round = 0;
     p->answered = p->asked;
-    if (promised > 0 && p->loyal_until < p->asked + without_margin(promised))
-        p->loyal_until = p->asked + without_margin(promised);
+    if (promised > 0 && p->promised_until < p->asked + without_margin(promised))
+        p->promised_until = p->asked + without_margin(promised);
 }
 
 /* There is no lease before the first commit of the term: until then the commit index may lag behind
@@ -64,36 +65,36 @@ void lease_answered(struct raft *r, uint32_t place, const struct raft_msg *reply
  * its lease before transferring leadership". */
 raft_msec raft_lease(const struct raft *r)
 {
-    if (r->role != RAFT_LEADER || !read_knows_commit(r) || r->handed_over)
+    if (r->role != RAFT_LEADER || !read_knows_commit(r) || r->sent_timeout_now)
         return 0;
     raft_msec until[RAFT_MEMBERS_MAX];
     for (uint32_t i = 0; i < r->members.n; i++)
-        until[i] = i == r->self ? UINT64_MAX : r->progress[i].loyal_until;
+        until[i] = i == r->self ? UINT64_MAX : r->progress[i].promised_until;
     return members_reached(r, until);
 }
 
 /* ---- a follower */
 
-static void take_answer(struct raft *r, const struct raft_msg *heartbeat)
+static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
 {
     raft_msec behind = heartbeat->heartbeat.behind_ms;
-    if (behind > r->question_asked || r->question_asked - behind < r->fresh)
+    if (behind > r->ping_sent || r->ping_sent - behind < r->fresh)
         return;
-    r->fresh = r->question_asked - behind;
+    r->fresh = r->ping_sent - behind;
     r->fresh_commit = heartbeat->heartbeat.commit;
 }
 
 /* Without the quorum check votes are never withheld, so nothing is promised. */
 void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft_msg *reply)
 {
-    uint64_t answers = heartbeat->heartbeat.pong;
-    if (answers == r->question)
-        take_answer(r, heartbeat);
-    if (answers == r->question || answers == 0) { /* else the newest question is still in flight */
-        r->question++;
-        r->question_asked = r->now;
+    uint64_t pong = heartbeat->heartbeat.pong;
+    if (pong == r->ping)
+        on_pong(r, heartbeat);
+    if (pong == r->ping || pong == 0) { /* else the newest ping is still in flight */
+        r->ping++;
+        r->ping_sent = r->now;
     }
-    reply->heartbeat_reply.ping = r->question;
+    reply->heartbeat_reply.ping = r->ping;
     reply->heartbeat_reply.promise_ms =
         r->config.check_quorum ? (uint32_t)r->config.election_min_ms : 0;
 }

@@ -1,4 +1,5 @@
-/* leader_transfer.c - handing leadership over: thesis 3.10. */
+/* leader_transfer.c - leadership transfer (thesis 3.10): the leader stops accepting proposals,
+ * brings the target up to date, and sends it TimeoutNow. */
 #include "raft_state.h"
 
 /* The voter with the longest matching log; among equals the one that answered last.  In a joint
@@ -23,10 +24,10 @@ void transfer_advance(struct raft *r)
 {
     if (r->transfer_to == 0 || r->transfer_sent)
         return;
-    if (r->progress[raft_place(r, r->transfer_to)].match < r->trail.last)
+    if (r->progress[raft_slot(r, r->transfer_to)].match < r->log.last)
         return;
     raft_message(r, RAFT_TIMEOUT_NOW, r->transfer_to);
-    r->transfer_sent = r->handed_over = true;
+    r->transfer_sent = r->sent_timeout_now = true;
     raft_emit(r, RAFT_TRACE_TRANSFER, r->transfer_to, 2, 0, 0);
 }
 
@@ -36,10 +37,10 @@ enum raft_status on_transfer(struct raft *r, raft_id to)
         return RAFT_NOT_LEADER;
     if (r->transfer_to != 0)
         return RAFT_BUSY;
-    uint32_t place = to == 0 ? transfer_most_advanced(r) : raft_place(r, to);
-    if (place >= r->members.n || place == r->self || !r->members.at[place].voter)
+    uint32_t slot = to == 0 ? transfer_most_advanced(r) : raft_slot(r, to);
+    if (slot >= r->members.n || slot == r->self || !r->members.at[slot].voter)
         return RAFT_INVALID;
-    r->transfer_to = r->members.at[place].id;
+    r->transfer_to = r->members.at[slot].id;
     r->transfer_sent = false;
     r->transfer_deadline = r->now + r->config.election_max_ms;
     raft_emit(r, RAFT_TRACE_TRANSFER, r->transfer_to, 1, 0, 0);
@@ -49,7 +50,7 @@ enum raft_status on_transfer(struct raft *r, raft_id to)
 
 /* "If leadership transfer does not complete after about an election timeout, the prior leader
  * aborts the transfer and resumes accepting client requests." */
-void transfer_give_up(struct raft *r)
+void transfer_abort(struct raft *r)
 {
     raft_emit(r, RAFT_TRACE_TRANSFER, r->transfer_to, 3, 0, 0);
     transfer_end(r);

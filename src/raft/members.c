@@ -1,5 +1,5 @@
 /* members.c - the configurations of §6: which one is in use, what a majority is under it, and the
- * place that each member has in the arrays of a leader or candidate.
+ * slot that each member has in the arrays of a leader or candidate.
  *
  * "a server always uses the latest configuration in its log, regardless of whether the entry is
  * committed", §6; when a conflict erases that entry, the server returns to the one before.
@@ -45,28 +45,28 @@ uint32_t members_find(const struct raft_members *m, raft_id id)
 
 /* ---- majorities */
 
-bool place_votes(const struct raft *r, uint32_t place)
+bool slot_is_voter(const struct raft *r, uint32_t slot)
 {
-    return place < r->members.n &&
-           (r->members.at[place].voter || (r->members.joint && r->members.at[place].old_voter));
+    return slot < r->members.n &&
+           (r->members.at[slot].voter || (r->members.joint && r->members.at[slot].old_voter));
 }
 
-bool raft_alone(const struct raft *r)
+bool raft_is_only_voter(const struct raft *r)
 {
     for (uint32_t i = 0; i < r->members.n; i++) {
-        if (i != r->self && place_votes(r, i))
+        if (i != r->self && slot_is_voter(r, i))
             return false;
     }
-    return place_votes(r, r->self);
+    return slot_is_voter(r, r->self);
 }
 
-/* Any entry in the log shows that the cluster is born, here or elsewhere. */
-bool members_unborn(const struct raft *r)
+/* Any entry in the log shows that the bootstrap is complete, here or elsewhere. */
+bool members_bootstrapping(const struct raft *r)
 {
-    return r->members.bootstrapping && r->trail.last == r->trail.base;
+    return r->members.bootstrapping && r->log.last == r->log.base;
 }
 
-bool members_know_other_life(const struct raft *r, raft_id id, raft_incarnation incarnation)
+bool members_have_other_incarnation(const struct raft *r, raft_id id, raft_incarnation incarnation)
 {
     uint32_t i = members_find(&r->members, id);
     return i < r->members.n && r->members.at[i].incarnation != 0 &&
@@ -75,7 +75,7 @@ bool members_know_other_life(const struct raft *r, raft_id id, raft_incarnation 
 
 bool members_leaving(const struct raft *r)
 {
-    if (r->n_configs < 2 || place_votes(r, r->self))
+    if (r->n_configs < 2 || slot_is_voter(r, r->self))
         return false;
     const struct raft_members *before = &r->configs[r->n_configs - 2].members;
     uint32_t i = members_find(before, r->config.self);
@@ -97,7 +97,7 @@ uint64_t members_reached(const struct raft *r, const uint64_t *values)
     }
     /* With a mere majority, one of its servers could lose its disk and then elect another first
      * leader together with the servers that had not voted. */
-    if (members_unborn(r))
+    if (members_bootstrapping(r))
         return quorum_of_all(new, n_new);
     uint64_t reached = quorum_reached(new, n_new);
     if (n_old == 0)
@@ -106,75 +106,75 @@ uint64_t members_reached(const struct raft *r, const uint64_t *values)
     return reached_old < reached ? reached_old : reached;
 }
 
-/* ---- places */
+/* ---- slots */
 
-uint32_t raft_place(const struct raft *r, raft_id id)
+uint32_t raft_slot(const struct raft *r, raft_id id)
 {
     uint32_t i = 0;
-    while (i < r->n_places && r->place_id[i] != id)
+    while (i < r->n_slots && r->slot_id[i] != id)
         i++;
     return i;
 }
 
-static void add_place(struct raft *r, raft_id id)
+static void add_slot(struct raft *r, raft_id id)
 {
-    uint32_t place = r->n_places++;
-    r->place_id[place] = id;
-    r->granted[place] = false;
-    r->left[place].index = 0;
-    r->left[place].until = 0;
-    progress_init(&r->progress[place], r->trail.last + 1);
+    uint32_t slot = r->n_slots++;
+    r->slot_id[slot] = id;
+    r->granted[slot] = false;
+    r->left[slot].index = 0;
+    r->left[slot].until = 0;
+    progress_init(&r->progress[slot], r->log.last + 1);
     if (id == r->config.self)
-        r->self = place;
+        r->self = slot;
 }
 
 static void add_members(struct raft *r)
 {
-    r->n_places = 0;
+    r->n_slots = 0;
     for (uint32_t i = 0; i < r->members.n; i++)
-        add_place(r, r->members.at[i].id);
+        add_slot(r, r->members.at[i].id);
     if (members_find(&r->members, r->config.self) == r->members.n)
-        add_place(r, r->config.self);
+        add_slot(r, r->config.self);
 }
 
 /* A server that was removed by the configuration at `index`. */
 static void add_departed(struct raft *r, raft_id id, raft_index index)
 {
-    if (r->n_places == PLACES_MAX)
+    if (r->n_slots == SLOTS_MAX)
         return;
-    add_place(r, id);
-    r->left[r->n_places - 1].index = index;
+    add_slot(r, id);
+    r->left[r->n_slots - 1].index = index;
 }
 
-/* Assigns places for the configuration in use.  Members keep their progress, new ones are probed,
- * and members that leave while this server leads keep a place for a while. */
-static void arrange(struct raft *r)
+/* Assigns slots for the configuration in use.  Members keep their progress, new ones are probed,
+ * and members that leave while this server leads keep a slot for a while. */
+static void assign_slots(struct raft *r)
 {
-    struct progress progress[PLACES_MAX];
-    raft_id id[PLACES_MAX];
-    bool granted[PLACES_MAX];
-    struct departed left[PLACES_MAX];
-    uint32_t n = r->n_places, self = r->self;
+    struct progress progress[SLOTS_MAX];
+    raft_id id[SLOTS_MAX];
+    bool granted[SLOTS_MAX];
+    struct departed left[SLOTS_MAX];
+    uint32_t n = r->n_slots, self = r->self;
     memcpy(progress, r->progress, n * sizeof progress[0]);
-    memcpy(id, r->place_id, n * sizeof id[0]);
+    memcpy(id, r->slot_id, n * sizeof id[0]);
     memcpy(granted, r->granted, n * sizeof granted[0]);
     memcpy(left, r->left, n * sizeof left[0]);
 
     add_members(r);
     for (uint32_t i = 0; i < n; i++) {
-        uint32_t place = raft_place(r, id[i]);
-        if (place == r->n_places && i != self && r->role == RAFT_LEADER)
+        uint32_t slot = raft_slot(r, id[i]);
+        if (slot == r->n_slots && i != self && r->role == RAFT_LEADER)
             add_departed(r, id[i], left[i].index > 0 ? left[i].index : r->members_index);
-        if (place == r->n_places)
+        if (slot == r->n_slots)
             continue;
-        r->progress[place] = progress[i];
-        r->granted[place] = granted[i];
-        if (place >= r->members.n)
-            r->left[place].until = left[i].until;
+        r->progress[slot] = progress[i];
+        r->granted[slot] = granted[i];
+        if (slot >= r->members.n)
+            r->left[slot].until = left[i].until;
     }
 }
 
-void members_lead(struct raft *r)
+void members_become_leader(struct raft *r)
 {
     add_members(r);
     if (r->n_configs < 2)
@@ -183,26 +183,26 @@ void members_lead(struct raft *r)
      * get it. */
     const struct raft_members *before = &r->configs[r->n_configs - 2].members;
     for (uint32_t i = 0; i < before->n; i++) {
-        if (raft_place(r, before->at[i].id) == r->n_places)
+        if (raft_slot(r, before->at[i].id) == r->n_slots)
             add_departed(r, before->at[i].id, r->members_index);
     }
 }
 
-static bool has_departed(const struct raft *r, uint32_t place)
+static bool has_departed(const struct raft *r, uint32_t slot)
 {
-    return place >= r->members.n && place != r->self;
+    return slot >= r->members.n && slot != r->self;
 }
 
-static void remove_place(struct raft *r, uint32_t place)
+static void remove_slot(struct raft *r, uint32_t slot)
 {
-    r->n_places--;
-    for (uint32_t i = place; i < r->n_places; i++) {
-        r->place_id[i] = r->place_id[i + 1];
+    r->n_slots--;
+    for (uint32_t i = slot; i < r->n_slots; i++) {
+        r->slot_id[i] = r->slot_id[i + 1];
         r->granted[i] = r->granted[i + 1];
         r->left[i] = r->left[i + 1];
         r->progress[i] = r->progress[i + 1];
     }
-    if (r->self > place)
+    if (r->self > slot)
         r->self--;
 }
 
@@ -210,14 +210,14 @@ static void remove_place(struct raft *r, uint32_t place)
  * had time to see that the entry is committed; its answers do not count. */
 void members_forget_departed(struct raft *r)
 {
-    for (uint32_t i = r->n_places; i-- > r->members.n;) {
+    for (uint32_t i = r->n_slots; i-- > r->members.n;) {
         struct departed *left = &r->left[i];
         if (!has_departed(r, i) || left->index > r->commit)
             continue;
         if (left->until == 0)
             left->until = r->now + DEPARTED_TIMEOUTS * r->config.election_max_ms;
         else if (r->now >= left->until)
-            remove_place(r, i);
+            remove_slot(r, i);
     }
 }
 
@@ -233,7 +233,7 @@ static void use_latest(struct raft *r)
     const struct raft_config_at *config = latest(r);
     r->members = config->members;
     r->members_index = config->index;
-    arrange(r);
+    assign_slots(r);
     if (r->update == NULL)
         return; /* at the beginning */
     uint32_t voters = 0;
@@ -250,7 +250,7 @@ raft_index members_latest_index(const struct raft *r)
 
 /* Everything up to here is committed: up to the commit index, and up to the oldest configuration
  * that is kept, since others follow it. */
-raft_index members_settled(const struct raft *r)
+raft_index members_known_commit(const struct raft *r)
 {
     return r->configs[0].index > r->commit ? r->configs[0].index : r->commit;
 }
@@ -323,7 +323,7 @@ void members_install(struct raft *r, raft_index last, const struct raft_members 
         old++;
     struct raft_config_at base = { .index = last, .members = *members };
     n = r->n_configs - old;
-    if (old == 0) {  /* only possible with a full history: the oldest makes room */
+    if (old == 0) {  /* only possible with a full history: the oldest is dropped */
         ASSERT(n > 0);
         old = 1;
         n--;

@@ -1,4 +1,4 @@
-/* names.c - names for logs and traces. */
+/* names.c - the names of roles, messages and trace events, as logs and test scripts show them. */
 #include <holdfast/raft.h>
 
 const char *raft_role_name(enum raft_role role)
@@ -65,7 +65,7 @@ const char *raft_trace_name(uint32_t what)
     case RAFT_TRACE_TRANSFER:
         return "transfer";
     case RAFT_TRACE_TERMS_DROPPED:
-        return "trail-forgot";
+        return "terms-dropped";
     case RAFT_TRACE_MEMBERS:
         return "members";
     case RAFT_TRACE_SNAPSHOT:

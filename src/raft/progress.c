@@ -1,16 +1,17 @@
-/* progress.c - the bookkeeping of one member; decides nothing and sends nothing. */
+/* progress.c - updates a member's match index, next index and in-flight window.  replication.c
+ * decides what to send. */
 #include "progress.h"
 
 #include <holdfast/panic.h>
 
-static void flight_clear(struct progress *p)
+static void inflight_clear(struct progress *p)
 {
-    p->flight_head = p->flight_n = 0;
+    p->inflight_head = p->inflight_n = 0;
 }
 
 void progress_init(struct progress *p, raft_index next)
 {
-    *p = (struct progress){ .next = next, .beat_next = next };
+    *p = (struct progress){ .next = next, .heartbeat_next = next };
 }
 
 void progress_become_probe(struct progress *p)
@@ -19,7 +20,7 @@ void progress_become_probe(struct progress *p)
     p->state = PROGRESS_PROBE;
     p->probe_sent = p->probe_empty = p->late = false;
     p->next = p->match + 1;
-    flight_clear(p);
+    inflight_clear(p);
 }
 
 void progress_become_replicate(struct progress *p)
@@ -27,9 +28,9 @@ void progress_become_replicate(struct progress *p)
     p->state = PROGRESS_REPLICATE;
     p->probe_sent = p->late = false;
     p->next = p->match + 1;
-    p->beat_match = p->match;
-    p->beat_next = p->next;
-    flight_clear(p);
+    p->heartbeat_match = p->match;
+    p->heartbeat_next = p->next;
+    inflight_clear(p);
 }
 
 void progress_become_snapshot(struct progress *p)
@@ -37,38 +38,38 @@ void progress_become_snapshot(struct progress *p)
     p->state = PROGRESS_SNAPSHOT;
     p->probe_sent = p->probe_empty = p->late = false;
     p->next = p->match + 1;
-    flight_clear(p);
+    inflight_clear(p);
 }
 
 void progress_sent(struct progress *p, raft_index last)
 {
-    ASSERT(p->state == PROGRESS_REPLICATE && p->flight_n < RAFT_WINDOW_MAX);
+    ASSERT(p->state == PROGRESS_REPLICATE && p->inflight_n < RAFT_WINDOW_MAX);
     ASSERT(last >= p->next);
-    p->flight[(p->flight_head + p->flight_n) % RAFT_WINDOW_MAX] = last;
-    p->flight_n++;
+    p->inflight[(p->inflight_head + p->inflight_n) % RAFT_WINDOW_MAX] = last;
+    p->inflight_n++;
     p->next = last + 1;
 }
 
-void progress_cut(struct progress *p, raft_index last)
+void progress_sent_partly(struct progress *p, raft_index last)
 {
     if (last < p->match)
         last = p->match;
     if (p->state != PROGRESS_REPLICATE || last >= p->next - 1)
         return; /* a probe does not move next; acknowledged entries need not be sent */
     bool shortened = false;
-    while (p->flight_n > 0 &&
-           p->flight[(p->flight_head + p->flight_n - 1) % RAFT_WINDOW_MAX] > last) {
-        p->flight_n--;
+    while (p->inflight_n > 0 &&
+           p->inflight[(p->inflight_head + p->inflight_n - 1) % RAFT_WINDOW_MAX] > last) {
+        p->inflight_n--;
         shortened = true;
     }
     p->next = last + 1;
-    if (p->beat_next > p->next)
-        p->beat_next = p->next;
-    bool ends_there = p->flight_n > 0 &&
-                      p->flight[(p->flight_head + p->flight_n - 1) % RAFT_WINDOW_MAX] == last;
+    if (p->heartbeat_next > p->next)
+        p->heartbeat_next = p->next;
+    bool ends_there = p->inflight_n > 0 &&
+                      p->inflight[(p->inflight_head + p->inflight_n - 1) % RAFT_WINDOW_MAX] == last;
     if (shortened && last > p->match && !ends_there) {
-        p->flight[(p->flight_head + p->flight_n) % RAFT_WINDOW_MAX] = last;
-        p->flight_n++;
+        p->inflight[(p->inflight_head + p->inflight_n) % RAFT_WINDOW_MAX] = last;
+        p->inflight_n++;
     }
 }
 
@@ -82,19 +83,19 @@ bool progress_matched(struct progress *p, raft_index match)
         p->next = match + 1;
     /* An acknowledgement covers everything before it, and may end inside an append that the
      * driver has split: that one stays in flight until its end is acknowledged. */
-    while (p->flight_n > 0 && p->flight[p->flight_head] <= match) {
-        p->flight_head = (p->flight_head + 1) % RAFT_WINDOW_MAX;
-        p->flight_n--;
+    while (p->inflight_n > 0 && p->inflight[p->inflight_head] <= match) {
+        p->inflight_head = (p->inflight_head + 1) % RAFT_WINDOW_MAX;
+        p->inflight_n--;
     }
     return true;
 }
 
-void progress_beat(struct progress *p)
+void progress_on_heartbeat(struct progress *p)
 {
-    p->late = p->state == PROGRESS_REPLICATE && p->match == p->beat_match &&
-              p->match + 1 < p->beat_next;
-    p->nudged = false;
+    p->late = p->state == PROGRESS_REPLICATE && p->match == p->heartbeat_match &&
+              p->match + 1 < p->heartbeat_next;
+    p->retried = false;
     p->resent = false; /* a resent append may be lost, too */
-    p->beat_match = p->match;
-    p->beat_next = p->next;
+    p->heartbeat_match = p->match;
+    p->heartbeat_next = p->next;
 }

@@ -1,4 +1,5 @@
-/* quorum.c - majorities.  A leaf: it knows nothing of members, terms or logs. */
+/* quorum.c - computes the highest value that a majority has reached.  It knows nothing of members,
+ * terms or logs. */
 #include "quorum.h"
 
 #include <holdfast/panic.h>

@@ -7,7 +7,7 @@
 
 /* The most messages of one step: appends and a heartbeat to every server, one more append to the
  * server that answered, a reply or the message to itself, a transfer. */
-_Static_assert((APPENDS_PER_STEP + 1) * (PLACES_MAX - 1) + APPENDS_PER_STEP + 2 <= RAFT_OUTBOX_MAX,
+_Static_assert((APPENDS_PER_STEP + 1) * (SLOTS_MAX - 1) + APPENDS_PER_STEP + 2 <= RAFT_OUTBOX_MAX,
                "the outbox holds a full step");
 
 size_t raft_size(void)
@@ -34,9 +34,9 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
     r->config = *config;
     r->now = now;
     r->random = config->seed ^ (config->self * UINT64_C(0x9e3779b97f4a7c15));
-    bool forgot = trail_init(&r->trail, boot->base_index, boot->base_term, boot->last_index,
+    bool forgot = terms_init(&r->log, boot->base_index, boot->base_term, boot->last_index,
                              boot->runs, boot->n_runs);
-    ASSERT(boot->term >= trail_last_term(&r->trail) && boot->term <= RAFT_NUMBER_MAX);
+    ASSERT(boot->term >= terms_last(&r->log) && boot->term <= RAFT_NUMBER_MAX);
     ASSERT(boot->vote == 0 || boot->term > 0);
     ASSERT(boot->last_index <= RAFT_NUMBER_MAX && boot->commit <= boot->last_index);
     /* Compacted entries must be in the state (§7), or entries would be missing between the two. */
@@ -45,16 +45,16 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
     r->vote = boot->vote;
     r->commit = boot->commit;
     if (forgot)
-        raft_emit(r, RAFT_TRACE_TERMS_DROPPED, r->trail.base, 0, 0, 0);
+        raft_emit(r, RAFT_TRACE_TERMS_DROPPED, r->log.base, 0, 0, 0);
     r->role = RAFT_FOLLOWER;
     members_init(r, boot);
-    r->question = (config->seed ^ (config->seed >> 31)) | 1; /* unlike those before the restart */
-    r->question_asked = now;
+    r->ping = (config->seed ^ (config->seed >> 31)) | 1; /* unlike those before the restart */
+    r->ping_sent = now;
     raft_msec promised = config->election_min_ms;
     if (promised < boot->promised_ms)
         promised = boot->promised_ms;
     if (boot->term > 0)
-        r->loyal_until = now + promised;
+        r->promised_until = now + promised;
     election_timer_reset(r);
 }
 
@@ -82,10 +82,10 @@ struct raft_msg *raft_message(struct raft *r, enum raft_msg_type type, raft_id t
 void raft_save_entries(struct raft *r, raft_index first, uint32_t skip, uint32_t n)
 {
     ASSERT(!(r->update->what & RAFT_SAVE_ENTRIES));
-    ASSERT(n > 0 && first > r->commit && first <= r->trail.last + 1);
-    if (first <= r->trail.last) {
-        raft_emit(r, RAFT_TRACE_TRUNCATE, first, r->trail.last, r->term, 0);
-        trail_truncate(&r->trail, first);
+    ASSERT(n > 0 && first > r->commit && first <= r->log.last + 1);
+    if (first <= r->log.last) {
+        raft_emit(r, RAFT_TRACE_TRUNCATE, first, r->log.last, r->term, 0);
+        terms_truncate(&r->log, first);
         members_truncate(r, first);
     }
     r->update->what |= RAFT_SAVE_ENTRIES;
@@ -94,11 +94,11 @@ void raft_save_entries(struct raft *r, raft_index first, uint32_t skip, uint32_t
     r->update->save.n = n;
 }
 
-void raft_trail_append(struct raft *r, raft_term term, uint64_t count)
+void raft_log_append(struct raft *r, raft_term term, uint64_t count)
 {
-    if (!trail_append(&r->trail, term, count))
+    if (!terms_append(&r->log, term, count))
         return;
-    raft_emit(r, RAFT_TRACE_TERMS_DROPPED, r->trail.base, 0, 0, 0);
+    raft_emit(r, RAFT_TRACE_TERMS_DROPPED, r->log.base, 0, 0, 0);
     snapshot_if_needed_all(r);
 }
 
@@ -106,7 +106,7 @@ void raft_commit_to(struct raft *r, raft_index commit)
 {
     if (commit <= r->commit)
         return;
-    ASSERT(commit <= r->trail.last);
+    ASSERT(commit <= r->log.last);
     raft_emit(r, RAFT_TRACE_COMMIT, r->commit, commit, r->term, 0);
     r->commit = commit;
     members_committed(r);
@@ -128,7 +128,7 @@ static enum raft_status on_disk(struct raft *r, bool stalled)
 static enum raft_status on_tick(struct raft *r)
 {
     if (r->role == RAFT_LEADER)
-        lead_tick(r);
+        leader_tick(r);
     else
         election_tick(r);
     return RAFT_OK;
@@ -167,7 +167,7 @@ static enum raft_status dispatch(struct raft *r, const struct raft_event *event)
     return RAFT_INVALID;
 }
 
-/* What a message waits for, in the only place that decides it.
+/* What a message waits for, decided only here.
  *
  * A reply promises what this step, or any before it, has changed: it waits for the newest write. A
  * later write may have erased the acknowledged entries.  That is safe: the reply describes a past
@@ -209,7 +209,7 @@ static void issue_ticket(struct raft *r, struct raft_update *update)
 static raft_msec deadline(const struct raft *r)
 {
     if (r->role == RAFT_LEADER)
-        return lead_deadline(r);
+        return leader_deadline(r);
     return election_due(r) ? r->now : r->election_deadline;
 }
 
@@ -245,9 +245,9 @@ enum raft_status raft_step(struct raft *r, const struct raft_event *event,
         update->what |= RAFT_NEW_ROLE;
     issue_ticket(r, update);
     ASSERT(status == RAFT_OK || (update->what == 0 && update->n_msgs == 0 && update->n_reads == 0));
-    ASSERT(r->term >= term && r->commit >= commit && r->commit <= r->trail.last);
+    ASSERT(r->term >= term && r->commit >= commit && r->commit <= r->log.last);
     ASSERT((r->role == RAFT_LEADER) == (r->leader == r->config.self));
-    ASSERT(trail_last_term(&r->trail) <= r->term);
+    ASSERT(terms_last(&r->log) <= r->term);
 
     update->term = r->term;
     update->vote = r->vote;
@@ -271,7 +271,7 @@ uint32_t raft_progress(const struct raft *r, struct raft_progress *out)
             continue;
         out[i].match = p->match;
         if (i == r->self) {
-            out[i].next = r->trail.last + 1;
+            out[i].next = r->log.last + 1;
             out[i].last_contact = r->now;
         } else {
             out[i].probing = p->state == PROGRESS_PROBE;
@@ -285,15 +285,15 @@ uint32_t raft_progress(const struct raft *r, struct raft_progress *out)
 
 raft_index raft_last_index(const struct raft *r)
 {
-    return r->trail.last;
+    return r->log.last;
 }
 
 raft_index raft_first_index(const struct raft *r)
 {
-    return r->trail.base + 1;
+    return r->log.base + 1;
 }
 
 raft_term raft_term_at(const struct raft *r, raft_index index)
 {
-    return trail_term(&r->trail, index);
+    return terms_at(&r->log, index);
 }

@@ -20,7 +20,7 @@ static struct pending_read *read_at(struct raft *r, uint32_t i)
     return &r->reads[(r->reads_head + i) % RAFT_READS_MAX];
 }
 
-static void answer_oldest(struct raft *r, bool ok)
+static void finish_oldest(struct raft *r, bool ok)
 {
     const struct pending_read *read = read_at(r, 0);
     ASSERT(r->update->n_reads < RAFT_READS_MAX);
@@ -34,7 +34,7 @@ static void answer_oldest(struct raft *r, bool ok)
  * has done so": before, its commit index may be behind what an earlier leader has answered. */
 bool read_knows_commit(const struct raft *r)
 {
-    return trail_term(&r->trail, r->commit) == r->term;
+    return terms_at(&r->log, r->commit) == r->term;
 }
 
 void read_release(struct raft *r)
@@ -46,7 +46,7 @@ void read_release(struct raft *r)
         rounds[i] = i == r->self ? r->round : r->progress[i].round;
     uint64_t echoed = members_reached(r, rounds);
     while (r->n_reads > 0 && read_at(r, 0)->round != 0 && read_at(r, 0)->round <= echoed)
-        answer_oldest(r, true);
+        finish_oldest(r, true);
 }
 
 /* A new round: an echo of a heartbeat sent before the read arrived proves nothing. */
@@ -92,5 +92,5 @@ void read_on_commit(struct raft *r)
 void read_fail_all(struct raft *r)
 {
     while (r->n_reads > 0)
-        answer_oldest(r, false);
+        finish_oldest(r, false);
 }

@@ -84,7 +84,7 @@ static bool is_reply(const struct raft_msg *msg)
 /* A server sends itself only answers that must wait for its own disk.  Other senders may be
  * unknown: "servers process incoming RPC requests without consulting their current
  * configurations", thesis 4.1.  Otherwise no server could join. */
-static bool is_addressed_well(const struct raft *r, const struct raft_msg *msg)
+static bool has_valid_sender(const struct raft *r, const struct raft_msg *msg)
 {
     if (msg->to != r->config.self || msg->from == 0)
         return false;
@@ -97,19 +97,19 @@ static bool is_addressed_well(const struct raft *r, const struct raft_msg *msg)
 /* Answers count only from members, and only with the data directory that the log records for
  * them.  From a removed server a leader accepts answers about its log in this term, in order to
  * send it the rest; a higher term in them has no effect. */
-static bool is_strangers_reply(const struct raft *r, const struct raft_msg *msg)
+static bool is_non_member_reply(const struct raft *r, const struct raft_msg *msg)
 {
     if (!is_reply(msg))
         return false;
-    if (members_know_other_life(r, msg->from, msg->incarnation))
+    if (members_have_other_incarnation(r, msg->from, msg->incarnation))
         return true;
-    uint32_t place = raft_place(r, msg->from);
-    if (place < r->members.n || place == r->self)
+    uint32_t slot = raft_slot(r, msg->from);
+    if (slot < r->members.n || slot == r->self)
         return false;
-    return place == r->n_places || r->role != RAFT_LEADER || msg->term != r->term;
+    return slot == r->n_slots || r->role != RAFT_LEADER || msg->term != r->term;
 }
 
-/* Whether a correct peer can say this to a server in this state. */
+/* Whether a correct peer can send this to a server in this state. */
 static bool is_possible(const struct raft *r, const struct raft_msg *msg)
 {
     bool this_term = msg->term == r->term;
@@ -189,13 +189,13 @@ enum raft_status on_message(struct raft *r, const struct raft_msg *msg,
                             const struct raft_entry *entries)
 {
     if ((uint32_t)msg->type >= RAFT_MSG_TYPES || msg->term > RAFT_NUMBER_MAX ||
-        !is_addressed_well(r, msg) || !body_is_well_formed(msg, entries) ||
+        !has_valid_sender(r, msg) || !body_is_well_formed(msg, entries) ||
         !is_possible(r, msg))
         return RAFT_INVALID;
     if (contradicts(r, msg, entries))
         return RAFT_OK;
 
-    if (is_strangers_reply(r, msg)) {
+    if (is_non_member_reply(r, msg)) {
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return RAFT_OK;
     }

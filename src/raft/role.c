@@ -18,17 +18,17 @@ void election_timer_reset(struct raft *r)
 {
     const struct raft_config *c = &r->config;
     raft_msec spread = c->election_max_ms - c->election_min_ms + 1;
-    raft_msec least = r->now + c->election_min_ms;
-    if (least < r->loyal_until)
-        least = r->loyal_until;
-    r->election_deadline = least + random_next(r) % spread;
+    raft_msec earliest = r->now + c->election_min_ms;
+    if (earliest < r->promised_until)
+        earliest = r->promised_until;
+    r->election_deadline = earliest + random_next(r) % spread;
 }
 
 uint32_t granted_count(const struct raft *r)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < r->members.n; i++)
-        count += place_votes(r, i) && r->granted[i];
+        count += slot_is_voter(r, i) && r->granted[i];
     return count;
 }
 
@@ -46,7 +46,7 @@ static void set_role(struct raft *r, enum raft_role role, raft_id leader)
     r->role = role;
     r->leader = leader;
     if (changed)
-        raft_emit(r, RAFT_TRACE_ROLE, role, r->term, r->trail.last, granted_count(r));
+        raft_emit(r, RAFT_TRACE_ROLE, role, r->term, r->log.last, granted_count(r));
 }
 
 static void set_term(struct raft *r, raft_term term)
@@ -57,9 +57,9 @@ static void set_term(struct raft *r, raft_term term)
     r->vote = 0; /* a vote belongs to its term; within a term it is never taken back */
 }
 
-/* To follower, in this term or a higher one.  The election timer keeps running: only a message
- * from a leader or a granted vote resets it (Figure 2, Rules for Servers, Followers).  Otherwise a
- * candidate with a short log could keep all other servers from standing. */
+/* To follower, in this term or a higher one.  The election timer keeps running: only a message from
+ * a leader or a granted vote resets it (Figure 2, Rules for Servers, Followers).  Otherwise a
+ * candidate with a short log could keep all other servers from campaigning. */
 void become_follower(struct raft *r, raft_term term, raft_id leader)
 {
     bool led = r->role == RAFT_LEADER;
@@ -80,17 +80,17 @@ void become_follower(struct raft *r, raft_term term, raft_id leader)
  * follower", Figure 2, Rules for Servers, All Servers.
  *
  * A broken member must not use up the terms, after which no server could ever campaign again.  So a
- * term that is very far ahead counts only as far as a second member has got, too.  Without one it
- * is approached in leaps, one for each election timeout, and the message is ignored as if it were
- * lost (false). */
+ * term that is very far ahead is adopted only up to the term of a second member.  Without one it is
+ * approached in limited jumps, one for each election timeout, and the message is ignored as if it
+ * were lost (false). */
 bool follow_term(struct raft *r, const struct raft_msg *msg, raft_id leader)
 {
-    if (r->now >= r->leap_next) {
-        r->leap_next = r->now + r->config.election_min_ms;
-        r->leap_to = r->term + RAFT_TERM_LEAP_MAX;
+    if (r->now >= r->jump_reset_at) {
+        r->jump_reset_at = r->now + r->config.election_min_ms;
+        r->jump_limit = r->term + RAFT_TERM_JUMP_MAX;
     }
-    raft_term reach = r->leap_to;
-    if (msg->term > reach && raft_place(r, msg->from) < r->members.n) {
+    raft_term reach = r->jump_limit;
+    if (msg->term > reach && raft_slot(r, msg->from) < r->members.n) {
         raft_term both = msg->term < r->far_term ? msg->term : r->far_term;
         if (r->far_from != msg->from && both > reach)
             reach = both;
@@ -134,10 +134,10 @@ void become_leader(struct raft *r)
     ASSERT(r->role == RAFT_CANDIDATE && r->n_reads == 0 && r->transfer_to == 0);
     set_role(r, RAFT_LEADER, r->config.self);
     r->quorum_since = r->now;
-    r->handed_over = false;
-    members_lead(r);
-    if (members_unborn(r))
-        change_begin_cluster(r);
+    r->sent_timeout_now = false;
+    members_become_leader(r);
+    if (members_bootstrapping(r))
+        change_bootstrap(r);
     else
         append_noop(r);
     r->heartbeat_deadline = r->now + r->config.heartbeat_ms; /* the no-op is the first */

@@ -41,7 +41,7 @@ void changes_free(struct change_list *list)
 {
     drop_parts(list);
     free(list->parts);
-    free(list->room);
+    free(list->buf);
     *list = (struct change_list){ 0 };
 }
 
@@ -64,8 +64,8 @@ static struct change_position read_key(struct reader *reader)
 
 static void close_part(struct change_list *list, bool last)
 {
-    changes_write_key((struct change_position){ list->revision, list->n }, list->room);
-    struct writer writer = writer_of(list->room + CHANGES_KEY_SIZE, HEAD_SIZE - CHANGES_KEY_SIZE);
+    changes_write_key((struct change_position){ list->revision, list->n }, list->buf);
+    struct writer writer = writer_of(list->buf + CHANGES_KEY_SIZE, HEAD_SIZE - CHANGES_KEY_SIZE);
     ASSERT(list->revision - list->segment < UINT32_MAX / 2);
     write_u32(&writer, (uint32_t)(list->revision - list->segment) << 1 | (last ? PART_LAST : 0));
     write_u64(&writer, list->time_ms);
@@ -75,23 +75,23 @@ static void close_part(struct change_list *list, bool last)
         list->capacity = list->capacity > 0 ? 2 * list->capacity : 1;
         list->parts = memory_grow(list->parts, list->capacity, sizeof(struct blob *));
     }
-    list->parts[list->n++] = blob_copy(slice_of(list->room, list->size));
+    list->parts[list->n++] = blob_copy(slice_of(list->buf, list->size));
     list->size = 0;
 }
 
-/* Room for a change of this size, in a part of its own if the current one is full. */
-static struct writer make_room(struct change_list *list, size_t size)
+/* Reserves space for a change of this size, in a part of its own if the current one is full. */
+static struct writer reserve(struct change_list *list, size_t size)
 {
     if (list->size > 0 && list->size + size > CHANGES_PART_BYTES)
         close_part(list, false);
     if (list->size == 0)
         list->size = HEAD_SIZE;
     size_t needed = list->size + size;
-    if (needed > list->room_size) {
-        list->room_size = needed > CHANGES_PART_BYTES ? needed : CHANGES_PART_BYTES;
-        list->room = memory_grow(list->room, list->room_size, 1);
+    if (needed > list->buf_size) {
+        list->buf_size = needed > CHANGES_PART_BYTES ? needed : CHANGES_PART_BYTES;
+        list->buf = memory_grow(list->buf, list->buf_size, 1);
     }
-    struct writer writer = writer_of(list->room + list->size, size);
+    struct writer writer = writer_of(list->buf + list->size, size);
     list->size = needed;
     return writer;
 }
@@ -144,7 +144,7 @@ void changes_add(struct change_list *list, const struct kv_change *change)
     if (kept.old_omitted)
         kept.before.value.size = 0;
     list->old_bytes += kept.before.value.size;
-    struct writer writer = make_room(list, size_of(&kept));
+    struct writer writer = reserve(list, size_of(&kept));
     write_change(&writer, &kept);
 }
 

@@ -1,4 +1,4 @@
-/* checksum.c - the one place that knows which checksum it is. */
+/* checksum.c - the checksum of records, frames and snapshots: XXH3 with 64 bits. */
 #include <holdfast/panic.h>
 #include <holdfast/wire.h>
 

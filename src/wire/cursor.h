@@ -1,8 +1,8 @@
 /* cursor.h - little-endian numbers and bytes, read and written with a bound.
  *
- * A reader is sticky: after the first read past the end every read answers 0 and `bad` stays
- * set, so a decoder reads all its fields and looks once.  A writer's bound is the programmer's
- * promise, since sizes are computed before. */
+ * A reader is sticky: after the first read past the end every read returns 0 and `bad` stays set,
+ * so a decoder reads all its fields and checks once.  A writer asserts its bound, since sizes are
+ * computed before. */
 #ifndef HOLDFAST_WIRE_CURSOR_H
 #define HOLDFAST_WIRE_CURSOR_H
 

@@ -1,8 +1,8 @@
 /* log_record.c - log records: a fixed header, then the payload.
  *
- * The checksum is taken in two steps, header and then payload, each seeded with what came
- * before, since the checksum's own place lies between them.  The index is the first seed: a
- * record found under another index than its own does not match. */
+ * The checksum is taken in two steps, header and then payload, each seeded with what came before,
+ * since the checksum itself lies between them.  The index is the first seed: a record found under
+ * another index than its own does not match. */
 #include "cursor.h"
 
 #include <holdfast/wire.h>

@@ -1,10 +1,10 @@
 /* fuzz_raft.c - a few Raft cores whose events are all read from the input: ticks, delivered,
  * lost and repeated messages, finished disk writes, crashes, restarts and client requests.
  *
- * The driver and the invariants are the simulator's (tests/sim/core_world.c, core_check.c); only
+ * The driver and the invariants are the simulator's (tests/sim/core/core_driver.c, core_invariants.c); only
  * chance is replaced.  So core_run here is what the simulator calls a run. */
 #include "tests/fuzz/fuzz.h"
-#include "tests/sim/core.h"
+#include "tests/sim/core/core.h"
 
 enum {
     ELECTION_MIN_MS = 100,
@@ -129,7 +129,7 @@ static void client_request(struct core_world *w, uint32_t i, uint32_t what, uint
 static bool is_cut(const struct core_world *w, uint32_t packet)
 {
     const struct raft_msg *msg = &w->packets[packet].msg;
-    return ((away >> core_place(msg->from) | away >> core_place(msg->to)) & 1) != 0;
+    return ((away >> core_slot(msg->from) | away >> core_slot(msg->to)) & 1) != 0;
 }
 
 /* All messages that are there, in order, and all disks. */
@@ -197,7 +197,7 @@ void core_run(uint64_t seed, uint64_t *coverage)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    uint64_t coverage[SIM_MARKS_MAX] = { 0 };
+    uint64_t coverage[SIM_COUNTERS_MAX] = { 0 };
     struct sim_result result;
     choices = (struct fuzz_input){ data, size };
     sim_run(SIM_CORE, 1, getenv("FUZZ_TRACE") != NULL ? stderr : NULL, coverage, &result);

@@ -1,4 +1,5 @@
-/* history.c - gathers operations, gives names numbers, splits into components. */
+/* history.c - collects operations, interns keys and values, and splits the history into independent
+ * components. */
 #include "tests/linear/history.h"
 
 #include <holdfast/blob.h>
@@ -102,9 +103,9 @@ uint32_t linear_size(const struct linear_history *history)
 
 void linear_add(struct linear_history *history, const struct linear_op *op)
 {
-    if (history->n == history->room) {
-        history->room = history->room == 0 ? 64 : 2 * history->room;
-        history->ops = memory_grow(history->ops, history->room, sizeof *history->ops);
+    if (history->n == history->capacity) {
+        history->capacity = history->capacity == 0 ? 64 : 2 * history->capacity;
+        history->ops = memory_grow(history->ops, history->capacity, sizeof *history->ops);
     }
     struct operation *mine = &history->ops[history->n++];
     *mine = (struct operation){ .process = op->process, .call = op->call, .end = op->end,
@@ -119,7 +120,7 @@ void linear_add(struct linear_history *history, const struct linear_op *op)
         mine->steps[i] = (struct step){ .kind = from->kind, .condition = from->condition,
                                         .key = names_number(&history->keys, from->key),
                                         .expected = from->expected, .found = from->found,
-                                        .found_told = from->found_told, .by = from->by,
+                                        .found_known = from->found_known, .by = from->by,
                                         .value = value_of(history, from->value),
                                         .revision = from->revision, .version = from->version };
     }
@@ -135,7 +136,7 @@ static bool only_reads(const struct operation *op)
     return true;
 }
 
-/* Tells nothing and changes nothing. */
+/* Reveals nothing and changes nothing. */
 static bool is_idle(const struct operation *op)
 {
     return op->n == 0 || op->outcome == LINEAR_FAILED ||
@@ -160,12 +161,12 @@ static int by_call(const void *a, const void *b)
 static void component_fill(const struct linear_history *history, uint32_t *parent, uint32_t which,
                            struct component *c)
 {
-    uint32_t *place = memory_new_array(history->keys.n, sizeof *place);
+    uint32_t *slot = memory_new_array(history->keys.n, sizeof *slot);
     c->ops = memory_new_array(history->n, sizeof *c->ops);
     c->keys = memory_new_array(history->keys.n, sizeof *c->keys);
     for (uint32_t key = 0; key < history->keys.n; key++)
         if (root(parent, key) == which) {
-            place[key] = c->n_keys;
+            slot[key] = c->n_keys;
             c->keys[c->n_keys++] = key;
         }
     for (uint32_t i = 0; i < history->n; i++) {
@@ -173,11 +174,11 @@ static void component_fill(const struct linear_history *history, uint32_t *paren
         if (is_idle(op) || root(parent, op->steps[0].key) != which)
             continue;
         for (uint32_t k = 0; k < op->n; k++)
-            op->steps[k].place = place[op->steps[k].key];
+            op->steps[k].slot = slot[op->steps[k].key];
         c->ops[c->n++] = op;
     }
     qsort(c->ops, c->n, sizeof *c->ops, by_call);
-    free(place);
+    free(slot);
 }
 
 enum linear_verdict linear_check(const struct linear_history *history, FILE *report)
@@ -194,14 +195,14 @@ enum linear_verdict linear_check(const struct linear_history *history, FILE *rep
         if (root(parent, key) != key)
             continue;
         struct component c = { 0 };
-        struct search_answer answer;
+        struct search_result result;
         component_fill(history, parent, key, &c);
-        search(&c, UINT64_MAX, NULL, &answer);
-        if (answer.verdict != LINEAR_GOOD)
-            verdict = answer.verdict;
-        if (answer.verdict == LINEAR_BAD && report != NULL)
+        search(&c, UINT64_MAX, NULL, &result);
+        if (result.verdict != LINEAR_GOOD)
+            verdict = result.verdict;
+        if (result.verdict == LINEAR_BAD && report != NULL)
             report_bad(history, &c, report);
-        free(answer.order);
+        free(result.order);
         free(c.ops);
         free(c.keys);
     }

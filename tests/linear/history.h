@@ -6,8 +6,8 @@
 
 #include <stddef.h>
 
-/* The value of a key that is not there; an integer, which stands beside it, so that sums need no names; texts are
- * numbered from TEXTS on. */
+/* The value of a key that is not there; an integer, stored next to it, so that sums need no names;
+ * texts are numbered from TEXTS on. */
 enum { ABSENT = 0, INTEGER = 1, TEXTS = 2 };
 
 struct value {
@@ -18,11 +18,11 @@ struct value {
 struct step {
     enum linear_kind kind;
     enum linear_condition condition;
-    uint32_t key, place; /* number of the key; its place in its component */
+    uint32_t key, slot; /* number of the key; its slot in its component */
     struct value value;
     int64_t by;
     uint64_t expected, revision, version;
-    bool found, found_told;
+    bool found, found_known;
 };
 
 struct operation {
@@ -44,7 +44,7 @@ struct names {
 
 struct linear_history {
     struct operation *ops;
-    uint32_t n, room;
+    uint32_t n, capacity;
     struct names keys, values;
 };
 
@@ -53,7 +53,7 @@ struct component {
     const struct operation **ops; /* by time of call */
     uint32_t n;
     uint32_t n_keys;
-    uint32_t *keys; /* place -> key */
+    uint32_t *keys; /* slot -> key */
 };
 
 /* As text; NULL: absent.  Lives until the next call. */
@@ -66,7 +66,7 @@ static inline bool step_reads(const struct step *step)
 }
 
 /* ---- search.c */
-struct search_answer {
+struct search_result {
     enum linear_verdict verdict;
     uint32_t *order;   /* bad: the longest order found, then what could not follow; owned */
     uint32_t n_order;
@@ -74,14 +74,14 @@ struct search_answer {
 /* Only operations called before `horizon` take part, and what had not returned by then is open;
  * where `skip` is not NULL, skip[i] leaves operation i out. */
 void search(const struct component *component, uint64_t horizon, const bool *skip,
-            struct search_answer *answer);
+            struct search_result *result);
 
 /* ---- report.c */
 void report_bad(const struct linear_history *history, const struct component *component, FILE *out);
 
 /* ---- apply: the model, in search.c, used by the report too */
 struct key_state {
-    uint64_t revision; /* 0: absent; LINEAR_NOT_TOLD: nobody told */
+    uint64_t revision; /* 0: absent; LINEAR_NOT_KNOWN: not reported */
     uint64_t version;
     int64_t integer; /* of `value` */
     uint32_t value;

@@ -14,7 +14,7 @@ enum { MESSAGE_SIZE = 256 };
 
 /* ---- reading */
 
-static bool complain(char *message, const char *what)
+static bool reject_line(char *message, const char *what)
 {
     snprintf(message, MESSAGE_SIZE, "%s", what);
     return false;
@@ -42,7 +42,7 @@ static bool read_kind(const cJSON *object, struct linear_step *step, char *messa
 {
     const char *op = text_of(object, "op");
     if (op == NULL)
-        return complain(message, "no \"op\"");
+        return reject_line(message, "no \"op\"");
     if (strcmp(op, "get") == 0)
         step->kind = LINEAR_GET;
     else if (strcmp(op, "set") == 0 || strcmp(op, "cas") == 0)
@@ -54,40 +54,40 @@ static bool read_kind(const cJSON *object, struct linear_step *step, char *messa
     else if (strcmp(op, "compare") == 0)
         step->kind = LINEAR_COMPARE;
     else
-        return complain(message, "\"op\" is none of get, set, delete, cas, add, compare, batch, txn");
+        return reject_line(message, "\"op\" is none of get, set, delete, cas, add, compare, batch, txn");
     if (strcmp(op, "cas") == 0 && cJSON_GetObjectItemCaseSensitive(object, "expected") == NULL)
-        return complain(message, "a cas needs \"expected\", a revision (0: the key does not exist)");
+        return reject_line(message, "a cas needs \"expected\", a revision (0: the key does not exist)");
     return true;
 }
 
 static bool read_step(const cJSON *object, struct linear_step *step, char *message)
 {
-    *step = (struct linear_step){ .revision = LINEAR_NOT_TOLD };
+    *step = (struct linear_step){ .revision = LINEAR_NOT_KNOWN };
     if (!read_kind(object, step, message))
         return false;
     step->key = text_of(object, "key");
     if (step->key == NULL)
-        return complain(message, "no \"key\"");
+        return reject_line(message, "no \"key\"");
     step->value = text_of(object, "value");
     if (step->kind == LINEAR_SET && step->value == NULL)
-        return complain(message, "a set needs a \"value\"");
+        return reject_line(message, "a set needs a \"value\"");
     const char *by = text_of(object, "by"); /* 64 bits do not fit into a JSON number */
     if (step->kind == LINEAR_ADD && by == NULL)
-        return complain(message, "an add needs \"by\", an integer as text");
+        return reject_line(message, "an add needs \"by\", an integer as text");
     step->by = by != NULL ? strtoll(by, NULL, 10) : 0;
     uint64_t expected;
-    if (!number_of(object, "expected", LINEAR_NOT_TOLD, &expected) ||
-        !number_of(object, "revision", LINEAR_NOT_TOLD, &step->revision) ||
-        !number_of(object, "version", LINEAR_NOT_TOLD, &step->version))
-        return complain(message, "\"expected\", \"revision\" and \"version\" are whole numbers");
-    if (expected != LINEAR_NOT_TOLD) {
+    if (!number_of(object, "expected", LINEAR_NOT_KNOWN, &expected) ||
+        !number_of(object, "revision", LINEAR_NOT_KNOWN, &step->revision) ||
+        !number_of(object, "version", LINEAR_NOT_KNOWN, &step->version))
+        return reject_line(message, "\"expected\", \"revision\" and \"version\" are whole numbers");
+    if (expected != LINEAR_NOT_KNOWN) {
         step->condition = LINEAR_IF_REVISION;
         step->expected = expected;
     } else if (cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(object, "if_exists"))) {
         step->condition = LINEAR_IF_EXISTS;
     }
     const cJSON *found = cJSON_GetObjectItemCaseSensitive(object, "found");
-    step->found_told = cJSON_IsBool(found);
+    step->found_known = cJSON_IsBool(found);
     step->found = cJSON_IsTrue(found);
     return true;
 }
@@ -101,25 +101,25 @@ static bool read_outcome(const cJSON *object, struct linear_op *op, char *messag
             op->outcome = (enum linear_outcome)i;
             return true;
         }
-    return complain(message, "\"outcome\" is none of ok, failed, condition, unknown");
+    return reject_line(message, "\"outcome\" is none of ok, failed, condition, unknown");
 }
 
 static bool read_times(const cJSON *object, struct linear_op *op, char *message)
 {
     uint64_t failed_step;
     if (!number_of(object, "process", 0, &op->process) ||
-        !number_of(object, "call", LINEAR_NOT_TOLD, &op->call) ||
-        !number_of(object, "return", LINEAR_NOT_TOLD, &op->end) ||
+        !number_of(object, "call", LINEAR_NOT_KNOWN, &op->call) ||
+        !number_of(object, "return", LINEAR_NOT_KNOWN, &op->end) ||
         !number_of(object, "failed_op", 0, &failed_step) ||
-        !number_of(object, "failed_revision", LINEAR_NOT_TOLD, &op->failed_revision))
-        return complain(message, "times, process and failed_* are whole numbers");
+        !number_of(object, "failed_revision", LINEAR_NOT_KNOWN, &op->failed_revision))
+        return reject_line(message, "times, process and failed_* are whole numbers");
     op->failed_step = (uint32_t)failed_step;
-    if (op->call == LINEAR_NOT_TOLD)
-        return complain(message, "no \"call\" time");
-    if (op->outcome != LINEAR_UNKNOWN && (op->end == LINEAR_NOT_TOLD || op->end < op->call))
-        return complain(message, "\"return\" is missing or before \"call\"");
+    if (op->call == LINEAR_NOT_KNOWN)
+        return reject_line(message, "no \"call\" time");
+    if (op->outcome != LINEAR_UNKNOWN && (op->end == LINEAR_NOT_KNOWN || op->end < op->call))
+        return reject_line(message, "\"return\" is missing or before \"call\"");
     if (op->outcome == LINEAR_CONDITION && failed_step >= op->n)
-        return complain(message, "\"failed_op\" names no operation of the batch");
+        return reject_line(message, "\"failed_op\" names no operation of the batch");
     return true;
 }
 
@@ -153,7 +153,7 @@ static bool read_txn(const cJSON *object, struct linear_op *op, char *message)
     op->otherwise = cJSON_IsFalse(cJSON_GetObjectItemCaseSensitive(object, "succeeded"));
     for (uint32_t i = 0; i < op->n; i++)
         if ((op->steps[i].kind == LINEAR_COMPARE) != (i < op->n_if))
-            return complain(message, "\"if\" holds comparisons, and only that does");
+            return reject_line(message, "\"if\" holds comparisons, and only that does");
     return true;
 }
 
@@ -167,7 +167,7 @@ static bool read_op(struct linear_history *history, const cJSON *object, char *m
         good = read_txn(object, &op, message);
     } else if (name != NULL && strcmp(name, "batch") == 0) {
         good = (cJSON_IsArray(batch) && cJSON_GetArraySize(batch) > 0) ||
-               complain(message, "a batch needs \"ops\", an array");
+               reject_line(message, "a batch needs \"ops\", an array");
         good = good && read_steps(batch, &op, message);
     } else {
         op.steps = memory_new(sizeof *op.steps);
@@ -184,7 +184,7 @@ static bool read_line(struct linear_history *history, const char *line, char *me
 {
     cJSON *object = cJSON_Parse(line);
     bool good = cJSON_IsObject(object) ? read_op(history, object, message)
-                                       : complain(message, "not a JSON object");
+                                       : reject_line(message, "not a JSON object");
     cJSON_Delete(object);
     return good;
 }
@@ -192,10 +192,10 @@ static bool read_line(struct linear_history *history, const char *line, char *me
 bool linear_read(struct linear_history *history, FILE *in, char *message)
 {
     char *line = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
     uint64_t number = 0;
     bool good = true;
-    while (good && getline(&line, &room, in) > 0) {
+    while (good && getline(&line, &capacity, in) > 0) {
         char why[MESSAGE_SIZE - 40] = "";
         char full[MESSAGE_SIZE] = "";
         number++;

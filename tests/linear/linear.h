@@ -1,16 +1,16 @@
 /* linear.h - is a history of client operations linearizable?
  *
  * The algorithm is Wing and Gong's, as Lowe improved it ("Testing for linearizability", 2016):
- * search for an order of the operations that respects real time and that a single copy of the
- * data could have answered, and remember every (set of operations placed, state) that has been
- * tried.  Linearizability is compositional, so each key is searched alone; a batch over several
- * keys joins them into one component.
+ * search for an order of the operations that respects real time and that a single copy of the data
+ * could have answered, and remember every (set of operations placed, state) that has been tried.
+ * Linearizability is compositional, so each key is searched alone; a batch over several keys joins
+ * them into one component.
  *
  * Revisions are the store's: each change of any key has a higher one than the change before.  Where
- * answers tell them, they say in which order writes took effect, which makes the search short.
+ * results report them, they show in which order writes took effect, which makes the search short.
  *
- * The state of a key is its value, its revision and its version (how often it was set since it
- * was created).  A revision that no answer told is unknown and agrees with any; versions are
+ * The state of a key is its value, its revision and its version (how often it was set since it was
+ * created).  A revision that no result reported is unknown and agrees with any; versions are
  * computed, so a write that is applied twice is seen even though it wrote the same value. */
 #ifndef TESTS_LINEAR_LINEAR_H
 #define TESTS_LINEAR_LINEAR_H
@@ -40,22 +40,22 @@ enum linear_outcome {
     LINEAR_UNKNOWN,   /* may have been applied at any time since the call, or never */
 };
 
-#define LINEAR_NOT_TOLD UINT64_MAX
+#define LINEAR_NOT_KNOWN UINT64_MAX
 
 /* One operation on one key. */
 struct linear_step {
     enum linear_kind kind;
     const char *key;
-    const char *value;     /* set: what is written; get: what was read, NULL: absent; add: the sum, NULL: not told;
+    const char *value;     /* set: what is written; get: what was read, NULL: absent; add: the sum, NULL: not reported;
                               compare: what it must be, NULL: anything */
     int64_t by;            /* add */
     enum linear_condition condition;
     uint64_t expected;
     bool found;            /* delete, OK: the key was there; compare: it must be there, or must not */
-    bool found_told;
+    bool found_known;
     uint64_t revision;     /* set and get, OK: the key's after it, delete: the store's;
-                              or LINEAR_NOT_TOLD */
-    uint64_t version;      /* the same; compare: what it must be; or LINEAR_NOT_TOLD */
+                              or LINEAR_NOT_KNOWN */
+    uint64_t version;      /* the same; compare: what it must be; or LINEAR_NOT_KNOWN */
 };
 
 /* One or more steps, all or nothing, in order.  Of a transaction the first `n_if` are comparisons, and the last `n_else`
@@ -65,7 +65,7 @@ struct linear_op {
     uint64_t call, end;    /* any clock that all share; end means nothing if unknown */
     enum linear_outcome outcome;
     uint32_t failed_step;
-    uint64_t failed_revision; /* condition: the key's then; 0: absent; or LINEAR_NOT_TOLD */
+    uint64_t failed_revision; /* condition: the key's then; 0: absent; or LINEAR_NOT_KNOWN */
     uint32_t n, n_if, n_else;
     bool otherwise;        /* OK: a comparison did not hold */
     struct linear_step *steps;

@@ -10,10 +10,10 @@
 
 static enum linear_verdict verdict_of(const struct component *c, uint64_t horizon, const bool *skip)
 {
-    struct search_answer answer;
-    search(c, horizon, skip, &answer);
-    free(answer.order);
-    return answer.verdict;
+    struct search_result result;
+    search(c, horizon, skip, &result);
+    free(result.order);
+    return result.verdict;
 }
 
 static int by_number(const void *a, const void *b)
@@ -52,7 +52,7 @@ static bool changes_something(const struct operation *op)
     return false;
 }
 
-static void print_step(const struct linear_history *history, const struct step *step, bool told,
+static void print_step(const struct linear_history *history, const struct step *step, bool reported,
                        FILE *out)
 {
     static const char *const kinds[] = { "get", "set", "delete", "add", "if" };
@@ -65,9 +65,9 @@ static void print_step(const struct linear_history *history, const struct step *
     if (step->kind == LINEAR_COMPARE) {
         if (value != NULL)
             fprintf(out, " is %s", value);
-        if (step->found_told)
+        if (step->found_known)
             fprintf(out, step->found ? " exists" : " is absent");
-        if (step->version != LINEAR_NOT_TOLD)
+        if (step->version != LINEAR_NOT_KNOWN)
             fprintf(out, " has version %" PRIu64, step->version);
         return;
     }
@@ -75,22 +75,22 @@ static void print_step(const struct linear_history *history, const struct step *
         fprintf(out, " if revision %" PRIu64, step->expected);
     if (step->condition == LINEAR_IF_EXISTS)
         fprintf(out, " if it exists");
-    if (!told)
+    if (!reported)
         return;
     if (step->kind == LINEAR_GET || step->kind == LINEAR_ADD)
         fprintf(out, " -> %s", value != NULL ? value : "absent");
-    if (step->kind == LINEAR_DELETE && step->found_told)
+    if (step->kind == LINEAR_DELETE && step->found_known)
         fprintf(out, " -> %s", step->found ? "was there" : "was absent");
-    if (step->kind != LINEAR_DELETE && value != NULL && step->revision != LINEAR_NOT_TOLD)
+    if (step->kind != LINEAR_DELETE && value != NULL && step->revision != LINEAR_NOT_KNOWN)
         fprintf(out, " revision %" PRIu64, step->revision);
-    if (step->kind != LINEAR_DELETE && value != NULL && step->version != LINEAR_NOT_TOLD)
+    if (step->kind != LINEAR_DELETE && value != NULL && step->version != LINEAR_NOT_KNOWN)
         fprintf(out, " version %" PRIu64, step->version);
 }
 
 static void print_op(const struct linear_history *history, const struct operation *op,
                      uint64_t horizon, FILE *out)
 {
-    bool told = op->outcome == LINEAR_OK && op->end <= horizon;
+    bool reported = op->outcome == LINEAR_OK && op->end <= horizon;
     fprintf(out, "  %8" PRIu64 " ..", op->call);
     if (op->end <= horizon)
         fprintf(out, " %8" PRIu64, op->end);
@@ -102,13 +102,13 @@ static void print_op(const struct linear_history *history, const struct operatio
             fputs(" then", out);
         if (op->n_else > 0 && i == op->n - op->n_else)
             fputs(" else", out);
-        print_step(history, &op->steps[i], told, out);
+        print_step(history, &op->steps[i], reported, out);
     }
-    if (told && op->otherwise)
+    if (reported && op->otherwise)
         fputs(" -> did `else`", out);
     if (op->outcome == LINEAR_CONDITION)
         fprintf(out, " -> condition failed at step %u", op->failed_step);
-    if (op->outcome == LINEAR_CONDITION && op->failed_revision != LINEAR_NOT_TOLD)
+    if (op->outcome == LINEAR_CONDITION && op->failed_revision != LINEAR_NOT_KNOWN)
         fprintf(out, ", revision was %" PRIu64, op->failed_revision);
     if (op->outcome == LINEAR_UNKNOWN)
         fprintf(out, " -> unknown");
@@ -121,7 +121,7 @@ static void print_state(const struct linear_history *history, const struct compo
     for (uint32_t i = 0; i < c->n_keys; i++) {
         const char *value = history_value(history, (struct value){ state[i].integer, state[i].value });
         fprintf(out, "  %s is %s", history->keys.text[c->keys[i]], value != NULL ? value : "absent");
-        if (value != NULL && state[i].revision != LINEAR_NOT_TOLD)
+        if (value != NULL && state[i].revision != LINEAR_NOT_KNOWN)
             fprintf(out, ", revision %" PRIu64, state[i].revision);
         if (value != NULL)
             fprintf(out, ", version %" PRIu64, state[i].version);
@@ -132,12 +132,12 @@ static void print_state(const struct linear_history *history, const struct compo
 static void print_order(const struct linear_history *history, const struct component *c,
                         uint64_t horizon, const bool *skip, FILE *out)
 {
-    struct search_answer answer;
+    struct search_result result;
     struct key_state *state = memory_new_array(c->n_keys, sizeof *state);
-    search(c, horizon, skip, &answer);
+    search(c, horizon, skip, &result);
     fprintf(out, "an order that gets furthest:\n");
-    for (uint32_t i = 0; i + 1 < answer.n_order; i++) {
-        const struct operation *op = c->ops[answer.order[i]];
+    for (uint32_t i = 0; i + 1 < result.n_order; i++) {
+        const struct operation *op = c->ops[result.order[i]];
         struct key_state *undo = memory_new_array(op->n, sizeof *undo);
         linear_apply(op, op->outcome == LINEAR_UNKNOWN || op->end > horizon, state, undo);
         free(undo);
@@ -146,8 +146,8 @@ static void print_order(const struct linear_history *history, const struct compo
     fprintf(out, "after which\n");
     print_state(history, c, state, out);
     fprintf(out, "and this, which returned next, fits nowhere:\n");
-    print_op(history, c->ops[answer.order[answer.n_order - 1]], horizon, out);
-    free(answer.order);
+    print_op(history, c->ops[result.order[result.n_order - 1]], horizon, out);
+    free(result.order);
     free(state);
 }
 

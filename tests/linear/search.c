@@ -20,26 +20,26 @@ static bool condition_may_hold(const struct step *step, const struct key_state *
     if (step->expected == 0)
         return key->value == ABSENT;
     return key->value != ABSENT &&
-           (key->revision == step->expected || key->revision == LINEAR_NOT_TOLD);
+           (key->revision == step->expected || key->revision == LINEAR_NOT_KNOWN);
 }
 
 static bool condition_may_fail(const struct operation *op, const struct step *step,
                                const struct key_state *key)
 {
     uint64_t now = key->value == ABSENT ? 0 : key->revision;
-    if (op->failed_revision != LINEAR_NOT_TOLD && now != LINEAR_NOT_TOLD &&
+    if (op->failed_revision != LINEAR_NOT_KNOWN && now != LINEAR_NOT_KNOWN &&
         now != op->failed_revision)
         return false;
-    if ((op->failed_revision == 0) != (now == 0) && op->failed_revision != LINEAR_NOT_TOLD)
+    if ((op->failed_revision == 0) != (now == 0) && op->failed_revision != LINEAR_NOT_KNOWN)
         return false;
     if (step->condition == LINEAR_IF_EXISTS)
         return now == 0;
     return step->condition == LINEAR_IF_REVISION && (now != step->expected);
 }
 
-static bool agrees(uint64_t told, uint64_t known)
+static bool agrees(uint64_t reported, uint64_t known)
 {
-    return told == LINEAR_NOT_TOLD || known == LINEAR_NOT_TOLD || told == known;
+    return reported == LINEAR_NOT_KNOWN || known == LINEAR_NOT_KNOWN || reported == known;
 }
 
 static bool is_value(const struct step *step, const struct key_state *key)
@@ -57,19 +57,19 @@ static bool apply_get(const struct step *step, bool open, struct key_state *key)
         return true;
     if (!agrees(step->revision, key->revision) || !agrees(step->version, key->version))
         return false;
-    if (key->revision == LINEAR_NOT_TOLD)
-        key->revision = step->revision; /* now it has been told */
+    if (key->revision == LINEAR_NOT_KNOWN)
+        key->revision = step->revision; /* now it is known */
     return true;
 }
 
 static bool apply_set(const struct step *step, struct value value, bool open, struct key_state *key)
 {
     uint64_t version = key->value == ABSENT ? 1 : key->version + 1;
-    uint64_t revision = open ? LINEAR_NOT_TOLD : step->revision;
+    uint64_t revision = open ? LINEAR_NOT_KNOWN : step->revision;
     if (!open && !agrees(step->version, version))
         return false;
     /* Revisions rise with every change of the store. */
-    if (key->value != ABSENT && revision != LINEAR_NOT_TOLD && key->revision != LINEAR_NOT_TOLD &&
+    if (key->value != ABSENT && revision != LINEAR_NOT_KNOWN && key->revision != LINEAR_NOT_KNOWN &&
         revision < key->revision)
         return false;
     *key = (struct key_state){ .revision = revision, .version = version, .value = value.what, .integer = value.integer };
@@ -90,8 +90,8 @@ static bool apply_add(const struct step *step, bool open, struct key_state *key)
 static bool comparison_holds(const struct step *step, const struct key_state *key)
 {
     bool exists = key->value != ABSENT;
-    return (step->value.what == ABSENT || is_value(step, key)) && (!step->found_told || step->found == exists) &&
-           (step->version == LINEAR_NOT_TOLD || step->version == (exists ? key->version : 0));
+    return (step->value.what == ABSENT || is_value(step, key)) && (!step->found_known || step->found == exists) &&
+           (step->version == LINEAR_NOT_KNOWN || step->version == (exists ? key->version : 0));
 }
 
 static bool apply_step(const struct step *step, bool open, struct key_state *key)
@@ -104,17 +104,17 @@ static bool apply_step(const struct step *step, bool open, struct key_state *key
         return apply_set(step, step->value, open, key);
     if (step->kind == LINEAR_ADD)
         return apply_add(step, open, key);
-    if (!open && step->found_told && step->found != (key->value != ABSENT))
+    if (!open && step->found_known && step->found != (key->value != ABSENT))
         return false;
     *key = (struct key_state){ 0 };
     return true;
 }
 
 /* The comparisons of a transaction: does it go on with `else`? */
-static bool goes_otherwise(const struct operation *op, const struct key_state *state)
+static bool takes_else_branch(const struct operation *op, const struct key_state *state)
 {
     for (uint32_t i = 0; i < op->n_if; i++)
-        if (!comparison_holds(&op->steps[i], &state[op->steps[i].place]))
+        if (!comparison_holds(&op->steps[i], &state[op->steps[i].slot]))
             return true;
     return false;
 }
@@ -127,13 +127,13 @@ bool linear_apply(const struct operation *op, bool open, struct key_state *state
     uint32_t done = 0;
     bool fits = true;
     bool condition = op->outcome == LINEAR_CONDITION && !open;
-    bool otherwise = goes_otherwise(op, state);
+    bool otherwise = takes_else_branch(op, state);
     if (op->outcome == LINEAR_OK && !open && otherwise != op->otherwise)
         return false;
     while (done < op->n && fits) {
         bool is_else = done >= op->n - op->n_else;
         const struct step *step = &op->steps[done];
-        struct key_state *key = &state[step->place];
+        struct key_state *key = &state[step->slot];
         undo[done++] = *key;
         if (done <= op->n_if || is_else != otherwise)
             continue;
@@ -141,13 +141,13 @@ bool linear_apply(const struct operation *op, bool open, struct key_state *state
             fits = condition_may_fail(op, step, key);
             break;
         }
-        /* of a batch that fails later, the answers before are not told */
+        /* of a batch that fails later, the answers before are not reported */
         fits = apply_step(step, open || condition, key);
     }
     if (fits && !condition)
         return true;
     for (uint32_t i = done; i-- > 0;)
-        state[op->steps[i].place] = undo[i];
+        state[op->steps[i].slot] = undo[i];
     return fits;
 }
 
@@ -155,7 +155,7 @@ bool linear_apply(const struct operation *op, bool open, struct key_state *state
 
 struct memo {
     unsigned char *bytes;
-    size_t size_each, n, room;
+    size_t size_each, n, capacity;
     uint32_t *table;
     size_t table_size; /* a power of two */
 };
@@ -198,9 +198,9 @@ static bool memo_add(struct memo *memo, const unsigned char *bytes)
         if (memcmp(memo->bytes + (slot - 1) * memo->size_each, bytes, memo->size_each) == 0)
             return false;
     }
-    if (memo->n == memo->room) {
-        memo->room = memo->room == 0 ? 256 : 2 * memo->room;
-        memo->bytes = memory_grow(memo->bytes, memo->room, memo->size_each);
+    if (memo->n == memo->capacity) {
+        memo->capacity = memo->capacity == 0 ? 256 : 2 * memo->capacity;
+        memo->bytes = memory_grow(memo->bytes, memo->capacity, memo->size_each);
     }
     memcpy(memo->bytes + memo->n * memo->size_each, bytes, memo->size_each);
     memo->table[at & (memo->table_size - 1)] = (uint32_t)++memo->n;
@@ -228,9 +228,9 @@ struct rank {
     uint32_t op;
 };
 
-struct ranks { /* operations that tell a revision, by revision */
+struct ranks { /* operations that report a revision, by revision */
     struct rank *at;
-    uint32_t n, room;
+    uint32_t n, capacity;
     uint32_t first; /* that is not placed yet, or one before it */
 };
 
@@ -246,7 +246,7 @@ struct run {
     size_t n_undo;
     unsigned char *probe; /* the bits of what is placed, then the state */
     struct ranks *ranks;
-    bool *wanted;         /* by place of key */
+    bool *wanted;         /* by slot */
     size_t bits;
     struct memo memo;
     uint32_t *best;
@@ -310,11 +310,11 @@ static bool is_placed(const struct run *run, uint32_t op)
     return run->probe[op / 8] >> (op % 8) & 1;
 }
 
-/* The revision that a step tells of its key, or the store's that a deletion tells. */
+/* The revision that a step reports for its key, or for a delete the store's. */
 static uint64_t revision_of(const struct operation *op, const struct step *step)
 {
     bool absent = step->kind == LINEAR_GET && step->value.what == ABSENT;
-    return op->outcome == LINEAR_OK && !absent && step->kind != LINEAR_COMPARE ? step->revision : LINEAR_NOT_TOLD;
+    return op->outcome == LINEAR_OK && !absent && step->kind != LINEAR_COMPARE ? step->revision : LINEAR_NOT_KNOWN;
 }
 
 static int by_revision(const void *a, const void *b)
@@ -327,14 +327,14 @@ static int by_revision(const void *a, const void *b)
 
 static void rank_add(struct ranks *ranks, uint64_t revision, uint32_t op)
 {
-    if (ranks->n == ranks->room) {
-        ranks->room = ranks->room == 0 ? 16 : 2 * ranks->room;
-        ranks->at = memory_grow(ranks->at, ranks->room, sizeof *ranks->at);
+    if (ranks->n == ranks->capacity) {
+        ranks->capacity = ranks->capacity == 0 ? 16 : 2 * ranks->capacity;
+        ranks->at = memory_grow(ranks->at, ranks->capacity, sizeof *ranks->at);
     }
     ranks->at[ranks->n++] = (struct rank){ revision, op };
 }
 
-/* ranks[0]: writes of any key; ranks[1 + place]: what tells a revision of that key. */
+/* ranks[0]: writes of any key; ranks[1 + slot]: operations that report a revision of that key. */
 static void rank_all(struct run *run, const bool *skip)
 {
     const struct component *c = run->c;
@@ -345,9 +345,9 @@ static void rank_all(struct run *run, const bool *skip)
         for (uint32_t k = 0; k < c->ops[i]->n; k++) {
             const struct step *step = &c->ops[i]->steps[k];
             uint64_t revision = revision_of(c->ops[i], step);
-            if (revision == LINEAR_NOT_TOLD)
+            if (revision == LINEAR_NOT_KNOWN)
                 continue;
-            rank_add(&run->ranks[1 + step->place], revision, i);
+            rank_add(&run->ranks[1 + step->slot], revision, i);
             if (!step_reads(step))
                 rank_add(&run->ranks[0], revision, i);
         }
@@ -357,7 +357,7 @@ static void rank_all(struct run *run, const bool *skip)
             qsort(run->ranks[i].at, run->ranks[i].n, sizeof *run->ranks[i].at, by_revision);
 }
 
-static bool is_least(const struct run *run, struct ranks *ranks, uint64_t revision,
+static bool is_minimal(const struct run *run, struct ranks *ranks, uint64_t revision,
                      const struct operation *op)
 {
     while (ranks->first < ranks->n && is_placed(run, ranks->at[ranks->first].op))
@@ -372,10 +372,10 @@ static bool in_rank(struct run *run, const struct operation *op)
 {
     for (uint32_t k = 0; k < op->n && !is_open(run, op); k++) {
         uint64_t revision = revision_of(op, &op->steps[k]);
-        if (revision == LINEAR_NOT_TOLD)
+        if (revision == LINEAR_NOT_KNOWN)
             continue;
-        if (!is_least(run, &run->ranks[1 + op->steps[k].place], revision, op) ||
-            (!step_reads(&op->steps[k]) && !is_least(run, &run->ranks[0], revision, op)))
+        if (!is_minimal(run, &run->ranks[1 + op->steps[k].slot], revision, op) ||
+            (!step_reads(&op->steps[k]) && !is_minimal(run, &run->ranks[0], revision, op)))
             return false;
     }
     return true;
@@ -385,7 +385,7 @@ static void ranks_rewind(struct run *run, const struct operation *op)
 {
     run->ranks[0].first = 0;
     for (uint32_t k = 0; k < op->n; k++)
-        run->ranks[1 + op->steps[k].place].first = 0;
+        run->ranks[1 + op->steps[k].slot].first = 0;
 }
 
 static void take_out(struct event *event)
@@ -420,13 +420,13 @@ static void remember_best(struct run *run, uint32_t stuck)
 static bool same_state(struct run *run, const struct operation *op)
 {
     for (uint32_t i = 0; i < op->n; i++)
-        if (memcmp(&state_of(run)[op->steps[i].place], &run->undo[run->n_undo + i],
+        if (memcmp(&state_of(run)[op->steps[i].slot], &run->undo[run->n_undo + i],
                    sizeof(struct key_state)) != 0)
             return false;
     return true;
 }
 
-static bool place(struct run *run, struct event *call)
+static bool slot(struct run *run, struct event *call)
 {
     const struct operation *op = run->c->ops[call->op];
     if (!in_rank(run, op))
@@ -439,7 +439,7 @@ static bool place(struct run *run, struct event *call)
         run->probe[call->op / 8] &= (unsigned char)~bit;
         if (op->outcome != LINEAR_CONDITION || is_open(run, op))
             for (uint32_t i = op->n; i-- > 0;)
-                state_of(run)[op->steps[i].place] = run->undo[run->n_undo + i];
+                state_of(run)[op->steps[i].slot] = run->undo[run->n_undo + i];
         return false;
     }
     bool sure = !is_open(run, op) && same_state(run, op);
@@ -459,7 +459,7 @@ static struct event *take_back(struct run *run)
     run->n_undo = placed->undo;
     if (op->outcome != LINEAR_CONDITION || is_open(run, op))
         for (uint32_t i = op->n; i-- > 0;)
-            state_of(run)[op->steps[i].place] = run->undo[run->n_undo + i];
+            state_of(run)[op->steps[i].slot] = run->undo[run->n_undo + i];
     run->probe[call->op / 8] &= (unsigned char)~(1u << (call->op % 8));
     ranks_rewind(run, op);
     if (call->partner != NULL)
@@ -478,10 +478,10 @@ static struct event *first_return(struct run *run)
 }
 
 /* Tries the calls from `event` on, up to `end`; true if one could be placed. */
-static bool place_closed(struct run *run, struct event *event, const struct event *end)
+static bool try_completed(struct run *run, struct event *event, const struct event *end)
 {
     for (; event != NULL && event != end; event = event->next)
-        if (place(run, event))
+        if (slot(run, event))
             return true;
     return false;
 }
@@ -489,19 +489,19 @@ static bool place_closed(struct run *run, struct event *event, const struct even
 static bool touches_wanted(const struct run *run, const struct operation *op)
 {
     for (uint32_t i = 0; i < op->n; i++)
-        if (run->wanted[op->steps[i].place])
+        if (run->wanted[op->steps[i].slot])
             return true;
     return false;
 }
 
 static bool want(struct run *run, const struct operation *op)
 {
-    bool news = false;
+    bool grew = false;
     for (uint32_t i = 0; i < op->n; i++) {
-        news = news || !run->wanted[op->steps[i].place];
-        run->wanted[op->steps[i].place] = true;
+        grew = grew || !run->wanted[op->steps[i].slot];
+        run->wanted[op->steps[i].slot] = true;
     }
-    return news;
+    return grew;
 }
 
 /* The keys whose state keeps what must be placed soon from being placed; and those which open
@@ -511,21 +511,21 @@ static void find_wanted(struct run *run, const struct event *end)
     memset(run->wanted, 0, run->c->n_keys * sizeof *run->wanted);
     for (const struct event *event = run->head.next; event != end; event = event->next)
         want(run, run->c->ops[event->op]);
-    for (bool news = true; news;) {
-        news = false;
+    for (bool grew = true; grew;) {
+        grew = false;
         for (const struct event *event = run->open.next; event != NULL && event->at <= end->at;
              event = event->next)
             if (run->c->ops[event->op]->n > 1 && touches_wanted(run, run->c->ops[event->op]))
-                news = want(run, run->c->ops[event->op]) || news;
+                grew = want(run, run->c->ops[event->op]) || grew;
     }
 }
 
 /* An open operation helps now only if it touches such a key; else its time comes later. */
-static bool place_open(struct run *run, struct event *event, const struct event *end)
+static bool try_open(struct run *run, struct event *event, const struct event *end)
 {
     find_wanted(run, end);
     for (; event != NULL && event->at <= end->at; event = event->next)
-        if (touches_wanted(run, run->c->ops[event->op]) && place(run, event))
+        if (touches_wanted(run, run->c->ops[event->op]) && slot(run, event))
             return true;
     return false;
 }
@@ -537,7 +537,7 @@ static enum linear_verdict walk(struct run *run)
     while ((end = first_return(run)) != NULL) {
         if (run->memo.n * run->memo.size_each > MEMO_BYTES_MAX)
             return LINEAR_UNDECIDED;
-        if (place_closed(run, closed, end) || place_open(run, open, end)) {
+        if (try_completed(run, closed, end) || try_open(run, open, end)) {
             closed = run->head.next;
             open = run->open.next;
             continue;
@@ -557,7 +557,7 @@ static enum linear_verdict walk(struct run *run)
 }
 
 void search(const struct component *component, uint64_t horizon, const bool *skip,
-            struct search_answer *answer)
+            struct search_result *result)
 {
     struct run run = { .c = component, .horizon = horizon };
     size_t steps = 1;
@@ -572,7 +572,7 @@ void search(const struct component *component, uint64_t horizon, const bool *ski
     list_build(&run, skip);
     rank_all(&run, skip);
     run.wanted = memory_new_array((size_t)component->n_keys + 1, sizeof *run.wanted);
-    *answer = (struct search_answer){ .verdict = walk(&run), .order = run.best,
+    *result = (struct search_result){ .verdict = walk(&run), .order = run.best,
                                       .n_order = run.deepest + 1 };
     for (uint32_t i = 0; i <= component->n_keys; i++)
         free(run.ranks[i].at);

@@ -91,12 +91,12 @@ START_TEST(lost_update_is_found)
 }
 END_TEST
 
-START_TEST(compare_and_set_that_lost_is_fine)
+START_TEST(a_failed_compare_and_set_is_linearizable)
 {
     good(OP(1, CAS(a, x, 0), 1, 10, ok) OP(2, CAS(a, y, 0), 1, 10, condition));
     good(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(2, CAS(a, y, 5) AT(6, 2), 3, 10, ok)
              OP(3, CAS(a, z, 5) ",\"failed_revision\":6", 3, 10, condition));
-    bad(OP(1, CAS(a, y, 0), 1, 10, condition)); /* nobody ever wrote it */
+    bad(OP(1, CAS(a, y, 0), 1, 10, condition)); /* never written */
     bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(3, CAS(a, z, 5), 3, 10, condition));
     bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok)
             OP(3, CAS(a, z, 4) ",\"failed_revision\":0", 3, 10, condition));
@@ -139,7 +139,7 @@ START_TEST(revisions_must_agree)
 {
     bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(2, GET(a, x) AT(6, 1), 3, 4, ok));
     bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(2, SET(a, y) AT(4, 2), 3, 4, ok));
-    /* of an unknown write the first who reads it tells the revision */
+    /* of an unknown write the first read reports the revision */
     good(OPEN(1, SET(a, x), 1) OP(2, GET(a, x) AT(6, 1), 3, 4, ok)
              OP(2, GET(a, x) AT(6, 1), 5, 6, ok));
     bad(OPEN(1, SET(a, x), 1) OP(2, GET(a, x) AT(6, 1), 3, 4, ok)
@@ -164,7 +164,7 @@ START_TEST(batches_are_all_or_nothing_over_their_keys)
             OP(2, GET(a, x), 3, 4, ok));
     good(OP(1, BATCH("{" SET(a, x) "},{" CAS(b, y, 7) "}") ",\"failed_op\":1", 1, 2, condition)
              OP(2, NONE(a), 3, 4, ok));
-    /* one batch tells an old revision and a new one of a key */
+    /* one batch reports an old revision and a new one of a key */
     good(OP(1, SET(a, x) AT(5, 1), 1, 2, ok)
              OP(1, BATCH("{" GET(a, x) AT(5, 1) "},{" SET(a, y) AT(6, 2) "}"), 3, 4, ok)
              OP(1, GET(a, y) AT(6, 2), 5, 6, ok));
@@ -180,7 +180,7 @@ END_TEST
 #define IF(key, what) "{\"op\":\"compare\",\"key\":\"" #key "\"," what "}"
 #define VALUE(value) "\"value\":\"" #value "\""
 
-START_TEST(counters_count)
+START_TEST(additions_are_checked_against_their_sums)
 {
     good(OP(1, ADD(n, 5, 5), 1, 2, ok) OP(1, ADD(n, -7, -2), 3, 4, ok) OP(2, GET(n, -2), 5, 6, ok));
     good(OP(1, ADD(n, 1, 2), 1, 9, ok) OP(2, ADD(n, 1, 1), 1, 9, ok));
@@ -195,14 +195,14 @@ START_TEST(counters_count)
 }
 END_TEST
 
-START_TEST(transactions_do_one_of_two)
+START_TEST(transactions_apply_exactly_one_branch)
 {
 #define TAKE(succeeded) \
     TXN(succeeded, IF(lock, "\"found\":false"), "{" SET(lock, you) "}", "{" GET(lock, me) "},{" ADD(tries, 1, 1) "}")
     good(OP(1, SET(lock, me), 1, 2, ok) OP(2, TAKE("false"), 3, 4, ok) OP(3, GET(lock, me), 5, 6, ok)
              OP(3, GET(tries, 1), 7, 8, ok));
     good(OP(2, TAKE("true"), 3, 4, ok) OP(3, GET(lock, you), 5, 6, ok) OP(3, NONE(tries), 7, 8, ok));
-    bad(OP(1, SET(lock, me), 1, 2, ok) OP(2, TAKE("true"), 3, 4, ok)); /* judged too early */
+    bad(OP(1, SET(lock, me), 1, 2, ok) OP(2, TAKE("true"), 3, 4, ok)); /* compared too early */
     bad(OP(2, TAKE("false"), 3, 4, ok));
     bad(OP(2, TAKE("true"), 3, 4, ok) OP(3, GET(tries, 1), 5, 6, ok)); /* `else` was applied, too */
     good(OPEN(2, TAKE("true"), 3) OP(3, GET(lock, you), 5, 6, ok));
@@ -213,7 +213,7 @@ START_TEST(transactions_do_one_of_two)
 }
 END_TEST
 
-START_TEST(many_concurrent_writes_are_decided_soon)
+START_TEST(many_concurrent_writes_are_checked_quickly)
 {
     char lines[64 * 1024];
     size_t n = 0;
@@ -231,7 +231,7 @@ START_TEST(many_concurrent_writes_are_decided_soon)
 }
 END_TEST
 
-START_TEST(the_report_leaves_out_what_is_not_needed)
+START_TEST(the_report_omits_irrelevant_operations)
 {
     char report[4096] = "";
     enum linear_verdict verdict = verdict_of(
@@ -248,7 +248,7 @@ START_TEST(the_report_leaves_out_what_is_not_needed)
 }
 END_TEST
 
-START_TEST(bad_input_is_told_by_line)
+START_TEST(bad_input_is_reported_with_its_line_number)
 {
     static const char *const lines[] = {
         "no json", "{}", "{\"op\":\"get\"}", "{\"op\":\"jump\",\"key\":\"a\"}",
@@ -271,7 +271,7 @@ START_TEST(bad_input_is_told_by_line)
 }
 END_TEST
 
-START_TEST(a_history_is_written_as_it_is_read)
+START_TEST(a_history_round_trips_through_json)
 {
     const char *lines =
         OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OPEN(2, CAS(a, y, 5), 3)
@@ -308,18 +308,18 @@ int main(void)
     tcase_add_test(tc, stale_read_is_found);
     tcase_add_test(tc, two_reads_that_go_back_in_time_are_found);
     tcase_add_test(tc, lost_update_is_found);
-    tcase_add_test(tc, compare_and_set_that_lost_is_fine);
+    tcase_add_test(tc, a_failed_compare_and_set_is_linearizable);
     tcase_add_test(tc, aborted_read_is_found);
     tcase_add_test(tc, unknown_write_may_be_applied_late_or_never);
     tcase_add_test(tc, double_apply_shows_in_the_version);
     tcase_add_test(tc, revisions_must_agree);
     tcase_add_test(tc, batches_are_all_or_nothing_over_their_keys);
-    tcase_add_test(tc, counters_count);
-    tcase_add_test(tc, transactions_do_one_of_two);
-    tcase_add_test(tc, many_concurrent_writes_are_decided_soon);
-    tcase_add_test(tc, the_report_leaves_out_what_is_not_needed);
-    tcase_add_test(tc, bad_input_is_told_by_line);
-    tcase_add_test(tc, a_history_is_written_as_it_is_read);
+    tcase_add_test(tc, additions_are_checked_against_their_sums);
+    tcase_add_test(tc, transactions_apply_exactly_one_branch);
+    tcase_add_test(tc, many_concurrent_writes_are_checked_quickly);
+    tcase_add_test(tc, the_report_omits_irrelevant_operations);
+    tcase_add_test(tc, bad_input_is_reported_with_its_line_number);
+    tcase_add_test(tc, a_history_round_trips_through_json);
     suite_add_tcase(suite, tc);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

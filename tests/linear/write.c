@@ -1,4 +1,4 @@
-/* write.c - a history as JSON lines. */
+/* write.c - writes a history as JSON lines, in the form that json.c reads. */
 #include "tests/linear/history.h"
 
 #include <inttypes.h>
@@ -20,7 +20,7 @@ static void put_text(const char *text, FILE *out)
 
 static void put_number(const char *name, uint64_t value, FILE *out)
 {
-    if (value != LINEAR_NOT_TOLD)
+    if (value != LINEAR_NOT_KNOWN)
         fprintf(out, ",\"%s\":%" PRIu64, name, value);
 }
 
@@ -39,7 +39,7 @@ static void put_step(const struct linear_history *history, const struct step *st
         put_number("expected", step->expected, out);
     if (step->condition == LINEAR_IF_EXISTS)
         fprintf(out, ",\"if_exists\":true");
-    if (step->found_told)
+    if (step->found_known)
         fprintf(out, ",\"found\":%s", step->found ? "true" : "false");
     put_number("revision", step->revision, out);
     put_number("version", step->version, out);

@@ -1,13 +1,13 @@
 /* test_membership.c - changes of the configuration: §6 of the paper, chapter 4 of the thesis, and
  * the bugs that others had with them (B numbers: docs/internals/TESTING.md). */
-#include "tests/paper/bench.h"
+#include "tests/paper/raft_fixture.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define SENT(type, to) bench_sent(&b, type, to)
+#define SENT(type, to) fixture_sent(&f, type, to)
 
-static struct bench b;
+static struct fixture f;
 
 /* ---- the steps */
 
@@ -15,20 +15,20 @@ static struct bench b;
  * a given server adds the new configuration entry to its log, it uses that configuration" */
 START_TEST(a_leader_uses_the_joint_configuration_at_once)
 {
-    bench_lead(&b, "1v 2v 3v");
-    ck_assert_int_eq(bench_change(&b, "1v 2v 4v"), RAFT_OK);
-    bench_must_use(&b, "1vo 2vo 3ox 4v", 3);
-    ck_assert_uint_eq(b.u.what, RAFT_SAVE_ENTRIES | RAFT_SAVE_MEMBERS | RAFT_NEW_MEMBERS);
-    ck_assert_uint_eq(b.u.save.first, 3);
-    ck_assert_uint_eq(b.u.save.n, 1);
-    ck_assert_uint_gt(b.u.ticket, 0);
+    fixture_lead(&f, "1v 2v 3v");
+    ck_assert_int_eq(fixture_change(&f, "1v 2v 4v"), RAFT_OK);
+    fixture_must_use(&f, "1vo 2vo 3ox 4v", 3);
+    ck_assert_uint_eq(f.u.what, RAFT_SAVE_ENTRIES | RAFT_SAVE_MEMBERS | RAFT_NEW_MEMBERS);
+    ck_assert_uint_eq(f.u.save.first, 3);
+    ck_assert_uint_eq(f.u.save.n, 1);
+    ck_assert_uint_gt(f.u.ticket, 0);
     for (raft_id id = 2; id <= 4; id++)
         ck_assert_ptr_nonnull(SENT(RAFT_APPEND, id)); /* "log entries are replicated to all" */
-    ck_assert_uint_eq(b.trace_v[RAFT_TRACE_MEMBERS][0], 3);
-    ck_assert_uint_eq(b.trace_v[RAFT_TRACE_MEMBERS][1], 4);
-    ck_assert_uint_eq(b.trace_v[RAFT_TRACE_MEMBERS][2], 3);
-    ck_assert_uint_eq(b.trace_v[RAFT_TRACE_MEMBERS][3], 1);
-    bench_fini(&b);
+    ck_assert_uint_eq(f.trace_v[RAFT_TRACE_MEMBERS][0], 3);
+    ck_assert_uint_eq(f.trace_v[RAFT_TRACE_MEMBERS][1], 4);
+    ck_assert_uint_eq(f.trace_v[RAFT_TRACE_MEMBERS][2], 3);
+    ck_assert_uint_eq(f.trace_v[RAFT_TRACE_MEMBERS][3], 1);
+    fixture_fini(&f);
 }
 END_TEST
 
@@ -36,25 +36,25 @@ END_TEST
  * and new configurations" */
 START_TEST(joint_commits_need_both_majorities)
 {
-    bench_lead(&b, "1v 2v 3v");
-    bench_change(&b, "1v 4v 5v");
-    bench_persist(&b);
-    bench_accept(&b, 2, 3); /* old: 1 2 */
-    bench_accept(&b, 3, 3);
-    ck_assert_uint_eq(b.u.commit, 2);
-    bench_accept(&b, 5, 3); /* new: 1 5 */
-    ck_assert_uint_eq(b.u.commit, 3);
-    bench_fini(&b);
+    fixture_lead(&f, "1v 2v 3v");
+    fixture_change(&f, "1v 4v 5v");
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 3); /* old: 1 2 */
+    fixture_accept(&f, 3, 3);
+    ck_assert_uint_eq(f.u.commit, 2);
+    fixture_accept(&f, 5, 3); /* new: 1 5 */
+    ck_assert_uint_eq(f.u.commit, 3);
+    fixture_fini(&f);
 
-    bench_lead(&b, "1v 2v 3v");
-    bench_change(&b, "1v 4v 5v");
-    bench_persist(&b);
-    bench_accept(&b, 4, 3);
-    bench_accept(&b, 5, 3);
-    ck_assert_uint_eq(b.u.commit, 2);
-    bench_accept(&b, 3, 3);
-    ck_assert_uint_eq(b.u.commit, 3);
-    bench_fini(&b);
+    fixture_lead(&f, "1v 2v 3v");
+    fixture_change(&f, "1v 4v 5v");
+    fixture_persist(&f);
+    fixture_accept(&f, 4, 3);
+    fixture_accept(&f, 5, 3);
+    ck_assert_uint_eq(f.u.commit, 2);
+    fixture_accept(&f, 3, 3);
+    ck_assert_uint_eq(f.u.commit, 3);
+    fixture_fini(&f);
 }
 END_TEST
 
@@ -62,69 +62,69 @@ END_TEST
  * describing C_new and replicate it to the cluster" */
 START_TEST(the_leader_leaves_the_joint_configuration_by_itself)
 {
-    bench_lead(&b, "1v 2v 3v");
-    bench_change(&b, "1v 2v 4v");
-    bench_persist(&b);
-    bench_accept(&b, 4, 3);
-    bench_must_use(&b, "1vo 2vo 3ox 4v", 3); /* not yet */
-    ck_assert_uint_eq(raft_last_index(b.raft), 3);
-    bench_accept(&b, 2, 3);
-    ck_assert_uint_eq(b.u.commit, 3);
-    ck_assert_uint_eq(b.u.what,
+    fixture_lead(&f, "1v 2v 3v");
+    fixture_change(&f, "1v 2v 4v");
+    fixture_persist(&f);
+    fixture_accept(&f, 4, 3);
+    fixture_must_use(&f, "1vo 2vo 3ox 4v", 3); /* not yet */
+    ck_assert_uint_eq(raft_last_index(f.raft), 3);
+    fixture_accept(&f, 2, 3);
+    ck_assert_uint_eq(f.u.commit, 3);
+    ck_assert_uint_eq(f.u.what,
                       RAFT_COMMITTED | RAFT_SAVE_ENTRIES | RAFT_SAVE_MEMBERS | RAFT_NEW_MEMBERS);
-    ck_assert_uint_eq(b.u.save.first, 4);
-    bench_must_use(&b, "1v 2v 4v", 4);
+    ck_assert_uint_eq(f.u.save.first, 4);
+    fixture_must_use(&f, "1v 2v 4v", 4);
     ck_assert_ptr_nonnull(SENT(RAFT_APPEND, 4));
-    bench_persist(&b);
-    ck_assert_uint_eq(b.u.commit, 3); /* itself alone is no majority of 1 2 4 */
-    bench_accept(&b, 4, 4);
-    ck_assert_uint_eq(b.u.commit, 4);
-    bench_must_use(&b, "1v 2v 4v", 4);
-    bench_fini(&b);
+    fixture_persist(&f);
+    ck_assert_uint_eq(f.u.commit, 3); /* itself alone is no majority of 1 2 4 */
+    fixture_accept(&f, 4, 4);
+    ck_assert_uint_eq(f.u.commit, 4);
+    fixture_must_use(&f, "1v 2v 4v", 4);
+    fixture_fini(&f);
 }
 END_TEST
 
-/* Whoever leads when the joint entry is committed goes on, whoever began it (B31). */
+/* The leader that commits the joint entry continues the change, even if another began it (B31). */
 START_TEST(another_leader_finishes_the_change)
 {
-    bench_init(&b, 3, 0);
-    bench_boot(&b, 1, 0, 1, TERMS(1));
-    bench_append_members(&b, 2, 2, 1, 1, "1vo 2vo 3ox 4v", 1); /* entry 2, not committed */
-    bench_become_candidate(&b);
-    bench_persist(&b);
-    bench_grant(&b, 2, b.u.term);
-    bench_grant(&b, 4, b.u.term);
-    ck_assert_int_eq(b.u.role, RAFT_LEADER);
-    bench_persist(&b);
-    ck_assert_int_eq(bench_change(&b, "1v 2v 3v"), RAFT_BUSY);
-    bench_accept(&b, 2, 2);
-    bench_accept(&b, 4, 2); /* the joint entry is on both majorities; but of an older term */
-    ck_assert_uint_eq(b.u.commit, 1);
-    bench_accept(&b, 2, 3);
-    ck_assert_uint_eq(b.u.commit, 3);
-    bench_must_use(&b, "1v 2v 4v", 4);
-    ck_assert(b.u.what & RAFT_SAVE_MEMBERS);
-    bench_fini(&b);
+    fixture_init(&f, 3, 0);
+    fixture_boot(&f, 1, 0, 1, TERMS(1));
+    fixture_append_members(&f, 2, 2, 1, 1, "1vo 2vo 3ox 4v", 1); /* entry 2, not committed */
+    fixture_become_candidate(&f);
+    fixture_persist(&f);
+    fixture_grant(&f, 2, f.u.term);
+    fixture_grant(&f, 4, f.u.term);
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    fixture_persist(&f);
+    ck_assert_int_eq(fixture_change(&f, "1v 2v 3v"), RAFT_BUSY);
+    fixture_accept(&f, 2, 2);
+    fixture_accept(&f, 4, 2); /* the joint entry is on both majorities; but of an older term */
+    ck_assert_uint_eq(f.u.commit, 1);
+    fixture_accept(&f, 2, 3);
+    ck_assert_uint_eq(f.u.commit, 3);
+    fixture_must_use(&f, "1v 2v 4v", 4);
+    ck_assert(f.u.what & RAFT_SAVE_MEMBERS);
+    fixture_fini(&f);
 }
 END_TEST
 
 START_TEST(a_new_leader_finishes_a_committed_joint_configuration)
 {
-    bench_init(&b, 3, 0);
-    bench_boot(&b, 1, 0, 1, TERMS(1));
-    bench_append_members(&b, 2, 2, 1, 1, "1vo 2vo 3ox 4v", 2); /* committed */
-    ck_assert_uint_eq(b.u.commit, 2);
-    bench_become_candidate(&b);
-    bench_persist(&b);
-    bench_grant(&b, 2, b.u.term);
-    bench_grant(&b, 4, b.u.term);
-    bench_persist(&b);
-    ck_assert_int_eq(bench_change(&b, "1v 2v 3v 4v"), RAFT_BUSY);
-    bench_accept(&b, 4, 3);
-    bench_must_use(&b, "1vo 2vo 3ox 4v", 2); /* nothing of the own term is committed */
-    bench_accept(&b, 2, 3);
-    bench_must_use(&b, "1v 2v 4v", 4);
-    bench_fini(&b);
+    fixture_init(&f, 3, 0);
+    fixture_boot(&f, 1, 0, 1, TERMS(1));
+    fixture_append_members(&f, 2, 2, 1, 1, "1vo 2vo 3ox 4v", 2); /* committed */
+    ck_assert_uint_eq(f.u.commit, 2);
+    fixture_become_candidate(&f);
+    fixture_persist(&f);
+    fixture_grant(&f, 2, f.u.term);
+    fixture_grant(&f, 4, f.u.term);
+    fixture_persist(&f);
+    ck_assert_int_eq(fixture_change(&f, "1v 2v 3v 4v"), RAFT_BUSY);
+    fixture_accept(&f, 4, 3);
+    fixture_must_use(&f, "1vo 2vo 3ox 4v", 2); /* nothing of the own term is committed */
+    fixture_accept(&f, 2, 3);
+    fixture_must_use(&f, "1v 2v 4v", 4);
+    fixture_fini(&f);
 }
 END_TEST
 
@@ -132,25 +132,25 @@ END_TEST
 START_TEST(a_restart_keeps_the_joint_configuration)
 {
     for (raft_index commit = 1; commit <= 2; commit++) {
-        bench_init(&b, 3, 0);
-        struct raft_config_at at = { .index = 2, .members = bench_members("1vo 2vo 3ox 4v 5v") };
-        b.configs = &at;
-        b.n_configs = 1;
+        fixture_init(&f, 3, 0);
+        struct raft_config_at at = { .index = 2, .members = fixture_members("1vo 2vo 3ox 4v 5v") };
+        f.configs = &at;
+        f.n_configs = 1;
         if (commit == 2) {
-            b.members = at.members;
-            b.n_configs = 0;
+            f.members = at.members;
+            f.n_configs = 0;
         }
-        bench_boot(&b, 2, 0, commit, TERMS(1, 2));
-        bench_tick(&b, 0);
-        bench_must_use(&b, "1vo 2vo 3ox 4v 5v", commit == 2 ? 0 : 2);
-        bench_become_candidate(&b);
-        bench_persist(&b);
-        bench_grant(&b, 2, b.u.term);
-        bench_grant(&b, 3, b.u.term);
-        ck_assert_int_eq(b.u.role, RAFT_CANDIDATE); /* 4 and 5 have not granted */
-        bench_grant(&b, 4, b.u.term);
-        ck_assert_int_eq(b.u.role, RAFT_LEADER);
-        bench_fini(&b);
+        fixture_boot(&f, 2, 0, commit, TERMS(1, 2));
+        fixture_tick(&f, 0);
+        fixture_must_use(&f, "1vo 2vo 3ox 4v 5v", commit == 2 ? 0 : 2);
+        fixture_become_candidate(&f);
+        fixture_persist(&f);
+        fixture_grant(&f, 2, f.u.term);
+        fixture_grant(&f, 3, f.u.term);
+        ck_assert_int_eq(f.u.role, RAFT_CANDIDATE); /* 4 and 5 have not granted */
+        fixture_grant(&f, 4, f.u.term);
+        ck_assert_int_eq(f.u.role, RAFT_LEADER);
+        fixture_fini(&f);
     }
 }
 END_TEST
@@ -158,48 +158,48 @@ END_TEST
 /* ---- one at a time */
 
 /* B29: "no change before a commit of the own term"; B30: no two changes at once. */
-START_TEST(a_change_waits_for_the_one_before)
+START_TEST(a_membership_change_waits_for_the_previous_one)
 {
-    bench_init(&b, 3, 0);
-    bench_boot(&b, 1, 0, 1, TERMS(1));
-    ck_assert_int_eq(bench_change(&b, "1v 2v"), RAFT_NOT_LEADER);
-    bench_become_leader(&b);
-    ck_assert_int_eq(bench_change(&b, "1v 2v"), RAFT_BUSY);
-    bench_persist(&b);
-    bench_accept(&b, 2, 1);
-    ck_assert_int_eq(bench_change(&b, "1v 2v"), RAFT_BUSY);
-    bench_accept(&b, 2, 2);
-    ck_assert_int_eq(bench_change(&b, "1v 2v"), RAFT_OK);
-    ck_assert_int_eq(bench_change(&b, "1v 2v 3v 4v"), RAFT_BUSY);
-    bench_persist(&b);
-    bench_accept(&b, 2, 3);
-    ck_assert_uint_eq(b.u.commit, 3);
-    ck_assert_int_eq(bench_change(&b, "1v 2v 3v 4v"), RAFT_BUSY); /* C_new is not committed */
-    bench_persist(&b);
-    bench_accept(&b, 2, 4);
-    ck_assert_int_eq(bench_change(&b, "1v 2v 3v 4v"), RAFT_OK);
-    ck_assert_uint_eq(b.u.save.first, 5);
-    bench_fini(&b);
+    fixture_init(&f, 3, 0);
+    fixture_boot(&f, 1, 0, 1, TERMS(1));
+    ck_assert_int_eq(fixture_change(&f, "1v 2v"), RAFT_NOT_LEADER);
+    fixture_become_leader(&f);
+    ck_assert_int_eq(fixture_change(&f, "1v 2v"), RAFT_BUSY);
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 1);
+    ck_assert_int_eq(fixture_change(&f, "1v 2v"), RAFT_BUSY);
+    fixture_accept(&f, 2, 2);
+    ck_assert_int_eq(fixture_change(&f, "1v 2v"), RAFT_OK);
+    ck_assert_int_eq(fixture_change(&f, "1v 2v 3v 4v"), RAFT_BUSY);
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 3);
+    ck_assert_uint_eq(f.u.commit, 3);
+    ck_assert_int_eq(fixture_change(&f, "1v 2v 3v 4v"), RAFT_BUSY); /* C_new is not committed */
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 4);
+    ck_assert_int_eq(fixture_change(&f, "1v 2v 3v 4v"), RAFT_OK);
+    ck_assert_uint_eq(f.u.save.first, 5);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(no_change_during_a_transfer)
+START_TEST(membership_changes_are_refused_during_a_transfer)
 {
-    bench_lead(&b, "1v 2v 3v");
-    ck_assert_int_eq(bench_transfer(&b, 2), RAFT_OK);
-    ck_assert_int_eq(bench_change(&b, "1v 2v"), RAFT_NOT_LEADER);
-    bench_fini(&b);
+    fixture_lead(&f, "1v 2v 3v");
+    ck_assert_int_eq(fixture_transfer(&f, 2), RAFT_OK);
+    ck_assert_int_eq(fixture_change(&f, "1v 2v"), RAFT_NOT_LEADER);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(impossible_changes_are_refused)
+START_TEST(invalid_membership_changes_are_refused)
 {
-    bench_lead(&b, "1v 2v 3v 4");
+    fixture_lead(&f, "1v 2v 3v 4");
     const char *wrong[] = {
-        "",                                    /* nobody */
+        "",                                    /* no member */
         "1 2 3 4",                             /* no voter */
         "1v 2v 2v",                            /* twice */
-        "0v 1v 2v",                            /* nobody's id */
+        "0v 1v 2v",                            /* an invalid id */
         "1vo 2v",                              /* joint */
         "1v 2v 3v 4",                          /* nothing would change */
         "4 3v 2v 1v",                          /* nor here */
@@ -207,11 +207,11 @@ START_TEST(impossible_changes_are_refused)
         "11v 12 13 14 15 16 17 18 19 20 21 22 23", /* 4 + 13 of both */
     };
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        ck_assert_msg(bench_change(&b, wrong[i]) == RAFT_INVALID, "%s", wrong[i]);
-        ck_assert_uint_eq(b.u.what, 0);
+        ck_assert_msg(fixture_change(&f, wrong[i]) == RAFT_INVALID, "%s", wrong[i]);
+        ck_assert_uint_eq(f.u.what, 0);
     }
-    ck_assert_int_eq(bench_change(&b, "11v 12 13 14 15 16 17 18 19 20 21 22"), RAFT_OK);
-    bench_fini(&b);
+    ck_assert_int_eq(fixture_change(&f, "11v 12 13 14 15 16 17 18 19 20 21 22"), RAFT_OK);
+    fixture_fini(&f);
 }
 END_TEST
 
@@ -221,66 +221,66 @@ END_TEST
  * committed"; B32: when it is erased, the one before */
 START_TEST(an_erased_configuration_is_rolled_back)
 {
-    bench_init(&b, 3, 0);
-    bench_boot(&b, 1, 0, 1, TERMS(1));
-    bench_append_members(&b, 2, 2, 1, 1, "1vo 2vo 3vo 4v 5v", 1);
-    bench_must_use(&b, "1vo 2vo 3vo 4v 5v", 2);
-    ck_assert(b.u.what & RAFT_NEW_MEMBERS);
-    bench_append(&b, 3, 3, 1, 1, TERMS(3, 3), 1); /* its leader lost */
-    bench_must_use(&b, "1v 2v 3v", 0);
-    ck_assert(b.u.what & RAFT_NEW_MEMBERS);
-    bench_become_candidate(&b);
-    bench_persist(&b);
+    fixture_init(&f, 3, 0);
+    fixture_boot(&f, 1, 0, 1, TERMS(1));
+    fixture_append_members(&f, 2, 2, 1, 1, "1vo 2vo 3vo 4v 5v", 1);
+    fixture_must_use(&f, "1vo 2vo 3vo 4v 5v", 2);
+    ck_assert(f.u.what & RAFT_NEW_MEMBERS);
+    fixture_append(&f, 3, 3, 1, 1, TERMS(3, 3), 1); /* its leader lost */
+    fixture_must_use(&f, "1v 2v 3v", 0);
+    ck_assert(f.u.what & RAFT_NEW_MEMBERS);
+    fixture_become_candidate(&f);
+    fixture_persist(&f);
     ck_assert_ptr_null(SENT(RAFT_VOTE, 4));
-    bench_grant(&b, 2, b.u.term); /* a majority of three is enough again */
-    ck_assert_int_eq(b.u.role, RAFT_LEADER);
-    bench_fini(&b);
+    fixture_grant(&f, 2, f.u.term); /* a majority of three is enough again */
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    fixture_fini(&f);
 }
 END_TEST
 
 START_TEST(a_configuration_may_replace_another_in_one_step)
 {
-    bench_init(&b, 3, 0);
-    bench_boot(&b, 1, 0, 1, TERMS(1));
-    bench_append_members(&b, 2, 2, 1, 1, "1vo 2vo 3vo 4v", 1);
-    bench_append_members(&b, 3, 3, 1, 1, "1v 2v 3v 6", 1);
-    bench_must_use(&b, "1v 2v 3v 6", 2);
-    bench_append(&b, 3, 3, 2, 3, NO_TERMS, 2); /* committed: no way back */
-    bench_must_use(&b, "1v 2v 3v 6", 2);
-    bench_fini(&b);
+    fixture_init(&f, 3, 0);
+    fixture_boot(&f, 1, 0, 1, TERMS(1));
+    fixture_append_members(&f, 2, 2, 1, 1, "1vo 2vo 3vo 4v", 1);
+    fixture_append_members(&f, 3, 3, 1, 1, "1v 2v 3v 6", 1);
+    fixture_must_use(&f, "1v 2v 3v 6", 2);
+    fixture_append(&f, 3, 3, 2, 3, NO_TERMS, 2); /* committed: no way back */
+    fixture_must_use(&f, "1v 2v 3v 6", 2);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* More configurations than are remembered: all but the last were committed when the next was
  * appended, so none that is forgotten can be needed. */
-START_TEST(a_long_history_is_followed)
+START_TEST(a_follower_accepts_many_configurations_in_a_row)
 {
-    bench_init(&b, 3, 0);
-    bench_boot(&b, 1, 0, 1, TERMS(1));
+    fixture_init(&f, 3, 0);
+    fixture_boot(&f, 1, 0, 1, TERMS(1));
     for (raft_index i = 2; i <= 2 * RAFT_CONFIGS_MAX; i++) {
-        bench_append_members(&b, 2, 2, i - 1, i == 2 ? 1 : 2, i % 2 ? "1v 2v 3v" : "1v 2v 3v 4", 1);
+        fixture_append_members(&f, 2, 2, i - 1, i == 2 ? 1 : 2, i % 2 ? "1v 2v 3v" : "1v 2v 3v 4", 1);
         ck_assert(SENT(RAFT_APPEND_REPLY, 2)->append_reply.ok);
-        bench_must_use(&b, i % 2 ? "1v 2v 3v" : "1v 2v 3v 4", i);
+        fixture_must_use(&f, i % 2 ? "1v 2v 3v" : "1v 2v 3v 4", i);
     }
-    bench_append(&b, 3, 3, 2 * RAFT_CONFIGS_MAX - 1, 2, TERMS(3), 1);
-    bench_must_use(&b, "1v 2v 3v", 2 * RAFT_CONFIGS_MAX - 1);
-    bench_heartbeat(&b, 3, 3, 2 * RAFT_CONFIGS_MAX, 3, 0);
-    bench_must_use(&b, "1v 2v 3v", 2 * RAFT_CONFIGS_MAX - 1);
-    bench_fini(&b);
+    fixture_append(&f, 3, 3, 2 * RAFT_CONFIGS_MAX - 1, 2, TERMS(3), 1);
+    fixture_must_use(&f, "1v 2v 3v", 2 * RAFT_CONFIGS_MAX - 1);
+    fixture_heartbeat(&f, 3, 3, 2 * RAFT_CONFIGS_MAX, 3, 0);
+    fixture_must_use(&f, "1v 2v 3v", 2 * RAFT_CONFIGS_MAX - 1);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(impossible_configurations_are_refused)
+START_TEST(invalid_configurations_are_refused)
 {
     const char *wrong[] = { "1 2", "1v 1v", "0v 1v", "1vo 2vox", "1v 2x", "1ox 2ox",
                             "1v 2v 3v 4v 5v 6v 7v 8v" };
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        bench_init(&b, 3, 0);
-        bench_boot(&b, 1, 0, 1, TERMS(1));
-        ck_assert_int_eq(bench_append_members(&b, 2, 2, 1, 1, wrong[i], 1), RAFT_INVALID);
-        bench_must_use(&b, "1v 2v 3v", 0);
-        ck_assert_uint_eq(b.u.term, 1);
-        bench_fini(&b);
+        fixture_init(&f, 3, 0);
+        fixture_boot(&f, 1, 0, 1, TERMS(1));
+        ck_assert_int_eq(fixture_append_members(&f, 2, 2, 1, 1, wrong[i], 1), RAFT_INVALID);
+        fixture_must_use(&f, "1v 2v 3v", 0);
+        ck_assert_uint_eq(f.u.term, 1);
+        fixture_fini(&f);
     }
 }
 END_TEST
@@ -290,188 +290,188 @@ END_TEST
 START_TEST(joint_elections_need_both_majorities)
 {
     for (int pre = 0; pre <= 1; pre++) {
-        bench_init(&b, 3, 0);
-        b.config.pre_vote = pre;
-        b.members = bench_members("1vo 2ox 3ox 4v 5v 6");
-        bench_boot(&b, 1, 0, 1, TERMS(1));
-        bench_tick(&b, 200);
+        fixture_init(&f, 3, 0);
+        f.config.pre_vote = pre;
+        f.members = fixture_members("1vo 2ox 3ox 4v 5v 6");
+        fixture_boot(&f, 1, 0, 1, TERMS(1));
+        fixture_tick(&f, 200);
         enum raft_role asks = pre ? RAFT_PRECANDIDATE : RAFT_CANDIDATE;
-        ck_assert_int_eq(b.u.role, asks);
+        ck_assert_int_eq(f.u.role, asks);
         for (raft_id id = 2; id <= 5; id++)
             ck_assert_ptr_nonnull(SENT(RAFT_VOTE, id));
         ck_assert_ptr_null(SENT(RAFT_VOTE, 6));
-        bench_persist(&b);
-        bench_grant(&b, 2, 2);
-        bench_grant(&b, 3, 2);
-        bench_grant(&b, 6, 2);
-        ck_assert_int_eq(b.u.role, asks);
-        bench_grant(&b, 5, 2);
-        ck_assert_int_eq(b.u.role, pre ? RAFT_CANDIDATE : RAFT_LEADER);
-        bench_fini(&b);
+        fixture_persist(&f);
+        fixture_grant(&f, 2, 2);
+        fixture_grant(&f, 3, 2);
+        fixture_grant(&f, 6, 2);
+        ck_assert_int_eq(f.u.role, asks);
+        fixture_grant(&f, 5, 2);
+        ck_assert_int_eq(f.u.role, pre ? RAFT_CANDIDATE : RAFT_LEADER);
+        fixture_fini(&f);
     }
 }
 END_TEST
 
 /* "any server from either configuration may serve as leader" */
-START_TEST(who_leaves_may_still_lead_while_joint)
+START_TEST(a_leaving_server_may_lead_in_the_joint_configuration)
 {
-    bench_init(&b, 3, 0);
-    b.members = bench_members("1ox 2vo 3vo");
-    bench_boot(&b, 1, 0, 1, TERMS(1));
-    bench_become_candidate(&b);
-    bench_persist(&b);
-    bench_grant(&b, 2, 2); /* old: 1 2; new: 2 of 2 3 */
-    ck_assert_int_eq(b.u.role, RAFT_CANDIDATE);
-    bench_grant(&b, 3, 2);
-    ck_assert_int_eq(b.u.role, RAFT_LEADER);
-    bench_fini(&b);
+    fixture_init(&f, 3, 0);
+    f.members = fixture_members("1ox 2vo 3vo");
+    fixture_boot(&f, 1, 0, 1, TERMS(1));
+    fixture_become_candidate(&f);
+    fixture_persist(&f);
+    fixture_grant(&f, 2, 2); /* old: 1 2; new: 2 of 2 3 */
+    ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
+    fixture_grant(&f, 3, 2);
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    fixture_fini(&f);
 }
 END_TEST
 
-/* B9: the newcomer has the higher term and the shorter log.  It refuses, with its term, and the
+/* B9: the new member has the higher term and the shorter log.  It refuses, with its term, and the
  * next attempt is made in a term that it can grant. */
-START_TEST(terms_catch_up_while_joint)
+START_TEST(terms_catch_up_in_the_joint_configuration)
 {
-    bench_init(&b, 3, 0);
-    b.config.pre_vote = b.config.check_quorum = true;
-    b.members = bench_members("1vo 2vo 3ox 4v 5v");
-    bench_boot(&b, 2, 0, 1, TERMS(1, 2));
-    bench_tick(&b, 200);
-    ck_assert_int_eq(b.u.role, RAFT_PRECANDIDATE);
+    fixture_init(&f, 3, 0);
+    f.config.pre_vote = f.config.check_quorum = true;
+    f.members = fixture_members("1vo 2vo 3ox 4v 5v");
+    fixture_boot(&f, 2, 0, 1, TERMS(1, 2));
+    fixture_tick(&f, 200);
+    ck_assert_int_eq(f.u.role, RAFT_PRECANDIDATE);
     struct raft_msg refusal = { .type = RAFT_VOTE_REPLY, .from = 5, .term = 9 };
     refusal.vote_reply.pre = true;
-    bench_recv(&b, refusal, NO_TERMS);
-    ck_assert_uint_eq(b.u.term, 9);
-    bench_tick(&b, 200);
+    fixture_recv(&f, refusal, NO_TERMS);
+    ck_assert_uint_eq(f.u.term, 9);
+    fixture_tick(&f, 200);
     ck_assert_uint_eq(SENT(RAFT_VOTE, 5)->term, 10);
-    bench_grant(&b, 2, 10);
-    ck_assert_int_eq(b.u.role, RAFT_PRECANDIDATE); /* new: three of 1 2 4 5 */
-    bench_grant(&b, 5, 10);
-    ck_assert_int_eq(b.u.role, RAFT_CANDIDATE);
-    bench_fini(&b);
+    fixture_grant(&f, 2, 10);
+    ck_assert_int_eq(f.u.role, RAFT_PRECANDIDATE); /* new: three of 1 2 4 5 */
+    fixture_grant(&f, 5, 10);
+    ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* Thesis 4.1: "A server also grants its vote to a candidate that is not part of the server's latest
  * configuration"; B12: nor need it know that it has a vote itself. */
-START_TEST(votes_do_not_ask_for_membership)
+START_TEST(votes_are_granted_regardless_of_membership)
 {
     const char *own[] = { "1v 2v 3v", "1 2v 3v", "2v 3v", "" };
     for (size_t i = 0; i < sizeof own / sizeof own[0]; i++) {
-        bench_init(&b, 3, 0);
-        b.config.pre_vote = true;
-        b.members = bench_members(own[i]);
-        bench_boot(&b, 1, 0, 1, TERMS(1));
-        b.now += 100; /* a leader may have been alive when it started */
-        bench_pre_vote(&b, 9, 2, 1, 1);
+        fixture_init(&f, 3, 0);
+        f.config.pre_vote = true;
+        f.members = fixture_members(own[i]);
+        fixture_boot(&f, 1, 0, 1, TERMS(1));
+        f.now += 100; /* a leader may have been alive when it started */
+        fixture_pre_vote(&f, 9, 2, 1, 1);
         ck_assert(SENT(RAFT_VOTE_REPLY, 9)->vote_reply.granted);
-        bench_vote(&b, 9, 2, 1, 1);
+        fixture_vote(&f, 9, 2, 1, 1);
         ck_assert(SENT(RAFT_VOTE_REPLY, 9)->vote_reply.granted);
-        ck_assert_uint_eq(b.u.vote, 9);
-        bench_fini(&b);
+        ck_assert_uint_eq(f.u.vote, 9);
+        fixture_fini(&f);
     }
 }
 END_TEST
 
-/* A removed server, one that was not added yet, a learner: none stands, B10, B12. */
-START_TEST(only_voters_stand)
+/* A removed server, one that was not added yet, a learner: none campaigns, B10, B12. */
+START_TEST(only_voters_campaign)
 {
     const char *own[] = { "2v 3v", "", "1 2v 3v", "1x 2vo 3v" };
     for (size_t i = 0; i < sizeof own / sizeof own[0]; i++) {
-        bench_init(&b, 3, 0);
-        b.members = bench_members(own[i]);
-        bench_boot(&b, 1, 0, 1, TERMS(1));
+        fixture_init(&f, 3, 0);
+        f.members = fixture_members(own[i]);
+        fixture_boot(&f, 1, 0, 1, TERMS(1));
         for (uint32_t k = 0; k < 50; k++) {
-            bench_tick(&b, 200);
-            ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
-            ck_assert_uint_eq(b.u.n_msgs, 0);
+            fixture_tick(&f, 200);
+            ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+            ck_assert_uint_eq(f.u.n_msgs, 0);
         }
         struct raft_msg now = { .type = RAFT_TIMEOUT_NOW, .from = 2, .term = 2 };
-        bench_recv(&b, now, NO_TERMS);
-        ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
-        ck_assert_uint_eq(b.u.n_msgs, 0);
-        bench_fini(&b);
+        fixture_recv(&f, now, NO_TERMS);
+        ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+        ck_assert_uint_eq(f.u.n_msgs, 0);
+        fixture_fini(&f);
     }
 }
 END_TEST
 
 /* Thesis 4.2.3, B10: one that was cut off while it was removed asks for votes in ever higher terms.
- * The leader's term stays; what it answers is not heard. */
-START_TEST(a_removed_server_disturbs_nobody)
+ * The leader's term stays; the removed server's replies are ignored. */
+START_TEST(a_removed_server_does_not_disrupt_the_leader)
 {
-    bench_lead(&b, "1v 2v 3v");
-    b.config.check_quorum = true;
-    bench_boot(&b, 1, 0, 1, TERMS(1)); /* anew, with the check */
-    bench_become_leader(&b);
-    bench_persist(&b);
-    bench_accept(&b, 2, 2);
-    bench_change(&b, "1v 2v");
-    bench_persist(&b);
-    bench_accept(&b, 2, 3);
-    bench_persist(&b);
-    bench_accept(&b, 2, 4);
-    bench_must_use(&b, "1v 2v", 4);
+    fixture_lead(&f, "1v 2v 3v");
+    f.config.check_quorum = true;
+    fixture_boot(&f, 1, 0, 1, TERMS(1)); /* anew, with the check */
+    fixture_become_leader(&f);
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 2);
+    fixture_change(&f, "1v 2v");
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 3);
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 4);
+    fixture_must_use(&f, "1v 2v", 4);
     for (raft_term term = 10; term < 60; term++) {
         for (uint32_t k = 0; k < 20; k++) {
-            bench_tick(&b, 10);
-            bench_heartbeat_reply(&b, 2, 0);
+            fixture_tick(&f, 10);
+            fixture_heartbeat_reply(&f, 2, 0);
         }
-        bench_vote(&b, 3, term, 2, 2);
+        fixture_vote(&f, 3, term, 2, 2);
         struct raft_msg refusal = { .type = RAFT_APPEND_REPLY, .from = 3, .term = term };
-        bench_recv(&b, refusal, NO_TERMS);
-        ck_assert_int_eq(b.u.role, RAFT_LEADER);
-        ck_assert_uint_eq(b.u.term, 2);
+        fixture_recv(&f, refusal, NO_TERMS);
+        ck_assert_int_eq(f.u.role, RAFT_LEADER);
+        ck_assert_uint_eq(f.u.term, 2);
     }
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* While the change that leaves it alone is not committed, the leader that makes it may lead and
  * serve reads under its lease. */
-START_TEST(who_will_be_alone_waits_until_that_is_committed)
+START_TEST(the_last_voter_waits_until_the_change_is_committed)
 {
-    bench_init(&b, 3, 0);
-    b.config.pre_vote = b.config.check_quorum = true;
-    bench_boot(&b, 1, 0, 1, TERMS(1));
-    bench_append_members(&b, 2, 2, 1, 1, "1vo 2ox 3ox", 1);
-    bench_append_members(&b, 2, 2, 2, 2, "1v", 2);
-    bench_tick(&b, 1);
-    ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
-    bench_heartbeat(&b, 2, 2, 3, 2, 0);
-    bench_tick(&b, 1);
-    ck_assert_int_eq(b.u.role, RAFT_CANDIDATE);
-    bench_fini(&b);
+    fixture_init(&f, 3, 0);
+    f.config.pre_vote = f.config.check_quorum = true;
+    fixture_boot(&f, 1, 0, 1, TERMS(1));
+    fixture_append_members(&f, 2, 2, 1, 1, "1vo 2ox 3ox", 1);
+    fixture_append_members(&f, 2, 2, 2, 2, "1v", 2);
+    fixture_tick(&f, 1);
+    ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+    fixture_heartbeat(&f, 2, 2, 3, 2, 0);
+    fixture_tick(&f, 1);
+    ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
+    fixture_fini(&f);
 }
 END_TEST
 
-/* A promise belongs to the server that made it, not to its place in the configuration. */
-START_TEST(a_lease_rests_on_no_promise_of_a_former_member)
+/* A promise belongs to the server that made it, not to its slot in the configuration. */
+START_TEST(a_lease_does_not_count_former_members)
 {
-    bench_lead(&b, "1v 2v 3v");
-    bench_tick(&b, 10);
-    struct raft_msg reply = { .type = RAFT_HEARTBEAT_REPLY, .from = 3, .term = b.u.term };
-    reply.heartbeat_reply.round = bench_sent(&b, RAFT_HEARTBEAT, 3)->heartbeat.round;
+    fixture_lead(&f, "1v 2v 3v");
+    fixture_tick(&f, 10);
+    struct raft_msg reply = { .type = RAFT_HEARTBEAT_REPLY, .from = 3, .term = f.u.term };
+    reply.heartbeat_reply.round = fixture_sent(&f, RAFT_HEARTBEAT, 3)->heartbeat.round;
     reply.heartbeat_reply.ping = 1;
     reply.heartbeat_reply.promise_ms = 10000; /* its --election-timeout is another one */
-    bench_recv(&b, reply, NO_TERMS);
-    ck_assert_uint_gt(raft_lease(b.raft), b.now + 8000);
+    fixture_recv(&f, reply, NO_TERMS);
+    ck_assert_uint_gt(raft_lease(f.raft), f.now + 8000);
 
     /* Server 2 leads, removes 3 and adds 4; then server 1 leads again, by the vote of 2. */
-    bench_append_members(&b, 2, 3, 2, 2, "1vo 2vo 3ox", 3);
-    bench_append_members(&b, 2, 3, 3, 3, "1v 2v", 4);
-    bench_append_members(&b, 2, 3, 4, 3, "1v 2v 4", 5);
-    bench_append_members(&b, 2, 3, 5, 3, "1vo 2vo 4v", 6);
-    bench_append_members(&b, 2, 3, 6, 3, "1v 2v 4v", 7);
-    bench_become_candidate(&b);
-    bench_persist(&b);
-    bench_grant(&b, 2, b.u.term);
-    ck_assert_int_eq(b.u.role, RAFT_LEADER);
-    bench_persist(&b);
-    bench_accept(&b, 2, 8);
-    ck_assert_uint_eq(b.u.commit, 8);
+    fixture_append_members(&f, 2, 3, 2, 2, "1vo 2vo 3ox", 3);
+    fixture_append_members(&f, 2, 3, 3, 3, "1v 2v", 4);
+    fixture_append_members(&f, 2, 3, 4, 3, "1v 2v 4", 5);
+    fixture_append_members(&f, 2, 3, 5, 3, "1vo 2vo 4v", 6);
+    fixture_append_members(&f, 2, 3, 6, 3, "1v 2v 4v", 7);
+    fixture_become_candidate(&f);
+    fixture_persist(&f);
+    fixture_grant(&f, 2, f.u.term);
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 8);
+    ck_assert_uint_eq(f.u.commit, 8);
     /* Neither 2 nor 4 has promised anything to anyone. */
-    ck_assert_uint_le(raft_lease(b.raft), b.now);
-    bench_fini(&b);
+    ck_assert_uint_le(raft_lease(f.raft), f.now);
+    fixture_fini(&f);
 }
 END_TEST
 
@@ -484,21 +484,21 @@ int main(void)
         another_leader_finishes_the_change,
         a_new_leader_finishes_a_committed_joint_configuration,
         a_restart_keeps_the_joint_configuration,
-        a_change_waits_for_the_one_before,
-        no_change_during_a_transfer,
-        impossible_changes_are_refused,
+        a_membership_change_waits_for_the_previous_one,
+        membership_changes_are_refused_during_a_transfer,
+        invalid_membership_changes_are_refused,
         an_erased_configuration_is_rolled_back,
         a_configuration_may_replace_another_in_one_step,
-        a_long_history_is_followed,
-        impossible_configurations_are_refused,
+        a_follower_accepts_many_configurations_in_a_row,
+        invalid_configurations_are_refused,
         joint_elections_need_both_majorities,
-        who_leaves_may_still_lead_while_joint,
-        terms_catch_up_while_joint,
-        votes_do_not_ask_for_membership,
-        only_voters_stand,
-        a_removed_server_disturbs_nobody,
-        who_will_be_alone_waits_until_that_is_committed,
-        a_lease_rests_on_no_promise_of_a_former_member,
+        a_leaving_server_may_lead_in_the_joint_configuration,
+        terms_catch_up_in_the_joint_configuration,
+        votes_are_granted_regardless_of_membership,
+        only_voters_campaign,
+        a_removed_server_does_not_disrupt_the_leader,
+        the_last_voter_waits_until_the_change_is_committed,
+        a_lease_does_not_count_former_members,
     };
-    return bench_main("raft, membership", tests, sizeof tests / sizeof tests[0]);
+    return fixture_main("raft, membership", tests, sizeof tests / sizeof tests[0]);
 }

@@ -1,38 +1,38 @@
 /* test_snapshot.c - log compaction and snapshots, §7 and chapter 5 of the thesis: one test for each
  * rule, and for each boundary around the beginning of the log. */
-#include "bench.h"
+#include "raft_fixture.h"
 
 #include <stdlib.h>
 
-static struct bench b;
+static struct fixture f;
 
-#define SENT(type, to) bench_sent(&b, type, to)
+#define SENT(type, to) fixture_sent(&f, type, to)
 
 static struct raft_progress progress_of(raft_id id)
 {
     struct raft_progress all[RAFT_MEMBERS_MAX];
-    raft_progress(b.raft, all);
+    raft_progress(f.raft, all);
     return all[id - 1];
 }
 
-/* Leads term 4; the log is 1 1 2 2 3, then its no-op 6; 2 has everything, nobody has heard of 3. */
+/* Leads term 4; the log is 1 1 2 2 3, then its no-op 6; 2 has everything, 3 has not replied. */
 static void lead(void)
 {
-    bench_init(&b, 3, 0);
-    b.config.pre_vote = b.config.check_quorum = true;
-    bench_boot(&b, 3, 0, 0, TERMS(1, 1, 2, 2, 3));
-    bench_become_leader(&b);
-    bench_persist(&b);
-    bench_accept(&b, 2, 6);
-    ck_assert_uint_eq(b.u.commit, 6);
+    fixture_init(&f, 3, 0);
+    f.config.pre_vote = f.config.check_quorum = true;
+    fixture_boot(&f, 3, 0, 0, TERMS(1, 1, 2, 2, 3));
+    fixture_become_leader(&f);
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 6);
+    ck_assert_uint_eq(f.u.commit, 6);
 }
 
 /* Follows 2 in term 4; the log is 1 1 2 2 3 up to 5, committed up to `commit`. */
 static void follow_2(raft_index commit)
 {
-    bench_init(&b, 3, 0);
-    bench_boot(&b, 4, 3, commit, TERMS(1, 1, 2, 2, 3));
-    bench_become_follower_of(&b, 2, 4);
+    fixture_init(&f, 3, 0);
+    fixture_boot(&f, 4, 3, commit, TERMS(1, 1, 2, 2, 3));
+    fixture_become_follower_of(&f, 2, 4);
 }
 
 /* ---- compaction */
@@ -40,338 +40,338 @@ static void follow_2(raft_index commit)
 START_TEST(only_committed_entries_are_compacted)
 {
     follow_2(3);
-    ck_assert_int_eq(bench_compacted(&b, 4), RAFT_INVALID);
-    ck_assert_uint_eq(raft_first_index(b.raft), 1);
-    ck_assert_int_eq(bench_compacted(&b, 3), RAFT_OK);
-    ck_assert_uint_eq(b.u.what, 0);
-    ck_assert_uint_eq(b.u.ticket, 0);
-    ck_assert_uint_eq(raft_first_index(b.raft), 4);
-    ck_assert_uint_eq(raft_last_index(b.raft), 5);
-    ck_assert_uint_eq(raft_term_at(b.raft, 2), 0);
-    ck_assert_uint_eq(raft_term_at(b.raft, 3), 2); /* of base the term is kept */
-    ck_assert_uint_eq(raft_term_at(b.raft, 4), 2);
-    ck_assert_uint_eq(b.traced[RAFT_TRACE_COMPACTED], 1);
-    ck_assert_uint_eq(b.trace_v[RAFT_TRACE_COMPACTED][0], 0);
-    ck_assert_uint_eq(b.trace_v[RAFT_TRACE_COMPACTED][1], 3);
-    ck_assert_int_eq(bench_compacted(&b, 3), RAFT_OK); /* no news */
-    ck_assert_int_eq(bench_compacted(&b, 1), RAFT_OK);
-    ck_assert_uint_eq(raft_first_index(b.raft), 4);
-    ck_assert_uint_eq(b.traced[RAFT_TRACE_COMPACTED], 1);
-    bench_fini(&b);
+    ck_assert_int_eq(fixture_compacted(&f, 4), RAFT_INVALID);
+    ck_assert_uint_eq(raft_first_index(f.raft), 1);
+    ck_assert_int_eq(fixture_compacted(&f, 3), RAFT_OK);
+    ck_assert_uint_eq(f.u.what, 0);
+    ck_assert_uint_eq(f.u.ticket, 0);
+    ck_assert_uint_eq(raft_first_index(f.raft), 4);
+    ck_assert_uint_eq(raft_last_index(f.raft), 5);
+    ck_assert_uint_eq(raft_term_at(f.raft, 2), 0);
+    ck_assert_uint_eq(raft_term_at(f.raft, 3), 2); /* of base the term is kept */
+    ck_assert_uint_eq(raft_term_at(f.raft, 4), 2);
+    ck_assert_uint_eq(f.traced[RAFT_TRACE_COMPACTED], 1);
+    ck_assert_uint_eq(f.trace_v[RAFT_TRACE_COMPACTED][0], 0);
+    ck_assert_uint_eq(f.trace_v[RAFT_TRACE_COMPACTED][1], 3);
+    ck_assert_int_eq(fixture_compacted(&f, 3), RAFT_OK); /* nothing new */
+    ck_assert_int_eq(fixture_compacted(&f, 1), RAFT_OK);
+    ck_assert_uint_eq(raft_first_index(f.raft), 4);
+    ck_assert_uint_eq(f.traced[RAFT_TRACE_COMPACTED], 1);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* B58: "log.lastTerm of an empty log" is base's. */
-START_TEST(a_wholly_compacted_log_stands_and_votes_with_its_bases_term)
+START_TEST(a_fully_compacted_log_campaigns_and_votes_with_the_snapshots_term)
 {
-    bench_init(&b, 3, 0);
-    bench_boot(&b, 4, 0, 5, TERMS(1, 1, 2, 2, 3));
-    ck_assert_int_eq(bench_compacted(&b, 5), RAFT_OK);
-    bench_vote(&b, 2, 5, 5, 2);
+    fixture_init(&f, 3, 0);
+    fixture_boot(&f, 4, 0, 5, TERMS(1, 1, 2, 2, 3));
+    ck_assert_int_eq(fixture_compacted(&f, 5), RAFT_OK);
+    fixture_vote(&f, 2, 5, 5, 2);
     ck_assert(!SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
-    bench_vote(&b, 2, 6, 4, 3);
+    fixture_vote(&f, 2, 6, 4, 3);
     ck_assert(!SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
-    bench_vote(&b, 2, 7, 5, 3);
+    fixture_vote(&f, 2, 7, 5, 3);
     ck_assert(SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
-    bench_become_candidate(&b);
+    fixture_become_candidate(&f);
     ck_assert_uint_eq(SENT(RAFT_VOTE, 2)->vote.last, 5);
     ck_assert_uint_eq(SENT(RAFT_VOTE, 2)->vote.last_term, 3);
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* B53: the same after a restart with nothing but a base. */
-START_TEST(a_server_starts_behind_a_snapshot)
+START_TEST(a_server_starts_from_a_snapshot)
 {
-    bench_init(&b, 3, 0);
-    bench_boot_behind(&b, 4, 10, 3, 10, NO_TERMS);
-    bench_tick(&b, 0);
-    ck_assert_uint_eq(b.u.commit, 10);
-    ck_assert_uint_eq(raft_first_index(b.raft), 11);
-    ck_assert_uint_eq(raft_last_index(b.raft), 10);
-    bench_append(&b, 2, 4, 10, 3, TERMS(4), 11);
-    ck_assert_uint_eq(b.u.save.first, 11);
-    ck_assert_uint_eq(b.u.commit, 11);
-    bench_boot_behind(&b, 4, 10, 3, 10, NO_TERMS);
-    bench_become_candidate(&b);
+    fixture_init(&f, 3, 0);
+    fixture_boot_compacted(&f, 4, 10, 3, 10, NO_TERMS);
+    fixture_tick(&f, 0);
+    ck_assert_uint_eq(f.u.commit, 10);
+    ck_assert_uint_eq(raft_first_index(f.raft), 11);
+    ck_assert_uint_eq(raft_last_index(f.raft), 10);
+    fixture_append(&f, 2, 4, 10, 3, TERMS(4), 11);
+    ck_assert_uint_eq(f.u.save.first, 11);
+    ck_assert_uint_eq(f.u.commit, 11);
+    fixture_boot_compacted(&f, 4, 10, 3, 10, NO_TERMS);
+    fixture_become_candidate(&f);
     ck_assert_uint_eq(SENT(RAFT_VOTE, 2)->vote.last, 10);
     ck_assert_uint_eq(SENT(RAFT_VOTE, 2)->vote.last_term, 3);
-    bench_fini(&b);
-    bench_init(&b, 1, 0);
-    bench_boot_behind(&b, 4, 10, 3, 11, TERMS(3, 4));
-    bench_become_leader(&b); /* alone: its own disk commits */
-    ck_assert_uint_eq(b.u.commit, 13);
-    bench_fini(&b);
+    fixture_fini(&f);
+    fixture_init(&f, 1, 0);
+    fixture_boot_compacted(&f, 4, 10, 3, 11, TERMS(3, 4));
+    fixture_become_leader(&f); /* alone: its own disk commits */
+    ck_assert_uint_eq(f.u.commit, 13);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* Of what is compacted nothing is known but that it is committed, so it matches. */
-START_TEST(an_append_that_reaches_below_base_matches)
+START_TEST(an_append_that_starts_in_the_compacted_log_matches)
 {
     follow_2(4);
-    bench_compacted(&b, 4);
-    bench_append(&b, 2, 4, 2, 1, TERMS(2, 2, 3, 4), 5); /* 3..6: 3 and 4 are below, 5 is here */
+    fixture_compacted(&f, 4);
+    fixture_append(&f, 2, 4, 2, 1, TERMS(2, 2, 3, 4), 5); /* 3..6: 3 and 4 are below, 5 is here */
     ck_assert(SENT(RAFT_APPEND_REPLY, 2)->append_reply.ok);
     ck_assert_uint_eq(SENT(RAFT_APPEND_REPLY, 2)->append_reply.match, 6);
-    ck_assert_uint_eq(b.u.save.first, 6);
-    ck_assert_uint_eq(b.u.save.skip, 3);
-    ck_assert_uint_eq(b.u.commit, 5);
-    bench_append(&b, 2, 4, 1, 1, TERMS(1), 5);
+    ck_assert_uint_eq(f.u.save.first, 6);
+    ck_assert_uint_eq(f.u.save.skip, 3);
+    ck_assert_uint_eq(f.u.commit, 5);
+    fixture_append(&f, 2, 4, 1, 1, TERMS(1), 5);
     ck_assert(SENT(RAFT_APPEND_REPLY, 2)->append_reply.ok);
     ck_assert_uint_eq(SENT(RAFT_APPEND_REPLY, 2)->append_reply.match, 2);
-    ck_assert_uint_eq(b.u.what, 0);
-    bench_fini(&b);
+    ck_assert_uint_eq(f.u.what, 0);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* B21: an entry that is not there has no term, also not the one that a bad leader claims of it. */
-START_TEST(what_is_beyond_a_compacted_log_matches_nothing)
+START_TEST(an_append_beyond_the_end_of_a_compacted_log_is_refused)
 {
     follow_2(5);
-    bench_compacted(&b, 5);
-    bench_append(&b, 2, 4, 7, 4, TERMS(4), 8);
+    fixture_compacted(&f, 5);
+    fixture_append(&f, 2, 4, 7, 4, TERMS(4), 8);
     ck_assert(!SENT(RAFT_APPEND_REPLY, 2)->append_reply.ok);
     ck_assert_uint_eq(SENT(RAFT_APPEND_REPLY, 2)->append_reply.conflict, 5);
     ck_assert_uint_eq(SENT(RAFT_APPEND_REPLY, 2)->append_reply.conflict_term, 3);
-    ck_assert_uint_eq(b.u.commit, 5);
-    ck_assert_int_eq(bench_append(&b, 2, 4, 7, 0, TERMS(4), 8), RAFT_INVALID);
-    bench_heartbeat(&b, 2, 4, 8, 4, 0);
-    ck_assert_uint_eq(b.u.commit, 5);
-    bench_fini(&b);
+    ck_assert_uint_eq(f.u.commit, 5);
+    ck_assert_int_eq(fixture_append(&f, 2, 4, 7, 0, TERMS(4), 8), RAFT_INVALID);
+    fixture_heartbeat(&f, 2, 4, 8, 4, 0);
+    ck_assert_uint_eq(f.u.commit, 5);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* ---- a leader */
 
 /* B52: around base = 3: next 5 and 4 get appends, 3 and 2 a snapshot. */
-START_TEST(next_at_or_below_base_needs_a_snapshot)
+START_TEST(a_compacted_next_index_needs_a_snapshot)
 {
     for (raft_index hint = 1; hint <= 4; hint++) {
         static const raft_term term_at[] = { 0, 1, 1, 2, 2 };
         raft_index next = hint + 1;
         lead();
-        bench_compacted(&b, 3);
-        bench_refuse(&b, 3, 5, hint, term_at[hint]);
+        fixture_compacted(&f, 3);
+        fixture_refuse(&f, 3, 5, hint, term_at[hint]);
         ck_assert_uint_eq(progress_of(3).snapshot, next <= 3);
-        ck_assert_uint_eq(bench_count(&b, RAFT_SNAPSHOT), next <= 3);
-        ck_assert_uint_eq(bench_count(&b, RAFT_APPEND), next > 3);
+        ck_assert_uint_eq(fixture_count(&f, RAFT_SNAPSHOT), next <= 3);
+        ck_assert_uint_eq(fixture_count(&f, RAFT_APPEND), next > 3);
         if (next > 3) {
             ck_assert_uint_eq(SENT(RAFT_APPEND, 3)->append.prev, next - 1);
             ck_assert_uint_eq(SENT(RAFT_APPEND, 3)->append.prev_term, term_at[hint]);
         } else {
             ck_assert_uint_eq(SENT(RAFT_SNAPSHOT, 3)->snapshot.base, 3);
             ck_assert_uint_eq(SENT(RAFT_SNAPSHOT, 3)->snapshot.base_term, 2);
-            ck_assert_uint_eq(b.trace_v[RAFT_TRACE_SNAPSHOT][0], 3);
-            ck_assert_uint_eq(b.trace_v[RAFT_TRACE_SNAPSHOT][1], 3);
+            ck_assert_uint_eq(f.trace_v[RAFT_TRACE_SNAPSHOT][0], 3);
+            ck_assert_uint_eq(f.trace_v[RAFT_TRACE_SNAPSHOT][1], 3);
         }
-        bench_fini(&b);
+        fixture_fini(&f);
     }
 }
 END_TEST
 
 /* B52, the same when it is base that moves: next is 4. */
-START_TEST(compaction_past_next_needs_a_snapshot)
+START_TEST(compaction_past_next_index_needs_a_snapshot)
 {
     for (raft_index base = 2; base <= 5; base++) {
         lead();
-        bench_refuse(&b, 3, 5, 3, 2); /* probed from 4 on */
-        bench_compacted(&b, base);
+        fixture_refuse(&f, 3, 5, 3, 2); /* probed from 4 on */
+        fixture_compacted(&f, base);
         ck_assert_uint_eq(progress_of(3).snapshot, base >= 4);
-        ck_assert_uint_eq(bench_count(&b, RAFT_SNAPSHOT), base >= 4);
+        ck_assert_uint_eq(fixture_count(&f, RAFT_SNAPSHOT), base >= 4);
         ck_assert(!progress_of(2).snapshot);
-        bench_heartbeat_reply(&b, 3, 0);
-        ck_assert_uint_eq(bench_count(&b, RAFT_APPEND), base < 4);
-        bench_fini(&b);
+        fixture_heartbeat_reply(&f, 3, 0);
+        ck_assert_uint_eq(fixture_count(&f, RAFT_APPEND), base < 4);
+        fixture_fini(&f);
     }
 }
 END_TEST
 
 /* At base the follower has an entry of another term: the logs part below. */
-START_TEST(a_conflict_at_base_needs_a_snapshot)
+START_TEST(a_conflict_at_the_last_compacted_entry_needs_a_snapshot)
 {
     lead();
-    bench_compacted(&b, 3);
-    bench_refuse(&b, 3, 5, 4, 1); /* all of its entries up to 4 are of term 1; base is of term 2 */
+    fixture_compacted(&f, 3);
+    fixture_refuse(&f, 3, 5, 4, 1); /* all of its entries up to 4 are of term 1; base is of term 2 */
     ck_assert(progress_of(3).snapshot);
-    bench_fini(&b);
+    fixture_fini(&f);
     lead();
-    bench_compacted(&b, 3);
-    bench_refuse(&b, 3, 5, 3, 3); /* its term at 3 is higher than base's: asked about base, it refuses */
+    fixture_compacted(&f, 3);
+    fixture_refuse(&f, 3, 5, 3, 3); /* its term at 3 is higher than base's: asked about base, it refuses */
     ck_assert_uint_eq(SENT(RAFT_APPEND, 3)->append.prev, 3);
-    bench_refuse(&b, 3, 3, 2, 1);
+    fixture_refuse(&f, 3, 3, 2, 1);
     ck_assert(progress_of(3).snapshot);
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(who_waits_for_a_snapshot_is_told_once_each_heartbeat_and_sent_no_entries)
+START_TEST(a_snapshot_is_offered_once_per_heartbeat_and_no_entries_are_sent)
 {
     lead();
-    bench_compacted(&b, 5);
-    bench_refuse(&b, 3, 5, 1, 1);
-    ck_assert_uint_eq(bench_count(&b, RAFT_SNAPSHOT), 1);
-    bench_propose(&b, 2);
+    fixture_compacted(&f, 5);
+    fixture_refuse(&f, 3, 5, 1, 1);
+    ck_assert_uint_eq(fixture_count(&f, RAFT_SNAPSHOT), 1);
+    fixture_propose(&f, 2);
     ck_assert_ptr_null(SENT(RAFT_APPEND, 3));
     ck_assert_ptr_null(SENT(RAFT_SNAPSHOT, 3));
     for (uint32_t beat = 0; beat < 3; beat++) {
-        bench_heartbeat_reply(&b, 2, 0);
-        bench_tick(&b, 10);
+        fixture_heartbeat_reply(&f, 2, 0);
+        fixture_tick(&f, 10);
         ck_assert_ptr_nonnull(SENT(RAFT_HEARTBEAT, 3));
-        ck_assert_ptr_null(SENT(RAFT_SNAPSHOT, 3)); /* only who lives is told */
-        bench_heartbeat_reply(&b, 3, 0);
-        ck_assert_uint_eq(bench_count(&b, RAFT_SNAPSHOT), 1);
-        bench_heartbeat_reply(&b, 3, 0);
-        ck_assert_uint_eq(bench_count(&b, RAFT_SNAPSHOT), 0);
+        ck_assert_ptr_null(SENT(RAFT_SNAPSHOT, 3)); /* offered only to a follower that replies */
+        fixture_heartbeat_reply(&f, 3, 0);
+        ck_assert_uint_eq(fixture_count(&f, RAFT_SNAPSHOT), 1);
+        fixture_heartbeat_reply(&f, 3, 0);
+        ck_assert_uint_eq(fixture_count(&f, RAFT_SNAPSHOT), 0);
         ck_assert_ptr_null(SENT(RAFT_APPEND, 3));
     }
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* B54: whatever comes late or twice while it waits, and what comes when it is done. */
-START_TEST(only_an_answer_that_reaches_base_ends_the_wait)
+START_TEST(replication_resumes_only_when_match_reaches_the_compacted_index)
 {
     lead();
-    bench_compacted(&b, 5);
-    bench_refuse(&b, 3, 5, 1, 1);
-    bench_refuse(&b, 3, 5, 1, 1);
-    bench_refuse(&b, 3, 4, 0, 0);
+    fixture_compacted(&f, 5);
+    fixture_refuse(&f, 3, 5, 1, 1);
+    fixture_refuse(&f, 3, 5, 1, 1);
+    fixture_refuse(&f, 3, 4, 0, 0);
     ck_assert(progress_of(3).snapshot);
-    ck_assert_uint_eq(b.u.n_msgs, 0);
-    bench_accept(&b, 3, 0);
-    bench_accept(&b, 3, 4); /* an old snapshot: the leader has compacted further since */
+    ck_assert_uint_eq(f.u.n_msgs, 0);
+    fixture_accept(&f, 3, 0);
+    fixture_accept(&f, 3, 4); /* an old snapshot: the leader has compacted further since */
     ck_assert(progress_of(3).snapshot);
     ck_assert_uint_eq(progress_of(3).match, 4);
     ck_assert_uint_eq(progress_of(3).next, 5);
-    bench_tick(&b, 10);
-    bench_heartbeat_reply(&b, 3, 0);
+    fixture_tick(&f, 10);
+    fixture_heartbeat_reply(&f, 3, 0);
     ck_assert_ptr_nonnull(SENT(RAFT_SNAPSHOT, 3)); /* so it is offered again */
-    bench_accept(&b, 3, 5);
+    fixture_accept(&f, 3, 5);
     ck_assert(!progress_of(3).snapshot && !progress_of(3).probing);
     ck_assert_uint_eq(SENT(RAFT_APPEND, 3)->append.prev, 5);
     ck_assert_uint_eq(SENT(RAFT_APPEND, 3)->append.n, 1);
-    bench_refuse(&b, 3, 5, 1, 1); /* late */
-    bench_accept(&b, 3, 4);
+    fixture_refuse(&f, 3, 5, 1, 1); /* late */
+    fixture_accept(&f, 3, 4);
     ck_assert(!progress_of(3).snapshot);
     ck_assert_uint_eq(progress_of(3).match, 5);
-    bench_accept(&b, 3, 6);
+    fixture_accept(&f, 3, 6);
     ck_assert_uint_eq(progress_of(3).match, 6);
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(a_snapshot_that_reaches_beyond_base_is_followed_by_what_is_behind_it)
+START_TEST(replication_resumes_after_the_last_entry_of_the_snapshot)
 {
     lead();
-    bench_propose(&b, 3); /* 7..9 */
-    bench_accept(&b, 2, 9);
-    bench_persist(&b);
-    bench_compacted(&b, 4);
-    bench_refuse(&b, 3, 5, 1, 1);
-    bench_accept(&b, 3, 8);
+    fixture_propose(&f, 3); /* 7..9 */
+    fixture_accept(&f, 2, 9);
+    fixture_persist(&f);
+    fixture_compacted(&f, 4);
+    fixture_refuse(&f, 3, 5, 1, 1);
+    fixture_accept(&f, 3, 8);
     ck_assert(!progress_of(3).snapshot);
     ck_assert_uint_eq(SENT(RAFT_APPEND, 3)->append.prev, 8);
     ck_assert_uint_eq(SENT(RAFT_APPEND, 3)->append.n, 1);
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(an_unreachable_follower_that_waits_for_a_snapshot_goes_on_waiting)
+START_TEST(an_unreachable_follower_stays_in_the_snapshot_state)
 {
     lead();
-    bench_compacted(&b, 5);
-    bench_refuse(&b, 3, 5, 1, 1);
-    ck_assert_int_eq(bench_unreachable(&b, 3), RAFT_OK);
-    ck_assert_uint_eq(b.u.n_msgs, 0);
+    fixture_compacted(&f, 5);
+    fixture_refuse(&f, 3, 5, 1, 1);
+    ck_assert_int_eq(fixture_unreachable(&f, 3), RAFT_OK);
+    ck_assert_uint_eq(f.u.n_msgs, 0);
     ck_assert(progress_of(3).snapshot);
-    bench_tick(&b, 10);
-    bench_heartbeat_reply(&b, 3, 0);
+    fixture_tick(&f, 10);
+    fixture_heartbeat_reply(&f, 3, 0);
     ck_assert_ptr_nonnull(SENT(RAFT_SNAPSHOT, 3));
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* Appends up to 8 are in flight, 6 is acknowledged, the log begins behind 7: if what is in flight is
  * lost, there is no append to begin anew with. */
-START_TEST(what_was_in_flight_and_is_lost_may_be_compacted)
+START_TEST(lost_appends_that_were_compacted_need_a_snapshot)
 {
     for (uint32_t how = 0; how < 4; how++) {
         lead();
-        bench_accept(&b, 3, 6);
-        bench_propose(&b, 2);
-        bench_accept(&b, 2, 8);
-        bench_persist(&b);
-        ck_assert_uint_eq(b.u.commit, 8);
-        bench_compacted(&b, 7);
+        fixture_accept(&f, 3, 6);
+        fixture_propose(&f, 2);
+        fixture_accept(&f, 2, 8);
+        fixture_persist(&f);
+        ck_assert_uint_eq(f.u.commit, 8);
+        fixture_compacted(&f, 7);
         ck_assert(!progress_of(3).snapshot); /* next is 9 */
         if (how == 0) {
-            bench_unreachable(&b, 3);
-            ck_assert_uint_eq(b.u.n_msgs, 0); /* not before it shows itself */
+            fixture_unreachable(&f, 3);
+            ck_assert_uint_eq(f.u.n_msgs, 0); /* not before it shows itself */
         } else if (how == 1) {
             struct raft_event sent = { .type = RAFT_SENT, .sent = { .peer = 3, .last = 6 } };
-            bench_step(&b, sent);
+            fixture_step(&f, sent);
         } else if (how == 2) {
-            bench_refuse(&b, 3, 8, 6, 4);
+            fixture_refuse(&f, 3, 8, 6, 4);
             ck_assert_ptr_nonnull(SENT(RAFT_SNAPSHOT, 3));
         } else {
-            bench_accept(&b, 3, 8); /* it came after all */
+            fixture_accept(&f, 3, 8); /* it came after all */
             ck_assert(!progress_of(3).snapshot);
-            bench_fini(&b);
+            fixture_fini(&f);
             continue;
         }
         ck_assert(progress_of(3).snapshot);
-        bench_tick(&b, 10);
-        bench_heartbeat_reply(&b, 3, 0);
+        fixture_tick(&f, 10);
+        fixture_heartbeat_reply(&f, 3, 0);
         ck_assert_uint_eq(SENT(RAFT_SNAPSHOT, 3)->snapshot.base, 7);
-        bench_accept(&b, 3, 8); /* it was only late */
+        fixture_accept(&f, 3, 8); /* it was only late */
         ck_assert(!progress_of(3).snapshot);
-        bench_fini(&b);
+        fixture_fini(&f);
     }
 }
 END_TEST
 
 /* ---- a follower is offered one */
 
-START_TEST(an_offered_snapshot_is_a_leaders_word)
+START_TEST(a_snapshot_offer_counts_as_leader_contact)
 {
-    bench_init(&b, 3, 0);
-    bench_boot(&b, 4, 0, 0, TERMS(1, 1));
-    bench_become_candidate(&b); /* term 5 */
-    raft_msec deadline = b.u.deadline;
-    bench_snapshot(&b, 2, 4, 5, 3); /* of an older term */
-    ck_assert_int_eq(b.u.role, RAFT_CANDIDATE);
-    ck_assert_uint_eq(b.u.what & RAFT_FETCH, 0);
-    b.now += 50;
-    bench_snapshot(&b, 2, 5, 5, 3);
-    ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
-    ck_assert_uint_eq(b.u.leader, 2);
-    ck_assert_uint_eq(b.u.vote, BENCH_SELF); /* B3 */
-    ck_assert_uint_ge(b.u.deadline, b.now + 100);
-    ck_assert_uint_ne(b.u.deadline, deadline);
-    bench_snapshot(&b, 3, 7, 5, 3);
-    ck_assert_uint_eq(b.u.term, 7);
-    ck_assert_uint_eq(b.u.leader, 3);
-    ck_assert(b.u.what & RAFT_SAVE_VOTE);
-    bench_fini(&b);
+    fixture_init(&f, 3, 0);
+    fixture_boot(&f, 4, 0, 0, TERMS(1, 1));
+    fixture_become_candidate(&f); /* term 5 */
+    raft_msec deadline = f.u.deadline;
+    fixture_snapshot(&f, 2, 4, 5, 3); /* of an older term */
+    ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
+    ck_assert_uint_eq(f.u.what & RAFT_FETCH, 0);
+    f.now += 50;
+    fixture_snapshot(&f, 2, 5, 5, 3);
+    ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+    ck_assert_uint_eq(f.u.leader, 2);
+    ck_assert_uint_eq(f.u.vote, FIXTURE_SELF); /* B3 */
+    ck_assert_uint_ge(f.u.deadline, f.now + 100);
+    ck_assert_uint_ne(f.u.deadline, deadline);
+    fixture_snapshot(&f, 3, 7, 5, 3);
+    ck_assert_uint_eq(f.u.term, 7);
+    ck_assert_uint_eq(f.u.leader, 3);
+    ck_assert(f.u.what & RAFT_SAVE_VOTE);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(who_lacks_what_is_offered_fetches_it)
+START_TEST(a_follower_fetches_an_offered_snapshot_that_it_lacks)
 {
     follow_2(3);
-    bench_snapshot(&b, 2, 4, 6, 4); /* not that long */
-    ck_assert_uint_eq(b.u.what, RAFT_FETCH);
-    ck_assert_uint_eq(b.u.n_msgs, 0);
-    ck_assert_uint_eq(b.u.ticket, 0);
-    bench_snapshot(&b, 2, 4, 6, 4); /* said again as often as it is so */
-    ck_assert_uint_eq(b.u.what, RAFT_FETCH);
-    bench_snapshot(&b, 2, 4, 5, 4); /* has another entry there */
-    ck_assert_uint_eq(b.u.what, RAFT_FETCH);
-    bench_fini(&b);
+    fixture_snapshot(&f, 2, 4, 6, 4); /* not that long */
+    ck_assert_uint_eq(f.u.what, RAFT_FETCH);
+    ck_assert_uint_eq(f.u.n_msgs, 0);
+    ck_assert_uint_eq(f.u.ticket, 0);
+    fixture_snapshot(&f, 2, 4, 6, 4); /* repeated for each offer */
+    ck_assert_uint_eq(f.u.what, RAFT_FETCH);
+    fixture_snapshot(&f, 2, 4, 5, 4); /* has another entry there */
+    ck_assert_uint_eq(f.u.what, RAFT_FETCH);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(who_has_what_is_offered_says_how_far_it_matches)
+START_TEST(a_follower_that_has_the_offered_entries_reports_its_match_index)
 {
     static const struct {
         raft_index base;
@@ -380,133 +380,133 @@ START_TEST(who_has_what_is_offered_says_how_far_it_matches)
     } offer[] = { { 1, 1, 3 }, { 3, 2, 3 }, { 4, 2, 4 }, { 5, 3, 5 } };
     for (uint32_t i = 0; i < 4; i++) {
         follow_2(3);
-        bench_snapshot(&b, 2, 4, offer[i].base, offer[i].base_term);
-        ck_assert_uint_eq(b.u.what & RAFT_FETCH, 0);
+        fixture_snapshot(&f, 2, 4, offer[i].base, offer[i].base_term);
+        ck_assert_uint_eq(f.u.what & RAFT_FETCH, 0);
         ck_assert(SENT(RAFT_APPEND_REPLY, 2)->append_reply.ok);
         ck_assert_uint_eq(SENT(RAFT_APPEND_REPLY, 2)->append_reply.match, offer[i].match);
-        bench_fini(&b);
+        fixture_fini(&f);
     }
     /* also of what it has compacted itself */
     follow_2(4);
-    bench_compacted(&b, 4);
-    bench_snapshot(&b, 2, 4, 2, 1);
+    fixture_compacted(&f, 4);
+    fixture_snapshot(&f, 2, 4, 2, 1);
     ck_assert_uint_eq(SENT(RAFT_APPEND_REPLY, 2)->append_reply.match, 4);
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
-/* What it says it has must be durable (the ticket rule). */
-START_TEST(having_what_is_offered_waits_for_the_disk)
+/* What it acknowledges must be durable (the ticket rule). */
+START_TEST(the_reply_to_a_snapshot_offer_waits_for_the_disk)
 {
     follow_2(3);
-    bench_append(&b, 2, 4, 5, 3, TERMS(4), 3);
-    raft_ticket ticket = b.u.ticket;
+    fixture_append(&f, 2, 4, 5, 3, TERMS(4), 3);
+    raft_ticket ticket = f.u.ticket;
     ck_assert_uint_ne(ticket, 0);
-    bench_snapshot(&b, 2, 4, 6, 4);
+    fixture_snapshot(&f, 2, 4, 6, 4);
     ck_assert_uint_eq(SENT(RAFT_APPEND_REPLY, 2)->append_reply.match, 6);
     ck_assert_uint_eq(SENT(RAFT_APPEND_REPLY, 2)->after, ticket);
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* ---- installing one */
 
-START_TEST(a_snapshot_of_what_is_not_here_replaces_the_log)
+START_TEST(a_snapshot_beyond_the_log_replaces_the_log)
 {
     follow_2(3);
-    ck_assert_int_eq(bench_installed(&b, 9, 4), RAFT_OK);
-    ck_assert(b.u.what & RAFT_SAVE_BASE);
-    ck_assert(!(b.u.what & RAFT_COMMITTED)); /* nothing of it is to be applied */
-    ck_assert_uint_ne(b.u.ticket, 0);
-    ck_assert_uint_eq(b.u.save.base, 9);
-    ck_assert_uint_eq(b.u.save.base_term, 4);
-    ck_assert(!b.u.save.keep);
-    ck_assert_uint_eq(b.u.commit, 9);
-    ck_assert_uint_eq(raft_first_index(b.raft), 10);
-    ck_assert_uint_eq(raft_last_index(b.raft), 9);
-    ck_assert_uint_eq(raft_term_at(b.raft, 9), 4);
+    ck_assert_int_eq(fixture_installed(&f, 9, 4), RAFT_OK);
+    ck_assert(f.u.what & RAFT_SAVE_BASE);
+    ck_assert(!(f.u.what & RAFT_COMMITTED)); /* nothing of it is to be applied */
+    ck_assert_uint_ne(f.u.ticket, 0);
+    ck_assert_uint_eq(f.u.save.base, 9);
+    ck_assert_uint_eq(f.u.save.base_term, 4);
+    ck_assert(!f.u.save.keep);
+    ck_assert_uint_eq(f.u.commit, 9);
+    ck_assert_uint_eq(raft_first_index(f.raft), 10);
+    ck_assert_uint_eq(raft_last_index(f.raft), 9);
+    ck_assert_uint_eq(raft_term_at(f.raft, 9), 4);
     const struct raft_msg *reply = SENT(RAFT_APPEND_REPLY, 2);
     ck_assert(reply->append_reply.ok);
     ck_assert_uint_eq(reply->append_reply.match, 9);
-    ck_assert_uint_eq(reply->after, b.u.ticket);
-    ck_assert_uint_eq(b.traced[RAFT_TRACE_INSTALLED], 1);
-    bench_append(&b, 2, 4, 9, 4, TERMS(4, 4), 10);
-    ck_assert_uint_eq(b.u.save.first, 10);
-    ck_assert_uint_eq(b.u.commit, 10);
-    ck_assert(b.u.what & RAFT_COMMITTED);
-    bench_fini(&b);
+    ck_assert_uint_eq(reply->after, f.u.ticket);
+    ck_assert_uint_eq(f.traced[RAFT_TRACE_INSTALLED], 1);
+    fixture_append(&f, 2, 4, 9, 4, TERMS(4, 4), 10);
+    ck_assert_uint_eq(f.u.save.first, 10);
+    ck_assert_uint_eq(f.u.commit, 10);
+    ck_assert(f.u.what & RAFT_COMMITTED);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* B51, §7: "retain log entries following it"; they may have been acknowledged. */
-START_TEST(the_suffix_behind_a_snapshot_that_matches_is_kept)
+START_TEST(entries_after_a_matching_snapshot_are_kept)
 {
     follow_2(2);
-    ck_assert_int_eq(bench_installed(&b, 4, 2), RAFT_OK);
-    ck_assert(b.u.save.keep);
-    ck_assert_uint_eq(b.trace_v[RAFT_TRACE_INSTALLED][2], 1);
-    ck_assert_uint_eq(b.u.commit, 4);
-    ck_assert_uint_eq(raft_first_index(b.raft), 5);
-    ck_assert_uint_eq(raft_last_index(b.raft), 5);
-    ck_assert_uint_eq(raft_term_at(b.raft, 5), 3);
+    ck_assert_int_eq(fixture_installed(&f, 4, 2), RAFT_OK);
+    ck_assert(f.u.save.keep);
+    ck_assert_uint_eq(f.trace_v[RAFT_TRACE_INSTALLED][2], 1);
+    ck_assert_uint_eq(f.u.commit, 4);
+    ck_assert_uint_eq(raft_first_index(f.raft), 5);
+    ck_assert_uint_eq(raft_last_index(f.raft), 5);
+    ck_assert_uint_eq(raft_term_at(f.raft, 5), 3);
     ck_assert_uint_eq(SENT(RAFT_APPEND_REPLY, 2)->append_reply.match, 4); /* 5 is another matter */
-    bench_append(&b, 2, 4, 4, 2, TERMS(4), 4); /* it was another leader's */
-    ck_assert_uint_eq(b.u.save.first, 5);
-    ck_assert_uint_eq(raft_term_at(b.raft, 5), 4);
-    bench_fini(&b);
+    fixture_append(&f, 2, 4, 4, 2, TERMS(4), 4); /* it was another leader's */
+    ck_assert_uint_eq(f.u.save.first, 5);
+    ck_assert_uint_eq(raft_term_at(f.raft, 5), 4);
+    fixture_fini(&f);
     follow_2(2);
-    bench_installed(&b, 5, 3); /* up to the last entry: kept, and there is nothing */
-    ck_assert(b.u.save.keep);
-    ck_assert_uint_eq(raft_first_index(b.raft), 6);
-    bench_fini(&b);
+    fixture_installed(&f, 5, 3); /* up to the last entry: kept, and there is nothing */
+    ck_assert(f.u.save.keep);
+    ck_assert_uint_eq(raft_first_index(f.raft), 6);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(the_suffix_behind_another_entry_is_dropped)
+START_TEST(entries_after_a_conflicting_snapshot_are_dropped)
 {
     follow_2(2);
-    ck_assert_int_eq(bench_installed(&b, 4, 4), RAFT_OK); /* term 2 here */
-    ck_assert(!b.u.save.keep);
-    ck_assert_uint_eq(raft_last_index(b.raft), 4);
-    ck_assert_uint_eq(raft_term_at(b.raft, 4), 4);
-    ck_assert_uint_eq(raft_term_at(b.raft, 5), 0);
-    bench_fini(&b);
+    ck_assert_int_eq(fixture_installed(&f, 4, 4), RAFT_OK); /* term 2 here */
+    ck_assert(!f.u.save.keep);
+    ck_assert_uint_eq(raft_last_index(f.raft), 4);
+    ck_assert_uint_eq(raft_term_at(f.raft, 4), 4);
+    ck_assert_uint_eq(raft_term_at(f.raft, 5), 0);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* B51, B54: late, or installed twice. */
-START_TEST(a_snapshot_without_news_is_refused)
+START_TEST(a_stale_snapshot_is_refused)
 {
     follow_2(4);
-    ck_assert_int_eq(bench_installed(&b, 3, 2), RAFT_INVALID);
-    ck_assert_int_eq(bench_installed(&b, 4, 2), RAFT_INVALID);
-    ck_assert_uint_eq(raft_last_index(b.raft), 5);
-    ck_assert_int_eq(bench_installed(&b, 5, 3), RAFT_OK);
-    ck_assert_int_eq(bench_installed(&b, 5, 3), RAFT_INVALID);
-    ck_assert_uint_eq(b.u.what, 0);
-    ck_assert_uint_eq(b.u.commit, 5);
-    bench_fini(&b);
+    ck_assert_int_eq(fixture_installed(&f, 3, 2), RAFT_INVALID);
+    ck_assert_int_eq(fixture_installed(&f, 4, 2), RAFT_INVALID);
+    ck_assert_uint_eq(raft_last_index(f.raft), 5);
+    ck_assert_int_eq(fixture_installed(&f, 5, 3), RAFT_OK);
+    ck_assert_int_eq(fixture_installed(&f, 5, 3), RAFT_INVALID);
+    ck_assert_uint_eq(f.u.what, 0);
+    ck_assert_uint_eq(f.u.commit, 5);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(a_leader_installs_nothing)
+START_TEST(a_leader_installs_no_snapshot)
 {
     lead();
-    ck_assert_int_eq(bench_installed(&b, 9, 4), RAFT_INVALID);
-    ck_assert_int_eq(b.u.role, RAFT_LEADER);
-    bench_fini(&b);
+    ck_assert_int_eq(fixture_installed(&f, 9, 4), RAFT_INVALID);
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(a_snapshot_of_a_term_that_has_not_come_is_refused)
+START_TEST(a_snapshot_of_a_future_term_is_refused)
 {
     follow_2(2);
-    ck_assert_int_eq(bench_installed(&b, 9, 5), RAFT_INVALID);
-    ck_assert_int_eq(bench_installed(&b, 9, 0), RAFT_INVALID);
-    ck_assert_int_eq(bench_installed(&b, UINT64_MAX, 4), RAFT_INVALID);
-    ck_assert_uint_eq(b.u.term, 4);
-    ck_assert_uint_eq(raft_last_index(b.raft), 5);
-    bench_fini(&b);
+    ck_assert_int_eq(fixture_installed(&f, 9, 5), RAFT_INVALID);
+    ck_assert_int_eq(fixture_installed(&f, 9, 0), RAFT_INVALID);
+    ck_assert_int_eq(fixture_installed(&f, UINT64_MAX, 4), RAFT_INVALID);
+    ck_assert_uint_eq(f.u.term, 4);
+    ck_assert_uint_eq(raft_last_index(f.raft), 5);
+    fixture_fini(&f);
 }
 END_TEST
 
@@ -514,110 +514,110 @@ END_TEST
 START_TEST(installing_changes_neither_term_nor_vote_nor_role)
 {
     follow_2(2);
-    bench_installed(&b, 9, 2);
-    ck_assert_uint_eq(b.u.term, 4);
-    ck_assert_uint_eq(b.u.vote, 3);
-    ck_assert_uint_eq(b.u.what & RAFT_SAVE_VOTE, 0);
-    bench_fini(&b);
-    bench_init(&b, 3, 0);
-    bench_boot(&b, 4, 0, 0, TERMS(1, 1));
-    bench_become_candidate(&b);
-    raft_msec deadline = b.u.deadline;
-    ck_assert_int_eq(bench_installed(&b, 9, 4), RAFT_OK);
-    ck_assert_int_eq(b.u.role, RAFT_CANDIDATE);
-    ck_assert_uint_eq(b.u.term, 5);
-    ck_assert_uint_eq(b.u.vote, BENCH_SELF);
-    ck_assert_uint_eq(b.u.deadline, deadline);
-    ck_assert_uint_eq(b.u.n_msgs, 0); /* nobody leads this term */
-    bench_persist(&b);
-    bench_grant(&b, 2, 5);
-    ck_assert_int_eq(b.u.role, RAFT_LEADER);
-    ck_assert_uint_eq(b.u.save.first, 10);
+    fixture_installed(&f, 9, 2);
+    ck_assert_uint_eq(f.u.term, 4);
+    ck_assert_uint_eq(f.u.vote, 3);
+    ck_assert_uint_eq(f.u.what & RAFT_SAVE_VOTE, 0);
+    fixture_fini(&f);
+    fixture_init(&f, 3, 0);
+    fixture_boot(&f, 4, 0, 0, TERMS(1, 1));
+    fixture_become_candidate(&f);
+    raft_msec deadline = f.u.deadline;
+    ck_assert_int_eq(fixture_installed(&f, 9, 4), RAFT_OK);
+    ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
+    ck_assert_uint_eq(f.u.term, 5);
+    ck_assert_uint_eq(f.u.vote, FIXTURE_SELF);
+    ck_assert_uint_eq(f.u.deadline, deadline);
+    ck_assert_uint_eq(f.u.n_msgs, 0); /* this term has no leader */
+    fixture_persist(&f);
+    fixture_grant(&f, 2, 5);
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    ck_assert_uint_eq(f.u.save.first, 10);
     ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.prev, 9);
     ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.prev_term, 4);
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
-/* Its own configuration was an old one: the snapshot's has no place for it. */
-START_TEST(a_candidate_without_a_say_in_the_snapshots_configuration_gives_up)
+/* Its own configuration was an old one: the snapshot's does not contain it. */
+START_TEST(a_candidate_steps_down_if_the_snapshot_removes_its_vote)
 {
-    bench_init(&b, 3, 0);
-    bench_boot(&b, 4, 0, 0, TERMS(1, 1));
-    bench_become_candidate(&b);
-    bench_persist(&b);
+    fixture_init(&f, 3, 0);
+    fixture_boot(&f, 4, 0, 0, TERMS(1, 1));
+    fixture_become_candidate(&f);
+    fixture_persist(&f);
     struct raft_members others = { .n = 2, .at = { { .id = 2, .voter = true },
                                                    { .id = 3, .voter = true } } };
     struct raft_event event = { .type = RAFT_INSTALLED };
     event.installed.last = 9;
     event.installed.last_term = 4;
     event.installed.members = &others;
-    ck_assert_int_eq(bench_step(&b, event), RAFT_OK);
-    ck_assert(b.u.what & RAFT_NEW_MEMBERS);
-    ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
-    ck_assert_uint_eq(b.u.term, 5);
-    ck_assert_uint_eq(b.u.vote, BENCH_SELF);
-    bench_grant(&b, 2, 5);
-    bench_grant(&b, 3, 5);
-    ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
-    bench_fini(&b);
+    ck_assert_int_eq(fixture_step(&f, event), RAFT_OK);
+    ck_assert(f.u.what & RAFT_NEW_MEMBERS);
+    ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+    ck_assert_uint_eq(f.u.term, 5);
+    ck_assert_uint_eq(f.u.vote, FIXTURE_SELF);
+    fixture_grant(&f, 2, 5);
+    fixture_grant(&f, 3, 5);
+    ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* B57: waiting for a snapshot takes nothing from a server but the entries. */
-START_TEST(who_waits_for_a_snapshot_votes_stands_and_takes_appends)
+START_TEST(a_server_awaiting_a_snapshot_votes_campaigns_and_accepts_appends)
 {
     follow_2(2);
-    bench_snapshot(&b, 2, 4, 9, 4);
-    ck_assert(b.u.what & RAFT_FETCH);
-    bench_append(&b, 2, 4, 5, 3, TERMS(4), 2);
+    fixture_snapshot(&f, 2, 4, 9, 4);
+    ck_assert(f.u.what & RAFT_FETCH);
+    fixture_append(&f, 2, 4, 5, 3, TERMS(4), 2);
     ck_assert(SENT(RAFT_APPEND_REPLY, 2)->append_reply.ok);
-    bench_vote(&b, 3, 5, 6, 4);
+    fixture_vote(&f, 3, 5, 6, 4);
     ck_assert(SENT(RAFT_VOTE_REPLY, 3)->vote_reply.granted);
-    bench_become_leader(&b);
-    ck_assert_int_eq(bench_installed(&b, 9, 4), RAFT_INVALID); /* it has come too late */
-    bench_fini(&b);
+    fixture_become_leader(&f);
+    ck_assert_int_eq(fixture_installed(&f, 9, 4), RAFT_INVALID); /* it has come too late */
+    fixture_fini(&f);
 }
 END_TEST
 
-/* A trail that has forgotten terms (RAFT_RUNS_MAX), too, begins behind its base. */
-START_TEST(who_needs_what_the_trail_has_forgotten_gets_a_snapshot)
+/* A term index that has dropped terms (RAFT_RUNS_MAX), too, begins behind its base. */
+START_TEST(a_follower_behind_the_term_index_gets_a_snapshot)
 {
-    bench_init(&b, 3, 0);
-    bench_boot(&b, 0, 0, 0, NO_TERMS);
+    fixture_init(&f, 3, 0);
+    fixture_boot(&f, 0, 0, 0, NO_TERMS);
     raft_index last = 0;
     for (raft_term term = 1; term <= RAFT_RUNS_MAX + 10; term++) {
-        bench_append(&b, 2, term, last, last == 0 ? 0 : term - 1, TERMS(term), 0);
+        fixture_append(&f, 2, term, last, last == 0 ? 0 : term - 1, TERMS(term), 0);
         last++;
     }
-    bench_become_leader(&b); /* with base 11, and nothing committed */
-    ck_assert_uint_eq(raft_first_index(b.raft), 12);
-    bench_refuse(&b, 3, last, 5, 5);
+    fixture_become_leader(&f); /* with base 11, and nothing committed */
+    ck_assert_uint_eq(raft_first_index(f.raft), 12);
+    fixture_refuse(&f, 3, last, 5, 5);
     ck_assert(progress_of(3).snapshot);
-    ck_assert_uint_eq(b.u.n_msgs, 0); /* there can be no snapshot yet that reaches base */
-    bench_persist(&b);
-    bench_accept(&b, 2, last + 1);
-    ck_assert_uint_eq(b.u.commit, last + 1);
-    bench_heartbeat_reply(&b, 3, 0);
+    ck_assert_uint_eq(f.u.n_msgs, 0); /* there can be no snapshot yet that reaches base */
+    fixture_persist(&f);
+    fixture_accept(&f, 2, last + 1);
+    ck_assert_uint_eq(f.u.commit, last + 1);
+    fixture_heartbeat_reply(&f, 3, 0);
     ck_assert_uint_eq(SENT(RAFT_SNAPSHOT, 3)->snapshot.base, 11);
     ck_assert_uint_eq(SENT(RAFT_SNAPSHOT, 3)->snapshot.base_term, 11);
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* What has been forgotten and is not committed cannot be compared, and what cannot be compared is not
  * dropped: it may have been acknowledged. */
-START_TEST(a_snapshot_before_a_forgotten_base_is_refused)
+START_TEST(a_snapshot_that_ends_before_the_term_index_is_refused)
 {
-    bench_init(&b, 3, 0);
-    bench_boot(&b, 0, 0, 0, NO_TERMS);
+    fixture_init(&f, 3, 0);
+    fixture_boot(&f, 0, 0, 0, NO_TERMS);
     for (raft_term term = 1; term <= RAFT_RUNS_MAX + 10; term++)
-        bench_append(&b, 2, term, term - 1, term - 1, TERMS(term), 0);
-    ck_assert_int_eq(bench_installed(&b, 9, 9), RAFT_INVALID); /* base is 10 */
-    ck_assert_int_eq(bench_installed(&b, 10, 10), RAFT_OK);
-    ck_assert(b.u.save.keep);
-    ck_assert_uint_eq(raft_last_index(b.raft), RAFT_RUNS_MAX + 10);
-    bench_fini(&b);
+        fixture_append(&f, 2, term, term - 1, term - 1, TERMS(term), 0);
+    ck_assert_int_eq(fixture_installed(&f, 9, 9), RAFT_INVALID); /* base is 10 */
+    ck_assert_int_eq(fixture_installed(&f, 10, 10), RAFT_OK);
+    ck_assert(f.u.save.keep);
+    ck_assert_uint_eq(raft_last_index(f.raft), RAFT_RUNS_MAX + 10);
+    fixture_fini(&f);
 }
 END_TEST
 
@@ -625,33 +625,33 @@ int main(void)
 {
     const TTest *tests[] = {
         only_committed_entries_are_compacted,
-        a_wholly_compacted_log_stands_and_votes_with_its_bases_term,
-        a_server_starts_behind_a_snapshot,
-        an_append_that_reaches_below_base_matches,
-        what_is_beyond_a_compacted_log_matches_nothing,
-        next_at_or_below_base_needs_a_snapshot,
-        compaction_past_next_needs_a_snapshot,
-        a_conflict_at_base_needs_a_snapshot,
-        who_waits_for_a_snapshot_is_told_once_each_heartbeat_and_sent_no_entries,
-        only_an_answer_that_reaches_base_ends_the_wait,
-        a_snapshot_that_reaches_beyond_base_is_followed_by_what_is_behind_it,
-        an_unreachable_follower_that_waits_for_a_snapshot_goes_on_waiting,
-        what_was_in_flight_and_is_lost_may_be_compacted,
-        an_offered_snapshot_is_a_leaders_word,
-        who_lacks_what_is_offered_fetches_it,
-        who_has_what_is_offered_says_how_far_it_matches,
-        having_what_is_offered_waits_for_the_disk,
-        a_snapshot_of_what_is_not_here_replaces_the_log,
-        the_suffix_behind_a_snapshot_that_matches_is_kept,
-        the_suffix_behind_another_entry_is_dropped,
-        a_snapshot_without_news_is_refused,
-        a_leader_installs_nothing,
-        a_snapshot_of_a_term_that_has_not_come_is_refused,
+        a_fully_compacted_log_campaigns_and_votes_with_the_snapshots_term,
+        a_server_starts_from_a_snapshot,
+        an_append_that_starts_in_the_compacted_log_matches,
+        an_append_beyond_the_end_of_a_compacted_log_is_refused,
+        a_compacted_next_index_needs_a_snapshot,
+        compaction_past_next_index_needs_a_snapshot,
+        a_conflict_at_the_last_compacted_entry_needs_a_snapshot,
+        a_snapshot_is_offered_once_per_heartbeat_and_no_entries_are_sent,
+        replication_resumes_only_when_match_reaches_the_compacted_index,
+        replication_resumes_after_the_last_entry_of_the_snapshot,
+        an_unreachable_follower_stays_in_the_snapshot_state,
+        lost_appends_that_were_compacted_need_a_snapshot,
+        a_snapshot_offer_counts_as_leader_contact,
+        a_follower_fetches_an_offered_snapshot_that_it_lacks,
+        a_follower_that_has_the_offered_entries_reports_its_match_index,
+        the_reply_to_a_snapshot_offer_waits_for_the_disk,
+        a_snapshot_beyond_the_log_replaces_the_log,
+        entries_after_a_matching_snapshot_are_kept,
+        entries_after_a_conflicting_snapshot_are_dropped,
+        a_stale_snapshot_is_refused,
+        a_leader_installs_no_snapshot,
+        a_snapshot_of_a_future_term_is_refused,
         installing_changes_neither_term_nor_vote_nor_role,
-        a_candidate_without_a_say_in_the_snapshots_configuration_gives_up,
-        who_waits_for_a_snapshot_votes_stands_and_takes_appends,
-        who_needs_what_the_trail_has_forgotten_gets_a_snapshot,
-        a_snapshot_before_a_forgotten_base_is_refused,
+        a_candidate_steps_down_if_the_snapshot_removes_its_vote,
+        a_server_awaiting_a_snapshot_votes_campaigns_and_accepts_appends,
+        a_follower_behind_the_term_index_gets_a_snapshot,
+        a_snapshot_that_ends_before_the_term_index_is_refused,
     };
-    return bench_main("raft, snapshots", tests, sizeof tests / sizeof tests[0]);
+    return fixture_main("raft, snapshots", tests, sizeof tests / sizeof tests[0]);
 }

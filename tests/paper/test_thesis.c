@@ -1,41 +1,41 @@
 /* test_thesis.c - the parts of the thesis beyond the paper's Figure 2: PreVote (9.6), leaders that
- * step down (6.2), loyalty to a live leader (4.2.3), reads (6.4), transfer (3.10); and of the
- * paper what Figure 2 does not say: hints (§5.3), the order of writes and messages. */
-#include "bench.h"
+ * step down (6.2), leader stickiness (4.2.3), reads (6.4), transfer (3.10); and of the paper what
+ * Figure 2 does not say: hints (§5.3), the order of writes and messages. */
+#include "raft_fixture.h"
 
 #include <stdlib.h>
 
-static struct bench b;
+static struct fixture f;
 
 /* PreVote and CheckQuorum as in the product. */
 static void setup(uint32_t voters, raft_term term, raft_index commit, struct terms log)
 {
-    bench_init(&b, voters, 0);
-    b.config.pre_vote = b.config.check_quorum = true;
-    bench_boot(&b, term, 0, commit, log);
+    fixture_init(&f, voters, 0);
+    f.config.pre_vote = f.config.check_quorum = true;
+    fixture_boot(&f, term, 0, commit, log);
 }
 
-#define SENT(type, to) bench_sent(&b, type, to)
+#define SENT(type, to) fixture_sent(&f, type, to)
 
 /* ---- PreVote, thesis 9.6 */
 
 START_TEST(pre_vote_comes_first_and_changes_nothing)
 {
     setup(3, 4, 0, TERMS(1, 4));
-    bench_tick(&b, 200);
-    ck_assert_int_eq(b.u.role, RAFT_PRECANDIDATE);
-    ck_assert_uint_eq(b.u.term, 4);
-    ck_assert_uint_eq(b.u.what & RAFT_SAVE_VOTE, 0);
+    fixture_tick(&f, 200);
+    ck_assert_int_eq(f.u.role, RAFT_PRECANDIDATE);
+    ck_assert_uint_eq(f.u.term, 4);
+    ck_assert_uint_eq(f.u.what & RAFT_SAVE_VOTE, 0);
     const struct raft_msg *msg = SENT(RAFT_VOTE, 2);
     ck_assert(msg->vote.pre);
-    ck_assert_uint_eq(msg->term, 5); /* in which it would stand */
+    ck_assert_uint_eq(msg->term, 5); /* in which it would campaign */
     ck_assert_uint_eq(msg->vote.last, 2);
     ck_assert_uint_eq(msg->vote.last_term, 4);
-    bench_grant(&b, 3, 5);
-    ck_assert_int_eq(b.u.role, RAFT_CANDIDATE);
-    ck_assert_uint_eq(b.u.term, 5);
+    fixture_grant(&f, 3, 5);
+    ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
+    ck_assert_uint_eq(f.u.term, 5);
     ck_assert(!SENT(RAFT_VOTE, 2)->vote.pre);
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
@@ -45,13 +45,13 @@ START_TEST(pre_vote_refused_keeps_the_term)
 {
     setup(3, 4, 0, TERMS(4));
     for (uint32_t i = 0; i < 20; i++)
-        bench_tick(&b, 200);
-    ck_assert_int_eq(b.u.role, RAFT_PRECANDIDATE);
-    ck_assert_uint_eq(b.u.term, 4);
-    bench_heartbeat(&b, 2, 4, 0, 0, 0); /* the leader was there all the time */
-    ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
-    ck_assert_uint_eq(b.u.leader, 2);
-    bench_fini(&b);
+        fixture_tick(&f, 200);
+    ck_assert_int_eq(f.u.role, RAFT_PRECANDIDATE);
+    ck_assert_uint_eq(f.u.term, 4);
+    fixture_heartbeat(&f, 2, 4, 0, 0, 0); /* the leader was there all the time */
+    ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+    ck_assert_uint_eq(f.u.leader, 2);
+    fixture_fini(&f);
 }
 END_TEST
 
@@ -59,26 +59,26 @@ END_TEST
 START_TEST(pre_vote_is_not_a_vote)
 {
     setup(3, 1, 0, TERMS(1));
-    bench_tick(&b, 200);
+    fixture_tick(&f, 200);
     struct raft_msg grant = { .type = RAFT_VOTE_REPLY, .from = 2, .term = 1 };
     grant.vote_reply.pre = grant.vote_reply.granted = true;
-    bench_recv(&b, grant, NO_TERMS); /* of an earlier attempt */
-    ck_assert_int_eq(b.u.role, RAFT_PRECANDIDATE);
+    fixture_recv(&f, grant, NO_TERMS); /* of an earlier attempt */
+    ck_assert_int_eq(f.u.role, RAFT_PRECANDIDATE);
     grant.term = 2;
-    bench_recv(&b, grant, NO_TERMS);
-    ck_assert_int_eq(b.u.role, RAFT_CANDIDATE);
-    ck_assert_uint_eq(b.u.term, 2);
-    bench_persist(&b);
-    bench_recv(&b, grant, NO_TERMS); /* repeated */
-    ck_assert_int_eq(b.u.role, RAFT_CANDIDATE);
-    ck_assert_uint_eq(b.u.term, 2);
-    bench_grant(&b, 2, 2);
-    ck_assert_int_eq(b.u.role, RAFT_LEADER);
-    bench_fini(&b);
+    fixture_recv(&f, grant, NO_TERMS);
+    ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
+    ck_assert_uint_eq(f.u.term, 2);
+    fixture_persist(&f);
+    fixture_recv(&f, grant, NO_TERMS); /* repeated */
+    ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
+    ck_assert_uint_eq(f.u.term, 2);
+    fixture_grant(&f, 2, 2);
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(pre_vote_is_granted_by_what_a_vote_would_be)
+START_TEST(pre_vote_is_granted_by_the_rules_of_a_vote)
 {
     const struct {
         raft_term term, last_term;
@@ -91,16 +91,16 @@ START_TEST(pre_vote_is_granted_by_what_a_vote_would_be)
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         setup(3, 3, 0, TERMS(3, 3));
-        b.now += 100; /* the loyalty of its last life has ended */
-        bench_pre_vote(&b, 2, cases[i].term, cases[i].last, cases[i].last_term);
+        f.now += 100; /* its promise from before the restart has expired */
+        fixture_pre_vote(&f, 2, cases[i].term, cases[i].last, cases[i].last_term);
         const struct raft_msg *reply = SENT(RAFT_VOTE_REPLY, 2);
         ck_assert(reply->vote_reply.pre);
         ck_assert_int_eq(reply->vote_reply.granted, cases[i].granted);
-        /* B7: a refusal tells the own term */
+        /* B7: a refusal carries the voter's term */
         ck_assert_uint_eq(reply->term, cases[i].granted ? cases[i].term : 3);
-        ck_assert_uint_eq(b.u.term, 3);
-        ck_assert_uint_eq(b.u.what, 0);
-        bench_fini(&b);
+        ck_assert_uint_eq(f.u.term, 3);
+        ck_assert_uint_eq(f.u.what, 0);
+        fixture_fini(&f);
     }
 }
 END_TEST
@@ -109,131 +109,131 @@ END_TEST
 START_TEST(pre_vote_refusal_raises_a_term_that_is_behind)
 {
     setup(3, 2, 0, TERMS(2, 2, 2));
-    bench_tick(&b, 200);
+    fixture_tick(&f, 200);
     struct raft_msg refusal = { .type = RAFT_VOTE_REPLY, .from = 3, .term = 7 };
     refusal.vote_reply.pre = true;
-    bench_recv(&b, refusal, NO_TERMS);
-    ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
-    ck_assert_uint_eq(b.u.term, 7);
-    bench_tick(&b, 200);
+    fixture_recv(&f, refusal, NO_TERMS);
+    ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+    ck_assert_uint_eq(f.u.term, 7);
+    fixture_tick(&f, 200);
     ck_assert_uint_eq(SENT(RAFT_VOTE, 3)->term, 8);
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
-/* B8: who stands itself does not protect the leader that it has given up */
+/* B8: a pre-candidate does not protect the leader that it has given up */
 START_TEST(pre_candidate_grants_to_another)
 {
     setup(3, 1, 0, TERMS(1));
-    bench_heartbeat(&b, 3, 1, 0, 0, 0);
-    b.now += 99;
-    bench_pre_vote(&b, 2, 2, 1, 1);
+    fixture_heartbeat(&f, 3, 1, 0, 0, 0);
+    f.now += 99;
+    fixture_pre_vote(&f, 2, 2, 1, 1);
     ck_assert(!SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
-    bench_tick(&b, 200);
-    ck_assert_int_eq(b.u.role, RAFT_PRECANDIDATE);
-    bench_pre_vote(&b, 2, 2, 1, 1);
+    fixture_tick(&f, 200);
+    ck_assert_int_eq(f.u.role, RAFT_PRECANDIDATE);
+    fixture_pre_vote(&f, 2, 2, 1, 1);
     ck_assert(SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
-    bench_vote(&b, 2, 2, 1, 1);
+    fixture_vote(&f, 2, 2, 1, 1);
     ck_assert(SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
-    ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
-    bench_fini(&b);
+    ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+    fixture_fini(&f);
 }
 END_TEST
 
-/* ---- loyalty, thesis 4.2.3 */
+/* ---- leader stickiness, thesis 4.2.3 */
 
 /* "if a server receives a RequestVote request within the minimum election timeout of hearing from
  * a current leader, it does not update its term or grant its vote" */
-START_TEST(votes_are_not_heard_while_the_leader_lives)
+START_TEST(vote_requests_are_ignored_while_the_leader_is_alive)
 {
     setup(3, 1, 0, TERMS(1));
-    bench_heartbeat(&b, 3, 1, 0, 0, 0);
-    b.now += 99;
-    bench_vote(&b, 2, 5, 9, 4);
-    ck_assert_uint_eq(b.u.term, 1);
-    ck_assert_uint_eq(b.u.n_msgs, 0);
-    ck_assert_uint_eq(b.u.leader, 3);
-    b.now += 1;
-    bench_vote(&b, 2, 5, 9, 4);
-    ck_assert_uint_eq(b.u.term, 5);
+    fixture_heartbeat(&f, 3, 1, 0, 0, 0);
+    f.now += 99;
+    fixture_vote(&f, 2, 5, 9, 4);
+    ck_assert_uint_eq(f.u.term, 1);
+    ck_assert_uint_eq(f.u.n_msgs, 0);
+    ck_assert_uint_eq(f.u.leader, 3);
+    f.now += 1;
+    fixture_vote(&f, 2, 5, 9, 4);
+    ck_assert_uint_eq(f.u.term, 5);
     ck_assert(SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* Thesis 6.4.1: a leader may be reading by the promise; a higher term takes it not back. */
-START_TEST(a_higher_term_ends_no_loyalty)
+START_TEST(leader_stickiness_survives_a_higher_term)
 {
     setup(3, 1, 0, TERMS(1));
-    bench_heartbeat(&b, 3, 1, 0, 0, 0);
+    fixture_heartbeat(&f, 3, 1, 0, 0, 0);
     struct raft_msg refusal = { .type = RAFT_VOTE_REPLY, .from = 2, .term = 7 };
     refusal.vote_reply.pre = true;
-    bench_recv(&b, refusal, NO_TERMS);
-    ck_assert_uint_eq(b.u.term, 7);
-    bench_vote(&b, 2, 7, 9, 4);
-    ck_assert_uint_eq(b.u.vote, 0);
-    bench_vote(&b, 2, 8, 9, 4);
-    ck_assert_uint_eq(b.u.term, 7);
-    b.now += 100;
-    bench_vote(&b, 2, 8, 9, 4);
-    ck_assert_uint_eq(b.u.vote, 2);
-    bench_fini(&b);
+    fixture_recv(&f, refusal, NO_TERMS);
+    ck_assert_uint_eq(f.u.term, 7);
+    fixture_vote(&f, 2, 7, 9, 4);
+    ck_assert_uint_eq(f.u.vote, 0);
+    fixture_vote(&f, 2, 8, 9, 4);
+    ck_assert_uint_eq(f.u.term, 7);
+    f.now += 100;
+    fixture_vote(&f, 2, 8, 9, 4);
+    ck_assert_uint_eq(f.u.vote, 2);
+    fixture_fini(&f);
 }
 END_TEST
 
-/* the same: a restarted server does not know whom it has promised what */
-START_TEST(a_restart_ends_no_loyalty)
+/* the same: a restarted server does not remember its promises */
+START_TEST(leader_stickiness_survives_a_restart)
 {
     setup(3, 1, 0, TERMS(1));
-    b.now += 99;
-    bench_vote(&b, 2, 5, 9, 4);
-    ck_assert_uint_eq(b.u.term, 1);
-    b.now += 1;
-    bench_vote(&b, 2, 5, 9, 4);
-    ck_assert_uint_eq(b.u.vote, 2);
-    bench_fini(&b);
+    f.now += 99;
+    fixture_vote(&f, 2, 5, 9, 4);
+    ck_assert_uint_eq(f.u.term, 1);
+    f.now += 1;
+    fixture_vote(&f, 2, 5, 9, 4);
+    ck_assert_uint_eq(f.u.vote, 2);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(leaders_do_not_hear_votes)
+START_TEST(leaders_ignore_vote_requests)
 {
     setup(3, 1, 0, TERMS(1));
-    bench_become_leader(&b);
-    bench_vote(&b, 2, 5, 9, 4);
-    ck_assert_int_eq(b.u.role, RAFT_LEADER);
-    ck_assert_uint_eq(b.u.term, 2);
+    fixture_become_leader(&f);
+    fixture_vote(&f, 2, 5, 9, 4);
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    ck_assert_uint_eq(f.u.term, 2);
     /* but it sees that a follower's term has passed its own, and gives way */
     struct raft_msg msg = { .type = RAFT_HEARTBEAT_REPLY, .from = 2, .term = 5 };
-    bench_recv(&b, msg, NO_TERMS);
-    ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
-    ck_assert_uint_eq(b.u.term, 5);
-    bench_fini(&b);
+    fixture_recv(&f, msg, NO_TERMS);
+    ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+    ck_assert_uint_eq(f.u.term, 5);
+    fixture_fini(&f);
 }
 END_TEST
 
-/* a server of a higher term tells a leader of the past so, also through a heartbeat */
-START_TEST(a_leader_of_the_past_is_told)
+/* a server of a higher term reports it to a stale leader, also through a heartbeat */
+START_TEST(a_stale_leader_learns_the_higher_term)
 {
     setup(3, 5, 0, TERMS(1));
-    bench_heartbeat(&b, 2, 3, 1, 1, 4);
+    fixture_heartbeat(&f, 2, 3, 1, 1, 4);
     ck_assert_uint_eq(SENT(RAFT_HEARTBEAT_REPLY, 2)->term, 5);
-    ck_assert_uint_eq(b.u.leader, 0);
-    bench_fini(&b);
+    ck_assert_uint_eq(f.u.leader, 0);
+    fixture_fini(&f);
 }
 END_TEST
 
-/* "a transfer ... can be disregarded by the restriction": with the flag the vote is heard */
-START_TEST(a_transfer_is_heard_in_spite_of_a_live_leader)
+/* "a transfer ... can be disregarded by the restriction": with the flag the request is processed */
+START_TEST(a_transfer_overrides_leader_stickiness)
 {
     setup(3, 1, 0, TERMS(1));
-    bench_heartbeat(&b, 3, 1, 0, 0, 0);
+    fixture_heartbeat(&f, 3, 1, 0, 0, 0);
     struct raft_msg msg = { .type = RAFT_VOTE, .from = 2, .term = 2 };
     msg.vote.last = msg.vote.last_term = 1;
     msg.vote.transfer = true;
-    bench_recv(&b, msg, NO_TERMS);
+    fixture_recv(&f, msg, NO_TERMS);
     ck_assert(SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
-    ck_assert_uint_eq(b.u.term, 2);
-    bench_fini(&b);
+    ck_assert_uint_eq(f.u.term, 2);
+    fixture_fini(&f);
 }
 END_TEST
 
@@ -244,119 +244,119 @@ END_TEST
 START_TEST(a_leader_without_a_majority_steps_down)
 {
     setup(5, 1, 0, TERMS(1));
-    bench_become_leader(&b);
-    raft_term term = b.u.term;
+    fixture_become_leader(&f);
+    raft_term term = f.u.term;
     for (uint32_t i = 0; i < 30; i++) { /* two of four others are enough */
-        bench_tick(&b, 10);
-        bench_heartbeat_reply(&b, 2, 0);
-        bench_heartbeat_reply(&b, 3, 0);
-        ck_assert_int_eq(b.u.role, RAFT_LEADER);
+        fixture_tick(&f, 10);
+        fixture_heartbeat_reply(&f, 2, 0);
+        fixture_heartbeat_reply(&f, 3, 0);
+        ck_assert_int_eq(f.u.role, RAFT_LEADER);
     }
-    raft_msec last = b.now;
-    while (b.u.role == RAFT_LEADER && b.now < last + 1000) { /* one is not */
-        bench_tick(&b, b.u.deadline - b.now);
-        if (b.u.role == RAFT_LEADER)
-            bench_heartbeat_reply(&b, 2, 0);
+    raft_msec last = f.now;
+    while (f.u.role == RAFT_LEADER && f.now < last + 1000) { /* one is not */
+        fixture_tick(&f, f.u.deadline - f.now);
+        if (f.u.role == RAFT_LEADER)
+            fixture_heartbeat_reply(&f, 2, 0);
     }
-    ck_assert_uint_eq(b.now, last + 200); /* at the deadline that it told */
-    ck_assert_uint_eq(b.u.term, term);
-    ck_assert_uint_eq(b.u.leader, 0);
-    ck_assert_uint_eq(b.trace_v[RAFT_TRACE_STEP_DOWN][0], RAFT_STEP_DOWN_QUORUM);
-    bench_fini(&b);
+    ck_assert_uint_eq(f.now, last + 200); /* at the deadline that it reported */
+    ck_assert_uint_eq(f.u.term, term);
+    ck_assert_uint_eq(f.u.leader, 0);
+    ck_assert_uint_eq(f.trace_v[RAFT_TRACE_STEP_DOWN][0], RAFT_STEP_DOWN_QUORUM);
+    fixture_fini(&f);
 }
 END_TEST
 
 START_TEST(a_leader_with_a_stalled_disk_steps_down)
 {
     setup(3, 1, 0, TERMS(1));
-    bench_become_leader(&b);
-    bench_step(&b, (struct raft_event){ .type = RAFT_DISK, .disk = { .stalled = true } });
-    ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
-    ck_assert_uint_eq(b.trace_v[RAFT_TRACE_STEP_DOWN][0], RAFT_STEP_DOWN_DISK);
+    fixture_become_leader(&f);
+    fixture_step(&f, (struct raft_event){ .type = RAFT_DISK, .disk = { .stalled = true } });
+    ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+    ck_assert_uint_eq(f.trace_v[RAFT_TRACE_STEP_DOWN][0], RAFT_STEP_DOWN_DISK);
     for (uint32_t i = 0; i < 10; i++) {
-        bench_tick(&b, 200);
-        ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
-        ck_assert_uint_gt(b.u.deadline, b.now);
+        fixture_tick(&f, 200);
+        ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+        ck_assert_uint_gt(f.u.deadline, f.now);
     }
-    bench_vote(&b, 2, 3, 9, 2); /* it votes: the reply waits for the disk anyway */
+    fixture_vote(&f, 2, 3, 9, 2); /* it votes: the reply waits for the disk anyway */
     ck_assert(SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
-    bench_step(&b, (struct raft_event){ .type = RAFT_DISK });
-    bench_tick(&b, 200);
-    ck_assert_int_eq(b.u.role, RAFT_PRECANDIDATE);
-    bench_fini(&b);
+    fixture_step(&f, (struct raft_event){ .type = RAFT_DISK });
+    fixture_tick(&f, 200);
+    ck_assert_int_eq(f.u.role, RAFT_PRECANDIDATE);
+    fixture_fini(&f);
 }
 END_TEST
 
 START_TEST(a_candidate_does_not_queue_elections_behind_a_slow_disk)
 {
-    bench_init(&b, 1, 0);
-    bench_boot(&b, 1, 0, 0, TERMS(1));
-    bench_tick(&b, 0);
-    ck_assert_int_eq(b.u.role, RAFT_CANDIDATE);
+    fixture_init(&f, 1, 0);
+    fixture_boot(&f, 1, 0, 0, TERMS(1));
+    fixture_tick(&f, 0);
+    ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
     for (uint32_t i = 0; i < 10; i++)
-        bench_tick(&b, 200);
-    ck_assert_uint_eq(b.u.term, 2);
-    bench_persist(&b);
-    ck_assert_int_eq(b.u.role, RAFT_LEADER);
-    bench_fini(&b);
+        fixture_tick(&f, 200);
+    ck_assert_uint_eq(f.u.term, 2);
+    fixture_persist(&f);
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* ---- alone, and learners */
 
-START_TEST(a_server_alone_leads_at_its_first_tick)
+START_TEST(a_single_voter_leads_at_its_first_tick)
 {
-    bench_init(&b, 1, 0);
-    b.config.pre_vote = b.config.check_quorum = true;
-    bench_boot(&b, 3, 0, 0, TERMS(1));
-    bench_tick(&b, 0);
-    ck_assert_int_eq(b.u.role, RAFT_CANDIDATE);
-    ck_assert_uint_eq(b.n_own, 1); /* once its vote is durable */
-    bench_persist(&b);
-    ck_assert_int_eq(b.u.role, RAFT_LEADER);
-    ck_assert_uint_eq(b.u.commit, 2); /* the no-op */
-    bench_propose(&b, 2);
-    ck_assert_uint_eq(b.u.commit, 2); /* B15: not before its disk has it */
-    bench_persist(&b);
-    ck_assert_uint_eq(b.u.commit, 4);
-    bench_read(&b, 11);
-    ck_assert_uint_eq(b.u.n_reads, 1);
-    ck_assert_uint_eq(b.u.reads[0].tag, 11);
-    ck_assert_uint_eq(b.u.reads[0].index, 4);
-    ck_assert(b.u.reads[0].ok);
-    bench_tick(&b, 5000); /* nobody to lose contact with */
-    ck_assert_int_eq(b.u.role, RAFT_LEADER);
-    bench_fini(&b);
+    fixture_init(&f, 1, 0);
+    f.config.pre_vote = f.config.check_quorum = true;
+    fixture_boot(&f, 3, 0, 0, TERMS(1));
+    fixture_tick(&f, 0);
+    ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
+    ck_assert_uint_eq(f.n_own, 1); /* once its vote is durable */
+    fixture_persist(&f);
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    ck_assert_uint_eq(f.u.commit, 2); /* the no-op */
+    fixture_propose(&f, 2);
+    ck_assert_uint_eq(f.u.commit, 2); /* B15: not before its disk has it */
+    fixture_persist(&f);
+    ck_assert_uint_eq(f.u.commit, 4);
+    fixture_read(&f, 11);
+    ck_assert_uint_eq(f.u.n_reads, 1);
+    ck_assert_uint_eq(f.u.reads[0].tag, 11);
+    ck_assert_uint_eq(f.u.reads[0].index, 4);
+    ck_assert(f.u.reads[0].ok);
+    fixture_tick(&f, 5000); /* no follower to lose contact with */
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* B12, B27 */
-START_TEST(learners_follow_and_have_no_say)
+START_TEST(learners_replicate_but_do_not_count)
 {
-    bench_init(&b, 3, 1);
-    b.config.self = 4;
-    b.config.pre_vote = true;
-    bench_boot(&b, 1, 0, 0, TERMS(1));
+    fixture_init(&f, 3, 1);
+    f.config.self = 4;
+    f.config.pre_vote = true;
+    fixture_boot(&f, 1, 0, 0, TERMS(1));
     struct raft_msg msg = { .type = RAFT_APPEND, .from = 2, .to = 4, .term = 2 };
     msg.append.prev = msg.append.prev_term = 1;
     msg.append.n = 1;
-    bench_recv(&b, msg, TERMS(2));
+    fixture_recv(&f, msg, TERMS(2));
     ck_assert(SENT(RAFT_APPEND_REPLY, 2)->append_reply.ok);
     for (uint32_t i = 0; i < 10; i++)
-        bench_tick(&b, 200);
-    ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
-    ck_assert_uint_eq(b.u.leader, 0);
-    ck_assert_uint_gt(b.u.deadline, b.now);
+        fixture_tick(&f, 200);
+    ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+    ck_assert_uint_eq(f.u.leader, 0);
+    ck_assert_uint_gt(f.u.deadline, f.now);
     struct raft_msg now = { .type = RAFT_TIMEOUT_NOW, .from = 2, .to = 4, .term = 2 };
-    bench_recv(&b, now, NO_TERMS);
-    ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
-    /* one that was promoted without having heard of it must vote all the same */
+    fixture_recv(&f, now, NO_TERMS);
+    ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+    /* one that was promoted without knowing it must vote all the same */
     struct raft_msg vote = { .type = RAFT_VOTE, .from = 3, .to = 4, .term = 3 };
     vote.vote.last = 9;
     vote.vote.last_term = 2;
-    bench_recv(&b, vote, NO_TERMS);
+    fixture_recv(&f, vote, NO_TERMS);
     ck_assert(SENT(RAFT_VOTE_REPLY, 3)->vote_reply.granted);
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
@@ -365,34 +365,34 @@ END_TEST
 static void lead_and_commit(uint32_t voters)
 {
     setup(voters, 1, 0, TERMS(1));
-    bench_become_leader(&b);
-    bench_persist(&b);
-    bench_accept(&b, 2, 2);
+    fixture_become_leader(&f);
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 2);
     if (voters == 5)
-        bench_accept(&b, 3, 2);
-    ck_assert_uint_eq(b.u.commit, 2);
+        fixture_accept(&f, 3, 2);
+    ck_assert_uint_eq(f.u.commit, 2);
 }
 
-START_TEST(a_read_waits_for_a_round_of_its_own)
+START_TEST(a_read_waits_for_a_new_heartbeat_round)
 {
     lead_and_commit(5);
-    bench_tick(&b, 10);
+    fixture_tick(&f, 10);
     uint64_t before = SENT(RAFT_HEARTBEAT, 2)->heartbeat.round;
-    bench_read(&b, 77);
-    ck_assert_uint_eq(bench_count(&b, RAFT_HEARTBEAT), 4); /* at once */
+    fixture_read(&f, 77);
+    ck_assert_uint_eq(fixture_count(&f, RAFT_HEARTBEAT), 4); /* at once */
     uint64_t round = SENT(RAFT_HEARTBEAT, 2)->heartbeat.round;
     ck_assert_uint_gt(round, before);
-    bench_heartbeat_reply(&b, 3, before); /* sent before the read came: proves nothing */
-    bench_heartbeat_reply(&b, 4, before);
-    bench_heartbeat_reply(&b, 2, round);
-    bench_heartbeat_reply(&b, 2, round); /* counted once */
-    ck_assert_uint_eq(b.u.n_reads, 0);
-    bench_heartbeat_reply(&b, 3, round);
-    ck_assert_uint_eq(b.u.n_reads, 1);
-    ck_assert(b.u.reads[0].ok);
-    ck_assert_uint_eq(b.u.reads[0].tag, 77);
-    ck_assert_uint_eq(b.u.reads[0].index, 2);
-    bench_fini(&b);
+    fixture_heartbeat_reply(&f, 3, before); /* sent before the read came: proves nothing */
+    fixture_heartbeat_reply(&f, 4, before);
+    fixture_heartbeat_reply(&f, 2, round);
+    fixture_heartbeat_reply(&f, 2, round); /* counted once */
+    ck_assert_uint_eq(f.u.n_reads, 0);
+    fixture_heartbeat_reply(&f, 3, round);
+    ck_assert_uint_eq(f.u.n_reads, 1);
+    ck_assert(f.u.reads[0].ok);
+    ck_assert_uint_eq(f.u.reads[0].tag, 77);
+    ck_assert_uint_eq(f.u.reads[0].index, 2);
+    fixture_fini(&f);
 }
 END_TEST
 
@@ -400,21 +400,21 @@ END_TEST
 START_TEST(a_read_keeps_its_index)
 {
     lead_and_commit(3);
-    bench_read(&b, 1);
+    fixture_read(&f, 1);
     uint64_t round = SENT(RAFT_HEARTBEAT, 2)->heartbeat.round;
-    bench_propose(&b, 1);
-    bench_persist(&b);
-    bench_accept(&b, 2, 3);
-    ck_assert_uint_eq(b.u.commit, 3);
-    bench_read(&b, 2);
-    bench_heartbeat_reply(&b, 2, round);
-    ck_assert_uint_eq(b.u.n_reads, 1);
-    ck_assert_uint_eq(b.u.reads[0].index, 2);
-    bench_heartbeat_reply(&b, 2, round + 1);
-    ck_assert_uint_eq(b.u.n_reads, 1);
-    ck_assert_uint_eq(b.u.reads[0].tag, 2);
-    ck_assert_uint_eq(b.u.reads[0].index, 3);
-    bench_fini(&b);
+    fixture_propose(&f, 1);
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 3);
+    ck_assert_uint_eq(f.u.commit, 3);
+    fixture_read(&f, 2);
+    fixture_heartbeat_reply(&f, 2, round);
+    ck_assert_uint_eq(f.u.n_reads, 1);
+    ck_assert_uint_eq(f.u.reads[0].index, 2);
+    fixture_heartbeat_reply(&f, 2, round + 1);
+    ck_assert_uint_eq(f.u.n_reads, 1);
+    ck_assert_uint_eq(f.u.reads[0].tag, 2);
+    ck_assert_uint_eq(f.u.reads[0].index, 3);
+    fixture_fini(&f);
 }
 END_TEST
 
@@ -422,144 +422,144 @@ END_TEST
 START_TEST(a_read_waits_for_a_commit_of_the_term)
 {
     setup(3, 1, 1, TERMS(1, 1));
-    bench_become_leader(&b);
-    ck_assert_int_eq(bench_read(&b, 5), RAFT_OK);
-    ck_assert_int_eq(bench_read(&b, 6), RAFT_OK);
-    ck_assert_uint_eq(bench_count(&b, RAFT_HEARTBEAT), 0);
-    bench_heartbeat_reply(&b, 2, 0);
-    bench_heartbeat_reply(&b, 3, 0);
-    ck_assert_uint_eq(b.u.n_reads, 0);
-    bench_persist(&b);
-    bench_accept(&b, 2, 3);
-    ck_assert_uint_eq(b.u.commit, 3);
-    ck_assert_uint_eq(b.u.n_reads, 0); /* and then for its round */
-    bench_heartbeat_reply(&b, 2, SENT(RAFT_HEARTBEAT, 2)->heartbeat.round);
-    ck_assert_uint_eq(b.u.n_reads, 2);
+    fixture_become_leader(&f);
+    ck_assert_int_eq(fixture_read(&f, 5), RAFT_OK);
+    ck_assert_int_eq(fixture_read(&f, 6), RAFT_OK);
+    ck_assert_uint_eq(fixture_count(&f, RAFT_HEARTBEAT), 0);
+    fixture_heartbeat_reply(&f, 2, 0);
+    fixture_heartbeat_reply(&f, 3, 0);
+    ck_assert_uint_eq(f.u.n_reads, 0);
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 3);
+    ck_assert_uint_eq(f.u.commit, 3);
+    ck_assert_uint_eq(f.u.n_reads, 0); /* and then for its round */
+    fixture_heartbeat_reply(&f, 2, SENT(RAFT_HEARTBEAT, 2)->heartbeat.round);
+    ck_assert_uint_eq(f.u.n_reads, 2);
     for (uint32_t i = 0; i < 2; i++) {
-        ck_assert(b.u.reads[i].ok);
-        ck_assert_uint_eq(b.u.reads[i].tag, 5 + i);
-        ck_assert_uint_eq(b.u.reads[i].index, 3);
+        ck_assert(f.u.reads[i].ok);
+        ck_assert_uint_eq(f.u.reads[i].tag, 5 + i);
+        ck_assert_uint_eq(f.u.reads[i].index, 3);
     }
-    bench_fini(&b);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(reads_fail_with_the_leadership)
+START_TEST(reads_fail_when_leadership_is_lost)
 {
     lead_and_commit(3);
-    bench_read(&b, 1);
-    bench_read(&b, 2);
+    fixture_read(&f, 1);
+    fixture_read(&f, 2);
     uint64_t round = SENT(RAFT_HEARTBEAT, 2)->heartbeat.round;
-    bench_heartbeat(&b, 3, 9, 0, 0, 0);
-    ck_assert_uint_eq(b.u.n_reads, 2);
-    ck_assert(!b.u.reads[0].ok);
-    ck_assert(!b.u.reads[1].ok);
-    ck_assert_int_eq(bench_read(&b, 3), RAFT_NOT_LEADER);
+    fixture_heartbeat(&f, 3, 9, 0, 0, 0);
+    ck_assert_uint_eq(f.u.n_reads, 2);
+    ck_assert(!f.u.reads[0].ok);
+    ck_assert(!f.u.reads[1].ok);
+    ck_assert_int_eq(fixture_read(&f, 3), RAFT_NOT_LEADER);
 
     /* B40: a round of an earlier reign is never taken for one of a later */
-    b.now += 200;
-    bench_become_leader(&b);
-    raft_term term = b.u.term;
-    bench_persist(&b);
-    bench_accept(&b, 2, raft_last_index(b.raft));
-    bench_read(&b, 4);
+    f.now += 200;
+    fixture_become_leader(&f);
+    raft_term term = f.u.term;
+    fixture_persist(&f);
+    fixture_accept(&f, 2, raft_last_index(f.raft));
+    fixture_read(&f, 4);
     ck_assert_uint_gt(SENT(RAFT_HEARTBEAT, 2)->heartbeat.round, round);
     struct raft_msg late = { .type = RAFT_HEARTBEAT_REPLY, .from = 2, .term = term - 1 };
     late.heartbeat_reply.round = round + 1;
-    bench_recv(&b, late, NO_TERMS);
-    ck_assert_uint_eq(b.u.n_reads, 0);
-    bench_fini(&b);
+    fixture_recv(&f, late, NO_TERMS);
+    ck_assert_uint_eq(f.u.n_reads, 0);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(reads_have_a_bound)
+START_TEST(pending_reads_are_limited)
 {
     lead_and_commit(3);
     for (uint64_t i = 0; i < RAFT_READS_MAX; i++)
-        ck_assert_int_eq(bench_read(&b, i), RAFT_OK);
-    ck_assert_int_eq(bench_read(&b, 999), RAFT_BUSY);
-    ck_assert_uint_eq(b.u.n_msgs, 0);
-    bench_heartbeat(&b, 3, 9, 0, 0, 0);
-    ck_assert_uint_eq(b.u.n_reads, RAFT_READS_MAX);
-    bench_fini(&b);
+        ck_assert_int_eq(fixture_read(&f, i), RAFT_OK);
+    ck_assert_int_eq(fixture_read(&f, 999), RAFT_BUSY);
+    ck_assert_uint_eq(f.u.n_msgs, 0);
+    fixture_heartbeat(&f, 3, 9, 0, 0, 0);
+    ck_assert_uint_eq(f.u.n_reads, RAFT_READS_MAX);
+    fixture_fini(&f);
 }
 END_TEST
 
 /* ---- transfer, thesis 3.10 */
 
-START_TEST(a_transfer_waits_until_the_target_has_all)
+START_TEST(a_transfer_waits_until_the_target_has_caught_up)
 {
     lead_and_commit(3);
-    bench_accept(&b, 3, 2);
-    bench_propose(&b, 1);
-    ck_assert_int_eq(bench_transfer(&b, 3), RAFT_OK);
+    fixture_accept(&f, 3, 2);
+    fixture_propose(&f, 1);
+    ck_assert_int_eq(fixture_transfer(&f, 3), RAFT_OK);
     ck_assert_ptr_null(SENT(RAFT_TIMEOUT_NOW, 3));
-    ck_assert_int_eq(bench_propose(&b, 1), RAFT_NOT_LEADER); /* "stops accepting" */
-    ck_assert_int_eq(bench_transfer(&b, 2), RAFT_BUSY);
-    bench_accept(&b, 2, 3);
-    ck_assert_uint_eq(bench_count(&b, RAFT_TIMEOUT_NOW), 0);
-    bench_accept(&b, 3, 3);
+    ck_assert_int_eq(fixture_propose(&f, 1), RAFT_NOT_LEADER); /* "stops accepting" */
+    ck_assert_int_eq(fixture_transfer(&f, 2), RAFT_BUSY);
+    fixture_accept(&f, 2, 3);
+    ck_assert_uint_eq(fixture_count(&f, RAFT_TIMEOUT_NOW), 0);
+    fixture_accept(&f, 3, 3);
     ck_assert_ptr_nonnull(SENT(RAFT_TIMEOUT_NOW, 3));
-    bench_accept(&b, 3, 3);
-    ck_assert_uint_eq(bench_count(&b, RAFT_TIMEOUT_NOW), 0); /* once */
-    bench_fini(&b);
+    fixture_accept(&f, 3, 3);
+    ck_assert_uint_eq(fixture_count(&f, RAFT_TIMEOUT_NOW), 0); /* once */
+    fixture_fini(&f);
 }
 END_TEST
 
 /* "If leadership transfer does not complete after about an election timeout, the prior leader
  * aborts the transfer and resumes accepting client requests" */
-START_TEST(a_transfer_is_given_up)
+START_TEST(a_transfer_is_aborted_after_a_timeout)
 {
     lead_and_commit(3);
-    bench_transfer(&b, 2);
-    raft_msec begun = b.now;
-    while (b.now < begun + 200) {
-        bench_tick(&b, b.u.deadline - b.now);
-        bench_heartbeat_reply(&b, 2, 0);
-        bench_heartbeat_reply(&b, 3, 0);
+    fixture_transfer(&f, 2);
+    raft_msec begun = f.now;
+    while (f.now < begun + 200) {
+        fixture_tick(&f, f.u.deadline - f.now);
+        fixture_heartbeat_reply(&f, 2, 0);
+        fixture_heartbeat_reply(&f, 3, 0);
     }
-    ck_assert_uint_eq(b.trace_v[RAFT_TRACE_TRANSFER][1], 3);
-    ck_assert_int_eq(bench_propose(&b, 1), RAFT_OK);
-    bench_fini(&b);
+    ck_assert_uint_eq(f.trace_v[RAFT_TRACE_TRANSFER][1], 3);
+    ck_assert_int_eq(fixture_propose(&f, 1), RAFT_OK);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(a_transfer_to_nobody_picks_the_most_advanced)
+START_TEST(a_transfer_without_a_target_picks_the_most_advanced_voter)
 {
     lead_and_commit(5);
-    bench_propose(&b, 2);
-    bench_accept(&b, 4, 4);
-    bench_accept(&b, 3, 3);
-    bench_transfer(&b, 0);
+    fixture_propose(&f, 2);
+    fixture_accept(&f, 4, 4);
+    fixture_accept(&f, 3, 3);
+    fixture_transfer(&f, 0);
     ck_assert_ptr_nonnull(SENT(RAFT_TIMEOUT_NOW, 4));
-    bench_fini(&b);
+    fixture_fini(&f);
     lead_and_commit(3);
-    ck_assert_int_eq(bench_transfer(&b, 1), RAFT_INVALID); /* to itself */
-    ck_assert_int_eq(bench_transfer(&b, 99), RAFT_INVALID);
-    ck_assert_int_eq(bench_propose(&b, 1), RAFT_OK);
-    bench_fini(&b);
+    ck_assert_int_eq(fixture_transfer(&f, 1), RAFT_INVALID); /* to itself */
+    ck_assert_int_eq(fixture_transfer(&f, 99), RAFT_INVALID);
+    ck_assert_int_eq(fixture_propose(&f, 1), RAFT_OK);
+    fixture_fini(&f);
 }
 END_TEST
 
-START_TEST(who_is_told_stands_at_once)
+START_TEST(timeout_now_starts_an_election_at_once)
 {
     setup(3, 2, 0, TERMS(1));
-    bench_heartbeat(&b, 2, 2, 0, 0, 0);
+    fixture_heartbeat(&f, 2, 2, 0, 0, 0);
     struct raft_msg msg = { .type = RAFT_TIMEOUT_NOW, .from = 2, .term = 1 };
-    bench_recv(&b, msg, NO_TERMS); /* of an old leader */
-    ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
+    fixture_recv(&f, msg, NO_TERMS); /* of an old leader */
+    ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
     msg.term = 2;
-    bench_recv(&b, msg, NO_TERMS);
-    ck_assert_int_eq(b.u.role, RAFT_CANDIDATE); /* without asking first */
+    fixture_recv(&f, msg, NO_TERMS);
+    ck_assert_int_eq(f.u.role, RAFT_CANDIDATE); /* without asking first */
     ck_assert(SENT(RAFT_VOTE, 2)->vote.transfer);
     ck_assert(!SENT(RAFT_VOTE, 2)->vote.pre);
-    bench_fini(&b);
+    fixture_fini(&f);
 
     setup(3, 2, 0, TERMS(1));
-    bench_step(&b, (struct raft_event){ .type = RAFT_DISK, .disk = { .stalled = true } });
-    bench_recv(&b, msg, NO_TERMS);
-    ck_assert_int_eq(b.u.role, RAFT_FOLLOWER);
-    bench_fini(&b);
+    fixture_step(&f, (struct raft_event){ .type = RAFT_DISK, .disk = { .stalled = true } });
+    fixture_recv(&f, msg, NO_TERMS);
+    ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+    fixture_fini(&f);
 }
 END_TEST
 
@@ -569,29 +569,29 @@ int main(void)
         pre_vote_comes_first_and_changes_nothing,
         pre_vote_refused_keeps_the_term,
         pre_vote_is_not_a_vote,
-        pre_vote_is_granted_by_what_a_vote_would_be,
+        pre_vote_is_granted_by_the_rules_of_a_vote,
         pre_vote_refusal_raises_a_term_that_is_behind,
         pre_candidate_grants_to_another,
-        votes_are_not_heard_while_the_leader_lives,
-        a_higher_term_ends_no_loyalty,
-        a_restart_ends_no_loyalty,
-        leaders_do_not_hear_votes,
-        a_leader_of_the_past_is_told,
-        a_transfer_is_heard_in_spite_of_a_live_leader,
+        vote_requests_are_ignored_while_the_leader_is_alive,
+        leader_stickiness_survives_a_higher_term,
+        leader_stickiness_survives_a_restart,
+        leaders_ignore_vote_requests,
+        a_stale_leader_learns_the_higher_term,
+        a_transfer_overrides_leader_stickiness,
         a_leader_without_a_majority_steps_down,
         a_leader_with_a_stalled_disk_steps_down,
         a_candidate_does_not_queue_elections_behind_a_slow_disk,
-        a_server_alone_leads_at_its_first_tick,
-        learners_follow_and_have_no_say,
-        a_read_waits_for_a_round_of_its_own,
+        a_single_voter_leads_at_its_first_tick,
+        learners_replicate_but_do_not_count,
+        a_read_waits_for_a_new_heartbeat_round,
         a_read_keeps_its_index,
         a_read_waits_for_a_commit_of_the_term,
-        reads_fail_with_the_leadership,
-        reads_have_a_bound,
-        a_transfer_waits_until_the_target_has_all,
-        a_transfer_is_given_up,
-        a_transfer_to_nobody_picks_the_most_advanced,
-        who_is_told_stands_at_once,
+        reads_fail_when_leadership_is_lost,
+        pending_reads_are_limited,
+        a_transfer_waits_until_the_target_has_caught_up,
+        a_transfer_is_aborted_after_a_timeout,
+        a_transfer_without_a_target_picks_the_most_advanced_voter,
+        timeout_now_starts_an_election_at_once,
     };
-    return bench_main("raft, thesis", tests, sizeof tests / sizeof tests[0]);
+    return fixture_main("raft, thesis", tests, sizeof tests / sizeof tests[0]);
 }

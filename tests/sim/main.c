@@ -57,14 +57,14 @@ static bool parse(int argc, char **argv, struct arguments *a)
 static int run_one(const struct arguments *a)
 {
     static struct sim_result result;
-    uint64_t coverage[SIM_MARKS_MAX] = { 0 };
+    uint64_t coverage[SIM_COUNTERS_MAX] = { 0 };
     sim_run(a->run.tier, a->seed, a->trace ? stdout : NULL, coverage, &result);
     printf("tier=%d seed=%" PRIu64 " events=%" PRIu64 " %s%s\n", (int)a->run.tier, a->seed,
            result.events, result.failed ? "FAILED " : "ok", result.why);
     return result.failed ? 1 : 0;
 }
 
-/* The build with the planted bugs stands beside this one. */
+/* The build with the planted bugs is in the same directory. */
 static int call_mutants(char **argv)
 {
     char path[4096];

@@ -14,10 +14,10 @@ struct found {
     char why[160];
 };
 
-static void hunt(const struct planted *p, struct found *found)
+static void find_mutant(const struct planted *p, struct found *found)
 {
     static struct sim_result result;
-    static uint64_t coverage[SIM_MARKS_MAX];
+    static uint64_t coverage[SIM_COUNTERS_MAX];
     mutant_on = p->name;
     for (uint64_t seed = 1; seed <= p->budget; seed++) {
         found->seeds = seed;
@@ -42,7 +42,7 @@ static bool is_wanted(const struct planted *p, char **names, uint32_t n)
 }
 
 /* A process for each: what a failed run leaves behind ends with it. */
-static void hunt_all(uint32_t jobs, char **names, uint32_t n, struct found *found)
+static void find_all_mutants(uint32_t jobs, char **names, uint32_t n, struct found *found)
 {
     uint32_t running = 0;
     for (uint32_t i = 0; i < n_planted; i++) {
@@ -52,7 +52,7 @@ static void hunt_all(uint32_t jobs, char **names, uint32_t n, struct found *foun
             running--;
         pid_t child = fork();
         if (child == 0) {
-            hunt(&planted[i], &found[i]);
+            find_mutant(&planted[i], &found[i]);
             _exit(0);
         }
         running += child > 0;
@@ -69,7 +69,7 @@ int mutants_table(uint32_t jobs, bool slow_too, char **names, uint32_t n)
     if (found == MAP_FAILED)
         return 1;
     fflush(stdout);
-    hunt_all(jobs, names, n, found);
+    find_all_mutants(jobs, names, n, found);
     uint32_t missed = 0, tried = 0;
     for (uint32_t i = 0; i < n_planted; i++) {
         const struct planted *p = &planted[i];

@@ -12,10 +12,10 @@
 
 enum { JOBS_MAX = 64, MARKS_MATTER_FROM = 1000 };
 
-/* Shared by the workers, each of which writes only its own place. */
+/* Shared by the workers, each of which writes only its own slot. */
 struct worker {
     uint64_t seeds, events;
-    uint64_t coverage[SIM_MARKS_MAX];
+    uint64_t coverage[SIM_COUNTERS_MAX];
     uint64_t failed_seed;
     bool failed;
     char why[SIM_WHY_MAX];
@@ -81,11 +81,11 @@ static bool run_workers(const struct runner_options *options, struct board *boar
     return good;
 }
 
-static bool print_marks(const struct runner_options *options, const uint64_t *coverage, uint64_t seeds)
+static bool print_coverage(const struct runner_options *options, const uint64_t *coverage, uint64_t seeds)
 {
-    const char *const *names = options->tier == SIM_CORE ? sim_core_marks : sim_real_marks;
+    const char *const *names = options->tier == SIM_CORE ? sim_core_counters : sim_real_counters;
     bool good = true;
-    printf("marks:");
+    printf("coverage:");
     for (int i = 0; names[i] != NULL; i++) {
         bool may_be_0 = names[i][0] == '~';
         printf(" %s=%" PRIu64, names[i] + may_be_0, coverage[i]);
@@ -95,7 +95,7 @@ static bool print_marks(const struct runner_options *options, const uint64_t *co
     printf("\n");
     for (int i = 0; names[i] != NULL && !good; i++)
         if (coverage[i] == 0 && names[i][0] != '~')
-            printf("MARK %s stayed 0: this run proves nothing about it\n", names[i]);
+            printf("COUNTER %s stayed 0: this run proves nothing about it\n", names[i]);
     return good;
 }
 
@@ -108,12 +108,12 @@ int runner_seeds(const struct runner_options *options)
     uint64_t begin = clock_ms();
     bool good = run_workers(options, board,
                             options->minutes != 0 ? begin + 60000 * (uint64_t)options->minutes : 0);
-    uint64_t took = clock_ms() - begin + 1, seeds = 0, events = 0, coverage[SIM_MARKS_MAX] = { 0 };
+    uint64_t took = clock_ms() - begin + 1, seeds = 0, events = 0, coverage[SIM_COUNTERS_MAX] = { 0 };
     for (uint32_t job = 0; job < options->jobs; job++) {
         const struct worker *worker = &board->worker[job];
         seeds += worker->seeds;
         events += worker->events;
-        for (int i = 0; i < SIM_MARKS_MAX; i++)
+        for (int i = 0; i < SIM_COUNTERS_MAX; i++)
             coverage[i] += worker->coverage[i];
         if (!worker->failed)
             continue;
@@ -123,7 +123,7 @@ int runner_seeds(const struct runner_options *options)
                (int)options->tier, worker->failed_seed, worker->why, (int)options->tier,
                worker->failed_seed);
     }
-    if (!print_marks(options, coverage, seeds))
+    if (!print_coverage(options, coverage, seeds))
         good = false;
     printf("tier=%d from=%" PRIu64 " seeds=%" PRIu64 " events=%" PRIu64 " events_per_seed=%" PRIu64
            " seconds=%" PRIu64 ".%03" PRIu64 " seeds_per_second=%" PRIu64 " jobs=%u %s\n",

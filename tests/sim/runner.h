@@ -10,7 +10,7 @@ struct runner_options {
     uint32_t minutes, jobs;
 };
 
-/* Exit status: 0, or 1 when a seed failed or a mark stayed 0. */
+/* Exit status: 0, or 1 when a seed failed or a coverage counter stayed 0. */
 int runner_seeds(const struct runner_options *options);
 
 #endif

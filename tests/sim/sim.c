@@ -9,7 +9,7 @@
 #include <string.h>
 
 FILE *sim_trace_file;
-uint32_t sim_speaker;
+uint32_t sim_current_node;
 const char *mutant_on;
 
 static jmp_buf end_of_run;
@@ -94,13 +94,13 @@ _Noreturn void panic(enum exit_status status, const char *format, ...)
     longjmp(handler->jump, 1);
 }
 
-/* Instead of base's log.c: what a node says goes into the trace. */
+/* Instead of base's log.c: a node's log goes into the trace. */
 void log_write(enum log_level level, const char *sentence, const char *pairs, ...)
 {
     if (sim_trace_file == NULL || level > LOG_LEVEL_INFO)
         return;
     va_list args;
-    fprintf(sim_trace_file, "            n%u says: %s ", sim_speaker, sentence);
+    fprintf(sim_trace_file, "            n%u says: %s ", sim_current_node, sentence);
     va_start(args, pairs);
     vfprintf(sim_trace_file, pairs, args);
     va_end(args);
@@ -128,9 +128,9 @@ void sim_heap_clear(struct sim_heap *heap)
 void sim_heap_add(struct sim_heap *heap, uint64_t at_us, uint32_t kind, uint32_t a, uint32_t b,
                   uint32_t c)
 {
-    if (heap->n == heap->room) {
-        heap->room = heap->room == 0 ? 256 : 2 * heap->room;
-        heap->events = memory_grow(heap->events, heap->room, sizeof *heap->events);
+    if (heap->n == heap->capacity) {
+        heap->capacity = heap->capacity == 0 ? 256 : 2 * heap->capacity;
+        heap->events = memory_grow(heap->events, heap->capacity, sizeof *heap->events);
     }
     struct sim_event event = { at_us, heap->order++, kind, a, b, c };
     uint32_t i = heap->n++;

@@ -1,5 +1,5 @@
-/* sim.h - what both tiers of the simulator share: random numbers, the event heap, the trace,
- * the marks, and the end of a run that found something.
+/* sim.h - what both tiers of the simulator share: random numbers, the event heap, the trace, the
+ * coverage counters, and the end of a run that found something.
  *
  * A run follows from its seed alone: no clock, no pointer, no hash order and no floating point
  * takes part in a decision, so the same seed gives the same trace in every build. */
@@ -25,7 +25,7 @@ struct sim_result {
 
 enum sim_tier { SIM_CORE = 1, SIM_NODE = 2 };
 
-/* `trace` may be NULL.  Adds to `marks` (SIM_MARKS_MAX places). */
+/* `trace` may be NULL.  Adds to `coverage` (SIM_COUNTERS_MAX elements). */
 void sim_run(enum sim_tier tier, uint64_t seed, FILE *trace, uint64_t *coverage,
              struct sim_result *result);
 void core_run(uint64_t seed, uint64_t *coverage);
@@ -48,10 +48,10 @@ struct sim_catch {
 };
 void sim_catch_set(struct sim_catch *handler);
 
-/* ---- the trace: one line for each thing that happens, if somebody reads it */
+/* ---- the trace: one line for each thing that happens, if enabled */
 
 extern FILE *sim_trace_file;
-extern uint32_t sim_speaker; /* the node whose code runs, from 1, for what it logs */
+extern uint32_t sim_current_node; /* the node whose code runs, from 1, for what it logs */
 void sim_trace_line(const char *format, ...) __attribute__((format(printf, 1, 2)));
 #define TRACE(...)                       \
     do {                                 \
@@ -145,7 +145,7 @@ struct sim_event {
 
 struct sim_heap {
     struct sim_event *events;
-    uint32_t n, room;
+    uint32_t n, capacity;
     uint64_t order;
 };
 
@@ -154,9 +154,9 @@ void sim_heap_add(struct sim_heap *heap, uint64_t at_us, uint32_t kind, uint32_t
                   uint32_t c);
 bool sim_heap_next(struct sim_heap *heap, struct sim_event *out);
 
-/* ---- marks: what a long run must have seen */
+/* ---- coverage counters: events that a long run must have seen */
 
-enum { SIM_MARKS_MAX = 96 };
-extern const char *const sim_core_marks[], *const sim_real_marks[]; /* end with NULL */
+enum { SIM_COUNTERS_MAX = 96 };
+extern const char *const sim_core_counters[], *const sim_real_counters[]; /* end with NULL */
 
 #endif

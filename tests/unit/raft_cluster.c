@@ -1,4 +1,5 @@
-/* raft_cluster.c - see raft_cluster.h. */
+/* raft_cluster.c - drives several Raft cores with simulated disks and messages, and checks Raft's
+ * invariants after every step. */
 #include "raft_cluster.h"
 
 #include <holdfast/blob.h>
@@ -23,7 +24,7 @@ struct trace_arg {
     uint32_t node;
 };
 
-/* ---- ghosts */
+/* ---- the oracle */
 
 static uint64_t chain_of(uint64_t before, const struct cluster_entry *e)
 {
@@ -34,7 +35,7 @@ static uint64_t chain_of(uint64_t before, const struct cluster_entry *e)
     return h ^ (h >> 29);
 }
 
-/* Before a log's beginning only the ghosts know what it was. */
+/* Before a log's beginning only the oracle knows what it was. */
 static uint64_t chain_at(const struct cluster *c, const struct cluster_log *log, raft_index index)
 {
     return index < log->base ? c->committed_at[index].chain : log->at[index].chain;
@@ -76,7 +77,7 @@ static bool is_durable(const struct cluster *c, const struct raft_members *m, ra
 {
     uint32_t voters = 0, copies = 0, old_voters = 0, old_copies = 0;
     for (uint32_t i = 0; i < m->n; i++) {
-        const struct cluster_log *disk = &c->node[cluster_place(c, m->at[i].id)]->disk;
+        const struct cluster_log *disk = &c->node[cluster_slot(c, m->at[i].id)]->disk;
         bool has = disk->last >= index && chain_at(c, disk, index) == c->committed_at[index].chain;
         voters += m->at[i].voter;
         copies += m->at[i].voter && has;
@@ -118,7 +119,7 @@ static void check_progress(struct cluster *c, struct cluster_node *n)
         return;
     uint32_t members = raft_progress(n->raft, progress);
     for (uint32_t i = 0; i < members; i++) {
-        const struct cluster_node *other = c->node[cluster_place(c, progress[i].id)];
+        const struct cluster_node *other = c->node[cluster_slot(c, progress[i].id)];
         raft_index match = progress[i].match;
         MUST(c, progress[i].next > match, "B18: next is not above match");
         MUST(c, match <= n->log.last, "match is beyond the log");
@@ -260,7 +261,7 @@ static void note_vote(struct cluster *c, const struct raft_msg *msg)
     if (msg->type != RAFT_VOTE_REPLY || !msg->vote_reply.granted || msg->vote_reply.pre)
         return;
     MUST(c, msg->term < CLUSTER_TERMS_MAX, "too many terms");
-    raft_id *vote = &c->vote_of[msg->term][cluster_place(c, msg->from)];
+    raft_id *vote = &c->vote_of[msg->term][cluster_slot(c, msg->from)];
     MUST(c, *vote == 0 || *vote == msg->to, "I2: %llu votes twice in term %llu",
          (unsigned long long)msg->from, (unsigned long long)msg->term);
     *vote = msg->to;
@@ -268,7 +269,7 @@ static void note_vote(struct cluster *c, const struct raft_msg *msg)
 
 static void deliver(struct cluster *c, const struct cluster_packet *packet)
 {
-    uint32_t to = cluster_place(c, packet->msg.to);
+    uint32_t to = cluster_slot(c, packet->msg.to);
     if (!c->node[to]->up)
         return;
     struct raft_entry heads[CLUSTER_PACKET_ENTRIES];
@@ -308,7 +309,7 @@ static void release_held(struct cluster *c, struct cluster_node *n)
         struct cluster_packet *packet = n->held[i];
         n->n_held--;
         memmove(&n->held[i], &n->held[i + 1], (n->n_held - i) * sizeof n->held[0]);
-        release(c, packet); /* a word to itself steps the node again */
+        release(c, packet); /* a message to itself steps the node again */
     }
 }
 
@@ -379,8 +380,8 @@ static enum raft_status step(struct cluster *c, uint32_t node, const struct raft
     check_role(c, n);
     check_progress(c, n);
     check_reads(c, n);
-    MUST(c, raft_first_index(n->raft) == n->log.base + 1, "the trail's beginning");
-    MUST(c, raft_last_index(n->raft) == n->log.last, "the trail's end");
+    MUST(c, raft_first_index(n->raft) == n->log.base + 1, "the first index");
+    MUST(c, raft_last_index(n->raft) == n->log.last, "the last index");
     MUST(c, raft_term_at(n->raft, n->log.last) == n->log.at[n->log.last].head.term, "last term");
     struct raft_msg cut[RAFT_OUTBOX_MAX];
     uint32_t n_cut = 0;
@@ -542,7 +543,7 @@ void cluster_deliver(struct cluster *c, uint32_t i, bool keep)
     deliver(c, &packet);
 }
 
-/* ---- life and death */
+/* ---- start and crash */
 
 static void forget_held(struct cluster_node *n)
 {
@@ -603,7 +604,7 @@ void cluster_restart(struct cluster *c, uint32_t node, raft_index applied)
     n->update.commit = applied;
     n->update.deadline = c->now;
     n->up = true;
-    n->config.seed++; /* a new life draws other timeouts */
+    n->config.seed++; /* each boot draws other timeouts */
 }
 
 void cluster_set_disk(struct cluster *c, uint32_t node, raft_term term, raft_id vote,
@@ -664,7 +665,7 @@ void cluster_free(struct cluster *c)
 
 /* ---- questions */
 
-uint32_t cluster_place(const struct cluster *c, raft_id id)
+uint32_t cluster_slot(const struct cluster *c, raft_id id)
 {
     MUST(c, id >= 1 && id <= c->n, "nobody has the id %llu", (unsigned long long)id);
     return (uint32_t)id - 1;
@@ -689,7 +690,7 @@ void cluster_check_terms(struct cluster *c)
         if (!n->up)
             continue;
         for (raft_index k = n->log.base + 1; k <= n->log.last; k++)
-            MUST(c, raft_term_at(n->raft, k) == n->log.at[k].head.term, "the trail at %llu",
+            MUST(c, raft_term_at(n->raft, k) == n->log.at[k].head.term, "the term at %llu",
                  (unsigned long long)k);
     }
 }

@@ -1,8 +1,9 @@
 /* raft_cluster.h - a few Raft cores in one process, with disks and a network that tests control.
  *
- * A small driver: it keeps each node's log, queues its writes, holds messages until their ticket
- * is durable, and puts what is released on the network, a list from which the test picks.  After
- * every step it checks the invariants of Raft against ghosts: what no node knows, but the test. */
+ * A small driver: it keeps each node's log, queues its writes, holds messages until their ticket is
+ * durable, and puts what is released on the network, a list from which the test picks.  After every
+ * step it checks the invariants of Raft against an oracle: global state that only the test
+ * knows. */
 #ifndef HOLDFAST_TESTS_RAFT_CLUSTER_H
 #define HOLDFAST_TESTS_RAFT_CLUSTER_H
 
@@ -70,7 +71,7 @@ struct cluster_node {
     struct cluster_write writes[CLUSTER_WRITES_MAX];
     uint32_t n_held;
     struct cluster_packet *held[CLUSTER_NET_MAX];
-    raft_index commit_seen; /* highest over all lives */
+    raft_index commit_seen; /* highest across restarts */
     raft_term term_durable_seen;
 };
 
@@ -92,9 +93,9 @@ struct cluster {
     uint64_t next_value;
     uint32_t split;   /* largest number of entries in a frame; 0: as the core says */
     bool drop_overflow;
-    uint32_t cut; /* appends are cut to so many entries, and the core is told; 0: never */
+    uint32_t cut; /* appends are cut to so many entries, and reported to the core; 0: never */
 
-    /* ghosts */
+    /* oracle */
     raft_id leader_of[CLUSTER_TERMS_MAX];
     raft_id vote_of[CLUSTER_TERMS_MAX][CLUSTER_NODES_MAX];
     raft_index committed;
@@ -106,7 +107,7 @@ struct cluster {
     uint32_t n_reads;
     struct cluster_coverage coverage;
 
-    /* told of each step, if not NULL: after the checks, before anything is released */
+    /* called at each step, if not NULL: after the checks, before anything is released */
     void (*on_step)(void *arg, struct cluster *c, uint32_t node);
     void (*on_trace)(void *arg, struct cluster *c, uint32_t node, uint32_t what,
                      const uint64_t v[4]);
@@ -145,15 +146,15 @@ void cluster_crash(struct cluster *c, uint32_t node, uint32_t kept);
 /* `applied`: commit index that survived; lowered to what the disk holds. */
 void cluster_restart(struct cluster *c, uint32_t node, raft_index applied);
 
-/* Gives a node that is down this log (n terms), term and vote, as if from an earlier life. */
+/* Gives a node that is down this log (n terms), term and vote, as if from before a restart. */
 void cluster_set_disk(struct cluster *c, uint32_t node, raft_term term, raft_id vote,
                       const raft_term *terms, uint32_t n);
 
-uint32_t cluster_place(const struct cluster *c, raft_id id);
+uint32_t cluster_slot(const struct cluster *c, raft_id id);
 /* A node that is leader of the highest term that has one among those up, or n. */
 uint32_t cluster_leader(const struct cluster *c);
 
-/* Checks that every trail says what the log holds. */
+/* Checks that every term index matches its log. */
 void cluster_check_terms(struct cluster *c);
 
 #endif

@@ -25,7 +25,7 @@ static bool may_read(const struct auth_rights *rights, const char *lower, const 
     return auth_allows_range(rights, ACCESS_READ, slice_text(lower), slice_text(upper));
 }
 
-START_TEST(keys_and_prefixes)
+START_TEST(permissions_cover_keys_and_prefixes)
 {
     struct auth_rights rights = RIGHTS("r app/", "w =app/counter", "w tmp/");
     ck_assert(auth_allows_key(&rights, ACCESS_READ, slice_text("app/a")));
@@ -43,7 +43,7 @@ START_TEST(keys_and_prefixes)
 }
 END_TEST
 
-START_TEST(a_range_may_be_covered_by_several)
+START_TEST(a_range_may_be_covered_by_several_permissions)
 {
     struct auth_rights rights = RIGHTS("r a", "r c", "w b", "r =d");
     ck_assert(may_read(&rights, "a", "d"));
@@ -71,7 +71,7 @@ START_TEST(the_root_role_may_do_everything)
 }
 END_TEST
 
-START_TEST(the_missing_permission_has_a_name)
+START_TEST(the_missing_permission_is_described)
 {
     char why[AUTH_WHY_MAX + 1], end[KEY_SIZE_MAX], longest[KEY_SIZE_MAX];
     auth_describe_key(ACCESS_WRITE, slice_text("a\"\n"), why);
@@ -91,7 +91,7 @@ START_TEST(the_missing_permission_has_a_name)
 }
 END_TEST
 
-START_TEST(names_are_checked)
+START_TEST(role_and_token_names_are_validated)
 {
     const char *const good[] = { "a", "billing", "web-1.example.org", "Jane Doe", "ops@example.org" };
     const char *const bad[] = { "", "root", " a", "a ", "a\"b", "a\nb", "0123456789abcdef", "\xc3\xa4" };
@@ -133,7 +133,7 @@ static struct blob *sample(int which)
     }
 }
 
-START_TEST(commands_come_back_and_nothing_else_does)
+START_TEST(auth_commands_round_trip_and_invalid_ones_are_refused)
 {
     static const enum command_type types[] = { COMMAND_SET_ROLE, COMMAND_SET_TOKEN, COMMAND_DELETE_ROLE,
                                                COMMAND_DELETE_TOKEN, COMMAND_TIME, COMMAND_BATCH,
@@ -152,7 +152,7 @@ START_TEST(commands_come_back_and_nothing_else_does)
 }
 END_TEST
 
-START_TEST(an_identity_cannot_speak_for_another_nor_for_a_member)
+START_TEST(an_identity_cannot_impersonate_another_or_a_member)
 {
     static struct kv_op ops[BATCH_OPS_MAX];
     struct command command;
@@ -170,9 +170,9 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        keys_and_prefixes, a_range_may_be_covered_by_several, the_root_role_may_do_everything,
-        the_missing_permission_has_a_name, names_are_checked, commands_come_back_and_nothing_else_does,
-        an_identity_cannot_speak_for_another_nor_for_a_member,
+        permissions_cover_keys_and_prefixes, a_range_may_be_covered_by_several_permissions, the_root_role_may_do_everything,
+        the_missing_permission_is_described, role_and_token_names_are_validated, auth_commands_round_trip_and_invalid_ones_are_refused,
+        an_identity_cannot_impersonate_another_or_a_member,
     };
     return run_tests("permissions", tests, sizeof tests / sizeof tests[0], 10);
 }

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-START_TEST(everyone_gets_a_share_of_any_limit)
+START_TEST(clients_and_peers_get_a_share_of_any_limit)
 {
     struct descriptors share;
     for (uint32_t n_peers = 0; n_peers < 16; n_peers++) {
@@ -24,7 +24,7 @@ START_TEST(everyone_gets_a_share_of_any_limit)
 }
 END_TEST
 
-START_TEST(three_nodes_live_with_64_and_have_all_with_many)
+START_TEST(three_nodes_fit_in_64_descriptors_and_get_their_full_share_of_more)
 {
     struct descriptors share;
     ck_assert(descriptors_share(64, 2, 0, 4096, &share));
@@ -55,9 +55,9 @@ int main(void)
     Suite *suite = suite_create("descriptors");
     TCase *tcase = tcase_create("share");
     suite_add_tcase(suite, tcase);
-    tcase_add_test(tcase, everyone_gets_a_share_of_any_limit);
+    tcase_add_test(tcase, clients_and_peers_get_a_share_of_any_limit);
     tcase_add_test(tcase, the_table_grows_before_it_is_needed);
-    tcase_add_test(tcase, three_nodes_live_with_64_and_have_all_with_many);
+    tcase_add_test(tcase, three_nodes_fit_in_64_descriptors_and_get_their_full_share_of_more);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

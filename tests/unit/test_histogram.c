@@ -28,7 +28,7 @@ static int compare(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-START_TEST(an_empty_histogram_says_nothing)
+START_TEST(an_empty_histogram_reports_zero)
 {
     ck_assert_uint_eq(histogram_quantile(&one, 500), 0);
     ck_assert_uint_eq(histogram_quantile(&one, 1000), 0);
@@ -62,7 +62,7 @@ START_TEST(quantiles_are_within_a_sixteenth)
 }
 END_TEST
 
-START_TEST(an_absurd_value_overflows_nothing)
+START_TEST(a_huge_value_does_not_overflow)
 {
     histogram_add(&one, UINT64_MAX);
     histogram_add(&one, 0);
@@ -87,7 +87,7 @@ START_TEST(each_value_lies_in_its_bucket)
 }
 END_TEST
 
-START_TEST(a_value_many_times_is_many_values)
+START_TEST(adding_with_a_count_equals_repeated_adding)
 {
     uint64_t seed = 2;
     for (unsigned i = 0; i < 500; i++) {
@@ -100,7 +100,7 @@ START_TEST(a_value_many_times_is_many_values)
 }
 END_TEST
 
-START_TEST(merged_is_as_if_added_here)
+START_TEST(merging_equals_adding_the_values)
 {
     uint64_t seed = 3;
     for (unsigned i = 0; i < 5000; i++) {
@@ -142,12 +142,12 @@ int main(void)
     Suite *suite = suite_create("histogram");
     TCase *tcase = tcase_create("histogram");
     tcase_add_checked_fixture(tcase, setup, NULL);
-    tcase_add_test(tcase, an_empty_histogram_says_nothing);
+    tcase_add_test(tcase, an_empty_histogram_reports_zero);
     tcase_add_test(tcase, quantiles_are_within_a_sixteenth);
-    tcase_add_test(tcase, an_absurd_value_overflows_nothing);
+    tcase_add_test(tcase, a_huge_value_does_not_overflow);
     tcase_add_test(tcase, each_value_lies_in_its_bucket);
-    tcase_add_test(tcase, a_value_many_times_is_many_values);
-    tcase_add_test(tcase, merged_is_as_if_added_here);
+    tcase_add_test(tcase, adding_with_a_count_equals_repeated_adding);
+    tcase_add_test(tcase, merging_equals_adding_the_values);
     tcase_add_test(tcase, values_are_counted_up_to_a_bound);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

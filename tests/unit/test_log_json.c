@@ -1,4 +1,4 @@
-/* test_log_json.c - each pair of a log line is a member of its own, whatever stands in it. */
+/* test_log_json.c - each pair of a log line is a member of its own, whatever it contains. */
 #include "src/base/log_json.h"
 
 #include <check.h>
@@ -26,7 +26,7 @@ __attribute__((format(printf, 1, 2))) static const char *pairs(const char *forma
     return line.data + sizeof head - 1;
 }
 
-START_TEST(numbers_are_numbers_and_ids_are_not)
+START_TEST(numbers_are_json_numbers_and_ids_are_strings)
 {
     ck_assert_str_eq(pairs("%s", ""), "}");
     ck_assert_str_eq(pairs("term=%lu exit=%d", 18446744073709551615UL, -1),
@@ -45,14 +45,14 @@ START_TEST(a_value_may_hold_blanks_quotes_and_other_pairs)
 }
 END_TEST
 
-START_TEST(what_is_no_text_is_escaped)
+START_TEST(non_text_bytes_are_escaped)
 {
     ck_assert_str_eq(pairs("path=%s", "\x1b[1m\n\xc3\xa4\xff\xe2\x82\xac\xed\xa0\x80"),
                      ",\"path\":\"\\u001b[1m\\n\xc3\xa4\\ufffd\xe2\x82\xac\\ufffd\\ufffd\\ufffd\"}");
 }
 END_TEST
 
-START_TEST(a_long_line_is_cut_and_stays_whole)
+START_TEST(a_long_line_is_truncated_to_valid_json)
 {
     char large[LOG_LINE_MAX + 10];
     for (size_t size = LOG_LINE_MAX - 200; size < LOG_LINE_MAX; size++) {
@@ -70,10 +70,10 @@ int main(void)
 {
     Suite *suite = suite_create("log_json");
     TCase *tcase = tcase_create("lines");
-    tcase_add_test(tcase, numbers_are_numbers_and_ids_are_not);
+    tcase_add_test(tcase, numbers_are_json_numbers_and_ids_are_strings);
     tcase_add_test(tcase, a_value_may_hold_blanks_quotes_and_other_pairs);
-    tcase_add_test(tcase, what_is_no_text_is_escaped);
-    tcase_add_test(tcase, a_long_line_is_cut_and_stays_whole);
+    tcase_add_test(tcase, non_text_bytes_are_escaped);
+    tcase_add_test(tcase, a_long_line_is_truncated_to_valid_json);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

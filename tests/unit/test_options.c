@@ -1,4 +1,5 @@
-/* test_options.c - what `holdfast server` takes, from where, and what it says to the rest. */
+/* test_options.c - the options of `holdfast server`: their sources, precedence and error
+ * messages. */
 #include <holdfast/options.h>
 
 #include <check.h>
@@ -61,7 +62,7 @@ static void no_config(void)
         ck_assert_ptr_nonnull(strstr(why, sentence) ? why : (fprintf(stderr, "said: %s\n", why), NULL)); \
     } while (0)
 
-START_TEST(without_a_flag_it_is_a_cluster_of_one)
+START_TEST(the_defaults_give_a_single_node_cluster)
 {
     ck_assert_msg(load(NULL), "%s", why);
     ck_assert_str_eq(options.id, "node1");
@@ -77,7 +78,7 @@ START_TEST(without_a_flag_it_is_a_cluster_of_one)
 }
 END_TEST
 
-START_TEST(the_seeds_line_with_one_dash)
+START_TEST(flags_are_accepted_with_one_dash)
 {
     ck_assert_msg(load("-id=node1", "-raft-addr=localhost:9001", "-http-addr=localhost:8001",
                        "-data-dir=./data", "-peers=localhost:9002,localhost:9003", NULL), "%s", why);
@@ -87,7 +88,7 @@ START_TEST(the_seeds_line_with_one_dash)
 }
 END_TEST
 
-START_TEST(the_own_address_among_the_peers_is_left_out)
+START_TEST(the_nodes_own_address_is_dropped_from_its_peers)
 {
     ck_assert_msg(load("--peers=localhost:9001,localhost:9002, LOCALHOST:9003", NULL), "%s", why);
     ck_assert_uint_eq(options.peers.n, 2);
@@ -96,7 +97,7 @@ START_TEST(the_own_address_among_the_peers_is_left_out)
 }
 END_TEST
 
-START_TEST(it_may_listen_elsewhere_than_others_connect_to)
+START_TEST(listen_and_advertised_addresses_may_differ)
 {
     ck_assert_msg(load("--http-addr=db1:8155", "--http-listen=0.0.0.0:8001", NULL), "%s", why);
     ck_assert_str_eq(options.http_addr, "db1:8155");
@@ -112,7 +113,7 @@ START_TEST(an_empty_list_of_peers_is_one_node)
 }
 END_TEST
 
-START_TEST(wrong_values_are_told_what_would_be_right)
+START_TEST(errors_for_invalid_values_name_the_valid_ones)
 {
     ck_refused("did you mean --election-timeout?", "--election-timeot=1s", NULL);
     ck_refused("server has no flag --colour", "--colour=red", NULL);
@@ -145,7 +146,7 @@ START_TEST(wrong_values_are_told_what_would_be_right)
 }
 END_TEST
 
-START_TEST(where_to_look_for_others)
+START_TEST(discovery_sources_are_parsed)
 {
     ck_assert_msg(load("--discover=dns:holdfast.default.svc:9001", "--expect=3", NULL), "%s", why);
     ck_assert_int_eq(options.discover.kind, DISCOVER_DNS);
@@ -182,7 +183,7 @@ START_TEST(more_than_seven_members_are_refused)
 }
 END_TEST
 
-START_TEST(durations_and_sizes)
+START_TEST(durations_and_sizes_are_parsed)
 {
     ck_refused("out of range", "--election-timeout=1-2s", "--flush-interval=2m", NULL);
     ck_assert_msg(load("--election-timeout=1s-1500ms", "--flush-interval=1m",
@@ -212,7 +213,7 @@ START_TEST(units_of_sizes_mean_the_same_however_written)
 }
 END_TEST
 
-START_TEST(flags_go_before_the_environment_that_before_the_file)
+START_TEST(flags_override_the_environment_which_overrides_the_file)
 {
     with_config("id = filed\nhttp-addr = localhost:7001\nraft-addr = localhost:7002\n");
     setenv("HOLDFAST_HTTP_ADDR", "localhost:7003", 1);
@@ -228,7 +229,7 @@ START_TEST(flags_go_before_the_environment_that_before_the_file)
 }
 END_TEST
 
-START_TEST(join_overrides_peers_and_discover_of_a_weaker_source)
+START_TEST(join_overrides_peers_and_discover_from_a_lower_priority_source)
 {
     with_config(_i == 0 ? "peers = a:1, b:1\n"
                         : "discover = dns:a:1\nexpect = 3\ndns-server = 10.0.0.1:53\n");
@@ -260,7 +261,7 @@ START_TEST(a_configuration_file_may_have_comments_and_blanks)
 }
 END_TEST
 
-START_TEST(a_wrong_line_of_the_file_is_named)
+START_TEST(an_invalid_line_of_the_file_is_reported)
 {
     with_config("id = n1\nheartbeat-intervall = 20ms\n");
     char flag[80], sentence[200];
@@ -304,7 +305,7 @@ START_TEST(flags_and_arguments_may_be_mixed)
 }
 END_TEST
 
-START_TEST(the_word_that_was_meant)
+START_TEST(a_typo_gets_a_suggestion)
 {
     static const char *const words[] = { "server", "status", "delete", "demo" };
     ck_assert_str_eq(nearest_word("sevrer", words, 4), "server");
@@ -320,22 +321,22 @@ int main(void)
     Suite *suite = suite_create("options");
     TCase *tests = tcase_create("options");
     tcase_add_checked_fixture(tests, NULL, no_config);
-    tcase_add_test(tests, without_a_flag_it_is_a_cluster_of_one);
-    tcase_add_test(tests, the_seeds_line_with_one_dash);
-    tcase_add_test(tests, the_own_address_among_the_peers_is_left_out);
-    tcase_add_test(tests, it_may_listen_elsewhere_than_others_connect_to);
+    tcase_add_test(tests, the_defaults_give_a_single_node_cluster);
+    tcase_add_test(tests, flags_are_accepted_with_one_dash);
+    tcase_add_test(tests, the_nodes_own_address_is_dropped_from_its_peers);
+    tcase_add_test(tests, listen_and_advertised_addresses_may_differ);
     tcase_add_test(tests, an_empty_list_of_peers_is_one_node);
-    tcase_add_test(tests, wrong_values_are_told_what_would_be_right);
-    tcase_add_test(tests, where_to_look_for_others);
+    tcase_add_test(tests, errors_for_invalid_values_name_the_valid_ones);
+    tcase_add_test(tests, discovery_sources_are_parsed);
     tcase_add_test(tests, more_than_seven_members_are_refused);
-    tcase_add_test(tests, durations_and_sizes);
+    tcase_add_test(tests, durations_and_sizes_are_parsed);
     tcase_add_test(tests, units_of_sizes_mean_the_same_however_written);
-    tcase_add_test(tests, flags_go_before_the_environment_that_before_the_file);
-    tcase_add_loop_test(tests, join_overrides_peers_and_discover_of_a_weaker_source, 0, 2);
+    tcase_add_test(tests, flags_override_the_environment_which_overrides_the_file);
+    tcase_add_loop_test(tests, join_overrides_peers_and_discover_from_a_lower_priority_source, 0, 2);
     tcase_add_test(tests, a_configuration_file_may_have_comments_and_blanks);
-    tcase_add_test(tests, a_wrong_line_of_the_file_is_named);
+    tcase_add_test(tests, an_invalid_line_of_the_file_is_reported);
     tcase_add_test(tests, flags_and_arguments_may_be_mixed);
-    tcase_add_test(tests, the_word_that_was_meant);
+    tcase_add_test(tests, a_typo_gets_a_suggestion);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -1,4 +1,4 @@
-/* test_raft_terms.c - the leaves of the core: the trail, against a plain array, and the quorum. */
+/* test_raft_terms.c - the term index, compared with a plain array, and the quorum functions. */
 #include "src/raft/quorum.h"
 #include "src/raft/raft_terms.h"
 
@@ -6,87 +6,87 @@
 #include <stdlib.h>
 #include <string.h>
 
-static struct trail trail;
+static struct raft_terms terms;
 
-START_TEST(trail_tells_terms)
+START_TEST(term_index_returns_the_term_of_each_entry)
 {
     const struct raft_run runs[] = { { 11, 3 }, { 14, 4 }, { 15, 7 } };
-    ck_assert(!trail_init(&trail, 10, 2, 20, runs, 3));
-    ck_assert_uint_eq(trail_term(&trail, 9), 0);
-    ck_assert_uint_eq(trail_term(&trail, 10), 2); /* the base's term is known, for prev_term */
-    ck_assert_uint_eq(trail_term(&trail, 11), 3);
-    ck_assert_uint_eq(trail_term(&trail, 13), 3);
-    ck_assert_uint_eq(trail_term(&trail, 14), 4);
-    ck_assert_uint_eq(trail_term(&trail, 15), 7);
-    ck_assert_uint_eq(trail_term(&trail, 20), 7);
-    ck_assert_uint_eq(trail_term(&trail, 21), 0);
-    ck_assert_uint_eq(trail_last_term(&trail), 7);
+    ck_assert(!terms_init(&terms, 10, 2, 20, runs, 3));
+    ck_assert_uint_eq(terms_at(&terms, 9), 0);
+    ck_assert_uint_eq(terms_at(&terms, 10), 2); /* the base's term is known, for prev_term */
+    ck_assert_uint_eq(terms_at(&terms, 11), 3);
+    ck_assert_uint_eq(terms_at(&terms, 13), 3);
+    ck_assert_uint_eq(terms_at(&terms, 14), 4);
+    ck_assert_uint_eq(terms_at(&terms, 15), 7);
+    ck_assert_uint_eq(terms_at(&terms, 20), 7);
+    ck_assert_uint_eq(terms_at(&terms, 21), 0);
+    ck_assert_uint_eq(terms_last(&terms), 7);
 }
 END_TEST
 
-START_TEST(trail_may_be_empty)
+START_TEST(term_index_may_be_empty)
 {
-    trail_init(&trail, 0, 0, 0, NULL, 0);
-    ck_assert_uint_eq(trail_last_term(&trail), 0);
-    ck_assert_uint_eq(trail_term(&trail, 0), 0);
-    ck_assert_uint_eq(trail_find(&trail, 5, 5), 0);
-    trail_init(&trail, 8, 6, 8, NULL, 0);
-    ck_assert_uint_eq(trail_last_term(&trail), 6);
-    ck_assert_uint_eq(trail_term(&trail, 8), 6);
-    ck_assert_uint_eq(trail_find(&trail, 5, 5), 8); /* nothing there is older than its base */
-    trail_append(&trail, 6, 2);
-    ck_assert_uint_eq(trail_term(&trail, 10), 6);
-    trail_truncate(&trail, 9);
-    ck_assert_uint_eq(trail.last, 8);
-    ck_assert_uint_eq(trail_last_term(&trail), 6);
+    terms_init(&terms, 0, 0, 0, NULL, 0);
+    ck_assert_uint_eq(terms_last(&terms), 0);
+    ck_assert_uint_eq(terms_at(&terms, 0), 0);
+    ck_assert_uint_eq(terms_find(&terms, 5, 5), 0);
+    terms_init(&terms, 8, 6, 8, NULL, 0);
+    ck_assert_uint_eq(terms_last(&terms), 6);
+    ck_assert_uint_eq(terms_at(&terms, 8), 6);
+    ck_assert_uint_eq(terms_find(&terms, 5, 5), 8); /* nothing there is older than its base */
+    terms_append(&terms, 6, 2);
+    ck_assert_uint_eq(terms_at(&terms, 10), 6);
+    terms_truncate(&terms, 9);
+    ck_assert_uint_eq(terms.last, 8);
+    ck_assert_uint_eq(terms_last(&terms), 6);
 }
 END_TEST
 
-START_TEST(trail_is_compacted_within_and_between_terms)
+START_TEST(term_index_is_compacted_within_and_between_terms)
 {
     for (raft_index base = 0; base <= 6; base++) {
         static const raft_term term_at[] = { 0, 1, 1, 4, 4, 5, 5 };
-        trail_init(&trail, 0, 0, 0, NULL, 0);
-        trail_append(&trail, 1, 2);
-        trail_append(&trail, 4, 2);
-        trail_append(&trail, 5, 2);
-        trail_compact(&trail, base);
-        ck_assert_uint_eq(trail.last, 6);
+        terms_init(&terms, 0, 0, 0, NULL, 0);
+        terms_append(&terms, 1, 2);
+        terms_append(&terms, 4, 2);
+        terms_append(&terms, 5, 2);
+        terms_compact(&terms, base);
+        ck_assert_uint_eq(terms.last, 6);
         for (raft_index i = 0; i <= 7; i++)
-            ck_assert_uint_eq(trail_term(&trail, i), i < base || i > 6 ? 0 : term_at[i]);
-        ck_assert_uint_eq(trail_last_term(&trail), 5);
-        trail_append(&trail, 5, 1);
-        ck_assert_uint_eq(trail_term(&trail, 7), 5);
-        trail_truncate(&trail, base + 1);
-        ck_assert_uint_eq(trail_last_term(&trail), term_at[base]);
-        trail_reset(&trail, 9, 8);
-        ck_assert_uint_eq(trail.last, 9);
-        ck_assert_uint_eq(trail_last_term(&trail), 8);
+            ck_assert_uint_eq(terms_at(&terms, i), i < base || i > 6 ? 0 : term_at[i]);
+        ck_assert_uint_eq(terms_last(&terms), 5);
+        terms_append(&terms, 5, 1);
+        ck_assert_uint_eq(terms_at(&terms, 7), 5);
+        terms_truncate(&terms, base + 1);
+        ck_assert_uint_eq(terms_last(&terms), term_at[base]);
+        terms_reset(&terms, 9, 8);
+        ck_assert_uint_eq(terms.last, 9);
+        ck_assert_uint_eq(terms_last(&terms), 8);
     }
     const struct raft_run runs[] = { { 11, 2 }, { 13, 4 } }; /* base within a term */
-    trail_init(&trail, 10, 2, 14, runs, 2);
-    ck_assert_uint_eq(trail_term(&trail, 12), 2);
+    terms_init(&terms, 10, 2, 14, runs, 2);
+    ck_assert_uint_eq(terms_at(&terms, 12), 2);
 }
 END_TEST
 
-START_TEST(trail_finds_by_whole_terms)
+START_TEST(term_index_searches_by_whole_terms)
 {
-    trail_init(&trail, 0, 0, 0, NULL, 0);
-    trail_append(&trail, 1, 3); /* 1..3 */
-    trail_append(&trail, 4, 2); /* 4..5 */
-    trail_append(&trail, 5, 2); /* 6..7 */
-    trail_append(&trail, 6, 3); /* 8..10 */
-    ck_assert_uint_eq(trail_find(&trail, 10, 6), 10);
-    ck_assert_uint_eq(trail_find(&trail, 99, 9), 10);
-    ck_assert_uint_eq(trail_find(&trail, 9, 5), 7);
-    ck_assert_uint_eq(trail_find(&trail, 6, 5), 6);
-    ck_assert_uint_eq(trail_find(&trail, 10, 3), 3);
-    ck_assert_uint_eq(trail_find(&trail, 10, 0), 0);
+    terms_init(&terms, 0, 0, 0, NULL, 0);
+    terms_append(&terms, 1, 3); /* 1..3 */
+    terms_append(&terms, 4, 2); /* 4..5 */
+    terms_append(&terms, 5, 2); /* 6..7 */
+    terms_append(&terms, 6, 3); /* 8..10 */
+    ck_assert_uint_eq(terms_find(&terms, 10, 6), 10);
+    ck_assert_uint_eq(terms_find(&terms, 99, 9), 10);
+    ck_assert_uint_eq(terms_find(&terms, 9, 5), 7);
+    ck_assert_uint_eq(terms_find(&terms, 6, 5), 6);
+    ck_assert_uint_eq(terms_find(&terms, 10, 3), 3);
+    ck_assert_uint_eq(terms_find(&terms, 10, 0), 0);
 }
 END_TEST
 
 /* Random appends, truncations and compactions; the array is the truth. */
-START_TEST(trail_agrees_with_an_array)
+START_TEST(term_index_agrees_with_an_array)
 {
     enum { LOG = 400 };
     raft_term log[LOG + 1];
@@ -95,71 +95,71 @@ START_TEST(trail_agrees_with_an_array)
         raft_index last = 0, base = 0;
         raft_term term = 1;
         memset(log, 0, sizeof log);
-        trail_init(&trail, 0, 0, 0, NULL, 0);
+        terms_init(&terms, 0, 0, 0, NULL, 0);
         for (uint32_t step = 0; step < 60; step++) {
             if (rand() % 3 == 0 && last > base) {
                 raft_index most = last - base < 9 ? last - base : 9;
                 last -= (raft_index)rand() % (most + 1);
-                trail_truncate(&trail, last + 1);
+                terms_truncate(&terms, last + 1);
             }
             term += (raft_term)rand() % 3;
             uint64_t count = 1 + (uint64_t)rand() % 5;
             for (uint64_t i = 0; i < count; i++)
                 log[++last] = term;
-            trail_append(&trail, term, count);
+            terms_append(&terms, term, count);
             if (rand() % 8 == 0) {
                 base += (raft_index)rand() % (last - base + 1);
-                trail_compact(&trail, base);
-                ck_assert_uint_eq(trail.base, base);
+                terms_compact(&terms, base);
+                ck_assert_uint_eq(terms.base, base);
             }
             raft_index at = (raft_index)rand() % (last + 1);
             raft_term most = (raft_term)rand() % (term + 2);
-            ck_assert_uint_eq(trail_term(&trail, at), at < base ? 0 : log[at]);
-            ck_assert_uint_eq(trail_last_term(&trail), log[last]);
+            ck_assert_uint_eq(terms_at(&terms, at), at < base ? 0 : log[at]);
+            ck_assert_uint_eq(terms_last(&terms), log[last]);
             while (at > base && log[at] > most)
                 at--;
-            ck_assert_uint_eq(trail_find(&trail, at, most), at > base ? at : base);
+            ck_assert_uint_eq(terms_find(&terms, at, most), at > base ? at : base);
         }
         for (raft_index i = 1; i <= last; i++)
-            ck_assert_uint_eq(trail_term(&trail, i), i < base ? 0 : log[i]);
-        ck_assert_uint_eq(trail_term(&trail, last + 1), 0);
+            ck_assert_uint_eq(terms_at(&terms, i), i < base ? 0 : log[i]);
+        ck_assert_uint_eq(terms_at(&terms, last + 1), 0);
     }
 }
 END_TEST
 
-START_TEST(trail_forgets_its_oldest_terms)
+START_TEST(a_full_term_index_drops_its_oldest_terms)
 {
-    trail_init(&trail, 0, 0, 0, NULL, 0);
+    terms_init(&terms, 0, 0, 0, NULL, 0);
     for (raft_term term = 1; term <= RAFT_RUNS_MAX; term++)
-        ck_assert(!trail_append(&trail, term, 2));
-    ck_assert_uint_eq(trail.base, 0);
-    ck_assert(!trail_append(&trail, RAFT_RUNS_MAX, 1));
+        ck_assert(!terms_append(&terms, term, 2));
+    ck_assert_uint_eq(terms.base, 0);
+    ck_assert(!terms_append(&terms, RAFT_RUNS_MAX, 1));
     for (raft_term term = RAFT_RUNS_MAX + 1; term <= 3 * RAFT_RUNS_MAX; term++)
-        ck_assert(trail_append(&trail, term, 1));
-    ck_assert_uint_eq(trail_last_term(&trail), 3 * RAFT_RUNS_MAX);
-    ck_assert_uint_eq(trail.last, 2 * RAFT_RUNS_MAX + 1 + 2 * RAFT_RUNS_MAX);
-    ck_assert_uint_eq(trail.base, trail.last - RAFT_RUNS_MAX);
+        ck_assert(terms_append(&terms, term, 1));
+    ck_assert_uint_eq(terms_last(&terms), 3 * RAFT_RUNS_MAX);
+    ck_assert_uint_eq(terms.last, 2 * RAFT_RUNS_MAX + 1 + 2 * RAFT_RUNS_MAX);
+    ck_assert_uint_eq(terms.base, terms.last - RAFT_RUNS_MAX);
     for (raft_index i = 0; i <= RAFT_RUNS_MAX; i++)
-        ck_assert_uint_eq(trail_term(&trail, trail.last - i), 3 * RAFT_RUNS_MAX - i);
-    ck_assert_uint_eq(trail_term(&trail, trail.base - 1), 0);
-    ck_assert_uint_eq(trail_find(&trail, trail.last, 5), trail.base);
+        ck_assert_uint_eq(terms_at(&terms, terms.last - i), 3 * RAFT_RUNS_MAX - i);
+    ck_assert_uint_eq(terms_at(&terms, terms.base - 1), 0);
+    ck_assert_uint_eq(terms_find(&terms, terms.last, 5), terms.base);
 }
 END_TEST
 
-START_TEST(trail_begins_with_the_newest_of_too_many_terms)
+START_TEST(term_index_loads_the_newest_of_too_many_terms)
 {
     static struct raft_run runs[RAFT_RUNS_MAX + 10];
     for (uint32_t i = 0; i < RAFT_RUNS_MAX + 10; i++)
         runs[i] = (struct raft_run){ 1 + 3 * (raft_index)i, i + 1 };
-    ck_assert(trail_init(&trail, 0, 0, 3 * (RAFT_RUNS_MAX + 10), runs, RAFT_RUNS_MAX + 10));
-    ck_assert_uint_eq(trail.base, 30);
-    ck_assert_uint_eq(trail_term(&trail, 30), 10);
-    ck_assert_uint_eq(trail_term(&trail, 31), 11);
-    ck_assert_uint_eq(trail_last_term(&trail), RAFT_RUNS_MAX + 10);
+    ck_assert(terms_init(&terms, 0, 0, 3 * (RAFT_RUNS_MAX + 10), runs, RAFT_RUNS_MAX + 10));
+    ck_assert_uint_eq(terms.base, 30);
+    ck_assert_uint_eq(terms_at(&terms, 30), 10);
+    ck_assert_uint_eq(terms_at(&terms, 31), 11);
+    ck_assert_uint_eq(terms_last(&terms), RAFT_RUNS_MAX + 10);
 }
 END_TEST
 
-START_TEST(quorum_is_what_a_majority_has_reached)
+START_TEST(quorum_is_the_highest_value_reached_by_a_majority)
 {
     const struct {
         uint32_t n;
@@ -208,16 +208,16 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("raft, trail and quorum");
+    Suite *suite = suite_create("raft, term index and quorum");
     TCase *tc = tcase_create("leaves");
-    tcase_add_test(tc, trail_tells_terms);
-    tcase_add_test(tc, trail_may_be_empty);
-    tcase_add_test(tc, trail_is_compacted_within_and_between_terms);
-    tcase_add_test(tc, trail_finds_by_whole_terms);
-    tcase_add_test(tc, trail_agrees_with_an_array);
-    tcase_add_test(tc, trail_forgets_its_oldest_terms);
-    tcase_add_test(tc, trail_begins_with_the_newest_of_too_many_terms);
-    tcase_add_test(tc, quorum_is_what_a_majority_has_reached);
+    tcase_add_test(tc, term_index_returns_the_term_of_each_entry);
+    tcase_add_test(tc, term_index_may_be_empty);
+    tcase_add_test(tc, term_index_is_compacted_within_and_between_terms);
+    tcase_add_test(tc, term_index_searches_by_whole_terms);
+    tcase_add_test(tc, term_index_agrees_with_an_array);
+    tcase_add_test(tc, a_full_term_index_drops_its_oldest_terms);
+    tcase_add_test(tc, term_index_loads_the_newest_of_too_many_terms);
+    tcase_add_test(tc, quorum_is_the_highest_value_reached_by_a_majority);
     tcase_add_test(tc, quorum_agrees_with_counting);
     suite_add_tcase(suite, tc);
     SRunner *runner = srunner_create(suite);

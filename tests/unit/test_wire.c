@@ -1,4 +1,5 @@
-/* test_wire.c - records, commands, results, envelopes and identities come back as they went. */
+/* test_wire.c - records, commands, results, envelopes and identities survive encoding and
+ * decoding. */
 #include "test_wire_support.h"
 
 /* ---- records */
@@ -17,7 +18,7 @@ static void expect_record(const struct record *record)
     blob_unref(blob);
 }
 
-START_TEST(records_come_back)
+START_TEST(records_round_trip)
 {
     struct blob *large = blob_new(COMMAND_SIZE_MAX);
     memset(large->data, 0xa5, large->size);
@@ -30,7 +31,7 @@ START_TEST(records_come_back)
 }
 END_TEST
 
-START_TEST(a_record_belongs_to_its_index)
+START_TEST(a_record_at_another_index_fails_its_checksum)
 {
     struct record record = { 42, 7, RAFT_DATA, 9, slice_text("payload") }, back;
     struct blob *blob = record_encode(&record);
@@ -83,7 +84,7 @@ static void expect_ops(const struct kv_op *ops, uint32_t n)
     free(bytes);
 }
 
-START_TEST(batches_come_back)
+START_TEST(batches_round_trip)
 {
     struct kv_op ops[SAMPLE_OPS];
     sample_ops(ops);
@@ -93,7 +94,7 @@ START_TEST(batches_come_back)
 }
 END_TEST
 
-START_TEST(the_largest_batches_come_back)
+START_TEST(the_largest_batches_round_trip)
 {
     static unsigned char key[KEY_SIZE_MAX], value[VALUE_SIZE_MAX];
     static struct kv_op ops[BATCH_OPS_MAX];
@@ -119,7 +120,7 @@ static enum err decode_changed(struct kv_op op, size_t at, unsigned char byte)
     return command_decode(slice_of(bytes, size), ops_out, &back);
 }
 
-START_TEST(what_is_no_batch_is_refused)
+START_TEST(invalid_batches_are_refused)
 {
     struct slice key = slice_text("key"), none = { NULL, 0 };
     struct kv_op set = { .type = KV_SET, .condition = CONDITION_NONE, .revision = 0, .key = key, .value = slice_text("value") };
@@ -207,7 +208,7 @@ START_TEST(encoders_reject_invalid_input_without_asserting)
 }
 END_TEST
 
-START_TEST(transactions_come_back)
+START_TEST(transactions_round_trip)
 {
     struct kv_op ops[SAMPLE_TXN];
     struct command back;
@@ -246,7 +247,7 @@ static enum err decode_changed_txn(struct kv_op comparison, struct kv_op op, siz
     return command_decode(slice_of(bytes, size), ops_out, &back);
 }
 
-START_TEST(what_is_no_transaction_is_refused)
+START_TEST(invalid_transactions_are_refused)
 {
     struct kv_op samples[SAMPLE_TXN];
     sample_txn(samples);
@@ -275,7 +276,7 @@ START_TEST(what_is_no_transaction_is_refused)
 }
 END_TEST
 
-START_TEST(announcements_come_back)
+START_TEST(member_announcements_round_trip)
 {
     char address[ADDRESS_MAX], name[NODE_NAME_MAX];
     memset(address, 'h', sizeof address);
@@ -300,7 +301,7 @@ START_TEST(announcements_come_back)
 }
 END_TEST
 
-START_TEST(an_announcement_is_text_and_nothing_else)
+START_TEST(a_member_announcement_must_be_valid_text)
 {
     struct member_info member = sample_member();
     struct blob *blob = command_encode_announce(&member);
@@ -350,7 +351,7 @@ static void expect_result(const struct command_result *result)
     blob_unref(blob);
 }
 
-START_TEST(results_come_back)
+START_TEST(results_round_trip)
 {
     struct kv_result results[SAMPLE_RESULTS];
     struct command_result result = sample_result(results);
@@ -399,7 +400,7 @@ static struct envelope sample_envelope(void)
     return envelope;
 }
 
-START_TEST(envelopes_come_back)
+START_TEST(envelopes_round_trip)
 {
     unsigned char bytes[ENVELOPE_SIZE + 5] = { 0 };
     struct envelope envelope = sample_envelope(), back;
@@ -427,7 +428,7 @@ static void expect_refused(struct slice bytes, const char *word)
     free(copy);
 }
 
-START_TEST(a_refused_envelope_is_told_why)
+START_TEST(a_refused_envelope_comes_with_a_reason)
 {
     unsigned char bytes[ENVELOPE_SIZE];
     struct envelope envelope = sample_envelope(), wrong;
@@ -455,7 +456,7 @@ END_TEST
 
 /* ---- identity */
 
-START_TEST(names_are_text)
+START_TEST(node_names_must_be_printable_utf8)
 {
     static const char *const good[] = { "node1", "n", "K\xc3\xb6ln 2", "a\"b\\c", "\xe2\x9c\x93" };
     static const char *const bad[] = { "", "a\nb", "\x7f", "\xc3", "\xff", "\xc2\x85", "a\tb",
@@ -507,7 +508,7 @@ END_TEST
 /* ---- known answers: what is written today must be read for ever.  A change here is a change
  * of the format on disk or between nodes, and needs a new version of it. */
 
-START_TEST(the_formats_stay_as_they_are)
+START_TEST(encodings_match_the_golden_bytes)
 {
     struct record noop = { 1, 2, RAFT_NOOP, 3, { NULL, 0 } };
     struct record data = { 1042, 7, RAFT_DATA, 1700000000000, slice_text("payload") };
@@ -568,26 +569,26 @@ int main(void)
 {
     Suite *suite = suite_create("wire");
     TCase *tcase = tcase_create("codecs");
-    tcase_add_test(tcase, records_come_back);
-    tcase_add_test(tcase, a_record_belongs_to_its_index);
+    tcase_add_test(tcase, records_round_trip);
+    tcase_add_test(tcase, a_record_at_another_index_fails_its_checksum);
     tcase_add_test(tcase, a_flipped_bit_of_a_record_is_found);
-    tcase_add_test(tcase, batches_come_back);
-    tcase_add_test(tcase, the_largest_batches_come_back);
-    tcase_add_test(tcase, what_is_no_batch_is_refused);
+    tcase_add_test(tcase, batches_round_trip);
+    tcase_add_test(tcase, the_largest_batches_round_trip);
+    tcase_add_test(tcase, invalid_batches_are_refused);
     tcase_add_test(tcase, encoders_reject_invalid_input_without_asserting);
     tcase_add_test(tcase, a_key_of_512_bytes_is_refused_by_the_decoder);
-    tcase_add_test(tcase, transactions_come_back);
-    tcase_add_test(tcase, what_is_no_transaction_is_refused);
-    tcase_add_test(tcase, announcements_come_back);
-    tcase_add_test(tcase, an_announcement_is_text_and_nothing_else);
-    tcase_add_test(tcase, results_come_back);
+    tcase_add_test(tcase, transactions_round_trip);
+    tcase_add_test(tcase, invalid_transactions_are_refused);
+    tcase_add_test(tcase, member_announcements_round_trip);
+    tcase_add_test(tcase, a_member_announcement_must_be_valid_text);
+    tcase_add_test(tcase, results_round_trip);
     tcase_add_test(tcase, results_hold_as_much_as_a_batch_may_return);
-    tcase_add_test(tcase, envelopes_come_back);
-    tcase_add_test(tcase, a_refused_envelope_is_told_why);
-    tcase_add_test(tcase, names_are_text);
+    tcase_add_test(tcase, envelopes_round_trip);
+    tcase_add_test(tcase, a_refused_envelope_comes_with_a_reason);
+    tcase_add_test(tcase, node_names_must_be_printable_utf8);
     tcase_add_test(tcase, addresses_are_host_and_port);
     tcase_add_test(tcase, ids_are_the_same_on_every_node);
-    tcase_add_test(tcase, the_formats_stay_as_they_are);
+    tcase_add_test(tcase, encodings_match_the_golden_bytes);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -1,5 +1,5 @@
-/* test_wire_configuration.c - configurations and changes of the members come back as they went, and
- * what contradicts itself never reaches the core. */
+/* test_wire_configuration.c - configurations and changes of the members survive encoding and
+ * decoding, and what contradicts itself never reaches the core. */
 #include "test_wire_support.h"
 
 static struct configuration sample(void)
@@ -39,7 +39,7 @@ static void expect_same(const struct configuration *got, const struct configurat
     }
 }
 
-static void expect_back(const struct configuration *configuration)
+static void expect_round_trip(const struct configuration *configuration)
 {
     struct configuration back;
     struct blob *blob = configuration_encode(configuration);
@@ -50,24 +50,24 @@ static void expect_back(const struct configuration *configuration)
     blob_unref(blob);
 }
 
-START_TEST(configurations_come_back)
+START_TEST(configurations_round_trip)
 {
     struct configuration one = sample();
-    expect_back(&one);
+    expect_round_trip(&one);
     one = (struct configuration){ .members = { .n = 1, .version = 1, .at = { one.members.at[2] } } };
     memset(one.raft_addr[0], 'a', ADDRESS_MAX);
     memcpy(one.raft_addr[0] + ADDRESS_MAX - 2, ":1", 2);
-    expect_back(&one);
+    expect_round_trip(&one);
     one.members.n = MEMBERS_MAX; /* as many as there may be, as long as they may be */
     for (uint32_t i = 1; i < MEMBERS_MAX; i++) {
         one.members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < VOTERS_MAX, .incarnation = i };
         memcpy(one.raft_addr[i], one.raft_addr[0], sizeof one.raft_addr[0]);
     }
-    expect_back(&one);
+    expect_round_trip(&one);
 }
 END_TEST
 
-START_TEST(the_format_of_a_configuration_stays_as_it_is)
+START_TEST(a_configuration_matches_the_golden_bytes)
 {
     struct configuration configuration = sample();
     configuration.members.n = 1;
@@ -81,7 +81,7 @@ START_TEST(the_format_of_a_configuration_stays_as_it_is)
 }
 END_TEST
 
-START_TEST(a_members_record_comes_back)
+START_TEST(a_configuration_record_round_trips)
 {
     struct configuration configuration = sample();
     struct blob *payload = configuration_encode(&configuration);
@@ -97,7 +97,7 @@ END_TEST
 
 /* ---- what contradicts itself */
 
-static void spoil(struct configuration *c, int how)
+static void make_invalid(struct configuration *c, int how)
 {
     switch (how) {
     case 0: c->members.n = 0; break;
@@ -125,11 +125,11 @@ static void spoil(struct configuration *c, int how)
 
 enum { WAYS = 15 };
 
-START_TEST(what_contradicts_itself_is_no_configuration)
+START_TEST(inconsistent_configurations_are_refused)
 {
     for (int how = 0; how < WAYS; how++) {
         struct configuration spoilt = sample();
-        spoil(&spoilt, how);
+        make_invalid(&spoilt, how);
         ck_assert_msg(!configuration_valid(&spoilt), "way %d is taken for valid", how);
     }
 }
@@ -144,7 +144,7 @@ static enum err decoding_of(const struct configuration *configuration)
     return err;
 }
 
-START_TEST(an_entry_needs_a_supported_version_and_the_life_of_each_voter)
+START_TEST(an_entry_needs_a_supported_version_and_each_voters_incarnation)
 {
     struct configuration configuration = sample();
     configuration.members.version = cluster_version_supported();
@@ -227,7 +227,7 @@ static void expect_change(const struct member_change *change)
     blob_unref(blob);
 }
 
-START_TEST(changes_come_back)
+START_TEST(membership_changes_round_trip)
 {
     expect_change(&(struct member_change){ .type = MEMBER_ADD, .id = 5, .stay_learner = true,
                                            .raft_addr = "a:1" });
@@ -237,7 +237,7 @@ START_TEST(changes_come_back)
 }
 END_TEST
 
-START_TEST(the_answer_to_a_change_comes_back)
+START_TEST(membership_change_replies_round_trip)
 {
     struct configuration configuration = sample(), got;
     struct blob *encoded = configuration_encode(&configuration);
@@ -262,10 +262,10 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        configurations_come_back, the_format_of_a_configuration_stays_as_it_is,
-        a_members_record_comes_back, what_contradicts_itself_is_no_configuration,
-        hostile_bytes_are_refused_or_canonical, changes_come_back,
-        the_answer_to_a_change_comes_back, an_entry_needs_a_supported_version_and_the_life_of_each_voter,
+        configurations_round_trip, a_configuration_matches_the_golden_bytes,
+        a_configuration_record_round_trips, inconsistent_configurations_are_refused,
+        hostile_bytes_are_refused_or_canonical, membership_changes_round_trip,
+        membership_change_replies_round_trip, an_entry_needs_a_supported_version_and_each_voters_incarnation,
     };
     Suite *suite = suite_create("configurations");
     TCase *tcase = tcase_create("configurations");

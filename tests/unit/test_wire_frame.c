@@ -1,5 +1,5 @@
-/* test_wire_frame.c - frames between nodes come back as they went, and what contradicts itself
- * never does. */
+/* test_wire_frame.c - frames between nodes survive encoding and decoding, and inconsistent ones are
+ * refused. */
 #include "test_wire_support.h"
 
 static struct frame_scratch scratch;
@@ -34,7 +34,7 @@ static void expect_same_again(const struct frame *frame)
     blob_unref(blob);
 }
 
-START_TEST(every_frame_comes_back)
+START_TEST(every_frame_round_trips)
 {
     struct samples samples;
     samples_init(&samples);
@@ -149,7 +149,7 @@ START_TEST(the_other_frames_keep_their_fields)
 }
 END_TEST
 
-START_TEST(extremes_come_back)
+START_TEST(extreme_values_round_trip)
 {
     static unsigned char large[COMMAND_SIZE_MAX];
     struct frame frame = sample_msg(RAFT_VOTE);
@@ -160,7 +160,7 @@ START_TEST(extremes_come_back)
     frame.raft.msg.vote.transfer = true;
     expect_same_again(&frame);
 
-    frame = sample_msg(RAFT_VOTE_REPLY); /* a pre-vote refused by who never saw an election */
+    frame = sample_msg(RAFT_VOTE_REPLY); /* a pre-vote refused by a server that never saw an election */
     frame.raft.msg.term = 0;
     frame.raft.msg.vote_reply.pre = true;
     expect_same_again(&frame);
@@ -188,7 +188,7 @@ START_TEST(extremes_come_back)
 }
 END_TEST
 
-START_TEST(trouble_of_the_own_disk_is_told_as_internal)
+START_TEST(local_disk_errors_are_sent_as_internal_errors)
 {
     struct frame frame = { .type = FRAME_FORWARD_REPLY, .request = 1 }, back;
     frame.forward_reply.outcome = OUTCOME_UNKNOWN;
@@ -237,7 +237,7 @@ static enum err decode_append(const struct append *append)
     return err;
 }
 
-START_TEST(an_append_that_no_leader_sends_is_refused)
+START_TEST(inconsistent_appends_are_refused)
 {
     static const struct append good[] = {
         { 0, 0, 1, 1, 1, { 1 } },
@@ -294,7 +294,7 @@ START_TEST(an_append_holds_the_largest_batch)
 }
 END_TEST
 
-START_TEST(a_message_that_no_server_sends_is_refused)
+START_TEST(inconsistent_messages_are_refused)
 {
     struct frame bad[8], back;
     bad[0] = sample_msg(RAFT_HEARTBEAT), bad[0].raft.msg.from = 0;
@@ -315,7 +315,7 @@ END_TEST
 
 /* ---- rows of frames */
 
-START_TEST(frames_come_off_the_front_one_by_one)
+START_TEST(frames_are_decoded_one_by_one)
 {
     struct samples samples;
     unsigned char bytes[8192];
@@ -340,7 +340,7 @@ END_TEST
 
 /* ---- known answers */
 
-START_TEST(the_frames_stay_as_they_are)
+START_TEST(frames_match_the_golden_bytes)
 {
     static const char *const wanted[SAMPLE_FRAMES] = {
         "bbf7e7e582e2052a4800000001000000000000000000000001010000000000000100000000000000"
@@ -411,16 +411,16 @@ int main(void)
 {
     Suite *suite = suite_create("wire frames");
     TCase *tcase = tcase_create("frames");
-    tcase_add_test(tcase, every_frame_comes_back);
+    tcase_add_test(tcase, every_frame_round_trips);
     tcase_add_test(tcase, raft_messages_keep_their_fields);
     tcase_add_test(tcase, the_other_frames_keep_their_fields);
-    tcase_add_test(tcase, extremes_come_back);
-    tcase_add_test(tcase, trouble_of_the_own_disk_is_told_as_internal);
-    tcase_add_test(tcase, an_append_that_no_leader_sends_is_refused);
+    tcase_add_test(tcase, extreme_values_round_trip);
+    tcase_add_test(tcase, local_disk_errors_are_sent_as_internal_errors);
+    tcase_add_test(tcase, inconsistent_appends_are_refused);
     tcase_add_test(tcase, an_append_holds_the_largest_batch);
-    tcase_add_test(tcase, a_message_that_no_server_sends_is_refused);
-    tcase_add_test(tcase, frames_come_off_the_front_one_by_one);
-    tcase_add_test(tcase, the_frames_stay_as_they_are);
+    tcase_add_test(tcase, inconsistent_messages_are_refused);
+    tcase_add_test(tcase, frames_are_decoded_one_by_one);
+    tcase_add_test(tcase, frames_match_the_golden_bytes);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

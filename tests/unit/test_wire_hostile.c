@@ -1,8 +1,8 @@
-/* test_wire_hostile.c - decoders take any bytes: they refuse them or make something valid of
- * them, and never read beyond the end (run under a sanitizer to see it).
+/* test_wire_hostile.c - decoders take any bytes: they refuse them or make something valid of them,
+ * and never read beyond the end (run under a sanitizer to see it).
  *
- * Frames whose checksum was recomputed by an attacker are the interesting ones: there the
- * checks behind the checksum are all that stands. */
+ * Frames whose checksum was recomputed by an attacker are the interesting ones: there the checks
+ * behind the checksum are the only defence. */
 #include "test_wire_support.h"
 
 static struct frame_scratch scratch;
@@ -70,7 +70,7 @@ static enum err feed_result(struct slice bytes)
 typedef enum err feed_fn(struct slice bytes);
 
 /* Every truncation, every flipped bit, and a byte too many. */
-static void torment(struct slice bytes, feed_fn *feed, bool flips_must_fail)
+static void feed_bit_flips(struct slice bytes, feed_fn *feed, bool flips_must_fail)
 {
     unsigned char *work = malloc(bytes.size + 1);
     ck_assert_ptr_nonnull(work);
@@ -95,34 +95,34 @@ START_TEST(no_flipped_bit_of_a_frame_goes_unnoticed)
     samples_init(&samples);
     for (int i = 0; i < SAMPLE_FRAMES; i++) {
         struct blob *blob = frame_encode(&samples.frames[i]);
-        torment(blob_slice(blob), feed_frame, true);
+        feed_bit_flips(blob_slice(blob), feed_frame, true);
         blob_unref(blob);
     }
     samples_fini(&samples);
 }
 END_TEST
 
-START_TEST(commands_and_results_survive_any_bit)
+START_TEST(bit_flips_in_commands_and_results_cause_no_crash)
 {
     struct samples samples;
     struct member_info member = sample_member();
     struct command_result failed = { .err = ERR_CONDITION_FAILED, .failed_revision = 5 };
     samples_init(&samples);
-    torment(blob_slice(samples.command), feed_command, false);
-    torment(blob_slice(samples.result), feed_result, false);
+    feed_bit_flips(blob_slice(samples.command), feed_command, false);
+    feed_bit_flips(blob_slice(samples.result), feed_result, false);
     struct blob *blob = command_encode_announce(&member);
-    torment(blob_slice(blob), feed_command, false);
+    feed_bit_flips(blob_slice(blob), feed_command, false);
     blob_unref(blob);
     blob = sample_txn_command();
-    torment(blob_slice(blob), feed_command, false);
+    feed_bit_flips(blob_slice(blob), feed_command, false);
     blob_unref(blob);
     struct kv_result of_txn[2];
     struct command_result txn = sample_txn_result(of_txn);
     blob = result_encode(&txn);
-    torment(blob_slice(blob), feed_result, false);
+    feed_bit_flips(blob_slice(blob), feed_result, false);
     blob_unref(blob);
     blob = result_encode(&failed);
-    torment(blob_slice(blob), feed_result, false);
+    feed_bit_flips(blob_slice(blob), feed_result, false);
     blob_unref(blob);
     samples_fini(&samples);
 }
@@ -176,7 +176,7 @@ START_TEST(forged_frames_are_refused_or_canonical)
 }
 END_TEST
 
-START_TEST(lengths_that_lie_are_refused)
+START_TEST(wrong_lengths_are_refused)
 {
     struct samples samples;
     samples_init(&samples);
@@ -207,7 +207,7 @@ START_TEST(lengths_that_lie_are_refused)
 }
 END_TEST
 
-START_TEST(random_bytes_do_no_harm)
+START_TEST(random_bytes_cause_no_crash)
 {
     uint64_t seed = 2;
     unsigned char bytes[512];
@@ -245,10 +245,10 @@ int main(void)
     TCase *tcase = tcase_create("hostile");
     tcase_set_timeout(tcase, 120);
     tcase_add_test(tcase, no_flipped_bit_of_a_frame_goes_unnoticed);
-    tcase_add_test(tcase, commands_and_results_survive_any_bit);
+    tcase_add_test(tcase, bit_flips_in_commands_and_results_cause_no_crash);
     tcase_add_test(tcase, forged_frames_are_refused_or_canonical);
-    tcase_add_test(tcase, lengths_that_lie_are_refused);
-    tcase_add_test(tcase, random_bytes_do_no_harm);
+    tcase_add_test(tcase, wrong_lengths_are_refused);
+    tcase_add_test(tcase, random_bytes_cause_no_crash);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

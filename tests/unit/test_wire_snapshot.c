@@ -108,7 +108,7 @@ START_TEST(a_part_of_the_largest_size_fits_a_frame)
 }
 END_TEST
 
-START_TEST(what_no_node_sends_is_refused)
+START_TEST(invalid_snapshot_frames_are_refused)
 {
     struct frame frames[FRAMES], bad;
     fill(frames);
@@ -198,7 +198,7 @@ START_TEST(forged_frames_are_refused_or_canonical)
 }
 END_TEST
 
-START_TEST(the_bytes_stay_as_they_are)
+START_TEST(snapshot_frames_match_the_golden_bytes)
 {
     static const char *const wanted[FRAMES] = {
         "ef5fb3cc047e6b3628000000090000004d0000000000000029000000000000002a00000000000000",
@@ -231,10 +231,10 @@ int main(void)
     TCase *tcase = tcase_create("snapshots");
     tcase_add_test(tcase, the_frames_of_snapshots_keep_their_fields);
     tcase_add_test(tcase, a_part_of_the_largest_size_fits_a_frame);
-    tcase_add_test(tcase, what_no_node_sends_is_refused);
+    tcase_add_test(tcase, invalid_snapshot_frames_are_refused);
     tcase_add_test(tcase, no_flipped_bit_and_no_truncation_goes_unnoticed);
     tcase_add_test(tcase, forged_frames_are_refused_or_canonical);
-    tcase_add_test(tcase, the_bytes_stay_as_they_are);
+    tcase_add_test(tcase, snapshot_frames_match_the_golden_bytes);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -27,7 +27,8 @@ static inline void expect_slice(struct slice got, struct slice wanted)
     ck_assert(slice_equal(got, wanted));
 }
 
-/* A copy in a place of its own with nothing behind it, so that a sanitizer sees an overrun. */
+/* A copy in an allocation of its own with nothing behind it, so that a sanitizer sees an
+ * overrun. */
 static inline unsigned char *exact_copy(struct slice bytes)
 {
     unsigned char *copy = malloc(bytes.size > 0 ? bytes.size : 1);

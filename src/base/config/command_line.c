@@ -1,4 +1,5 @@
-/* command_line.c - what all commands do with their command line. */
+/* command_line.c - the steps common to all commands: --help, usage errors, counting arguments, and
+ * the exit status. */
 #include <holdfast/command_line.h>
 
 #include <errno.h>

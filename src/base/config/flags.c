@@ -20,22 +20,22 @@ bool flag_true(const struct flag *flag, const char *text, void *at, char *why)
     return value_flag(text, at, why);
 }
 
-static bool read_choice(const char *const *words, const char *text, size_t *place, char *why)
+static bool read_choice(const char *const *words, const char *text, size_t *index, char *why)
 {
     size_t n = 0;
     while (words[n] != NULL)
         n++;
-    return value_choice(text, words, n, place, why);
+    return value_choice(text, words, n, index, why);
 }
 
 bool flag_output(const struct flag *flag, const char *text, void *at, char *why)
 {
     static const char *const words[] = { "text", "json", NULL };
-    size_t place = 0;
+    size_t index = 0;
     (void)flag;
-    bool fine = read_choice(words, text, &place, why);
-    *(bool *)at = place == 1;
-    return fine;
+    bool ok = read_choice(words, text, &index, why);
+    *(bool *)at = index == 1;
+    return ok;
 }
 
 bool flag_count(const struct flag *flag, const char *text, void *at, char *why)

@@ -1,4 +1,5 @@
-/* settings.c - see settings.h. */
+/* settings.c - splits a configuration file into `name = value` lines.  The caller knows the
+ * names. */
 #include <holdfast/settings.h>
 #include <holdfast/values.h>
 
@@ -42,18 +43,18 @@ bool settings_read(const char *path, settings_set_fn *set, void *arg, char *why)
     if (file == NULL)
         return reject(why, "cannot read the configuration file %.400s: %s", path, strerror(errno));
     char *line = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
     unsigned number = 0;
-    bool fine = true;
+    bool ok = true;
     errno = 0;
-    while (fine && getline(&line, &room, file) >= 0) {
+    while (ok && getline(&line, &capacity, file) >= 0) {
         char where[300];
         snprintf(where, sizeof where, "%.250s:%u", path, ++number);
-        fine = read_line(line, where, set, arg, why);
+        ok = read_line(line, where, set, arg, why);
     }
-    if (fine && ferror(file))
-        fine = reject(why, "cannot read the configuration file %.400s: %s", path, strerror(errno));
+    if (ok && ferror(file))
+        ok = reject(why, "cannot read the configuration file %.400s: %s", path, strerror(errno));
     free(line);
     fclose(file);
-    return fine;
+    return ok;
 }

@@ -112,16 +112,16 @@ bool value_duration_range(const char *text, uint64_t min_ms, uint64_t max_ms, ui
                           uint64_t *high_ms, char *why)
 {
     const char *at = text, *unit;
-    bool fine = take_number(&at, low_ms);
+    bool ok = take_number(&at, low_ms);
     unit = at;
     size_t unit_size = strcspn(at, "-");
     at += unit_size;
-    fine = fine && *at++ == '-' && take_number(&at, high_ms);
-    if (fine && unit_size == 0) { /* "150-300ms": one unit for both */
+    ok = ok && *at++ == '-' && take_number(&at, high_ms);
+    if (ok && unit_size == 0) { /* "150-300ms": one unit for both */
         unit = at;
         unit_size = strlen(at);
     }
-    if (!fine || !apply_unit(low_ms, unit, unit_size, duration_units) ||
+    if (!ok || !apply_unit(low_ms, unit, unit_size, duration_units) ||
         !apply_unit(high_ms, at, strlen(at), duration_units)) {
         return reject(why,
                       "\"%.100s\" is not a range of durations: write minimum and maximum, "
@@ -175,11 +175,11 @@ bool value_flag(const char *text, bool *flag, char *why)
     return reject(why, "\"%.100s\" is neither true nor false", text);
 }
 
-bool value_choice(const char *text, const char *const *words, size_t n, size_t *place, char *why)
+bool value_choice(const char *text, const char *const *words, size_t n, size_t *index, char *why)
 {
     for (size_t i = 0; i < n; i++) {
         if (strcmp(text, words[i]) == 0) {
-            *place = i;
+            *index = i;
             return true;
         }
     }
@@ -192,8 +192,8 @@ bool value_choice(const char *text, const char *const *words, size_t n, size_t *
 bool value_name(const char *text, char out[NODE_NAME_MAX + 1], char *why)
 {
     size_t size = strlen(text);
-    size_t fine = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-");
-    if (size == 0 || size > NODE_NAME_MAX || fine != size || strcmp(text, ".") == 0 ||
+    size_t ok = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-");
+    if (size == 0 || size > NODE_NAME_MAX || ok != size || strcmp(text, ".") == 0 ||
         strcmp(text, "..") == 0) {
         return reject(why,
                       "\"%.100s\" is not a valid node name: use 1 to %d letters, digits, dots, "
@@ -288,11 +288,11 @@ bool value_discover(const char *text, struct discover_source *out, char *why)
 const char *nearest_word(const char *word, const char *const *words, size_t n)
 {
     const char *nearest = NULL;
-    size_t least = (strlen(word) + 2) / 4; /* a greater distance is not a typo */
+    size_t best = (strlen(word) + 2) / 4; /* a greater distance is not a typo */
     for (size_t i = 0; i < n; i++) {
         size_t distance = text_distance(slice_text(word), slice_text(words[i]));
-        if (distance <= least && (nearest == NULL || distance < least)) {
-            least = distance;
+        if (distance <= best && (nearest == NULL || distance < best)) {
+            best = distance;
             nearest = words[i];
         }
     }

@@ -1,4 +1,4 @@
-/* base64.c - the codec, and nothing about what it carries. */
+/* base64.c - encodes and strictly decodes base64, in the standard and the URL-safe alphabet. */
 #include <holdfast/base64.h>
 
 #include <stdint.h>

@@ -1,4 +1,4 @@
-/* hex.c - see hex.h. */
+/* hex.c - encodes and decodes hexadecimal digits, as used in ids, tokens and checksums. */
 #include <holdfast/hex.h>
 
 static const char DIGITS[] = "0123456789abcdef";

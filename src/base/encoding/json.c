@@ -1,4 +1,4 @@
-/* json.c - the JSON writer.  Every answer passes through it, so it writes numbers and strings
+/* json.c - the JSON writer.  Every response passes through it, so it writes numbers and strings
  * itself: 64-bit numbers stay exact, strings are copied in runs. */
 #include <holdfast/base64.h>
 #include <holdfast/json.h>

@@ -1,4 +1,5 @@
-/* text.c - see text.h. */
+/* text.c - formats bytes, times, sizes and durations for people, and measures the edit distance for
+ * "did you mean" suggestions. */
 #include <holdfast/hex.h>
 #include <holdfast/text.h>
 

@@ -1,7 +1,7 @@
-/* command.c - commands: what a client's write is in the log.
+/* command.c - encodes and decodes commands, the form that a client's write has in the log.
  *
- * Every node decodes the same bytes to the same command or refuses them alike, so the rules
- * here are part of the replicated behaviour: changing one needs a new command type. */
+ * Every node decodes the same bytes to the same command or refuses them alike, so the rules here
+ * are part of the replicated behaviour: changing one needs a new command type. */
 #include "command_auth.h"
 #include "command_lease.h"
 #include "command_idempotency.h"
@@ -52,7 +52,7 @@ static bool op_valid(const struct kv_op *op, enum kv_op_type last)
 
 /* ---- operations: a header, what the type and the condition need besides, the key, the value */
 
-/* A comparison has no condition; its place holds what is compared, and how. */
+/* A comparison has no condition; that byte holds the aspect and the relation. */
 static bool has_number(const struct kv_op *op)
 {
     return op->type == KV_ADD || op->type == KV_LIST ||
@@ -297,8 +297,9 @@ static enum err decode_announce(struct reader *reader, struct command *out)
 
 /* ---- any command */
 
-/* `judged`: the command is one that an identity asks for. */
-static enum err decode(struct slice bytes, bool judged, struct kv_op *ops, struct command *out)
+/* `has_identity`: the command was wrapped in COMMAND_AS. */
+static enum err decode(struct slice bytes, bool has_identity, struct kv_op *ops,
+                       struct command *out)
 {
     struct reader reader = reader_of(bytes);
     uint8_t type = read_u8(&reader);
@@ -312,20 +313,20 @@ static enum err decode(struct slice bytes, bool judged, struct kv_op *ops, struc
         return command_decode_compact(bytes, out);
     if (type >= COMMAND_SET_LEASE && type <= COMMAND_KEEP_LEASE)
         return command_decode_lease(bytes, out);
-    if (judged && (type == COMMAND_ANNOUNCE || type == COMMAND_TIME))
+    if (has_identity && (type == COMMAND_ANNOUNCE || type == COMMAND_TIME))
         return ERR_CORRUPT;
     return type == COMMAND_ANNOUNCE ? decode_announce(&reader, out)
                                     : command_decode_auth(bytes, out);
 }
 
 /* A command with or without an idempotency key. */
-static enum err decode_idempotent(struct slice bytes, bool judged, struct kv_op *ops,
+static enum err decode_idempotent(struct slice bytes, bool has_identity, struct kv_op *ops,
                                   struct command *out)
 {
     struct idempotency idempotency;
     struct slice inner;
     if (!command_split_idempotent(bytes, &idempotency, &inner))
-        return decode(bytes, judged, ops, out);
+        return decode(bytes, has_identity, ops, out);
     if (decode(inner, true, ops, out) != OK || out->type == COMMAND_KEEP_LEASE)
         return ERR_CORRUPT;
     out->idempotency = idempotency;
@@ -353,6 +354,6 @@ enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *o
 {
     if (bytes.size == 0 || bytes.size > COMMAND_SIZE_MAX)
         return ERR_CORRUPT;
-    bool judged = *(const unsigned char *)bytes.data == COMMAND_AS;
-    return judged ? decode_as(bytes, ops, out) : decode_idempotent(bytes, false, ops, out);
+    bool has_identity = *(const unsigned char *)bytes.data == COMMAND_AS;
+    return has_identity ? decode_as(bytes, ops, out) : decode_idempotent(bytes, false, ops, out);
 }

@@ -1,4 +1,4 @@
-/* command_auth.h - what command.c leaves to command_auth.c. */
+/* command_auth.h - the decoder of commands about roles and tokens, for command_decode. */
 #ifndef WIRE_COMMAND_COMMAND_AUTH_H
 #define WIRE_COMMAND_COMMAND_AUTH_H
 

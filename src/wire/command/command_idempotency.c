@@ -1,5 +1,5 @@
-/* command_idempotency.c - the idempotency key in front of a command, and the row that keeps its
- * answer. */
+/* command_idempotency.c - the idempotency key in front of a command, and the row that stores its
+ * result. */
 #include "command_idempotency.h"
 #include "../cursor.h"
 

@@ -1,4 +1,4 @@
-/* command_idempotency.h - what command.c needs of command_idempotency.c. */
+/* command_idempotency.h - the decoder of the idempotency key, for command_decode. */
 #ifndef WIRE_COMMAND_COMMAND_IDEMPOTENCY_H
 #define WIRE_COMMAND_COMMAND_IDEMPOTENCY_H
 

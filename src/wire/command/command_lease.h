@@ -1,4 +1,4 @@
-/* command_lease.h - what command.c leaves to command_lease.c. */
+/* command_lease.h - the decoder of commands about leases, for command_decode. */
 #ifndef WIRE_COMMAND_COMMAND_LEASE_H
 #define WIRE_COMMAND_COMMAND_LEASE_H
 

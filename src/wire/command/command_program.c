@@ -21,7 +21,7 @@ static unsigned flags_of(const struct kv_op *op)
            (op->keep_value ? FLAG_KEEP_VALUE : 0u) | (op->keep_lease ? FLAG_KEEP_LEASE : 0u);
 }
 
-static bool suits_type(const struct kv_op *op)
+static bool fields_fit_type(const struct kv_op *op)
 {
     bool plain = op->aspect == 0 && op->relation == 0 && op->skip == 0;
     switch (op->type) {
@@ -48,7 +48,7 @@ static bool op_valid(const struct kv_op *op, uint32_t left)
     bool needs_key = !op->ranged && op->type != KV_SKIP;
     if ((op->keep_value || op->keep_lease) && op->type != KV_SET)
         return false;
-    return suits_type(op) && op->skip <= left && op->key.size >= needs_key &&
+    return fields_fit_type(op) && op->skip <= left && op->key.size >= needs_key &&
            op->key.size <= KEY_SIZE_MAX && op->end.size <= (op->ranged ? KEY_SIZE_MAX : 0) &&
            op->value.size <= VALUE_SIZE_MAX;
 }

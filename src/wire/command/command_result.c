@@ -1,4 +1,5 @@
-/* command_result.c - what applying a command answered, on its way to the node that asked.
+/* command_result.c - encodes the result of a command, for the node that forwarded it and for
+ * retries with an idempotency key.
  *
  * Only what a result's type has is written; the rest decodes to zero. */
 #include "../error_codes.h"

@@ -24,7 +24,7 @@ void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE
 
 /* The sentence that says what is wrong, or NULL.  Magic and version come first and stay where they
  * are in every version, to distinguish other protocols and versions from corruption. */
-static const char *envelope_trouble(struct slice bytes, struct envelope *out)
+static const char *envelope_error(struct slice bytes, struct envelope *out)
 {
     if (bytes.size < ENVELOPE_SIZE)
         return "the body is too short for an envelope";
@@ -55,6 +55,6 @@ static const char *envelope_trouble(struct slice bytes, struct envelope *out)
 enum err envelope_decode(struct slice bytes, struct envelope *out, const char **why)
 {
     *out = (struct envelope){ 0 };
-    *why = envelope_trouble(bytes, out);
+    *why = envelope_error(bytes, out);
     return *why == NULL ? OK : ERR_BAD_REQUEST;
 }

@@ -1,7 +1,7 @@
 /* frame.c - frames: a header with length, type and checksum, then a body by type.
  *
  * The body of a Raft message is in frame_raft.c, those of snapshots are in frame_snapshot.c; here
- * are the header and the small bodies with which nodes hand on their clients' requests. */
+ * are the header and the small bodies with which nodes forward their clients' requests. */
 #include "../error_codes.h"
 #include "frame.h"
 

@@ -29,7 +29,7 @@ size_t frame_snapshot_size(const struct frame *frame);
 void frame_snapshot_write(struct writer *writer, const struct frame *frame);
 bool frame_snapshot_read(struct reader *reader, struct frame *out);
 
-/* frame_membership.c: a change of the members, and its answer. */
+/* frame_membership.c: a membership change, and its reply. */
 size_t frame_change_size(const struct frame *frame);
 void frame_change_write(struct writer *writer, const struct frame *frame);
 bool frame_change_read(struct reader *reader, struct frame *out);

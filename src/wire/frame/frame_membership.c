@@ -1,4 +1,4 @@
-/* frame_membership.c - the frames by which a change of the members is handed to the leader. */
+/* frame_membership.c - the frames that forward a membership change to the leader, and its reply. */
 #include "../error_codes.h"
 #include "frame.h"
 

@@ -209,9 +209,9 @@ static void read_tail(struct reader *reader, uint8_t flags, struct raft_msg *msg
     }
 }
 
-/* Index and term of one place in a log: both are 0 before the first entry, and no entry's
- * term is above the sender's. */
-static bool place_valid(raft_index index, raft_term entry_term, raft_term term)
+/* Index and term of a log position: both are 0 before the first entry, and no entry's term is above
+ * the sender's. */
+static bool position_valid(raft_index index, raft_term entry_term, raft_term term)
 {
     return (index == 0) == (entry_term == 0) && entry_term <= term;
 }
@@ -226,19 +226,20 @@ static bool msg_valid(const struct raft_msg *msg)
 
     switch (msg->type) {
     case RAFT_VOTE:
-        return place_valid(msg->vote.last, msg->vote.last_term, msg->term);
+        return position_valid(msg->vote.last, msg->vote.last_term, msg->term);
     case RAFT_APPEND:
-        return place_valid(msg->append.prev, msg->append.prev_term, msg->term) &&
+        return position_valid(msg->append.prev, msg->append.prev_term, msg->term) &&
                msg->append.n <= RAFT_BATCH_MAX && msg->append.prev <= UINT64_MAX - RAFT_BATCH_MAX;
     case RAFT_APPEND_REPLY:
         return !msg->append_reply.ok ||
                (msg->append_reply.conflict == 0 && msg->append_reply.conflict_term == 0);
-    case RAFT_HEARTBEAT: /* the term may be left out: the sender's trail may not reach so far */
+    case RAFT_HEARTBEAT: /* the term may be left out: the sender's term index may not reach so far
+                          */
         return msg->heartbeat.commit_term <= msg->term &&
                (msg->heartbeat.commit > 0 || msg->heartbeat.commit_term == 0);
     case RAFT_SNAPSHOT:
         return msg->snapshot.base > 0 &&
-               place_valid(msg->snapshot.base, msg->snapshot.base_term, msg->term);
+               position_valid(msg->snapshot.base, msg->snapshot.base_term, msg->term);
     case RAFT_VOTE_REPLY:
     case RAFT_HEARTBEAT_REPLY:
     case RAFT_TIMEOUT_NOW:

@@ -1,8 +1,8 @@
-/* marks.c - the names of what a long run must have seen, in the order of the enums. */
-#include "tests/sim/core.h"
-#include "tests/sim/real.h"
+/* coverage.c - the names of the coverage counters: events that a long run must have seen. */
+#include "tests/sim/core/core.h"
+#include "tests/sim/real/real.h"
 
-const char *const sim_core_marks[] = {
+const char *const sim_core_counters[] = {
     [CORE_ELECTIONS] = "elections",
     [CORE_PRE_ELECTIONS] = "pre-elections",
     [CORE_LEADERS] = "leaders",
@@ -29,7 +29,7 @@ const char *const sim_core_marks[] = {
     [CORE_PARTITIONS] = "partitions",
     [CORE_ONE_WAY] = "one-way-partitions",
     [CORE_LINK_CUTS] = "link-cuts",
-    [CORE_CLOGS] = "clogs",
+    [CORE_LINK_DELAYS] = "link-delays",
     [CORE_LOST] = "messages-lost",
     [CORE_DUPLICATED] = "messages-duplicated",
     [CORE_LATE] = "messages-late",
@@ -37,7 +37,7 @@ const char *const sim_core_marks[] = {
     [CORE_LEARNERS] = "runs-with-learner",
     [CORE_SINGLE] = "runs-with-one-voter",
     [CORE_EVEN] = "runs-with-even-voters",
-    [CORE_WILD_CLOCKS] = "runs-with-wild-clocks",
+    [CORE_SKEWED_CLOCKS] = "runs-with-skewed-clocks",
     [CORE_NO_PRE_VOTE] = "runs-without-pre-vote",
     [CORE_NO_CHECK_QUORUM] = "runs-without-check-quorum",
     [CORE_CUT_SHORT] = "appends-cut-short",
@@ -64,22 +64,22 @@ const char *const sim_core_marks[] = {
     [CORE_LEARNER_CHANGES] = "changes-of-learners-alone",
     [CORE_JOINT_ENTERED] = "joint-configurations-entered",
     [CORE_JOINT_LEFT] = "joint-configurations-left",
-    [CORE_PROMOTIONS] = "newcomers-and-learners-made-voters",
+    [CORE_PROMOTIONS] = "promotions",
     [CORE_LEADERS_LEAVE] = "leaders-that-leave",
     [CORE_FINISHED_BY_ANOTHER] = "changes-finished-by-another-leader",
     [CORE_ROLLED_BACK] = "configurations-rolled-back",
     [CORE_HEALED_JOINT] = "recoveries-while-joint",
     [CORE_REMOVED_RUNNING] = "removed-nodes-left-running",
-    [CORE_BIRTHS] = "births",
+    [CORE_BOOTSTRAPS] = "bootstraps",
     [CORE_WIPES] = "disks-lost",
-    [CORE_WIPES_UNBORN] = "disks-lost-before-the-first-commit",
-    [CORE_WIPED_FOR_GOOD] = "recoveries-without-who-lost-its-disk",
-    [CORE_WIPED_STUCK] = "lost-disks-without-which-nobody-leads",
-    [CORE_LIES] = "lies-about-the-term",
-    [CORE_MARKS] = NULL,
+    [CORE_WIPES_BOOTSTRAPPING] = "disks-lost-before-the-first-commit",
+    [CORE_WIPED_FOR_GOOD] = "recoveries-without-the-wiped-node",
+    [CORE_WIPED_STUCK] = "lost-disks-that-prevent-elections",
+    [CORE_FORGED_TERMS] = "forged-terms",
+    [CORE_COUNTERS] = NULL,
 };
 
-const char *const sim_real_marks[] = {
+const char *const sim_real_counters[] = {
     [REAL_LEADERS] = "leaders",
     [REAL_ELECTIONS] = "elections",
     [REAL_STEP_DOWNS] = "step-downs",
@@ -113,7 +113,7 @@ const char *const sim_real_marks[] = {
     [REAL_PARTITIONS] = "partitions",
     [REAL_ONE_WAY] = "one-way-partitions",
     [REAL_LINK_CUTS] = "link-cuts",
-    [REAL_CLOGS] = "clogs",
+    [REAL_LINK_DELAYS] = "link-delays",
     [REAL_LOST] = "bodies-lost",
     [REAL_UNSENT] = "bodies-unsent",
     [REAL_DUPLICATED] = "bodies-duplicated",
@@ -126,21 +126,21 @@ const char *const sim_real_marks[] = {
     [REAL_WIPES] = "disks-replaced",
     [REAL_REFUSED] = "nodes-refused",
     [REAL_SINGLE] = "runs-with-one-node",
-    [REAL_WILD_CLOCKS] = "runs-with-wild-clocks",
+    [REAL_SKEWED_CLOCKS] = "runs-with-skewed-clocks",
     [REAL_NO_PRE_VOTE] = "runs-without-pre-vote",
     [REAL_NO_CHECK_QUORUM] = "runs-without-check-quorum",
     [REAL_MINORITY_DOWN] = "recoveries-without-a-minority",
     [REAL_DIGESTS_AGREED] = "digests-agreed",
     [REAL_COMPACTIONS] = "log-compactions",
-    [REAL_STORMS] = "runs-with-snapshot-storm",
-    [REAL_COPIES] = "snapshot-copies",
+    [REAL_FREQUENT_SNAPSHOTS] = "runs-with-frequent-snapshots",
+    [REAL_COPIES] = "snapshots-created",
     [REAL_PARTS] = "snapshot-parts",
     [REAL_PARTS_REPEATED] = "snapshot-parts-asked-again",
     [REAL_FETCHES_RESUMED] = "snapshot-fetches-resumed",
     [REAL_SNAPSHOTS_SENT] = "snapshots-sent",
     [REAL_INSTALLS] = "snapshots-installed",
     [REAL_INSTALLS_PENDING] = "installs-found-pending-at-start",
-    [REAL_SNAPSHOTS_HURT] = "snapshots-damaged",
+    [REAL_SNAPSHOTS_DAMAGED] = "snapshots-damaged",
     [REAL_ADDS] = "members-added",
     [REAL_REMOVES] = "members-removed",
     [REAL_REPLACES] = "members-replaced",
@@ -148,13 +148,13 @@ const char *const sim_real_marks[] = {
     [REAL_LEADS] = "leadership-asked-for",
     [REAL_CHANGES_UNDER_WAY] = "changes-under-way",
     [REAL_CHANGES_AT_RISK] = "changes-at-risk",
-    [REAL_TOLD_REMOVED] = "nodes-told-removed",
+    [REAL_NOTIFIED_REMOVED] = "nodes-notified-of-removal",
     [REAL_LINGERS] = "appends-that-linger",
     [REAL_AUTH_RUNS] = "runs-with-roles",
-    [REAL_JUDGED_WRITES] = "writes-by-tokens",
+    [REAL_TOKEN_WRITES] = "writes-by-tokens",
     [REAL_FORBIDDEN_WRITES] = "writes-forbidden-when-applied",
     [REAL_REVOKED_WRITES] = "writes-by-revoked-tokens-when-applied",
-    [REAL_JUDGED_READS] = "reads-by-tokens",
+    [REAL_TOKEN_READS] = "reads-by-tokens",
     [REAL_REFUSED_READS] = "reads-by-tokens-refused",
     [REAL_TXNS] = "transactions",
     [REAL_TXNS_ELSE] = "transactions-that-did-else",
@@ -164,7 +164,7 @@ const char *const sim_real_marks[] = {
     [REAL_WATCH_RUNS] = "runs-with-watches",
     [REAL_WATCHED] = "revisions-watched",
     [REAL_WATCHES_COMPACTED] = "watches-behind-the-history",
-    [REAL_REPLAYED] = "answers-replayed",
+    [REAL_REPLAYED] = "results-replayed",
     [REAL_RESENT] = "forwards-sent-again",
     [REAL_LOCKS_TAKEN] = "locks-taken",
     [REAL_COUNTS] = "additions",
@@ -173,7 +173,7 @@ const char *const sim_real_marks[] = {
     [REAL_SNAPSHOT_DISK_FULL] = "disks-full-for-snapshots",
     [REAL_CRASHES_OF_FETCHER] = "crashes-while-fetching",
     [REAL_CRASHES_OF_SENDER] = "crashes-while-sending",
-    [REAL_MARKS] = NULL,
+    [REAL_COUNTERS] = NULL,
 };
 
-_Static_assert((int)CORE_MARKS < (int)SIM_MARKS_MAX && (int)REAL_MARKS < (int)SIM_MARKS_MAX, "there is room for all marks");
+_Static_assert((int)CORE_COUNTERS < (int)SIM_COUNTERS_MAX && (int)REAL_COUNTERS < (int)SIM_COUNTERS_MAX, "all counters fit");

@@ -1,7 +1,7 @@
 /* core_run.c - a run of tier 1: what the seed makes of the options, the network, the faults, the
  * clients; the safety phase, in which anything may fail, then the liveness phase, in which a
- * majority is well and has to get work done within a bound (I13). */
-#include "tests/sim/core.h"
+ * majority is healthy and has to get work done within a bound (I13). */
+#include "tests/sim/core/core.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -16,7 +16,7 @@ enum {
 
 enum fault {
     FAULT_CRASH, FAULT_CRASH_ALL, FAULT_PAUSE, FAULT_ISOLATE, FAULT_DEAF, FAULT_MUTE, FAULT_LINK,
-    FAULT_SPLIT, FAULT_HEAL, FAULT_CLOG, FAULT_TRANSFER, FAULT_STALL, FAULT_WIPE, FAULTS
+    FAULT_SPLIT, FAULT_HEAL, FAULT_LINK_DELAY, FAULT_TRANSFER, FAULT_STALL, FAULT_WIPE, FAULTS
 };
 
 /* ---- options */
@@ -51,8 +51,8 @@ static void draw_options(struct core_world *w)
     o->fetch_us = 1000 + 1000 * sim_swarm(r, 1500);
     o->fetch_loss = sim_swarm(r, 300);
     o->unasked = sim_swarm(r, 300);
-    o->careless = sim_below(r, 2) == 0;
-    o->wild_clocks = sim_below(r, 2) == 0;
+    o->compacts_during_fetch = sim_below(r, 2) == 0;
+    o->skewed_clocks = sim_below(r, 2) == 0;
     o->keep_writes = sim_below(r, 3) == 0;
     bool churn = sim_below(r, 2) == 0;
     o->change = churn ? 20 + sim_swarm(r, 400) : 0;
@@ -80,7 +80,7 @@ static void start_nodes(struct core_world *w)
     w->coverage[CORE_LEARNERS] += o->learners;
     w->coverage[CORE_SINGLE] += o->voters == 1;
     w->coverage[CORE_EVEN] += o->voters % 2 == 0;
-    w->coverage[CORE_WILD_CLOCKS] += o->wild_clocks;
+    w->coverage[CORE_SKEWED_CLOCKS] += o->skewed_clocks;
     w->coverage[CORE_CHURN] += o->change > 0;
     w->members.n = o->voters + o->learners;
     w->members.bootstrapping = o->incarnations;
@@ -89,14 +89,14 @@ static void start_nodes(struct core_world *w)
           "pre_vote=%d check_quorum=%d batch=%u window=%u heartbeat_ms=%u wild_clocks=%d",
           w->seed, o->voters, o->learners, o->loss, o->duplicate, o->late, o->delay_us, o->disk_us,
           config.pre_vote, config.check_quorum, config.batch_entries, config.window,
-          (unsigned)config.heartbeat_ms, o->wild_clocks);
+          (unsigned)config.heartbeat_ms, o->skewed_clocks);
     for (uint32_t i = 0; i < w->members.n; i++)
         w->members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < o->voters };
     for (uint32_t i = 0; i < w->n; i++) {
         struct core_node *n = w->node[i];
         n->base_members = w->members;
         if (i >= w->members.n && sim_below(r, 2) == 0)
-            n->base_members.n = 0; /* one that was told nothing */
+            n->base_members.n = 0; /* it starts without a configuration */
         config.self = n->id;
         config.incarnation = o->incarnations ? n->config.incarnation : 0;
         config.trace = n->config.trace;
@@ -104,7 +104,7 @@ static void start_nodes(struct core_world *w)
         n->config = config;
         n->clock.real_us = w->now_us;
         n->clock.local_us = 1000000 + sim_below(r, 5000000);
-        n->clock.rate = clock_rate(w, o->wild_clocks);
+        n->clock.rate = clock_rate(w, o->skewed_clocks);
         core_restart(w, i, 0);
     }
 }
@@ -114,7 +114,7 @@ static void start_nodes(struct core_world *w)
 static void schedule(struct core_world *w, uint32_t packet, uint64_t at_us)
 {
     const struct raft_msg *msg = &w->packets[packet].msg;
-    uint64_t clogged = w->clogged_until[core_place(msg->from)][core_place(msg->to)];
+    uint64_t clogged = w->delayed_until[core_slot(msg->from)][core_slot(msg->to)];
     sim_heap_add(&w->heap, at_us > clogged ? at_us : clogged, CORE_DELIVER, packet, 0, 0);
 }
 
@@ -123,13 +123,13 @@ static void lose(struct core_world *w, uint32_t packet)
     struct raft_msg msg = w->packets[packet].msg;
     core_drop(w, packet);
     w->coverage[CORE_LOST]++;
-    /* sometimes the sender is told, as a broken connection tells it */
+    /* sometimes the sender notices, as with a broken connection */
     if (w->healed || !sim_chance(&w->random, w->options.unreachable))
         return;
     struct raft_event event = { .type = RAFT_UNREACHABLE };
     event.unreachable.peer = msg.to;
-    if (w->node[core_place(msg.from)]->up && !w->node[core_place(msg.from)]->paused)
-        core_world_step(w, core_place(msg.from), &event, NULL);
+    if (w->node[core_slot(msg.from)]->up && !w->node[core_slot(msg.from)]->paused)
+        core_world_step(w, core_slot(msg.from), &event, NULL);
 }
 
 void core_post(struct core_world *w, uint32_t packet)
@@ -154,7 +154,7 @@ void core_post(struct core_world *w, uint32_t packet)
 static void arrive(struct core_world *w, uint32_t packet)
 {
     const struct raft_msg *msg = &w->packets[packet].msg;
-    uint32_t from = core_place(msg->from), to = core_place(msg->to);
+    uint32_t from = core_slot(msg->from), to = core_slot(msg->to);
     const struct core_node *n = w->node[to];
     if (w->cut[from][to] || !n->up || (!w->healed && sim_chance(&w->random, w->options.loss)))
         lose(w, packet);
@@ -211,14 +211,14 @@ static void cut_links(struct core_world *w, enum fault how)
     w->coverage[CORE_LINK_CUTS] += how == FAULT_LINK;
 }
 
-static void clog_link(struct core_world *w)
+static void delay_link(struct core_world *w)
 {
     uint32_t from = sim_below(&w->random, w->n), to = sim_below(&w->random, w->n);
-    w->clogged_until[from][to] = w->now_us + 1000 * sim_below(&w->random, 1000);
-    w->coverage[CORE_CLOGS]++;
+    w->delayed_until[from][to] = w->now_us + 1000 * sim_below(&w->random, 1000);
+    w->coverage[CORE_LINK_DELAYS]++;
 }
 
-static void tell(struct core_world *w, uint32_t i, enum fault fault)
+static void inject_event(struct core_world *w, uint32_t i, enum fault fault)
 {
     struct raft_event event = { .type = fault == FAULT_TRANSFER ? RAFT_TRANSFER : RAFT_DISK };
     if (!w->node[i]->up || w->node[i]->paused)
@@ -242,7 +242,7 @@ static enum fault pick_fault(struct core_world *w)
     return (enum fault)fault;
 }
 
-static void disturb(struct core_world *w)
+static void inject_random_fault(struct core_world *w)
 {
     enum fault fault = pick_fault(w);
     uint32_t i = sim_below(&w->random, w->n), leader = core_leader(w);
@@ -260,8 +260,8 @@ static void disturb(struct core_world *w)
     case FAULT_PAUSE:
         pause_node(w, i);
         break;
-    case FAULT_CLOG:
-        clog_link(w);
+    case FAULT_LINK_DELAY:
+        delay_link(w);
         break;
     case FAULT_WIPE:
         if (core_may_wipe(w, i))
@@ -269,7 +269,7 @@ static void disturb(struct core_world *w)
         break;
     case FAULT_TRANSFER:
     case FAULT_STALL:
-        tell(w, i, fault);
+        inject_event(w, i, fault);
         break;
     default:
         cut_links(w, fault);
@@ -303,7 +303,7 @@ static void on_node_event(struct core_world *w, const struct sim_event *event)
 {
     struct core_node *n = w->node[event->a];
     if (event->b != n->boot_id)
-        return; /* of an earlier life */
+        return; /* from before a restart */
     if (event->kind == CORE_RESTART) {
         if (!n->up && !((w->minority | w->gone) >> event->a & 1))
             core_restart(w, event->a, sim_below(&w->random, 2) == 0 ? 0 : n->commit_seen);
@@ -335,7 +335,7 @@ static void on_node_event(struct core_world *w, const struct sim_event *event)
     }
 }
 
-static void happen(struct core_world *w)
+static void run_next_event(struct core_world *w)
 {
     struct sim_event event;
     MUST(sim_heap_next(&w->heap, &event), "nothing is left to happen");
@@ -354,7 +354,7 @@ static void happen(struct core_world *w)
         break;
     case CORE_FAULT:
         if (!w->healed)
-            disturb(w);
+            inject_random_fault(w);
         break;
     case CORE_COMPACT:
         core_compact(w);
@@ -376,7 +376,7 @@ static void happen(struct core_world *w)
 
 /* ---- liveness */
 
-static bool is_well(const struct core_world *w, uint32_t i)
+static bool is_healthy(const struct core_world *w, uint32_t i)
 {
     return !((w->minority | w->gone) >> i & 1);
 }
@@ -386,8 +386,8 @@ static bool has_majority(const struct raft_members *m, uint32_t up)
     return m->n == 0 || core_is_majority(m, up);
 }
 
-/* Draws who stays away: of every configuration that any log holds as its latest, a majority is
- * left. */
+/* Draws the nodes that stay down: of every configuration that any log holds as its latest, a
+ * majority is left. */
 static void draw_minority(struct core_world *w)
 {
     struct sim_random *r = &w->random;
@@ -406,7 +406,7 @@ static void draw_minority(struct core_world *w)
     w->coverage[CORE_MINORITY_DOWN] += w->minority != 0;
 }
 
-/* What was under way when all got well again has to come to its end. */
+/* Whatever was in flight at healing must finish. */
 static void note_joint(struct core_world *w)
 {
     uint32_t leader = core_leader(w);
@@ -419,7 +419,7 @@ static void note_joint(struct core_world *w)
     w->coverage[CORE_HEALED_JOINT] += joint;
 }
 
-/* All is well again, but perhaps for a minority that stays away, or one link. */
+/* Heals everything, except perhaps a minority that stays down, or one link. */
 static void heal(struct core_world *w)
 {
     struct sim_random *r = &w->random;
@@ -427,14 +427,14 @@ static void heal(struct core_world *w)
     w->healed_us = w->now_us;
     w->old_order = w->heap.order;
     memset(w->cut, 0, sizeof w->cut);
-    memset(w->clogged_until, 0, sizeof w->clogged_until);
-    TRACE("%10" PRIu64 "  all is well again", w->now_us);
+    memset(w->delayed_until, 0, sizeof w->delayed_until);
+    TRACE("%10" PRIu64 "  healed", w->now_us);
     note_joint(w);
     draw_minority(w);
     for (uint32_t i = 0; i < w->n; i++) {
         struct core_node *n = w->node[i];
         sim_clock_set(&n->clock, w->now_us, clock_rate(w, false));
-        if (!is_well(w, i)) {
+        if (!is_healthy(w, i)) {
             if (n->up)
                 core_crash(w, i, 0);
             continue;
@@ -461,19 +461,19 @@ static bool converged(const struct core_world *w)
         return false;
     for (uint32_t i = 0; i < w->n; i++) {
         const struct core_node *n = w->node[i];
-        if (is_well(w, i) && core_is_member(members, n->id) && (n->update.term != l->update.term || n->update.leader != l->id ||
+        if (is_healthy(w, i) && core_is_member(members, n->id) && (n->update.term != l->update.term || n->update.leader != l->id ||
                               n->update.commit != l->log.last || n->disk.last != l->log.last))
             return false;
     }
     return true;
 }
 
-/* Who lags may get one entry for each round trip, at worst. */
+/* A lagging node may get one entry for each round trip, at worst. */
 static uint64_t catch_up_us(const struct core_world *w)
 {
     raft_index least = UINT64_MAX, most = 0;
     for (uint32_t i = 0; i < w->n; i++) {
-        if (!is_well(w, i))
+        if (!is_healthy(w, i))
             continue;
         least = w->node[i]->update.commit < least ? w->node[i]->update.commit : least;
         most = w->node[i]->log.last > most ? w->node[i]->log.last : most;
@@ -481,19 +481,19 @@ static uint64_t catch_up_us(const struct core_world *w)
     return (most - least) * CATCH_UP_US;
 }
 
-/* The limit that docs/internals/RAFT.md tells ("Changes of the members"): a learner by its own log
+/* The limit that docs/internals/RAFT.md describes ("Membership changes"): a learner by its own log
  * has entries that no voter has, since a leader sent them and crashed before its own disk had them;
- * it does not stand.  Another's uncommitted configuration wants its vote, which it must not give.
- */
+ * it does not campaign.  Another's uncommitted configuration wants its vote, which it must not
+ * give. */
 static bool waits_for_the_minority(const struct core_world *w)
 {
     for (uint32_t i = 0; i < w->n; i++) {
         const struct core_node *learner = w->node[i];
-        if (!is_well(w, i) || core_voters(core_config(w, learner)) >> i & 1)
+        if (!is_healthy(w, i) || core_voters(core_config(w, learner)) >> i & 1)
             continue;
         for (uint32_t k = 0; k < w->n; k++) {
             const struct core_node *n = w->node[k];
-            if (is_well(w, k) && core_voters(core_config(w, n)) >> i & 1 &&
+            if (is_healthy(w, k) && core_voters(core_config(w, n)) >> i & 1 &&
                 learner->log.at[learner->log.last].term > n->log.at[n->log.last].term)
                 return w->minority != 0;
         }
@@ -511,27 +511,27 @@ static void restart_minority(struct core_world *w)
 
 static void must_converge(struct core_world *w, const char *when)
 {
-    uint64_t patience = LIVENESS_US + catch_up_us(w), end;
+    uint64_t allowed_us = LIVENESS_US + catch_up_us(w), end;
     if (w->options.change > 0 && !w->node[0]->config.pre_vote)
-        patience += 2 * LIVENESS_US; /* who was removed raises terms until there is a leader */
-    end = w->now_us + patience;
+        allowed_us += 2 * LIVENESS_US; /* a removed node raises terms until there is a leader */
+    end = w->now_us + allowed_us;
     while (!converged(w)) {
         if (w->now_us >= end && waits_for_the_minority(w)) {
             restart_minority(w);
-            end = w->now_us + patience;
+            end = w->now_us + allowed_us;
         }
         MUST(w->now_us < end, "I13: not converged within ten election timeouts %s", when);
-        happen(w);
+        run_next_event(w);
     }
 }
 
 static void pass(struct core_world *w, uint64_t us)
 {
     for (uint64_t end = w->now_us + us; w->now_us < end;)
-        happen(w);
+        run_next_event(w);
 }
 
-/* A write and a read, both soon done; nobody deposes a leader without need. */
+/* A write and a read, both soon done; no leader is deposed needlessly. */
 static void must_serve(struct core_world *w)
 {
     pass(w, SETTLE_US); /* a transfer under way may still be given up */
@@ -550,7 +550,7 @@ static void must_serve(struct core_world *w)
     MUST(core_leader(w) == leader && l->update.term == term, "I13: a leader was deposed without need");
 }
 
-/* One link fails, one way or both: who leads may change, but work gets done (B11). */
+/* One link fails, one way or both: the leader may change, but work gets done (B11). */
 static void must_serve_without_a_link(struct core_world *w)
 {
     const struct raft_config *config = &w->node[0]->config;
@@ -589,7 +589,7 @@ static void return_minority(struct core_world *w)
     must_converge(w, "after the minority came back");
 }
 
-/* Without both of its protections (thesis 9.6, 4.2.3) a cluster has to shut down whom it removes. */
+/* Without both of its protections (thesis 9.6, 4.2.3) a cluster has to shut down removed nodes. */
 static void retire(struct core_world *w)
 {
     const struct raft_config *config = &w->node[0]->config;
@@ -616,7 +616,7 @@ static void must_change(struct core_world *w)
         !core_draw_change(w, leader, &members))
         return;
     if (core_introduce(w, leader, &members)) {
-        must_converge(w, "after newcomers were added");
+        must_converge(w, "after members were added");
         pass(w, 10000); /* their first answers may still be in flight */
     }
     core_must_change(w, core_leader(w), &members);
@@ -627,7 +627,7 @@ static void must_change(struct core_world *w)
     must_serve(w);
 }
 
-/* Who was removed disturbs nobody, however long it runs (B10). */
+/* A removed node does not disrupt the cluster, however long it runs (B10). */
 static void must_stay_led(struct core_world *w)
 {
     if (w->options.change == 0 || sim_below(&w->random, 8) != 0)
@@ -636,23 +636,23 @@ static void must_stay_led(struct core_world *w)
     pass(w, 50 * ELECTION_MAX_MS * 1000);
     uint32_t leader = core_leader(w);
     MUST(leader < w->n && w->node[leader]->update.term == term,
-         "B10: a leader was deposed by somebody that is no member");
+         "B10: a leader was deposed by a non-member");
 }
 
-/* At the end, since there is no place for such terms in the ghosts: one member names the last. */
+/* At the end, since the oracle cannot hold such terms: one member sends the highest term. */
 static void must_keep_terms(struct core_world *w)
 {
     const raft_term last = UINT64_MAX >> 2;
     uint32_t i = sim_below(&w->random, w->n);
     struct core_node *n = w->node[i];
-    struct raft_msg lie = { .type = RAFT_HEARTBEAT, .from = i == 0 ? 2 : 1, .to = n->id, .term = last };
-    lie.incarnation = w->node[core_place(lie.from) % w->n]->config.incarnation;
-    struct raft_event event = { .type = RAFT_RECV, .now = core_now(w, i), .recv.msg = &lie };
+    struct raft_msg forged = { .type = RAFT_HEARTBEAT, .from = i == 0 ? 2 : 1, .to = n->id, .term = last };
+    forged.incarnation = w->node[core_slot(forged.from) % w->n]->config.incarnation;
+    struct raft_event event = { .type = RAFT_RECV, .now = core_now(w, i), .recv.msg = &forged };
     if (!n->up)
         return;
     for (uint32_t k = 0; k < 100; k++)
         if (raft_step(n->raft, &event, &n->update) == RAFT_OK)
-            w->coverage[CORE_LIES]++;
+            w->coverage[CORE_FORGED_TERMS]++;
     MUST(n->update.term < last / 2, "one member uses up the terms");
 }
 
@@ -667,11 +667,11 @@ void core_run(uint64_t seed, uint64_t *coverage)
     if (w->options.compact_us > 0)
         sim_heap_add(&w->heap, w->now_us + 1, CORE_COMPACT, 0, 0, 0);
     for (uint32_t i = 0; i < w->options.events && w->highest_term + 64 < CORE_TERMS_MAX; i++)
-        happen(w);
+        run_next_event(w);
     if (!core_do_without_wiped(w))
-        return; /* too many configurations need it: its data is safe, but nobody leads */
+        return; /* too many configurations need it: its data is safe, but there is no leader */
     heal(w);
-    must_converge(w, "after all was well again");
+    must_converge(w, "after healing");
     retire(w);
     must_serve(w);
     must_change(w);

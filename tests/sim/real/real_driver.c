@@ -1,6 +1,6 @@
-/* real_world.c - what src/server is to a node in the product: its clock, its turns, its disk, its
- * life and death. */
-#include "tests/sim/real.h"
+/* real_driver.c - what src/server is to a node in the product: its clock, its turns, its disk, its
+ * starts and crashes. */
+#include "tests/sim/real/real.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -59,7 +59,7 @@ static void on_removed(void *arg, const char *why)
 {
     struct real_node *m = arg;
     (void)why;
-    real_world()->coverage[REAL_TOLD_REMOVED]++;
+    real_world()->coverage[REAL_NOTIFIED_REMOVED]++;
     m->refused = m->removed = true;
 }
 
@@ -75,7 +75,7 @@ static void died(struct real_world *w, uint32_t i, const struct sim_catch *end)
 {
     struct real_node *m = &w->node[i];
     TRACE("%10" PRIu64 "  n%u ends with status %d: %s", w->now_us, i + 1, end->status, end->sentence);
-    MUST(end->status == EXIT_STATUS_CORRUPT && m->sick, "n%u panics without need, status %d: %s", i + 1,
+    MUST(end->status == EXIT_STATUS_CORRUPT && m->corrupted, "n%u panics without need, status %d: %s", i + 1,
          end->status, end->sentence);
     w->coverage[REAL_CORRUPT_EXITS]++;
     m->gone = true;
@@ -90,7 +90,7 @@ struct call {
 static void guarded(struct real_world *w, uint32_t i, const struct call *call)
 {
     static struct sim_catch end;
-    sim_speaker = i + 1;
+    sim_current_node = i + 1;
     if (setjmp(end.jump) == 0) {
         sim_catch_set(&end);
         call->fn(w, &w->node[i], call->arg);
@@ -98,7 +98,7 @@ static void guarded(struct real_world *w, uint32_t i, const struct call *call)
     } else {
         died(w, i, &end);
     }
-    sim_speaker = 0;
+    sim_current_node = 0;
 }
 
 /* ---- turns */
@@ -200,10 +200,10 @@ static void take_refusal(struct real_world *w, struct real_node *m, void *arg)
 void real_body(struct real_world *w, uint32_t i, const struct envelope *envelope, struct blob *bytes)
 {
     struct body body = { envelope, bytes, VERDICT_LATER, "" };
-    uint32_t from = real_place(w, envelope->from);
+    uint32_t from = real_slot(w, envelope->from);
     guarded(w, i, &(struct call){ take_body, &body });
     real_turn(w, i);
-    /* What a disk that is lost had sent, late: nobody is there to hear the refusal. */
+    /* A late message from a lost disk: the refusal reaches no node. */
     bool gone = memcmp(envelope->incarnation, w->node[from].identity.incarnation, INCARNATION_SIZE) != 0;
     if (body.verdict != VERDICT_REFUSED || gone || !real_is_up(w, from) || w->node[from].paused)
         return;
@@ -218,7 +218,7 @@ struct loss {
     const struct blob *unsent; /* a body that certainly never left, or NULL */
 };
 
-static void tell_unsent(struct real_node *m, const struct loss *loss)
+static void report_unsent(struct real_node *m, const struct loss *loss)
 {
     static struct frame_scratch scratch;
     struct slice rest = slice_of(loss->unsent->data + ENVELOPE_SIZE, loss->unsent->size - ENVELOPE_SIZE);
@@ -236,7 +236,7 @@ static void take_loss(struct real_world *w, struct real_node *m, void *arg)
     const struct loss *loss = arg;
     (void)w;
     if (loss->unsent != NULL)
-        tell_unsent(m, loss);
+        report_unsent(m, loss);
     m->events.on_unreachable(m->events.arg, loss->peer, loss->lane);
 }
 
@@ -284,7 +284,7 @@ void real_disk_done(struct real_world *w, uint32_t i, uint32_t queue)
         disk_start(w, i); /* also of one that is paused: its disk goes on */
 }
 
-/* ---- life and death */
+/* ---- start and crash */
 
 static struct node_config config_of(struct real_world *w, uint32_t i)
 {
@@ -315,20 +315,20 @@ static struct node_config config_of(struct real_world *w, uint32_t i)
     return config;
 }
 
-struct birth {
+struct startup {
     struct node_config config;
     enum err err;
     char message[STORAGE_MESSAGE_MAX];
 };
 
-static void be_born(struct real_world *w, struct real_node *m, void *arg)
+static void create_node(struct real_world *w, struct real_node *m, void *arg)
 {
-    struct birth *birth = arg;
+    struct startup *startup = arg;
     (void)w;
     struct node_host host = { now_ms, now_us, wall_ms, wake, NULL, on_refused, on_removed, on_damaged, NULL,
                               NULL, m };
-    birth->err = node_new(&birth->config, &host, m->log, m->state, m->snapshots, &m->network, &m->node,
-                          birth->message);
+    startup->err = node_new(&startup->config, &host, m->log, m->state, m->snapshots, &m->network, &m->node,
+                          startup->message);
 }
 
 void real_restart(struct real_world *w, uint32_t i)
@@ -342,16 +342,16 @@ void real_restart(struct real_world *w, uint32_t i)
     m->state = state_memory_open(m->disk, &storage);
     m->snapshots = snapshot_memory_open(m->disk, &storage);
     memory_disk_identity(m->disk, &m->identity);
-    static struct birth birth;
-    birth = (struct birth){ .config = config_of(w, i) };
+    static struct startup startup;
+    startup = (struct startup){ .config = config_of(w, i) };
     TRACE("%10" PRIu64 "  n%u starts term=%" PRIu64 " last=%" PRIu64, w->now_us, i + 1, m->disk->term,
           m->disk->log.last);
     raft_index last = m->disk->log.last;
-    guarded(w, i, &(struct call){ be_born, &birth });
+    guarded(w, i, &(struct call){ create_node, &startup });
     MUST(m->disk->log.last == last, "I15: n%u starts and truncates its log", i + 1);
     if (m->node == NULL) {
-        TRACE("%10" PRIu64 "  n%u cannot start: %s", w->now_us, i + 1, birth.message);
-        MUST(birth.err == ERR_CORRUPT && m->sick, "n%u cannot start: %s", i + 1, birth.message);
+        TRACE("%10" PRIu64 "  n%u cannot start: %s", w->now_us, i + 1, startup.message);
+        MUST(startup.err == ERR_CORRUPT && m->corrupted, "n%u cannot start: %s", i + 1, startup.message);
         w->coverage[REAL_CORRUPT_EXITS]++;
         m->gone = true;
         memory_disk_crash(m->disk, 0, 0);
@@ -418,23 +418,23 @@ static void new_disk(struct real_world *w, uint32_t i)
  * began its cluster alone would do so again (docs/internals/RAFT.md). */
 bool real_may_wipe(const struct real_world *w, uint32_t i)
 {
-    uint32_t sick = 1, voters = 0;
+    uint32_t corrupted = 1, voters = 0;
     int leader = real_leader(w);
     for (uint32_t k = 0; k < w->options.n; k++)
-        sick += k != i && w->node[k].sick;
-    if (w->node[i].sick || w->node[i].removed || w->options.first == 1)
+        corrupted += k != i && w->node[k].corrupted;
+    if (w->node[i].corrupted || w->node[i].removed || w->options.first == 1)
         return false;
     if (w->options.churn == 0)
-        return sick <= (w->options.n - 1) / 2;
+        return corrupted <= (w->options.n - 1) / 2;
     for (uint32_t k = 0; leader >= 0 && k < w->options.n; k++) {
         if (w->node[k].disk_term > w->node[leader].disk_term)
             return false; /* a deposed leader does not know the voters */
         voters += k != i && configs_is_voter(w->node[leader].node, w->peers[k].id);
     }
-    return sick == 1 && voters > 1;
+    return corrupted == 1 && voters > 1;
 }
 
-bool real_is_missed(const struct real_world *w, uint32_t i)
+bool real_lost_disk_is_recorded(const struct real_world *w, uint32_t i)
 {
     raft_incarnation incarnation = raft_incarnation_of(w->node[i].identity.incarnation), recorded = 0;
     for (uint32_t k = 0; k < w->options.n && recorded == 0; k++)
@@ -450,7 +450,7 @@ void real_wipe(struct real_world *w, uint32_t i)
     TRACE("%10" PRIu64 "  n%u gets an empty disk", w->now_us, i + 1);
     memory_disk_free(m->disk);
     new_disk(w, i);
-    m->sick = m->replaced = true;
+    m->corrupted = m->replaced = true;
     m->commit = m->applied = 0;
     m->disk_term = 0;
     m->disk_vote = 0;
@@ -470,7 +470,7 @@ int real_leader(const struct real_world *w)
     return leader;
 }
 
-uint32_t real_place(const struct real_world *w, raft_id id)
+uint32_t real_slot(const struct real_world *w, raft_id id)
 {
     uint32_t i = 0;
     while (i < w->options.n && w->peers[i].id != id)

@@ -1,13 +1,13 @@
-/* real_check.c - the invariants of tier 2, after every turn of a node, on every frame that leaves,
- * and on every write that reaches a disk.  Only what can have changed is looked at. */
+/* real_invariants.c - the invariants of tier 2, after every turn of a node, on every frame that leaves,
+ * and on every write that reaches a disk.  Only what can have changed is checked. */
 #include "tests/sim/mutants.h"
-#include "tests/sim/real.h"
+#include "tests/sim/real/real.h"
 
 #include <inttypes.h>
 
 /* ---- entries */
 
-struct look {
+struct query {
     uint64_t hash;
     raft_index wanted;
     raft_term term;
@@ -15,16 +15,16 @@ struct look {
     bool first; /* nobody has committed it before */
 };
 
-static bool look_at(void *arg, raft_index index, struct slice bytes)
+static bool on_entry(void *arg, raft_index index, struct slice bytes)
 {
-    struct look *look = arg;
+    struct query *query = arg;
     struct record record;
-    MUST(index == look->wanted, "the log delivers another entry");
+    MUST(index == query->wanted, "the log delivers another entry");
     MUST(record_decode(index, bytes, &record) == OK, "I15: a damaged entry %" PRIu64 " is used", index);
-    look->hash = checksum(1, bytes);
-    look->term = record.term;
-    look->found = true;
-    if (look->first) {
+    query->hash = checksum(1, bytes);
+    query->term = record.term;
+    query->found = true;
+    if (query->first) {
         real_auth_committed(real_world(), &record);
         real_leases_committed(real_world(), &record);
     }
@@ -47,7 +47,7 @@ static bool is_safe(struct real_world *w, const struct node *node, raft_index in
 static bool log_may_be_damaged(const struct real_world *w)
 {
     for (uint32_t i = 0; i < w->options.n; i++)
-        if (w->node[i].sick)
+        if (w->node[i].corrupted)
             return true;
     return false;
 }
@@ -64,17 +64,17 @@ void real_check_commit(struct real_world *w, struct real_node *m)
             continue;
         }
         bool in_memory = i >= log_writer_memory_first(node);
-        if (!in_memory && m->sick && i <= w->committed)
+        if (!in_memory && m->corrupted && i <= w->committed)
             continue; /* reading it could meet the damage */
-        struct look look = { .wanted = i, .first = i > w->committed };
-        log_writer_read(node, i, look_at, &look);
-        MUST(look.found, "n%u has committed entry %" PRIu64 " and does not have it", m->self + 1, i);
+        struct query query = { .wanted = i, .first = i > w->committed };
+        log_writer_read(node, i, on_entry, &query);
+        MUST(query.found, "n%u has committed entry %" PRIu64 " and does not have it", m->self + 1, i);
         if (i <= w->committed) {
-            MUST(look.hash == w->entry[i].hash, "I5: n%u commits another entry %" PRIu64, m->self + 1, i);
+            MUST(query.hash == w->entry[i].hash, "I5: n%u commits another entry %" PRIu64, m->self + 1, i);
             continue;
         }
-        w->entry[i].hash = look.hash;
-        w->entry[i].term = look.term;
+        w->entry[i].hash = query.hash;
+        w->entry[i].term = query.term;
         w->entry[i].committed_in = node->term;
         w->committed = i;
         w->coverage[REAL_COMMITS]++;
@@ -115,13 +115,13 @@ static void check_digest(struct real_world *w, struct real_node *m)
     struct statemachine *sm = m->node->sm;
     raft_index applied = statemachine_applied(sm);
     uint64_t digest = statemachine_digest(sm), walked;
-    MUST(w->told[applied] == 0 || w->told[applied] == digest,
-         "I5: n%u tells another digest than others after entry %" PRIu64, m->self + 1, applied);
-    w->told[applied] = digest;
+    MUST(w->reported[applied] == 0 || w->reported[applied] == digest,
+         "I5: n%u reports another digest than others after entry %" PRIu64, m->self + 1, applied);
+    w->reported[applied] = digest;
     if (statemachine_walk_digest(sm, &walked) == OK)
         MUST(walked == digest, "I5: n%u keeps a digest that is not its state's", m->self + 1);
     else
-        MUST(m->sick, "the state of n%u cannot be read", m->self + 1);
+        MUST(m->corrupted, "the state of n%u cannot be read", m->self + 1);
 }
 
 /* I5: the same entries make the same state. */
@@ -146,7 +146,7 @@ static void check_state(struct real_world *w, struct real_node *m)
         return; /* what the nodes find for themselves */
     check_digest(w, m);
     uint64_t digest = real_digest(sm);
-    MUST(digest != 0 || m->sick, "the state of n%u cannot be read", m->self + 1);
+    MUST(digest != 0 || m->corrupted, "the state of n%u cannot be read", m->self + 1);
     if (digest == 0)
         return;
     MUST(w->digest[applied] == 0 || w->digest[applied] == digest,
@@ -154,11 +154,11 @@ static void check_state(struct real_world *w, struct real_node *m)
     w->digest[applied] = digest;
 }
 
-/* Thesis 6.4.1: a leader with a lease lets clients read and asks nobody, so no other may have been
- * elected.  Looked at when one is elected, for all others, and whenever a leader may have got a lease. */
+/* Thesis 6.4.1: a leader with a lease serves reads locally, so no other may have been elected.
+ * Checked when one is elected, for all others, and whenever a leader may have got a lease. */
 static void check_lease(const struct real_world *w, const struct real_node *m)
 {
-    if (m->node == NULL || m->node->role != RAFT_LEADER || m->node->term >= w->led || w->options.wild_clocks)
+    if (m->node == NULL || m->node->role != RAFT_LEADER || m->node->term >= w->led || w->options.skewed_clocks)
         return;
     MUST(raft_lease(m->node->raft) <= real_local_ms(m),
          "I8: n%u has a lease in term %" PRIu64 " though another leads term %" PRIu64, m->self + 1,
@@ -215,7 +215,7 @@ void real_check_start(struct real_world *w, uint32_t i)
     MUST(applied <= w->committed, "n%u starts with a state that nobody committed", i + 1);
 }
 
-/* I2, I16 for what is on disk, over all lives. */
+/* I2, I16 for what is on disk, across restarts. */
 void real_check_stored(struct real_world *w, uint32_t i)
 {
     struct real_node *m = &w->node[i];
@@ -234,8 +234,8 @@ static void check_vote(struct real_world *w, struct real_node *m, const struct r
 {
     MUST(msg->term < REAL_TERMS_MAX, "the simulator has too few terms");
     raft_id *vote = &w->vote_of[msg->term][m->self];
-    /* A replaced disk may answer an old question; whoever knew the first one refuses it (B37), or I1
-     * and I4 break. */
+    /* A replaced disk may answer an old request; nodes that knew the first disk refuse it (B37), or
+     * I1 and I4 break. */
     MUST(*vote == 0 || *vote == msg->to || m->replaced, "I2: n%u votes for two in term %" PRIu64, m->self + 1,
          msg->term);
     *vote = msg->to;
@@ -265,7 +265,7 @@ static void check_acknowledgement(struct real_node *m, const struct raft_msg *ms
     if (match <= m->disk->log.base)
         return;
     MUST(stored != NULL, "I17: n%u acknowledges entry %" PRIu64 " before it is on disk", m->self + 1, match);
-    if (match >= log_writer_memory_first(m->node) && !m->sick)
+    if (match >= log_writer_memory_first(m->node) && !m->corrupted)
         log_writer_read(m->node, match, is_stored, &(struct stored){ m, stored });
 }
 
@@ -281,7 +281,7 @@ static void check_message(struct real_world *w, struct real_node *m, const struc
         check_vote(w, m, msg);
     if (msg->type == RAFT_VOTE) /* it votes for itself */
         MUST(m->disk->term > msg->term || m->disk->vote == msg->from,
-             "I17: n%u stands before its vote is on disk", m->self + 1);
+             "I17: n%u campaigns before its vote is on disk", m->self + 1);
     if (msg->type == RAFT_APPEND_REPLY)
         check_acknowledgement(m, msg);
 }
@@ -344,12 +344,12 @@ void real_acked(struct real_world *w, raft_index index, uint64_t revision)
     w->acked[w->n_acked++].index = index;
 }
 
-/* A stale read holds all that was acknowledged before it says.  The clocks of the node and of the leader
- * count that time, in whole milliseconds. */
+/* A stale read holds all that was acknowledged before its staleness bound.  The clocks of the node
+ * and of the leader count that time, in whole milliseconds. */
 static void check_staleness(struct real_world *w, const struct real_op *op, raft_index applied)
 {
     uint64_t told_us = op->op.read.staleness_ms * 1050 + 3000;
-    if (op->op.read.staleness_ms > w->now_us / 1050 || told_us > w->now_us || w->options.wild_clocks)
+    if (op->op.read.staleness_ms > w->now_us / 1050 || told_us > w->now_us || w->options.skewed_clocks)
         return;
     uint32_t i = w->n_acked;
     while (i > 0 && w->acked[i - 1].at_us >= w->now_us - told_us)
@@ -361,7 +361,7 @@ static void check_staleness(struct real_world *w, const struct real_op *op, raft
          (w->now_us - w->acked[i - 1].at_us) / 1000);
 }
 
-/* I8, I11, directly: whoever asks after a write was acknowledged, sees it. */
+/* I8, I11, directly: a read that starts after a write was acknowledged sees it. */
 void real_check_read(struct real_world *w, const struct real_op *op)
 {
     struct statemachine *sm = w->node[op->node].node->sm;
@@ -381,12 +381,12 @@ void real_check_read(struct real_world *w, const struct real_op *op)
          op->floor_revision);
 }
 
-/* I13: in the end all that are well hold the same. */
+/* I13: in the end all healthy nodes have the same state. */
 void real_check_converged(struct real_world *w)
 {
     for (uint32_t i = 0; i < w->options.n; i++) {
         struct real_node *m = &w->node[i];
-        if (m->node == NULL || m->sick || !real_is_member(w, i))
+        if (m->node == NULL || m->corrupted || !real_is_member(w, i))
             continue;
         MUST(m->applied == w->committed, "I13: n%u has applied %" PRIu64 " of %" PRIu64, i + 1, m->applied,
              w->committed);

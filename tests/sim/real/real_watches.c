@@ -2,7 +2,7 @@
  *
  * Some watch all keys.  Each revision changes something, so each must come, once and in order (I20), and the same to all of
  * them.  Others watch a single key: they must get just those revisions in which the others saw it change. */
-#include "tests/sim/real.h"
+#include "tests/sim/real/real.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -18,10 +18,10 @@ static struct {
 static struct {
     uint64_t hash;              /* of its changes; 0: nobody has seen them yet */
     bool touched[REAL_KEYS_MAX];
-    bool claimed[REAL_KEYS_MAX], claim[REAL_KEYS_MAX]; /* whoever watches that key has passed it: it was changed, or not */
+    bool claimed[REAL_KEYS_MAX], claim[REAL_KEYS_MAX]; /* a watcher of that key has passed it: it was changed, or not */
 } truth[REAL_LOG_MAX];
 
-struct look {
+struct query {
     struct op op;
     struct watch_cursor watch;
     uint32_t node, boot_id, client_id;
@@ -31,12 +31,12 @@ static void compare(const struct real_world *w, uint64_t revision, uint32_t key)
 {
     if (truth[revision].hash != 0 && truth[revision].claimed[key])
         MUST(truth[revision].claim[key] == truth[revision].touched[key],
-             "I20: revision %" PRIu64 " %s %s, who watches it was told otherwise", revision,
+             "I20: revision %" PRIu64 " %s %s, but its watcher saw otherwise", revision,
              truth[revision].touched[key] ? "changes" : "does not change", w->key[key]);
 }
 
 /* Returns a hash of the changes, and notes which keys they touch. */
-static uint64_t look_into(const struct real_world *w, const struct blob *part, bool touched[REAL_KEYS_MAX])
+static uint64_t hash_changes(const struct real_world *w, const struct blob *part, bool touched[REAL_KEYS_MAX])
 {
     struct kv_change change;
     uint64_t hash = 1;
@@ -49,15 +49,15 @@ static uint64_t look_into(const struct real_world *w, const struct blob *part, b
     return hash;
 }
 
-static void see_all(struct real_world *w, const struct look *look, uint64_t revision, const struct blob *part)
+static void see_all(struct real_world *w, const struct query *query, uint64_t revision, const struct blob *part)
 {
-    uint64_t *next = &watchers[look->client_id].next;
-    MUST(*next == 0 || revision == *next, "I20: n%u tells of revision %" PRIu64 " who waits for %" PRIu64, look->node + 1, revision,
+    uint64_t *next = &watchers[query->client_id].next;
+    MUST(*next == 0 || revision == *next, "I20: n%u reports revision %" PRIu64 " to a watcher that expects %" PRIu64, query->node + 1, revision,
          *next);
     bool touched[REAL_KEYS_MAX] = { false };
-    uint64_t hash = look_into(w, part, touched);
-    MUST(truth[revision].hash == 0 || truth[revision].hash == hash, "I20: n%u tells of other changes in revision %" PRIu64,
-         look->node + 1, revision);
+    uint64_t hash = hash_changes(w, part, touched);
+    MUST(truth[revision].hash == 0 || truth[revision].hash == hash, "I20: n%u reports other changes in revision %" PRIu64,
+         query->node + 1, revision);
     truth[revision].hash = hash;
     memcpy(truth[revision].touched, touched, sizeof touched);
     for (uint32_t k = 0; k < w->options.keys; k++)
@@ -66,20 +66,21 @@ static void see_all(struct real_world *w, const struct look *look, uint64_t revi
     w->coverage[REAL_WATCHED]++;
 }
 
-/* All from `from` on, up to what the watch has looked at, was changed in these revisions, and in no other. */
-static void see_key(struct real_world *w, const struct look *look, uint64_t from, uint32_t key)
+/* All from `from` on, up to what the watch has scanned, was changed in these revisions, and in no
+ * other. */
+static void see_key(struct real_world *w, const struct query *query, uint64_t from, uint32_t key)
 {
     uint32_t i = 0;
-    for (uint64_t revision = from; revision < look->watch.revision && revision < REAL_LOG_MAX; revision++) {
+    for (uint64_t revision = from; revision < query->watch.revision && revision < REAL_LOG_MAX; revision++) {
         struct changes_head head = { 0 };
-        if (i < look->op.watch.parts.n)
-            changes_read_head(blob_slice(look->op.watch.parts.at[i]), &head);
+        if (i < query->op.watch.parts.n)
+            changes_read_head(blob_slice(query->op.watch.parts.at[i]), &head);
         truth[revision].claimed[key] = true;
         truth[revision].claim[key] = head.at.revision == revision;
         i += head.at.revision == revision;
         compare(w, revision, key);
     }
-    MUST(i == look->op.watch.parts.n, "I20: n%u repeats a revision, or tells of one that it has passed", look->node + 1);
+    MUST(i == query->op.watch.parts.n, "I20: n%u repeats a revision, or reports one that it has passed", query->node + 1);
 }
 
 static void plan_next(struct real_world *w, uint32_t client_id)
@@ -90,30 +91,30 @@ static void plan_next(struct real_world *w, uint32_t client_id)
 static void done(struct op *op)
 {
     struct real_world *w = real_world();
-    struct look *look = op->user;
-    const struct real_node *m = &w->node[look->node];
-    struct watch_cursor *watch = &look->watch;
-    uint64_t *next = &watchers[look->client_id].next, from = *next;
-    watchers[look->client_id].busy = false;
-    if (!m->dying && m->boot_id == look->boot_id && op->err == OK) {
-        for (uint32_t i = 0; i < op->watch.parts.n && look->client_id < ALL_KEYS; i++) {
+    struct query *query = op->user;
+    const struct real_node *m = &w->node[query->node];
+    struct watch_cursor *watch = &query->watch;
+    uint64_t *next = &watchers[query->client_id].next, from = *next;
+    watchers[query->client_id].busy = false;
+    if (!m->dying && m->boot_id == query->boot_id && op->err == OK) {
+        for (uint32_t i = 0; i < op->watch.parts.n && query->client_id < ALL_KEYS; i++) {
             struct changes_head head = { 0 };
             changes_read_head(blob_slice(op->watch.parts.at[i]), &head);
-            see_all(w, look, head.at.revision, op->watch.parts.at[i]);
+            see_all(w, query, head.at.revision, op->watch.parts.at[i]);
         }
-        if (look->client_id >= ALL_KEYS)
-            see_key(w, look, from, look->client_id % w->options.keys);
-        MUST(watch->revision >= from, "I20: n%u goes back to revision %" PRIu64, look->node + 1, watch->revision);
-        MUST(look->client_id >= ALL_KEYS || watch->revision == *next, "I20: n%u has passed revision %" PRIu64 " and said nothing",
-             look->node + 1, *next);
+        if (query->client_id >= ALL_KEYS)
+            see_key(w, query, from, query->client_id % w->options.keys);
+        MUST(watch->revision >= from, "I20: n%u goes back to revision %" PRIu64, query->node + 1, watch->revision);
+        MUST(query->client_id >= ALL_KEYS || watch->revision == *next, "I20: n%u has passed revision %" PRIu64 " without reporting it",
+             query->node + 1, *next);
         *next = watch->revision;
-    } else if (!m->dying && m->boot_id == look->boot_id && op->err == ERR_COMPACTED) {
-        MUST(op->watch.oldest > from, "I20: n%u has revision %" PRIu64 " and refuses it", look->node + 1, from);
+    } else if (!m->dying && m->boot_id == query->boot_id && op->err == ERR_COMPACTED) {
+        MUST(op->watch.oldest > from, "I20: n%u has revision %" PRIu64 " and refuses it", query->node + 1, from);
         *next = op->watch.oldest;
         w->coverage[REAL_WATCHES_COMPACTED]++;
     }
     op_clear(op);
-    free(look);
+    free(query);
 }
 
 uint64_t real_history_bytes(const struct real_world *w)
@@ -140,15 +141,15 @@ void real_watches_next(struct real_world *w, uint32_t client_id)
     if (watchers[client_id].busy || !real_is_up(w, node) || w->node[node].paused)
         return;
     const char *key = w->key[client_id % w->options.keys];
-    struct look *look = memory_new(sizeof *look);
-    *look = (struct look){ .node = node, .boot_id = w->node[node].boot_id, .client_id = client_id };
-    look->watch.revision = watchers[client_id].next;
+    struct query *query = memory_new(sizeof *query);
+    *query = (struct query){ .node = node, .boot_id = w->node[node].boot_id, .client_id = client_id };
+    query->watch.revision = watchers[client_id].next;
     if (client_id >= ALL_KEYS) { /* a key ends before the same with a zero behind it */
-        look->watch.lower = slice_text(key);
-        look->watch.upper = slice_of(key, strlen(key) + 1);
+        query->watch.lower = slice_text(key);
+        query->watch.upper = slice_of(key, strlen(key) + 1);
     }
-    look->op = (struct op){ .type = OP_WATCH, .done = done, .user = look, .watch.cursor = &look->watch,
+    query->op = (struct op){ .type = OP_WATCH, .done = done, .user = query, .watch.cursor = &query->watch,
                             .deadline_ms = real_local_ms(&w->node[node]) + sim_between(&w->random, 10, 1000) };
     watchers[client_id].busy = true;
-    real_submit_op(w, node, &look->op);
+    real_submit_op(w, node, &query->op);
 }

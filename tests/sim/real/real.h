@@ -1,12 +1,13 @@
 /* real.h - tier 2: the real src/node, state machine and codecs, on memory disks, with a network,
  * clocks and clients that belong to the simulator.
  *
- * real_world.c is the runner of each node (as src/server is in the product) and its disk;
- * real_net.c carries bodies; real_client.c asks and writes the history; real_check.c compares with
- * ghosts; real_auth.c has identities ask, and a model that judges them; real_leases.c keeps leases;
- * real_watches.c watches; real_retries.c repeats writes; real_run.c lets things happen. */
-#ifndef TESTS_SIM_REAL_H
-#define TESTS_SIM_REAL_H
+ * real_driver.c is the runner of each node (as src/server is in the product) and its disk;
+ * real_network.c carries bodies; real_client.c asks and writes the history; real_invariants.c checks the
+ * invariants against the oracle (global state that only the simulator knows); real_auth.c checks
+ * permissions against a model; real_leases.c keeps leases; real_watches.c watches; real_retries.c
+ * repeats writes; real_run.c injects faults. */
+#ifndef SIM_REAL_REAL_H
+#define SIM_REAL_REAL_H
 
 #include "src/node/membership/configs.h"
 #include "src/node/replication/log_writer.h"
@@ -22,11 +23,11 @@ enum {
     REAL_TERMS_MAX = 4096,
     REAL_LOG_MAX = 16384,
     REAL_FRAMES_MAX = 512,
-    REAL_STORM_FRAMES = 5000, /* of one node in a tenth of a second */
+    REAL_FLOOD_FRAMES = 5000, /* of one node in a tenth of a second */
 };
 
 struct real_packet {
-    struct blob *body; /* NULL: the place is free */
+    struct blob *body; /* NULL: unused */
     uint32_t from, to, next_free;
     uint32_t boot_id;          /* of the sender */
     bool doubled;           /* there is or was a copy */
@@ -36,7 +37,7 @@ struct real_packet {
 struct real_outgoing { /* frames of one turn to one peer on one lane */
     struct blob *frames[REAL_FRAMES_MAX];
     uint32_t n;
-    uint32_t linger_ms; /* as the node wishes */
+    uint32_t linger_ms; /* as the node requested */
     uint64_t until_us;  /* what is queued waits for more; 0: it does not */
 };
 
@@ -53,18 +54,18 @@ struct real_node {
     struct network_events events;
     bool woken, storage_woken, paused, refused, removed;
     bool gone;              /* its disk is corrupt, or it was refused for an empty one: it does not come back */
-    bool sick;              /* may become so */
+    bool corrupted;              /* it has injected corruption */
     bool replaced;          /* it has another disk than it began with */
-    bool dying;             /* what its ops are told now nobody hears */
+    bool dying;             /* crashing: results no longer reach clients */
     uint32_t boot_id;
-    uint64_t storm_us;
-    uint32_t storm_frames;
+    uint64_t flood_us;
+    uint32_t flood_frames;
     uint64_t timer_us, stalled_until_us, wall_skew_ms;
     bool writing[3];        /* log, state, snapshots: the oldest job is under way */
     struct real_outgoing out[SIM_NODES_MAX][LANES];
-    struct real_packet forward; /* the last to arrive with a forwarded write; `life` is this node's */
+    struct real_packet forward; /* the last to arrive with a forwarded write; `boot_id` is this node's */
 
-    /* ghosts: over all lives, but for the first two */
+    /* oracle: kept across restarts, except for the first two */
     raft_index commit, applied;
     raft_index shown; /* the latest entry that clients could see */
     raft_term disk_term;
@@ -89,34 +90,34 @@ struct real_options {
     uint64_t log_keep, snapshot_rate;
     uint32_t snapshot_part, snapshot_faults;
     uint32_t timeouts; /* each start draws an election timeout up to so many times as long */
-    bool pre_vote, check_quorum, wild_clocks, keep_writes, local_only, lease_hunt;
+    bool pre_vote, check_quorum, skewed_clocks, keep_writes, local_only, lease_stress;
     bool auth;             /* roles and tokens come and go */
     bool leases;           /* clients keep leases */
     bool watches;          /* clients watch */
     bool txns;             /* some writes are transactions or additions, and the first key is a counter */
 };
 
-enum real_mark {
+enum real_counter {
     REAL_LEADERS, REAL_ELECTIONS, REAL_STEP_DOWNS, REAL_COMMITS, REAL_FLUSHES, REAL_FORWARDS,
     REAL_SETS, REAL_DELETES, REAL_CAS, REAL_CAS_FAILED, REAL_BATCHES, REAL_BATCHES_FAILED,
     REAL_READS_LINEARIZABLE, REAL_READS_LEASE, REAL_READS_STALE, REAL_TOO_STALE, REAL_READS_REFUSED,
     REAL_UNKNOWN, REAL_NOT_APPLIED, REAL_RETRIES, REAL_GIVEN_UP, REAL_HISTORY_OPS, REAL_UNDECIDED,
     REAL_CRASHES, REAL_CRASHES_LOST_LOG, REAL_CRASHES_LOST_STATE, REAL_CRASHES_KEPT,
     REAL_CRASHES_OF_ALL, REAL_REPLAYS, REAL_PAUSES, REAL_PARTITIONS, REAL_ONE_WAY, REAL_LINK_CUTS,
-    REAL_CLOGS, REAL_LOST, REAL_UNSENT, REAL_DUPLICATED, REAL_OLD_FORWARDS, REAL_LATE, REAL_STALLS, REAL_CORRUPTED_LOG,
+    REAL_LINK_DELAYS, REAL_LOST, REAL_UNSENT, REAL_DUPLICATED, REAL_OLD_FORWARDS, REAL_LATE, REAL_STALLS, REAL_CORRUPTED_LOG,
     REAL_CORRUPTED_STATE, REAL_CORRUPT_EXITS, REAL_WIPES, REAL_REFUSED, REAL_SINGLE,
-    REAL_WILD_CLOCKS, REAL_NO_PRE_VOTE, REAL_NO_CHECK_QUORUM, REAL_MINORITY_DOWN,
+    REAL_SKEWED_CLOCKS, REAL_NO_PRE_VOTE, REAL_NO_CHECK_QUORUM, REAL_MINORITY_DOWN,
     REAL_DIGESTS_AGREED,
-    REAL_COMPACTIONS, REAL_STORMS, REAL_COPIES, REAL_PARTS, REAL_PARTS_REPEATED, REAL_FETCHES_RESUMED,
-    REAL_SNAPSHOTS_SENT, REAL_INSTALLS, REAL_INSTALLS_PENDING, REAL_SNAPSHOTS_HURT, REAL_SNAPSHOTS_REFUSED,
+    REAL_COMPACTIONS, REAL_FREQUENT_SNAPSHOTS, REAL_COPIES, REAL_PARTS, REAL_PARTS_REPEATED, REAL_FETCHES_RESUMED,
+    REAL_SNAPSHOTS_SENT, REAL_INSTALLS, REAL_INSTALLS_PENDING, REAL_SNAPSHOTS_DAMAGED, REAL_SNAPSHOTS_REFUSED,
     REAL_SNAPSHOT_DISK_FULL, REAL_CRASHES_OF_FETCHER, REAL_CRASHES_OF_SENDER,
     REAL_ADDS, REAL_REMOVES, REAL_REPLACES, REAL_PROMOTES, REAL_LEADS,
-    REAL_CHANGES_UNDER_WAY, REAL_CHANGES_AT_RISK, REAL_TOLD_REMOVED, REAL_LINGERS,
-    REAL_AUTH_RUNS, REAL_JUDGED_WRITES, REAL_FORBIDDEN_WRITES, REAL_REVOKED_WRITES, REAL_JUDGED_READS,
+    REAL_CHANGES_UNDER_WAY, REAL_CHANGES_AT_RISK, REAL_NOTIFIED_REMOVED, REAL_LINGERS,
+    REAL_AUTH_RUNS, REAL_TOKEN_WRITES, REAL_FORBIDDEN_WRITES, REAL_REVOKED_WRITES, REAL_TOKEN_READS,
     REAL_REFUSED_READS, REAL_TXNS, REAL_TXNS_ELSE, REAL_COUNTS, REAL_COUNTS_FAILED,
     REAL_LEASE_RUNS, REAL_LEASES_KEPT, REAL_LEASES_ENDED,
     REAL_WATCH_RUNS, REAL_WATCHED, REAL_WATCHES_COMPACTED,
-    REAL_REPLAYED, REAL_RESENT, REAL_LOCKS_TAKEN, REAL_MARKS
+    REAL_REPLAYED, REAL_RESENT, REAL_LOCKS_TAKEN, REAL_COUNTERS
 };
 
 /* A client's request; lives until the node has done it, though its client may have given up. */
@@ -158,7 +159,7 @@ struct real_world {
     uint64_t healed_us, old_order;
     uint32_t minority; /* healed: nodes that stay down */
     bool cut[SIM_NODES_MAX][SIM_NODES_MAX];
-    uint64_t clogged_until[SIM_NODES_MAX][SIM_NODES_MAX];
+    uint64_t delayed_until[SIM_NODES_MAX][SIM_NODES_MAX];
     struct real_packet *packets;
     uint32_t n_packets, free_packet;
     struct real_client client[REAL_CLIENTS_MAX];
@@ -166,7 +167,7 @@ struct real_world {
     struct linear_history *history;
     TAILQ_HEAD(, real_op) ops;
 
-    /* ghosts */
+    /* oracle */
     raft_id leader_of[REAL_TERMS_MAX];
     raft_term led; /* the highest term that has had a leader */
     raft_id vote_of[REAL_TERMS_MAX][SIM_NODES_MAX];
@@ -176,14 +177,14 @@ struct real_world {
         raft_term term, committed_in;
     } entry[REAL_LOG_MAX];          /* by index */
     uint64_t digest[REAL_LOG_MAX];  /* of the state after each entry; 0: not seen yet */
-    uint64_t told[REAL_LOG_MAX];    /* the state machine's own digest there */
+    uint64_t reported[REAL_LOG_MAX];    /* the state machine's own digest there */
     raft_index acked_index;         /* highest index of an acknowledged write */
     uint32_t n_acked;
     struct {
         uint64_t at_us;
         raft_index index;
     } acked[REAL_LOG_MAX];          /* each time that it rose */
-    uint64_t acked_revision;        /* highest revision that a client was told */
+    uint64_t acked_revision;        /* highest revision that a client has seen */
 };
 
 enum real_event { REAL_TIMER, REAL_DELIVER, REAL_DISK, REAL_CLIENT, REAL_FAULT, REAL_CHANGE, REAL_RESTART, REAL_RESUME, REAL_GIVE_UP, REAL_LINGERED, REAL_AUTH, REAL_LEASE, REAL_WATCH,
@@ -191,12 +192,12 @@ enum real_event { REAL_TIMER, REAL_DELIVER, REAL_DISK, REAL_CLIENT, REAL_FAULT, 
 
 struct real_world *real_world(void); /* one for all runs of this process */
 
-/* ---- real_world.c */
+/* ---- real_driver.c */
 void real_begin(struct real_world *w, uint64_t seed, uint64_t *coverage);
 void real_nodes_start(struct real_world *w);
 void real_end(struct real_world *w);
 uint64_t real_local_ms(const struct real_node *m);
-/* Runs the node until it has nothing to do at this moment; then what it said leaves. */
+/* Runs the node until it has nothing to do at this moment; then sends its messages. */
 void real_turn(struct real_world *w, uint32_t i);
 void real_body(struct real_world *w, uint32_t i, const struct envelope *envelope, struct blob *body);
 void real_unreachable(struct real_world *w, uint32_t i, raft_id peer, enum lane lane,
@@ -210,12 +211,12 @@ void real_restart(struct real_world *w, uint32_t i);
 void real_wipe(struct real_world *w, uint32_t i);
 bool real_may_wipe(const struct real_world *w, uint32_t i);
 /* The logs know it with the disk that it has lost. */
-bool real_is_missed(const struct real_world *w, uint32_t i);
+bool real_lost_disk_is_recorded(const struct real_world *w, uint32_t i);
 bool real_is_up(const struct real_world *w, uint32_t i);
 int real_leader(const struct real_world *w); /* of the highest term; -1: none */
-uint32_t real_place(const struct real_world *w, raft_id id);
+uint32_t real_slot(const struct real_world *w, raft_id id);
 
-/* ---- real_net.c */
+/* ---- real_network.c */
 void real_net_init(struct real_node *m);
 void real_post_all(struct real_world *w, uint32_t i);
 void real_forget_outgoing(struct real_node *m);
@@ -227,7 +228,7 @@ void real_net_end(struct real_world *w);
 void real_clients_start(struct real_world *w);
 void real_client_next(struct real_world *w, uint32_t client);
 void real_client_gives_up(struct real_world *w, uint32_t client, uint64_t call);
-void real_node_lost(struct real_world *w, uint32_t node); /* nobody will hear what it says */
+void real_node_lost(struct real_world *w, uint32_t node); /* its results reach no client */
 void real_clients_check(struct real_world *w);
 void real_clients_end(struct real_world *w);
 bool real_write_one(struct real_world *w, uint32_t node, bool *done);
@@ -240,7 +241,7 @@ void real_snapshot_start(struct real_world *w, uint32_t i); /* before the stores
 void real_snapshot_count(struct real_world *w, const struct node_stats *stats);
 void real_check_base(struct real_world *w, uint32_t i);
 
-/* ---- real_members.c */
+/* ---- real_membership.c */
 void real_members_options(struct real_world *w);
 void real_members_begin(struct real_world *w);
 void real_members_change(struct real_world *w);
@@ -248,7 +249,7 @@ void real_members_change(struct real_world *w);
 void real_members_hand_over(struct real_world *w, uint32_t at, uint32_t to);
 bool real_is_member(const struct real_world *w, uint32_t i); /* by the leader's configuration */
 bool real_members_settled(const struct real_world *w);
-/* Every configuration has a majority without those who do not come back. */
+/* Every configuration has a majority without the nodes that stay down. */
 bool real_can_do_without(const struct real_world *w);
 /* has[i]: node i has it. */
 bool real_has_majority(const struct real_world *w, const struct node *node, const bool *has);
@@ -274,9 +275,9 @@ uint64_t real_history_bytes(const struct real_world *w); /* of each node */
 void real_watches_begin(struct real_world *w);
 void real_watches_next(struct real_world *w, uint32_t client_id);
 
-/* ---- real_check.c */
+/* ---- real_invariants.c */
 void real_check_turn(struct real_world *w, uint32_t i);
-/* Also in the middle of a turn, before a client is told what the turn has committed. */
+/* Also in the middle of a turn, before a client learns what the turn has committed. */
 void real_check_commit(struct real_world *w, struct real_node *m);
 void real_check_start(struct real_world *w, uint32_t i);
 void real_check_frame(struct real_world *w, uint32_t from, uint32_t to, const struct blob *frame);

@@ -1,10 +1,11 @@
 /* core.h - tier 1: a few Raft cores, and nothing else of the product.
  *
  * The driver here is the simulator's own: it keeps each node's log, queues its writes, holds
- * messages until their ticket is durable.  core_world.c is that driver, core_check.c compares
- * with ghosts (what no node knows, but the simulator), core_run.c lets things happen. */
-#ifndef TESTS_SIM_CORE_H
-#define TESTS_SIM_CORE_H
+ * messages until their ticket is durable.  core_driver.c is that driver, core_invariants.c checks the
+ * invariants against the oracle (global state that only the simulator knows), and core_run.c
+ * injects faults and requests. */
+#ifndef SIM_CORE_CORE_H
+#define SIM_CORE_CORE_H
 
 #include "tests/sim/sim.h"
 
@@ -61,7 +62,7 @@ struct core_write {
 /* A snapshot on its way. */
 struct core_transfer {
     bool used, fails, again, late;
-    uint32_t from, to, from_life, to_life;
+    uint32_t from, to, from_boot_id, to_boot_id;
     raft_index index;
     struct core_entry entry;
 };
@@ -69,12 +70,12 @@ struct core_transfer {
 struct core_node {
     raft_id id;
     bool up, paused;
-    uint32_t boot_id;             /* events of earlier lives are void */
+    uint32_t boot_id;             /* events from earlier boots are ignored */
     struct raft *raft;
     struct raft_config config;
     struct sim_clock clock;
     struct raft_update update; /* of the last step */
-    raft_index commit_seen;    /* highest over all lives */
+    raft_index commit_seen;    /* highest across restarts */
     struct raft_members base_members; /* before any configuration in the log */
     const struct raft_members *config_before; /* in use before this step */
     uint64_t timer_us;         /* when a tick is scheduled; UINT64_MAX: none */
@@ -83,7 +84,7 @@ struct core_node {
     raft_id disk_vote;
     raft_ticket issued, durable;
     raft_index state;          /* the state machine's, durable: all up to it is applied there */
-    raft_index installed;      /* the last snapshot's, in this life */
+    raft_index installed;      /* the last snapshot's, since the restart */
     bool fetching;             /* a snapshot, until then at most */
     uint64_t fetch_until;
     uint32_t writing;          /* how many writes are under way as one; 0: the disk is idle */
@@ -104,28 +105,28 @@ struct core_options {
     uint32_t weight[13]; /* of each fault */
     uint32_t events;     /* of the safety phase */
     uint32_t split;      /* largest number of entries in a frame; 0: as the core says */
-    uint32_t cut;        /* appends are cut to so many entries, and the core is told; 0: never */
+    uint32_t cut;        /* appends are cut to so many entries, and reported to the core; 0: never */
     uint32_t read;       /* reads among the clients' requests */
     uint32_t compact_us; /* between two compactions; 0: never */
     uint32_t keep;       /* entries that a compaction leaves */
     uint32_t fetch_us, fetch_loss;
     uint32_t unasked;    /* snapshots fetched unasked */
-    bool careless;       /* compacts also what follows a snapshot that is being fetched */
+    bool compacts_during_fetch;       /* compacts also what follows a snapshot that is being fetched */
     uint32_t change;     /* and changes of the members */
     uint32_t spares;     /* nodes that are no members at first */
-    bool wild_clocks, keep_writes;
-    bool incarnations;          /* the cluster is born by all, and data directories are told apart */
+    bool skewed_clocks, keep_writes;
+    bool incarnations;          /* all members bootstrap, and incarnations are checked */
 };
 
-enum core_mark {
+enum core_counter {
     CORE_ELECTIONS, CORE_PRE_ELECTIONS, CORE_LEADERS, CORE_SPLIT_VOTES, CORE_COMMITS,
     CORE_OLD_TERM_COMMITS, CORE_CONFLICTS, CORE_TRUNCATIONS, CORE_PROBES, CORE_IGNORED,
     CORE_STEP_DOWN_TERM, CORE_STEP_DOWN_QUORUM, CORE_STEP_DOWN_DISK, CORE_STEP_DOWN_REMOVED,
     CORE_TRANSFERS,
     CORE_READS_OK, CORE_READS_FAILED, CORE_READS_EARLY, CORE_CRASHES, CORE_CRASHES_WITH_LOSS,
     CORE_CRASHES_KEPT, CORE_CRASHES_OF_ALL, CORE_PAUSES, CORE_PARTITIONS, CORE_ONE_WAY,
-    CORE_LINK_CUTS, CORE_CLOGS, CORE_LOST, CORE_DUPLICATED, CORE_LATE, CORE_STALLS, CORE_LEARNERS,
-    CORE_SINGLE, CORE_EVEN, CORE_WILD_CLOCKS, CORE_NO_PRE_VOTE, CORE_NO_CHECK_QUORUM,
+    CORE_LINK_CUTS, CORE_LINK_DELAYS, CORE_LOST, CORE_DUPLICATED, CORE_LATE, CORE_STALLS, CORE_LEARNERS,
+    CORE_SINGLE, CORE_EVEN, CORE_SKEWED_CLOCKS, CORE_NO_PRE_VOTE, CORE_NO_CHECK_QUORUM,
     CORE_CUT_SHORT, CORE_SPLIT_FRAMES, CORE_MINORITY_DOWN, CORE_LINK_DOWN,
     CORE_COMPACTIONS, CORE_COMPACTED_WHOLE, CORE_SNAPSHOTS_OFFERED, CORE_FETCHES, CORE_SNAPSHOTS_LOST,
     CORE_SENDER_CRASHED, CORE_RECEIVER_CRASHED, CORE_SNAPSHOTS_LATE, CORE_SNAPSHOTS_REFUSED,
@@ -133,8 +134,8 @@ enum core_mark {
     CORE_CHURN, CORE_CHANGES, CORE_CHANGES_BUSY, CORE_LEARNER_CHANGES, CORE_JOINT_ENTERED,
     CORE_JOINT_LEFT, CORE_PROMOTIONS, CORE_LEADERS_LEAVE, CORE_FINISHED_BY_ANOTHER,
     CORE_ROLLED_BACK, CORE_HEALED_JOINT, CORE_REMOVED_RUNNING,
-    CORE_BIRTHS, CORE_WIPES, CORE_WIPES_UNBORN, CORE_WIPED_FOR_GOOD, CORE_WIPED_STUCK,
-    CORE_LIES, CORE_MARKS
+    CORE_BOOTSTRAPS, CORE_WIPES, CORE_WIPES_BOOTSTRAPPING, CORE_WIPED_FOR_GOOD, CORE_WIPED_STUCK,
+    CORE_FORGED_TERMS, CORE_COUNTERS
 };
 
 struct core_world {
@@ -153,7 +154,7 @@ struct core_world {
     struct core_node *node[CORE_NODES_MAX];
     struct sim_heap heap;
     bool cut[CORE_NODES_MAX][CORE_NODES_MAX];         /* from, to */
-    uint64_t clogged_until[CORE_NODES_MAX][CORE_NODES_MAX];
+    uint64_t delayed_until[CORE_NODES_MAX][CORE_NODES_MAX];
     struct core_transfer transfers[CORE_TRANSFERS_MAX];
     struct core_packet *packets;
     uint32_t free_packet;
@@ -161,14 +162,14 @@ struct core_world {
     uint64_t next_value;
     uint64_t *coverage;
 
-    /* ghosts */
+    /* oracle */
     raft_id leader_of[CORE_TERMS_MAX];
     raft_id vote_of[CORE_TERMS_MAX][CORE_NODES_MAX + 1]; /* the last: of the second disk of `wiped` */
     uint32_t candidates_of[CORE_TERMS_MAX];
     raft_term highest_term;
     raft_index committed;
     struct core_entry committed_at[CORE_LOG_MAX + 1];
-    raft_term committed_in[CORE_LOG_MAX + 1]; /* the term of who was first to see it committed */
+    raft_term committed_in[CORE_LOG_MAX + 1]; /* the term of the first node that saw it committed */
     struct {
         bool open;
         raft_index floor; /* committed when it was asked */
@@ -188,7 +189,7 @@ enum core_event {
     CORE_OPEN, CORE_FETCHED,
 };
 
-/* ---- core_world.c */
+/* ---- core_driver.c */
 struct core_world *core_world(void); /* one for all runs of this process */
 void core_world_begin(struct core_world *w, uint64_t seed, uint64_t *coverage);
 raft_msec core_now(const struct core_world *w, uint32_t node);
@@ -205,7 +206,7 @@ void core_timer_set(struct core_world *w, uint32_t node);
 uint32_t core_leader(const struct core_world *w); /* n: none */
 struct core_write *core_write_new(struct core_world *w, struct core_node *n);
 void core_disk_start(struct core_world *w, uint32_t node);
-static inline uint32_t core_place(raft_id id)
+static inline uint32_t core_slot(raft_id id)
 {
     return (uint32_t)id - 1;
 }
@@ -221,7 +222,7 @@ void core_fetch(struct core_world *w, uint32_t node);
 void core_open(struct core_world *w, uint32_t to, uint32_t boot_id, uint32_t from);
 void core_fetched(struct core_world *w, uint32_t transfer);
 
-/* ---- core_churn.c */
+/* ---- core_membership.c */
 const struct raft_members *core_config_of(const struct core_world *w, const struct core_entry *entry);
 const struct raft_members *core_config_at(const struct core_world *w, const struct core_node *n,
                                           const struct core_log *log, raft_index index);
@@ -232,7 +233,7 @@ const struct raft_members *core_config(const struct core_world *w, const struct 
 bool core_is_member(const struct raft_members *m, raft_id id);
 bool core_is_majority(const struct raft_members *m, uint32_t set);
 uint32_t core_voters(const struct raft_members *m); /* a set of bits */
-uint32_t core_say(const struct raft_members *m);    /* with those of the old configuration */
+uint32_t core_all_voters(const struct raft_members *m);    /* with those of the old configuration */
 struct core_entry core_config_entry(struct core_world *w, const struct core_node *n);
 void core_check_config(const struct core_world *w, const struct core_node *n);
 void core_check_election(const struct core_world *w, const struct core_node *n);
@@ -243,17 +244,17 @@ bool core_draw_change(struct core_world *w, uint32_t leader, struct raft_members
 bool core_introduce(struct core_world *w, uint32_t leader, const struct raft_members *members);
 void core_must_change(struct core_world *w, uint32_t leader, const struct raft_members *members);
 
-/* ---- core_disks.c: a disk is lost, and its node comes back with an empty one */
+/* ---- core_lost_disk.c: a disk is lost, and its node comes back with an empty one */
 bool core_may_wipe(const struct core_world *w, uint32_t node);
 void core_wipe(struct core_world *w, uint32_t node);
 uint32_t core_vote_slot(const struct core_node *n);
 /* The voters of `m` whose votes for `candidate` count, a set of bits. */
 uint32_t core_votes_for(const struct core_world *w, const struct raft_members *m, raft_term term,
                         raft_id candidate);
-/* All is well again: can it be, without the one that lost its disk? */
+/* After healing: can the cluster recover without the node that lost its disk? */
 bool core_do_without_wiped(struct core_world *w);
 
-/* ---- core_check.c */
+/* ---- core_invariants.c */
 uint64_t core_chain(uint64_t before, const struct core_entry *entry);
 void core_check_entry(struct core_world *w, raft_index index, const struct core_entry *entry);
 void core_check_truncation(struct core_world *w, const struct core_node *n, raft_index first,

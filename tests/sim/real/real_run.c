@@ -1,13 +1,13 @@
 /* real_run.c - a run of tier 2: options, faults, the safety phase, then the liveness phase, and the
  * history through the linearizability checker. */
-#include "tests/sim/real.h"
+#include "tests/sim/real/real.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 
 enum fault {
     FAULT_CRASH, FAULT_CRASH_ALL, FAULT_PAUSE, FAULT_ISOLATE, FAULT_DEAF, FAULT_MUTE, FAULT_LINK,
-    FAULT_SPLIT, FAULT_HEAL, FAULT_CLOG, FAULT_STALL, FAULT_CORRUPT_LOG, FAULT_CORRUPT_STATE,
+    FAULT_SPLIT, FAULT_HEAL, FAULT_LINK_DELAY, FAULT_STALL, FAULT_CORRUPT_LOG, FAULT_CORRUPT_STATE,
     FAULT_WIPE, FAULT_WALL, FAULTS
 };
 
@@ -24,17 +24,17 @@ static void draw_election(struct real_world *w)
     o->heartbeat_ms = o->election_min_ms / sim_between(r, 3, 8);
     o->pre_vote = sim_below(r, 5) != 0;
     o->check_quorum = sim_below(r, 5) != 0;
-    o->wild_clocks = sim_below(r, 3) == 0;
+    o->skewed_clocks = sim_below(r, 3) == 0;
     o->timeouts = sim_below(r, 3) == 0 ? sim_between(r, 2, 4) : 1;
 }
 
 /* The few milliseconds in which a lease could be wrong: clocks at both ends of what is promised,
  * a fast network, leaders cut off again and again while clients read and write. */
-static void hunt_leases(struct real_options *o, bool rare)
+static void stress_leases(struct real_options *o, bool rare)
 {
     o->n = 3;
-    o->lease_hunt = o->pre_vote = o->check_quorum = true;
-    o->wild_clocks = false;
+    o->lease_stress = o->pre_vote = o->check_quorum = true;
+    o->skewed_clocks = false;
     o->loss = o->duplicate = o->late = o->stops = 0;
     o->delay_us = 500;
     o->log_us = 300;
@@ -54,13 +54,13 @@ static void hunt_leases(struct real_options *o, bool rare)
     o->weight[FAULT_HEAL] = 100;
     memset(o->mix, 0, sizeof o->mix);
     o->mix[REAL_GET_LEASE] = 300;
-    o->mix[REAL_SET] = rare ? 3 : 50; /* who is cut off soon lacks what the others have */
+    o->mix[REAL_SET] = rare ? 3 : 50; /* a partitioned node soon falls behind */
     o->local_only = true;
 }
 
-/* Leaders stand still while answers wait for them, followers while heartbeats do; and a restart brings
- * another election timeout, perhaps before the disk has written of the last one. */
-static void hunt_promises(struct real_options *o, struct sim_random *r)
+/* Leaders are paused while replies wait for them, followers while heartbeats do; and a restart
+ * brings another election timeout, perhaps before the disk has written of the last one. */
+static void stress_promises(struct real_options *o, struct sim_random *r)
 {
     o->timeouts = 4;
     o->log_us = sim_below(r, 2) == 0 ? 300 : 100000;
@@ -106,22 +106,22 @@ static void draw_options(struct real_world *w)
     real_snapshot_options(w);
     draw_election(w);
     if (sim_below(r, 12) == 0)
-        hunt_leases(o, sim_below(r, 2) == 0);
-    if (o->lease_hunt && sim_below(r, 2) == 0)
-        hunt_promises(o, r);
+        stress_leases(o, sim_below(r, 2) == 0);
+    if (o->lease_stress && sim_below(r, 2) == 0)
+        stress_promises(o, r);
     real_members_options(w);
     o->txns = w->seed % 3 == 2; /* not drawn: the other runs stay what they were */
     o->watches = w->seed % 5 == 3; /* the same */
     o->linger_ms = w->seed % 3 == 0 ? 0 : 1 + (uint32_t)(w->seed / 3 % 20);
     if (o->churn > 0) /* a member that is lost for good would have to be removed for good */
         o->weight[FAULT_CORRUPT_LOG] = o->weight[FAULT_CORRUPT_STATE] = 0;
-    if (o->wild_clocks || !o->check_quorum)
+    if (o->skewed_clocks || !o->check_quorum)
         o->mix[REAL_GET_LEASE] = 0; /* a lease is promised for clocks within a tenth of each other */
 }
 
 static uint32_t clock_rate(struct real_world *w, bool wild)
 {
-    if (w->options.lease_hunt)
+    if (w->options.lease_stress)
         return sim_below(&w->random, 2) == 0 ? 955 : 1045;
     return wild ? sim_between(&w->random, 500, 2000) : sim_between(&w->random, 955, 1045);
 }
@@ -133,10 +133,10 @@ static void begin(struct real_world *w)
         struct sim_clock *clock = &w->node[i].clock;
         clock->real_us = w->now_us;
         clock->local_us = 1000000 + sim_below(&w->random, 5000000);
-        clock->rate = clock_rate(w, o->wild_clocks);
+        clock->rate = clock_rate(w, o->skewed_clocks);
     }
     w->coverage[REAL_SINGLE] += o->n == 1;
-    w->coverage[REAL_WILD_CLOCKS] += o->wild_clocks;
+    w->coverage[REAL_SKEWED_CLOCKS] += o->skewed_clocks;
     w->coverage[REAL_NO_PRE_VOTE] += !o->pre_vote;
     w->coverage[REAL_NO_CHECK_QUORUM] += !o->check_quorum;
     TRACE("seed=%" PRIu64 " n=%u clients=%u keys=%u loss=%u duplicate=%u late=%u delay_us=%u log_us=%u "
@@ -144,7 +144,7 @@ static void begin(struct real_world *w)
           "safety_ms=%u flush_ms=%u lease_hunt=%d timeouts=%u",
           w->seed, o->n, o->clients, o->keys, o->loss, o->duplicate, o->late, o->delay_us, o->log_us,
           o->state_us, o->election_min_ms, o->election_max_ms, o->heartbeat_ms, o->pre_vote,
-          o->check_quorum, o->wild_clocks, o->safety_ms, o->flush_ms, o->lease_hunt, o->timeouts);
+          o->check_quorum, o->skewed_clocks, o->safety_ms, o->flush_ms, o->lease_stress, o->timeouts);
     real_nodes_start(w);
     real_clients_start(w);
     sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 600000), REAL_FAULT, 0, 0, 0);
@@ -167,7 +167,7 @@ static void crash(struct real_world *w, uint32_t i)
     size_t kept_log = keep ? sim_below(&w->random, (uint32_t)log + 1) : 0;
     size_t kept_state = keep ? sim_below(&w->random, (uint32_t)state + 1) : 0;
     real_crash(w, i, kept_log, kept_state);
-    uint32_t away_ms = sim_below(&w->random, w->options.lease_hunt ? 20 : 600);
+    uint32_t away_ms = sim_below(&w->random, w->options.lease_stress ? 20 : 600);
     sim_heap_add(&w->heap, w->now_us + 1000 * away_ms, REAL_RESTART, i, m->boot_id, 0);
 }
 
@@ -206,12 +206,12 @@ static void cut_links(struct real_world *w, enum fault how, uint32_t victim)
 }
 
 /* Never so many that the data could be gone. */
-static bool may_sicken(const struct real_world *w, uint32_t i)
+static bool may_corrupt(const struct real_world *w, uint32_t i)
 {
-    uint32_t sick = 1;
+    uint32_t corrupted = 1;
     for (uint32_t k = 0; k < w->options.n; k++)
-        sick += k != i && w->node[k].sick;
-    return sick <= (w->options.n - 1) / 2;
+        corrupted += k != i && w->node[k].corrupted;
+    return corrupted <= (w->options.n - 1) / 2;
 }
 
 static void corrupt(struct real_world *w, uint32_t i, bool state)
@@ -219,8 +219,8 @@ static void corrupt(struct real_world *w, uint32_t i, bool state)
     struct real_node *m = &w->node[i];
     size_t bit = sim_below(&w->random, 4096);
     bool done;
-    /* A cluster is born by all of its first members: before that each of them is needed. */
-    if (m->sick || !may_sicken(w, i) || w->committed == 0 || m->disk->log.last == 0)
+    /* All first members bootstrap a cluster: until then each of them is needed. */
+    if (m->corrupted || !may_corrupt(w, i) || w->committed == 0 || m->disk->log.last == 0)
         return;
     if (state) {
         uint32_t key = sim_below(&w->random, w->options.keys);
@@ -232,7 +232,7 @@ static void corrupt(struct real_world *w, uint32_t i, bool state)
     if (!done)
         return;
     TRACE("%10" PRIu64 "  a bit of the %s of n%u flips", w->now_us, state ? "state" : "log", i + 1);
-    m->sick = true;
+    m->corrupted = true;
     w->coverage[state ? REAL_CORRUPTED_STATE : REAL_CORRUPTED_LOG]++;
 }
 
@@ -254,7 +254,7 @@ static enum fault pick_fault(struct real_world *w)
     return (enum fault)fault;
 }
 
-static void hit(struct real_world *w, enum fault fault, uint32_t i)
+static void inject_fault(struct real_world *w, enum fault fault, uint32_t i)
 {
     uint32_t other = sim_below(&w->random, w->options.n);
     switch (fault) {
@@ -269,9 +269,9 @@ static void hit(struct real_world *w, enum fault fault, uint32_t i)
     case FAULT_PAUSE:
         pause_node(w, i);
         break;
-    case FAULT_CLOG:
-        w->clogged_until[i][other] = w->now_us + 1000 * sim_below(&w->random, 1000);
-        w->coverage[REAL_CLOGS]++;
+    case FAULT_LINK_DELAY:
+        w->delayed_until[i][other] = w->now_us + 1000 * sim_below(&w->random, 1000);
+        w->coverage[REAL_LINK_DELAYS]++;
         break;
     case FAULT_STALL:
         stall(w, i);
@@ -288,12 +288,12 @@ static void hit(struct real_world *w, enum fault fault, uint32_t i)
         w->node[i].wall_skew_ms += sim_below(&w->random, 1000000);
         break;
     case FAULT_DEAF:
-        if (w->options.lease_hunt)
+        if (w->options.lease_stress)
             real_members_hand_over(w, i, other);
         cut_links(w, fault, i);
         break;
     case FAULT_ISOLATE:
-        for (uint32_t k = 0; k < w->options.n && w->options.lease_hunt && w->options.timeouts > 1; k++)
+        for (uint32_t k = 0; k < w->options.n && w->options.lease_stress && w->options.timeouts > 1; k++)
             if (k != i && sim_below(&w->random, 2) == 0)
                 crash(w, k); /* it must remember what it promised */
         cut_links(w, fault, i);
@@ -303,14 +303,14 @@ static void hit(struct real_world *w, enum fault fault, uint32_t i)
     }
 }
 
-static void disturb(struct real_world *w)
+static void inject_random_fault(struct real_world *w)
 {
     enum fault fault = pick_fault(w);
     int leader = real_leader(w);
     uint32_t i = sim_below(&w->random, w->options.n);
-    if (leader >= 0 && (sim_below(&w->random, 2) == 0 || (w->options.lease_hunt && fault != FAULT_CRASH)))
+    if (leader >= 0 && (sim_below(&w->random, 2) == 0 || (w->options.lease_stress && fault != FAULT_CRASH)))
         i = (uint32_t)leader;
-    hit(w, fault, i);
+    inject_fault(w, fault, i);
     if (w->options.log_keep != UINT64_MAX)
         real_snapshot_fault(w, crash);
     sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 2 * w->options.fault_us), REAL_FAULT, 0, 0, 0);
@@ -332,7 +332,7 @@ static void on_timer(struct real_world *w, const struct sim_event *event)
     real_turn(w, event->a);
 }
 
-/* A snapshot's way has many steps: each is a moment for trouble. */
+/* Faults are injected at each step of a snapshot transfer. */
 static void disk_done(struct real_world *w, uint32_t i, uint32_t queue)
 {
     real_disk_done(w, i, queue);
@@ -345,7 +345,7 @@ static void on_node_event(struct real_world *w, const struct sim_event *event)
 {
     struct real_node *m = &w->node[event->a];
     if (event->b != m->boot_id)
-        return; /* of an earlier life */
+        return; /* from before a restart */
     switch ((enum real_event)event->kind) {
     case REAL_RESTART:
         if (!m->gone && !(w->minority >> event->a & 1))
@@ -377,7 +377,7 @@ static void deliver(struct real_world *w, uint32_t packet)
     real_arrive(w, packet);
 }
 
-static void happen(struct real_world *w)
+static void run_next_event(struct real_world *w)
 {
     struct sim_event event;
     MUST(sim_heap_next(&w->heap, &event), "nothing is left to happen");
@@ -398,7 +398,7 @@ static void happen(struct real_world *w)
         break;
     case REAL_FAULT:
         if (!w->healed)
-            disturb(w);
+            inject_random_fault(w);
         break;
     case REAL_CHANGE:
         if (!w->healed)
@@ -432,15 +432,15 @@ static void happen(struct real_world *w)
 
 /* ---- liveness */
 
-static void send_away(struct real_world *w)
+static void take_minority_down(struct real_world *w)
 {
     uint32_t n = w->options.n, spare = (n - 1) / 2;
     for (uint32_t i = 0; i < n; i++) {
         struct real_node *m = &w->node[i];
         /* A first entry can get a node refused and then be lost: the operator starts it again. */
-        if (m->replaced && (!m->gone || w->committed == 0) && !real_is_missed(w, i))
-            m->sick = m->gone = false; /* nothing had recorded the disk that it lost */
-        if (!m->sick)
+        if (m->replaced && (!m->gone || w->committed == 0) && !real_lost_disk_is_recorded(w, i))
+            m->corrupted = m->gone = false; /* nothing had recorded the disk that it lost */
+        if (!m->corrupted)
             continue;
         spare--; /* whose disk is damaged is replaced, some day */
         m->gone = true;
@@ -476,12 +476,12 @@ static void heal(struct real_world *w)
     w->healed_us = w->now_us;
     w->old_order = w->heap.order;
     memset(w->cut, 0, sizeof w->cut);
-    memset(w->clogged_until, 0, sizeof w->clogged_until);
-    TRACE("%10" PRIu64 "  all is well again", w->now_us);
+    memset(w->delayed_until, 0, sizeof w->delayed_until);
+    TRACE("%10" PRIu64 "  healed", w->now_us);
     for (uint32_t i = 0; i < w->options.n; i++)
         if (!w->node[i].gone)
             real_restart(w, i);
-    send_away(w);
+    take_minority_down(w);
     restart_stale_leaders(w);
     real_snapshot_heal(w);
     for (uint32_t i = 0; i < w->options.n; i++) {
@@ -497,15 +497,15 @@ static void heal(struct real_world *w)
     }
 }
 
-static bool is_well(const struct real_world *w, uint32_t i)
+static bool is_healthy(const struct real_world *w, uint32_t i)
 {
-    return real_is_up(w, i) && !w->node[i].sick;
+    return real_is_up(w, i) && !w->node[i].corrupted;
 }
 
 static bool converged(const struct real_world *w)
 {
     for (uint32_t i = 0; i < w->options.n; i++)
-        if (is_well(w, i) && real_is_member(w, i) && w->node[i].applied != w->committed)
+        if (is_healthy(w, i) && real_is_member(w, i) && w->node[i].applied != w->committed)
             return false;
     if (!real_members_settled(w))
         return false;
@@ -515,52 +515,52 @@ static bool converged(const struct real_world *w)
     return true;
 }
 
-static uint64_t patience_us(const struct real_world *w)
+static uint64_t deadline_us(const struct real_world *w)
 {
     return TIMEOUTS * 1000 * (uint64_t)w->options.election_max_ms * w->options.timeouts;
 }
 
-/* Some write goes through within the bound, whatever is asked of whom. */
+/* Some write goes through within the bound, whichever node gets it. */
 static void must_write(struct real_world *w)
 {
-    /* a pending write may finish after this run's last look, so the flag outlives it */
+    /* a pending write may finish after this run's last check, so the flag outlives it */
     static bool written;
     written = false;
-    uint64_t end = w->now_us + patience_us(w), next = w->now_us;
+    uint64_t end = w->now_us + deadline_us(w), next = w->now_us;
     while (!written) {
-        MUST(w->now_us < end, "I13: no write within ten election timeouts after all was well again");
+        MUST(w->now_us < end, "I13: no write within ten election timeouts after healing");
         if (w->now_us >= next) {
             uint32_t i = sim_below(&w->random, w->options.n);
             if (!real_is_member(w, i)) {
                 next = w->now_us + 10000;
-                happen(w);
+                run_next_event(w);
                 continue;
             }
             next = real_write_one(w, i, &written) ? w->now_us + 150000 : w->now_us;
         }
-        happen(w);
+        run_next_event(w);
     }
 }
 
 static void must_converge(struct real_world *w, const char *when)
 {
-    /* requests may wait for their deadlines; an announcement is tried each second; who lags gets
-     * an entry for each round trip, at worst */
+    /* requests may wait for their deadlines; an announcement is tried each second; a lagging node
+     * gets an entry for each round trip, at worst */
     raft_index least = w->committed;
     for (uint32_t i = 0; i < w->options.n; i++)
-        if (is_well(w, i) && w->node[i].applied < least)
+        if (is_healthy(w, i) && w->node[i].applied < least)
             least = w->node[i].applied;
-    uint64_t end = w->now_us + patience_us(w) + 2500 * (uint64_t)w->options.timeout_ms + 1000000 +
+    uint64_t end = w->now_us + deadline_us(w) + 2500 * (uint64_t)w->options.timeout_ms + 1000000 +
                    10000 * (w->committed - least);
     if (w->options.log_keep != UINT64_MAX) /* and a snapshot may have to be fetched anew */
-        end += 2 * patience_us(w);
+        end += 2 * deadline_us(w);
     while (!converged(w)) {
         MUST(w->now_us < end, "I13: not converged %s", when);
-        happen(w);
+        run_next_event(w);
         /* A leader may record a learner's disk after that was lost, and then rightly refuses it. */
         for (uint32_t i = 0; i < w->options.n; i++)
-            if (w->node[i].replaced && is_well(w, i) && real_is_missed(w, i)) {
-                w->node[i].sick = w->node[i].gone = true;
+            if (w->node[i].replaced && is_healthy(w, i) && real_lost_disk_is_recorded(w, i)) {
+                w->node[i].corrupted = w->node[i].gone = true;
                 real_crash(w, i, 0, 0);
             }
     }
@@ -582,15 +582,15 @@ static void return_minority(struct real_world *w)
 static void read_all(struct real_world *w)
 {
     uint32_t i = 0;
-    while (!is_well(w, i) || !real_is_member(w, i) || w->node[i].applied != w->committed)
+    while (!is_healthy(w, i) || !real_is_member(w, i) || w->node[i].applied != w->committed)
         i++;
     struct statemachine *sm = w->node[i].node->sm;
     MUST(statemachine_read_begin(sm) == OK, "the state cannot be read");
     for (uint32_t key = 0; key < w->options.keys; key++) {
         struct kv_item item;
         char text[32] = "";
-        struct linear_step step = { .kind = LINEAR_GET, .key = w->key[key], .revision = LINEAR_NOT_TOLD,
-                                    .version = LINEAR_NOT_TOLD };
+        struct linear_step step = { .kind = LINEAR_GET, .key = w->key[key], .revision = LINEAR_NOT_KNOWN,
+                                    .version = LINEAR_NOT_KNOWN };
         struct linear_op op = { .process = 99, .call = ++w->sequence, .n = 1, .steps = &step };
         op.end = ++w->sequence;
         if (statemachine_get(sm, slice_text(w->key[key]), &item) == OK) {
@@ -612,17 +612,17 @@ void real_run(uint64_t seed, uint64_t *coverage)
     draw_options(w);
     begin(w);
     for (uint64_t end = w->now_us + 1000 * (uint64_t)w->options.safety_ms; w->now_us < end;)
-        happen(w);
+        run_next_event(w);
     heal(w);
     if (real_can_do_without(w)) {
         must_write(w);
-        must_converge(w, "after all was well again");
+        must_converge(w, "after healing");
         return_minority(w);
         real_check_converged(w);
         read_all(w);
     } else { /* a change that needs the lost disk is under way: nobody leads, nothing is lost */
-        for (uint64_t end = w->now_us + 5 * patience_us(w) + 2500 * (uint64_t)w->options.timeout_ms; w->now_us < end;)
-            happen(w);
+        for (uint64_t end = w->now_us + 5 * deadline_us(w) + 2500 * (uint64_t)w->options.timeout_ms; w->now_us < end;)
+            run_next_event(w);
     }
     real_clients_check(w);
     real_end(w);

@@ -1,7 +1,7 @@
 /* real_leases.c - clients that keep leases alive at any node, and know until when each was promised to them: for its time to
  * live from the moment when they sent the last request that was answered.  No lease may end before that (I19), by whatever
  * clock its leader measures. */
-#include "tests/sim/real.h"
+#include "tests/sim/real/real.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -26,7 +26,7 @@ struct ask {
 /* In the time of the world: the leader's clock may run fast. */
 uint64_t real_lease_promised_us(const struct real_world *w)
 {
-    return (uint64_t)TTL_MS * 1000 * 1000 / (w->options.wild_clocks ? 2000 : 1045);
+    return (uint64_t)TTL_MS * 1000 * 1000 / (w->options.skewed_clocks ? 2000 : 1045);
 }
 
 static void check(const struct real_world *w, uint32_t slot)

@@ -1,20 +1,20 @@
-/* core_disks.c - tier 1: a disk is lost at any moment, and its node comes back with an empty one, under its
- * old id and with the flags of its first start (RULE: identity).
+/* core_lost_disk.c - tier 1: a disk is lost at any moment, and its node comes back with an empty one,
+ * under its old id and with the flags of its first start (RULE: identity).
  *
- * One disk in a run: of three copies that is as many as may be lost.  Nobody tells the node that it is
- * not wanted, so it goes on asking, voting and acknowledging: none of it may count. */
-#include "tests/sim/core.h"
+ * One disk in a run: of three copies that is as many as may be lost.  The node is not notified that
+ * it is refused, so it goes on asking, voting and acknowledging: none of it may count. */
+#include "tests/sim/core/core.h"
 
 #include <inttypes.h>
 #include <string.h>
 
-static raft_incarnation second_life(raft_id id)
+static raft_incarnation second_incarnation(raft_id id)
 {
     return id + CORE_NODES_MAX;
 }
 
 /* Of what is committed another copy is left, unless this node alone was asked.  A node that began
- * its cluster alone would do so again: what tells it that it did is lost with the disk
+ * its cluster alone would do so again: the record of the first bootstrap is lost with the disk
  * (docs/internals/RAFT.md). */
 bool core_may_wipe(const struct core_world *w, uint32_t node)
 {
@@ -33,8 +33,8 @@ void core_wipe(struct core_world *w, uint32_t node)
     TRACE("%10" PRIu64 "  n%u loses its disk", w->now_us, node + 1);
     w->wiped = node;
     w->coverage[CORE_WIPES]++;
-    w->coverage[CORE_WIPES_UNBORN] += w->committed == 0;
-    n->config.incarnation = second_life(n->id);
+    w->coverage[CORE_WIPES_BOOTSTRAPPING] += w->committed == 0;
+    n->config.incarnation = second_incarnation(n->id);
     n->base_members = w->members;
     n->commit_seen = n->state = 0;
     n->disk_term = 0;
@@ -47,7 +47,7 @@ void core_wipe(struct core_world *w, uint32_t node)
 
 uint32_t core_vote_slot(const struct core_node *n)
 {
-    return n->config.incarnation == second_life(n->id) ? CORE_NODES_MAX : core_place(n->id);
+    return n->config.incarnation == second_incarnation(n->id) ? CORE_NODES_MAX : core_slot(n->id);
 }
 
 uint32_t core_votes_for(const struct core_world *w, const struct raft_members *m, raft_term term,
@@ -55,22 +55,22 @@ uint32_t core_votes_for(const struct core_world *w, const struct raft_members *m
 {
     uint32_t votes = 0;
     for (uint32_t i = 0; i < m->n; i++) {
-        uint32_t place = core_place(m->at[i].id);
+        uint32_t slot = core_slot(m->at[i].id);
         raft_incarnation incarnation = m->at[i].incarnation;
-        bool first = w->vote_of[term][place] == candidate;
-        bool second = place == w->wiped && w->vote_of[term][CORE_NODES_MAX] == candidate;
-        votes |= (uint32_t)((first && incarnation != second_life(m->at[i].id)) ||
+        bool first = w->vote_of[term][slot] == candidate;
+        bool second = slot == w->wiped && w->vote_of[term][CORE_NODES_MAX] == candidate;
+        votes |= (uint32_t)((first && incarnation != second_incarnation(m->at[i].id)) ||
                             (second && incarnation != m->at[i].id))
-                 << place;
+                 << slot;
     }
     return votes;
 }
 
-/* Its first life stands in this configuration. */
-static bool is_missed(const struct core_world *w, const struct raft_members *m)
+/* This configuration records its first incarnation. */
+static bool lost_disk_is_recorded(const struct core_world *w, const struct raft_members *m)
 {
     for (uint32_t i = 0; i < m->n; i++)
-        if (core_place(m->at[i].id) == w->wiped && m->at[i].incarnation == m->at[i].id)
+        if (core_slot(m->at[i].id) == w->wiped && m->at[i].incarnation == m->at[i].id)
             return true;
     return false;
 }
@@ -85,11 +85,11 @@ bool core_do_without_wiped(struct core_world *w)
         const struct core_node *n = w->node[i];
         const struct raft_members *of[] = { core_config(w, n), core_config_at(w, n, &n->disk, n->disk.last),
                                             core_config_at(w, n, &n->log, n->update.commit) };
-        /* What only a learner has heard of, nobody will hear from it: the cluster is born anew. */
-        if (i == w->wiped || !((core_say(of[0]) | core_say(of[2])) >> i & 1))
+        /* Entries that only a learner has never spread: the cluster bootstraps again. */
+        if (i == w->wiped || !((core_all_voters(of[0]) | core_all_voters(of[2])) >> i & 1))
             continue;
         for (int k = 0; k < 3; k++) {
-            if (of[k]->n == 0 || of[k]->bootstrapping || !is_missed(w, of[k]))
+            if (of[k]->n == 0 || of[k]->bootstrapping || !lost_disk_is_recorded(w, of[k]))
                 continue;
             missed = true;
             can = can && core_is_majority(of[k], others);

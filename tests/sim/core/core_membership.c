@@ -1,11 +1,11 @@
-/* core_churn.c - changes of the configuration in tier 1: which one each log says is in use, what
+/* core_membership.c - changes of the configuration in tier 1: which one each log says is in use, what
  * clients ask for, and what must hold of them (I12). */
-#include "tests/sim/core.h"
+#include "tests/sim/core/core.h"
 
 #include <inttypes.h>
 #include <string.h>
 
-/* The payload of a configuration's entry: this and its place in w->configs. */
+/* The payload of a configuration's entry: this and its index in w->configs. */
 #define CONFIG_VALUE (UINT64_C(1) << 40)
 
 /* ---- what is in use */
@@ -15,7 +15,7 @@ const struct raft_members *core_config_of(const struct core_world *w, const stru
     return entry->kind == RAFT_MEMBERS ? &w->configs[entry->value - CONFIG_VALUE] : NULL;
 }
 
-/* What a log has compacted is committed, and the ghosts know it. */
+/* What a log has compacted is committed, and the oracle knows it. */
 static const struct core_entry *entry_at(const struct core_world *w, const struct core_log *log,
                                          raft_index index)
 {
@@ -47,13 +47,13 @@ bool core_is_member(const struct raft_members *m, raft_id id)
     return false;
 }
 
-/* Whether the nodes in `set` (bits) are a majority of the voters, of both kinds if it is joint; all, before
- * the cluster is born. */
+/* Whether the nodes in `set` (bits) are a majority of the voters, of both kinds if it is joint;
+ * all, during bootstrap. */
 bool core_is_majority(const struct raft_members *m, uint32_t set)
 {
     uint32_t voters = 0, have = 0, old_voters = 0, old_have = 0;
     for (uint32_t i = 0; i < m->n; i++) {
-        bool in = set >> core_place(m->at[i].id) & 1;
+        bool in = set >> core_slot(m->at[i].id) & 1;
         voters += m->at[i].voter;
         have += m->at[i].voter && in;
         old_voters += m->at[i].old_voter;
@@ -68,7 +68,7 @@ uint32_t core_voters(const struct raft_members *m)
 {
     uint32_t set = 0;
     for (uint32_t i = 0; i < m->n; i++)
-        set |= (uint32_t)m->at[i].voter << core_place(m->at[i].id);
+        set |= (uint32_t)m->at[i].voter << core_slot(m->at[i].id);
     return set;
 }
 
@@ -76,11 +76,11 @@ static uint32_t old_voters(const struct raft_members *m)
 {
     uint32_t set = 0;
     for (uint32_t i = 0; i < m->n; i++)
-        set |= (uint32_t)m->at[i].old_voter << core_place(m->at[i].id);
+        set |= (uint32_t)m->at[i].old_voter << core_slot(m->at[i].id);
     return set;
 }
 
-uint32_t core_say(const struct raft_members *m)
+uint32_t core_all_voters(const struct raft_members *m)
 {
     return core_voters(m) | old_voters(m);
 }
@@ -110,12 +110,12 @@ struct core_entry core_config_entry(struct core_world *w, const struct core_node
     struct core_entry entry = { .term = u->term, .kind = RAFT_MEMBERS,
                                 .value = CONFIG_VALUE + w->n_configs };
     w->configs[w->n_configs++] = *after;
-    w->coverage[CORE_BIRTHS] += before->bootstrapping;
+    w->coverage[CORE_BOOTSTRAPS] += before->bootstrapping;
     w->coverage[CORE_JOINT_ENTERED] += after->joint;
     w->coverage[CORE_JOINT_LEFT] += before->joint;
     w->coverage[CORE_FINISHED_BY_ANOTHER] += before->joint && entry_at(w, &n->log, last)->term != u->term;
     w->coverage[CORE_LEARNER_CHANGES] += !before->joint && !after->joint;
-    w->coverage[CORE_LEADERS_LEAVE] += before->joint && !(core_voters(after) >> core_place(n->id) & 1);
+    w->coverage[CORE_LEADERS_LEAVE] += before->joint && !(core_voters(after) >> core_slot(n->id) & 1);
     for (uint32_t i = 0; before->joint && i < before->n; i++)
         w->coverage[CORE_PROMOTIONS] += before->at[i].voter && !before->at[i].old_voter;
     return entry;
@@ -143,18 +143,18 @@ void core_check_config(const struct core_world *w, const struct core_node *n)
          n->id, index, n->log.at[n->log.last].config);
 }
 
-/* Who is elected has a say, or loses it by a configuration that is not committed (thesis 4.2.2); and it
- * has the votes of a majority, of each of its voters. */
+/* A new leader is a voter, or loses its vote by a configuration that is not committed (thesis
+ * 4.2.2); and it has the votes of a majority, of each of its voters. */
 void core_check_election(const struct core_world *w, const struct core_node *n)
 {
     const struct raft_members *m = n->config_before;
-    uint32_t say = core_say(m);
+    uint32_t voters = core_all_voters(m);
     raft_index at = n->log.at[n->log.last - 1].config; /* last is its no-op */
     if (at > n->update.commit) {
         const struct raft_members *before = core_config_at(w, n, &n->log, at - 1);
-        say |= core_say(before);
+        voters |= core_all_voters(before);
     }
-    MUST(say >> core_place(n->id) & 1, "B10: %" PRIu64 " leads and has no say", n->id);
+    MUST(voters >> core_slot(n->id) & 1, "B10: %" PRIu64 " leads and is not a voter", n->id);
     MUST(core_is_majority(m, core_votes_for(w, m, n->update.term, n->id)), "I1: %" PRIu64 " leads term %" PRIu64 " without a majority", n->id,
          n->update.term);
 }
@@ -186,15 +186,15 @@ static void set_state(const struct core_world *w, struct raft_members *m, const 
             m->at[m->n++] = (struct raft_member){ .id = i + 1, .voter = state[i] == VOTER };
 }
 
-/* Another configuration than `now` leads to: one member changes, or several, or one takes another's
- * place.  Few voters are asked for rarely. */
+/* Another configuration than `now` leads to: one member changes, or several, or one replaces
+ * another.  Few voters are asked for rarely. */
 static bool draw_members(struct core_world *w, const struct raft_members *now, struct raft_members *m)
 {
     struct sim_random *r = &w->random;
     uint8_t state[CORE_NODES_MAX] = { NOTHING };
     for (uint32_t i = 0; i < now->n; i++)
         if (!now->at[i].leaving)
-            state[core_place(now->at[i].id)] = now->at[i].voter ? VOTER : LEARNER;
+            state[core_slot(now->at[i].id)] = now->at[i].voter ? VOTER : LEARNER;
     uint32_t how = sim_below(r, 4), count = how == 0 ? sim_between(r, 2, 5) : 1;
     if (how == 1) {
         uint32_t out = sim_below(r, w->n), in = sim_below(r, w->n);
@@ -231,7 +231,7 @@ enum raft_status core_change(struct core_world *w, uint32_t node)
     return change_to(w, node, &members);
 }
 
-/* Another configuration to ask for when all is well. */
+/* Another configuration to ask for after healing. */
 bool core_draw_change(struct core_world *w, uint32_t leader, struct raft_members *members)
 {
     const struct raft_members *now = core_config(w, w->node[leader]);

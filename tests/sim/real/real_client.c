@@ -1,6 +1,7 @@
-/* real_client.c - clients: each asks one thing at a time, of any node, and writes down what it was
- * told.  Only what was certainly not applied is asked again; what nobody answered stays open. */
-#include "tests/sim/real.h"
+/* real_client.c - clients: each sends one request at a time to any node, and records the result.
+ * Only requests that were certainly not applied are retried; unanswered ones stay open in the
+ * history. */
+#include "tests/sim/real/real.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -40,8 +41,8 @@ static void steps_of(const struct real_op *op, struct linear_step *steps)
     for (uint32_t i = 0; i < op->n; i++) {
         const struct kv_op *kv = &op->kv[i];
         steps[i] = (struct linear_step){ .kind = kinds[kv->type], .key = w->key[op->key[i]],
-                                         .expected = kv->revision, .revision = LINEAR_NOT_TOLD,
-                                         .version = LINEAR_NOT_TOLD };
+                                         .expected = kv->revision, .revision = LINEAR_NOT_KNOWN,
+                                         .version = LINEAR_NOT_KNOWN };
         if (kv->type == KV_SET)
             steps[i].value = op->value[i];
         if (kv->type == KV_ADD)
@@ -49,7 +50,7 @@ static void steps_of(const struct real_op *op, struct linear_step *steps)
         if (kv->type == KV_COMPARE && kv->aspect == ASPECT_VERSION)
             steps[i].version = kv->number;
         if (kv->type == KV_COMPARE && kv->aspect == ASPECT_EXISTS) {
-            steps[i].found_told = true;
+            steps[i].found_known = true;
             steps[i].found = kv->number != 0;
         }
         if (kv->condition == CONDITION_REVISION)
@@ -59,14 +60,14 @@ static void steps_of(const struct real_op *op, struct linear_step *steps)
     }
 }
 
-static void write_down(struct real_op *op, enum linear_outcome outcome, struct linear_step *steps,
+static void record_op(struct real_op *op, enum linear_outcome outcome, struct linear_step *steps,
                        const struct command_result *result)
 {
     struct real_world *w = real_world();
     static const char *const names[] = { "ok", "failed", "condition", "unknown" };
     struct linear_op entry = { .process = op->client, .call = op->call, .end = ++w->sequence,
                                .outcome = outcome, .n = op->n, .steps = steps,
-                               .failed_revision = LINEAR_NOT_TOLD };
+                               .failed_revision = LINEAR_NOT_KNOWN };
     if (op->kind == REAL_TXN) {
         entry.n_if = entry.n_else = 1;
         entry.otherwise = result != NULL && result->otherwise;
@@ -86,7 +87,7 @@ static void not_answered(struct real_op *op)
     struct linear_step steps[REAL_STEPS_MAX];
     steps_of(op, steps);
     op->op.err = ERR_TIMEOUT;
-    write_down(op, LINEAR_UNKNOWN, steps, NULL);
+    record_op(op, LINEAR_UNKNOWN, steps, NULL);
     real_world()->coverage[REAL_UNKNOWN]++;
 }
 
@@ -99,7 +100,7 @@ static void next_soon(struct real_world *w, uint32_t client)
     sim_heap_add(&w->heap, w->now_us + 1 + sim_below(&w->random, 2 * think), REAL_CLIENT, client, 0, 0);
 }
 
-static void tell_results(struct real_op *op, const struct command_result *result,
+static void record_results(struct real_op *op, const struct command_result *result,
                          struct linear_step *steps, char text[REAL_STEPS_MAX][32])
 {
     struct real_client *client = &real_world()->client[op->client];
@@ -110,7 +111,7 @@ static void tell_results(struct real_op *op, const struct command_result *result
         const struct kv_result *r = &result->results[i - first];
         MUST(r->type == op->kv[i].type, "a result is of another operation");
         if (r->type == KV_DELETE) {
-            steps[i].found_told = true;
+            steps[i].found_known = true;
             steps[i].revision = result->revision;
             steps[i].found = r->found;
             client->revision[op->key[i]] = 0;
@@ -133,7 +134,7 @@ static void tell_results(struct real_op *op, const struct command_result *result
 
 static void count_write(struct real_world *w, const struct real_op *op, bool applied)
 {
-    static const enum real_mark good[REAL_KINDS] = { [REAL_SET] = REAL_SETS, [REAL_DELETE] = REAL_DELETES,
+    static const enum real_counter good[REAL_KINDS] = { [REAL_SET] = REAL_SETS, [REAL_DELETE] = REAL_DELETES,
                                                      [REAL_SET_IF] = REAL_CAS, [REAL_BATCH] = REAL_BATCHES,
                                                      [REAL_COUNT] = REAL_COUNTS, [REAL_TXN] = REAL_TXNS };
     if (applied)
@@ -154,23 +155,23 @@ static void written(struct real_op *op)
     real_check_commit(w, &w->node[op->node]);
     if (op->op.outcome == OUTCOME_APPLIED) {
         MUST(result != NULL && result->err == OK, "applied, but without a result");
-        tell_results(op, result, steps, text);
+        record_results(op, result, steps, text);
         real_acked(w, result->index, result->revision);
         count_write(w, op, true);
         w->coverage[REAL_TXNS_ELSE] += result->otherwise;
-        write_down(op, LINEAR_OK, steps, result);
+        record_op(op, LINEAR_OK, steps, result);
     } else if (op->op.outcome == OUTCOME_UNKNOWN) {
         w->coverage[REAL_UNKNOWN]++;
-        write_down(op, LINEAR_UNKNOWN, steps, NULL);
+        record_op(op, LINEAR_UNKNOWN, steps, NULL);
     } else if (result != NULL && result->err == ERR_CONDITION_FAILED) {
         w->client[op->client].revision[op->key[result->failed_op]] = result->failed_revision;
         real_acked(w, result->index, result->revision);
         count_write(w, op, false);
-        write_down(op, LINEAR_CONDITION, steps, result);
+        record_op(op, LINEAR_CONDITION, steps, result);
     } else {
         w->coverage[REAL_NOT_APPLIED]++;
         w->coverage[REAL_COUNTS_FAILED] += op->op.err == ERR_OUT_OF_RANGE;
-        write_down(op, LINEAR_FAILED, steps, NULL);
+        record_op(op, LINEAR_FAILED, steps, NULL);
         if (op->op.err != ERR_SHUTTING_DOWN && sim_below(&w->random, 2) == 0) {
             again(w, op);
             return;
@@ -201,7 +202,7 @@ static bool read_value(struct real_op *op)
     }
     uint64_t revision = statemachine_revision(sm);
     statemachine_read_end(sm);
-    if (err != OK && err != ERR_KEY_NOT_FOUND) { /* as whoever reads must do; does not come back */
+    if (err != OK && err != ERR_KEY_NOT_FOUND) { /* as any reader must; does not return */
         struct node *node = w->node[op->node].node;
         next_soon(w, op->client);
         op_free(op);
@@ -214,7 +215,7 @@ static bool read_value(struct real_op *op)
     w->client[op->client].revision[op->key[0]] = err == OK ? step.revision : 0;
     if (revision > w->acked_revision)
         w->acked_revision = revision;
-    write_down(op, LINEAR_OK, &step, NULL);
+    record_op(op, LINEAR_OK, &step, NULL);
     return true;
 }
 
@@ -467,7 +468,7 @@ void real_clients_start(struct real_world *w)
         next_soon(w, client);
 }
 
-/* One more write by the last client's successor; *done tells when it has been applied. */
+/* One more write by the last client's successor; *done is set when it has been applied. */
 struct last_write {
     struct op op;
     bool *done;

@@ -1,6 +1,6 @@
-/* real_members.c - members come and go in a run: of its nodes only the first few begin the cluster, the
- * others are told what it began with, as by the answer to their wish to join, and wait to be added. */
-#include "tests/sim/real.h"
+/* real_membership.c - membership changes: the first few nodes bootstrap the cluster; the others start
+ * with its first configuration, as after --join, and wait to be added. */
+#include "tests/sim/real/real.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@ void real_members_options(struct real_world *w)
 {
     struct real_options *o = &w->options;
     o->first = o->n;
-    if (o->lease_hunt || sim_below(&w->random, 3) != 0)
+    if (o->lease_stress || sim_below(&w->random, 3) != 0)
         return;
     o->n = sim_between(&w->random, 4, SIM_NODES_MAX);
     o->first = sim_between(&w->random, 1, 4);
@@ -23,28 +23,28 @@ static const struct configuration *leaders(const struct real_world *w)
     return leader >= 0 ? configs_current(w->node[leader].node) : NULL;
 }
 
-/* ---- a change, asked of anybody */
+/* ---- a change, sent to any node */
 
-struct wish {
+struct change_request {
     struct op op;
     struct member_change change;
     struct real_world *world;
 };
 
-static void wish_done(struct op *op)
+static void change_done(struct op *op)
 {
-    struct wish *wish = op->user;
-    uint64_t *coverage = wish->world->coverage;
+    struct change_request *change_request = op->user;
+    uint64_t *coverage = change_request->world->coverage;
     if (op->err == OK)
-        coverage[wish->change.type == MEMBER_LEAD ? (uint32_t)REAL_LEADS
-                                               : REAL_ADDS + (uint32_t)wish->change.type - MEMBER_ADD]++;
+        coverage[change_request->change.type == MEMBER_LEAD ? (uint32_t)REAL_LEADS
+                                               : REAL_ADDS + (uint32_t)change_request->change.type - MEMBER_ADD]++;
     coverage[REAL_CHANGES_UNDER_WAY] += op->err == ERR_CHANGE_UNDER_WAY;
     coverage[REAL_CHANGES_AT_RISK] += op->err == ERR_QUORUM_AT_RISK;
     op_clear(op);
-    free(wish);
+    free(change_request);
 }
 
-/* A node that is a member, or is none, if one is found soon; members of now as the leader has them. */
+/* Tries to draw a member, or a non-member, of the leader's configuration. */
 static uint32_t draw_node(struct real_world *w, const struct configuration *now, bool member)
 {
     uint32_t i = 0;
@@ -56,7 +56,7 @@ static uint32_t draw_node(struct real_world *w, const struct configuration *now,
     return i;
 }
 
-/* Mostly what makes sense: who is a member is not added, who is none is not removed. */
+/* Mostly valid changes: members are not added, non-members are not removed. */
 static void draw_change(struct real_world *w, struct member_change *change)
 {
     static const enum member_change_type types[] = { MEMBER_ADD, MEMBER_ADD, MEMBER_ADD, MEMBER_REMOVE,
@@ -67,10 +67,10 @@ static void draw_change(struct real_world *w, struct member_change *change)
     change->type = types[sim_below(r, sizeof types / sizeof types[0])];
     uint32_t i = draw_node(w, now, change->type != MEMBER_ADD), k = draw_node(w, now, false);
     change->id = w->peers[i].id;
-    uint32_t newcomer = change->type == MEMBER_REPLACE ? k : i;
+    uint32_t joiner = change->type == MEMBER_REPLACE ? k : i;
     change->new_id = change->type == MEMBER_REPLACE ? w->peers[k].id : 0;
     change->stay_learner = change->type == MEMBER_ADD && sim_below(r, 6) == 0;
-    snprintf(change->raft_addr, sizeof change->raft_addr, "%s", w->peers[newcomer].raft_addr);
+    snprintf(change->raft_addr, sizeof change->raft_addr, "%s", w->peers[joiner].raft_addr);
 }
 
 void real_members_begin(struct real_world *w)
@@ -79,20 +79,20 @@ void real_members_begin(struct real_world *w)
         sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 2 * w->options.churn), REAL_CHANGE, 0, 0, 0);
 }
 
-static struct wish *wish_new(struct real_world *w)
+static struct change_request *change_new(struct real_world *w)
 {
-    struct wish *wish = memory_new(sizeof *wish);
-    wish->world = w;
-    return wish;
+    struct change_request *change_request = memory_new(sizeof *change_request);
+    change_request->world = w;
+    return change_request;
 }
 
-static void ask(struct real_world *w, uint32_t at, struct wish *wish, uint32_t patience_ms)
+static void ask(struct real_world *w, uint32_t at, struct change_request *change_request, uint32_t timeout_ms)
 {
-    wish->op = (struct op){ .type = OP_CHANGE, .change.request = &wish->change, .done = wish_done, .user = wish,
-                            .deadline_ms = real_local_ms(&w->node[at]) + patience_ms };
+    change_request->op = (struct op){ .type = OP_CHANGE, .change.request = &change_request->change, .done = change_done, .user = change_request,
+                            .deadline_ms = real_local_ms(&w->node[at]) + timeout_ms };
     TRACE("%10" PRIu64 "  n%u is asked for change %d of %016" PRIx64 " by %016" PRIx64, w->now_us, at + 1,
-          (int)wish->change.type, wish->change.id, wish->change.new_id);
-    node_submit(w->node[at].node, &wish->op);
+          (int)change_request->change.type, change_request->change.id, change_request->change.new_id);
+    node_submit(w->node[at].node, &change_request->op);
     real_turn(w, at);
 }
 
@@ -104,21 +104,21 @@ void real_members_change(struct real_world *w)
     real_members_begin(w);
     if (!real_is_up(w, at) || w->node[at].paused)
         return;
-    struct wish *wish = wish_new(w);
-    draw_change(w, &wish->change);
-    ask(w, at, wish, sim_between(&w->random, 50, 3000));
+    struct change_request *change_request = change_new(w);
+    draw_change(w, &change_request->change);
+    ask(w, at, change_request, sim_between(&w->random, 50, 3000));
 }
 
 void real_members_hand_over(struct real_world *w, uint32_t at, uint32_t to)
 {
     if (!real_is_up(w, at) || w->node[at].paused || at == to)
         return;
-    struct wish *wish = wish_new(w);
-    wish->change = (struct member_change){ .type = MEMBER_LEAD, .id = w->peers[to].id };
-    ask(w, at, wish, 100);
+    struct change_request *change_request = change_new(w);
+    change_request->change = (struct member_change){ .type = MEMBER_LEAD, .id = w->peers[to].id };
+    ask(w, at, change_request, 100);
 }
 
-/* ---- who counts */
+/* ---- majorities */
 
 bool real_is_member(const struct real_world *w, uint32_t i)
 {
@@ -128,7 +128,7 @@ bool real_is_member(const struct real_world *w, uint32_t i)
     return now != NULL && configuration_slot(now, w->peers[i].id) >= 0;
 }
 
-/* A change under way comes to its end when all is well. */
+/* A change under way comes to its end after healing. */
 bool real_members_settled(const struct real_world *w)
 {
     const struct configuration *now = leaders(w);
@@ -143,7 +143,7 @@ static bool majority(const struct real_world *w, const struct raft_members *memb
         if (!(old ? members->at[k].old_voter : members->at[k].voter))
             continue;
         voters++;
-        copies += has[real_place(w, members->at[k].id)];
+        copies += has[real_slot(w, members->at[k].id)];
     }
     return copies > voters / 2 || (old && voters == 0);
 }

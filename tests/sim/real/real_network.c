@@ -1,5 +1,5 @@
-/* real_net.c - the network between the nodes: bodies of frames, as HTTP would carry them. */
-#include "tests/sim/real.h"
+/* real_network.c - the network between the nodes: bodies of frames, as HTTP would carry them. */
+#include "tests/sim/real/real.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -8,15 +8,15 @@ static void net_send(struct network *network, raft_id to, enum lane lane, bool a
 {
     struct real_node *m = (struct real_node *)network;
     struct real_world *w = real_world();
-    struct real_outgoing *out = &m->out[real_place(w, to)][lane];
+    struct real_outgoing *out = &m->out[real_slot(w, to)][lane];
     (void)answer;
-    if (w->now_us >= m->storm_us + 100000) {
-        m->storm_us = w->now_us;
-        m->storm_frames = 0;
+    if (w->now_us >= m->flood_us + 100000) {
+        m->flood_us = w->now_us;
+        m->flood_frames = 0;
     }
-    MUST(++m->storm_frames < REAL_STORM_FRAMES, "I13: n%u sends a storm of frames, %u in a tenth of a second",
-         m->self + 1, m->storm_frames);
-    real_check_frame(w, m->self, real_place(w, to), frame);
+    MUST(++m->flood_frames < REAL_FLOOD_FRAMES, "I13: n%u sends a flood of frames, %u in a tenth of a second",
+         m->self + 1, m->flood_frames);
+    real_check_frame(w, m->self, real_slot(w, to), frame);
     if (out->n == REAL_FRAMES_MAX)
         blob_unref(frame);
     else
@@ -43,7 +43,7 @@ static void net_flush(struct network *network)
 static void net_linger(struct network *network, raft_id to, uint32_t ms)
 {
     struct real_node *m = (struct real_node *)network;
-    struct real_outgoing *out = &m->out[real_place(real_world(), to)][LANE_BULK];
+    struct real_outgoing *out = &m->out[real_slot(real_world(), to)][LANE_BULK];
     out->linger_ms = ms;
     if (ms == 0 && out->until_us != 0) {
         out->until_us = real_world()->now_us; /* leaves with this turn */
@@ -73,16 +73,16 @@ void real_forget_outgoing(struct real_node *m)
 static uint32_t packet_new(struct real_world *w, uint32_t from, uint32_t to, enum lane lane,
                            struct blob *body)
 {
-    uint32_t place = w->free_packet;
-    if (place != UINT32_MAX) {
-        w->free_packet = w->packets[place].next_free;
+    uint32_t slot = w->free_packet;
+    if (slot != UINT32_MAX) {
+        w->free_packet = w->packets[slot].next_free;
     } else {
-        place = w->n_packets++;
+        slot = w->n_packets++;
         w->packets = memory_grow(w->packets, w->n_packets, sizeof *w->packets);
     }
-    w->packets[place] = (struct real_packet){ .body = blob_ref(body), .from = from, .to = to,
+    w->packets[slot] = (struct real_packet){ .body = blob_ref(body), .from = from, .to = to,
                                               .lane = lane, .boot_id = w->node[from].boot_id };
-    return place;
+    return slot;
 }
 
 void real_drop_packet(struct real_world *w, uint32_t packet)
@@ -137,8 +137,8 @@ static void post(struct real_world *w, uint32_t from, uint32_t to, enum lane lan
         at += sim_below(r, o->late_us);
         w->coverage[REAL_LATE]++;
     }
-    if (at < w->clogged_until[from][to])
-        at = w->clogged_until[from][to];
+    if (at < w->delayed_until[from][to])
+        at = w->delayed_until[from][to];
     uint32_t packet = packet_new(w, from, to, lane, body);
     sim_heap_add(&w->heap, at, REAL_DELIVER, packet, 0, 0);
     if (!w->healed && sim_chance(r, o->duplicate)) {
@@ -204,11 +204,11 @@ static void lose(struct real_world *w, uint32_t number)
     blob_ref(packet.body);
     real_drop_packet(w, number);
     w->coverage[REAL_LOST]++;
-    bool told = w->healed || sim_chance(&w->random, w->options.unreachable);
+    bool reported = w->healed || sim_chance(&w->random, w->options.unreachable);
     /* a connection that was refused: what should have gone over it certainly did not */
     bool unsent = !packet.doubled && packet.boot_id == sender->boot_id && sim_below(&w->random, 2) == 0;
-    w->coverage[REAL_UNSENT] += told && unsent;
-    if (told)
+    w->coverage[REAL_UNSENT] += reported && unsent;
+    if (reported)
         real_unreachable(w, packet.from, w->peers[packet.to].id, packet.lane, unsent ? packet.body : NULL);
     blob_unref(packet.body);
 }

@@ -1,6 +1,6 @@
-/* real_snapshot.c - tier 2: logs that begin later, snapshots that are hurt on their way, and what
- * must hold of both. */
-#include "tests/sim/real.h"
+/* real_snapshot.c - tier 2: log compaction, snapshots that are damaged in transit, and their
+ * invariants. */
+#include "tests/sim/real/real.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -19,16 +19,16 @@ void real_snapshot_options(struct real_world *w)
     if (sim_below(&dice, 3) == 0)
         return; /* nothing is dropped */
     o->log_keep = sim_below(&dice, 2) == 0 ? 1 : sim_between(&dice, 1, 60);
-    if (sim_below(&dice, 3) == 0) { /* a storm (B56) */
+    if (sim_below(&dice, 3) == 0) { /* very frequent snapshots (B56) */
         o->log_keep = 1;
         o->flush_ms = sim_between(&dice, 2, 20);
-        w->coverage[REAL_STORMS]++;
+        w->coverage[REAL_FREQUENT_SNAPSHOTS]++;
     }
 }
 
 /* ---- faults */
 
-static int anybody_who_fetches(const struct real_world *w)
+static int any_fetcher(const struct real_world *w)
 {
     for (uint32_t i = 0; i < w->options.n; i++)
         if (real_is_up(w, i) && fetch_sender(w->node[i].node) != 0)
@@ -36,7 +36,7 @@ static int anybody_who_fetches(const struct real_world *w)
     return -1;
 }
 
-static void hurt(struct real_world *w, uint32_t i, uint32_t sender)
+static void damage_snapshot(struct real_world *w, uint32_t i, uint32_t sender)
 {
     struct memory_disk *disk = w->node[i].disk;
     size_t bit = sim_below(&w->random, 1u << 16);
@@ -55,13 +55,13 @@ static void hurt(struct real_world *w, uint32_t i, uint32_t sender)
         memory_disk_fill(disk, true);
         w->coverage[REAL_SNAPSHOT_DISK_FULL]++;
     }
-    w->coverage[REAL_SNAPSHOTS_HURT] += done;
+    w->coverage[REAL_SNAPSHOTS_DAMAGED] += done;
 }
 
-/* Of who fetches or who sends; where a crash hits is as interesting as that it does. */
+/* Crashes the receiver or the sender; the moment of the crash matters. */
 void real_snapshot_fault(struct real_world *w, void (*crash)(struct real_world *, uint32_t))
 {
-    int fetcher = anybody_who_fetches(w);
+    int fetcher = any_fetcher(w);
     for (uint32_t i = 0; i < w->options.n; i++)
         if (w->node[i].disk->full && sim_below(&w->random, 3) == 0)
             memory_disk_fill(w->node[i].disk, false);
@@ -69,7 +69,7 @@ void real_snapshot_fault(struct real_world *w, void (*crash)(struct real_world *
         return;
     uint32_t i = (uint32_t)fetcher;
     raft_id from = fetch_sender(w->node[i].node);
-    uint32_t sender = from != 0 ? real_place(w, from) : i;
+    uint32_t sender = from != 0 ? real_slot(w, from) : i;
     switch (sim_below(&w->random, 3)) {
     case 0:
         w->coverage[REAL_CRASHES_OF_FETCHER]++;
@@ -82,7 +82,7 @@ void real_snapshot_fault(struct real_world *w, void (*crash)(struct real_world *
         crash(w, sender);
         break;
     default:
-        hurt(w, i, sender);
+        damage_snapshot(w, i, sender);
     }
 }
 
@@ -129,7 +129,7 @@ void real_snapshot_start(struct real_world *w, uint32_t i)
     w->coverage[REAL_INSTALLS_PENDING] += pending_install(w->node[i].disk) != 0;
 }
 
-/* At the end of a life. */
+/* When a node stops. */
 void real_snapshot_count(struct real_world *w, const struct node_stats *stats)
 {
     w->coverage[REAL_COMPACTIONS] += stats->compactions;

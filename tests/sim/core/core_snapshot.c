@@ -1,12 +1,12 @@
-/* core_snapshot.c - tier 1's drivers of compaction and snapshots: each node drops the head of its
- * log when it likes, and who is told to fetches a snapshot from its leader, which takes its time, is
- * lost, arrives late or twice, or finds one of the two in another life. */
-#include "tests/sim/core.h"
+/* core_snapshot.c - tier 1's drivers of compaction and snapshots: each node compacts its log at
+ * random times.  A snapshot fetch may be slow, lost, late or duplicated, and either side may
+ * restart meanwhile. */
+#include "tests/sim/core/core.h"
 
 #include <inttypes.h>
 
-/* The entry at base carries the hash of all that the snapshot stands for; before it only the ghosts
- * know the log. */
+/* The entry at base carries the hash of all that the snapshot stands for; before it only the oracle
+ * knows the log. */
 uint64_t core_chain_at(const struct core_world *w, const struct core_log *log, raft_index index)
 {
     return index < log->base ? w->committed_at[index].chain : log->at[index].chain;
@@ -55,7 +55,7 @@ static void compact(struct core_world *w, uint32_t node)
     if (sim_below(&w->random, 3) == 0)
         known -= sim_below(&w->random, (uint32_t)(known - n->state) + 1);
     raft_index last = known > w->options.keep ? known - w->options.keep : 0;
-    if (w->healed || !w->options.careless)
+    if (w->healed || !w->options.compacts_during_fetch)
         last = keep_for_fetchers(w, node, last);
     if (last <= n->log.base)
         return;
@@ -93,7 +93,7 @@ void core_compact(struct core_world *w)
 
 static void lost(struct core_world *w, struct core_node *to, const char *why)
 {
-    TRACE("%10" PRIu64 "  n%u gets no snapshot: %s", w->now_us, core_place(to->id) + 1, why);
+    TRACE("%10" PRIu64 "  n%u gets no snapshot: %s", w->now_us, core_slot(to->id) + 1, why);
     to->fetching = false;
     w->coverage[CORE_SNAPSHOTS_LOST]++;
 }
@@ -108,7 +108,7 @@ void core_fetch(struct core_world *w, uint32_t node)
     n->fetch_until = w->now_us + 10000 + 2 * w->options.fetch_us;
     w->coverage[CORE_FETCHES]++;
     uint32_t us = sim_between(&w->random, 50, w->healed ? 4000 : w->options.delay_us);
-    sim_heap_add(&w->heap, w->now_us + us, CORE_OPEN, node, n->boot_id, core_place(n->update.leader));
+    sim_heap_add(&w->heap, w->now_us + us, CORE_OPEN, node, n->boot_id, core_slot(n->update.leader));
 }
 
 static uint32_t transfer_new(struct core_world *w)
@@ -119,7 +119,7 @@ static uint32_t transfer_new(struct core_world *w)
     return i;
 }
 
-/* Any state from the log's beginning on will do; who was asked may lead no more. */
+/* Any state from the log's beginning on will do; the sender may no longer lead. */
 void core_open(struct core_world *w, uint32_t to, uint32_t boot_id, uint32_t from)
 {
     struct core_node *n = w->node[to], *source = w->node[from];
@@ -136,8 +136,8 @@ void core_open(struct core_world *w, uint32_t to, uint32_t boot_id, uint32_t fro
     struct core_transfer *t = &w->transfers[i];
     raft_index index = sim_below(r, 2) == 0 ? most : least + sim_below(r, (uint32_t)(most - least) + 1);
     index = index == 0 ? most : index;
-    *t = (struct core_transfer){ .used = true, .from = from, .to = to, .from_life = source->boot_id,
-                                 .to_life = boot_id, .index = index, .entry = source->log.at[index] };
+    *t = (struct core_transfer){ .used = true, .from = from, .to = to, .from_boot_id = source->boot_id,
+                                 .to_boot_id = boot_id, .index = index, .entry = source->log.at[index] };
     uint64_t at = w->now_us + sim_between(r, 50, w->healed ? 20000 : w->options.fetch_us + 50);
     t->fails = !w->healed && sim_chance(r, w->options.fetch_loss);
     t->again = !w->healed && sim_chance(r, w->options.duplicate);
@@ -154,10 +154,10 @@ static void install(struct core_world *w, const struct core_transfer *t)
     event.installed.last = t->index;
     event.installed.last_term = t->entry.term;
     event.installed.members = core_config_in(w, &t->entry);
-    bool news = t->index > n->update.commit;
+    bool is_newer = t->index > n->update.commit;
     bool leads = n->update.role == RAFT_LEADER, term_came = t->entry.term <= n->update.term;
     enum raft_status status = core_world_step(w, t->to, &event, &t->entry);
-    MUST((status == RAFT_OK) == (news && !leads && term_came),
+    MUST((status == RAFT_OK) == (is_newer && !leads && term_came),
          "B51: %" PRIu64 " %s a snapshot of %" PRIu64, n->id, status == RAFT_OK ? "takes" : "refuses",
          t->index);
     w->coverage[status == RAFT_OK ? CORE_INSTALLED : CORE_SNAPSHOTS_REFUSED]++;
@@ -167,14 +167,14 @@ void core_fetched(struct core_world *w, uint32_t i)
 {
     struct core_transfer *t = &w->transfers[i];
     struct core_node *n = w->node[t->to], *source = w->node[t->from];
-    bool same_receiver = n->up && n->boot_id == t->to_life;
+    bool same_receiver = n->up && n->boot_id == t->to_boot_id;
     if (n->up && n->paused) {
         sim_heap_add(&w->heap, w->now_us + 5000, CORE_FETCHED, i, 0, 0);
         return;
     }
     struct core_transfer done = *t;
     t->used = false;
-    if (t->again) { /* it comes once more, much later, perhaps to another life */
+    if (t->again) { /* it comes once more, much later, perhaps after a restart */
         t->used = t->late = true;
         t->again = false;
         w->coverage[CORE_SNAPSHOTS_LATE]++;
@@ -182,10 +182,10 @@ void core_fetched(struct core_world *w, uint32_t i)
     }
     if (!done.late) {
         w->coverage[CORE_RECEIVER_CRASHED] += !same_receiver;
-        w->coverage[CORE_SENDER_CRASHED] += same_receiver && source->boot_id != done.from_life;
+        w->coverage[CORE_SENDER_CRASHED] += same_receiver && source->boot_id != done.from_boot_id;
         if (!same_receiver)
             return;
-        if (done.fails || source->boot_id != done.from_life) {
+        if (done.fails || source->boot_id != done.from_boot_id) {
             lost(w, n, done.fails ? "it is damaged" : "its sender died");
             return;
         }

@@ -3,7 +3,7 @@
  *
  * Some count: every answer to the nth increment must be n (I21).  The others take turns at a lock,
  * a key with a lease: the times that were promised to its holders must not overlap (I22). */
-#include "tests/sim/real.h"
+#include "tests/sim/real/real.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

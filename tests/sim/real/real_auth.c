@@ -1,9 +1,9 @@
-/* real_auth.c - roles and tokens come and go while identities read, list and write; a model that follows the
- * committed entries says what each of them must be told.
+/* real_auth.c - roles and tokens come and go while identities read, list and write; a model that
+ * follows the committed entries predicts each result.
  *
- * It has keys of its own, of which clients know nothing.  The model is simpler than the state machine: an identity
- * may do something with a key, or with all of these keys, or not. */
-#include "tests/sim/real.h"
+ * It has keys of its own, of which clients know nothing.  The model is simpler than the state
+ * machine: an identity may do something with a key, or with all of these keys, or not. */
+#include "tests/sim/real/real.h"
 
 #include <inttypes.h>
 #include <stddef.h>
@@ -69,7 +69,7 @@ static void set_role(const struct command *command)
 {
     static struct auth_role role;
     bool valid = role_decode(command->subject, &role);
-    MUST(valid, "a role that was committed is none");
+    MUST(valid, "a role that was committed is invalid");
     uint32_t i = number_of(role.name);
     model.role[i].exists = model.any = true;
     model.role[i].read = model.role[i].write = 0;
@@ -96,7 +96,7 @@ static enum err set_token(const struct command *command)
 {
     struct auth_token token;
     bool valid = token_decode(command->subject, &token);
-    MUST(valid, "a token that was committed is none");
+    MUST(valid, "a token that was committed is invalid");
     uint32_t i = number_of(token.name);
     uint8_t roles = 0;
     for (uint32_t k = 0; k < token.n_roles; k++) {
@@ -122,7 +122,7 @@ static enum err delete_token(const struct command *command)
     return err;
 }
 
-static enum err judge(const struct command *command)
+static enum err authorize(const struct command *command)
 {
     uint32_t i = (uint32_t)(command->as % TOKENS);
     struct rights rights = rights_of(i);
@@ -150,7 +150,7 @@ static enum err follow(const struct command *command)
     case COMMAND_DELETE_TOKEN:
         return delete_token(command);
     default:
-        return command->as != 0 ? judge(command) : OK;
+        return command->as != 0 ? authorize(command) : OK;
     }
 }
 
@@ -190,7 +190,7 @@ static void check_write(struct real_world *w, const struct ask *ask)
          err_name(result->err), ask->node + 1, err_name(wanted));
     if (ask->op.credential.kind != CREDENTIAL_TOKEN)
         return;
-    w->coverage[REAL_JUDGED_WRITES] += wanted == OK;
+    w->coverage[REAL_TOKEN_WRITES] += wanted == OK;
     w->coverage[REAL_FORBIDDEN_WRITES] += wanted == ERR_FORBIDDEN;
     w->coverage[REAL_REVOKED_WRITES] += wanted == ERR_UNAUTHENTICATED;
 }
@@ -209,7 +209,7 @@ static void check_read(struct real_world *w, const struct ask *ask)
         wanted = ERR_FORBIDDEN;
     MUST(err == wanted, "I18: a read at entry %" PRIu64 " answers %s at n%u, by the roles it is %s", applied,
          err_name(err), ask->node + 1, err_name(wanted));
-    w->coverage[err == OK ? REAL_JUDGED_READS : REAL_REFUSED_READS]++;
+    w->coverage[err == OK ? REAL_TOKEN_READS : REAL_REFUSED_READS]++;
 }
 
 static void done(struct op *op)
@@ -292,7 +292,7 @@ static struct blob *draw_administration(struct real_world *w, uint32_t node)
 
 /* ---- what identities do */
 
-static struct credential draw_who(struct sim_random *r)
+static struct credential draw_credential(struct sim_random *r)
 {
     uint32_t i = sim_below(r, TOKENS);
     struct credential credential = { .kind = CREDENTIAL_TOKEN, .id = model.token[i].id };
@@ -383,7 +383,7 @@ void real_auth_next(struct real_world *w)
         ask->op.write.command = draw_administration(w, node);
     } else {
         ask = what < 6 ? ask_new(w, node, OP_WRITE) : draw_read(w, node);
-        ask->op.credential = draw_who(&w->random);
+        ask->op.credential = draw_credential(&w->random);
         if (ask->op.type == OP_WRITE)
             ask->op.write.command = draw_write(&w->random);
     }

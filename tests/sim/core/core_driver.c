@@ -1,5 +1,5 @@
-/* core_world.c - the driver of tier 1: steps a core and does what its update asks for. */
-#include "tests/sim/core.h"
+/* core_driver.c - the driver of tier 1: steps a core and does what its update asks for. */
+#include "tests/sim/core/core.h"
 
 #include <holdfast/blob.h>
 
@@ -125,9 +125,9 @@ static void save(struct core_world *w, struct core_node *n, const struct core_en
         log_put(w, &n->log, write->first, new, write->n);
         memcpy(write->entries, &n->log.at[write->first], write->n * sizeof *write->entries);
     }
-    TRACE("            n%u saves ticket=%" PRIu64 "%s first=%" PRIu64 " n=%u", core_place(n->id) + 1,
+    TRACE("            n%u saves ticket=%" PRIu64 "%s first=%" PRIu64 " n=%u", core_slot(n->id) + 1,
           u->ticket, u->what & RAFT_SAVE_VOTE ? " vote" : "", write->n > 0 ? write->first : 0, write->n);
-    core_disk_start(w, core_place(n->id));
+    core_disk_start(w, core_slot(n->id));
 }
 
 /* Together with the log the state changes: where the log begins after a snapshot, that is the state,
@@ -173,7 +173,7 @@ static void stored(struct core_world *w, struct core_node *n)
  * asks in the same term. */
 static void repeat_old_grant(struct core_world *w, const struct raft_msg *msg)
 {
-    uint32_t from = core_place(msg->from), to = core_place(msg->to);
+    uint32_t from = core_slot(msg->from), to = core_slot(msg->to);
     if (msg->type == RAFT_VOTE_REPLY && msg->vote_reply.granted && !msg->vote_reply.pre &&
         to != w->wiped)
         w->last_grant[to][from] = *msg;
@@ -206,7 +206,7 @@ static void release_held(struct core_world *w, struct core_node *n)
         uint32_t packet = n->held[i];
         n->n_held--;
         memmove(&n->held[i], &n->held[i + 1], (n->n_held - i) * sizeof n->held[0]);
-        release(w, n, packet); /* a word to itself steps the node again */
+        release(w, n, packet); /* a message to itself steps the node again */
     }
 }
 
@@ -256,7 +256,7 @@ void core_deliver(struct core_world *w, uint32_t number)
 {
     struct core_packet packet = w->packets[number];
     core_drop(w, number);
-    uint32_t to = core_place(packet.msg.to);
+    uint32_t to = core_slot(packet.msg.to);
     if (!w->node[to]->up)
         return;
     struct raft_entry heads[CORE_BATCH_MAX];
@@ -287,7 +287,7 @@ static void trace_step(struct core_world *w, const struct core_node *n, const st
     static const char *const verdicts[] = { "ok", "not-leader", "busy", "invalid" };
     TRACE("%10" PRIu64 "  n%u %s from=%" PRIu64 " term=%" PRIu64 " | %s: %s term=%" PRIu64
           " vote=%" PRIu64 " leader=%" PRIu64 " last=%" PRIu64 " commit=%" PRIu64 " msgs=%u",
-          w->now_us, core_place(n->id) + 1, event_name(event), msg != NULL ? msg->from : 0,
+          w->now_us, core_slot(n->id) + 1, event_name(event), msg != NULL ? msg->from : 0,
           msg != NULL ? msg->term : 0, verdicts[status], raft_role_name(n->update.role),
           n->update.term, n->update.vote, n->update.leader, raft_last_index(n->raft),
           n->update.commit, n->update.n_msgs);
@@ -405,7 +405,7 @@ void core_disk_done(struct core_world *w, uint32_t node)
     core_disk_start(w, node);
 }
 
-/* ---- life and death */
+/* ---- start and crash */
 
 void core_crash(struct core_world *w, uint32_t node, uint32_t kept)
 {
@@ -456,7 +456,7 @@ void core_restart(struct core_world *w, uint32_t node, raft_index applied)
     TRACE("%10" PRIu64 "  n%u starts term=%" PRIu64 " vote=%" PRIu64 " base=%" PRIu64 " last=%" PRIu64
           " applied=%" PRIu64, w->now_us, node + 1, boot.term, boot.vote, base, boot.last_index,
           boot.commit);
-    n->config.seed = sim_draw(&w->random); /* a new life draws other timeouts */
+    n->config.seed = sim_draw(&w->random); /* each boot draws other timeouts */
     raft_init(n->raft, &n->config, &boot, core_now(w, node));
     n->issued = n->durable = 0;
     n->installed = 0;
@@ -534,7 +534,7 @@ void core_world_begin(struct core_world *w, uint64_t seed, uint64_t *coverage)
     w->healed_us = w->old_order = 0;
     sim_heap_clear(&w->heap);
     memset(w->cut, 0, sizeof w->cut);
-    memset(w->clogged_until, 0, sizeof w->clogged_until);
+    memset(w->delayed_until, 0, sizeof w->delayed_until);
     for (uint32_t i = 0; i < CORE_PACKETS_MAX; i++)
         w->packets[i].next_free = i + 1;
     w->free_packet = 0;

@@ -1,6 +1,6 @@
-/* core_check.c - the invariants of tier 1.  After every step only what can have changed is looked
- * at; each entry carries a hash of itself and all before it, so one comparison covers a log. */
-#include "tests/sim/core.h"
+/* core_invariants.c - the invariants of tier 1.  After every step only what can have changed is checked;
+ * each entry carries a hash of itself and all before it, so one comparison covers a log. */
+#include "tests/sim/core/core.h"
 
 #include <inttypes.h>
 
@@ -45,7 +45,7 @@ void core_check_truncation(struct core_world *w, const struct core_node *n, raft
          "B19: %" PRIu64 " erases the committed entry %" PRIu64, n->id, first);
 }
 
-/* §7: what stood behind the snapshot's last entry stays if the log has that entry, and only then. */
+/* §7: the entries after the snapshot's last one stay if the log has that entry, and only then. */
 void core_check_install(struct core_world *w, const struct core_node *n, const struct core_entry *snapshot)
 {
     const struct raft_update *u = &n->update;
@@ -95,7 +95,7 @@ static void check_leader(struct core_world *w, const struct core_node *n)
     core_check_election(w, n);
 }
 
-/* Who has it on disk: a set of bits. */
+/* The nodes that have it on disk: a set of bits. */
 static uint32_t durable_copies(const struct core_world *w, raft_index index)
 {
     uint32_t copies = w->wiped < w->n ? 1u << w->wiped : 0; /* it may have had it: one may be lost */
@@ -139,14 +139,14 @@ static void check_progress(const struct core_world *w, const struct core_node *n
         return;
     uint32_t members = raft_progress(n->raft, progress);
     for (uint32_t i = 0; i < members; i++) {
-        const struct core_node *other = w->node[core_place(progress[i].id)];
+        const struct core_node *other = w->node[core_slot(progress[i].id)];
         raft_index match = progress[i].match;
         MUST(progress[i].next > match, "B18: next of %" PRIu64 " is not above match", other->id);
         MUST(progress[i].snapshot ? match < n->log.base : progress[i].next > n->log.base,
              "B52: %" PRIu64 " needs entry %" PRIu64 " of a log that begins after %" PRIu64, other->id,
              progress[i].next, n->log.base);
         MUST(match <= n->log.last, "B18: match of %" PRIu64 " is beyond the log", other->id);
-        MUST(match == 0 || core_place(other->id) == w->wiped || other->disk_term != n->update.term ||
+        MUST(match == 0 || core_slot(other->id) == w->wiped || other->disk_term != n->update.term ||
                  (other->disk.last >= match &&
                   core_chain_at(w, &other->disk, match) == core_chain_at(w, &n->log, match)),
              "B15: %" PRIu64 " believes that %" PRIu64 " has entry %" PRIu64, n->id, other->id, match);
@@ -169,8 +169,8 @@ static void check_reads(struct core_world *w, const struct core_node *n)
 void core_check_step(struct core_world *w, struct core_node *n, raft_term term, raft_id vote,
                      raft_index commit)
 {
-    MUST(raft_last_index(n->raft) == n->log.last, "the trail's end");
-    MUST(raft_first_index(n->raft) == n->log.base + 1, "the trail's beginning");
+    MUST(raft_last_index(n->raft) == n->log.last, "the last index");
+    MUST(raft_first_index(n->raft) == n->log.base + 1, "the first index");
     MUST(raft_term_at(n->raft, n->log.base) == (n->log.base == 0 ? 0 : n->log.at[n->log.base].term),
          "the term of what went last");
     check_term(w, n, term, vote);
@@ -181,7 +181,7 @@ void core_check_step(struct core_world *w, struct core_node *n, raft_term term, 
     core_check_config(w, n);
 }
 
-/* I16 for what is on disk, over all lives. */
+/* I16 for what is on disk, across restarts. */
 void core_check_stored(struct core_world *w, const struct core_node *n, const struct core_write *write)
 {
     (void)w;
@@ -221,12 +221,12 @@ void core_check_release(struct core_world *w, const struct core_node *n, const s
              "I17: %" PRIu64 " acknowledges entry %" PRIu64 " before it is on disk", n->id, match);
 }
 
-/* At the end: every trail says what the log holds. */
+/* At the end: every term index matches its log. */
 void core_check_end(struct core_world *w)
 {
     for (uint32_t i = 0; i < w->n; i++) {
         const struct core_node *n = w->node[i];
         for (raft_index k = n->log.base + 1; n->up && k <= n->log.last; k++)
-            MUST(raft_term_at(n->raft, k) == n->log.at[k].term, "the trail of %u at %" PRIu64, i + 1, k);
+            MUST(raft_term_at(n->raft, k) == n->log.at[k].term, "the term of %u at %" PRIu64, i + 1, k);
     }
 }
