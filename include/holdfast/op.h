@@ -177,7 +177,7 @@ struct auth_list_op {
     struct auth_list *list; /* result */
 };
 
-/* An identity sees its own leases; administrators, and all clients of an open gate, see all. */
+/* An identity sees its own leases; administrators, and all clients if auth is off, see all. */
 struct lease_entry {
     struct lease_info info;
     uint32_t n_keys;
@@ -363,7 +363,7 @@ struct op {
  * against the local state; to check against the latest, submit a BARRIER with that `need` first.
  *
  * An OP_WRITE with a command from wire.h (command_encode_role, ...) changes roles and tokens, even
- * with an open gate. */
+ * if auth is off. */
 
 /* Frees all that the op owns, and zeroes the union.  The rest of the header stays. */
 void op_clear(struct op *op);

@@ -194,7 +194,7 @@ START_TEST(keys_are_judged_by_what_is_read_and_written)
         ck_assert_int_eq(put(cluster, node, token(WRITER), "app/b"), OK);
         ck_assert_int_eq(put(cluster, node, token(WRITER), "apple"), ERR_FORBIDDEN);
         ck_assert_int_eq(put(cluster, node, token(READER), "app/b"), ERR_FORBIDDEN);
-        ck_assert_int_eq(put(cluster, node, (struct credential){ 0 }, "apple"), OK); /* an open gate */
+        ck_assert_int_eq(put(cluster, node, (struct credential){ 0 }, "apple"), OK); /* auth is off */
         ck_assert_int_eq(list(cluster, node, token(READER), "app/"), OK);
         ck_assert_int_eq(list(cluster, node, token(READER), "app"), ERR_FORBIDDEN);
         ck_assert_int_eq(list(cluster, node, token(READER), ""), ERR_FORBIDDEN);

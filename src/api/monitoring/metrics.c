@@ -199,7 +199,7 @@ const struct metric metrics_table[] = {
       "Leadership transfers that this node started because it was degraded.", METRIC_COUNTER,
       UNIT_ONE, AT(node.degraded_handovers) },
     { "network", "round_trip_us", "peer_round_trip_seconds",
-      "Round trips of probes to other members.", METRIC_HISTOGRAM, UNIT_US,
+      "Round trips of status reports to other members.", METRIC_HISTOGRAM, UNIT_US,
       AT(node.round_trip_us) },
     { "connections", "rate_limited", "http_rate_limited_total",
       "Requests refused because of a configured rate.", METRIC_COUNTER, UNIT_ONE,
