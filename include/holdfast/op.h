@@ -61,6 +61,7 @@ struct write_op {
     struct slice trace;   /* empty, or FORWARD_TRACE_SIZE bytes for the leader */
     raft_term only_term;  /* dropped unless proposed in this term; 0: any */
     bool local_only;      /* do not forward; ERR_NO_LEADER on a follower */
+    bool is_cleanup;      /* for a request that has failed: accepted while the node is stopping */
 
     /* result */
     const struct command_result *result; /* the state machine's, also of a refusal; or NULL */

@@ -4,7 +4,13 @@
  * out regularly, to renew the lease and to check the deadline. */
 #include "lock_queue.h"
 
-enum { RENEWALS_PER_TTL = 3 };
+#include <sys/param.h>
+
+enum {
+    RENEWALS_PER_TTL = 3,
+    CLEANUP_MS = 60 * 1000,     /* no client waits for it, so it may wait for a new leader */
+    STOPPING_CLEANUP_MS = 1000, /* it delays the shutdown */
+};
 
 /* Follows every operation.  True: the wait has ended. */
 static bool is_interrupted(struct call *call)
@@ -46,7 +52,10 @@ static void on_watched(struct call *call)
     if (waiter->ttl_ms == 0) {
         continue_waiting(call);
     } else if (!is_interrupted(call)) {
-        call->parameters.timeout_ms = (uint32_t)waiter->ttl_ms;
+        /* The renewal may outlast an election, but not the lease or the request. */
+        uint64_t now_ms = call_now_ms(call);
+        uint64_t left_ms = waiter->deadline_ms > now_ms ? waiter->deadline_ms - now_ms : 0;
+        call->parameters.timeout_ms = (uint32_t)MIN(waiter->ttl_ms, left_ms + waiter->timeout_ms);
         call_keepalive(call, waiter->lease, continue_waiting);
     }
 }
@@ -104,6 +113,7 @@ static void on_listed(struct call *call)
     } else if (waiter->watch.lower.size == 0) {
         waiter->done(call, LOCK_FIRST);
     } else {
+        waiter->may_hold = false;
         waiter->watch.revision = call->op.read.seen_revision + 1;
         watch_predecessor(call);
     }
@@ -134,4 +144,18 @@ struct blob *lock_queue_encode_dequeue(const struct lock_waiter *waiter)
                               .condition = CONDITION_REVISION,
                               .revision = waiter->written };
     return command_new_batch(&op, 1);
+}
+
+void lock_queue_abandon(struct call *call, struct blob *command)
+{
+    if (call->worker->api->detached) {
+        blob_unref(command);
+        return;
+    }
+    struct call *cleanup = call_new(call->worker, NULL);
+    cleanup->op.credential = call->op.credential;
+    cleanup->parameters.timeout_ms = call->worker->stopping ? STOPPING_CLEANUP_MS : CLEANUP_MS;
+    call_prepare(cleanup, OP_WRITE)->write =
+        (struct write_op) { .command = command, .is_cleanup = true };
+    call_submit_op(cleanup, call_end);
 }

@@ -37,9 +37,11 @@ struct lock_waiter {
     uint64_t lease;
     uint64_t ttl_ms;      /* of the lease, to renew it while waiting; 0: the client renews it */
     uint64_t deadline_ms; /* 0: none */
+    uint32_t timeout_ms;  /* with `ttl_ms`: how long the request may take beyond that deadline */
     void (*done)(struct call *call, enum lock_wait_result result);
     uint64_t position; /* the create revision of `key`, which a retry keeps; 0: not enqueued */
     uint64_t written;  /* the revision at which this call wrote `key` */
+    bool may_hold;     /* an earlier call made `key`, and no key has been seen ahead of it */
 
     struct watch_cursor watch; /* the handler may use it while it is not waiting */
 
@@ -53,6 +55,9 @@ struct lock_waiter {
 void lock_queue_wait(struct call *call);
 /* A command that deletes the waiter's key, unless a retry has written it again. */
 struct blob *lock_queue_encode_dequeue(const struct lock_waiter *waiter);
+/* For a call that is about to fail: writes `command`, which removes the waiter's key, in the
+ * background, even if the node is stopping.  Takes the reference. */
+void lock_queue_abandon(struct call *call, struct blob *command);
 /* Reads the first page of the lock's keys, with an OP_LIST. */
 void lock_queue_list(struct call *call, bool keys_only, void (*finish)(struct call *));
 

@@ -281,7 +281,8 @@ static const char *default_hint(enum err err, enum outcome outcome)
         return "try again in a second, and reduce the load";
     case ERR_NO_LEADER:
         return "try again shortly; more than half of the members must be running and connected "
-               "(all of them when a cluster first starts)";
+               "(all of them when a cluster first starts); reads and backups with "
+               "consistency=stale need no leader";
     case ERR_TOO_STALE:
         return "increase max_stale, ask another node, or use consistency=linearizable";
     case ERR_NO_SPACE:

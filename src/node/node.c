@@ -343,7 +343,7 @@ void node_submit(struct node *node, struct op *op)
     enum access access = access_submit(node, op);
     if (access == ACCESS_GRANTED && op->type == OP_WATCH && catching_up &&
         op->read.consistency != CONSISTENCY_STALE)
-        access = ACCESS_LATER;
+        access = ACCESS_RECHECK; /* waits briefly, however distant the watch's deadline is */
     if (access == ACCESS_GRANTED)
         carry_out(node, op);
     else if (access == ACCESS_LATER)

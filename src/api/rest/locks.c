@@ -98,9 +98,14 @@ static void reply_locked(struct call *call)
     call_fail_with(call, &failure);
 }
 
-/* Like call_op_failed.  A request whose lease has ended has lost its place, or the lock. */
+/* Like call_op_failed.  A request whose lease has ended has lost its place, or the lock.  After any
+ * other failure, only a retry with an idempotency key could use the lease. */
 static bool request_failed(struct call *call)
 {
+    const struct lock_waiter *waiter = call->ctx;
+    bool can_retry = idempotency_is_given(&call->idempotency);
+    if (call->op.err != OK && call->op.err != ERR_NO_LEASE && !can_retry)
+        lock_queue_abandon(call, command_encode_end_lease(waiter->lease));
     if (call->op.err != ERR_NO_LEASE)
         return call_op_failed(call);
     read_holder(call, reply_locked);
@@ -173,7 +178,8 @@ static void dequeue_unless_retried(struct call *call)
 static void await_retry(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
-    waiter->watch = (struct watch_cursor) { .lower = waiter->key, .revision = waiter->written + 1 };
+    waiter->watch = (struct watch_cursor) { .lower = waiter->key };
+    waiter->watch.revision = call_node(call)->revision + 1;
     waiter->watch.upper = slice_of(waiter->key.data, waiter->key.size + 1);
     call->op.cancelled = false;
     call->parameters.timeout_ms = RECONNECT_MS;
@@ -318,6 +324,7 @@ void lock_take(struct call *call)
         lock->value = slice_of(call->ctx_data, value.size);
         lock->waiter.ttl_ms = parameters->ttl_ms != 0 ? parameters->ttl_ms : LOCK_TTL_MS;
         lock->waiter.deadline_ms = call_now_ms(call) + parameters->wait_ms;
+        lock->waiter.timeout_ms = parameters->timeout_ms;
         lock->waiter.done = on_waited;
         lock->is_last_attempt = parameters->wait_ms == 0;
         if (lock->is_last_attempt && !idempotency_is_given(&call->idempotency))

@@ -87,9 +87,14 @@ static bool only_deletes(const struct command *command)
            command->type == COMMAND_END_LEASE || command->type == COMMAND_COMPACT;
 }
 
+static bool is_too_late(const struct node *node, const struct op *op)
+{
+    return (node->stopping && !op->write.is_cleanup) || node->removed;
+}
+
 static enum err check(const struct node *node, const struct op *op)
 {
-    if (node->stopping || node->removed)
+    if (is_too_late(node, op))
         return ERR_SHUTTING_DOWN;
     if (node_is_doubted(node))
         return ERR_STATE_DIFFERS;
@@ -363,7 +368,7 @@ bool writes_are_proposed(const struct node *node)
  * back and forth. */
 static void retry(struct node *node, struct op *op)
 {
-    if (node->stopping || node->removed || op->write.local_only)
+    if (is_too_late(node, op) || op->write.local_only)
         done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
     else
         defer(node, op);

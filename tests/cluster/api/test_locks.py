@@ -7,9 +7,10 @@ import signal
 import subprocess
 import threading
 import time
+import unittest
 import urllib.parse
 
-from support.cluster import PATIENCE, PROGRAM, SharedCluster, main, wait_for
+from support.cluster import STABLE_LEADER, PATIENCE, PROGRAM, Cluster, SharedCluster, main, wait_for
 
 
 def take(node, name, value, ttl="30s", wait=None, timeout=60):
@@ -228,6 +229,78 @@ class Locks(SharedCluster):
         self.assertEqual(self.run_command("lease", "revoke", lease).stdout, "revoked, with 1 key\n")
         self.assertEqual(self.run_command("lease", "keepalive", lease).returncode, 1)
         self.assertEqual(self.run_command("lease", "keepalive", "x").returncode, 2)
+
+
+def etcd(node, path, **fields):
+    return node.request("POST", "/v3/" + path, json.dumps(fields)).json()
+
+
+class Failures(unittest.TestCase):
+    """A waiter that gets an error, or gives up, does not block the queue."""
+
+    def queue(self, node):
+        return node.request("GET", "/kv?count_only").json()["count"] - 1 # without "ready"
+
+    def begin(self, node, path, body, size, headers=None):
+        """Sends a request, and waits until it has written its key."""
+        revision = node.request("GET", "/kv?count_only").json()["revision"]
+        connection = node.connect(60)
+        self.addCleanup(connection.close)
+        connection.http.request("POST", path, json.dumps(body), headers or {})
+        wait_for("it is queued", lambda: node.request("GET", "/kv?count_only").json()["revision"] > revision)
+        self.assertEqual(self.queue(node), size)
+        return connection
+
+    def test_a_node_that_stops_removes_its_waiters(self):
+        for role, threads in ("leader", 0), ("follower", 2):
+            with self.subTest(role), Cluster(3, f"--http-threads={threads}", environment=STABLE_LEADER) as cluster:
+                leader = cluster.wait_ready()
+                node, other = (leader if role == "leader" else cluster.followers()[1]), cluster.followers()[0]
+                take(node, "job", "holder", ttl="1h")
+                first, second = (etcd(node, "lease/grant", TTL=3600)["ID"] for _ in range(2))
+                etcd(node, "lock/lock", name="am9i", lease=first)
+                waiters = [self.begin(node, "/locks/job?wait=10m&ttl=1h", {"value": ""}, 3),
+                           self.begin(node, "/v3/lock/lock", {"name": "am9i", "lease": second}, 4)]
+                self.assertEqual(node.stop(), 0)
+                self.assertEqual([waiter.http.getresponse().status for waiter in waiters], [503, 503])
+                cluster.wait_ready()
+                self.assertEqual(self.queue(other), 2)
+
+    def test_a_retried_etcd_lock_that_is_cancelled_leaves_the_queue(self):
+        with Cluster(1, environment=STABLE_LEADER) as cluster:
+            node = cluster.wait_ready()
+            first, second = (etcd(node, "lease/grant", TTL=3600)["ID"] for _ in range(2))
+            etcd(node, "lock/lock", name="am9i", lease=first)
+            self.begin(node, "/v3/lock/lock", {"name": "am9i", "lease": second}, 2)
+            node.kill()
+            node.start()
+            cluster.wait_ready()
+            retry = self.begin(node, "/v3/lock/lock", {"name": "am9i", "lease": second}, 2)
+            wait_for("it waits", lambda: node.request("GET", "/stats").json()["state"]["watches"] == 1)
+            retry.close()
+            wait_for("only the holder is left", lambda: self.queue(node) == 1)
+
+    def test_a_reconnecting_waiter_keeps_its_position_beyond_the_history(self):
+        with Cluster(1, "--history-size=0", "--flush-interval=100ms", environment=STABLE_LEADER) as cluster:
+            node, request = cluster.wait_ready(), ("/locks/job?wait=10m&ttl=1h", {"value": "a"})
+            take(node, "job", "holder", ttl="1h")
+            waiter = self.begin(node, *request, 2, {"Idempotency-Key": "a"})
+            queued = node.request("GET", "/locks/job").json()["waiters"]
+            wait_for("the history has moved on", lambda: node.put("ready", bytes(1 << 20)) and node.request(
+                "GET", f"/watch?from_revision={queued[0]['since_revision'] + 1}&wait=100ms&key=x").status == 410)
+            closed = time.monotonic()
+            waiter.close()
+            wait_for("it is removed, since it does not retry", lambda: self.queue(node) == 1)
+            self.assertGreater(time.monotonic() - closed, 0.99, "it had a second to retry")
+
+    def test_a_waiter_without_a_quorum_fails_by_its_timeout_and_not_by_its_ttl(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
+            node = cluster.wait_ready()
+            take(node, "job", "holder", ttl="1h")
+            waiter = self.begin(node, "/locks/job?wait=2s&timeout=2s&ttl=1h", {"value": ""}, 2)
+            for follower in cluster.followers():
+                follower.kill()
+            self.assertIn(waiter.http.getresponse().status, (409, 503, 504))
 
 
 if __name__ == "__main__":

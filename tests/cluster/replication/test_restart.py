@@ -52,6 +52,7 @@ class Restart(unittest.TestCase):
                     channel.open(WATCH).send(progress_request={}))
             with Watch(node, key="key", from_revision=2) as watch:
                 self.assertEqual(watch.status, 503)
+            self.assertEqual(node.request("GET", "/watch?from_revision=2&wait=10m").status, 503)
 
             self.assertEqual(node.request("GET", "/kv?consistency=stale").status, 200)
             with Watch(node, key="key", consistency="stale") as watch:

@@ -44,12 +44,9 @@ static bool check_request(struct call *call)
 /* A candidate that gives up must not block those behind it for as long as its lease lives. */
 static void give_up(struct call *call, struct rpc_error error)
 {
-    if (!call->worker->api->detached) {
-        struct call *cleanup = call_new(call->worker, NULL);
-        cleanup->op.credential = call->op.credential;
-        cleanup->parameters = call->parameters;
-        call_write(cleanup, lock_queue_encode_dequeue(call->ctx), call_end);
-    }
+    const struct lock_waiter *waiter = call->ctx;
+    if (!waiter->may_hold)
+        lock_queue_abandon(call, lock_queue_encode_dequeue(waiter));
     call->rpc->on_failure = NULL;
     rpc_fail(call, error);
 }
@@ -89,8 +86,8 @@ static void on_enqueued(struct call *call)
     if (rpc_failed(call, 1))
         return;
     const struct kv_result *own = &call->op.write.result->results[0];
-    if (own->created) /* else an earlier call made the key, and may hold the lock with it */
-        call->rpc->on_failure = give_up;
+    call->rpc->on_failure = give_up;
+    waiter->may_hold = !own->created;
     waiter->position = own->create_revision;
     waiter->written = own->revision;
     lock_queue_wait(call);
