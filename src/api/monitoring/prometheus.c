@@ -140,6 +140,14 @@ static void put_messages(FILE *out, const struct node_stats *stats)
     }
 }
 
+static void put_if_known(FILE *out, const char *name, bool known, uint64_t number)
+{
+    if (known)
+        fprintf(out, "holdfast_%s %" PRIu64 "\n", name, number);
+    else
+        fprintf(out, "holdfast_%s NaN\n", name);
+}
+
 static void put_status(FILE *out, const struct api *api, const struct collected *collected)
 {
     const struct node_status *status = &collected->status;
@@ -160,12 +168,10 @@ static void put_status(FILE *out, const struct api *api, const struct collected 
             status->leader_commit > status->applied ? status->leader_commit - status->applied : 0);
     begin(out, "catching_up", "gauge", "1 until this node has caught up after its start.");
     fprintf(out, "holdfast_catching_up %d\n", status->catching_up);
-    if (!status->catching_up) {
-        begin(out, "revision", "gauge", "Revision of the store.");
-        fprintf(out, "holdfast_revision %" PRIu64 "\n", status->revision);
-        begin(out, "keys", "gauge", "Number of keys.");
-        fprintf(out, "holdfast_keys %" PRIu64 "\n", status->keys);
-    }
+    begin(out, "revision", "gauge", "Revision of the store; NaN while catching up.");
+    put_if_known(out, "revision", !status->catching_up, status->revision);
+    begin(out, "keys", "gauge", "Number of keys; NaN while catching up.");
+    put_if_known(out, "keys", !status->catching_up, status->keys);
     begin(out, "alarm", "gauge", "1 while this node raises the alarm.");
     alarms_of(api, status, raised);
     for (int i = 0; i < ALARMS; i++)

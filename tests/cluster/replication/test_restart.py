@@ -38,7 +38,7 @@ class Restart(unittest.TestCase):
             self.assertEqual([status.json()[name] for name in ("catching_up", "revision", "keys")], [True, None, None])
             self.assertNotIn("Holdfast-Revision", status.headers)
             self.assertIsNone(node.request("GET", "/cluster/info").json()["revision"])
-            self.assertNotIn(b"\nholdfast_revision ", node.request("GET", "/metrics").body)
+            self.assertIn(b"\nholdfast_revision NaN\n", node.request("GET", "/metrics").body)
             self.assertIn(b"[-]state catching up", node.request("GET", "/readyz").body)
             for path in ("maintenance/status", "cluster/member/list"):
                 self.assertNotIn("revision", node.request("POST", "/v3/" + path, "{}").json()["header"])
