@@ -35,16 +35,16 @@ struct node_config {
      * configuration takes precedence, and this one may then be empty. */
     struct node_peer members[MEMBERS_MAX];
     uint32_t n_members;
-    bool bootstraps;               /* they bootstrap the cluster, with this node; else it exists */
+    bool bootstraps; /* this node bootstraps the cluster with them; else it joins */
     uint32_t election_min_ms, election_max_ms, heartbeat_ms;
-    uint32_t batch_entries;    /* entries in one append message */
-    uint32_t linger_ms;        /* batching delay for followers that a commit does not need */
-    uint32_t degraded_after_ms;       /* symptoms lasting this long are an illness; 0: no probes */
-    uint32_t flush_ms;         /* longest time that applied state waits for the state store */
-    uint64_t log_keep;         /* applied and flushed entries kept for lagging followers */
-    uint64_t log_keep_bytes;   /* approximate size limit of those entries */
-    uint64_t snapshot_rate;    /* snapshot bytes sent per second; 0: unlimited */
-    uint32_t snapshot_part;    /* bytes per request, <= SNAPSHOT_PART_MAX; 0: the default */
+    uint32_t batch_entries;     /* entries in one append message */
+    uint32_t linger_ms;         /* batching delay for followers that a commit does not need */
+    uint32_t degraded_after_ms; /* symptoms lasting this long mean degraded; 0: no probes */
+    uint32_t flush_ms;          /* longest time that applied state waits for the state store */
+    uint64_t log_keep;          /* applied and flushed entries kept for lagging followers */
+    uint64_t log_keep_bytes;    /* approximate size limit of those entries */
+    uint64_t snapshot_rate;     /* snapshot bytes sent per second; 0: unlimited */
+    uint32_t snapshot_part;     /* bytes per request, <= SNAPSHOT_PART_MAX; 0: the default */
     uint64_t cache_bytes;      /* memory for applied state that the state store does not have yet */
     uint64_t history_bytes, history_age_ms; /* history retention; 0 bytes: only the latest changes,
                                              * in memory */
@@ -143,20 +143,20 @@ struct node_status {
     uint32_t heartbeat_ms;      /* heartbeat interval of an idle leader */
     uint64_t leader_silence_ms; /* since the leader's last message; 0 on the leader */
     uint64_t log_write_us; /* smoothed latency of log writes; 0: no recent writes */
-    uint8_t degraded;                /* bits by enum illness */
+    uint8_t degraded;                /* bits by enum degradation */
     uint64_t majority_round_trip_us; /* 0: not known */
     int64_t clock_ahead_ms;     /* relative to the clocks of a majority */
     bool disk_stalled, stopping, no_space;
-    bool no_snapshot_space;         /* for a copy of the state, which a follower needs */
-    long pinned_by;             /* the process whose pinned pages cause no_space; else 0 */
-    bool at_quota;              /* the quota is reached */
-    uint64_t quota;             /* 0: no quota */
-    bool fetching;              /* a snapshot; progress is in the next two */
+    bool no_snapshot_space; /* for a snapshot that a follower needs */
+    long pinned_by;         /* the process whose pinned pages cause no_space; else 0 */
+    bool at_quota;          /* the quota is reached */
+    uint64_t quota;         /* 0: no quota */
+    bool fetching;          /* a snapshot; progress is in the next two */
     uint64_t fetch_bytes, fetch_size;
-    uint16_t cluster_version;   /* of the current configuration (wire.h) */
-    bool bootstrapping;         /* the cluster begins once all of its first members have started */
-    bool voter, learner;        /* in the active configuration; neither: not a member (yet) */
-    raft_index leader_commit;   /* as last reported by the leader; 0: never */
+    uint16_t cluster_version;          /* of the current configuration (wire.h) */
+    bool bootstrapping;                /* waits for all initial members to start */
+    bool voter, learner;              /* in the active configuration; neither: not a member (yet) */
+    raft_index leader_commit;          /* as last reported by the leader; 0: never */
     char leader_http[ADDRESS_MAX + 1]; /* "" if not known */
 };
 void node_status(const struct node *node, struct node_status *out);
@@ -170,8 +170,8 @@ struct node_stats {
     uint64_t snapshot_copies, snapshots_sent, snapshot_parts_out, snapshot_bytes_out;
     uint64_t snapshots_installed, snapshots_resumed, snapshots_damaged;
     uint64_t snapshot_parts_in, snapshot_parts_repeated, snapshot_bytes_in;
-    uint64_t snapshot_ms; /* total time from requesting snapshots to having installed them */
-    uint64_t backups, backup_bytes; /* copies made for clients, and read from them */
+    uint64_t snapshot_ms;        /* total time from requesting snapshots to having installed them */
+    uint64_t backups, backup_bytes; /* snapshots made for clients, and bytes read */
     /* Write latency on the leader, in microseconds: until proposed, then until committed, then
      * until answered. */
     struct histogram queue_us, replicate_us, answer_us;

@@ -47,7 +47,7 @@ enum op_type {
     OP_STATUS,        /* completes at once: for `status`, `cluster` and `stats` */
     OP_INFO,          /* (info) the cluster as the leader sees it */
     OP_CHANGE,        /* (change) changes the members, or transfers leadership */
-    OP_BACKUP_OPEN,   /* (backup_open) copies the state, with all that is applied, to a file */
+    OP_BACKUP_OPEN,   /* (backup_open) writes a snapshot of all applied state to a file */
     OP_BACKUP_READ,   /* (backup_read) a part of that file */
     OP_BACKUP_CLOSE,  /* (backup_close) releases it; completes at once */
 };

@@ -119,8 +119,8 @@ struct list_query {
 };                         /* every slice at most KEY_SIZE_MAX bytes (ASSERT) */
 
 /* The query's key range, ignoring its cursor: from `lower` to `upper`, excluded; size 0: no bound.
- * `room` (KEY_SIZE_MAX bytes) is borrowed like the query. */
-void list_query_range(const struct list_query *query, unsigned char *room, struct slice *lower,
+ * `buf` (KEY_SIZE_MAX bytes) is borrowed like the query. */
+void list_query_range(const struct list_query *query, unsigned char *buf, struct slice *lower,
                       struct slice *upper);
 
 struct list_result {

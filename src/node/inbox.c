@@ -2,22 +2,22 @@
  * A frame that does not decode ends its body; Raft is built for loss. */
 #include "inbox.h"
 
-#include "requests/requests.h"
-#include "replication/raft_core.h"
 #include "health/digest_check.h"
-#include "replication/log_writer.h"
-#include "membership/membership.h"
-#include "replication/follower_pacing.h"
-#include "peers.h"
-#include "health/health_probes.h"
-#include "snapshot/snapshots.h"
 #include "health/disk_full.h"
+#include "health/health_probes.h"
+#include "membership/membership.h"
+#include "peers.h"
+#include "replication/follower_pacing.h"
+#include "replication/log_writer.h"
+#include "replication/raft_core.h"
+#include "requests/requests.h"
+#include "snapshot/snapshots.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 /* Reserved log write slots: any message, or the election timer, may need to save a term. */
-enum { ROOM_FOR_APPENDS = 64, ROOM_FOR_ALL = 8 };
+enum { RESERVED_FROM_APPENDS = 64, RESERVED_FROM_MESSAGES = 8 };
 
 static struct frame_scratch scratch;
 
@@ -64,9 +64,10 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     struct source source = { 0 };
     message.incarnation = raft_incarnation_of(envelope->incarnation);
     if (msg->type == RAFT_APPEND) {
-        if (node->n_log_writes >= LOG_WRITES_MAX - ROOM_FOR_APPENDS)
+        if (node->n_log_writes >= LOG_WRITES_MAX - RESERVED_FROM_APPENDS)
             return; /* the disk is far behind; the leader will send it again */
-        if (!space_takes(node, frame->raft.records, frame->raft.record_bytes, msg->append.n))
+        if (!space_accepts_entries(node, frame->raft.records, frame->raft.record_bytes,
+                                   msg->append.n))
             return;
         int n = take_entries(frame, entries);
         if (n < 0) {
@@ -78,12 +79,12 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
         source = (struct source){ .records = frame->raft.records,
                                    .bytes = frame->raft.record_bytes,
                                    .owner = body };
-    } else if (node->n_log_writes >= LOG_WRITES_MAX - ROOM_FOR_ALL) {
+    } else if (node->n_log_writes >= LOG_WRITES_MAX - RESERVED_FROM_MESSAGES) {
         return;
     }
     node->stats.msgs_in[msg->type]++;
     if (msg->type == RAFT_APPEND_REPLY) {
-        lost_on_refusal(node, msg);
+        lost_on_rejection(node, msg);
         pace_acknowledged(node, msg);
     }
     if (core_step(node, &event, &source) != RAFT_OK || msg->term != node->term ||
@@ -92,7 +93,7 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     if (msg->type != RAFT_HEARTBEAT && msg->type != RAFT_APPEND)
         return;
     node->leader_commit = msg->type == RAFT_HEARTBEAT ? msg->heartbeat.commit : msg->append.commit;
-    node->leader_heard_ms = node_now(node);
+    node->leader_contact_ms = node_now(node);
     note_fresh(node);
 }
 
@@ -118,13 +119,13 @@ static void (*const handlers[])(struct node *node, raft_id from, const struct fr
     [FRAME_READ_INDEX_REPLY] = reads_on_reply,
     [FRAME_INFO] = on_info,
     [FRAME_INFO_REPLY] = info_on_reply,
-    [FRAME_SNAPSHOT_OPEN] = serve_on_open,
+    [FRAME_SNAPSHOT_OPEN] = sender_on_open,
     [FRAME_SNAPSHOT_OPEN_REPLY] = fetch_on_open_reply,
-    [FRAME_SNAPSHOT_READ] = serve_on_read,
+    [FRAME_SNAPSHOT_READ] = sender_on_read,
     [FRAME_SNAPSHOT_PART] = fetch_on_part,
     [FRAME_CHANGE] = remote_on_change,
     [FRAME_CHANGE_REPLY] = change_on_reply,
-    [FRAME_DIGEST] = digest_on_question,
+    [FRAME_DIGEST] = digest_on_request,
     [FRAME_DIGEST_REPLY] = digest_on_reply,
     [FRAME_ACKNOWLEDGED] = lost_on_acknowledged,
     [FRAME_REPORT] = on_report,
@@ -140,7 +141,7 @@ enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob 
         return verdict;
 
     peers_find(node, envelope->from)->silent = false;
-    node->speaker = envelope->from;
+    node->current_sender = envelope->from;
     struct frame frame;
     enum err err;
     while ((err = frame_decode(&frames, &scratch, &frame)) == OK)
@@ -148,7 +149,7 @@ enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob 
             on_raft(node, envelope, &frame, body);
         else
             handlers[frame.type](node, envelope->from, &frame);
-    node->speaker = 0;
+    node->current_sender = 0;
     if (err != ERR_NOT_FOUND) {
         snprintf(why, REFUSAL_MAX, "a frame in this body is damaged");
         if (peers_may_log(node, peers_find(node, envelope->from)))
@@ -166,7 +167,7 @@ void inbox_unreachable(void *arg, raft_id id, enum lane lane)
     if (lane != LANE_BULK || peer == NULL)
         return;
     peer->silent = true;
-    pace_forget(node, peer);
+    pace_reset(node, peer);
     struct raft_event event = { .type = RAFT_UNREACHABLE, .unreachable.peer = id };
     if (!core_is_stepping(node))
         core_step(node, &event, NULL);

@@ -30,7 +30,7 @@ enum {
     APPEND_WINDOW = 64,       /* append messages in flight to one follower */
     SWEEP_MS = 20,            /* resolution of request deadlines */
     ANNOUNCE_RETRY_MS = 1000,
-    GREET_MS = 1000,          /* how often a node without a vote looks for the leader */
+    GREET_MS = 1000, /* how often a non-voter searches for the leader */
 };
 
 struct turns {
@@ -38,7 +38,7 @@ struct turns {
     uint64_t clock_ms; /* no attempt to move the state's clock before this */
     uint64_t stop_ms;  /* the shutdown deadline */
     bool out_of_time;  /* it has passed, and all pending ops were completed */
-    bool handed_over;
+    bool transfer_started;
 };
 
 /* ---- events */
@@ -70,14 +70,14 @@ static void on_step(struct node *node, const struct raft_update *update, bool ne
     if (update->what & RAFT_CONTRADICTED)
         lost_on_contradiction(node, update);
     for (uint32_t i = 0; i < update->n_reads; i++)
-        reads_answered(node, update->reads[i].tag, update->reads[i].ok, update->reads[i].index);
+        reads_on_index(node, update->reads[i].tag, update->reads[i].ok, update->reads[i].index);
     if (!new_leader)
         return;
     for (uint32_t i = 0; i < node->n_peers; i++)
-        pace_forget(node, &node->peers[i]);
+        pace_reset(node, &node->peers[i]);
     writes_new_leader(node);
     change_new_leader(node);
-    plan_new_leader(node);
+    promotion_new_leader(node);
     reads_new_leader(node);
 }
 
@@ -103,9 +103,9 @@ static void on_installed(void *arg)
     digest_start(node);
     apply_start(node);
     compact_start(node, raft_first_index(node->raft) - 1);
-    writes_jumped(node, statemachine_applied(node->sm));
+    writes_on_snapshot(node, statemachine_applied(node->sm));
     reads_applied(node);
-    watches_jumped(node, revision);
+    watches_on_snapshot(node, revision);
     node_wake(node);
 }
 
@@ -131,7 +131,7 @@ struct network_events node_network_events(struct node *node)
 
 /* ---- operations */
 
-static void carry_out(struct node *node, struct op *op)
+static void dispatch(struct node *node, struct op *op)
 {
     switch (op->type) {
     case OP_WRITE:
@@ -166,7 +166,7 @@ static void carry_out(struct node *node, struct op *op)
     case OP_BACKUP_OPEN:
     case OP_BACKUP_READ:
     case OP_BACKUP_CLOSE:
-        serve_backup(node, op);
+        sender_submit_backup(node, op);
         break;
     }
 }
@@ -176,7 +176,7 @@ static void on_admission(struct node *node, struct op *op)
     if (leases_confirmed(node, op))
         return;
     if (access_admit(node, op))
-        carry_out(node, op);
+        dispatch(node, op);
     else
         status_complete(node, op);
 }
@@ -232,11 +232,11 @@ static void start_modules(struct node *node, const struct log_boot *log)
     stamp_start(node);
     promise_start(node);
     receipt_start(node);
-    plan_start(node);
+    promotion_start(node);
     start_raft(node, log);
     space_start(node);
     probes_start(node);
-    serve_start(node);
+    sender_start(node);
     fetch_start(node);
     compact_start(node, log->base);
     apply_start(node);
@@ -333,7 +333,7 @@ void node_submit(struct node *node, struct op *op)
         leases_encode_keepalive(op);
     if (op->read.consistency == CONSISTENCY_SERIALIZABLE)
         op->read.consistency = catching_up ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
-    if (op->at_leader && status_leads_elsewhere(node, op))
+    if (op->at_leader && status_redirect_to_leader(node, op))
         return;
     if (op_is_write(op) && op->write.command == NULL) {
         op->err = ERR_TOO_LARGE;
@@ -345,7 +345,7 @@ void node_submit(struct node *node, struct op *op)
         op->read.consistency != CONSISTENCY_STALE)
         access = ACCESS_RECHECK; /* waits briefly, however distant the watch's deadline is */
     if (access == ACCESS_GRANTED)
-        carry_out(node, op);
+        dispatch(node, op);
     else if (access == ACCESS_LATER)
         reads_submit_admission(node, op);
     else if (access == ACCESS_RECHECK)
@@ -369,7 +369,7 @@ const struct identity *node_identity(const struct node *node)
     return &node->config.identity;
 }
 
-/* ---- the member's announcement goes through the log, like all that changes an answer */
+/* ---- the member's name and addresses are announced through the log */
 
 static bool announced(struct node *node)
 {
@@ -400,14 +400,14 @@ static void announce(struct node *node, uint64_t now_ms)
     *op = (struct op) { .type = OP_WRITE,
                         .deadline_ms = now_ms + ANNOUNCE_RETRY_MS,
                         .write.command = command_encode_announce(&member),
-                        .done = own_write_done };
+                        .done = internal_write_done };
     writes_submit(node, op);
 }
 
 /* ---- the state's clock advances only with entries.  In an idle cluster the leader writes one when
  * a token is due to expire. */
 
-enum { CLOCK_LOOK_MS = 60 * 1000, CLOCK_RETRY_MS = 1000 };
+enum { CLOCK_CHECK_MS = 60 * 1000, CLOCK_RETRY_MS = 1000 };
 
 static uint64_t clock_deadline(const struct node *node)
 {
@@ -416,7 +416,7 @@ static uint64_t clock_deadline(const struct node *node)
         return UINT64_MAX;
     uint64_t stamp_ms = stamp_now(node);
     if (stamp_ms < expiry_ms) /* the clock may be set meanwhile */
-        return node_now(node) + least(expiry_ms - stamp_ms, CLOCK_LOOK_MS);
+        return node_now(node) + min_u64(expiry_ms - stamp_ms, CLOCK_CHECK_MS);
     return node->turns->clock_ms;
 }
 
@@ -430,13 +430,13 @@ static void move_clock(struct node *node, uint64_t now_ms)
                         .deadline_ms = now_ms + CLOCK_RETRY_MS,
                         .write.local_only = true,
                         .write.command = command_encode_time(),
-                        .done = own_write_done };
+                        .done = internal_write_done };
     writes_submit(node, op);
 }
 
-/* A node without a vote does not campaign.  It finds the leader by greeting the others; or learns
- * from the answer that it was removed. */
-static void look_for_leader(struct node *node, uint64_t now_ms)
+/* A non-voter does not campaign.  It greets the others to find the leader, or to learn that it was
+ * removed. */
+static void find_leader(struct node *node, uint64_t now_ms)
 {
     if (node->leader != 0 || now_ms < node->turns->greet_ms || node->stopping ||
         configs_is_voter(node, node->config.identity.id))
@@ -471,11 +471,11 @@ static void stop(struct node *node, uint64_t now_ms)
     if (now_ms >= node->turns->stop_ms) {
         node->turns->out_of_time = true;
         end_requests(node, UINT64_MAX);
-        serve_refuse_waiting(node);
-    } else if (!node->turns->handed_over && node->role == RAFT_LEADER && !configs_single(node) &&
-               writes_are_proposed(node)) {
-        node->turns->handed_over = true;
-        core_hand_over(node, 0);
+        sender_refuse_waiting(node);
+    } else if (!node->turns->transfer_started && node->role == RAFT_LEADER &&
+               !configs_single(node) && writes_are_proposed(node)) {
+        node->turns->transfer_started = true;
+        core_transfer_leadership(node, 0);
     }
 }
 
@@ -521,10 +521,10 @@ void node_run(struct node *node)
     if (!apply_is_flushing(node) && fetch_begins_install(node))
         node->state->ops->install(node->state, on_installed, node);
     fetch_run(node);
-    serve_run(node);
-    look_for_leader(node, now_ms);
+    sender_run(node);
+    find_leader(node, now_ms);
     change_run(node, now_ms);
-    plan_run(node, now_ms);
+    promotion_run(node, now_ms);
     probes_run(node, now_ms);
     writes_run(node);
     reads_run(node);
@@ -541,20 +541,20 @@ static bool has_requests(const struct node *node)
 
 uint64_t node_deadline(const struct node *node)
 {
-    uint64_t due = least(core_deadline(node), apply_deadline(node));
-    due = least(due, least(serve_deadline(node), fetch_deadline(node)));
-    due = least(due, least(digest_deadline(node), plan_deadline(node)));
-    due = least(due, least(space_deadline(node), clock_deadline(node)));
-    due = least(due, least(watches_deadline(node), leases_deadline(node)));
-    due = least(due, least(probes_deadline(node), writes_deadline(node)));
+    uint64_t due = min_u64(core_deadline(node), apply_deadline(node));
+    due = min_u64(due, min_u64(sender_deadline(node), fetch_deadline(node)));
+    due = min_u64(due, min_u64(digest_deadline(node), promotion_deadline(node)));
+    due = min_u64(due, min_u64(space_deadline(node), clock_deadline(node)));
+    due = min_u64(due, min_u64(watches_deadline(node), leases_deadline(node)));
+    due = min_u64(due, min_u64(probes_deadline(node), writes_deadline(node)));
     if (has_requests(node))
-        due = least(due, node->turns->sweep_ms);
+        due = min_u64(due, node->turns->sweep_ms);
     if (node->stopping) /* it does not announce itself any more */
-        return node->turns->out_of_time ? due : least(due, node->turns->stop_ms);
+        return node->turns->out_of_time ? due : min_u64(due, node->turns->stop_ms);
     if (node->leader != 0)
-        return least(due, node->turns->announce_ms);
+        return min_u64(due, node->turns->announce_ms);
     return configs_is_voter(node, node->config.identity.id) ? due
-                                                            : least(due, node->turns->greet_ms);
+                                                            : min_u64(due, node->turns->greet_ms);
 }
 
 /* ---- completions */
@@ -563,7 +563,7 @@ static void log_done(void *arg, struct log_job *job)
 {
     struct node *node = arg;
     const char *removed = log_writer_saved_row(job, REMOVED_ROW);
-    void (*end_life)(void *, const char *) =
+    void (*shut_down)(void *, const char *) =
         node->host.removed != NULL ? node->host.removed : node->host.refused;
     log_writer_done(node, job);
     writes_logged(node);
@@ -571,7 +571,7 @@ static void log_done(void *arg, struct log_job *job)
     promise_saved(node, job);
     receipt_saved(node, job);
     if (removed != NULL)
-        end_life(node->host.arg, removed);
+        shut_down(node->host.arg, removed);
     log_job_free(job);
 }
 
@@ -583,7 +583,7 @@ static void state_done(void *arg, struct state_job *job)
 static void snapshot_done(void *arg, struct snapshot_job *job)
 {
     if (job->type <= SNAPSHOT_DROP)
-        serve_done(arg, job);
+        sender_job_done(arg, job);
     else
         fetch_done(arg, job);
 }
@@ -626,15 +626,15 @@ void node_free(struct node *node)
     node->stopping = true;
     end_requests(node, UINT64_MAX);
     watches_fini(node);
-    serve_end(node);
-    fetch_end(node);
+    sender_fini(node);
+    fetch_fini(node);
     log_writer_stop(node);
     configs_fini(node);
     statemachine_free(node->sm);
     void *rest[] = { node->peers,   node->raft,       node->core,     node->outbox,  node->space,
                      node->probes,  node->compaction, node->applying, node->digests, node->writes,
                      node->reads,   node->leases,     node->stamp,    node->promise, node->receipts,
-                     node->planner, node->turns };
+                     node->promotion, node->turns };
     for (size_t i = 0; i < sizeof rest / sizeof rest[0]; i++)
         free(rest[i]);
     free(node);

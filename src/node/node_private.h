@@ -1,20 +1,19 @@
-/* node_private.h - what the modules of src/node share.
+/* node_private.h - the state that the modules of src/node share.
  *
- * Each module has a header with its contract, and state of its own, of which struct node holds only
- * a pointer.  Dependencies go downwards:
+ * Each module has a header with its contract and private state, to which struct node holds a
+ * pointer.  Dependencies go downwards:
  *
- *   node.c        the node's life and its turns; knows all modules and passes on what they report
- *   inbox.c       frames from peers, each handed to its module
- *   requests.h     requests of clients: writes, reads, questions about the cluster
- *   watches.h     clients that wait for changes
- *   membership.h  membership changes and peer identity
- *   apply_log.h, log_compaction.h, snapshots.h, digest_check.h, disk_full.h, health_probes.h
- *   authorization.h      authorizes client requests
- *   batching.h, expensive_writes.h  when writes are proposed
- *   raft_core.h        steps the Raft core and carries out its updates
- *   outbox.h, follower_pacing.h, log_writer.h, configs.h, peers.h
+ *   node.c        startup, loop turns and shutdown; passes events between the modules
+ *   inbox.c       dispatches frames from peers
+ *   requests/     client requests: authorization, writes, reads, leases, watches
+ *   membership/   configurations, learner promotion, peer identity
+ *   snapshot/     sends and fetches snapshots; backups
+ *   health/       full disks, diverged data, degraded nodes
+ *   replication/  steps the Raft core; writes, applies and compacts the log
+ *   peers.c       the table of other nodes
  *
- * Numbers such as (B37) and (I9) refer to the lists in docs/internals/TESTING.md. */
+ * The lower modules also read membership/configs.h and health/disk_full.h.  Numbers such as (B37)
+ * and (I9) refer to the lists in docs/internals/TESTING.md. */
 #ifndef NODE_NODE_PRIVATE_H
 #define NODE_NODE_PRIVATE_H
 
@@ -45,7 +44,7 @@ struct node {
     raft_index commit;
     raft_index catch_up_index; /* first commit index that a quorum confirmed since startup;
                                 * UINT64_MAX: none yet */
-    raft_term born_term;       /* the term at startup */
+    raft_term boot_term; /* the term at startup */
 
     /* the log's state (log_writer.c) */
     raft_index durable;        /* entries up to here are durable, with no truncation pending */
@@ -60,27 +59,27 @@ struct node {
     /* reads_submit_admission: this node has applied all that was committed when the op came. */
     void (*on_admission)(struct node *node, struct op *op);
 
-    bool stopping;           /* no new requests; pending ones may finish */
-    bool removed;            /* from the cluster: the same */
-    bool installing;         /* a snapshot: nothing is applied or flushed meanwhile */
-    bool lost;               /* it has forgotten what it acknowledged; it will stop */
-    uint64_t next_request;   /* of tags and requests; never reused while the process lives */
+    bool stopping;         /* no new requests; pending ones may finish */
+    bool removed;          /* from the cluster; also no new requests */
+    bool installing;       /* a snapshot: nothing is applied or flushed meanwhile */
+    bool lost;             /* it has lost acknowledged writes, and will stop */
+    uint64_t next_request; /* next request id; unique within this process */
 
     struct peer *peers;      /* the others */
     uint32_t n_peers;
-    raft_id speaker;         /* sender of the frames being processed; must not be evicted */
-    uint64_t stranger_logged_ms;
-    raft_index leader_commit; /* as the leader last said, */
-    uint64_t leader_heard_ms; /* then; 0: never */
+    raft_id current_sender; /* sender of the frames being processed; must not be evicted */
+    uint64_t non_member_logged_ms;
+    raft_index leader_commit;   /* as last reported by the leader */
+    uint64_t leader_contact_ms; /* when that was; 0: never */
 
     /* requests of clients */
     uint64_t n_writes, writes_bytes, n_reads;
-    uint64_t answers_bytes;  /* that storing the results of those writes may take */
-    uint64_t committed_us;   /* when this node learned that what it applies now is committed */
+    uint64_t idempotency_bytes; /* reserved for the stored results of those writes */
+    uint64_t committed_us;      /* when this node learned that what it applies now is committed */
     struct op_list infos, changes;
     uint32_t n_changes;
 
-    /* each module's own */
+    /* private state of the modules */
     struct core *core;
     struct log_writer *log_writer;
     struct outbox *outbox;
@@ -90,7 +89,7 @@ struct node {
     struct applying *applying;
     struct digests *digests;
     struct probes *probes;
-    struct server *server;   /* of snapshots */
+    struct snapshot_sender *sender;
     struct fetch *fetch;
     struct writes *writes;
     struct reads *reads;
@@ -99,13 +98,13 @@ struct node {
     struct stamp *stamp;
     struct promise *promise;
     struct receipts *receipts;
-    struct planner *planner;
+    struct promotion *promotion;
     struct turns *turns;
 
     struct node_stats stats;
 };
 
-static inline uint64_t least(uint64_t a, uint64_t b)
+static inline uint64_t min_u64(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
@@ -118,6 +117,12 @@ static inline uint64_t node_now(const struct node *node)
 static inline uint64_t node_now_us(const struct node *node)
 {
     return node->host.now_us(node->host.arg);
+}
+
+static inline uint64_t node_ms_ago(const struct node *node, uint64_t ms)
+{
+    uint64_t now_ms = node_now(node);
+    return now_ms > ms ? now_ms - ms : 0;
 }
 
 /* Another turn is needed (node_run). */
@@ -134,7 +139,7 @@ static inline bool node_is_catching_up(const struct node *node)
 }
 
 /* The state differs from the others', or may: no client may see it. */
-static inline bool node_is_doubted(const struct node *node)
+static inline bool node_is_diverged(const struct node *node)
 {
     return statemachine_divergence(node->sm) != DIVERGENCE_NONE;
 }

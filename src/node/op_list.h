@@ -1,4 +1,4 @@
-/* op_list.h - waiting requests of clients. */
+/* op_list.h - lists of pending client requests. */
 #ifndef NODE_OP_LIST_H
 #define NODE_OP_LIST_H
 

@@ -1,4 +1,5 @@
-/* peers.c - the table of the other nodes, and sending to them. */
+/* peers.c - maintains the table of other nodes and sends frames to them.  Follows address changes,
+ * and detects duplicate requests and two processes that share an identity. */
 #include "peers.h"
 
 #include <inttypes.h>
@@ -6,9 +7,9 @@
 #include <stdlib.h>
 
 enum {
-    FORGET_MS = 60 * 1000, /* a non-member is dropped after this long without contact */
-    TWINS_MS = 3 * 1000,   /* a node that was found to run twice is refused for this long */
-    LATE_WORD_MS = 200,    /* a body that a node sent before it moved may arrive this late */
+    FORGET_MS = 60 * 1000,   /* a non-member is dropped after this long without contact */
+    DUPLICATE_MS = 3 * 1000, /* a node that was found to run twice is refused for this long */
+    LATE_MESSAGE_MS = 200,   /* a body that a node sent before it moved may arrive this late */
     REFUSAL_LOG_MS = 10 * 1000,
 };
 
@@ -28,28 +29,28 @@ void peers_set_address(struct node *node, struct peer *peer, const char *raft_ad
     node->network->ops->set_peer(node->network, peer->id, peer->raft_addr);
 }
 
-static void forget(struct node *node, struct peer *peer)
+static void remove_peer(struct node *node, struct peer *peer)
 {
     node->network->ops->forget_peer(node->network, peer->id);
-    uint32_t place = (uint32_t)(peer - node->peers);
+    uint32_t slot = (uint32_t)(peer - node->peers);
     node->n_peers--;
-    memmove(peer, peer + 1, (node->n_peers - place) * sizeof *peer);
+    memmove(peer, peer + 1, (node->n_peers - slot) * sizeof *peer);
 }
 
-static bool make_room(struct node *node)
+static bool evict_if_full(struct node *node)
 {
     struct peer *oldest = NULL;
     if (node->n_peers < PEERS_MAX)
         return true;
     for (uint32_t i = 0; i < node->n_peers; i++) {
         struct peer *peer = &node->peers[i];
-        if (!peer->member && peer->id != node->speaker &&
+        if (!peer->member && peer->id != node->current_sender &&
             (oldest == NULL || peer->last_ms < oldest->last_ms))
             oldest = peer;
     }
     if (oldest == NULL)
         return false;
-    forget(node, oldest);
+    remove_peer(node, oldest);
     return true;
 }
 
@@ -57,7 +58,7 @@ struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr)
 {
     if (node->peers == NULL)
         node->peers = memory_new_array(PEERS_MAX, sizeof *node->peers);
-    if (!make_room(node))
+    if (!evict_if_full(node))
         return NULL;
     struct peer *peer = &node->peers[node->n_peers++];
     *peer = (struct peer){ .id = id, .last_ms = node_now(node) };
@@ -67,21 +68,21 @@ struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr)
 
 /* A node's advertised address is trusted.  But if it calls from the old one again, two processes
  * run with copies of one data directory.  They would share a vote, so neither may have it. */
-void peers_heard_address(struct node *node, struct peer *peer, const char *raft_addr)
+void peers_note_address(struct node *node, struct peer *peer, const char *raft_addr)
 {
     uint64_t now_ms = node_now(node), since_ms = now_ms - peer->moved_ms;
     if (strcmp(peer->raft_addr, raft_addr) == 0)
         return;
-    if (peer->moved_ms != 0 && since_ms > LATE_WORD_MS && since_ms < TWINS_MS &&
-        strcmp(peer->left_addr, raft_addr) == 0) {
+    if (peer->moved_ms != 0 && since_ms > LATE_MESSAGE_MS && since_ms < DUPLICATE_MS &&
+        strcmp(peer->previous_addr, raft_addr) == 0) {
         log_error("two processes run with copies of one data directory, and neither counts: stop "
                   "one, and give "
                   "it an empty directory",
                   "peer=%016" PRIx64 " at=%s and=%s", peer->id, peer->raft_addr, raft_addr);
-        peer->twins_ms = now_ms;
+        peer->duplicate_ms = now_ms;
         return;
     }
-    snprintf(peer->left_addr, sizeof peer->left_addr, "%s", peer->raft_addr);
+    snprintf(peer->previous_addr, sizeof peer->previous_addr, "%s", peer->raft_addr);
     peer->moved_ms = now_ms;
     log_info("a peer has moved", "peer=%016" PRIx64 " from=%s to=%s", peer->id, peer->raft_addr,
              raft_addr);
@@ -91,11 +92,11 @@ void peers_heard_address(struct node *node, struct peer *peer, const char *raft_
 
 bool peers_runs_twice(const struct peer *peer, uint64_t now_ms)
 {
-    return peer->twins_ms != 0 && now_ms < peer->twins_ms + TWINS_MS;
+    return peer->duplicate_ms != 0 && now_ms < peer->duplicate_ms + DUPLICATE_MS;
 }
 
 /* A follower may not have heard from a node that moved; the log has its new address. */
-static void take_announced(struct node *node)
+static void adopt_announced_addresses(struct node *node)
 {
     struct member_info announced[MEMBERS_MAX];
     uint32_t n = statemachine_members(node->sm, announced);
@@ -112,10 +113,10 @@ static void take_announced(struct node *node)
 
 void peers_sweep(struct node *node, uint64_t now_ms)
 {
-    take_announced(node);
+    adopt_announced_addresses(node);
     for (uint32_t i = node->n_peers; i-- > 0;)
         if (!node->peers[i].member && now_ms >= node->peers[i].last_ms + FORGET_MS)
-            forget(node, &node->peers[i]);
+            remove_peer(node, &node->peers[i]);
 }
 
 void peers_send(struct node *node, raft_id to, enum lane lane, bool answer,
@@ -137,16 +138,16 @@ void peers_greet_all(struct node *node)
 
 /* A request id is a random number per process run (high bits) and a counter.  Requests arrive in
  * order on a lane, so one from an earlier run, or not newer than the last, is a duplicate. */
-bool peers_repeats(struct peer *peer, uint64_t request)
+bool peers_is_duplicate(struct peer *peer, uint64_t request)
 {
-    uint32_t life = (uint32_t)(request >> 32), count = (uint32_t)request;
-    enum { LIVES = sizeof peer->lives / sizeof peer->lives[0] };
-    if (life != peer->lives[peer->life]) {
-        for (uint32_t i = 0; i < LIVES; i++)
-            if (peer->lives[i] == life)
+    uint32_t run = (uint32_t)(request >> 32), count = (uint32_t)request;
+    enum { RUNS = sizeof peer->runs / sizeof peer->runs[0] };
+    if (run != peer->runs[peer->run]) {
+        for (uint32_t i = 0; i < RUNS; i++)
+            if (peer->runs[i] == run)
                 return true;
-        peer->life = (peer->life + 1) % LIVES;
-        peer->lives[peer->life] = life;
+        peer->run = (peer->run + 1) % RUNS;
+        peer->runs[peer->run] = run;
         peer->last_request = 0;
     }
     if (count <= peer->last_request)
@@ -157,7 +158,7 @@ bool peers_repeats(struct peer *peer, uint64_t request)
 
 bool peers_may_log(struct node *node, struct peer *peer)
 {
-    uint64_t *logged_ms = peer != NULL ? &peer->refusal_logged_ms : &node->stranger_logged_ms;
+    uint64_t *logged_ms = peer != NULL ? &peer->refusal_logged_ms : &node->non_member_logged_ms;
     if (*logged_ms != 0 && node_now(node) < *logged_ms + REFUSAL_LOG_MS)
         return false;
     *logged_ms = node_now(node);

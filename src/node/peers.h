@@ -1,5 +1,12 @@
 /* peers.h - the other nodes: members, and non-members with recent contact.  Holds their addresses
- * and each module's per-peer state. */
+ * and each module's per-peer state.
+ *
+ * A peer is added by a configuration or by its first message:
+ *
+ *   id  member  last_ms
+ *   A   yes     -         a voter or learner: never evicted
+ *   B   no      10 s ago  was removed, or is in a configuration that has not arrived yet
+ *   C   no      60 s ago  dropped by the next peers_sweep */
 #ifndef NODE_PEERS_H
 #define NODE_PEERS_H
 
@@ -13,25 +20,26 @@ struct timings { /* the last samples; 0: none */
 struct peer {
     raft_id id;
     char raft_addr[ADDRESS_MAX + 1];
-    uint16_t cluster_version;   /* the highest that it supports; 0: no contact yet */
-    bool member;                /* of a configuration that may be in use */
-    bool silent;                /* its bulk lane failed, with no contact since */
-    uint64_t heard_ms;          /* time of its last message; 0: never */
-    uint64_t last_ms;           /* non-member: time of its last message, or of its removal */
+    uint16_t cluster_version; /* the highest that it supports; 0: no contact yet */
+    bool member;              /* of a configuration that may be in use */
+    bool silent;              /* its bulk lane failed, with no contact since */
+    uint64_t last_contact_ms; /* time of its last message; 0: never */
+    uint64_t last_ms;         /* non-member: time of its last message, or of its removal */
     uint64_t refusal_logged_ms;
     uint64_t refused_ms;        /* when it last refused this node as removed or replaced; 0:
                                  * never */
 
     /* peers.c: detects address changes and duplicate requests */
-    bool moved;                 /* it has named another address than the configuration */
-    char left_addr[ADDRESS_MAX + 1]; /* where it was until moved_ms */
+    bool moved;                          /* it advertises another address than the configuration */
+    char previous_addr[ADDRESS_MAX + 1]; /* where it was until moved_ms */
     uint64_t moved_ms;
-    uint64_t twins_ms;          /* when it was last found to run twice; 0: never */
-    uint32_t lives[8];          /* the newest lives that its requests came from, */
-    uint32_t life;              /* and the index of the latest */
-    uint32_t last_request;      /* in that life */
+    uint64_t duplicate_ms; /* when it was last found to run twice; 0: never */
+    uint32_t runs[8];      /* the latest process runs that sent requests, */
+    uint32_t run;          /* and the index of the latest */
+    uint32_t last_request; /* in that run */
 
-    raft_index cut_short; /* outbox.c: the last append to it was sent only up to here; 0: whole */
+    /* outbox.c: the last append to it was sent only up to here; 0: whole */
+    raft_index truncated_at;
     struct {                    /* follower_pacing.c, on the leader: how quickly it acknowledges */
         raft_index timed;       /* this entry's acknowledgement is awaited; 0: none */
         uint64_t since_us;      /* when it was sent */
@@ -42,9 +50,9 @@ struct peer {
         bool answered;
         enum digest_status answer;
         uint64_t digest;
-        bool told;              /* it was sent the round's result */
-        bool logged;            /* that it differs */
-        bool witness;           /* it confirms the leader's digest against this node's */
+        bool notified; /* it was sent the round's result */
+        bool logged;   /* that it differs */
+        bool confirms; /* it confirms the leader's digest against this node's */
     } digest;
     struct {                    /* lost_writes.c, on the leader: its newest receipt */
         raft_term term;         /* 0: none */
@@ -55,7 +63,7 @@ struct peer {
         bool known;
         uint64_t bytes;
         raft_index index;
-    } room;
+    } space;
     struct {                    /* health_probes.c */
         uint64_t sent_us, answered_us; /* when the last report left, and the last answered one */
         uint64_t valid_until_ms;       /* of the following */
@@ -79,7 +87,7 @@ struct peer *peers_find(const struct node *node, raft_id id); /* NULL: not known
 struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr);
 void peers_set_address(struct node *node, struct peer *peer, const char *raft_addr);
 /* Records the address that the peer advertises. */
-void peers_heard_address(struct node *node, struct peer *peer, const char *raft_addr);
+void peers_note_address(struct node *node, struct peer *peer, const char *raft_addr);
 bool peers_runs_twice(const struct peer *peer, uint64_t now_ms);
 /* Drops inactive non-members, and adopts the addresses announced in the log. */
 void peers_sweep(struct node *node, uint64_t now_ms);
@@ -93,7 +101,7 @@ void peers_greet(struct node *node, raft_id to);
 void peers_greet_all(struct node *node);
 
 /* True: the network has repeated this request (I9). */
-bool peers_repeats(struct peer *peer, uint64_t request);
+bool peers_is_duplicate(struct peer *peer, uint64_t request);
 /* Limits error logging for a peer (NULL: an unknown node) to once in ten seconds. */
 bool peers_may_log(struct node *node, struct peer *peer);
 

@@ -1,15 +1,14 @@
-/* status.c - what clients and operators may see of a node, alone or with the results of an
- * operation. */
+/* status.c - builds the node's status, statistics and member list, and completes ops with them. */
 #include "status.h"
 
-#include "requests/requests.h"
-#include "membership/configs.h"
-#include "replication/log_writer.h"
-#include "peers.h"
-#include "health/health_probes.h"
-#include "snapshot/snapshots.h"
 #include "health/disk_full.h"
+#include "health/health_probes.h"
+#include "membership/configs.h"
+#include "peers.h"
+#include "replication/log_writer.h"
+#include "requests/requests.h"
 #include "requests/watches.h"
+#include "snapshot/snapshots.h"
 
 #include <stdio.h>
 
@@ -62,7 +61,7 @@ void node_status(const struct node *node, struct node_status *out)
         .log_write_us = log_writer_us(node),
         .disk_stalled = node->disk_stalled,
         .stopping = node->stopping,
-        .no_snapshot_space = serve_lacks_room(node),
+        .no_snapshot_space = sender_lacks_space(node),
     };
     if (out->clock_ms < out->wall_ms)
         out->clock_ms = out->wall_ms;
@@ -71,11 +70,11 @@ void node_status(const struct node *node, struct node_status *out)
     probes_status(node, out);
     if (node->role != RAFT_LEADER)
         out->leader_silence_ms =
-            node->leader_heard_ms == 0 ? UINT64_MAX : now_ms - node->leader_heard_ms;
+            node->leader_contact_ms == 0 ? UINT64_MAX : now_ms - node->leader_contact_ms;
     out->leader_commit = node->role == RAFT_LEADER ? node->commit : node->leader_commit;
     out->compacted = statemachine_compacted(node->sm);
     out->cluster_version = configs_current(node)->members.version;
-    out->bootstrapping = configs_unborn(node);
+    out->bootstrapping = configs_bootstrapping(node);
     out->voter = configs_is_voter(node, out->id);
     out->learner = !out->voter && configuration_slot(configs_current(node), out->id) >= 0;
     leader_http(node, out->leader_http);
@@ -108,7 +107,7 @@ static uint64_t silence_of(const struct node *node, raft_id id)
     const struct peer *peer = peers_find(node, id);
     if (peer == NULL)
         return id == node->config.identity.id ? 0 : UINT64_MAX;
-    return peer->heard_ms == 0 ? UINT64_MAX : node_now(node) - peer->heard_ms;
+    return peer->last_contact_ms == 0 ? UINT64_MAX : node_now(node) - peer->last_contact_ms;
 }
 
 uint32_t node_members(const struct node *node, struct node_member *out)
@@ -165,7 +164,7 @@ void status_complete(struct node *node, struct op *op)
     op->done(op);
 }
 
-bool status_leads_elsewhere(struct node *node, struct op *op)
+bool status_redirect_to_leader(struct node *node, struct op *op)
 {
     struct node_status status;
     ASSERT(op->status != NULL);

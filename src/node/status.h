@@ -7,6 +7,6 @@
 
 void status_complete(struct node *node, struct op *op);
 /* True: the op is completed, and its submitter knows where the leader is. */
-bool status_leads_elsewhere(struct node *node, struct op *op);
+bool status_redirect_to_leader(struct node *node, struct op *op);
 
 #endif

@@ -11,7 +11,7 @@
 #include <string.h>
 
 enum {
-    LOOK_MS = 200,
+    CHECK_MS = 200,
     WAITING_FIRST_MS = 1000, /* nothing is logged for elections that are shorter */
     WAITING_AGAIN_MS = 10000,
     LEARNER_AGAIN_MS = 2000,
@@ -19,7 +19,7 @@ enum {
 };
 
 /* Between loop_stop and transport_free the transport may still deliver, and the node is freed. */
-static bool node_is_there(const struct process *process)
+static bool node_exists(const struct process *process)
 {
     return process->loop.node != NULL;
 }
@@ -28,7 +28,7 @@ static enum verdict on_body(void *arg, const struct envelope *envelope, struct b
                             struct slice frames, char *why)
 {
     struct process *process = arg;
-    if (!node_is_there(process))
+    if (!node_exists(process))
         return VERDICT_LATER;
     return process->events.on_body(process->events.arg, envelope, body, frames, why);
 }
@@ -36,14 +36,14 @@ static enum verdict on_body(void *arg, const struct envelope *envelope, struct b
 static void on_unreachable(void *arg, raft_id peer, enum lane lane)
 {
     struct process *process = arg;
-    if (node_is_there(process))
+    if (node_exists(process))
         process->events.on_unreachable(process->events.arg, peer, lane);
 }
 
 static void on_unsent(void *arg, raft_id peer, struct slice frame)
 {
     struct process *process = arg;
-    if (node_is_there(process))
+    if (node_exists(process))
         process->events.on_unsent(process->events.arg, peer, frame);
 }
 
@@ -61,7 +61,7 @@ static void log_former(struct process *process, raft_id peer)
     for (uint32_t i = 0; i < n; i++) {
         if (members[i].id != peer)
             continue;
-        char *command = server_command_again(process, members[i].raft_addr, NULL);
+        char *command = server_rejoin_command(process, members[i].raft_addr, NULL);
         log_error("this node still belongs to the old cluster, which another member left with "
                   "holdfast recover; to move it to the new one, stop it and run this",
                   "command=\"%s\"", command);
@@ -74,9 +74,9 @@ static void on_refused(void *arg, raft_id peer, const char *why)
 {
     struct process *process = arg;
     process->refused_by = peer;
-    if (node_is_there(process) && strncmp(why, "recovered:", 10) == 0)
+    if (node_exists(process) && strncmp(why, "recovered:", 10) == 0)
         log_former(process, peer);
-    if (node_is_there(process))
+    if (node_exists(process))
         process->events.on_refused(process->events.arg, peer, why);
 }
 
@@ -113,18 +113,18 @@ static uint64_t heard_window_ms(const struct process *process)
     return elections_ms > WAITING_FIRST_MS ? elections_ms : WAITING_FIRST_MS;
 }
 
-struct electorate {
+struct voter_count {
     uint32_t voters, seen, needed;
     bool bootstrapping;
     char silent[600]; /* addresses of the others */
 };
 
-static void look_at_voters(const struct process *process, struct electorate *out)
+static void count_voters(const struct process *process, struct voter_count *out)
 {
     struct node_member members[MEMBERS_MAX];
     struct node_status status;
     uint32_t n = node_members(process->node, members);
-    *out = (struct electorate) { 0 };
+    *out = (struct voter_count) { 0 };
     for (uint32_t i = 0; i < n; i++) {
         size_t used = strlen(out->silent);
         if (!members[i].voter)
@@ -142,7 +142,7 @@ static void look_at_voters(const struct process *process, struct electorate *out
 }
 
 /* Since this process started.  Counted by the node, because a short term can fall between two
- * looks. */
+ * checks. */
 static bool had_leader_before(const struct process *process)
 {
     struct node_stats stats;
@@ -154,13 +154,13 @@ static bool had_leader_before(const struct process *process)
  * loss. */
 static void log_waiting(struct process *process, uint64_t now)
 {
-    struct electorate e;
+    struct voter_count e;
     bool had_leader = had_leader_before(process);
     if (now - process->waiting_since_ms < heard_window_ms(process) || process->quorum_lost ||
         (!had_leader && process->waiting_logged_ms != 0 &&
          now - process->waiting_logged_ms < WAITING_AGAIN_MS))
         return;
-    look_at_voters(process, &e);
+    count_voters(process, &e);
     process->quorum_lost = had_leader && e.seen < e.needed;
     if (process->quorum_lost)
         log_warn("the majority is lost: no writes are possible until it is back",
@@ -205,14 +205,14 @@ static void log_learner(struct process *process, const struct node_status *statu
              status->applied, status->leader_commit);
 }
 
-static void look(int fd, short what, void *arg)
+static void on_timer(int fd, short what, void *arg)
 {
     (void)fd, (void)what;
     struct process *process = arg;
-    loop_event_add_ms(process->watch_timer, LOOK_MS);
+    loop_event_add_ms(process->watch_timer, CHECK_MS);
     uint64_t now = clock_monotonic_ms();
-    service_alive(now);
-    if (!node_is_there(process) || process->stop_deadline_ms != 0)
+    systemd_watchdog(now);
+    if (!node_exists(process) || process->stop_deadline_ms != 0)
         return;
     struct node_status status;
     node_status(process->node, &status);
@@ -229,6 +229,6 @@ void server_watch_start(struct process *process)
 {
     process->waiting_since_ms = clock_monotonic_ms();
     process->watch_timer =
-        loop_event_new(&process->loop, -1, 0, LOOP_PRIORITY_PEERS, look, process);
-    loop_event_add_ms(process->watch_timer, LOOK_MS);
+        loop_event_new(&process->loop, -1, 0, LOOP_PRIORITY_PEERS, on_timer, process);
+    loop_event_add_ms(process->watch_timer, CHECK_MS);
 }

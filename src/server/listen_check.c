@@ -73,7 +73,7 @@ static void warn_of_loopback(const char *users, const char *kind, const char *ad
                  port);
 }
 
-bool server_try_addresses(struct process *process, char *why)
+bool server_check_addresses(struct process *process, char *why)
 {
     const struct options *options = &process->options;
     if (!try_listen(process, "raft", options->raft_addr, options->raft_listen, why) ||

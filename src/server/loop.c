@@ -1,4 +1,4 @@
-/* loop.c - the node on libevent.
+/* loop.c - runs the node on a libevent loop.
  *
  * A turn of the loop is: wait, then serve what became active, the highest priority first.  Peer
  * sockets, the stores' eventfd and the timers have priority 0, client sockets 1, so that a burst of

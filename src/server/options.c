@@ -1,5 +1,5 @@
-/* options.c - where the server's options come from: flags go before the environment, that before
- * the configuration file, that before the defaults. */
+/* options.c - loads and validates the server's options.  Precedence, highest first: flags,
+ * environment, configuration file, defaults. */
 #include <holdfast/blob.h>
 #include <holdfast/options.h>
 #include <holdfast/settings.h>
@@ -58,7 +58,7 @@ static bool set_from_environment(struct options *out, char *why)
 
 /* ---- all together */
 
-static bool check_beginning(const struct options *out, char *why)
+static bool check_bootstrap(const struct options *out, char *why)
 {
     bool discovers = out->discover.kind != DISCOVER_NONE, enters = out->join.n > 0 || discovers;
     bool special = out->learner || out->replace[0] != '\0';
@@ -139,7 +139,7 @@ static bool check_together(struct options *out, char *why)
                       "raft-listen different ports",
                       out->http_listen);
     struct address_list *peers = &out->peers;
-    if (!check_beginning(out, why) || !check_tls(out, why))
+    if (!check_bootstrap(out, why) || !check_tls(out, why))
         return false;
     for (uint32_t i = 0; i < peers->n; i++) {
         if (strcmp(peers->at[i], out->raft_addr) == 0) {

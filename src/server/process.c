@@ -1,5 +1,5 @@
-/* process.c - `holdfast server`: puts a node together from its modules, runs it until a
- * signal, and takes it apart in the reverse order. */
+/* process.c - `holdfast server`: opens a node's modules, runs it until a signal, and closes them in
+ * reverse order. */
 #include "process.h"
 #include "systemd_notify.h"
 
@@ -21,10 +21,10 @@
 enum {
     PEER_CONNECT_TIMEOUT_MS = 500,
     PEER_ANSWER_TIMEOUT_MS = 5000, /* enough for a full body on a slow line */
-    STOP_LOOK_MS = 10,
-    IDLE_LOOKS = 3, /* the last answers may still be on their way at the first */
+    STOP_POLL_MS = 10,
+    IDLE_CHECKS = 3, /* the last responses may still be on their way at the first */
     REMOVED_STOP_MS = 1000,
-    STOP_GRACE_MS = 500, /* beyond the node's own time: to send the last answers */
+    STOP_GRACE_MS = 500, /* beyond the node's own time: to send the last responses */
 };
 
 static int refuse_start(const char *sentence)
@@ -39,20 +39,20 @@ static void on_stop_timer(int fd, short what, void *arg)
     (void)fd, (void)what;
     struct process *process = arg;
     bool idle = node_stopped(process->node) && api_idle(process->api);
-    process->idle_looks = idle ? process->idle_looks + 1 : 0;
-    if (process->idle_looks == IDLE_LOOKS || clock_monotonic_ms() >= process->stop_deadline_ms)
+    process->idle_checks = idle ? process->idle_checks + 1 : 0;
+    if (process->idle_checks == IDLE_CHECKS || clock_monotonic_ms() >= process->stop_deadline_ms)
         event_base_loopbreak(process->loop.base);
     else
-        loop_event_add_ms(process->stop_timer, STOP_LOOK_MS);
+        loop_event_add_ms(process->stop_timer, STOP_POLL_MS);
 }
 
 static void begin_stop(struct process *process, uint64_t timeout_ms)
 {
     process->stop_deadline_ms = clock_monotonic_ms() + timeout_ms + STOP_GRACE_MS;
-    service_notify("STOPPING=1");
+    systemd_notify("STOPPING=1");
     api_stop(process->api);
     node_stop(process->node, (uint32_t)timeout_ms);
-    loop_event_add_ms(process->stop_timer, STOP_LOOK_MS);
+    loop_event_add_ms(process->stop_timer, STOP_POLL_MS);
 }
 
 static void on_stop_signal(int number, short what, void *arg)
@@ -155,7 +155,7 @@ static int check_removed(struct process *process)
     char text[META_TEXT_MAX];
     if (process->log->ops->meta_get(process->log, "removed", text) != OK)
         return EXIT_STATUS_OK;
-    char *command = server_command_again(process, NULL, NULL);
+    char *command = server_rejoin_command(process, NULL, NULL);
     fprintf(stderr,
             "holdfast: this node was removed from its cluster; to become a member again: %s\n",
             command);
@@ -190,7 +190,7 @@ static bool share_descriptors(struct process *process)
         limit -= PROBES_MAX;
     uint32_t wanted = (uint32_t)process->options.connections_max;
     struct descriptors *share = &process->descriptors;
-    /* Members may be added later: room for as many as there may be, if the limit allows. */
+    /* Members may be added later: reserve for the maximum, if the limit allows. */
     uint32_t known = process->config.n_members > 0 ? process->config.n_members - 1 : 0;
     uint32_t others = VOTERS_MAX - 1 > known ? VOTERS_MAX - 1 : known;
     uint32_t threads = (uint32_t)process->options.http_threads;
@@ -247,7 +247,7 @@ static void refused(void *arg, const char *why)
 static void removed(void *arg, const char *why)
 {
     struct process *process = process_of(arg);
-    char *command = server_command_again(process, NULL, NULL);
+    char *command = server_rejoin_command(process, NULL, NULL);
     log_warn("this node was removed from the cluster and is stopping; its data directory can be "
              "deleted",
              "why=\"%s\" to_come_back=\"%s\"", why, command);
@@ -394,7 +394,7 @@ static int open_all(struct process *process)
     if (!loop_init(&process->loop))
         return usage_error("cannot create the event loop: %s", strerror(errno));
     char why[WHY_MAX];
-    if (!server_open_tls(process, why) || !server_try_addresses(process, why))
+    if (!server_open_tls(process, why) || !server_check_addresses(process, why))
         return refuse_start(why);
     int status = find_cluster(process);
     if (status == EXIT_STATUS_OK && !process->stopped_early)
@@ -418,7 +418,7 @@ static int open_all(struct process *process)
 /* ---- running and closing, top down; also what was opened only in part */
 
 /* What works, but is probably not what was meant. */
-static void warn_of_open_doors(const struct process *process)
+static void warn_of_insecure_settings(const struct process *process)
 {
     const struct options *options = &process->options;
     char host[256], why[ADDRESS_WHY_MAX];
@@ -449,15 +449,15 @@ static void run(struct process *process)
     log_info("listening for peers", "raft=%s listen=%s cluster=%016" PRIx64 " members=%s",
              identity->raft_addr, process->options.raft_listen, identity->cluster,
              server_has_joined(identity) ? strchr(identity->members, ' ') + 1 : identity->members);
-    server_tell_alone(process);
-    warn_of_open_doors(process);
+    server_warn_if_alone(process);
+    warn_of_insecure_settings(process);
     watch_signals(process);
     server_watch_tls(process);
     struct network_events events = server_watch_events(process);
     transport_start(process->transport, &events);
     loop_start(&process->loop, process->node);
     server_watch_start(process);
-    service_notify("READY=1");
+    systemd_notify("READY=1");
     if (event_base_dispatch(process->loop.base) < 0)
         panic(EXIT_STATUS_IO, "the event loop failed");
 }

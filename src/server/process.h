@@ -1,4 +1,4 @@
-/* process.h - one node's process: everything that process.c puts together. */
+/* process.h - the server process: the modules that process.c opens, and the steps of startup. */
 #ifndef SERVER_PROCESS_H
 #define SERVER_PROCESS_H
 
@@ -31,7 +31,7 @@ struct process {
     struct tracer *tracer; /* NULL: without --trace-collector */
 
     struct tls *client_tls, *peer_tls; /* NULL: that port is plain */
-    struct event *tls_timer;           /* looks whether their files have changed */
+    struct event *tls_timer;           /* polls their files for changes */
     uint64_t expiry_logged_ms;         /* when it last warned of certificates that expire */
 
     struct event *sigterm, *sigint, *sighup;
@@ -41,8 +41,8 @@ struct process {
     bool stopped_early;                     /* by a signal, before there was a cluster */
     bool must_join;                         /* no directory yet: a member is to be asked */
     char stored_raft_addr[ADDRESS_MAX + 1]; /* as stored in the directory */
-    bool may_move;       /* from there: with join or discover, not by a mistyped address */
-    unsigned idle_looks; /* how often in a row there was nothing left to do */
+    bool may_move;                /* from there: with join or discover, not by a mistyped address */
+    unsigned idle_checks;                   /* how often in a row there was nothing left to do */
 
     /* cluster_log.c */
     struct event *watch_timer;
@@ -59,33 +59,33 @@ struct process {
  * with a sentence in `why` (WHY_MAX bytes). */
 bool server_identity(struct process *process, char *why);
 
-/* The part of it for a node that begins a cluster, alone or with --peers. */
-bool server_begin(struct process *process, char *why);
+/* The part of it for a node that bootstraps a cluster, alone or with --peers. */
+bool server_bootstrap(struct process *process, char *why);
 
-/* --discover: returns when this node can begin a cluster (its identity is filled in), or join one
- * (must_join and options.join are set), or a signal came (*stopped).  False with a sentence in
+/* --discover: returns when this node can bootstrap a cluster (its identity is filled in), or join
+ * one (must_join and options.join are set), or a signal came (*stopped).  False with a sentence in
  * `why`. */
 bool server_discover(struct process *process, bool *stopped, char *why);
 
 /* --join: asks until a member accepts this node, and fills in cluster, id (unless it is set) and
  * members. False with a sentence in `why` if the cluster refuses. */
 bool server_join(struct process *process, char *why);
-/* A member of 16 hexadecimal digits. */
+/* Reads a JSON member that holds an id: 16 hexadecimal digits. */
 bool server_read_id(const struct cJSON *object, const char *name, uint64_t *out);
 /* This data directory is that of a node that joined. */
 bool server_has_joined(const struct identity *identity);
 /* Both ports can be listened on; a warning where only this machine could reach them.  False with a
  * sentence in `why`. */
-bool server_try_addresses(struct process *process, char *why);
+bool server_check_addresses(struct process *process, char *why);
 /* The cluster refuses this node permanently: logs the command to join again, and ends the process.
  */
 _Noreturn void server_refused(const struct process *process, const char *why);
 /* A shell command that makes this node a new member with an empty directory.  `join`: a member of
  * the cluster, NULL: those that this node knows; `replace`: the member to replace, or NULL.  The
  * caller frees it. */
-char *server_command_again(const struct process *process, const char *join, const char *replace);
+char *server_rejoin_command(const struct process *process, const char *join, const char *replace);
 /* Warns if this node has a cluster of its own, although its flags name other nodes. */
-void server_tell_alone(const struct process *process);
+void server_warn_if_alone(const struct process *process);
 
 /* Reads certificates and keys.  False with a sentence in `why`, also if the raft port would be
  * unprotected without --insecure. */
@@ -97,7 +97,7 @@ void server_reload_tls(struct process *process, bool now, struct reloaded *out /
 void server_watch_tls(struct process *process);
 
 /* Those settings of the node that may change while it runs. */
-void server_tune(const struct options *options, struct node_config *config);
+void server_live_settings(const struct options *options, struct node_config *config);
 /* Reads options, certificates and keys again; an api_reload_fn, `process` is the argument. */
 bool server_reload(void *process, struct reloaded *out, char *why);
 

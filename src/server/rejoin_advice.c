@@ -1,6 +1,6 @@
-/* rejoin_advice.c - the command line that takes this node into a cluster as a new member: the
- * flags that it was started with, but for those that say how it comes in, and its old directory put
- * aside. */
+/* rejoin_advice.c - builds the shell command that makes this node rejoin as a new member.  It moves
+ * the old data directory aside and repeats the node's flags, except those for bootstrapping and
+ * joining. */
 #include "process.h"
 
 #include <holdfast/address.h>
@@ -52,7 +52,7 @@ static void print_free_path(FILE *out, const char *path)
     print_word(out, free_path);
 }
 
-char *server_command_again(const struct process *process, const char *join, const char *replace)
+char *server_rejoin_command(const struct process *process, const char *join, const char *replace)
 {
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], *text = NULL;
     size_t size;
@@ -88,7 +88,7 @@ char *server_command_again(const struct process *process, const char *join, cons
     return text;
 }
 
-void server_tell_alone(const struct process *process)
+void server_warn_if_alone(const struct process *process)
 {
     const struct options *options = &process->options;
     const struct identity *identity = &process->config.identity;
@@ -101,7 +101,7 @@ void server_tell_alone(const struct process *process)
     if (other == NULL || server_has_joined(identity) || identity->recovered_from != 0 ||
         strchr(identity->members, ',') != NULL || node_members(process->node, members) > 1)
         return;
-    char *command = server_command_again(process, other, NULL);
+    char *command = server_rejoin_command(process, other, NULL);
     log_warn(
         "this node ignores --join and --peers: it is the only member of its own cluster; to add "
         "the others to it, start them with --join instead of --peers; to join them and discard "
@@ -114,7 +114,7 @@ void server_refused(const struct process *process, const char *why)
 {
     const char *by =
         process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
-    char *command = server_command_again(process, by, process->options.id);
+    char *command = server_rejoin_command(process, by, process->options.id);
     log_error(
         "to rejoin the cluster and fetch all data from the other members, run this",
         "command=\"%s\"", command);

@@ -13,7 +13,7 @@ static bool is_same(const struct flag *flag, const struct options *a, const stru
 static void apply(struct process *process)
 {
     const struct options *options = &process->options;
-    server_tune(options, &process->config);
+    server_live_settings(options, &process->config);
     log_set_level((enum log_level)options->log_level);
     node_reconfigure(process->node, &process->config);
     const struct api_config api = { .default_timeout_ms = (uint32_t)options->timeout_ms,
@@ -35,9 +35,9 @@ static void add_name(char *list, size_t size, const char *name)
     snprintf(list + used, size - used, "%s%s", used > 0 ? "," : "", name);
 }
 
-/* Takes over what may change; lists the names.  How a node first entered a cluster matters no more.
- */
-static void take_over(struct process *process, const struct options *fresh, struct reloaded *out)
+/* Takes over what may change; lists the names.  Bootstrap options are ignored. */
+static void copy_live_options(struct process *process, const struct options *fresh,
+                              struct reloaded *out)
 {
     for (const struct flag *flag = options_table; flag->name != NULL; flag++) {
         bool live = (flag->groups & OPTION_LIVE) != 0;
@@ -60,7 +60,7 @@ bool server_reload(void *arg, struct reloaded *out, char *why)
     *out = (struct reloaded) { 0 };
     bool good = options_load(&argc, argv, fresh, why) == FLAGS_READ;
     if (good) {
-        take_over(process, fresh, out);
+        copy_live_options(process, fresh, out);
         apply(process);
         log_info("reloaded the options", "changed=%s needs_restart=%s", out->changed,
                  out->needs_restart);

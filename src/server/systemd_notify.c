@@ -9,7 +9,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-void service_notify(const char *state)
+void systemd_notify(const char *state)
 {
     const char *path = getenv("NOTIFY_SOCKET");
     struct sockaddr_un address = { .sun_family = AF_UNIX };
@@ -29,12 +29,12 @@ void service_notify(const char *state)
     close(fd);
 }
 
-void service_alive(uint64_t now_ms)
+void systemd_watchdog(uint64_t now_ms)
 {
     static uint64_t due_ms;
     const char *interval = getenv("WATCHDOG_USEC");
     if (interval == NULL || now_ms < due_ms)
         return;
     due_ms = now_ms + strtoull(interval, NULL, 10) / 1000 / 3;
-    service_notify("WATCHDOG=1");
+    systemd_notify("WATCHDOG=1");
 }

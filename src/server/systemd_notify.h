@@ -7,8 +7,8 @@
 
 /* Sends one state, such as "READY=1", as sd_notify(3) describes.  Without NOTIFY_SOCKET in the
  * environment it does nothing. */
-void service_notify(const char *state);
+void systemd_notify(const char *state);
 /* Feeds the watchdog if that is due; to be called from the event loop, several times a second. */
-void service_alive(uint64_t now_ms);
+void systemd_watchdog(uint64_t now_ms);
 
 #endif

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-enum { LOOK_MS = 5000, WARN_AGAIN_MS = 24 * 60 * 60 * 1000, DAY_S = 24 * 60 * 60 };
+enum { CHECK_MS = 5000, WARN_AGAIN_MS = 24 * 60 * 60 * 1000, DAY_S = 24 * 60 * 60 };
 
 /* ---- the start */
 
@@ -181,7 +181,7 @@ static void on_timer(int fd, short what, void *arg)
         warn_of_expiry(process->client_tls, "tls-cert", process->options.tls_cert);
         warn_of_expiry(process->peer_tls, "peer-cert", process->options.peer_cert);
     }
-    loop_event_add_ms(process->tls_timer, LOOK_MS);
+    loop_event_add_ms(process->tls_timer, CHECK_MS);
 }
 
 void server_watch_tls(struct process *process)

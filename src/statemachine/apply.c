@@ -63,9 +63,9 @@ static void apply_set(struct statemachine *sm, const struct kv_op *op,
     if ((exists && before->lease != 0) || row.lease != 0)
         leases_move(sm, op->key, exists ? before->lease : 0, row.lease, op->ttl_ms);
     size_t size = row_header_size(&row) + op->value.size;
-    unsigned char *place = pending_put_found(batch->target, probe, here, size);
-    row_encode(&row, place);
-    batch->sum += digest_item(TABLE_KV, op->key, slice_of(place, size));
+    unsigned char *dest = pending_put_found(batch->target, probe, here, size);
+    row_encode(&row, dest);
+    batch->sum += digest_item(TABLE_KV, op->key, slice_of(dest, size));
     batch->changed = true;
     batch->keys_created += !exists;
     correct_count(sm, op->key, !exists);
@@ -277,7 +277,7 @@ static enum err apply_op(struct statemachine *sm, const struct kv_op *op, struct
 
     struct row row;
     struct pending_node probe = pending_probe(TABLE_KV, op->key), *here;
-    enum err err = view_look(sm, &probe, batch->target, &here, &row);
+    enum err err = view_lookup(sm, &probe, batch->target, &here, &row);
     bool exists = probe.existed = err == OK;
     if (err != OK && err != ERR_KEY_NOT_FOUND)
         return err;
@@ -327,7 +327,7 @@ static void commit_batch(struct statemachine *sm)
     if (batch->changed)
         sm->revision = batch->revision;
     changes_end(&sm->changes);
-    leases_settle(sm);
+    leases_commit(sm);
 }
 
 /* Nothing has to be undone: one operation on one key fails before it changes anything, and many
@@ -437,15 +437,15 @@ static enum err apply_command(struct statemachine *sm, const struct record *entr
     if (command_decode(entry->payload, sm->ops, &command) != OK ||
         command.type == COMMAND_KEEP_LEASE)
         result->err = ERR_BAD_REQUEST;
-    else if (!statemachine_admits(sm, &command)) /* nor does it get a stored answer */
+    else if (!statemachine_admits(sm, &command)) /* nor does it get a stored result */
         result->err = ERR_UNAUTHENTICATED;
     else if (idempotency_is_given(&command.idempotency) &&
-             answers_find(sm, entry, &command, result))
+             idempotency_find(sm, entry, &command, result))
         return OK;
     else if (command.type == COMMAND_END_LEASE)
         result->err = leases_end(sm, &command, &ended);
     if (result->err == OK && command.as != 0 && !sm->batch.paused)
-        result->err = identities_judge(sm, entry, &command, &result->failed_op);
+        result->err = identities_authorize(sm, entry, &command, &result->failed_op);
     if (result->err != OK)
         return OK;
     if (!command_has_ops(&command)) {
@@ -492,7 +492,7 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
     identities_applied(sm, entry);
     if (!result->replayed)
         result->revision = sm->revision;
-    answers_applied(sm, entry, result);
+    idempotency_applied(sm, entry, result);
     return OK;
 }
 

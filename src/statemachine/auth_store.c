@@ -105,7 +105,7 @@ uint64_t identities_sum(const struct statemachine *sm)
 
 /* ---- lookups: the index of the match, or the insertion point */
 
-static uint32_t role_place(const struct identities *all, struct slice name, bool *found)
+static uint32_t role_index(const struct identities *all, struct slice name, bool *found)
 {
     uint32_t low = 0, high = all->n_roles;
     while (low < high) {
@@ -119,7 +119,7 @@ static uint32_t role_place(const struct identities *all, struct slice name, bool
     return high;
 }
 
-static uint32_t token_place(const struct identities *all, uint64_t id, bool *found)
+static uint32_t token_index(const struct identities *all, uint64_t id, bool *found)
 {
     uint32_t low = 0, high = all->n_tokens;
     while (low < high) {
@@ -133,7 +133,7 @@ static uint32_t token_place(const struct identities *all, uint64_t id, bool *fou
     return high;
 }
 
-static uint32_t name_place(const struct identities *all, struct slice name, bool *found)
+static uint32_t name_index(const struct identities *all, struct slice name, bool *found)
 {
     uint32_t low = 0, high = all->n_tokens;
     while (low < high) {
@@ -150,7 +150,7 @@ static uint32_t name_place(const struct identities *all, struct slice name, bool
 static const struct auth_role *find_role(const struct identities *all, struct slice name)
 {
     bool found;
-    uint32_t i = role_place(all, name, &found);
+    uint32_t i = role_index(all, name, &found);
     if (auth_name_is_root(name))
         return auth_root_role();
     return found ? &all->roles[i]->role : NULL;
@@ -244,7 +244,7 @@ static bool keep_role(struct identities *all, struct slice row)
         free_role(role);
         return false;
     }
-    uint32_t i = role_place(all, role->role.name, &found);
+    uint32_t i = role_index(all, role->role.name, &found);
     if (!found && all->n_roles == ROLES_MAX) {
         free_role(role);
         return false;
@@ -266,8 +266,8 @@ static bool keep_token(struct identities *all, struct slice row)
     token->row = blob_copy(row);
     bool valid = token_decode(blob_slice(token->row), &token->token);
     if (valid) {
-        i = token_place(all, token->token.id, &has_id);
-        j = name_place(all, token->token.name, &has_name);
+        i = token_index(all, token->token.id, &has_id);
+        j = name_index(all, token->token.name, &has_name);
     }
     if (!valid || has_id || has_name || all->n_tokens == TOKENS_MAX) {
         free_token(token);
@@ -286,7 +286,7 @@ static void drop_token(struct statemachine *sm, uint32_t i)
     struct token *token = all->tokens[i];
     unsigned char key[AUTH_KEY_MAX];
     bool found;
-    uint32_t j = name_place(all, token->token.name, &found);
+    uint32_t j = name_index(all, token->token.name, &found);
     ASSERT(found && all->by_name[j] == token);
     delete_row(sm, token_key(token->token.id, key), token->row);
     all->n_tokens--;
@@ -304,7 +304,7 @@ static enum err set_role(struct statemachine *sm, struct slice row, struct kv_re
     unsigned char key[AUTH_KEY_MAX];
     bool found, valid = role_decode(row, &role);
     ASSERT(valid); /* checked by command_decode */
-    uint32_t i = role_place(all, role.name, &found);
+    uint32_t i = role_index(all, role.name, &found);
     if (!found && all->n_roles == ROLES_MAX)
         return ERR_TOO_LARGE;
     if (found)
@@ -347,7 +347,7 @@ static enum err delete_role(struct statemachine *sm, struct slice name, struct k
     struct identities *all = sm->identities;
     unsigned char key[AUTH_KEY_MAX];
     bool found;
-    uint32_t i = role_place(all, name, &found);
+    uint32_t i = role_index(all, name, &found);
     const struct auth_edit revoke = { .kind = EDIT_REVOKE_ROLE, .role = name };
     if (is_protected(all, name))
         return ERR_BAD_REQUEST;
@@ -363,7 +363,7 @@ static enum err delete_role(struct statemachine *sm, struct slice name, struct k
     return OK;
 }
 
-/* The token that expired first makes room; false: none has. */
+/* Drops the token that expired first; false: none has. */
 static bool drop_expired(struct statemachine *sm, uint64_t now_ms)
 {
     struct identities *all = sm->identities;
@@ -391,14 +391,14 @@ static enum err set_token(struct statemachine *sm, struct slice row, uint64_t no
         if (find_role(all, token.roles[i]) == NULL)
             return ERR_NO_ROLE;
     *result = (struct kv_result){ .type = KV_SET, .created = true };
-    uint32_t i = token_place(all, token.id, &found);
+    uint32_t i = token_index(all, token.id, &found);
     if (found) /* the same request once more does no harm */
         return slice_equal(blob_slice(all->tokens[i]->row), row) ? OK : ERR_TOKEN_EXISTS;
-    i = name_place(all, token.name, &found);
+    i = name_index(all, token.name, &found);
     if (found && !has_expired(&all->by_name[i]->token, now_ms))
         return ERR_TOKEN_EXISTS;
     if (found)
-        drop_token(sm, token_place(all, all->by_name[i]->token.id, &found));
+        drop_token(sm, token_index(all, all->by_name[i]->token.id, &found));
     if (all->n_tokens == TOKENS_MAX && !drop_expired(sm, now_ms))
         return ERR_TOO_LARGE;
     valid = keep_token(all, row);
@@ -413,12 +413,12 @@ static enum err delete_token(struct statemachine *sm, struct slice name, struct 
     struct identities *all = sm->identities;
     uint64_t id;
     bool found;
-    uint32_t i = name_place(all, name, &found);
+    uint32_t i = name_index(all, name, &found);
     if (found)
         id = all->by_name[i]->token.id;
     else if (!text_read_id(name, &id))
         return ERR_NO_TOKEN;
-    i = token_place(all, id, &found);
+    i = token_index(all, id, &found);
     if (!found)
         return ERR_NO_TOKEN;
     if (is_protected(all, all->tokens[i]->token.name))
@@ -433,7 +433,7 @@ static enum err edit_user(struct statemachine *sm, const struct auth_edit *edit)
 {
     struct identities *all = sm->identities;
     bool found;
-    uint32_t i = name_place(all, edit->user, &found);
+    uint32_t i = name_index(all, edit->user, &found);
     if (!found)
         return ERR_NO_TOKEN;
     if (edit->kind == EDIT_GRANT_ROLE && find_role(all, edit->role) == NULL)
@@ -449,7 +449,7 @@ static enum err edit_role(struct statemachine *sm, const struct auth_edit *edit,
 {
     struct identities *all = sm->identities;
     bool found;
-    uint32_t i = role_place(all, edit->role, &found);
+    uint32_t i = role_index(all, edit->role, &found);
     if (found == (edit->kind == EDIT_ADD_ROLE))
         return found ? ERR_CONDITION_FAILED : ERR_NO_ROLE;
     struct auth_role role = found ? all->roles[i]->role : (struct auth_role){ .name = edit->role };
@@ -467,7 +467,7 @@ static enum err enable(struct statemachine *sm, struct slice row)
 {
     struct identities *all = sm->identities;
     bool found;
-    uint32_t i = name_place(all, slice_text(AUTH_ROOT), &found);
+    uint32_t i = name_index(all, slice_text(AUTH_ROOT), &found);
     if (!found)
         return ERR_NO_TOKEN;
     if (!auth_has_role(&all->by_name[i]->token, slice_text(AUTH_ROOT)))
@@ -539,17 +539,17 @@ static void fill_identity(const struct identities *all, const struct auth_token 
 bool statemachine_identify(const struct statemachine *sm, const struct credential *credential,
                            struct auth_identity *out)
 {
-    static const struct token nobody;
+    static const struct token no_token;
     const struct identities *all = sm->identities;
     struct slice name = slice_text(credential->name);
-    const struct token *token = &nobody;
+    const struct token *token = &no_token;
     bool found, valid;
     if (credential->kind == CREDENTIAL_CERTIFICATE) {
-        uint32_t i = name_place(all, name, &found);
+        uint32_t i = name_index(all, name, &found);
         token = found ? all->by_name[i] : token;
         valid = found && (token->token.certificate || token->token.generation != 0);
     } else {
-        uint32_t i = token_place(all, credential->id, &found);
+        uint32_t i = token_index(all, credential->id, &found);
         token = found ? all->tokens[i] : token;
         /* Compare even for an unknown token, so that timing reveals nothing. */
         bool same = auth_same_digest(token->token.digest, credential->digest);
@@ -570,7 +570,7 @@ bool statemachine_admits(const struct statemachine *sm, const struct command *co
     if (command->as == 0)
         return all->enabled == NULL || command->vouched || command->type == COMMAND_ANNOUNCE ||
                command->type == COMMAND_TIME;
-    uint32_t i = token_place(all, command->as, &found);
+    uint32_t i = token_index(all, command->as, &found);
     return found && !has_expired(&all->tokens[i]->token, all->clock_ms) &&
            command->generation == all->tokens[i]->token.generation;
 }
@@ -594,16 +594,16 @@ bool statemachine_permits(const struct statemachine *sm, const struct command *c
     const struct record now = { .time_ms = sm->identities->clock_ms };
     uint32_t failed_op;
     return statemachine_admits(sm, command) &&
-           (command->as == 0 || identities_judge(sm, &now, command, &failed_op) == OK);
+           (command->as == 0 || identities_authorize(sm, &now, command, &failed_op) == OK);
 }
 
-enum err identities_judge(const struct statemachine *sm, const struct record *entry,
-                          const struct command *command, uint32_t *failed_op)
+enum err identities_authorize(const struct statemachine *sm, const struct record *entry,
+                              const struct command *command, uint32_t *failed_op)
 {
     const struct identities *all = sm->identities;
     struct auth_identity identity;
     bool found;
-    uint32_t at = token_place(all, command->as, &found);
+    uint32_t at = token_index(all, command->as, &found);
     if (!found || has_expired(&all->tokens[at]->token, clock_at(sm, entry)))
         return ERR_UNAUTHENTICATED;
     fill_identity(all, &all->tokens[at]->token, &identity);
@@ -629,8 +629,8 @@ void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struc
 {
     const struct identities *all = sm->identities;
     bool found;
-    uint32_t at = name_place(all, list->user, &found);
-    at = token_place(all, found ? all->by_name[at]->token.id : token, &found);
+    uint32_t at = name_index(all, list->user, &found);
+    at = token_index(all, found ? all->by_name[at]->token.id : token, &found);
     list->n_roles = list->n_tokens = 0;
     for (uint32_t i = 0; !list->own && i < all->n_tokens; i++)
         list->tokens[list->n_tokens++] = blob_ref(all->tokens[i]->row);
@@ -641,7 +641,7 @@ void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struc
     const struct auth_token *own = &all->tokens[at]->token;
     list->tokens[list->n_tokens++] = blob_ref(all->tokens[at]->row);
     for (uint32_t i = 0; i < own->n_roles; i++) {
-        uint32_t role = role_place(all, own->roles[i], &found);
+        uint32_t role = role_index(all, own->roles[i], &found);
         if (found)
             list->roles[list->n_roles++] = blob_ref(all->roles[role]->row);
     }
@@ -692,7 +692,7 @@ static enum err load_one(struct statemachine *sm, struct slice key, struct slice
         valid = load_clock(all, key, value);
         break;
     case IDEMPOTENCY_ROW:
-        valid = answers_load(sm, key, value);
+        valid = idempotency_load(sm, key, value);
         break;
     case LEASE_ROW:
         valid = leases_load(sm, key, value);

@@ -27,7 +27,7 @@ enum { REMOVED_TEXT_MAX = REMOVED_MAX * 17 + 1 };
 /* ---- to text */
 
 static int write_member(const struct configuration *configuration, uint32_t i, char *out,
-                        size_t room)
+                        size_t capacity)
 {
     const struct raft_member *member = &configuration->members.at[i];
     char replaces[32] = "", incarnation[32] = "";
@@ -35,7 +35,7 @@ static int write_member(const struct configuration *configuration, uint32_t i, c
         snprintf(incarnation, sizeof incarnation, ",incarnation=%016" PRIx64, member->incarnation);
     if (configuration->replaces[i] != 0)
         snprintf(replaces, sizeof replaces, ",replaces=%016" PRIx64, configuration->replaces[i]);
-    return snprintf(out, room, "%016" PRIx64 " %s%s%s%s%s %s\n", member->id,
+    return snprintf(out, capacity, "%016" PRIx64 " %s%s%s%s%s %s\n", member->id,
                     member->leaving ? "leaving"
                     : member->voter ? "voter"
                                     : "learner",
@@ -80,10 +80,10 @@ static void put_removed(struct statemachine *sm)
 /* ---- from text */
 
 /* The bytes up to `end`, which is skipped; false if it is not there. */
-static bool take(const char **at, const char *stop, char end, char *out, size_t room)
+static bool take(const char **at, const char *stop, char end, char *out, size_t capacity)
 {
     const char *found = memchr(*at, end, (size_t)(stop - *at));
-    if (found == NULL || (size_t)(found - *at) >= room)
+    if (found == NULL || (size_t)(found - *at) >= capacity)
         return false;
     memcpy(out, *at, (size_t)(found - *at));
     out[found - *at] = '\0';

@@ -32,7 +32,7 @@ static enum err walk_all(struct walk *walk, struct statemachine *sm, uint64_t *s
 enum err digest_walk(struct statemachine *sm, uint64_t *sum, uint64_t *keys)
 {
     struct walk walk;
-    *sum = members_sum(sm) + identities_sum(sm) + leases_sum(sm) + answers_sum(sm);
+    *sum = members_sum(sm) + identities_sum(sm) + leases_sum(sm) + idempotency_sum(sm);
     *keys = 0;
     enum err err = walk_all(&walk, sm, sum, keys);
     walk_close(&walk);

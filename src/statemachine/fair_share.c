@@ -1,4 +1,4 @@
-/* fair_share.c - see fair_share.h. */
+/* fair_share.c - counts each identity's use of a shared table, in a red-black tree by owner. */
 #include "fair_share.h"
 
 #include <holdfast/blob.h>

@@ -81,8 +81,8 @@ static struct slice row_key(uint64_t id, struct slice key, unsigned char out[ROW
 static void put_row(struct statemachine *sm, struct slice key, struct slice value)
 {
     sm->sum += digest_item(TABLE_AUTH, key, value);
-    unsigned char *place = pending_put(&sm->open, TABLE_AUTH, key, value.size);
-    slice_copy(place, value);
+    unsigned char *dest = pending_put(&sm->open, TABLE_AUTH, key, value.size);
+    slice_copy(dest, value);
 }
 
 static void delete_row(struct statemachine *sm, struct slice key, struct slice value)
@@ -93,17 +93,17 @@ static void delete_row(struct statemachine *sm, struct slice key, struct slice v
 
 uint64_t leases_sum(const struct statemachine *sm)
 {
-    unsigned char room[ROW_KEY_MAX];
+    unsigned char buf[ROW_KEY_MAX];
     struct entry *entry;
     struct bound_key *key;
     uint64_t sum = 0;
     RB_FOREACH (entry, entries, &sm->leases->all) {
         uint64_t id = entry->lease.info.id;
         struct blob *row = command_encode_lease(&entry->lease.info);
-        sum += digest_item(TABLE_AUTH, row_key(id, slice_of("", 0), room), blob_slice(row));
+        sum += digest_item(TABLE_AUTH, row_key(id, slice_of("", 0), buf), blob_slice(row));
         blob_unref(row);
         RB_FOREACH (key, bound_keys, &entry->keys)
-        sum += digest_item(TABLE_AUTH, row_key(id, slice_of(key->bytes, key->size), room),
+        sum += digest_item(TABLE_AUTH, row_key(id, slice_of(key->bytes, key->size), buf),
                            slice_of("", 0));
     }
     return sum;
@@ -131,7 +131,7 @@ static struct entry *keep(struct statemachine *sm, const struct lease_info *info
 }
 
 /* False: it is bound already. */
-static bool bind(struct statemachine *sm, struct entry *entry, struct slice key)
+static bool bind_key(struct statemachine *sm, struct entry *entry, struct slice key)
 {
     struct bound_key *bound = memory_new(sizeof *bound + key.size);
     bound->size = (uint32_t)key.size;
@@ -166,31 +166,31 @@ static void forget(struct statemachine *sm, struct entry *entry)
 
 static struct entry *create(struct statemachine *sm, const struct lease_info *info)
 {
-    unsigned char room[ROW_KEY_MAX];
+    unsigned char buf[ROW_KEY_MAX];
     struct blob *row = command_encode_lease(info);
-    put_row(sm, row_key(info->id, slice_of("", 0), room), blob_slice(row));
+    put_row(sm, row_key(info->id, slice_of("", 0), buf), blob_slice(row));
     blob_unref(row);
     return keep(sm, info);
 }
 
 void leases_drop(struct statemachine *sm, uint64_t id)
 {
-    unsigned char room[ROW_KEY_MAX];
+    unsigned char buf[ROW_KEY_MAX];
     struct entry *entry = find(sm, id);
     if (entry == NULL)
         return;
     struct bound_key *key;
     RB_FOREACH (key, bound_keys, &entry->keys)
-        delete_row(sm, row_key(id, slice_of(key->bytes, key->size), room), slice_of("", 0));
+        delete_row(sm, row_key(id, slice_of(key->bytes, key->size), buf), slice_of("", 0));
     struct blob *row = command_encode_lease(&entry->lease.info);
-    delete_row(sm, row_key(id, slice_of("", 0), room), blob_slice(row));
+    delete_row(sm, row_key(id, slice_of("", 0), buf), blob_slice(row));
     blob_unref(row);
     forget(sm, entry);
 }
 
 static void release(struct statemachine *sm, uint64_t id, struct slice key)
 {
-    unsigned char room[ROW_KEY_MAX];
+    unsigned char buf[ROW_KEY_MAX];
     struct entry *entry = find(sm, id);
     struct bound_key *bound = entry != NULL ? RB_ROOT(&entry->keys) : NULL;
     while (bound != NULL) {
@@ -203,7 +203,7 @@ static void release(struct statemachine *sm, uint64_t id, struct slice key)
         return;
     RB_REMOVE(bound_keys, &entry->keys, bound);
     free(bound);
-    delete_row(sm, row_key(id, key, room), slice_of("", 0));
+    delete_row(sm, row_key(id, key, buf), slice_of("", 0));
     entry->lease.n_keys--;
     sm->leases->n_keys--;
     if (entry->lease.info.single && entry->lease.n_keys == 0)
@@ -232,7 +232,7 @@ enum err leases_check(struct statemachine *sm, const struct kv_op *op, bool is_b
     if (op->key.size > LEASED_KEY_SIZE_MAX ||
         (!is_bound && leases->n_keys + leases->n_bound >= LEASED_KEYS_MAX))
         return ERR_TOO_LARGE;
-    if (op->ttl_ms != 0) /* nobody else has this id, but a repeated entry */
+    if (op->ttl_ms != 0) /* only a repeated entry can have this id */
         return entry != NULL ? ERR_BAD_REQUEST
                : is_full(sm->leases, sm->batch.as, leases->n_new) ? ERR_TOO_LARGE : OK;
     if (entry == NULL || entry->lease.info.single ||
@@ -257,18 +257,18 @@ void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint6
     leases->n_new += ttl_ms != 0;
 }
 
-void leases_settle(struct statemachine *sm)
+void leases_commit(struct statemachine *sm)
 {
     struct leases *leases = sm->leases;
-    unsigned char room[ROW_KEY_MAX];
+    unsigned char buf[ROW_KEY_MAX];
     for (size_t i = 0; i < leases->n_moves; i++) {
         const struct move *move = &leases->moves[i];
         struct slice key = blob_slice(move->key);
         struct entry *to = move->to != 0 ? find(sm, move->to) : NULL;
         if (move->to != 0 && to == NULL)
             to = create(sm, &(struct lease_info){ move->to, move->ttl_ms, sm->batch.as, true, 0 });
-        if (to != NULL && bind(sm, to, key))
-            put_row(sm, row_key(move->to, key, room), slice_of("", 0));
+        if (to != NULL && bind_key(sm, to, key))
+            put_row(sm, row_key(move->to, key, buf), slice_of("", 0));
         if (move->from != 0)
             release(sm, move->from, key);
     }
@@ -373,7 +373,7 @@ bool statemachine_owns_lease(const struct lease *lease, uint64_t token)
     return token == 0 || lease->info.owner == 0 || lease->info.owner == token;
 }
 
-/* ---- life */
+/* ---- load and free */
 
 void leases_init(struct statemachine *sm)
 {
@@ -393,7 +393,7 @@ bool leases_load(struct statemachine *sm, struct slice key, struct slice value)
     struct entry *entry = find(sm, id);
     if (key.size > LEASE_KEY_SIZE)
         return entry != NULL && value.size == 0 && entry->lease.n_keys < LEASE_KEYS_MAX &&
-               bind(sm, entry, slice_of(bytes + LEASE_KEY_SIZE, key.size - LEASE_KEY_SIZE));
+               bind_key(sm, entry, slice_of(bytes + LEASE_KEY_SIZE, key.size - LEASE_KEY_SIZE));
     if (entry != NULL || value.size == 0 ||
         *(const unsigned char *)value.data != COMMAND_SET_LEASE ||
         command_decode(value, NULL, &command) != OK || command.lease.id != id)

@@ -12,7 +12,7 @@ static void member_key(raft_id id, unsigned char out[MEMBER_KEY_SIZE])
 }
 
 /* The member's index, or its insertion point. */
-static uint32_t member_place(const struct statemachine *sm, raft_id id)
+static uint32_t member_index(const struct statemachine *sm, raft_id id)
 {
     uint32_t i = 0;
     while (i < sm->n_members && sm->members[i].id < id)
@@ -20,10 +20,10 @@ static uint32_t member_place(const struct statemachine *sm, raft_id id)
     return i;
 }
 
-/* False if there is no room for one more. */
+/* False if the table is full. */
 static bool remember(struct statemachine *sm, raft_id id, struct slice command)
 {
-    uint32_t i = member_place(sm, id);
+    uint32_t i = member_index(sm, id);
     if (i == sm->n_members || sm->members[i].id != id) {
         if (sm->n_members == MEMBERS_MAX)
             return false;
@@ -65,7 +65,7 @@ uint64_t members_sum(const struct statemachine *sm)
 enum err members_announce(struct statemachine *sm, const struct member_info *member,
                           struct slice command)
 {
-    uint32_t i = member_place(sm, member->id);
+    uint32_t i = member_index(sm, member->id);
     if (i < sm->n_members && sm->members[i].id == member->id &&
         slice_equal(blob_slice(sm->members[i].announcement), command))
         return OK;
@@ -83,7 +83,7 @@ enum err members_announce(struct statemachine *sm, const struct member_info *mem
 
 void members_forget(struct statemachine *sm, raft_id id)
 {
-    uint32_t i = member_place(sm, id);
+    uint32_t i = member_index(sm, id);
     if (i == sm->n_members || sm->members[i].id != id)
         return;
     sm->sum -= item_at(sm, i, id);

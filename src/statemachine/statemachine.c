@@ -17,7 +17,7 @@ enum { META_TEXT_SIZE = 48, META_ROWS = 4 };
 
 static const char *const meta_names[META_ROWS] = { "applied_index", "applied_term", "revision",
                                                    "keys" };
-static const char *const doubt_names[] = { [DIVERGENCE_UNDECIDED] = "undecided ",
+static const char *const divergence_names[] = { [DIVERGENCE_UNDECIDED] = "undecided ",
                                            [DIVERGENCE_CONFIRMED] = "differs " };
 
 static enum err get_text(struct statemachine *sm, const char *name, struct slice *text)
@@ -40,20 +40,20 @@ static enum err load_digest(struct statemachine *sm)
     return err;
 }
 
-static enum err load_doubt(struct statemachine *sm)
+static enum err load_divergence(struct statemachine *sm)
 {
     struct slice text;
     enum err err = get_text(sm, "divergence", &text);
     if (err != OK)
         return err == ERR_NOT_FOUND ? OK : err;
     for (int divergence = DIVERGENCE_UNDECIDED; divergence <= DIVERGENCE_CONFIRMED; divergence++) {
-        size_t size = strlen(doubt_names[divergence]);
-        struct slice name = slice_of(doubt_names[divergence], size);
+        size_t size = strlen(divergence_names[divergence]);
+        struct slice name = slice_of(divergence_names[divergence], size);
         if (!slice_has_prefix(text, name))
             continue;
         text = slice_of((const char *)text.data + size, text.size - size);
         sm->divergence = (enum state_divergence)divergence;
-        return text_read_number(text, &sm->doubt_index) ? OK : ERR_CORRUPT;
+        return text_read_number(text, &sm->divergence_index) ? OK : ERR_CORRUPT;
     }
     return ERR_CORRUPT;
 }
@@ -89,15 +89,16 @@ static void put_text(struct statemachine *sm, const char *name, const char *text
     memcpy(pending_put(&sm->open, TABLE_META, slice_text(name), size), text, size);
 }
 
-static void put_doubt(struct statemachine *sm)
+static void put_divergence(struct statemachine *sm)
 {
     char text[META_TEXT_SIZE];
-    sm->doubt_unsaved = false;
+    sm->divergence_unsaved = false;
     if (sm->divergence == DIVERGENCE_NONE) {
         pending_delete(&sm->open, TABLE_META, slice_text("divergence"));
         return;
     }
-    snprintf(text, sizeof text, "%s%" PRIu64, doubt_names[sm->divergence], sm->doubt_index);
+    snprintf(text, sizeof text, "%s%" PRIu64, divergence_names[sm->divergence],
+             sm->divergence_index);
     put_text(sm, "divergence", text);
 }
 
@@ -113,8 +114,8 @@ static void put_meta(struct statemachine *sm)
     put_text(sm, "digest", text);
     identities_save_clock(sm);
     history_prepare(sm);
-    if (sm->doubt_unsaved)
-        put_doubt(sm);
+    if (sm->divergence_unsaved)
+        put_divergence(sm);
 }
 
 /* ---- load and free */
@@ -136,13 +137,13 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     if (err == OK)
         err = load_digest(sm);
     if (err == OK)
-        err = load_doubt(sm);
+        err = load_divergence(sm);
     if (err == OK)
         err = history_load(sm);
     if (err == OK)
         err = members_load(sm);
     leases_init(sm);
-    answers_init(sm);
+    idempotency_init(sm);
     if (err == OK)
         err = identities_load(sm);
     if (err == OK)
@@ -165,7 +166,7 @@ void statemachine_free(struct statemachine *sm)
     members_fini(sm);
     identities_fini(sm);
     leases_fini(sm);
-    answers_fini(sm);
+    idempotency_fini(sm);
     history_fini(&sm->history);
     past_fini(sm);
     pending_clear(&sm->stage);
@@ -219,13 +220,13 @@ raft_index statemachine_durable(const struct statemachine *sm)
 
 bool statemachine_unsaved(const struct statemachine *sm)
 {
-    return !sm->failed && (sm->applied != sm->durable || sm->bootstrapped || sm->doubt_unsaved ||
-                           sm->history.excess);
+    return !sm->failed && (sm->applied != sm->durable || sm->bootstrapped ||
+                           sm->divergence_unsaved || sm->history.excess);
 }
 
 bool statemachine_urgent(const struct statemachine *sm)
 {
-    return sm->doubt_unsaved || sm->urgent;
+    return sm->divergence_unsaved || sm->urgent;
 }
 
 enum state_divergence statemachine_divergence(const struct statemachine *sm)
@@ -235,15 +236,15 @@ enum state_divergence statemachine_divergence(const struct statemachine *sm)
 
 raft_index statemachine_divergence_index(const struct statemachine *sm)
 {
-    return sm->doubt_index;
+    return sm->divergence_index;
 }
 
 void statemachine_set_divergence(struct statemachine *sm, enum state_divergence divergence,
                                  raft_index index)
 {
     sm->divergence = divergence;
-    sm->doubt_index = index;
-    sm->doubt_unsaved = true;
+    sm->divergence_index = index;
+    sm->divergence_unsaved = true;
 }
 
 bool statemachine_sealed(const struct statemachine *sm)

@@ -56,7 +56,7 @@ struct statemachine {
     struct member members[MEMBERS_MAX]; /* by id */
     struct identities *identities;
     struct leases *leases;
-    struct answers *answers;
+    struct saved_results *saved_results;
     bool configured;
     raft_index configuration_index;
     struct configuration configuration;
@@ -73,8 +73,8 @@ struct statemachine {
     bool bootstrapped; /* the initial configuration has not been sealed yet */
     struct state_job job;
     enum state_divergence divergence;
-    raft_index doubt_index; /* at which it arose */
-    bool doubt_unsaved;
+    raft_index divergence_index; /* at which it arose */
+    bool divergence_unsaved;
     bool failed;        /* the store failed, perhaps mid-entry: no more batches are sealed */
     bool reading;       /* between read_begin and read_end */
     bool urgent;        /* the open table is to be flushed at once */
@@ -86,10 +86,10 @@ struct statemachine {
     uint64_t pasts_taken, pasts_sealed; /* numbers, until now and until the last batch */
     bool store_reading; /* the store's read is open: for a reader, or within apply */
 
-    /* room for one command and its result */
+    /* buffers for one command and its result */
     struct batch batch;
     struct idempotency idempotency; /* borrowed from the entry */
-    uint64_t once_owner;
+    uint64_t idempotency_owner;
     struct change_list changes; /* complete once the entry is applied */
     struct history history;
     unsigned char passed[KEY_SIZE_MAX];
@@ -130,9 +130,9 @@ void view_close_store(struct statemachine *sm);
 /* OK, ERR_KEY_NOT_FOUND, or ERR_CORRUPT / ERR_IO. */
 MUST_CHECK enum err view_get(struct statemachine *sm, struct slice key, struct row *out);
 /* The same; *here: the key's node in `target`, which no layer above it has, or NULL. */
-MUST_CHECK enum err view_look(struct statemachine *sm, const struct pending_node *probe,
-                              const struct pending *target, struct pending_node **here,
-                              struct row *out);
+MUST_CHECK enum err view_lookup(struct statemachine *sm, const struct pending_node *probe,
+                                const struct pending *target, struct pending_node **here,
+                                struct row *out);
 
 /* ---- merged_walk.c: many keys through all layers, in order, tombstones left out */
 
@@ -180,9 +180,9 @@ void walk_close(struct walk *walk);
  * has paused. */
 void walk_close_part(struct walk *walk);
 
-/* What the query asks for; all its work at once.  `room` (KEY_SIZE_MAX bytes) is borrowed like the
+/* What the query asks for; all its work at once.  `buf` (KEY_SIZE_MAX bytes) is borrowed like the
  * query. */
-struct range range_of(const struct list_query *query, unsigned char *room);
+struct range range_of(const struct list_query *query, unsigned char *buf);
 
 /* ---- count.c */
 
@@ -237,8 +237,8 @@ void identities_apply(struct statemachine *sm, const struct record *entry,
                       const struct command *command, struct command_result *result);
 /* May the identity do what the command asks for?  ERR_UNAUTHENTICATED: it is gone.  ERR_FORBIDDEN:
  * not this operation. */
-enum err identities_judge(const struct statemachine *sm, const struct record *entry,
-                          const struct command *command, uint32_t *failed_op);
+enum err identities_authorize(const struct statemachine *sm, const struct record *entry,
+                              const struct command *command, uint32_t *failed_op);
 /* Moves the clock, once the entry has been applied. */
 void identities_applied(struct statemachine *sm, const struct record *entry);
 void identities_save_clock(struct statemachine *sm); /* with the next batch */
@@ -258,28 +258,27 @@ enum err leases_check(struct statemachine *sm, const struct kv_op *op, bool is_b
 void leases_begin(struct statemachine *sm);
 void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to,
                  uint64_t ttl_ms);
-void leases_settle(struct statemachine *sm);
+void leases_commit(struct statemachine *sm);
 
 void leases_grant(struct statemachine *sm, const struct command *command,
                   struct command_result *result);
-/* Makes of a COMMAND_END_LEASE a batch that deletes its keys; leases_drop follows.
- * ERR_NO_LEASE. */
+/* Expands a COMMAND_END_LEASE into deletes of its keys; leases_drop follows.  ERR_NO_LEASE. */
 enum err leases_end(struct statemachine *sm, struct command *command, uint64_t *id);
 void leases_drop(struct statemachine *sm, uint64_t id); /* fine if it is gone */
 
 /* ---- idempotency.c */
 
-void answers_init(struct statemachine *sm);
-void answers_fini(struct statemachine *sm);
+void idempotency_init(struct statemachine *sm);
+void idempotency_fini(struct statemachine *sm);
 /* A row of TABLE_AUTH whose key begins with IDEMPOTENCY_ROW.  False: it is invalid. */
-bool answers_load(struct statemachine *sm, struct slice key, struct slice value);
-uint64_t answers_sum(const struct statemachine *sm); /* of digest_item over their rows */
+bool idempotency_load(struct statemachine *sm, struct slice key, struct slice value);
+uint64_t idempotency_sum(const struct statemachine *sm); /* of digest_item over their rows */
 /* Before each part of a command with `once`.  True: it must not be applied, and `result` is set. */
-bool answers_find(struct statemachine *sm, const struct record *entry,
-                  const struct command *command, struct command_result *result);
-/* After each entry: stores its result, and drops answers that are acknowledged or too old. */
-void answers_applied(struct statemachine *sm, const struct record *entry,
-                     const struct command_result *result);
+bool idempotency_find(struct statemachine *sm, const struct record *entry,
+                      const struct command *command, struct command_result *result);
+/* After each entry: stores its result, and drops results that are acknowledged or too old. */
+void idempotency_applied(struct statemachine *sm, const struct record *entry,
+                         const struct command_result *result);
 
 /* ---- configuration.c */
 

@@ -218,7 +218,7 @@ enum err txn_range_of(struct statemachine *sm, const struct kv_op *op, struct ra
     return ++batch->prefixes > PROGRAM_RANGES_MAX ? ERR_TOO_LARGE : OK;
 }
 
-static enum err judge_guard(struct statemachine *sm, const struct kv_op *op, bool *hold)
+static enum err evaluate_guard(struct statemachine *sm, const struct kv_op *op, bool *hold)
 {
     struct range range;
     if (!op->ranged)
@@ -235,7 +235,7 @@ static enum err judge_guard(struct statemachine *sm, const struct kv_op *op, boo
 enum err txn_guard(struct statemachine *sm, const struct kv_op *op, struct kv_result *result)
 {
     sm->applying = false; /* hides the stage, and with it what the program has changed so far */
-    enum err err = op->type == KV_GUARD ? judge_guard(sm, op, &result->found) : OK;
+    enum err err = op->type == KV_GUARD ? evaluate_guard(sm, op, &result->found) : OK;
     sm->applying = true;
     if (err != OK || result->found)
         return err;

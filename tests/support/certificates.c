@@ -1,4 +1,5 @@
-/* certificates.c - see certificates.h. */
+/* certificates.c - creates keys, X.509 certificates and revocation lists with OpenSSL, as PEM
+ * files. */
 #include "certificates.h"
 
 #include <check.h>

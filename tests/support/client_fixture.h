@@ -1,5 +1,5 @@
-/* client_fixture.h - two scripted servers, a handle on one or both, and what tests of libholdfast
- * say again and again.  Included once by each such test; all static. */
+/* client_fixture.h - two scripted servers, a handle on one or both, and helpers for the tests of
+ * libholdfast.  Included once by each such test; all static. */
 #ifndef TESTS_SUPPORT_CLIENT_FIXTURE_H
 #define TESTS_SUPPORT_CLIENT_FIXTURE_H
 

@@ -1,4 +1,5 @@
-/* cluster.c - see cluster.h. */
+/* cluster.c - a discrete-event loop for several real nodes.  It provides their host, a network with
+ * delay, loss and duplicates, and memory disks that complete writes in virtual time. */
 #include "tests/support/cluster.h"
 
 #include <holdfast/panic.h>
@@ -41,19 +42,19 @@ struct member {
     uint64_t disk_at_ms[DISK_QUEUES]; /* when the oldest job of each is done; 0: none */
     struct outgoing out[CLUSTER_NODES_MAX][LANES];
     char refused[REFUSAL_MAX], removed[REFUSAL_MAX];
-    bool joined; /* it was told the members, when it joined: */
-    struct node_peer told[MEMBERS_MAX];
-    uint32_t n_told;
+    bool joined; /* it received the initial members when it joined: */
+    struct node_peer initial[MEMBERS_MAX];
+    uint32_t n_initial;
     char moved_to[ADDRESS_MAX + 1];
     void (*listen)(void *, struct slice);
     void *listen_arg;
-    uint32_t lives;
+    uint32_t boots;
 };
 
 struct cluster {
     struct cluster_options options;
     uint64_t now_ms, random;
-    uint32_t looks; /* at the clock */
+    uint32_t clock_reads; 
     uint64_t wall_off_ms; /* how far all wall clocks are ahead */
     struct member members[CLUSTER_NODES_MAX];
     struct node_peer peers[CLUSTER_NODES_MAX];
@@ -80,7 +81,7 @@ static uint64_t between(struct cluster *cluster, uint64_t low, uint64_t high)
 static uint64_t now_ms(void *arg)
 {
     struct cluster *cluster = ((struct member *)arg)->cluster;
-    if (cluster->options.slow_turns > 0 && ++cluster->looks % cluster->options.slow_turns == 0)
+    if (cluster->options.slow_turns > 0 && ++cluster->clock_reads % cluster->options.slow_turns == 0)
         cluster->now_ms++;
     return cluster->now_ms;
 }
@@ -120,7 +121,7 @@ static void on_removed(void *arg, const char *why)
 
 /* ---- the network */
 
-static uint32_t place_of(struct cluster *cluster, raft_id id)
+static uint32_t index_of(struct cluster *cluster, raft_id id)
 {
     uint32_t i = 0;
     while (i < cluster->options.n && cluster->peers[i].id != id)
@@ -132,10 +133,10 @@ static void net_send(struct network *network, raft_id to, enum lane lane, bool a
                      struct blob *frame)
 {
     struct member *member = (struct member *)network;
-    uint32_t place = place_of(member->cluster, to);
-    struct outgoing *out = &member->out[place % CLUSTER_NODES_MAX][lane];
+    uint32_t slot = index_of(member->cluster, to);
+    struct outgoing *out = &member->out[slot % CLUSTER_NODES_MAX][lane];
     (void)answer;
-    if (out->n == 512 || place == member->cluster->options.n)
+    if (out->n == 512 || slot == member->cluster->options.n)
         blob_unref(frame);
     else
         out->frames[out->n++] = frame;
@@ -161,7 +162,7 @@ static void net_flush(struct network *network)
 static void net_linger(struct network *network, raft_id to, uint32_t ms)
 {
     struct member *member = (struct member *)network;
-    struct outgoing *out = &member->out[place_of(member->cluster, to) % CLUSTER_NODES_MAX][LANE_BULK];
+    struct outgoing *out = &member->out[index_of(member->cluster, to) % CLUSTER_NODES_MAX][LANE_BULK];
     out->linger_ms = ms;
     if (ms == 0 && out->until_ms != 0) {
         out->until_ms = member->cluster->now_ms; /* leaves with this turn */
@@ -225,7 +226,7 @@ static void post(struct member *member, uint32_t to, enum lane lane)
     blob_unref(body);
 }
 
-static void tell_sender(struct member *from, struct member *to, const struct packet *packet)
+static void notify_sender(struct member *from, struct member *to, const struct packet *packet)
 {
     struct slice rest = slice_of(packet->body->data + ENVELOPE_SIZE,
                                  packet->body->size - ENVELOPE_SIZE);
@@ -246,8 +247,8 @@ static void deliver(struct cluster *cluster, struct packet *packet)
     bool lost = cluster->cut[packet->from][packet->to] || to->node == NULL ||
                 draw(cluster) % 100 < cluster->options.loss_percent;
     if (lost) {
-        if (from->node != NULL && draw(cluster) % 2 == 0) /* sometimes the sender is told */
-            tell_sender(from, to, packet);
+        if (from->node != NULL && draw(cluster) % 2 == 0) /* sometimes the sender is notified */
+            notify_sender(from, to, packet);
         return;
     }
     struct envelope envelope;
@@ -263,7 +264,7 @@ static void deliver(struct cluster *cluster, struct packet *packet)
     enum verdict verdict = to->events.on_body(to->events.arg, &envelope, packet->body, frames, why);
     if (verdict == VERDICT_REFUSED && from->node != NULL) {
         from->events.on_refused(from->events.arg, to->identity.id, why);
-        tell_sender(from, to, packet);
+        notify_sender(from, to, packet);
     }
 }
 
@@ -291,7 +292,7 @@ void cluster_listen(struct cluster *cluster, uint32_t to, void (*fn)(void *, str
     cluster->members[to].listen_arg = arg;
 }
 
-/* ---- lives */
+/* ---- starting and crashing */
 
 static void start(struct cluster *cluster, uint32_t i)
 {
@@ -307,7 +308,7 @@ static void start(struct cluster *cluster, uint32_t i)
     if (member->moved_to[0] != '\0')
         memcpy(member->identity.raft_addr, member->moved_to, sizeof member->moved_to);
     struct node_config config = { .identity = member->identity,
-                                  .n_members = member->joined ? member->n_told : cluster->n_first,
+                                  .n_members = member->joined ? member->n_initial : cluster->n_first,
                                   .bootstraps = !member->joined,
                                   .election_min_ms = 150,
                                   .election_max_ms = 300,
@@ -327,7 +328,7 @@ static void start(struct cluster *cluster, uint32_t i)
                                   .pre_vote = true,
                                   .check_quorum = true };
     snprintf(config.http_addr, sizeof config.http_addr, "http.test:%u", 8000 + i);
-    memcpy(config.members, member->joined ? member->told : cluster->peers,
+    memcpy(config.members, member->joined ? member->initial : cluster->peers,
            config.n_members * sizeof config.members[0]);
     memcpy(config.secret, config.identity.incarnation, sizeof config.secret);
     struct node_host host = { now_ms, now_us, wall_ms, wake, NULL, on_refused, on_removed, NULL, NULL,
@@ -340,7 +341,7 @@ static void start(struct cluster *cluster, uint32_t i)
     ASSERT(err == OK);
     member->events = node_network_events(member->node);
     member->woken = true;
-    member->lives++;
+    member->boots++;
 }
 
 static void new_disk(struct cluster *cluster, uint32_t i)
@@ -395,10 +396,10 @@ uint32_t cluster_add_joiner(struct cluster *cluster, uint32_t via)
     member->joined = true;
     bool known = node_first_members(cluster->members[via].node, &first);
     ASSERT(known);
-    member->n_told = first.members.n;
-    for (uint32_t k = 0; k < member->n_told; k++) {
-        member->told[k] = (struct node_peer){ .id = first.members.at[k].id };
-        memcpy(member->told[k].raft_addr, first.raft_addr[k], sizeof member->told[k].raft_addr);
+    member->n_initial = first.members.n;
+    for (uint32_t k = 0; k < member->n_initial; k++) {
+        member->initial[k] = (struct node_peer){ .id = first.members.at[k].id };
+        memcpy(member->initial[k].raft_addr, first.raft_addr[k], sizeof member->initial[k].raft_addr);
     }
     new_disk(cluster, i);
     start(cluster, i);
@@ -557,7 +558,7 @@ static uint64_t next_event(struct cluster *cluster)
     return next;
 }
 
-static void happen(struct cluster *cluster)
+static void run_event(struct cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->options.n; i++) {
         struct member *member = &cluster->members[i];
@@ -591,7 +592,7 @@ bool cluster_step(struct cluster *cluster, uint64_t until_ms)
     }
     if (next > cluster->now_ms)
         cluster->now_ms = next;
-    happen(cluster);
+    run_event(cluster);
     turn_all(cluster);
     return true;
 }
@@ -618,7 +619,7 @@ bool cluster_run_until(struct cluster *cluster, bool (*condition)(struct cluster
     return true;
 }
 
-/* ---- looking and meddling */
+/* ---- inspection and fault injection */
 
 struct node *cluster_node(struct cluster *cluster, uint32_t i)
 {

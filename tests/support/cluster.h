@@ -16,7 +16,7 @@ struct cluster_options {
     uint32_t delay_min_ms, delay_max_ms; /* of a body on the network */
     uint32_t loss_percent, duplicate_percent;
     uint32_t disk_min_ms, disk_max_ms;   /* of one write */
-    uint32_t slow_turns;                 /* a millisecond passes at so many looks at the clock; 0: none */
+    uint32_t slow_turns;                 /* a millisecond passes per this many clock reads; 0: none */
     uint32_t linger_ms;                  /* the nodes' */
     uint64_t log_keep;                   /* entries; 0: all */
     uint32_t snapshot_part;              /* bytes; 0: the node's default */
@@ -48,14 +48,14 @@ void cluster_crash(struct cluster *cluster, uint32_t i, size_t kept);
 void cluster_restart(struct cluster *cluster, uint32_t i);
 void cluster_wipe(struct cluster *cluster, uint32_t i); /* a down node gets an empty disk */
 struct memory_disk *cluster_disk(struct cluster *cluster, uint32_t i);
-/* A node with an empty disk and a new id, as after the answer to its wish to join: it has been told
- * what the cluster began with, as node `via` knows it.  Returns its place; adding it is the caller's. */
+/* A node with an empty disk and a new id, as after a successful join request: it has the initial
+ * configuration from node `via`.  Returns its index; the caller adds it as a member. */
 uint32_t cluster_add_joiner(struct cluster *cluster, uint32_t via);
 raft_id cluster_id(struct cluster *cluster, uint32_t i);
 const char *cluster_raft_addr(struct cluster *cluster, uint32_t i);
 /* Restarts under another raft address. */
 void cluster_move(struct cluster *cluster, uint32_t i, const char *raft_addr);
-/* Why it was told that it is no member any more, or NULL. */
+/* The reason for its removal, or NULL. */
 const char *cluster_removed(struct cluster *cluster, uint32_t i);
 const char *cluster_refused(struct cluster *cluster, uint32_t i); /* why, or NULL */
 

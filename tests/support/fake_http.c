@@ -87,7 +87,7 @@ static bool read_request(int fd, struct fake_request *request)
     return true;
 }
 
-static bool answer(int fd, const struct fake_step *step)
+static bool respond(int fd, const struct fake_step *step)
 {
     char head[2048];
     size_t size = step->body == NULL ? step->filler : strlen(step->body);
@@ -152,7 +152,7 @@ static void *connection_main(void *pointer)
         switch (step.kind) {
         case FAKE_RESPOND:
         case FAKE_CUT:
-            open = answer(arg.fd, &step);
+            open = respond(arg.fd, &step);
             break;
         case FAKE_CLOSE:
             open = false;

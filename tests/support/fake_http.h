@@ -1,9 +1,10 @@
-/* fake_http.h - a scripted HTTP server for tests of clients: it says what it is told to say, in
- * order, and remembers what it was asked.
+/* fake_http.h - a scripted HTTP server for tests of clients: it sends scripted responses in order,
+ * and records the requests.
  *
  * Each request takes the next step of the script; without one it is answered 500.  Requests for
  * /cluster/info and /readyz stand outside the script and the memory: the first get what
- * fake_set_info gave, else 404; the others what fake_set_ready gave, else 200.  A server has threads of its own; all functions may be called from any thread. */
+ * fake_set_info gave, else 404; the others what fake_set_ready gave, else 200.  A server has
+ * threads of its own; all functions may be called from any thread. */
 #ifndef TESTS_SUPPORT_FAKE_HTTP_H
 #define TESTS_SUPPORT_FAKE_HTTP_H
 
@@ -12,7 +13,7 @@
 
 enum fake_kind {
     FAKE_RESPOND,
-    FAKE_CLOSE,  /* read the whole request, then close without a word */
+    FAKE_CLOSE,  /* read the whole request, then close without a response */
     FAKE_SILENT, /* read it and never answer */
     FAKE_CUT,    /* announce ten bytes more than are sent, then close */
 };

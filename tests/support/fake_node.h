@@ -1,5 +1,5 @@
-/* fake_node.h - stands where src/node would: says what it is told to say, so that a test can
- * show the server every end that an operation may have.  There is no state behind it. */
+/* fake_node.h - replaces src/node with scripted results, so that a test can show the API every
+ * outcome that an op may have.  There is no state behind it. */
 #ifndef TESTS_SUPPORT_FAKE_NODE_H
 #define TESTS_SUPPORT_FAKE_NODE_H
 
@@ -20,7 +20,7 @@ struct node {
     uint64_t staleness_ms;
     bool keep; /* ops wait for fake_node_finish */
 
-    /* a copy of the state that it gives: so many bytes, each its place modulo 251 */
+    /* the backup that it serves; each byte is its offset modulo 251 */
     struct snapshot_info copy;
     uint32_t n_copies, n_parts, n_dropped;
 
@@ -32,7 +32,7 @@ struct node {
 };
 
 struct node *fake_node_new(void); /* a follower of node2 in a cluster of three */
-/* Ends all kept ops as told. */
+/* Ends all kept ops as scripted. */
 void fake_node_finish(struct node *node);
 
 #endif

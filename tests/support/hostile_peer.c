@@ -1,4 +1,5 @@
-/* hostile_peer.c - see hostile_peer.h. */
+/* hostile_peer.c - generates well-formed frames with hostile contents.  Numbers are mostly close to
+ * those observed in real traffic, and sometimes extreme. */
 #include "tests/support/hostile_peer.h"
 
 #include <holdfast/panic.h>
@@ -32,13 +33,13 @@ void hostile_init(struct hostile *h, uint64_t seed, const raft_id *ids, uint32_t
 
 void hostile_fini(struct hostile *h)
 {
-    for (uint32_t i = 0; i < HOSTILE_HEARD; i++)
-        blob_unref(h->heard[i]);
+    for (uint32_t i = 0; i < HOSTILE_OBSERVED; i++)
+        blob_unref(h->observed[i]);
 }
 
 /* ---- listening */
 
-static uint32_t place_of(const struct hostile *h, raft_id id)
+static uint32_t index_of(const struct hostile *h, raft_id id)
 {
     uint32_t i = 0;
     while (i + 1 < h->n_ids && h->ids[i] != id)
@@ -48,12 +49,12 @@ static uint32_t place_of(const struct hostile *h, raft_id id)
 
 static void learn_raft(struct hostile *h, const struct raft_msg *msg)
 {
-    uint32_t from = place_of(h, msg->from);
+    uint32_t from = index_of(h, msg->from);
     if (msg->term > h->term && msg->term < h->term + 1000)
         h->term = msg->term;
     if (msg->type == RAFT_APPEND_REPLY && msg->append_reply.ok) {
         h->log[from].last = msg->append_reply.match;
-        h->log[from].term = h->sent_term[msg->append_reply.match % HOSTILE_HEARD];
+        h->log[from].term = h->sent_term[msg->append_reply.match % HOSTILE_OBSERVED];
     } else if (msg->type == RAFT_APPEND_REPLY) {
         h->log[from].last = msg->append_reply.conflict;
         h->log[from].term = msg->append_reply.conflict_term;
@@ -70,15 +71,15 @@ void hostile_observe(struct hostile *h, struct slice frames)
     struct frame frame;
     const unsigned char *at = frames.data;
     while (frame_decode(&frames, &scratch, &frame) == OK) {
-        struct blob **place = &h->heard[h->n_heard++ % HOSTILE_HEARD];
-        blob_unref(*place);
+        struct blob **slot = &h->observed[h->n_observed++ % HOSTILE_OBSERVED];
+        blob_unref(*slot);
         const unsigned char *end = frames.data;
-        *place = blob_copy(slice_of(at, (size_t)(end - at)));
+        *slot = blob_copy(slice_of(at, (size_t)(end - at)));
         at = end;
         if (frame.type == FRAME_RAFT)
             learn_raft(h, &frame.raft.msg);
         else
-            h->requests[h->n_requests++ % HOSTILE_HEARD] = frame.request;
+            h->requests[h->n_requests++ % HOSTILE_OBSERVED] = frame.request;
         if (frame.type == FRAME_SNAPSHOT_OPEN_REPLY)
             h->file = frame.snapshot_open_reply.file;
         if (frame.type == FRAME_SNAPSHOT_READ)
@@ -117,7 +118,7 @@ static raft_id an_id(struct hostile *h)
 
 static uint64_t a_request(struct hostile *h)
 {
-    uint64_t request = h->requests[hostile_random(h, HOSTILE_HEARD)];
+    uint64_t request = h->requests[hostile_random(h, HOSTILE_OBSERVED)];
     return one_in(h, 4) ? about(h, request) : request;
 }
 
@@ -227,7 +228,7 @@ static struct blob *an_append(struct hostile *h, struct frame *frame)
     struct raft_msg *msg = &frame->raft.msg;
     struct blob *records[RECORDS_MAX];
     struct slice bytes[RECORDS_MAX];
-    uint32_t to = place_of(h, msg->to);
+    uint32_t to = index_of(h, msg->to);
     msg->append.prev = h->log[to].last;
     msg->append.prev_term = h->log[to].term;
     if (one_in(h, 4)) {
@@ -244,7 +245,7 @@ static struct blob *an_append(struct hostile *h, struct frame *frame)
         if (one_in(h, 3))
             term += hostile_random(h, msg->term - term + 1);
         records[i] = a_record(h, msg->append.prev + 1 + i, term, flavour);
-        h->sent_term[(msg->append.prev + 1 + i) % HOSTILE_HEARD] = term;
+        h->sent_term[(msg->append.prev + 1 + i) % HOSTILE_OBSERVED] = term;
         bytes[i] = blob_slice(records[i]);
     }
     frame->raft.record_bytes = bytes;
@@ -254,7 +255,7 @@ static struct blob *an_append(struct hostile *h, struct frame *frame)
     return blob;
 }
 
-static void fill_leaders_word(struct hostile *h, struct raft_msg *msg)
+static void fill_leader_message(struct hostile *h, struct raft_msg *msg)
 {
     if (msg->type == RAFT_HEARTBEAT) {
         msg->heartbeat.commit = h->lies ? about(h, h->commit) : 0;
@@ -272,7 +273,7 @@ static void fill_leaders_word(struct hostile *h, struct raft_msg *msg)
     }
 }
 
-static void fill_others_word(struct hostile *h, struct raft_msg *msg)
+static void fill_follower_message(struct hostile *h, struct raft_msg *msg)
 {
     if (msg->type == RAFT_VOTE) {
         msg->vote.pre = one_in(h, 2);
@@ -303,18 +304,18 @@ static struct blob *a_raft_message(struct hostile *h, raft_id to)
     *msg = (struct raft_msg){ .type = (enum raft_msg_type)hostile_random(h, RAFT_MSG_TYPES),
                               .from = one_in(h, 30) ? an_id(h) : h->self, .to = to };
     msg->term = a_term(h);
-    if (h->lies && (h->reign == 0 || one_in(h, 50)))
-        h->reign = h->term + 1;
-    if (h->reign > 0 && !one_in(h, 4)) {
+    if (h->lies && (h->claimed_term == 0 || one_in(h, 50)))
+        h->claimed_term = h->term + 1;
+    if (h->claimed_term > 0 && !one_in(h, 4)) {
         static const enum raft_msg_type words[] = { RAFT_APPEND, RAFT_APPEND, RAFT_APPEND, RAFT_APPEND,
                                                     RAFT_HEARTBEAT, RAFT_SNAPSHOT };
         msg->type = words[hostile_random(h, 6)];
-        msg->term = h->reign;
+        msg->term = h->claimed_term;
     }
     if (msg->type == RAFT_APPEND)
         return an_append(h, &frame);
-    fill_leaders_word(h, msg);
-    fill_others_word(h, msg);
+    fill_leader_message(h, msg);
+    fill_follower_message(h, msg);
     return frame_encode(&frame);
 }
 
@@ -466,7 +467,7 @@ static void fill_other_small(struct hostile *h, struct frame *frame)
     }
 }
 
-static struct blob *made_up(struct hostile *h, raft_id to)
+static struct blob *invented_frame(struct hostile *h, raft_id to)
 {
     enum frame_type type = (enum frame_type)(1 + hostile_random(h, FRAME_REPORT_REPLY));
     struct frame frame = { .type = type, .request = a_request(h) };
@@ -494,8 +495,8 @@ static struct blob *made_up(struct hostile *h, raft_id to)
 
 struct blob *hostile_frame(struct hostile *h, raft_id to)
 {
-    struct blob *heard = h->heard[hostile_random(h, HOSTILE_HEARD)];
-    if (h->lies && heard != NULL && one_in(h, 8))
-        return blob_ref(heard);
-    return one_in(h, 2) ? a_raft_message(h, to) : made_up(h, to);
+    struct blob *observed = h->observed[hostile_random(h, HOSTILE_OBSERVED)];
+    if (h->lies && observed != NULL && one_in(h, 8))
+        return blob_ref(observed);
+    return one_in(h, 2) ? a_raft_message(h, to) : invented_frame(h, to);
 }

@@ -1,23 +1,24 @@
-/* hostile_peer.h - what a broken or hostile member may say: frames that every decoder accepts, with
- * contents that no correct node would send.  It listens, so that its numbers are those of the
- * moment: terms, indexes, requests, files. */
+/* hostile_peer.h - a broken or hostile member.  It sends frames that every decoder accepts, with
+ * contents that no correct node would send.  It observes real traffic, so that its numbers are
+ * current: terms, indexes, requests, files. */
 #ifndef SUPPORT_HOSTILE_PEER_H
 #define SUPPORT_HOSTILE_PEER_H
 
 #include <holdfast/wire.h>
 
-enum { HOSTILE_HEARD = 64, HOSTILE_IDS = 8 };
+enum { HOSTILE_OBSERVED = 64, HOSTILE_IDS = 8 };
 
 struct hostile {
     uint64_t random;
     raft_id self, ids[HOSTILE_IDS]; /* the members, itself first */
     raft_incarnation incarnations[HOSTILE_IDS];   /* their data directories, if known */
     uint32_t n_ids;
-    /* It also says what Raft has to believe: that it leads, with entries and commits of its own; that it
-     * holds what it was sent; that others have its vote.  This may destroy data; all else may not. */
+    /* It also claims what Raft has to trust: that it leads, with entries and commits of its own;
+     * that it holds what it was sent; that others have its vote.  This may destroy data; all else
+     * may not. */
     bool lies;
 
-    raft_term reign; /* in which it claims to lead, for a while; 0: it does not */
+    raft_term claimed_term; /* in which it claims to lead, for a while; 0: it does not */
 
     /* as heard */
     raft_term term;
@@ -27,11 +28,11 @@ struct hostile {
         raft_index last;
         raft_term term;
     } log[HOSTILE_IDS];
-    raft_term sent_term[HOSTILE_HEARD]; /* of the entries that it has made up, by index */
-    uint64_t requests[HOSTILE_HEARD], file;
+    raft_term sent_term[HOSTILE_OBSERVED]; /* of the entries that it has made up, by index */
+    uint64_t requests[HOSTILE_OBSERVED], file;
     uint32_t n_requests;
-    struct blob *heard[HOSTILE_HEARD]; /* real frames, to be sent again */
-    uint32_t n_heard;
+    struct blob *observed[HOSTILE_OBSERVED]; /* real frames, to be sent again */
+    uint32_t n_observed;
 };
 
 void hostile_init(struct hostile *h, uint64_t seed, const raft_id *ids, uint32_t n);

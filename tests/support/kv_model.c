@@ -20,7 +20,7 @@ static struct slice row_key(const struct model_row *row)
 }
 
 /* Place of the first row whose key is not below `key`. */
-static size_t model_place(const struct model *model, struct slice key)
+static size_t model_index(const struct model *model, struct slice key)
 {
     size_t i = 0;
     while (i < model->n && slice_compare(row_key(&model->rows[i]), key) < 0)
@@ -28,21 +28,21 @@ static size_t model_place(const struct model *model, struct slice key)
     return i;
 }
 
-static bool model_has(const struct model *model, size_t place, struct slice key)
+static bool model_has(const struct model *model, size_t slot, struct slice key)
 {
-    return place < model->n && slice_equal(row_key(&model->rows[place]), key);
+    return slot < model->n && slice_equal(row_key(&model->rows[slot]), key);
 }
 
-static void model_remove(struct model *model, size_t place)
+static void model_remove(struct model *model, size_t slot)
 {
     model->n--;
-    memmove(&model->rows[place], &model->rows[place + 1],
-            (model->n - place) * sizeof model->rows[0]);
+    memmove(&model->rows[slot], &model->rows[slot + 1],
+            (model->n - slot) * sizeof model->rows[0]);
 }
 
 static void model_set(struct model *model, const struct kv_op *op, struct kv_result *result)
 {
-    size_t i = model_place(model, op->key);
+    size_t i = model_index(model, op->key);
     struct model_row *row = &model->rows[i];
     result->created = !model_has(model, i, op->key);
     if (result->created) {
@@ -74,7 +74,7 @@ __extension__ typedef __int128 wide; /* a sum that cannot overflow */
 /* By a long way round: what is written as it was read is an integer, unless it is too large. */
 static enum err model_add(struct model *model, const struct kv_op *op, struct kv_result *result)
 {
-    size_t i = model_place(model, op->key);
+    size_t i = model_index(model, op->key);
     wide sum = (int64_t)op->number;
     char *text = model->sums[result - model->results];
     if (model_has(model, i, op->key)) {
@@ -100,7 +100,7 @@ static enum err model_add(struct model *model, const struct kv_op *op, struct kv
 static void model_list(struct model *model, const struct kv_op *op, struct kv_result *result)
 {
     unsigned char *out = model->listed[result - model->results];
-    size_t used = 0, i = model_place(model, op->key);
+    size_t used = 0, i = model_index(model, op->key);
     ck_assert_uint_le(op->number, MODEL_LISTED_MAX);
     for (uint64_t n = 0; i < model->n && slice_has_prefix(row_key(&model->rows[i]), op->key); i++) {
         const struct model_row *row = &model->rows[i];
@@ -135,7 +135,7 @@ static bool model_holds(const struct kv_op *op, const struct model_row *row)
 
 static bool model_compare(const struct model *model, const struct kv_op *op)
 {
-    size_t i = model_place(model, op->key);
+    size_t i = model_index(model, op->key);
     if (op->type == KV_COMPARE)
         return model_holds(op, model_has(model, i, op->key) ? &model->rows[i] : NULL);
     for (; i < model->n && slice_has_prefix(row_key(&model->rows[i]), op->key); i++)
@@ -148,7 +148,7 @@ static bool model_compare(const struct model *model, const struct kv_op *op)
 static enum err model_op(struct model *model, const struct kv_op *op, struct kv_result *result,
                          uint64_t *failed_revision)
 {
-    size_t i = model_place(model, op->key);
+    size_t i = model_index(model, op->key);
     bool found = model_has(model, i, op->key);
     uint64_t revision = found ? model->rows[i].revision : 0;
     *result = (struct kv_result){ .type = op->type };
@@ -257,11 +257,11 @@ static struct kv_op random_op(uint64_t *seed, const struct model *model, bool tx
         op.number = 1 + model_random(seed) % MODEL_LISTED_MAX;
     if (kv_op_has_prefix(&op) || model_random(seed) % 3 > 0)
         return op;
-    size_t place = model_place(model, op.key);
-    bool found = model_has(model, place, op.key);
+    size_t slot = model_index(model, op.key);
+    bool found = model_has(model, slot, op.key);
     op.condition = model_random(seed) % 3 ? CONDITION_REVISION : CONDITION_EXISTS;
     if (op.condition == CONDITION_REVISION) /* mostly right */
-        op.revision = model_random(seed) % 8 == 0 ? model_random(seed) % 4 : found ? model->rows[place].revision : 0;
+        op.revision = model_random(seed) % 8 == 0 ? model_random(seed) % 4 : found ? model->rows[slot].revision : 0;
     return op;
 }
 
@@ -355,10 +355,10 @@ static const struct model_row *checker_next(struct checker *checker)
 {
     const struct model *model = checker->model;
     while (checker->at < model->n) {
-        size_t place = checker->query->descending ? model->n - 1 - checker->at : checker->at;
+        size_t slot = checker->query->descending ? model->n - 1 - checker->at : checker->at;
         checker->at++;
-        if (model_wants(checker->query, row_key(&model->rows[place])))
-            return &model->rows[place];
+        if (model_wants(checker->query, row_key(&model->rows[slot])))
+            return &model->rows[slot];
     }
     return NULL;
 }
@@ -402,13 +402,13 @@ void model_check_gets(const struct model *model, struct statemachine *sm, uint64
         unsigned char bytes[MODEL_KEY_SIZE_MAX];
         struct slice key = slice_of(bytes, random_key(seed, 1, bytes));
         struct kv_item item;
-        size_t place = model_place(model, key);
+        size_t slot = model_index(model, key);
         enum err err = statemachine_get(sm, key, &item);
-        ck_assert_int_eq(err, model_has(model, place, key) ? OK : ERR_KEY_NOT_FOUND);
+        ck_assert_int_eq(err, model_has(model, slot, key) ? OK : ERR_KEY_NOT_FOUND);
         if (err == OK) {
-            ck_assert_uint_eq(item.version, model->rows[place].version);
-            ck_assert_uint_eq(item.revision, model->rows[place].revision);
-            ck_assert(slice_equal(item.value, row_value(&model->rows[place])));
+            ck_assert_uint_eq(item.version, model->rows[slot].version);
+            ck_assert_uint_eq(item.revision, model->rows[slot].revision);
+            ck_assert(slice_equal(item.value, row_value(&model->rows[slot])));
         }
     }
     statemachine_read_end(sm);

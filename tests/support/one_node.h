@@ -13,7 +13,7 @@ struct rest_backend one_node_backend(struct one_node *one);
 struct node *one_node_node(struct one_node *one);
 /* While held, nothing written becomes durable. */
 void one_node_hold_disk(struct one_node *one, bool held);
-/* A bit of this key's stored value turns over; false: it is not in the store. */
+/* Flips a bit of this key's stored value; false: it is not in the store. */
 bool one_node_corrupt(struct one_node *one, const char *key);
 
 #endif

@@ -141,7 +141,7 @@ static int connect_to(const struct rest *rest)
     return fd;
 }
 
-static bool is_deaf(void *arg)
+static bool refuses_connections(void *arg)
 {
     struct sockaddr_in address = { .sin_family = AF_INET, .sin_port = htons(*(uint16_t *)arg) };
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -155,7 +155,7 @@ void rest_stop(struct rest *rest)
 {
     uint16_t port = api_port(rest->server);
     api_stop(rest->server);
-    rest_until(rest, is_deaf, &port);
+    rest_until(rest, refuses_connections, &port);
 }
 
 static void wait_a_little(struct rest *rest, int fd, short events)
@@ -172,7 +172,7 @@ static void send_all(struct rest *rest, int fd, struct slice bytes)
     while (bytes.size > 0) {
         ssize_t n = secure_send(fd, from, bytes.size);
         if (n < 0 && errno != EAGAIN)
-            return; /* refused halfway: the answer says why */
+            return; /* refused halfway: the response says why */
         if (n > 0) {
             from += n;
             bytes.size -= (size_t)n;
@@ -250,12 +250,12 @@ void rest_begin(struct rest *rest, const char *method, const char *target, const
 
 const struct rest_response *rest_end(struct rest *rest)
 {
-    const struct rest_response *answer = receive(rest, rest->fd, head_only);
-    if (strcasecmp(rest_header(answer, "Connection"), "close") == 0) {
+    const struct rest_response *response = receive(rest, rest->fd, head_only);
+    if (strcasecmp(rest_header(response, "Connection"), "close") == 0) {
         close(rest->fd);
         rest->fd = -1;
     }
-    return answer;
+    return response;
 }
 
 const struct rest_response *rest_request(struct rest *rest, const char *method, const char *target,
@@ -292,19 +292,19 @@ const struct rest_response *rest_raw(struct rest *rest, struct slice bytes)
 {
     int fd = connect_to(rest);
     send_all(rest, fd, bytes);
-    const struct rest_response *answer = receive(rest, fd, false);
+    const struct rest_response *response = receive(rest, fd, false);
     close(fd);
-    return answer;
+    return response;
 }
 
 /* ---- what came */
 
-const char *rest_header(const struct rest_response *answer, const char *name)
+const char *rest_header(const struct rest_response *response, const char *name)
 {
     static char value[16 * 1024];
     size_t length = strlen(name);
 
-    for (const char *line = strstr(answer->head, "\r\n"); line != NULL;
+    for (const char *line = strstr(response->head, "\r\n"); line != NULL;
          line = strstr(line, "\r\n")) {
         line += 2;
         if (strncasecmp(line, name, length) != 0 || line[length] != ':')
@@ -316,66 +316,66 @@ const char *rest_header(const struct rest_response *answer, const char *name)
     return "";
 }
 
-void rest_expect(const struct rest_response *answer, int status)
+void rest_expect(const struct rest_response *response, int status)
 {
-    ck_assert_msg(answer->status == status, "expected %d, got %s%.400s", status, answer->head,
-                  answer->body);
+    ck_assert_msg(response->status == status, "expected %d, got %s%.400s", status, response->head,
+                  response->body);
 }
 
-void rest_expect_body(const struct rest_response *answer, int status, const char *body)
+void rest_expect_body(const struct rest_response *response, int status, const char *body)
 {
     size_t size = strlen(body);
-    bool same = strncmp(answer->body, body, size) == 0;
-    bool json = strcmp(rest_header(answer, "Content-Type"), "application/json") == 0;
+    bool same = strncmp(response->body, body, size) == 0;
+    bool json = strcmp(rest_header(response, "Content-Type"), "application/json") == 0;
 
-    rest_expect(answer, status);
-    ck_assert_msg(same && strcmp(answer->body + size, json ? "\n" : "") == 0, "expected %s\ngot %s",
-                  body, answer->body);
+    rest_expect(response, status);
+    ck_assert_msg(same && strcmp(response->body + size, json ? "\n" : "") == 0, "expected %s\ngot %s",
+                  body, response->body);
 }
 
-const cJSON *rest_member(const struct rest_response *answer, const char *name)
+const cJSON *rest_member(const struct rest_response *response, const char *name)
 {
-    const cJSON *node = cJSON_GetObjectItemCaseSensitive(answer->json, name);
-    ck_assert_msg(node != NULL, "there is no %s in %s", name, answer->body);
+    const cJSON *node = cJSON_GetObjectItemCaseSensitive(response->json, name);
+    ck_assert_msg(node != NULL, "there is no %s in %s", name, response->body);
     return node;
 }
 
-double rest_number(const struct rest_response *answer, const char *name)
+double rest_number(const struct rest_response *response, const char *name)
 {
-    const cJSON *node = rest_member(answer, name);
-    ck_assert_msg(cJSON_IsNumber(node), "%s is no number in %s", name, answer->body);
+    const cJSON *node = rest_member(response, name);
+    ck_assert_msg(cJSON_IsNumber(node), "%s is no number in %s", name, response->body);
     return node->valuedouble;
 }
 
-const char *rest_text(const struct rest_response *answer, const char *name)
+const char *rest_text(const struct rest_response *response, const char *name)
 {
-    const char *text = cJSON_GetStringValue(rest_member(answer, name));
-    ck_assert_msg(text != NULL, "%s is no text in %s", name, answer->body);
+    const char *text = cJSON_GetStringValue(rest_member(response, name));
+    ck_assert_msg(text != NULL, "%s is no text in %s", name, response->body);
     return text;
 }
 
-static void expect_words(const cJSON *node, const char *words, const struct rest_response *answer)
+static void expect_words(const cJSON *node, const char *words, const struct rest_response *response)
 {
     const char *text = cJSON_GetStringValue(node);
     ck_assert_msg(text != NULL && (words != NULL ? strstr(text, words) != NULL : text[0] != '\0'),
                   "expected \"%s\" in the %s of %s", words != NULL ? words : "something",
-                  node->string, answer->body);
+                  node->string, response->body);
 }
 
-void rest_expect_error(const struct rest_response *answer, int status, const char *code,
+void rest_expect_error(const struct rest_response *response, int status, const char *code,
                        const char *outcome, const char *message, const char *hint)
 {
     static const char *const names[] = { "code", "message", "hint", "retryable", "outcome" };
 
-    rest_expect(answer, status);
-    const cJSON *error = rest_member(answer, "error"), *node = error->child;
-    ck_assert_str_eq(rest_header(answer, "Content-Type"), "application/json");
+    rest_expect(response, status);
+    const cJSON *error = rest_member(response, "error"), *node = error->child;
+    ck_assert_str_eq(rest_header(response, "Content-Type"), "application/json");
     for (size_t i = 0; i < 5; i++, node = node->next)
         ck_assert_msg(node != NULL && strcmp(node->string, names[i]) == 0,
-                      "no \"%s\" at its place: %s", names[i], answer->body);
+                      "no \"%s\" at its place: %s", names[i], response->body);
     ck_assert_str_eq(cJSON_GetObjectItem(error, "code")->valuestring, code);
     ck_assert_str_eq(cJSON_GetObjectItem(error, "outcome")->valuestring, outcome);
-    expect_words(cJSON_GetObjectItem(error, "message"), message, answer);
-    expect_words(cJSON_GetObjectItem(error, "hint"), hint, answer);
+    expect_words(cJSON_GetObjectItem(error, "message"), message, response);
+    expect_words(cJSON_GetObjectItem(error, "hint"), hint, response);
     ck_assert(cJSON_IsBool(cJSON_GetObjectItem(error, "retryable")));
 }

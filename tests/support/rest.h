@@ -47,7 +47,7 @@ void rest_until_busy(struct rest *rest); /* one is */
 void rest_stop(struct rest *rest);
 
 /* One request on the kept connection.  `headers` are whole lines, each ending in \r\n, or NULL.
- * Content-Length is added for a body whose data is not NULL.  The answer lives until the next
+ * Content-Length is added for a body whose data is not NULL.  The response lives until the next
  * request or rest_fini. */
 const struct rest_response *rest_request(struct rest *rest, const char *method, const char *target,
                                    const char *headers, struct slice body);
@@ -58,24 +58,24 @@ const struct rest_response *rest_post(struct rest *rest, const char *target, con
 /* Any bytes, on a connection of their own. */
 const struct rest_response *rest_raw(struct rest *rest, struct slice bytes);
 
-/* In two steps: the request leaves, the answer comes later. */
+/* In two steps: the request leaves, the response comes later. */
 void rest_begin(struct rest *rest, const char *method, const char *target, const char *headers,
                 struct slice body);
 const struct rest_response *rest_end(struct rest *rest);
 
 /* A header's value ("" if it is absent), valid until the next call. */
-const char *rest_header(const struct rest_response *answer, const char *name);
+const char *rest_header(const struct rest_response *response, const char *name);
 
-/* Fail with the whole answer shown. */
-void rest_expect(const struct rest_response *answer, int status);
+/* Fail with the whole response shown. */
+void rest_expect(const struct rest_response *response, int status);
 /* The body is exactly this, byte for byte; JSON ends in a line feed besides. */
-void rest_expect_body(const struct rest_response *answer, int status, const char *body);
+void rest_expect_body(const struct rest_response *response, int status, const char *body);
 /* An error object with the five members in order; message and hint contain these words (NULL:
  * anything, but not nothing). */
-void rest_expect_error(const struct rest_response *answer, int status, const char *code,
+void rest_expect_error(const struct rest_response *response, int status, const char *code,
                        const char *outcome, const char *message, const char *hint);
-const cJSON *rest_member(const struct rest_response *answer, const char *name);
-double rest_number(const struct rest_response *answer, const char *name);
-const char *rest_text(const struct rest_response *answer, const char *name);
+const cJSON *rest_member(const struct rest_response *response, const char *name);
+double rest_number(const struct rest_response *response, const char *name);
+const char *rest_text(const struct rest_response *response, const char *name);
 
 #endif

@@ -1,4 +1,5 @@
-/* secure_socket.c - see secure_socket.h. */
+/* secure_socket.c - wraps a test client's socket in TLS, with a built-in certificate, behind calls
+ * that behave like send and recv. */
 #include "secure_socket.h"
 
 #include <holdfast/values.h>

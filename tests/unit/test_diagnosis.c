@@ -1,19 +1,20 @@
-/* test_diagnosis.c - a node is ill only if it is much worse than a majority, for a long time. */
+/* test_diagnosis.c - a node is degraded only if it is much worse than a majority, for a long
+ * time. */
 #include "../../src/node/health/diagnosis.h"
 
 #include <check.h>
 
-static void set_link(struct examination *all, uint32_t a, uint32_t b, uint32_t us)
+static void set_link(struct cluster_sample *all, uint32_t a, uint32_t b, uint32_t us)
 {
     all->at[a].health.round_trip_us[b] = all->at[b].health.round_trip_us[a] = us;
 }
 
-/* Voters whose disks and links all take this long; the first one is judged. */
-static struct examination alike(uint8_t n, uint32_t us)
+/* Voters whose disks and links all take this long; the first one is diagnosed. */
+static struct cluster_sample alike(uint8_t n, uint32_t us)
 {
-    struct examination all = { .n = n, .election_min_ms = 150 };
+    struct cluster_sample all = { .n = n, .election_min_ms = 150 };
     for (uint32_t i = 0; i < n; i++) {
-        all.at[i] = (struct examined){ i + 1, true, { .log_write_us = us, .n = n }, 0 };
+        all.at[i] = (struct member_sample){ i + 1, true, { .log_write_us = us, .n = n }, 0 };
         for (uint32_t j = 0; j < n; j++) {
             all.at[i].health.peer[j] = j + 1;
             all.at[i].health.round_trip_us[j] = us;
@@ -22,10 +23,10 @@ static struct examination alike(uint8_t n, uint32_t us)
     return all;
 }
 
-START_TEST(shared_trouble_is_no_illness)
+START_TEST(slowness_shared_by_all_degrades_no_node)
 {
     for (uint8_t n = 1; n <= 7; n++) {
-        struct examination all = alike(n, 900000);
+        struct cluster_sample all = alike(n, 900000);
         all.at[0].health.log_write_us *= 4;
         ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
     }
@@ -34,21 +35,21 @@ END_TEST
 
 START_TEST(a_disk_is_compared_with_a_majority_of_voters)
 {
-    struct examination all = alike(3, 200);
+    struct cluster_sample all = alike(3, 200);
     all.at[0].health.log_write_us = 40000;
     ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
     all.at[0].health.log_write_us = 60000;
     ck_assert_uint_eq(diagnosis_symptoms(&all), 1 << DEGRADED_DISK);
     all.at[1].voter = false;
     ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
-    all.at[1] = (struct examined){ .id = 2, .voter = true }; /* silent */
+    all.at[1] = (struct member_sample){ .id = 2, .voter = true }; /* silent */
     ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
 }
 END_TEST
 
 START_TEST(slow_links_count_against_their_common_end)
 {
-    struct examination all = alike(3, 200);
+    struct cluster_sample all = alike(3, 200);
     set_link(&all, 0, 1, 80000);
     ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
     set_link(&all, 0, 2, 90000);
@@ -64,7 +65,7 @@ END_TEST
 
 START_TEST(a_clock_is_wrong_if_a_majority_is_on_one_side)
 {
-    struct examination all = alike(3, 200);
+    struct cluster_sample all = alike(3, 200);
     all.at[1].clock_ahead_ms = 5000;
     ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
     all.at[2].clock_ahead_ms = -7000;
@@ -75,20 +76,20 @@ START_TEST(a_clock_is_wrong_if_a_majority_is_on_one_side)
 }
 END_TEST
 
-START_TEST(an_illness_begins_and_ends_slowly)
+START_TEST(degradation_begins_and_ends_only_after_repeated_checks)
 {
-    struct course course = { 0 };
+    struct degradation_tracker tracker = { 0 };
     for (int look = 1; look <= 600; look++) {
-        diagnosis_advance(&course, look % 60 != 0, 60);
-        ck_assert_uint_eq(course.degraded, 0);
+        diagnosis_advance(&tracker, look % 60 != 0, 60);
+        ck_assert_uint_eq(tracker.degraded, 0);
     }
     for (int look = 0; look < 60; look++)
-        diagnosis_advance(&course, 1, 60);
+        diagnosis_advance(&tracker, 1, 60);
     for (int look = 0; look < RECOVERY_CHECKS; look++) {
-        ck_assert_uint_eq(course.degraded, 1);
-        diagnosis_advance(&course, 0, 60);
+        ck_assert_uint_eq(tracker.degraded, 1);
+        diagnosis_advance(&tracker, 0, 60);
     }
-    ck_assert_uint_eq(course.degraded, 0);
+    ck_assert_uint_eq(tracker.degraded, 0);
 }
 END_TEST
 
@@ -96,11 +97,11 @@ int main(void)
 {
     TCase *tcase = tcase_create("diagnosis");
     Suite *suite = suite_create("diagnosis");
-    tcase_add_test(tcase, shared_trouble_is_no_illness);
+    tcase_add_test(tcase, slowness_shared_by_all_degrades_no_node);
     tcase_add_test(tcase, a_disk_is_compared_with_a_majority_of_voters);
     tcase_add_test(tcase, slow_links_count_against_their_common_end);
     tcase_add_test(tcase, a_clock_is_wrong_if_a_majority_is_on_one_side);
-    tcase_add_test(tcase, an_illness_begins_and_ends_slowly);
+    tcase_add_test(tcase, degradation_begins_and_ends_only_after_repeated_checks);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -1,5 +1,5 @@
-/* test_discover.c - who may begin a cluster, and with whom: single rounds, and thousands of stories with
- * lookups that change, answers that are late or lost, and nodes that see different sets. */
+/* test_discover.c - the rules of discovery: single rounds, and thousands of random scenarios with
+ * changing lookups, late or lost replies, and nodes that see different sets. */
 #include "src/server/bootstrap/discover.h"
 
 #include <holdfast/wire.h>
@@ -27,7 +27,7 @@ static void fill(struct address_list *out, const char *nodes)
         name_of((unsigned)(*nodes - '0'), out->at[out->n++]);
 }
 
-static void begin_story(uint32_t expect)
+static void begin_scenario(uint32_t expect)
 {
     memset(&discovery, 0, sizeof discovery);
     discovery = (struct discovery){ .raft_addr = "n1:1", .nonce = 101, .expect = expect };
@@ -41,37 +41,37 @@ static void see(const char *nodes)
     round_now.seen.total = round_now.seen.n;
 }
 
-static struct answer *hear(unsigned node)
+static struct whois_reply *add_reply(unsigned node)
 {
-    struct answer *answer = &round_now.answers[round_now.n++];
-    *answer = (struct answer){ .kind = ANSWER_WAITS, .nonce = 100 + node, .expect = discovery.expect };
-    name_of(node, answer->contact);
-    name_of(node, answer->raft_addr);
+    struct whois_reply *reply = &round_now.replies[round_now.n++];
+    *reply = (struct whois_reply){ .kind = WHOIS_WAITING, .nonce = 100 + node, .expect = discovery.expect };
+    name_of(node, reply->contact);
+    name_of(node, reply->raft_addr);
     if (node == 1)
-        answer->set = discovery.ready;
-    return answer;
+        reply->set = discovery.ready;
+    return reply;
 }
 
-static struct answer *hear_member(unsigned node, const char *first)
+static struct whois_reply *add_member_reply(unsigned node, const char *first)
 {
     raft_id ids[MEMBERS_MAX];
-    struct answer *answer = hear(node);
-    answer->kind = ANSWER_MEMBER;
-    fill(&answer->set, first);
-    for (uint32_t i = 0; i < answer->set.n; i++)
-        ids[i] = id_of_address(answer->set.at[i]);
-    answer->cluster = cluster_id_of(ids, answer->set.n);
-    return answer;
+    struct whois_reply *reply = add_reply(node);
+    reply->kind = WHOIS_MEMBER;
+    fill(&reply->set, first);
+    for (uint32_t i = 0; i < reply->set.n; i++)
+        ids[i] = id_of_address(reply->set.at[i]);
+    reply->cluster = cluster_id_of(ids, reply->set.n);
+    return reply;
 }
 
-static enum discovery_verdict judge(void)
+static enum discovery_verdict decide(void)
 {
     return discovery_decide(&discovery, &round_now, why);
 }
 
 #define ck_waits(sentence)                                              \
     do {                                                                \
-        ck_assert_int_eq(judge(), DISCOVERY_WAIT);                      \
+        ck_assert_int_eq(decide(), DISCOVERY_WAIT);                      \
         ck_assert_msg(strstr(why, sentence) != NULL, "it says: %s", why); \
     } while (0)
 
@@ -79,15 +79,15 @@ static void see_all_wait(const char *nodes, const char *ready)
 {
     see(nodes);
     for (; *nodes != '\0'; nodes++) {
-        struct answer *answer = hear((unsigned)(*nodes - '0'));
+        struct whois_reply *reply = add_reply((unsigned)(*nodes - '0'));
         if (*nodes != '1')
-            fill(&answer->set, ready);
+            fill(&reply->set, ready);
     }
 }
 
-START_TEST(two_lookups_and_the_word_of_all_begin_a_cluster)
+START_TEST(bootstrap_needs_two_equal_lookups_and_all_nodes_ready)
 {
-    begin_story(3);
+    begin_scenario(3);
     see_all_wait("123", "");
     ck_waits("repeating the lookup");
     see_all_wait("123", "123"); /* others may be ahead */
@@ -99,13 +99,13 @@ START_TEST(two_lookups_and_the_word_of_all_begin_a_cluster)
     round_now.n = 2;
     ck_waits("n3:1 does not answer");
     see_all_wait("123", "123");
-    ck_assert_int_eq(judge(), DISCOVERY_BEGIN);
+    ck_assert_int_eq(decide(), DISCOVERY_BOOTSTRAP);
 }
 END_TEST
 
-START_TEST(a_lookup_that_changes_counts_anew)
+START_TEST(a_changed_lookup_must_be_confirmed_again)
 {
-    begin_story(2);
+    begin_scenario(2);
     see_all_wait("12", "");
     ck_waits("repeating the lookup");
     see_all_wait("13", "");
@@ -117,102 +117,102 @@ START_TEST(a_lookup_that_changes_counts_anew)
 }
 END_TEST
 
-START_TEST(what_is_waited_for_is_said)
+START_TEST(the_reason_for_waiting_is_reported)
 {
-    begin_story(3);
+    begin_scenario(3);
     see_all_wait("1", "");
     ck_waits("1 of 3 expected");
     see_all_wait("1234", "");
     ck_waits("more than the 3 expected");
     see_all_wait("123", "");
-    round_now.answers[2].kind = ANSWER_NONE;
+    round_now.replies[2].kind = WHOIS_NONE;
     ck_waits("n3:1 does not answer");
     see_all_wait("234", "");
     ck_waits("none belongs to this node");
     see_all_wait("123", "");
-    round_now.answers[1].expect = 5;
+    round_now.replies[1].expect = 5;
     ck_waits("n2:1 expects 5");
     see_all_wait("123", "");
-    memcpy(round_now.answers[1].raft_addr, "n3:1", 5);
+    memcpy(round_now.replies[1].raft_addr, "n3:1", 5);
     ck_waits("two of the addresses");
 }
 END_TEST
 
-START_TEST(without_a_number_a_node_only_joins)
+START_TEST(without_expect_a_node_only_joins)
 {
-    begin_story(0);
+    begin_scenario(0);
     for (int i = 0; i < 5; i++) {
         see_all_wait("1", "");
         ck_waits("--expect=N");
     }
     see("12");
-    hear(1);
-    hear_member(2, "2");
-    ck_assert_int_eq(judge(), DISCOVERY_JOIN);
+    add_reply(1);
+    add_member_reply(2, "2");
+    ck_assert_int_eq(decide(), DISCOVERY_JOIN);
 }
 END_TEST
 
-START_TEST(one_is_a_cluster_only_when_it_is_asked_for)
+START_TEST(a_single_node_bootstraps_only_if_one_is_expected)
 {
-    begin_story(1);
+    begin_scenario(1);
     see_all_wait("1", "");
     ck_waits("repeating the lookup");
     see_all_wait("1", "");
     ck_waits("ready to form");
     see_all_wait("1", "");
-    ck_assert_int_eq(judge(), DISCOVERY_BEGIN);
+    ck_assert_int_eq(decide(), DISCOVERY_BOOTSTRAP);
 }
 END_TEST
 
-START_TEST(a_cluster_that_is_there_is_joined)
+START_TEST(an_existing_cluster_is_joined)
 {
-    begin_story(3);
+    begin_scenario(3);
     see("123");
-    hear(1);
-    hear(2);
-    hear_member(3, "345");
-    ck_assert_int_eq(judge(), DISCOVERY_JOIN);
+    add_reply(1);
+    add_reply(2);
+    add_member_reply(3, "345");
+    ck_assert_int_eq(decide(), DISCOVERY_JOIN);
 }
 END_TEST
 
-START_TEST(a_first_member_that_comes_late_begins_with_the_others)
+START_TEST(a_late_initial_member_bootstraps_with_the_same_set)
 {
-    begin_story(3);
+    begin_scenario(3);
     see("1234"); /* what DNS shows does not matter */
-    hear(1);
-    hear_member(2, "123")->vacant = true;
-    hear_member(3, "123")->vacant = true;
-    hear(4);
+    add_reply(1);
+    add_member_reply(2, "123")->vacant = true;
+    add_member_reply(3, "123")->vacant = true;
+    add_reply(4);
     ck_waits("ready to form");
     see("1234");
-    hear(1);
-    hear_member(2, "123")->vacant = true;
-    hear_member(3, "123")->vacant = true;
-    ck_assert_int_eq(judge(), DISCOVERY_BEGIN);
+    add_reply(1);
+    add_member_reply(2, "123")->vacant = true;
+    add_member_reply(3, "123")->vacant = true;
+    ck_assert_int_eq(decide(), DISCOVERY_BOOTSTRAP);
 }
 END_TEST
 
-START_TEST(who_was_a_member_already_does_not_begin_again)
+START_TEST(a_former_member_does_not_bootstrap_again)
 {
-    begin_story(3);
+    begin_scenario(3);
     see("123");
-    hear(1);
-    hear_member(2, "123")->vacant = true; /* a little behind */
-    hear_member(3, "123");
-    ck_assert_int_eq(judge(), DISCOVERY_JOIN); /* which the cluster refuses: the place is taken */
+    add_reply(1);
+    add_member_reply(2, "123")->vacant = true; /* a little behind */
+    add_member_reply(3, "123");
+    ck_assert_int_eq(decide(), DISCOVERY_JOIN); /* which the cluster refuses: the place is taken */
 }
 END_TEST
 
-START_TEST(a_promise_is_left_only_with_the_word_of_enough_others)
+START_TEST(a_ready_node_switches_sets_only_after_enough_others_confirm)
 {
-    begin_story(3);
+    begin_scenario(3);
     see_all_wait("123", "");
-    judge();
+    decide();
     see_all_wait("123", "");
-    judge();
+    decide();
     ck_assert_uint_eq(discovery.ready.n, 3);
     see_all_wait("124", "");
-    judge();
+    decide();
     see_all_wait("124", "");
     ck_waits("the set of nodes has changed");
     ck_assert_uint_eq(discovery.ready.n, 0);
@@ -225,11 +225,11 @@ START_TEST(a_promise_is_left_only_with_the_word_of_enough_others)
 }
 END_TEST
 
-/* ---- stories */
+/* ---- scenarios */
 
-enum { NODES = 6, STEPS = 800, STORIES = 20000 };
+enum { NODES = 6, STEPS = 800, SCENARIOS = 20000 };
 
-struct player {
+struct sim_node {
     struct discovery discovery;
     char raft_addr[ADDRESS_MAX + 1];
     struct round round;
@@ -239,7 +239,7 @@ struct player {
     char view[8];
 };
 
-static struct player players[NODES];
+static struct sim_node players[NODES];
 static uint64_t chance;
 static unsigned begun_stories, promises_left;
 
@@ -249,78 +249,78 @@ static unsigned draw(unsigned below)
     return (unsigned)(chance >> 33) % below;
 }
 
-static void draw_view(struct player *player)
+static void draw_view(struct sim_node *sim_node)
 {
     static const char *const views[] = { "012", "234", "023", "124", "012", "234", "0123", "01" };
-    strcpy(player->view, views[draw(sizeof views / sizeof views[0])]);
+    strcpy(sim_node->view, views[draw(sizeof views / sizeof views[0])]);
 }
 
 static void add_ask(struct round *round, const char *contact)
 {
     for (uint32_t i = 0; i < round->n; i++)
-        if (strcmp(round->answers[i].contact, contact) == 0)
+        if (strcmp(round->replies[i].contact, contact) == 0)
             return;
-    memcpy(round->answers[round->n++].contact, contact, ADDRESS_MAX + 1);
+    memcpy(round->replies[round->n++].contact, contact, ADDRESS_MAX + 1);
 }
 
-static void begin_round(struct player *player)
+static void begin_round(struct sim_node *sim_node)
 {
-    struct round *round = &player->round;
+    struct round *round = &sim_node->round;
     memset(round, 0, sizeof *round);
-    for (const char *node = player->view; *node != '\0'; node++)
+    for (const char *node = sim_node->view; *node != '\0'; node++)
         name_of((unsigned)(*node - '0'), round->seen.at[round->seen.n++]);
     round->seen.total = round->seen.n;
     for (uint32_t i = 0; i < round->seen.n; i++)
         add_ask(round, round->seen.at[i]);
-    for (uint32_t i = 0; i < player->discovery.known.n; i++)
-        add_ask(round, player->discovery.known.at[i]);
-    player->next = 0;
+    for (uint32_t i = 0; i < sim_node->discovery.known.n; i++)
+        add_ask(round, sim_node->discovery.known.at[i]);
+    sim_node->next = 0;
 }
 
-static void get_answer(const struct player *asker, struct answer *answer)
+static void get_reply(const struct sim_node *asker, struct whois_reply *reply)
 {
-    const struct player *player = &players[answer->contact[1] - '0'];
-    memcpy(answer->raft_addr, player->raft_addr, sizeof answer->raft_addr);
-    if (player != asker && draw(12) == 0)
+    const struct sim_node *sim_node = &players[reply->contact[1] - '0'];
+    memcpy(reply->raft_addr, sim_node->raft_addr, sizeof reply->raft_addr);
+    if (sim_node != asker && draw(12) == 0)
         return; /* lost */
-    answer->kind = player->begun || player->joined ? ANSWER_MEMBER : ANSWER_WAITS;
-    answer->nonce = player->discovery.nonce;
-    answer->expect = 3;
-    answer->set = answer->kind == ANSWER_MEMBER ? player->first : player->discovery.ready;
-    answer->vacant = answer->kind == ANSWER_MEMBER;
-    if (answer->kind == ANSWER_MEMBER) {
+    reply->kind = sim_node->begun || sim_node->joined ? WHOIS_MEMBER : WHOIS_WAITING;
+    reply->nonce = sim_node->discovery.nonce;
+    reply->expect = 3;
+    reply->set = reply->kind == WHOIS_MEMBER ? sim_node->first : sim_node->discovery.ready;
+    reply->vacant = reply->kind == WHOIS_MEMBER;
+    if (reply->kind == WHOIS_MEMBER) {
         raft_id ids[MEMBERS_MAX];
-        for (uint32_t i = 0; i < player->first.n; i++)
-            ids[i] = id_of_address(player->first.at[i]);
-        answer->cluster = cluster_id_of(ids, player->first.n);
+        for (uint32_t i = 0; i < sim_node->first.n; i++)
+            ids[i] = id_of_address(sim_node->first.at[i]);
+        reply->cluster = cluster_id_of(ids, sim_node->first.n);
     }
 }
 
-static void step(struct player *player)
+static void step(struct sim_node *sim_node)
 {
-    if (player->begun || player->joined)
+    if (sim_node->begun || sim_node->joined)
         return;
-    if (player->next < player->round.n) {
-        get_answer(player, &player->round.answers[player->next++]);
+    if (sim_node->next < sim_node->round.n) {
+        get_reply(sim_node, &sim_node->round.replies[sim_node->next++]);
         return;
     }
-    switch (discovery_decide(&player->discovery, &player->round, why)) {
-    case DISCOVERY_BEGIN:
-        player->begun = true;
-        player->first = player->discovery.ready;
+    switch (discovery_decide(&sim_node->discovery, &sim_node->round, why)) {
+    case DISCOVERY_BOOTSTRAP:
+        sim_node->begun = true;
+        sim_node->first = sim_node->discovery.ready;
         break;
     case DISCOVERY_JOIN:
-        for (uint32_t i = 0; i < player->round.n && !player->joined; i++) {
-            const struct answer *answer = &player->round.answers[i];
-            player->joined = answer->kind == ANSWER_MEMBER;
-            player->first = answer->set;
+        for (uint32_t i = 0; i < sim_node->round.n && !sim_node->joined; i++) {
+            const struct whois_reply *reply = &sim_node->round.replies[i];
+            sim_node->joined = reply->kind == WHOIS_MEMBER;
+            sim_node->first = reply->set;
         }
         break;
     case DISCOVERY_WAIT:
-        promises_left += player->discovery.left.n > 0;
+        promises_left += sim_node->discovery.left.n > 0;
         break;
     }
-    begin_round(player);
+    begin_round(sim_node);
 }
 
 static bool in_set(const struct address_list *set, const char *address)
@@ -347,13 +347,13 @@ static bool alive(const struct address_list *set)
     return n > set->n / 2;
 }
 
-static void check_story(unsigned story)
+static void check_scenario(unsigned scenario)
 {
     for (unsigned i = 0; i < NODES; i++) {
         if (!players[i].begun || !alive(&players[i].first))
             continue;
         begun_stories += i == 2;
-        ck_assert_msg(in_set(&players[i].first, players[i].raft_addr), "story %u: not its own set", story);
+        ck_assert_msg(in_set(&players[i].first, players[i].raft_addr), "story %u: not its own set", scenario);
         for (unsigned j = 0; j < i; j++) {
             if (!players[j].begun || equal_sets(&players[i].first, &players[j].first))
                 continue;
@@ -362,7 +362,7 @@ static void check_story(unsigned story)
                 common = common || (in_set(&players[i].first, players[k].raft_addr) &&
                                     in_set(&players[j].first, players[k].raft_addr));
             ck_assert_msg(!common || !alive(&players[j].first),
-                          "story %u: nodes %u and %u live in two clusters that share a node", story, i, j);
+                          "story %u: nodes %u and %u live in two clusters that share a node", scenario, i, j);
         }
     }
 }
@@ -386,59 +386,59 @@ static void show_all(const char *view)
 START_TEST(no_two_clusters_with_a_node_in_common_come_alive)
 {
     begun_stories = promises_left = 0;
-    for (unsigned story = 1; story <= STORIES; story++) {
+    for (unsigned scenario = 1; scenario <= SCENARIOS; scenario++) {
         unsigned stalled = 0;
-        chance = story * 7919;
+        chance = scenario * 7919;
         memset(players, 0, sizeof players);
         for (unsigned i = 0; i < NODES; i++) {
-            struct player *player = &players[i];
-            name_of(i, player->raft_addr);
-            player->discovery = (struct discovery){ .raft_addr = player->raft_addr, .nonce = 100 + i,
+            struct sim_node *sim_node = &players[i];
+            name_of(i, sim_node->raft_addr);
+            sim_node->discovery = (struct discovery){ .raft_addr = sim_node->raft_addr, .nonce = 100 + i,
                                                     .expect = 3 };
         }
         show_all("012");
         for (unsigned i = 0; i < NODES; i++)
             begin_round(&players[i]);
-        /* Quiet until `storm`; then some nodes stand still while the others see other sets. */
-        unsigned restless = 20 + draw(400), storm = 20 + draw(150), calm = storm + 50 + draw(300);
+        /* Quiet until `chaos_start`; then some nodes stand still while the others see other sets. */
+        unsigned restless = 20 + draw(400), chaos_start = 20 + draw(150), calm = chaos_start + 50 + draw(300);
         bool hard = draw(2) == 0;
         for (unsigned i = 0; i < STEPS; i++) {
-            if (i == storm) /* 0 and 1 may have all the answers for 012, and 2 turns to 3 and 4 */
+            if (i == chaos_start) /* 0 and 1 may have all the answers for 012, and 2 turns to 3 and 4 */
                 stalled = hard ? 3 : draw(1U << NODES);
             if (i == calm)
                 stalled = 0;
-            if (i == storm && hard)
+            if (i == chaos_start && hard)
                 show_all("234");
-            else if (i == storm || (!hard && draw(restless) == 0))
+            else if (i == chaos_start || (!hard && draw(restless) == 0))
                 change_views();
             unsigned moves = draw(NODES);
             if ((stalled >> moves & 1) == 0)
                 step(&players[moves]);
         }
-        check_story(story);
+        check_scenario(scenario);
     }
-    ck_assert_uint_gt(begun_stories, STORIES / 10); /* else nothing was shown */
-    ck_assert_uint_gt(promises_left, STORIES / 10);
+    ck_assert_uint_gt(begun_stories, SCENARIOS / 10); /* else nothing was shown */
+    ck_assert_uint_gt(promises_left, SCENARIOS / 10);
 }
 END_TEST
 
 int main(void)
 {
     Suite *suite = suite_create("discover");
-    TCase *rounds = tcase_create("rounds"), *stories = tcase_create("stories");
-    tcase_add_test(rounds, two_lookups_and_the_word_of_all_begin_a_cluster);
-    tcase_add_test(rounds, a_lookup_that_changes_counts_anew);
-    tcase_add_test(rounds, what_is_waited_for_is_said);
-    tcase_add_test(rounds, without_a_number_a_node_only_joins);
-    tcase_add_test(rounds, one_is_a_cluster_only_when_it_is_asked_for);
-    tcase_add_test(rounds, a_cluster_that_is_there_is_joined);
-    tcase_add_test(rounds, a_first_member_that_comes_late_begins_with_the_others);
-    tcase_add_test(rounds, who_was_a_member_already_does_not_begin_again);
-    tcase_add_test(rounds, a_promise_is_left_only_with_the_word_of_enough_others);
-    tcase_add_test(stories, no_two_clusters_with_a_node_in_common_come_alive);
-    tcase_set_timeout(stories, 600); /* sanitizers take their time */
+    TCase *rounds = tcase_create("rounds"), *scenarios = tcase_create("stories");
+    tcase_add_test(rounds, bootstrap_needs_two_equal_lookups_and_all_nodes_ready);
+    tcase_add_test(rounds, a_changed_lookup_must_be_confirmed_again);
+    tcase_add_test(rounds, the_reason_for_waiting_is_reported);
+    tcase_add_test(rounds, without_expect_a_node_only_joins);
+    tcase_add_test(rounds, a_single_node_bootstraps_only_if_one_is_expected);
+    tcase_add_test(rounds, an_existing_cluster_is_joined);
+    tcase_add_test(rounds, a_late_initial_member_bootstraps_with_the_same_set);
+    tcase_add_test(rounds, a_former_member_does_not_bootstrap_again);
+    tcase_add_test(rounds, a_ready_node_switches_sets_only_after_enough_others_confirm);
+    tcase_add_test(scenarios, no_two_clusters_with_a_node_in_common_come_alive);
+    tcase_set_timeout(scenarios, 600); /* sanitizers take their time */
     suite_add_tcase(suite, rounds);
-    suite_add_tcase(suite, stories);
+    suite_add_tcase(suite, scenarios);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

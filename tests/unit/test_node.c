@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static struct cluster *calm_cluster(uint32_t n, uint64_t seed)
+static struct cluster *reliable_cluster(uint32_t n, uint64_t seed)
 {
     struct cluster_options options = { .n = n, .seed = seed, .delay_min_ms = 1, .delay_max_ms = 2,
                                        .disk_min_ms = 1, .disk_max_ms = 3 };
@@ -59,7 +59,7 @@ static void must_get(struct cluster *cluster, uint32_t node, const char *key, co
 
 START_TEST(any_node_takes_writes_and_reads)
 {
-    struct cluster *cluster = calm_cluster(3, 7);
+    struct cluster *cluster = reliable_cluster(3, 7);
     must_lead(cluster);
     for (uint32_t i = 0; i < 3; i++) {
         char key[16];
@@ -74,7 +74,7 @@ END_TEST
 
 START_TEST(a_cluster_of_one_serves)
 {
-    struct cluster *cluster = calm_cluster(1, 3);
+    struct cluster *cluster = reliable_cluster(1, 3);
     must_lead(cluster);
     must_put(cluster, 0, "a", "1");
     must_get(cluster, 0, "a", "1");
@@ -88,7 +88,7 @@ END_TEST
 
 /* What is kept free for deletions and for pages written anew is not used up, write by write, each
  * time that what was pending is stored. */
-START_TEST(a_full_store_takes_no_further_write_once_all_is_stored)
+START_TEST(a_full_store_keeps_refusing_writes_after_a_flush)
 {
     enum { MAP = 16 * 1024, VALUE = 1000, ROUNDS = 100 };
     struct cluster_options options = { .n = 1, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2,
@@ -106,7 +106,7 @@ START_TEST(a_full_store_takes_no_further_write_once_all_is_stored)
         client_wait(&op);
         ck_assert(op.err == OK || op.err == ERR_NO_SPACE);
         taken += op.err == OK;
-        cluster_run(cluster, 3000); /* it is stored, and the room was looked at */
+        cluster_run(cluster, 3000); /* it is stored, and free space was checked */
     }
     ck_assert_uint_gt(taken, 10);
     ck_assert_msg(taken * VALUE <= MAP, "%u writes of %d bytes were taken", taken, VALUE);
@@ -119,7 +119,7 @@ START_TEST(an_acknowledged_write_survives_a_crash_of_all_nodes)
 {
     for (uint64_t seed = 1; seed <= 30; seed++) {
         uint32_t n = seed % 3 == 0 ? 1 : 3;
-        struct cluster *cluster = calm_cluster(n, seed);
+        struct cluster *cluster = reliable_cluster(n, seed);
         uint32_t leader = must_lead(cluster);
         must_put(cluster, leader, "a", "1");
         must_put(cluster, (leader + 1) % n, "a", "2");
@@ -137,7 +137,7 @@ END_TEST
 
 START_TEST(a_new_leader_takes_over_and_nothing_is_lost)
 {
-    struct cluster *cluster = calm_cluster(3, 11);
+    struct cluster *cluster = reliable_cluster(3, 11);
     uint32_t leader = must_lead(cluster);
     must_put(cluster, leader, "a", "1");
     cluster_crash(cluster, leader, 0);
@@ -151,10 +151,10 @@ START_TEST(a_new_leader_takes_over_and_nothing_is_lost)
 }
 END_TEST
 
-/* B48: what an isolated leader took is unknown until its fate is known. */
-START_TEST(a_write_that_meets_a_leader_change_ends_truthfully)
+/* B48: what an isolated leader took has an unknown outcome until the partition heals. */
+START_TEST(a_write_during_a_leader_change_reports_its_true_outcome)
 {
-    struct cluster *cluster = calm_cluster(3, 13);
+    struct cluster *cluster = reliable_cluster(3, 13);
     uint32_t leader = must_lead(cluster);
     must_put(cluster, leader, "a", "old");
     cluster_isolate(cluster, leader, true);
@@ -183,7 +183,7 @@ END_TEST
 /* I8, B38, B40 */
 START_TEST(an_isolated_leader_serves_no_linearizable_read)
 {
-    struct cluster *cluster = calm_cluster(3, 17);
+    struct cluster *cluster = reliable_cluster(3, 17);
     uint32_t leader = must_lead(cluster);
     must_put(cluster, leader, "a", "1");
     cluster_isolate(cluster, leader, true);
@@ -203,9 +203,9 @@ START_TEST(an_isolated_leader_serves_no_linearizable_read)
 END_TEST
 
 /* A follower that lags must not show members of long ago as the leader's. */
-START_TEST(the_leaders_members_are_told_once_they_are_known_here)
+START_TEST(a_follower_returns_the_leaders_view_only_after_catching_up)
 {
-    struct cluster *cluster = calm_cluster(3, 21);
+    struct cluster *cluster = reliable_cluster(3, 21);
     uint32_t leader = must_lead(cluster), follower = (leader + 1) % 3;
     struct client_op change, info;
     struct node_member members[MEMBERS_MAX];
@@ -227,17 +227,17 @@ START_TEST(the_leaders_members_are_told_once_they_are_known_here)
 }
 END_TEST
 
-/* Thesis 6.4.1: whom the leader asks to stand is voted for in spite of the lease. */
-START_TEST(no_lease_once_leadership_is_handed_over)
+/* Thesis 6.4.1: the target of a transfer gets votes in spite of the lease. */
+START_TEST(a_leadership_transfer_ends_the_leader_lease)
 {
-    struct cluster *cluster = calm_cluster(3, 19);
+    struct cluster *cluster = reliable_cluster(3, 19);
     uint32_t leader = must_lead(cluster);
     cluster_run(cluster, 1500); /* all have announced themselves: nothing delays the transfer */
     must_put(cluster, leader, "a", "1");
     must_get(cluster, leader, "a", "1"); /* a round, so a lease */
     struct client_op transfer, read;
     client_transfer(cluster, leader, &transfer, cluster_id(cluster, (leader + 1) % 3), 1000);
-    cluster_isolate(cluster, leader, true); /* the successor's word would not reach it */
+    cluster_isolate(cluster, leader, true); /* the successor's messages would not reach it */
     cluster_run(cluster, 2);
     client_get(cluster, leader, &read, "a", CONSISTENCY_LEASE, 20);
     client_wait(&read);
@@ -252,9 +252,9 @@ START_TEST(no_lease_once_leadership_is_handed_over)
 }
 END_TEST
 
-START_TEST(a_lease_ends_before_another_leader_can_write)
+START_TEST(the_leader_lease_ends_before_another_leader_can_write)
 {
-    struct cluster *cluster = calm_cluster(3, 19);
+    struct cluster *cluster = reliable_cluster(3, 19);
     uint32_t leader = must_lead(cluster);
     must_put(cluster, leader, "a", "1");
     must_get(cluster, leader, "a", "1"); /* a round, so a lease */
@@ -285,12 +285,12 @@ static void wait_done(struct op *op)
     ++*(uint32_t *)op->user;
 }
 
-START_TEST(who_waits_for_a_revision_for_longest_makes_room)
+START_TEST(the_oldest_revision_waiters_are_evicted_at_the_limit)
 {
     enum { MORE = 20, ALL = WAITS_MAX + MORE };
     static struct op ops[ALL];
     uint32_t n_done = 0;
-    struct cluster *cluster = calm_cluster(1, 7);
+    struct cluster *cluster = reliable_cluster(1, 7);
     uint32_t leader = must_lead(cluster);
     for (int i = 0; i < ALL; i++) {
         ops[i] = (struct op){ .type = OP_BARRIER, .read.consistency = CONSISTENCY_STALE, .read.min_revision = 1000,
@@ -310,9 +310,9 @@ START_TEST(who_waits_for_a_revision_for_longest_makes_room)
 }
 END_TEST
 
-START_TEST(a_stale_read_says_how_stale)
+START_TEST(a_stale_read_reports_its_staleness)
 {
-    struct cluster *cluster = calm_cluster(3, 23);
+    struct cluster *cluster = reliable_cluster(3, 23);
     uint32_t leader = must_lead(cluster), other = (leader + 1) % 3;
     must_put(cluster, leader, "a", "1");
     must_get(cluster, other, "a", "1");
@@ -322,7 +322,7 @@ START_TEST(a_stale_read_says_how_stale)
 
     struct client_op read;
     client_get(cluster, other, &read, "a", CONSISTENCY_STALE, 1000);
-    ck_assert_msg(read.done, "a stale read waits for nobody");
+    ck_assert_msg(read.done, "a stale read does not wait");
     ck_assert_int_eq(read.err, OK);
     ck_assert_str_eq(read.value, "1");
     ck_assert_uint_ge(read.op.read.staleness_ms, 900);
@@ -337,7 +337,7 @@ END_TEST
 
 START_TEST(a_wiped_disk_is_refused_under_its_old_id) /* B37 */
 {
-    struct cluster *cluster = calm_cluster(3, 29);
+    struct cluster *cluster = reliable_cluster(3, 29);
     uint32_t leader = must_lead(cluster), victim = (leader + 1) % 3;
     must_put(cluster, leader, "a", "1");
     cluster_run(cluster, 500);
@@ -345,7 +345,7 @@ START_TEST(a_wiped_disk_is_refused_under_its_old_id) /* B37 */
     cluster_wipe(cluster, victim);
     cluster_restart(cluster, victim);
     cluster_run(cluster, 2000);
-    ck_assert_msg(cluster_refused(cluster, victim) != NULL, "the wiped node is told");
+    ck_assert_msg(cluster_refused(cluster, victim) != NULL, "the wiped node is refused");
     ck_assert_ptr_nonnull(strstr(cluster_refused(cluster, victim), "another data directory"));
     must_put(cluster, leader, "a", "2"); /* the rest goes on */
     cluster_free(cluster);
@@ -353,9 +353,9 @@ START_TEST(a_wiped_disk_is_refused_under_its_old_id) /* B37 */
 END_TEST
 
 /* As with an old copy of its directory, or a disk that lied about a flush. */
-START_TEST(who_has_forgotten_what_it_acknowledged_stops_for_good)
+START_TEST(a_node_that_lost_acknowledged_writes_stops_permanently)
 {
-    struct cluster *cluster = calm_cluster(3, 37);
+    struct cluster *cluster = reliable_cluster(3, 37);
     uint32_t leader = must_lead(cluster), victim = (leader + 1) % 3;
     must_put(cluster, leader, "a", "1");
     cluster_run(cluster, 2000);
@@ -379,9 +379,9 @@ START_TEST(who_has_forgotten_what_it_acknowledged_stops_for_good)
 END_TEST
 
 /* B13, etcd #13527 */
-START_TEST(a_leader_whose_disk_hangs_gives_way)
+START_TEST(a_leader_whose_disk_hangs_steps_down)
 {
-    struct cluster *cluster = calm_cluster(3, 31);
+    struct cluster *cluster = reliable_cluster(3, 31);
     uint32_t leader = must_lead(cluster);
     must_put(cluster, leader, "a", "1");
     cluster_hold_disk(cluster, leader, true);
@@ -403,7 +403,7 @@ END_TEST
 
 START_TEST(a_follower_far_behind_catches_up_without_an_election)
 {
-    struct cluster *cluster = calm_cluster(3, 37);
+    struct cluster *cluster = reliable_cluster(3, 37);
     uint32_t leader = must_lead(cluster), lame = (leader + 1) % 3;
     must_put(cluster, leader, "a", "1");
     cluster_crash(cluster, lame, 0);
@@ -429,7 +429,7 @@ END_TEST
 
 START_TEST(entries_larger_than_one_append_reach_a_follower)
 {
-    struct cluster *cluster = calm_cluster(3, 41);
+    struct cluster *cluster = reliable_cluster(3, 41);
     uint32_t leader = must_lead(cluster), lame = (leader + 1) % 3;
     cluster_crash(cluster, lame, 0);
     enum { N = 24 };
@@ -455,9 +455,9 @@ START_TEST(entries_larger_than_one_append_reach_a_follower)
 }
 END_TEST
 
-START_TEST(any_node_tells_what_the_leader_knows)
+START_TEST(any_node_returns_the_leaders_view)
 {
-    struct cluster *cluster = calm_cluster(3, 43);
+    struct cluster *cluster = reliable_cluster(3, 43);
     uint32_t leader = must_lead(cluster);
     must_put(cluster, leader, "a", "1");
     cluster_run(cluster, 2000);
@@ -488,7 +488,7 @@ static bool stopped(struct cluster *cluster, void *arg)
 
 START_TEST(a_leader_that_stops_hands_over_and_flushes)
 {
-    struct cluster *cluster = calm_cluster(3, 47);
+    struct cluster *cluster = reliable_cluster(3, 47);
     uint32_t leader = must_lead(cluster);
     must_put(cluster, leader, "a", "1");
     uint64_t since = cluster_now(cluster);
@@ -506,12 +506,12 @@ START_TEST(a_leader_that_stops_hands_over_and_flushes)
 END_TEST
 
 /* The clock moves on between the steps of one turn, which must never go back in time. */
-START_TEST(a_turn_may_take_time)
+START_TEST(the_clock_may_advance_within_a_loop_turn)
 {
-    for (uint32_t looks = 1; looks <= 7; looks++) {
-        struct cluster_options options = { .n = 3, .seed = 50 + looks, .delay_min_ms = 1,
+    for (uint32_t reads = 1; reads <= 7; reads++) {
+        struct cluster_options options = { .n = 3, .seed = 50 + reads, .delay_min_ms = 1,
                                            .delay_max_ms = 2, .disk_min_ms = 1, .disk_max_ms = 3,
-                                           .slow_turns = 4 + looks };
+                                           .slow_turns = 4 + reads };
         struct cluster *cluster = cluster_new(&options);
         uint32_t leader = must_lead(cluster);
         struct client_op writes[20];
@@ -561,9 +561,9 @@ static uint64_t revision_at(struct cluster *cluster, uint32_t node)
 
 /* B47: found by the simulator.  A leader takes a forwarded write, restarts, leads again, and only
  * then the network brings the same body once more. */
-START_TEST(a_forwarded_write_is_not_taken_by_a_later_life)
+START_TEST(a_duplicate_forwarded_write_is_ignored_after_a_restart)
 {
-    struct cluster *cluster = calm_cluster(3, 4);
+    struct cluster *cluster = reliable_cluster(3, 4);
     uint32_t leader = must_lead(cluster), follower = (leader + 1) % 3;
     must_put(cluster, follower, "first", "v");
     struct node_status status;
@@ -590,9 +590,9 @@ START_TEST(a_forwarded_write_is_not_taken_by_a_later_life)
 }
 END_TEST
 
-START_TEST(a_condition_is_judged_when_applied) /* B49 */
+START_TEST(a_condition_is_evaluated_at_apply_time) /* B49 */
 {
-    struct cluster *cluster = calm_cluster(3, 53);
+    struct cluster *cluster = reliable_cluster(3, 53);
     uint32_t leader = must_lead(cluster);
     must_put(cluster, leader, "a", "1");
     struct client_op read, first, second;
@@ -644,18 +644,18 @@ static void writer_turn(struct cluster *cluster, struct writer *writer, uint32_t
 }
 
 static uint64_t rng;
-static uint32_t dice(uint32_t n)
+static uint32_t random_below(uint32_t n)
 {
     rng = rng * 6364136223846793005u + 1442695040888963407u;
     return (uint32_t)(rng >> 33) % n;
 }
 
-static void trouble(struct cluster *cluster, uint32_t n)
+static void inject_fault(struct cluster *cluster, uint32_t n)
 {
-    uint32_t i = dice(n), j = dice(n);
-    switch (dice(12)) {
+    uint32_t i = random_below(n), j = random_below(n);
+    switch (random_below(12)) {
     case 0:
-        cluster_crash(cluster, i, dice(3));
+        cluster_crash(cluster, i, random_below(3));
         break;
     case 1:
     case 2:
@@ -673,7 +673,7 @@ static void trouble(struct cluster *cluster, uint32_t n)
             cluster_link(cluster, i, j, false);
         break;
     case 7:
-        cluster_set_loss(cluster, dice(20));
+        cluster_set_loss(cluster, random_below(20));
         break;
     case 8:
         cluster_hold_disk(cluster, i, true);
@@ -724,18 +724,18 @@ static void one_seed(uint64_t seed)
     rng = seed;
     uint32_t n = seed % 2 == 0 ? 3 : 5;
     struct cluster_options options = { .n = n, .seed = seed, .delay_min_ms = 1,
-                                       .delay_max_ms = 1 + dice(30), .loss_percent = dice(10),
-                                       .duplicate_percent = dice(20), .disk_min_ms = 1,
-                                       .disk_max_ms = 1 + dice(30) };
+                                       .delay_max_ms = 1 + random_below(30), .loss_percent = random_below(10),
+                                       .duplicate_percent = random_below(20), .disk_min_ms = 1,
+                                       .disk_max_ms = 1 + random_below(30) };
     struct cluster *cluster = cluster_new(&options);
     static struct writer writers[WRITERS];
     memset(writers, 0, sizeof writers);
     for (int round = 0; round < 120; round++) {
         for (uint32_t w = 0; w < WRITERS; w++)
-            writer_turn(cluster, &writers[w], w, dice(n));
-        cluster_run(cluster, 1 + dice(60));
-        if (dice(4) == 0)
-            trouble(cluster, n);
+            writer_turn(cluster, &writers[w], w, random_below(n));
+        cluster_run(cluster, 1 + random_below(60));
+        if (random_below(4) == 0)
+            inject_fault(cluster, n);
     }
     heal(cluster, n);
     cluster_run(cluster, 3000);
@@ -745,7 +745,7 @@ static void one_seed(uint64_t seed)
     cluster_free(cluster);
 }
 
-START_TEST(acknowledged_writes_survive_random_trouble)
+START_TEST(acknowledged_writes_survive_random_faults)
 {
     const char *seeds = getenv("NODE_SEEDS"), *from = getenv("NODE_SEED_FROM");
     uint64_t first = from != NULL ? strtoull(from, NULL, 10) : 1;
@@ -762,27 +762,27 @@ int main(void)
     tcase_set_timeout(one, 0);
     tcase_add_test(one, any_node_takes_writes_and_reads);
     tcase_add_test(one, a_cluster_of_one_serves);
-    tcase_add_test(one, a_full_store_takes_no_further_write_once_all_is_stored);
-    tcase_add_test(one, a_forwarded_write_is_not_taken_by_a_later_life);
+    tcase_add_test(one, a_full_store_keeps_refusing_writes_after_a_flush);
+    tcase_add_test(one, a_duplicate_forwarded_write_is_ignored_after_a_restart);
     tcase_add_test(one, an_acknowledged_write_survives_a_crash_of_all_nodes);
     tcase_add_test(one, a_new_leader_takes_over_and_nothing_is_lost);
-    tcase_add_test(one, a_write_that_meets_a_leader_change_ends_truthfully);
+    tcase_add_test(one, a_write_during_a_leader_change_reports_its_true_outcome);
     tcase_add_test(one, an_isolated_leader_serves_no_linearizable_read);
-    tcase_add_test(one, the_leaders_members_are_told_once_they_are_known_here);
-    tcase_add_test(one, no_lease_once_leadership_is_handed_over);
-    tcase_add_test(one, a_lease_ends_before_another_leader_can_write);
-    tcase_add_test(one, a_stale_read_says_how_stale);
-    tcase_add_test(one, who_waits_for_a_revision_for_longest_makes_room);
+    tcase_add_test(one, a_follower_returns_the_leaders_view_only_after_catching_up);
+    tcase_add_test(one, a_leadership_transfer_ends_the_leader_lease);
+    tcase_add_test(one, the_leader_lease_ends_before_another_leader_can_write);
+    tcase_add_test(one, a_stale_read_reports_its_staleness);
+    tcase_add_test(one, the_oldest_revision_waiters_are_evicted_at_the_limit);
     tcase_add_test(one, a_wiped_disk_is_refused_under_its_old_id);
-    tcase_add_test(one, who_has_forgotten_what_it_acknowledged_stops_for_good);
-    tcase_add_test(one, a_leader_whose_disk_hangs_gives_way);
+    tcase_add_test(one, a_node_that_lost_acknowledged_writes_stops_permanently);
+    tcase_add_test(one, a_leader_whose_disk_hangs_steps_down);
     tcase_add_test(one, a_follower_far_behind_catches_up_without_an_election);
     tcase_add_test(one, entries_larger_than_one_append_reach_a_follower);
-    tcase_add_test(one, any_node_tells_what_the_leader_knows);
+    tcase_add_test(one, any_node_returns_the_leaders_view);
     tcase_add_test(one, a_leader_that_stops_hands_over_and_flushes);
-    tcase_add_test(one, a_turn_may_take_time);
-    tcase_add_test(one, a_condition_is_judged_when_applied);
-    tcase_add_test(one, acknowledged_writes_survive_random_trouble);
+    tcase_add_test(one, the_clock_may_advance_within_a_loop_turn);
+    tcase_add_test(one, a_condition_is_evaluated_at_apply_time);
+    tcase_add_test(one, acknowledged_writes_survive_random_faults);
     Suite *suite = suite_create("node");
     suite_add_tcase(suite, one);
     SRunner *runner = srunner_create(suite);

@@ -1,5 +1,5 @@
-/* test_node_auth.c - who may do what, on several real nodes: roles and tokens are replicated, and every
- * operation is judged by them. */
+/* test_node_auth.c - authorization on several real nodes: roles and tokens are replicated, and
+ * every operation is checked against them. */
 #include "tests/support/cluster.h"
 
 #include <holdfast/log.h>
@@ -10,7 +10,7 @@
 
 enum { READER = 1, WRITER = 2, ADMIN = 3, PERSON = 4, LATE = 5 }; /* ids of tokens */
 
-static const struct credential root = { .kind = CREDENTIAL_ROOT }, nobody = { .kind = CREDENTIAL_NONE };
+static const struct credential root = { .kind = CREDENTIAL_ROOT }, no_credential = { .kind = CREDENTIAL_NONE };
 
 static struct credential token(uint64_t id)
 {
@@ -55,7 +55,7 @@ static bool is_done(struct cluster *cluster, void *arg)
     return ((struct request *)arg)->done;
 }
 
-static struct request ask(struct cluster *cluster, uint32_t node, struct credential credential, enum op_type type)
+static struct request new_request(struct cluster *cluster, uint32_t node, struct credential credential, enum op_type type)
 {
     struct request request = { .cluster = cluster, .node = node };
     request.op.type = type;
@@ -76,7 +76,7 @@ static enum err submit(struct request *request)
 
 static enum err submit_command(struct cluster *cluster, uint32_t node, struct credential credential, struct blob *command)
 {
-    struct request request = ask(cluster, node, credential, OP_WRITE);
+    struct request request = new_request(cluster, node, credential, OP_WRITE);
     request.op.write.command = command;
     return submit(&request);
 }
@@ -91,7 +91,7 @@ static struct blob *batch(const struct kv_op *ops, uint32_t n)
 static struct request write_ops(struct cluster *cluster, uint32_t node, struct credential credential,
                                 const struct kv_op *ops, uint32_t n)
 {
-    struct request request = ask(cluster, node, credential, OP_WRITE);
+    struct request request = new_request(cluster, node, credential, OP_WRITE);
     request.op.write.command = batch(ops, n);
     submit(&request);
     return request;
@@ -106,14 +106,14 @@ static enum err put(struct cluster *cluster, uint32_t node, struct credential cr
 
 static enum err get(struct cluster *cluster, uint32_t node, struct credential credential, const char *key)
 {
-    struct request request = ask(cluster, node, credential, OP_GET);
+    struct request request = new_request(cluster, node, credential, OP_GET);
     request.op.get.key = slice_text(key);
     return submit(&request);
 }
 
 static enum err list(struct cluster *cluster, uint32_t node, struct credential credential, const char *prefix)
 {
-    struct request request = ask(cluster, node, credential, OP_LIST);
+    struct request request = new_request(cluster, node, credential, OP_LIST);
     request.op.list.query = (struct list_query){ .prefix = slice_text(prefix), .limit = 10 };
     enum err err = submit(&request);
     ck_assert(err == OK || request.returned == 0);
@@ -122,7 +122,7 @@ static enum err list(struct cluster *cluster, uint32_t node, struct credential c
 
 static enum err count(struct cluster *cluster, uint32_t node, struct credential credential, const char *prefix)
 {
-    struct request request = ask(cluster, node, credential, OP_COUNT);
+    struct request request = new_request(cluster, node, credential, OP_COUNT);
     request.op.count.query.prefix = slice_text(prefix);
     enum err err = submit(&request);
     ck_assert(err == OK || request.returned == 0);
@@ -182,7 +182,7 @@ static struct cluster *guarded(uint64_t seed)
 
 /* ---- tests */
 
-START_TEST(keys_are_judged_by_what_is_read_and_written)
+START_TEST(permissions_cover_every_key_that_is_read_or_written)
 {
     struct cluster *cluster = guarded(1);
     for (uint32_t node = 0; node < 3; node++) {
@@ -205,14 +205,14 @@ START_TEST(keys_are_judged_by_what_is_read_and_written)
 }
 END_TEST
 
-START_TEST(who_cannot_prove_an_identity_gets_nothing)
+START_TEST(unauthenticated_clients_are_refused)
 {
     struct cluster *cluster = guarded(2);
     struct credential wrong = token(WRITER), stolen = token(WRITER), misnamed = token(WRITER);
     wrong.digest[31] ^= 1;
     stolen.id = ADMIN;
     snprintf(misnamed.name, sizeof misnamed.name, "reads");
-    const struct credential all[] = { nobody, wrong, stolen, misnamed, token(99), certificate("nobody"),
+    const struct credential all[] = { no_credential, wrong, stolen, misnamed, token(99), certificate("nobody"),
                                certificate("writes"), { .kind = CREDENTIAL_TOKEN, .id = PERSON } };
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
         uint32_t node = (uint32_t)i % 3;
@@ -220,9 +220,9 @@ START_TEST(who_cannot_prove_an_identity_gets_nothing)
         ck_assert_int_eq(put(cluster, node, all[i], "app/a"), ERR_UNAUTHENTICATED);
         ck_assert_int_eq(list(cluster, node, all[i], "app/"), ERR_UNAUTHENTICATED);
         ck_assert_int_eq(count(cluster, node, all[i], "app/"), ERR_UNAUTHENTICATED);
-        struct request status = ask(cluster, node, all[i], OP_STATUS);
+        struct request status = new_request(cluster, node, all[i], OP_STATUS);
         ck_assert_int_eq(submit(&status), OK);
-        status = ask(cluster, node, all[i], OP_STATUS);
+        status = new_request(cluster, node, all[i], OP_STATUS);
         status.op.need.identity = true;
         ck_assert_int_eq(submit(&status), ERR_UNAUTHENTICATED);
     }
@@ -247,11 +247,11 @@ START_TEST(the_missing_permission_is_named)
 
     request = write_ops(cluster, 2, token(WRITER), &ops[2], 1);
     ck_assert_str_eq(request.why, "write on prefix \"a\"");
-    request = ask(cluster, 0, token(WRITER), OP_LIST);
+    request = new_request(cluster, 0, token(WRITER), OP_LIST);
     request.op.list.query.limit = 1;
     ck_assert_int_eq(submit(&request), ERR_FORBIDDEN);
     ck_assert_str_eq(request.why, "read on all keys");
-    request = ask(cluster, 0, token(WRITER), OP_BARRIER);
+    request = new_request(cluster, 0, token(WRITER), OP_BARRIER);
     request.op.need.areas = AREA_BACKUP | AREA_AUTH;
     ck_assert_int_eq(submit(&request), ERR_FORBIDDEN);
     ck_assert_str_eq(request.why, "admin on \"backup\" and \"auth\"");
@@ -261,18 +261,18 @@ END_TEST
 
 static enum err transfer(struct cluster *cluster, struct credential credential)
 {
-    struct request request = ask(cluster, 1, credential, OP_CHANGE);
+    struct request request = new_request(cluster, 1, credential, OP_CHANGE);
     request.op.change.request = &(struct member_change){ .type = MEMBER_LEAD };
     return submit(&request);
 }
 
-START_TEST(administration_needs_its_area)
+START_TEST(admin_operations_need_their_permission)
 {
     struct cluster *cluster = guarded(4);
-    struct request copy = ask(cluster, 0, token(ADMIN), OP_BACKUP_OPEN);
+    struct request copy = new_request(cluster, 0, token(ADMIN), OP_BACKUP_OPEN);
     ck_assert_int_eq(submit(&copy), ERR_FORBIDDEN);
     ck_assert_int_eq(transfer(cluster, token(WRITER)), ERR_FORBIDDEN);
-    ck_assert_int_eq(transfer(cluster, nobody), ERR_UNAUTHENTICATED);
+    ck_assert_int_eq(transfer(cluster, no_credential), ERR_UNAUTHENTICATED);
     ck_assert_int_eq(transfer(cluster, token(ADMIN)), OK);
     ck_assert_int_eq(transfer(cluster, root), OK);
     ck_assert_int_eq(set_role(cluster, token(ADMIN), "reader", on_prefix(ACCESS_WRITE, "")), ERR_FORBIDDEN);
@@ -331,7 +331,7 @@ START_TEST(a_token_expires_on_an_idle_cluster)
     ck_assert_int_eq(put(cluster, 1, token(LATE), "app/a"), OK);
     cluster_run(cluster, 15000);
     for (uint32_t node = 0; node < 3; node++) {
-        struct request read = ask(cluster, node, token(LATE), OP_GET);
+        struct request read = new_request(cluster, node, token(LATE), OP_GET);
         read.op.get.key = slice_text("app/a");
         read.op.read.consistency = CONSISTENCY_STALE;
         ck_assert_int_eq(submit(&read), ERR_UNAUTHENTICATED);
@@ -341,7 +341,7 @@ START_TEST(a_token_expires_on_an_idle_cluster)
 }
 END_TEST
 
-START_TEST(a_clock_that_is_wrong_for_a_moment_ends_no_token)
+START_TEST(a_brief_clock_jump_expires_no_token)
 {
     struct cluster *cluster = guarded(7);
     struct node_status status;
@@ -361,19 +361,19 @@ START_TEST(a_clock_that_is_wrong_for_a_moment_ends_no_token)
 END_TEST
 
 /* How long a refusal takes would tell when a key changes, and the store's revision. */
-START_TEST(strangers_are_refused_before_anything_waits)
+START_TEST(unauthenticated_requests_are_refused_before_they_wait)
 {
     struct cluster *cluster = guarded(9);
-    const struct credential strangers[] = { token(READER), token(99), certificate("nobody") };
+    const struct credential anonymous[] = { token(READER), token(99), certificate("nobody") };
     for (uint32_t i = 0; i < 9; i++) {
         enum err refused = i < 3 ? ERR_FORBIDDEN : ERR_UNAUTHENTICATED;
         uint64_t begun_ms = cluster_now(cluster);
         struct watch_cursor watch = { .lower = slice_text("other"), .upper = slice_text("other0"), .revision = 1000 };
-        struct request request = ask(cluster, i % 3, strangers[i / 3], OP_WATCH);
+        struct request request = new_request(cluster, i % 3, anonymous[i / 3], OP_WATCH);
         request.op.watch.cursor = &watch;
         ck_assert_int_eq(submit(&request), refused);
         for (enum consistency how = CONSISTENCY_LINEARIZABLE; how <= CONSISTENCY_STALE; how++) {
-            request = ask(cluster, i % 3, strangers[i / 3], OP_GET);
+            request = new_request(cluster, i % 3, anonymous[i / 3], OP_GET);
             request.op.get.key = slice_text("other");
             request.op.read.min_revision = 1000;
             request.op.read.consistency = how;
@@ -385,36 +385,36 @@ START_TEST(strangers_are_refused_before_anything_waits)
 }
 END_TEST
 
-/* Without a leader nobody can tell whether a token that is not known here is valid. */
-START_TEST(strangers_take_no_places_of_valid_clients)
+/* Without a leader a node cannot know whether a token that is not known here is valid. */
+START_TEST(unauthenticated_requests_do_not_use_the_slots_of_valid_clients)
 {
     struct cluster *cluster = guarded(10);
-    struct request *strangers = memory_grow(NULL, AUTH_RECHECKS_MAX + 1, sizeof *strangers);
-    struct request valid = ask(cluster, 0, token(READER), OP_GET);
+    struct request *anonymous = memory_grow(NULL, AUTH_RECHECKS_MAX + 1, sizeof *anonymous);
+    struct request valid = new_request(cluster, 0, token(READER), OP_GET);
     cluster_isolate(cluster, 0, true);
     cluster_run(cluster, 5000);
     for (int i = 0; i <= AUTH_RECHECKS_MAX; i++) {
-        strangers[i] = ask(cluster, 0, token(99), OP_GET);
-        strangers[i].op.get.key = slice_text("app/a");
-        strangers[i].op.deadline_ms += 60000;
-        strangers[i].op.user = &strangers[i];
-        node_submit(cluster_node(cluster, 0), &strangers[i].op);
+        anonymous[i] = new_request(cluster, 0, token(99), OP_GET);
+        anonymous[i].op.get.key = slice_text("app/a");
+        anonymous[i].op.deadline_ms += 60000;
+        anonymous[i].op.user = &anonymous[i];
+        node_submit(cluster_node(cluster, 0), &anonymous[i].op);
     }
-    ck_assert(strangers[AUTH_RECHECKS_MAX].done && !strangers[AUTH_RECHECKS_MAX - 1].done);
-    ck_assert_int_eq(strangers[AUTH_RECHECKS_MAX].op.err, ERR_OVERLOADED);
+    ck_assert(anonymous[AUTH_RECHECKS_MAX].done && !anonymous[AUTH_RECHECKS_MAX - 1].done);
+    ck_assert_int_eq(anonymous[AUTH_RECHECKS_MAX].op.err, ERR_OVERLOADED);
     valid.op.get.key = slice_text("app/a");
     valid.op.deadline_ms += 60000;
     valid.op.user = &valid;
     node_submit(cluster_node(cluster, 0), &valid.op);
     cluster_run(cluster, 5000);
     for (int i = 0; i < AUTH_RECHECKS_MAX; i++)
-        ck_assert(strangers[i].done && strangers[i].op.err == ERR_NO_LEADER);
+        ck_assert(anonymous[i].done && anonymous[i].op.err == ERR_NO_LEADER);
     ck_assert(!valid.done);
     cluster_isolate(cluster, 0, false);
     ck_assert(cluster_run_until(cluster, is_done, &valid, 20000));
     ck_assert_int_eq(valid.op.err, OK);
-    ck_assert_int_eq(get(cluster, 0, token(99), "app/a"), ERR_UNAUTHENTICATED); /* there is room again */
-    free(strangers);
+    ck_assert_int_eq(get(cluster, 0, token(99), "app/a"), ERR_UNAUTHENTICATED); /* a slot is free again */
+    free(anonymous);
     cluster_free(cluster);
 }
 END_TEST
@@ -430,17 +430,17 @@ START_TEST(roles_and_tokens_survive_and_are_listed)
     ck_assert_int_eq(put(cluster, 0, token(WRITER), "app/a"), OK);
     ck_assert_int_eq(put(cluster, 0, token(WRITER), "b"), ERR_FORBIDDEN);
 
-    struct request request = ask(cluster, 1, token(ADMIN), OP_AUTH_LIST);
+    struct request request = new_request(cluster, 1, token(ADMIN), OP_AUTH_LIST);
     ck_assert_int_eq(submit(&request), ERR_FORBIDDEN);
     ck_assert_ptr_null(request.op.auth.list);
-    request = ask(cluster, 1, root, OP_AUTH_LIST);
+    request = new_request(cluster, 1, root, OP_AUTH_LIST);
     ck_assert_int_eq(submit(&request), OK);
     ck_assert_uint_eq(request.op.auth.list->n_tokens, 4);
     ck_assert_uint_eq(request.op.auth.list->n_roles, 3);
     op_clear(&request.op);
 
     struct auth_token own;
-    request = ask(cluster, 2, certificate("person"), OP_AUTH_LIST);
+    request = new_request(cluster, 2, certificate("person"), OP_AUTH_LIST);
     request.op.auth.own = true;
     ck_assert_int_eq(submit(&request), OK);
     ck_assert_uint_eq(request.op.auth.list->n_tokens, 1);
@@ -454,12 +454,12 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        keys_are_judged_by_what_is_read_and_written, who_cannot_prove_an_identity_gets_nothing,
-        the_missing_permission_is_named, administration_needs_its_area, a_revoked_token_is_gone_everywhere,
+        permissions_cover_every_key_that_is_read_or_written, unauthenticated_clients_are_refused,
+        the_missing_permission_is_named, admin_operations_need_their_permission, a_revoked_token_is_gone_everywhere,
         a_new_token_works_at_once_at_every_node, a_token_expires_on_an_idle_cluster,
-        a_clock_that_is_wrong_for_a_moment_ends_no_token,
-        roles_and_tokens_survive_and_are_listed, strangers_are_refused_before_anything_waits,
-        strangers_take_no_places_of_valid_clients,
+        a_brief_clock_jump_expires_no_token,
+        roles_and_tokens_survive_and_are_listed, unauthenticated_requests_are_refused_before_they_wait,
+        unauthenticated_requests_do_not_use_the_slots_of_valid_clients,
     };
     log_set_level(getenv("NODE_LOG") != NULL ? LOG_LEVEL_DEBUG : LOG_LEVEL_ERROR);
     Suite *suite = suite_create("access");

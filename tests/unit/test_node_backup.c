@@ -1,5 +1,5 @@
-/* test_node_backup.c - copies of the state for backups: what is in them, that there are two at a time,
- * and what ends them. */
+/* test_node_backup.c - backups: what they contain, the limit of two at a time, and what aborts
+ * them. */
 #include "tests/support/cluster.h"
 
 #include <holdfast/log.h>
@@ -8,13 +8,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-struct taker {
+struct backup_client {
     struct op op;
     struct backup_open_op file;
     bool done;
 };
 
-static struct taker one, other_one; /* they outlive the nodes */
+static struct backup_client one, other_one; /* they outlive the nodes */
 static struct cluster *cluster;
 static uint32_t leader;
 
@@ -43,57 +43,57 @@ static void must_write(const char *key)
 
 static void on_done(struct op *op)
 {
-    struct taker *taker = op->user;
-    taker->done = true;
+    struct backup_client *backup_client = op->user;
+    backup_client->done = true;
     if (op->type == OP_BACKUP_OPEN)
-        taker->file = op->backup_open;
+        backup_client->file = op->backup_open;
 }
 
-static void submit(struct taker *taker, uint32_t i, struct op op)
+static void submit(struct backup_client *backup_client, uint32_t i, struct op op)
 {
-    op_clear(&taker->op);
-    taker->done = false;
-    taker->op = op;
-    taker->op.done = on_done;
-    taker->op.user = taker;
-    node_submit(cluster_node(cluster, i), &taker->op);
+    op_clear(&backup_client->op);
+    backup_client->done = false;
+    backup_client->op = op;
+    backup_client->op.done = on_done;
+    backup_client->op.user = backup_client;
+    node_submit(cluster_node(cluster, i), &backup_client->op);
 }
 
-static void ask(struct taker *taker, uint32_t i)
+static void ask(struct backup_client *backup_client, uint32_t i)
 {
-    submit(taker, i, (struct op){ .type = OP_BACKUP_OPEN });
+    submit(backup_client, i, (struct op){ .type = OP_BACKUP_OPEN });
 }
 
 static bool is_done(struct cluster *c, void *arg)
 {
     (void)c;
-    return ((struct taker *)arg)->done;
+    return ((struct backup_client *)arg)->done;
 }
 
-static void must_take(struct taker *taker, uint32_t i)
+static void must_take(struct backup_client *backup_client, uint32_t i)
 {
-    ask(taker, i);
-    ck_assert(cluster_run_until(cluster, is_done, taker, 10000));
-    ck_assert_int_eq(taker->op.err, OK);
+    ask(backup_client, i);
+    ck_assert(cluster_run_until(cluster, is_done, backup_client, 10000));
+    ck_assert_int_eq(backup_client->op.err, OK);
 }
 
-static enum err read_all(struct taker *taker, uint32_t i)
+static enum err read_all(struct backup_client *backup_client, uint32_t i)
 {
-    submit(taker, i, (struct op){ .type = OP_BACKUP_READ,
-                                  .backup_read = { .id = taker->file.id, .size = (size_t)taker->file.info.size } });
-    ck_assert(cluster_run_until(cluster, is_done, taker, 10000));
-    return taker->op.err;
+    submit(backup_client, i, (struct op){ .type = OP_BACKUP_READ,
+                                  .backup_read = { .id = backup_client->file.id, .size = (size_t)backup_client->file.info.size } });
+    ck_assert(cluster_run_until(cluster, is_done, backup_client, 10000));
+    return backup_client->op.err;
 }
 
-static void drop(struct taker *taker, uint32_t i)
+static void drop(struct backup_client *backup_client, uint32_t i)
 {
-    submit(taker, i, (struct op){ .type = OP_BACKUP_CLOSE, .backup_close.id = taker->file.id });
-    ck_assert(taker->done);
+    submit(backup_client, i, (struct op){ .type = OP_BACKUP_CLOSE, .backup_close.id = backup_client->file.id });
+    ck_assert(backup_client->done);
     cluster_run(cluster, 50);
 }
 
 /* It is asked for before the state was written out: still all that is applied is in it. */
-START_TEST(what_is_applied_is_in_it)
+START_TEST(a_backup_contains_every_applied_write)
 {
     for (int i = 0; i < 20; i++) {
         char key[16];
@@ -116,9 +116,9 @@ START_TEST(what_is_applied_is_in_it)
 }
 END_TEST
 
-START_TEST(any_node_gives_two_at_a_time)
+START_TEST(any_node_serves_two_backups_at_a_time)
 {
-    static struct taker third;
+    static struct backup_client third;
     must_write("k");
     for (uint32_t i = 0; i < 3; i++) {
         ask(&one, i);
@@ -140,9 +140,9 @@ START_TEST(any_node_gives_two_at_a_time)
 }
 END_TEST
 
-START_TEST(one_that_is_read_slowly_gives_way_to_another)
+START_TEST(a_slow_backup_is_evicted_for_a_new_one)
 {
-    static struct taker third;
+    static struct backup_client third;
     must_write("k");
     must_take(&one, leader);
     cluster_run(cluster, 20000);
@@ -159,7 +159,7 @@ START_TEST(one_that_is_read_slowly_gives_way_to_another)
 END_TEST
 
 /* While its disk is held the state cannot be written out; a stop does not wait for it for ever. */
-START_TEST(a_stop_ends_the_wait)
+START_TEST(shutdown_fails_a_backup_that_waits_for_a_flush)
 {
     must_write("k");
     cluster_hold_disk(cluster, leader, true);
@@ -172,8 +172,8 @@ START_TEST(a_stop_ends_the_wait)
 }
 END_TEST
 
-/* Whatever waits for it then is told. */
-START_TEST(a_node_that_goes_ends_what_is_under_way)
+/* Pending backup ops are completed. */
+START_TEST(freeing_a_node_completes_its_pending_backups)
 {
     must_write("k");
     must_take(&one, leader);
@@ -199,11 +199,11 @@ int main(void)
     TCase *tcase = tcase_create("copy");
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_add_test(tcase, what_is_applied_is_in_it);
-    tcase_add_test(tcase, any_node_gives_two_at_a_time);
-    tcase_add_test(tcase, one_that_is_read_slowly_gives_way_to_another);
-    tcase_add_test(tcase, a_stop_ends_the_wait);
-    tcase_add_test(tcase, a_node_that_goes_ends_what_is_under_way);
+    tcase_add_test(tcase, a_backup_contains_every_applied_write);
+    tcase_add_test(tcase, any_node_serves_two_backups_at_a_time);
+    tcase_add_test(tcase, a_slow_backup_is_evicted_for_a_new_one);
+    tcase_add_test(tcase, shutdown_fails_a_backup_that_waits_for_a_flush);
+    tcase_add_test(tcase, freeing_a_node_completes_its_pending_backups);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

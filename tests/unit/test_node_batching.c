@@ -1,4 +1,5 @@
-/* test_node_batching.c - when the leader proposes writes: batches and wide writes, in virtual time. */
+/* test_node_batching.c - when the leader proposes writes: batches and expensive writes, in virtual
+ * time. */
 #include "src/node/requests/batching.h"
 #include "src/node/requests/expensive_writes.h"
 #include "tests/support/cluster.h"
@@ -109,7 +110,7 @@ static unsigned waits(struct batching *batching, unsigned batches, uint64_t gap_
     return n;
 }
 
-START_TEST(waiting_follows_a_changing_load)
+START_TEST(the_batching_delay_adapts_to_a_changing_load)
 {
     struct batching batching = { .expected = 2 };
     ck_assert_uint_eq(waits(&batching, 10, 50000, 100), 0); /* too long after the last batch */
@@ -121,22 +122,22 @@ START_TEST(waiting_follows_a_changing_load)
 }
 END_TEST
 
-/* The next wide write is waiting already, and an ordinary one comes every `gap_ms`. */
+/* The next expensive write is waiting already, and an ordinary one comes every `gap_ms`. */
 static uint64_t pause_ms(uint64_t total_ms, uint64_t apply_ms, uint64_t gap_ms, bool more)
 {
     struct kv_result deleted = { .type = KV_DELETE_RANGE, .more = more };
     const uint64_t ended_us = 1000 * total_ms;
-    struct wide_pause pause = { 0 };
+    struct cost_pause pause = { 0 };
     uint64_t ms = 0;
-    wide_pause_begin(&pause, &(struct command_result){ .n = 1, .results = &deleted }, 0,
+    cost_pause_begin(&pause, &(struct command_result){ .n = 1, .results = &deleted }, 0,
                      ended_us - 1000 * apply_ms, ended_us);
-    for (; !wide_pause_is_over(&pause, ended_us, ended_us + 1000 * ms); ms++)
+    for (; !cost_pause_is_over(&pause, ended_us, ended_us + 1000 * ms); ms++)
         if (ms % gap_ms == 0)
             pause.ordinary_us = ended_us + 1000 * ms;
     return ms;
 }
 
-START_TEST(ordinary_writes_extend_the_pause_after_a_wide_one_within_bounds)
+START_TEST(ordinary_writes_extend_the_pause_after_an_expensive_one_within_bounds)
 {
     ck_assert_uint_eq(pause_ms(50, 20, 1000, false), 150);
     ck_assert_uint_eq(pause_ms(50, 20, 5, false), 600);
@@ -153,8 +154,8 @@ int main(void)
     tcase_add_test(all, returning_clients_share_one_commit);
     tcase_add_test(all, clients_that_do_not_return_cost_one_short_wait);
     tcase_add_test(all, independent_clients_are_hardly_delayed);
-    tcase_add_test(all, waiting_follows_a_changing_load);
-    tcase_add_test(all, ordinary_writes_extend_the_pause_after_a_wide_one_within_bounds);
+    tcase_add_test(all, the_batching_delay_adapts_to_a_changing_load);
+    tcase_add_test(all, ordinary_writes_extend_the_pause_after_an_expensive_one_within_bounds);
     Suite *suite = suite_create("batching");
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);

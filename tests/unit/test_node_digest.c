@@ -1,5 +1,5 @@
-/* test_node_digest.c - a node whose data differs from the others' is found, serves nobody, does not
- * lead, and goes on voting; where nobody can tell whose data is right, nobody serves. */
+/* test_node_digest.c - a diverged node is detected, refuses clients, does not lead, and still
+ * votes.  Without a majority for any digest, no node serves. */
 #include "src/node/health/digest_check.h"
 #include "src/storage/memory/memory_disk.h"
 #include "tests/support/cluster.h"
@@ -13,7 +13,7 @@
 
 enum { FLUSHED_MS = 2000, SOON_MS = 6000 };
 
-static struct cluster *calm_cluster(uint32_t n, uint64_t seed)
+static struct cluster *reliable_cluster(uint32_t n, uint64_t seed)
 {
     struct cluster_options options = { .n = n, .seed = seed, .delay_min_ms = 1, .delay_max_ms = 2,
                                        .disk_min_ms = 1, .disk_max_ms = 3 };
@@ -55,7 +55,7 @@ static void serves(struct cluster *cluster, uint32_t node)
     get_ends(cluster, node, CONSISTENCY_STALE, OK);
 }
 
-static void serves_nobody(struct cluster *cluster, uint32_t node)
+static void refuses_clients(struct cluster *cluster, uint32_t node)
 {
     uint64_t before = cluster_now(cluster);
     put_ends(cluster, node, "x", ERR_STATE_DIFFERS);
@@ -65,29 +65,29 @@ static void serves_nobody(struct cluster *cluster, uint32_t node)
     ck_assert_uint_eq(cluster_now(cluster), before); /* at once */
 }
 
-static enum state_divergence doubt_of(struct cluster *cluster, uint32_t node)
+static enum state_divergence divergence_of(struct cluster *cluster, uint32_t node)
 {
     struct node_status status;
     node_status(cluster_node(cluster, node), &status);
     return status.divergence;
 }
 
-struct wish {
+struct expected {
     uint32_t node;
     enum state_divergence divergence;
 };
 
-static bool has_doubt(struct cluster *cluster, void *arg)
+static bool has_divergence(struct cluster *cluster, void *arg)
 {
-    const struct wish *wish = arg;
-    return doubt_of(cluster, wish->node) == wish->divergence;
+    const struct expected *expected = arg;
+    return divergence_of(cluster, expected->node) == expected->divergence;
 }
 
-static void await_doubt(struct cluster *cluster, uint32_t node, enum state_divergence divergence)
+static void await_divergence(struct cluster *cluster, uint32_t node, enum state_divergence divergence)
 {
-    struct wish wish = { node, divergence };
-    ck_assert_msg(cluster_run_until(cluster, has_doubt, &wish, SOON_MS),
-                  "node %u: doubt %d, not %d", node, (int)doubt_of(cluster, node), (int)divergence);
+    struct expected expected = { node, divergence };
+    ck_assert_msg(cluster_run_until(cluster, has_divergence, &expected, SOON_MS),
+                  "node %u: divergence %d, not %d", node, (int)divergence_of(cluster, node), (int)divergence);
 }
 
 /* Changes the value of "a" in the node's store, as no command did; its checksum is right. */
@@ -123,7 +123,7 @@ static void alter_while_down(struct cluster *cluster, uint32_t node)
 
 static struct cluster *with_data(uint32_t n, uint64_t seed, uint32_t *leader)
 {
-    struct cluster *cluster = calm_cluster(n, seed);
+    struct cluster *cluster = reliable_cluster(n, seed);
     *leader = must_lead(cluster);
     put_ends(cluster, *leader, "1", OK);
     cluster_run(cluster, FLUSHED_MS);
@@ -133,7 +133,7 @@ static struct cluster *with_data(uint32_t n, uint64_t seed, uint32_t *leader)
 
 /* ---- tests */
 
-START_TEST(nodes_that_apply_the_same_agree)
+START_TEST(nodes_that_apply_the_same_entries_have_equal_digests)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 1, &leader);
@@ -162,150 +162,150 @@ START_TEST(nodes_that_apply_the_same_agree)
 }
 END_TEST
 
-START_TEST(a_follower_that_differs_serves_nobody_and_goes_on_voting)
+START_TEST(a_diverged_follower_refuses_clients_but_still_votes)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 2, &leader);
-    uint32_t odd = (leader + 1) % 3, other = (leader + 2) % 3;
-    alter(cluster, odd);
+    uint32_t diverged = (leader + 1) % 3, other = (leader + 2) % 3;
+    alter(cluster, diverged);
     put_ends(cluster, leader, "2", OK); /* counts with what was there before */
-    await_doubt(cluster, odd, DIVERGENCE_CONFIRMED);
-    serves_nobody(cluster, odd);
+    await_divergence(cluster, diverged, DIVERGENCE_CONFIRMED);
+    refuses_clients(cluster, diverged);
     serves(cluster, leader);
     serves(cluster, other);
 
-    cluster_crash(cluster, leader, 0); /* now nothing goes without the odd one's log and vote */
+    cluster_crash(cluster, leader, 0); /* now nothing goes without the diverged node's log and vote */
     for (int i = 0; i < 3; i++) {
         ck_assert_uint_eq(must_lead(cluster), other);
         cluster_run(cluster, 1000);
     }
     serves(cluster, other);
-    serves_nobody(cluster, odd);
+    refuses_clients(cluster, diverged);
     cluster_free(cluster);
 }
 END_TEST
 
-START_TEST(it_survives_a_restart)
+START_TEST(divergence_is_remembered_after_a_restart)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 3, &leader);
-    uint32_t odd = (leader + 1) % 3;
-    alter(cluster, odd);
+    uint32_t diverged = (leader + 1) % 3;
+    alter(cluster, diverged);
     put_ends(cluster, leader, "2", OK);
-    await_doubt(cluster, odd, DIVERGENCE_CONFIRMED);
+    await_divergence(cluster, diverged, DIVERGENCE_CONFIRMED);
     cluster_run(cluster, 20); /* a disk write away, not a flush interval */
-    cluster_crash(cluster, odd, 0);
-    cluster_isolate(cluster, odd, true);
-    cluster_restart(cluster, odd);
-    serves_nobody(cluster, odd);
-    cluster_isolate(cluster, odd, false);
+    cluster_crash(cluster, diverged, 0);
+    cluster_isolate(cluster, diverged, true);
+    cluster_restart(cluster, diverged);
+    refuses_clients(cluster, diverged);
+    cluster_isolate(cluster, diverged, false);
     cluster_run(cluster, SOON_MS);
-    serves_nobody(cluster, odd);
+    refuses_clients(cluster, diverged);
     serves(cluster, must_lead(cluster));
     cluster_free(cluster);
 }
 END_TEST
 
-START_TEST(a_leader_that_differs_gives_way)
+START_TEST(a_diverged_leader_steps_down)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 4, &leader);
     alter(cluster, leader);
     put_ends(cluster, leader, "2", OK);
-    await_doubt(cluster, leader, DIVERGENCE_CONFIRMED);
-    serves_nobody(cluster, leader);
+    await_divergence(cluster, leader, DIVERGENCE_CONFIRMED);
+    refuses_clients(cluster, leader);
     cluster_run(cluster, 2000);
     ck_assert_uint_ne(must_lead(cluster), leader);
     serves(cluster, (leader + 1) % 3);
     serves(cluster, (leader + 2) % 3);
-    serves_nobody(cluster, leader);
+    refuses_clients(cluster, leader);
     cluster_free(cluster);
 }
 END_TEST
 
 /* Without a single write, since the leader asks again. */
-START_TEST(an_idle_cluster_finds_it_too)
+START_TEST(an_idle_cluster_detects_divergence)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 5, &leader);
-    uint32_t odd = (leader + 1) % 3;
-    alter_while_down(cluster, odd);
-    cluster_restart(cluster, odd);
-    await_doubt(cluster, odd, DIVERGENCE_CONFIRMED);
+    uint32_t diverged = (leader + 1) % 3;
+    alter_while_down(cluster, diverged);
+    cluster_restart(cluster, diverged);
+    await_divergence(cluster, diverged, DIVERGENCE_CONFIRMED);
     serves(cluster, leader);
     cluster_free(cluster);
 }
 END_TEST
 
-START_TEST(one_that_catches_up_is_compared_where_it_arrives)
+START_TEST(a_lagging_follower_is_checked_once_it_catches_up)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 6, &leader);
-    uint32_t odd = (leader + 1) % 3;
-    alter_while_down(cluster, odd);
+    uint32_t diverged = (leader + 1) % 3;
+    alter_while_down(cluster, diverged);
     for (int i = 0; i < 200; i++) {
         struct client_op op;
         client_put(cluster, leader, &op, "b", "v", 5000);
         client_wait(&op);
         ck_assert_int_eq(op.err, OK);
     }
-    cluster_restart(cluster, odd);
-    await_doubt(cluster, odd, DIVERGENCE_CONFIRMED);
+    cluster_restart(cluster, diverged);
+    await_divergence(cluster, diverged, DIVERGENCE_CONFIRMED);
     serves(cluster, leader);
     cluster_free(cluster);
 }
 END_TEST
 
-START_TEST(of_two_that_differ_neither_serves)
+START_TEST(neither_of_two_nodes_serves_if_their_digests_differ)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(2, 7, &leader);
     alter(cluster, 1 - leader);
     put_ends(cluster, leader, "2", OK);
-    await_doubt(cluster, leader, DIVERGENCE_UNDECIDED);
-    await_doubt(cluster, 1 - leader, DIVERGENCE_UNDECIDED);
-    serves_nobody(cluster, 0);
-    serves_nobody(cluster, 1);
+    await_divergence(cluster, leader, DIVERGENCE_UNDECIDED);
+    await_divergence(cluster, 1 - leader, DIVERGENCE_UNDECIDED);
+    refuses_clients(cluster, 0);
+    refuses_clients(cluster, 1);
     cluster_run(cluster, SOON_MS);
     for (uint32_t i = 0; i < 2; i++)
         cluster_crash(cluster, i, 0);
     for (uint32_t i = 0; i < 2; i++)
         cluster_restart(cluster, i);
-    serves_nobody(cluster, 0);
-    serves_nobody(cluster, 1);
+    refuses_clients(cluster, 0);
+    refuses_clients(cluster, 1);
     cluster_run(cluster, SOON_MS);
-    serves_nobody(cluster, 0);
-    serves_nobody(cluster, 1);
+    refuses_clients(cluster, 0);
+    refuses_clients(cluster, 1);
     cluster_free(cluster);
 }
 END_TEST
 
-/* Two of three differ, the third is down: nobody serves until it can tell who is right. */
-START_TEST(a_member_who_comes_back_decides)
+/* Two of three differ, the third is down: no node serves until a digest has a majority. */
+START_TEST(a_returning_member_breaks_a_digest_tie)
 {
     for (uint32_t credential = 0; credential < 2; credential++) {
         uint32_t leader;
         struct cluster *cluster = with_data(3, 8 + credential, &leader);
         uint32_t follower = (leader + 1) % 3, away = (leader + 2) % 3;
-        uint32_t odd = credential == 0 ? follower : leader, right = credential == 0 ? leader : follower;
+        uint32_t diverged = credential == 0 ? follower : leader, right = credential == 0 ? leader : follower;
         cluster_crash(cluster, away, 0);
-        alter(cluster, odd);
+        alter(cluster, diverged);
         put_ends(cluster, leader, "2", OK);
-        await_doubt(cluster, odd, DIVERGENCE_UNDECIDED);
-        await_doubt(cluster, right, DIVERGENCE_UNDECIDED);
-        serves_nobody(cluster, odd);
-        serves_nobody(cluster, right);
+        await_divergence(cluster, diverged, DIVERGENCE_UNDECIDED);
+        await_divergence(cluster, right, DIVERGENCE_UNDECIDED);
+        refuses_clients(cluster, diverged);
+        refuses_clients(cluster, right);
         cluster_run(cluster, SOON_MS);
-        serves_nobody(cluster, right);
+        refuses_clients(cluster, right);
 
         cluster_restart(cluster, away);
-        await_doubt(cluster, odd, DIVERGENCE_CONFIRMED);
-        await_doubt(cluster, right, DIVERGENCE_NONE);
+        await_divergence(cluster, diverged, DIVERGENCE_CONFIRMED);
+        await_divergence(cluster, right, DIVERGENCE_NONE);
         cluster_run(cluster, SOON_MS);
-        ck_assert_uint_ne(must_lead(cluster), odd);
+        ck_assert_uint_ne(must_lead(cluster), diverged);
         serves(cluster, right);
         serves(cluster, away);
-        serves_nobody(cluster, odd);
+        refuses_clients(cluster, diverged);
         cluster_free(cluster);
     }
 }
@@ -317,7 +317,7 @@ static bool asks_for_the_last(struct cluster *cluster, void *arg)
     return digest_asked(node) == raft_last_index(node->raft);
 }
 
-START_TEST(a_write_on_its_way_ends_as_unknown)
+START_TEST(a_write_in_flight_on_a_diverged_node_ends_as_unknown)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 12, &leader);
@@ -328,7 +328,7 @@ START_TEST(a_write_on_its_way_ends_as_unknown)
     for (uint32_t i = 1; i < 3; i++)
         cluster_hold_disk(cluster, (leader + i) % 3, true); /* nothing more is committed */
     client_put(cluster, leader, &write, "b", "1", 9000);
-    await_doubt(cluster, leader, DIVERGENCE_CONFIRMED);
+    await_divergence(cluster, leader, DIVERGENCE_CONFIRMED);
     ck_assert(!write.done);
     for (uint32_t i = 1; i < 3; i++)
         cluster_hold_disk(cluster, (leader + i) % 3, false);
@@ -342,15 +342,15 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        nodes_that_apply_the_same_agree,
-        a_follower_that_differs_serves_nobody_and_goes_on_voting,
-        it_survives_a_restart,
-        a_leader_that_differs_gives_way,
-        an_idle_cluster_finds_it_too,
-        one_that_catches_up_is_compared_where_it_arrives,
-        of_two_that_differ_neither_serves,
-        a_member_who_comes_back_decides,
-        a_write_on_its_way_ends_as_unknown,
+        nodes_that_apply_the_same_entries_have_equal_digests,
+        a_diverged_follower_refuses_clients_but_still_votes,
+        divergence_is_remembered_after_a_restart,
+        a_diverged_leader_steps_down,
+        an_idle_cluster_detects_divergence,
+        a_lagging_follower_is_checked_once_it_catches_up,
+        neither_of_two_nodes_serves_if_their_digests_differ,
+        a_returning_member_breaks_a_digest_tie,
+        a_write_in_flight_on_a_diverged_node_ends_as_unknown,
     };
     Suite *suite = suite_create("digests of nodes");
     TCase *tcase = tcase_create("digests");

@@ -39,7 +39,7 @@ static void written(struct op *op)
     free(op);
 }
 
-/* Sets so many keys that nobody has set before; done when this returns. */
+/* Sets `n` new keys; done when this returns. */
 static void set_keys(struct cluster *cluster, uint32_t *next, uint32_t n)
 {
     static char names[BATCH_OPS_MAX][16];
@@ -77,7 +77,7 @@ static struct cluster *flushed_node(void)
     return cluster;
 }
 
-START_TEST(what_needs_the_memory_does_not_wait_for_the_interval)
+START_TEST(memory_pressure_triggers_an_early_flush)
 {
     struct cluster *cluster = flushed_node();
     uint32_t next = 0;
@@ -92,7 +92,7 @@ START_TEST(what_needs_the_memory_does_not_wait_for_the_interval)
 }
 END_TEST
 
-START_TEST(who_has_nothing_to_do_does_not_wait_for_the_interval)
+START_TEST(an_idle_node_flushes_early)
 {
     struct cluster *cluster = flushed_node();
     uint32_t next = 0;
@@ -118,7 +118,7 @@ static void ended_first(struct op *op)
     op_clear(op);
 }
 
-START_TEST(a_count_over_many_keys_lets_others_go_first)
+START_TEST(a_large_count_does_not_block_other_requests)
 {
     struct cluster *cluster = flushed_node();
     uint32_t next = 0, counted = 0;
@@ -151,7 +151,7 @@ static void refused(struct op *op)
     free(op);
 }
 
-START_TEST(wide_deletes_take_turns_with_other_writes)
+START_TEST(expensive_deletes_take_turns_with_other_writes)
 {
     enum { DELETES = 5 };
     struct cluster *cluster = flushed_node();
@@ -194,8 +194,8 @@ static void transfer(struct cluster *cluster, uint32_t to)
     ck_assert_int_eq(cluster_await_leader(cluster), (int)to);
 }
 
-/* Node 0 follows node 1, and forwards so many wide deletes. */
-static struct cluster *cluster_with_wide_deletes(uint32_t n)
+/* Node 0 follows node 1, and forwards `n` expensive deletes. */
+static struct cluster *cluster_with_expensive_deletes(uint32_t n)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){
         .n = 3, .seed = 3, .delay_min_ms = 1, .delay_max_ms = 1, .disk_min_ms = 1, .disk_max_ms = 1 });
@@ -210,9 +210,9 @@ static struct cluster *cluster_with_wide_deletes(uint32_t n)
     return cluster;
 }
 
-START_TEST(a_new_leader_spaces_out_the_wide_writes_that_it_had_forwarded)
+START_TEST(a_new_leader_spaces_out_the_expensive_writes_that_it_had_forwarded)
 {
-    struct cluster *cluster = cluster_with_wide_deletes(100);
+    struct cluster *cluster = cluster_with_expensive_deletes(100);
     transfer(cluster, 0);
     cluster_run(cluster, 100);
     ck_assert_uint_lt(outcomes[ERR_CONDITION_FAILED], 20);
@@ -222,9 +222,9 @@ START_TEST(a_new_leader_spaces_out_the_wide_writes_that_it_had_forwarded)
 }
 END_TEST
 
-START_TEST(a_stopping_leader_leaves_wide_writes_to_its_successor)
+START_TEST(a_stopping_leader_leaves_expensive_writes_to_its_successor)
 {
-    struct cluster *cluster = cluster_with_wide_deletes(100);
+    struct cluster *cluster = cluster_with_expensive_deletes(100);
     node_stop(cluster_node(cluster, 1), 5000);
     cluster_run(cluster, 50);
     ck_assert_int_ne(cluster_leader(cluster), 1);
@@ -234,7 +234,7 @@ START_TEST(a_stopping_leader_leaves_wide_writes_to_its_successor)
 }
 END_TEST
 
-START_TEST(a_flood_of_wide_deletes_leaves_room_for_other_writes)
+START_TEST(a_flood_of_expensive_deletes_does_not_starve_other_writes)
 {
     static char value[100 * 1000];
     const struct kv_op large[] = { { .type = KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) },
@@ -297,8 +297,8 @@ START_TEST(empty_ranges_before_a_large_value_take_turns_with_other_writes)
 }
 END_TEST
 
-/* How long so many wide deletes take.  Time passes while the node works. */
-static uint64_t wide_deletes_ms(uint32_t n, bool others_write)
+/* How long `n` expensive deletes take.  Time passes while the node works. */
+static uint64_t expensive_deletes_ms(uint32_t n, bool others_write)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 1, .seed = 3, .disk_min_ms = 1,
                                                                      .disk_max_ms = 1, .slow_turns = 20 });
@@ -319,10 +319,10 @@ static uint64_t wide_deletes_ms(uint32_t n, bool others_write)
     return took;
 }
 
-START_TEST(other_writes_delay_wide_deletes_but_the_delays_do_not_add_up)
+START_TEST(other_writes_delay_expensive_deletes_but_the_delays_do_not_add_up)
 {
-    ck_assert_uint_gt(wide_deletes_ms(3, true), 2 * wide_deletes_ms(3, false));
-    ck_assert_uint_lt(wide_deletes_ms(20, true), wide_deletes_ms(20, false) + 1500);
+    ck_assert_uint_gt(expensive_deletes_ms(3, true), 2 * expensive_deletes_ms(3, false));
+    ck_assert_uint_lt(expensive_deletes_ms(20, true), expensive_deletes_ms(20, false) + 1500);
 }
 END_TEST
 
@@ -385,14 +385,14 @@ int main(void)
 {
     TCase *one = tcase_create("one");
     tcase_set_timeout(one, 60);
-    tcase_add_test(one, what_needs_the_memory_does_not_wait_for_the_interval);
-    tcase_add_test(one, who_has_nothing_to_do_does_not_wait_for_the_interval);
-    tcase_add_test(one, a_count_over_many_keys_lets_others_go_first);
-    tcase_add_test(one, wide_deletes_take_turns_with_other_writes);
-    tcase_add_test(one, other_writes_delay_wide_deletes_but_the_delays_do_not_add_up);
-    tcase_add_test(one, a_new_leader_spaces_out_the_wide_writes_that_it_had_forwarded);
-    tcase_add_test(one, a_stopping_leader_leaves_wide_writes_to_its_successor);
-    tcase_add_test(one, a_flood_of_wide_deletes_leaves_room_for_other_writes);
+    tcase_add_test(one, memory_pressure_triggers_an_early_flush);
+    tcase_add_test(one, an_idle_node_flushes_early);
+    tcase_add_test(one, a_large_count_does_not_block_other_requests);
+    tcase_add_test(one, expensive_deletes_take_turns_with_other_writes);
+    tcase_add_test(one, other_writes_delay_expensive_deletes_but_the_delays_do_not_add_up);
+    tcase_add_test(one, a_new_leader_spaces_out_the_expensive_writes_that_it_had_forwarded);
+    tcase_add_test(one, a_stopping_leader_leaves_expensive_writes_to_its_successor);
+    tcase_add_test(one, a_flood_of_expensive_deletes_does_not_starve_other_writes);
     tcase_add_loop_test(one, comparisons_on_a_large_value_take_turns_with_other_writes, 0, 2);
     tcase_add_test(one, empty_ranges_before_a_large_value_take_turns_with_other_writes);
     tcase_add_test(one, gets_of_large_values_in_batches_take_turns_with_other_writes);

@@ -1,7 +1,8 @@
-/* test_node_hostile.c - a member that runs a broken or hostile build: whatever it says, no other
- * node crashes, and each starts again.
+/* test_node_hostile.c - a member runs a broken or hostile build: whatever it sends, no other node
+ * crashes, and each can restart.
  *
- * HOLDFAST_HOSTILE_SEEDS: how many storms of each kind (20); HOLDFAST_HOSTILE_FROM: the first. */
+ * HOLDFAST_HOSTILE_SEEDS: how many floods of each kind (20); HOLDFAST_HOSTILE_FROM: the first
+ * seed. */
 #include "tests/support/cluster.h"
 #include "tests/support/hostile_peer.h"
 
@@ -58,8 +59,8 @@ static void must_serve(void)
             ck_assert_int_eq(put(i, 10000), OK);
 }
 
-/* It says what a leader says to a member that has forgotten what it acknowledged. */
-START_TEST(nobody_can_make_up_an_acknowledgement)
+/* It sends the frame that a leader sends to a member that has lost acknowledged writes. */
+START_TEST(a_peer_cannot_forge_an_acknowledgement_receipt)
 {
     set_up(1);
     ck_assert_int_eq(put(leader, 10000), OK);
@@ -81,7 +82,7 @@ START_TEST(nobody_can_make_up_an_acknowledgement)
 END_TEST
 
 /* A node that has no leader asks all others; it is removed only if more than one says so. */
-START_TEST(one_member_cannot_tell_a_node_that_it_was_removed)
+START_TEST(one_member_cannot_convince_a_node_that_it_was_removed)
 {
     static const char why[] = "removed: by me";
     set_up(1);
@@ -102,8 +103,9 @@ START_TEST(one_member_cannot_tell_a_node_that_it_was_removed)
 }
 END_TEST
 
-/* One leader's word about the others' data, or its log, stops a node only until another one leads. */
-START_TEST(one_leader_cannot_condemn_the_data_of_all)
+/* One leader's claim about the others' data, or its log, stops a node only until another one
+ * leads. */
+START_TEST(one_leader_cannot_mark_all_nodes_as_diverged)
 {
     set_up(1);
     ck_assert_int_eq(put(leader, 10000), OK);
@@ -147,7 +149,7 @@ static struct blob *configuration_of(uint32_t first_id)
 }
 
 /* An append of configurations without any of the real members. */
-static void append_strangers(uint32_t to, raft_term term, uint32_t n)
+static void append_unknown_members(uint32_t to, raft_term term, uint32_t n)
 {
     struct blob *records[64];
     struct slice bytes[64];
@@ -171,14 +173,14 @@ static void append_strangers(uint32_t to, raft_term term, uint32_t n)
         blob_unref(records[i]);
 }
 
-/* Two configurations have as many members as there is room for peers. */
-START_TEST(configurations_of_strangers_do_not_push_the_sender_out)
+/* Two configurations have as many members as the peer table has slots. */
+START_TEST(configurations_of_unknown_nodes_do_not_evict_the_sender)
 {
     for (uint32_t n = 2; n <= 64; n += 31) {
         set_up(1);
         ck_assert_int_eq(put(leader, 10000), OK);
         cluster_run(cluster, 500);
-        append_strangers((leader + 2) % N, term_of(leader) + 1, n);
+        append_unknown_members((leader + 2) % N, term_of(leader) + 1, n);
         cluster_run(cluster, 5000);
         must_serve();
         cluster_free(cluster);
@@ -186,9 +188,9 @@ START_TEST(configurations_of_strangers_do_not_push_the_sender_out)
 }
 END_TEST
 
-/* ---- storms */
+/* ---- floods */
 
-static void hear(void *arg, struct slice frames)
+static void observe(void *arg, struct slice frames)
 {
     hostile_observe(arg, frames);
 }
@@ -204,15 +206,15 @@ static void restart_all(void)
     }
 }
 
-/* This node hears nobody but the hostile one. */
-static void besiege(uint32_t victim, bool besieged)
+/* This node is reachable only by the hostile one. */
+static void isolate_with_hostile(uint32_t victim, bool besieged)
 {
     for (uint32_t i = 0; i < N; i++)
         if (i != victim)
             cluster_link(cluster, i, victim, !besieged);
 }
 
-static void storm(uint64_t seed, bool lies)
+static void flood(uint64_t seed, bool lies)
 {
     struct hostile h;
     raft_id ids[N];
@@ -228,12 +230,12 @@ static void storm(uint64_t seed, bool lies)
         memory_disk_identity(cluster_disk(cluster, (evil + i) % N), &identity);
         h.incarnations[i] = raft_incarnation_of(identity.incarnation);
     }
-    cluster_listen(cluster, evil, hear, &h);
+    cluster_listen(cluster, evil, observe, &h);
     uint32_t besieged = (evil + 1) % N;
     static struct client_op ops[TURNS];
     for (uint32_t turn = 0; turn < TURNS; turn++) {
         if (lies && hostile_random(&h, 100) == 0)
-            besiege(besieged, hostile_random(&h, 3) != 0);
+            isolate_with_hostile(besieged, hostile_random(&h, 3) != 0);
         uint32_t victim = (evil + 1 + (uint32_t)hostile_random(&h, N - 1)) % N;
         for (uint64_t n = hostile_random(&h, 4); n > 0; n--)
             cluster_inject_frame(cluster, evil, victim, hostile_frame(&h, cluster_id(cluster, victim)));
@@ -244,7 +246,7 @@ static void storm(uint64_t seed, bool lies)
             cluster_restart(cluster, victim);
         }
     }
-    besiege(besieged, false);
+    isolate_with_hostile(besieged, false);
     cluster_run(cluster, 1000);
     restart_all();
     cluster_run(cluster, 5000);
@@ -255,26 +257,26 @@ static void storm(uint64_t seed, bool lies)
     hostile_fini(&h);
 }
 
-static void storms(bool lies)
+static void floods(bool lies)
 {
     const char *seeds = getenv("HOLDFAST_HOSTILE_SEEDS"), *from = getenv("HOLDFAST_HOSTILE_FROM");
     uint64_t first = from != NULL ? strtoull(from, NULL, 10) : 1;
     uint64_t n = seeds != NULL ? strtoull(seeds, NULL, 10) : 20;
     for (uint64_t seed = first; seed < first + n; seed++) {
         fprintf(stderr, "seed %llu%s\n", (unsigned long long)seed, lies ? ", lies" : "");
-        storm(seed, lies);
+        flood(seed, lies);
     }
 }
 
-START_TEST(a_storm_disturbs_only_while_it_lasts)
+START_TEST(the_cluster_recovers_after_a_flood_of_hostile_frames)
 {
-    storms(false);
+    floods(false);
 }
 END_TEST
 
-START_TEST(a_storm_in_the_name_of_a_leader_ends_no_node)
+START_TEST(hostile_frames_from_a_false_leader_crash_no_node)
 {
-    storms(true);
+    floods(true);
 }
 END_TEST
 
@@ -284,12 +286,12 @@ int main(void)
     Suite *suite = suite_create("node: a hostile member");
     TCase *tcase = tcase_create("hostile");
     tcase_set_timeout(tcase, 0);
-    tcase_add_test(tcase, nobody_can_make_up_an_acknowledgement);
-    tcase_add_test(tcase, one_member_cannot_tell_a_node_that_it_was_removed);
-    tcase_add_test(tcase, one_leader_cannot_condemn_the_data_of_all);
-    tcase_add_test(tcase, configurations_of_strangers_do_not_push_the_sender_out);
-    tcase_add_test(tcase, a_storm_disturbs_only_while_it_lasts);
-    tcase_add_test(tcase, a_storm_in_the_name_of_a_leader_ends_no_node);
+    tcase_add_test(tcase, a_peer_cannot_forge_an_acknowledgement_receipt);
+    tcase_add_test(tcase, one_member_cannot_convince_a_node_that_it_was_removed);
+    tcase_add_test(tcase, one_leader_cannot_mark_all_nodes_as_diverged);
+    tcase_add_test(tcase, configurations_of_unknown_nodes_do_not_evict_the_sender);
+    tcase_add_test(tcase, the_cluster_recovers_after_a_flood_of_hostile_frames);
+    tcase_add_test(tcase, hostile_frames_from_a_false_leader_crash_no_node);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

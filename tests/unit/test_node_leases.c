@@ -25,7 +25,7 @@ static bool has_no_leader(struct cluster *cluster, void *arg)
 }
 
 /* The new term accepts keepalives again, so the old decision must not reach its log. */
-START_TEST(an_end_that_was_not_proposed_is_dropped_with_its_term)
+START_TEST(an_unproposed_lease_expiry_is_dropped_when_the_term_changes)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){
         .n = 2, .seed = (uint64_t)_i, .delay_min_ms = 1, .delay_max_ms = 2, .disk_min_ms = 1,
@@ -144,7 +144,7 @@ int main(void)
     Suite *suite = suite_create("leases");
     TCase *all = tcase_create("all");
     tcase_set_timeout(all, 60);
-    tcase_add_loop_test(all, an_end_that_was_not_proposed_is_dropped_with_its_term, 1, 6);
+    tcase_add_loop_test(all, an_unproposed_lease_expiry_is_dropped_when_the_term_changes, 1, 6);
     tcase_add_test(all, a_repeated_expiry_spares_a_new_lease_with_the_same_id);
     tcase_add_loop_test(all, results_outlive_later_ops_and_the_node, 0, 3);
     suite_add_tcase(suite, all);

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static struct cluster *calm_cluster(uint32_t n, uint64_t seed)
+static struct cluster *reliable_cluster(uint32_t n, uint64_t seed)
 {
     struct cluster_options options = { .n = n, .seed = seed, .delay_min_ms = 1, .delay_max_ms = 2,
                                        .disk_min_ms = 1, .disk_max_ms = 3 };
@@ -101,21 +101,21 @@ static uint32_t join(struct cluster *cluster, uint32_t via)
     return i;
 }
 
-static bool was_told(struct cluster *cluster, void *arg)
+static bool knows_removal(struct cluster *cluster, void *arg)
 {
     return cluster_removed(cluster, *(uint32_t *)arg) != NULL;
 }
 
-static void await_told(struct cluster *cluster, uint32_t i)
+static void await_removal(struct cluster *cluster, uint32_t i)
 {
-    ck_assert_msg(cluster_run_until(cluster, was_told, &i, 20000), "node %u is told", i);
+    ck_assert_msg(cluster_run_until(cluster, knows_removal, &i, 20000), "node %u learns of its removal", i);
 }
 
 /* ---- growing and shrinking */
 
 START_TEST(a_cluster_grows_from_one_to_five_and_every_node_serves)
 {
-    struct cluster *cluster = calm_cluster(1, 1);
+    struct cluster *cluster = reliable_cluster(1, 1);
     must_put(cluster, 0, "a", "1");
     for (uint32_t i = 1; i < 5; i++) {
         ck_assert_uint_eq(join(cluster, i - 1), i); /* through the one that came last */
@@ -134,7 +134,7 @@ END_TEST
 
 START_TEST(all_nodes_restart_with_the_members_that_they_had)
 {
-    struct cluster *cluster = calm_cluster(1, 2);
+    struct cluster *cluster = reliable_cluster(1, 2);
     uint32_t second = join(cluster, 0);
     await(cluster, 0, second, true, true);
     uint32_t third = join(cluster, 1);
@@ -155,9 +155,9 @@ START_TEST(all_nodes_restart_with_the_members_that_they_had)
 }
 END_TEST
 
-START_TEST(a_learner_that_is_to_stay_one_is_not_promoted_unasked)
+START_TEST(a_permanent_learner_is_promoted_only_on_request)
 {
-    struct cluster *cluster = calm_cluster(3, 3);
+    struct cluster *cluster = reliable_cluster(3, 3);
     uint32_t i = cluster_add_joiner(cluster, 0);
     struct member_change add = about(MEMBER_ADD, cluster, i);
     add.stay_learner = true;
@@ -188,10 +188,10 @@ static const char *name_at(struct cluster *cluster, uint32_t at, uint32_t i)
 }
 
 /* Else one that dies soon could not be named in the command that replaces it. */
-START_TEST(a_learner_has_its_vote_once_its_name_is_known)
+START_TEST(a_learner_is_promoted_only_after_it_announces_its_name)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {
-        struct cluster *cluster = calm_cluster(1, seed);
+        struct cluster *cluster = reliable_cluster(1, seed);
         cluster_set_loss(cluster, 30); /* the announcement gets lost, too */
         uint32_t i = join(cluster, 0);
         await(cluster, 0, i, true, true);
@@ -201,13 +201,13 @@ START_TEST(a_learner_has_its_vote_once_its_name_is_known)
 }
 END_TEST
 
-START_TEST(a_removed_node_is_told_and_remembers)
+START_TEST(a_removed_node_learns_of_its_removal_and_records_it)
 {
-    struct cluster *cluster = calm_cluster(3, 4);
+    struct cluster *cluster = reliable_cluster(3, 4);
     uint32_t leader = must_lead(cluster), gone = (leader + 1) % 3;
     must_change(cluster, leader, about(MEMBER_REMOVE, cluster, gone));
     await(cluster, leader, gone, false, false);
-    await_told(cluster, gone);
+    await_removal(cluster, gone);
     cluster_run(cluster, 100);
     must_put(cluster, leader, "a", "1");
     must_change(cluster, leader, about(MEMBER_REMOVE, cluster, gone)); /* asked again: fine */
@@ -215,9 +215,9 @@ START_TEST(a_removed_node_is_told_and_remembers)
 }
 END_TEST
 
-START_TEST(who_was_away_when_it_was_removed_is_told_when_it_comes)
+START_TEST(a_node_removed_while_down_learns_of_it_on_restart)
 {
-    struct cluster *cluster = calm_cluster(3, 5);
+    struct cluster *cluster = reliable_cluster(3, 5);
     uint32_t leader = must_lead(cluster), gone = (leader + 1) % 3;
     struct node_status before, after;
     cluster_crash(cluster, gone, 0);
@@ -225,17 +225,17 @@ START_TEST(who_was_away_when_it_was_removed_is_told_when_it_comes)
     cluster_run(cluster, 70000);
     node_status(cluster_node(cluster, leader), &before);
     cluster_restart(cluster, gone);
-    await_told(cluster, gone);
+    await_removal(cluster, gone);
     node_status(cluster_node(cluster, leader), &after);
     ck_assert_msg(after.term == before.term && after.role == RAFT_LEADER,
-                  "B10: who was removed disturbs nobody");
+                  "B10: a removed node causes no election");
     cluster_free(cluster);
 }
 END_TEST
 
 START_TEST(a_leader_that_is_removed_hands_over_first)
 {
-    struct cluster *cluster = calm_cluster(3, 6);
+    struct cluster *cluster = reliable_cluster(3, 6);
     uint32_t leader = must_lead(cluster);
     struct node_status before, after;
     node_status(cluster_node(cluster, leader), &before);
@@ -243,7 +243,7 @@ START_TEST(a_leader_that_is_removed_hands_over_first)
     uint32_t next = must_lead(cluster);
     ck_assert_uint_ne(next, leader);
     await(cluster, next, leader, false, false);
-    await_told(cluster, leader);
+    await_removal(cluster, leader);
     node_status(cluster_node(cluster, next), &after);
     ck_assert_uint_eq(after.term, before.term + 1); /* no election but the one that was asked for */
     must_put(cluster, next, "a", "1");
@@ -252,10 +252,10 @@ START_TEST(a_leader_that_is_removed_hands_over_first)
 END_TEST
 
 /* Its clients may go on to the next node at once, with the same write. */
-START_TEST(a_removed_node_sends_its_clients_on)
+START_TEST(a_removed_node_refuses_writes_as_safe_to_retry)
 {
     for (uint64_t seed = 1; seed <= 40; seed++) {
-        struct cluster *cluster = calm_cluster(3, seed);
+        struct cluster *cluster = reliable_cluster(3, seed);
         uint32_t leader = must_lead(cluster), gone = (leader + (uint32_t)seed) % 3;
         struct client_op put, get;
         must_change(cluster, leader, about(MEMBER_REMOVE, cluster, gone));
@@ -277,7 +277,7 @@ END_TEST
 
 START_TEST(a_dead_node_is_replaced_in_one_step)
 {
-    struct cluster *cluster = calm_cluster(3, 7);
+    struct cluster *cluster = reliable_cluster(3, 7);
     uint32_t leader = must_lead(cluster), dead = (leader + 1) % 3;
     cluster_crash(cluster, dead, 0);
     uint32_t new = cluster_add_joiner(cluster, leader);
@@ -297,14 +297,14 @@ START_TEST(a_dead_node_is_replaced_in_one_step)
     await(cluster, new, new, true, true);
     must_change(cluster, leader, replace); /* asked again: fine */
     cluster_restart(cluster, dead);
-    await_told(cluster, dead);
+    await_removal(cluster, dead);
     cluster_free(cluster);
 }
 END_TEST
 
 START_TEST(a_replacement_is_finished_by_the_next_leader)
 {
-    struct cluster *cluster = calm_cluster(3, 8);
+    struct cluster *cluster = reliable_cluster(3, 8);
     uint32_t leader = must_lead(cluster);
     uint32_t new = cluster_add_joiner(cluster, leader);
     cluster_crash(cluster, new, 0); /* it does not catch up yet */
@@ -323,14 +323,14 @@ END_TEST
 
 START_TEST(a_leader_that_is_replaced_hands_over)
 {
-    struct cluster *cluster = calm_cluster(3, 9);
+    struct cluster *cluster = reliable_cluster(3, 9);
     uint32_t leader = must_lead(cluster);
     uint32_t new = join(cluster, leader);
     await(cluster, leader, new, true, true);
     struct member_change replace = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, leader),
                                      .new_id = cluster_id(cluster, new) };
     must_change(cluster, leader, replace);
-    await_told(cluster, leader);
+    await_removal(cluster, leader);
     must_put(cluster, new, "a", "1");
     cluster_free(cluster);
 }
@@ -341,7 +341,7 @@ END_TEST
 START_TEST(of_two_changes_at_once_exactly_one_is_accepted)
 {
     for (uint64_t seed = 10; seed < 30; seed++) {
-        struct cluster *cluster = calm_cluster(5, seed);
+        struct cluster *cluster = reliable_cluster(5, seed);
         struct client_op ops[2];
         uint32_t accepted = 0;
         for (uint32_t i = 0; i < 2; i++) {
@@ -363,9 +363,9 @@ START_TEST(of_two_changes_at_once_exactly_one_is_accepted)
 }
 END_TEST
 
-START_TEST(what_would_lose_the_quorum_is_refused_with_the_reason)
+START_TEST(a_change_that_would_lose_the_quorum_is_refused_with_the_reason)
 {
-    struct cluster *cluster = calm_cluster(3, 40);
+    struct cluster *cluster = reliable_cluster(3, 40);
     uint32_t leader = must_lead(cluster), dead = (leader + 1) % 3, other = (leader + 2) % 3;
     struct client_op op;
     cluster_crash(cluster, dead, 0);
@@ -381,9 +381,9 @@ START_TEST(what_would_lose_the_quorum_is_refused_with_the_reason)
 END_TEST
 
 /* Three such votes, and nothing could ever be committed again. */
-START_TEST(who_never_came_gets_no_vote_by_force)
+START_TEST(force_cannot_promote_a_learner_that_never_connected)
 {
-    struct cluster *cluster = calm_cluster(3, 43);
+    struct cluster *cluster = reliable_cluster(3, 43);
     uint32_t leader = must_lead(cluster);
     struct client_op op;
     struct member_change add = { .type = MEMBER_ADD, .id = 77, .raft_addr = "nobody.test:1" };
@@ -398,9 +398,9 @@ START_TEST(who_never_came_gets_no_vote_by_force)
 }
 END_TEST
 
-START_TEST(the_last_voter_stays)
+START_TEST(the_last_voter_cannot_be_removed)
 {
-    struct cluster *cluster = calm_cluster(1, 41);
+    struct cluster *cluster = reliable_cluster(1, 41);
     struct member_change wish = about(MEMBER_REMOVE, cluster, 0);
     struct client_op op;
     wish.force = true;
@@ -410,9 +410,9 @@ START_TEST(the_last_voter_stays)
 }
 END_TEST
 
-START_TEST(an_address_has_one_voter_and_an_id_one_life)
+START_TEST(a_voters_address_and_a_removed_id_cannot_be_reused)
 {
-    struct cluster *cluster = calm_cluster(3, 42);
+    struct cluster *cluster = reliable_cluster(3, 42);
     uint32_t leader = must_lead(cluster), other = (leader + 1) % 3;
     struct client_op op;
     struct member_change wish = about(MEMBER_ADD, cluster, other);
@@ -430,9 +430,9 @@ END_TEST
 
 /* ---- learners that never come, and those that ask again */
 
-START_TEST(a_learner_that_never_came_is_dropped)
+START_TEST(a_learner_that_never_connected_is_dropped)
 {
-    struct cluster *cluster = calm_cluster(3, 43);
+    struct cluster *cluster = reliable_cluster(3, 43);
     uint32_t leader = must_lead(cluster);
     uint32_t new = cluster_add_joiner(cluster, leader);
     cluster_crash(cluster, new, 0);
@@ -445,9 +445,9 @@ START_TEST(a_learner_that_never_came_is_dropped)
 }
 END_TEST
 
-START_TEST(who_asks_again_from_its_address_takes_the_place_of_its_earlier_life)
+START_TEST(a_repeated_join_replaces_the_learner_at_the_same_address)
 {
-    struct cluster *cluster = calm_cluster(3, 44);
+    struct cluster *cluster = reliable_cluster(3, 44);
     uint32_t leader = must_lead(cluster);
     uint32_t new = cluster_add_joiner(cluster, leader);
     struct member_change lost = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, (leader + 1) % 3),
@@ -461,9 +461,9 @@ START_TEST(who_asks_again_from_its_address_takes_the_place_of_its_earlier_life)
 }
 END_TEST
 
-START_TEST(a_learner_that_lost_its_disk_is_let_in_at_once)
+START_TEST(a_learner_that_lost_its_disk_can_rejoin_at_once)
 {
-    struct cluster *cluster = calm_cluster(3, 45);
+    struct cluster *cluster = reliable_cluster(3, 45);
     uint32_t leader = must_lead(cluster);
     uint32_t new = cluster_add_joiner(cluster, leader);
     struct member_change add = about(MEMBER_ADD, cluster, new);
@@ -482,9 +482,9 @@ END_TEST
 
 /* ---- addresses and leadership */
 
-START_TEST(who_comes_back_under_another_address_is_found_there)
+START_TEST(a_member_can_restart_at_a_new_address)
 {
-    struct cluster *cluster = calm_cluster(3, 45);
+    struct cluster *cluster = reliable_cluster(3, 45);
     uint32_t moved = (must_lead(cluster) + 1) % 3;
     struct node_member members[MEMBERS_MAX];
     cluster_move(cluster, moved, "elsewhere.test:9009");
@@ -499,9 +499,9 @@ START_TEST(who_comes_back_under_another_address_is_found_there)
 }
 END_TEST
 
-START_TEST(the_leadership_goes_where_it_is_asked_to)
+START_TEST(leadership_is_transferred_to_the_requested_member)
 {
-    struct cluster *cluster = calm_cluster(3, 46);
+    struct cluster *cluster = reliable_cluster(3, 46);
     for (int round = 0; round < 6; round++) {
         struct client_op op;
         uint32_t leader = must_lead(cluster), to = (leader + 1) % 3;
@@ -522,25 +522,25 @@ int main(void)
     const TTest *const tests[] = {
         a_cluster_grows_from_one_to_five_and_every_node_serves,
         all_nodes_restart_with_the_members_that_they_had,
-        a_learner_that_is_to_stay_one_is_not_promoted_unasked,
-        who_never_came_gets_no_vote_by_force,
-        a_learner_has_its_vote_once_its_name_is_known,
-        a_removed_node_is_told_and_remembers,
-        who_was_away_when_it_was_removed_is_told_when_it_comes,
+        a_permanent_learner_is_promoted_only_on_request,
+        force_cannot_promote_a_learner_that_never_connected,
+        a_learner_is_promoted_only_after_it_announces_its_name,
+        a_removed_node_learns_of_its_removal_and_records_it,
+        a_node_removed_while_down_learns_of_it_on_restart,
         a_leader_that_is_removed_hands_over_first,
-        a_removed_node_sends_its_clients_on,
+        a_removed_node_refuses_writes_as_safe_to_retry,
         a_dead_node_is_replaced_in_one_step,
         a_replacement_is_finished_by_the_next_leader,
         a_leader_that_is_replaced_hands_over,
         of_two_changes_at_once_exactly_one_is_accepted,
-        what_would_lose_the_quorum_is_refused_with_the_reason,
-        the_last_voter_stays,
-        an_address_has_one_voter_and_an_id_one_life,
-        a_learner_that_never_came_is_dropped,
-        who_asks_again_from_its_address_takes_the_place_of_its_earlier_life,
-        a_learner_that_lost_its_disk_is_let_in_at_once,
-        who_comes_back_under_another_address_is_found_there,
-        the_leadership_goes_where_it_is_asked_to,
+        a_change_that_would_lose_the_quorum_is_refused_with_the_reason,
+        the_last_voter_cannot_be_removed,
+        a_voters_address_and_a_removed_id_cannot_be_reused,
+        a_learner_that_never_connected_is_dropped,
+        a_repeated_join_replaces_the_learner_at_the_same_address,
+        a_learner_that_lost_its_disk_can_rejoin_at_once,
+        a_member_can_restart_at_a_new_address,
+        leadership_is_transferred_to_the_requested_member,
     };
     log_set_level(getenv("NODE_LOG") != NULL ? LOG_LEVEL_DEBUG : LOG_LEVEL_ERROR);
     Suite *suite = suite_create("members");

@@ -1,4 +1,5 @@
-/* test_node_pacing.c - who gets new entries at once, and who a little later; several nodes in one process. */
+/* test_node_pacing.c - which followers get new entries at once, and which after the linger
+ * interval; several nodes in one process. */
 #include "tests/support/cluster.h"
 
 #include <check.h>
@@ -56,7 +57,7 @@ static uint32_t follower(struct cluster *cluster, uint32_t leader, bool lingers)
     return 0;
 }
 
-START_TEST(as_many_as_a_commit_needs_get_entries_at_once)
+START_TEST(followers_needed_for_a_commit_get_entries_at_once)
 {
     static const struct {
         uint32_t nodes, lingering;
@@ -72,7 +73,7 @@ START_TEST(as_many_as_a_commit_needs_get_entries_at_once)
 }
 END_TEST
 
-START_TEST(what_waits_leaves_together)
+START_TEST(delayed_entries_are_sent_in_batches)
 {
     struct cluster *cluster = paced_cluster(3, 8);
     uint32_t leader = must_lead(cluster);
@@ -92,7 +93,7 @@ START_TEST(what_waits_leaves_together)
 END_TEST
 
 /* The first wait is only the rest of an interval, which may be too short to show which follower is faster. */
-START_TEST(a_silent_follower_costs_at_most_two_waits)
+START_TEST(a_silent_follower_costs_at_most_two_linger_intervals)
 {
     struct cluster *cluster = paced_cluster(3, (uint64_t)_i);
     uint32_t leader = must_lead(cluster);
@@ -106,7 +107,7 @@ START_TEST(a_silent_follower_costs_at_most_two_waits)
 }
 END_TEST
 
-START_TEST(a_disk_that_becomes_slow_is_not_counted_on)
+START_TEST(commits_stop_relying_on_a_follower_whose_disk_becomes_slow)
 {
     struct cluster *cluster = paced_cluster(3, 10);
     uint32_t leader = must_lead(cluster);
@@ -123,7 +124,7 @@ START_TEST(a_disk_that_becomes_slow_is_not_counted_on)
 }
 END_TEST
 
-START_TEST(a_read_there_does_not_wait_for_it)
+START_TEST(a_read_on_a_delayed_follower_does_not_wait_for_the_linger)
 {
     struct cluster *cluster = paced_cluster(3, 11);
     uint32_t leader = must_lead(cluster);
@@ -141,7 +142,7 @@ START_TEST(a_read_there_does_not_wait_for_it)
 }
 END_TEST
 
-START_TEST(who_catches_up_does_not_wait)
+START_TEST(a_lagging_follower_gets_entries_without_delay)
 {
     struct cluster *cluster = paced_cluster(3, 12);
     uint32_t leader = must_lead(cluster);
@@ -165,7 +166,7 @@ END_TEST
 
 /* It answers quickly, but has nothing to acknowledge: a commit that counted on it would wait for the
  * other one's moment each time. */
-START_TEST(who_fetches_a_snapshot_is_not_counted_on)
+START_TEST(commits_do_not_rely_on_a_follower_that_fetches_a_snapshot)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){
         .n = 3, .seed = 14, .delay_min_ms = 1, .delay_max_ms = 2, .disk_min_ms = 1, .disk_max_ms = 2,
@@ -194,7 +195,7 @@ START_TEST(who_fetches_a_snapshot_is_not_counted_on)
 }
 END_TEST
 
-START_TEST(nobody_waits_without_it)
+START_TEST(a_linger_of_zero_delays_no_follower)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 3, .seed = 13, .delay_min_ms = 1,
                                                                      .delay_max_ms = 2, .disk_min_ms = 1,
@@ -211,14 +212,14 @@ int main(void)
     Suite *suite = suite_create("pace");
     TCase *one = tcase_create("all");
     tcase_set_timeout(one, 60);
-    tcase_add_test(one, as_many_as_a_commit_needs_get_entries_at_once);
-    tcase_add_test(one, what_waits_leaves_together);
-    tcase_add_loop_test(one, a_silent_follower_costs_at_most_two_waits, 1, 21);
-    tcase_add_test(one, a_disk_that_becomes_slow_is_not_counted_on);
-    tcase_add_test(one, a_read_there_does_not_wait_for_it);
-    tcase_add_test(one, who_catches_up_does_not_wait);
-    tcase_add_test(one, who_fetches_a_snapshot_is_not_counted_on);
-    tcase_add_test(one, nobody_waits_without_it);
+    tcase_add_test(one, followers_needed_for_a_commit_get_entries_at_once);
+    tcase_add_test(one, delayed_entries_are_sent_in_batches);
+    tcase_add_loop_test(one, a_silent_follower_costs_at_most_two_linger_intervals, 1, 21);
+    tcase_add_test(one, commits_stop_relying_on_a_follower_whose_disk_becomes_slow);
+    tcase_add_test(one, a_read_on_a_delayed_follower_does_not_wait_for_the_linger);
+    tcase_add_test(one, a_lagging_follower_gets_entries_without_delay);
+    tcase_add_test(one, commits_do_not_rely_on_a_follower_that_fetches_a_snapshot);
+    tcase_add_test(one, a_linger_of_zero_delays_no_follower);
     suite_add_tcase(suite, one);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -1,5 +1,5 @@
-/* test_node_snapshot.c - a log that begins later, and followers that get the state whole: several
- * real nodes with memory disks, a network and a clock that the test owns. */
+/* test_node_snapshot.c - log compaction and snapshot transfer, on several real nodes with memory
+ * disks and a simulated network and clock. */
 #include "tests/support/cluster.h"
 #include "src/storage/memory/memory_disk.h"
 
@@ -119,20 +119,20 @@ END_TEST
 START_TEST(a_follower_within_the_tail_needs_no_snapshot)
 {
     struct cluster *cluster = new_cluster(3, 5, 200);
-    uint32_t leader = must_lead(cluster), lame = (leader + 1) % 3;
+    uint32_t leader = must_lead(cluster), lagging = (leader + 1) % 3;
     must_write(cluster, leader, 0, 1000);
     cluster_run(cluster, 3000);
-    cluster_crash(cluster, lame, 0);
+    cluster_crash(cluster, lagging, 0);
     must_write(cluster, leader, 1000, 150);
     cluster_run(cluster, 3000);
-    cluster_restart(cluster, lame);
-    must_hold(cluster, lame, 1150);
-    ck_assert_uint_eq(stats_of(cluster, lame).snapshots_installed, 0);
+    cluster_restart(cluster, lagging);
+    must_hold(cluster, lagging, 1150);
+    ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_installed, 0);
     cluster_free(cluster);
 }
 END_TEST
 
-START_TEST(a_full_log_makes_room_by_itself)
+START_TEST(a_full_log_is_compacted_automatically)
 {
     struct cluster_options options = { .n = 3, .seed = 7, .delay_min_ms = 1, .delay_max_ms = 2,
                                        .disk_min_ms = 1, .disk_max_ms = 3,
@@ -161,15 +161,15 @@ END_TEST
 
 /* ---- a follower that lags too far */
 
-/* Node `lame` is down while `n` writes pass, and the others' logs no longer hold the oldest. */
-static uint32_t leave_behind(struct cluster *cluster, uint32_t *lame, uint32_t before, uint32_t n)
+/* Node `lagging` is down while `n` writes pass, and the others' logs no longer hold the oldest. */
+static uint32_t leave_behind(struct cluster *cluster, uint32_t *lagging, uint32_t before, uint32_t n)
 {
     uint32_t leader = must_lead(cluster);
-    *lame = (leader + 1) % 3;
+    *lagging = (leader + 1) % 3;
     if (before > 0)
         must_write(cluster, leader, 0, before);
     cluster_run(cluster, 2000); /* flushed everywhere */
-    cluster_crash(cluster, *lame, 0);
+    cluster_crash(cluster, *lagging, 0);
     must_write(cluster, leader, before, n);
     cluster_run(cluster, 3000);
     ck_assert_uint_gt(status_of(cluster, leader).first, before + 20);
@@ -188,10 +188,10 @@ static bool has_caught_up(struct cluster *cluster, void *arg)
            status_of(cluster, pair->b).commit > 0;
 }
 
-static void must_catch_up(struct cluster *cluster, uint32_t lame, uint32_t leader)
+static void must_catch_up(struct cluster *cluster, uint32_t lagging, uint32_t leader)
 {
-    struct pair pair = { lame, leader };
-    ck_assert_msg(cluster_run_until(cluster, has_caught_up, &pair, 20000), "node %u catches up", lame);
+    struct pair pair = { lagging, leader };
+    ck_assert_msg(cluster_run_until(cluster, has_caught_up, &pair, 20000), "node %u catches up", lagging);
 }
 
 static bool is_fetching(struct cluster *cluster, void *arg)
@@ -206,37 +206,37 @@ static void run_into_the_fetch(struct cluster *cluster, uint32_t node)
     ck_assert_msg(cluster_run_until(cluster, is_fetching, &node, 5000), "node %u fetches", node);
 }
 
-START_TEST(a_follower_whose_entries_are_gone_gets_the_state_whole)
+START_TEST(a_follower_whose_entries_were_compacted_gets_a_snapshot)
 {
     struct cluster *cluster = new_cluster(3, 11, KEEP);
-    uint32_t lame, leader = leave_behind(cluster, &lame, 50, 500);
-    cluster_restart(cluster, lame);
-    must_catch_up(cluster, lame, leader);
-    must_hold(cluster, lame, 550);
-    struct node_status of_lame = status_of(cluster, lame), of_leader = status_of(cluster, leader);
+    uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500);
+    cluster_restart(cluster, lagging);
+    must_catch_up(cluster, lagging, leader);
+    must_hold(cluster, lagging, 550);
+    struct node_status of_lame = status_of(cluster, lagging), of_leader = status_of(cluster, leader);
     ck_assert_uint_eq(of_lame.revision, of_leader.revision);
     ck_assert_uint_eq(of_lame.keys, of_leader.keys);
-    struct node_stats stats = stats_of(cluster, lame);
+    struct node_stats stats = stats_of(cluster, lagging);
     ck_assert_uint_eq(stats.snapshots_installed, 1);
     ck_assert_uint_gt(stats.snapshot_parts_in, 1);
     ck_assert_uint_eq(stats_of(cluster, leader).snapshots_sent, 1);
     ck_assert_uint_eq(stats.elections_started, 0);
-    must_write(cluster, lame, 550, 30);
+    must_write(cluster, lagging, 550, 30);
     for (uint32_t i = 0; i < 3; i++)
         must_hold(cluster, i, 580);
     cluster_run(cluster, 3000);
-    cluster_crash(cluster, lame, 0); /* and what it has is its own */
-    cluster_restart(cluster, lame);
-    must_hold(cluster, lame, 580);
-    ck_assert_uint_eq(stats_of(cluster, lame).snapshots_installed, 0);
+    cluster_crash(cluster, lagging, 0); /* and what it has is its own */
+    cluster_restart(cluster, lagging);
+    must_hold(cluster, lagging, 580);
+    ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_installed, 0);
     cluster_free(cluster);
 }
 END_TEST
 
-START_TEST(a_member_that_has_seen_nothing_but_the_birth_comes_up_by_snapshot)
+START_TEST(a_member_down_since_bootstrap_catches_up_by_snapshot)
 {
     struct cluster *cluster = new_cluster(3, 13, KEEP);
-    must_lead(cluster); /* the birth needs all three */
+    must_lead(cluster); /* bootstrap needs all three */
     cluster_crash(cluster, 2, 0);
     uint32_t leader = must_lead(cluster);
     must_write(cluster, leader, 0, 500);
@@ -257,16 +257,16 @@ START_TEST(there_is_no_gap_between_entries_and_snapshot)
     uint32_t with = 0, without = 0;
     for (uint32_t missed = 15; missed < 50; missed++) {
         struct cluster *cluster = new_cluster(3, missed, KEEP);
-        uint32_t leader = must_lead(cluster), lame = (leader + 1) % 3;
+        uint32_t leader = must_lead(cluster), lagging = (leader + 1) % 3;
         must_write(cluster, leader, 0, 100);
         cluster_run(cluster, 2500);
-        cluster_crash(cluster, lame, 0);
+        cluster_crash(cluster, lagging, 0);
         for (uint32_t i = 0; i < missed; i += 5) /* in several flushes */
             must_write(cluster, leader, 100 + i, 5);
         cluster_run(cluster, 2500);
-        cluster_restart(cluster, lame);
-        must_catch_up(cluster, lame, leader);
-        stats_of(cluster, lame).snapshots_installed > 0 ? with++ : without++;
+        cluster_restart(cluster, lagging);
+        must_catch_up(cluster, lagging, leader);
+        stats_of(cluster, lagging).snapshots_installed > 0 ? with++ : without++;
         cluster_free(cluster);
     }
     ck_assert_uint_gt(with, 0);
@@ -275,26 +275,26 @@ START_TEST(there_is_no_gap_between_entries_and_snapshot)
 END_TEST
 
 /* I11: what a client reads at the node that fetches is old or new, never older than before. */
-START_TEST(the_old_state_serves_until_the_new_one_is_there)
+START_TEST(the_old_state_is_served_until_the_snapshot_is_installed)
 {
     struct cluster *cluster = new_cluster(3, 17, KEEP);
-    uint32_t lame, leader = leave_behind(cluster, &lame, 50, 500);
-    cluster_restart(cluster, lame);
-    struct pair pair = { lame, leader };
+    uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500);
+    cluster_restart(cluster, lagging);
+    struct pair pair = { lagging, leader };
     uint64_t revision = 0;
     uint32_t old = 0, new = 0;
     while (!has_caught_up(cluster, &pair)) {
         struct client_op op;
-        client_get(cluster, lame, &op, "k1", CONSISTENCY_STALE, 1000);
-        ck_assert_msg(op.done && op.err == OK && op.found, "a stale read waits for nobody");
-        uint64_t now = status_of(cluster, lame).revision;
+        client_get(cluster, lagging, &op, "k1", CONSISTENCY_STALE, 1000);
+        ck_assert_msg(op.done && op.err == OK && op.found, "a stale read does not wait");
+        uint64_t now = status_of(cluster, lagging).revision;
         ck_assert_uint_ge(now, revision);
         revision = now;
         *(now < 300 ? &old : &new) += 1;
         cluster_step(cluster, cluster_now(cluster) + 1);
     }
     ck_assert_uint_gt(old, 0);
-    must_hold(cluster, lame, 550);
+    must_hold(cluster, lagging, 550);
     (void)new;
     cluster_free(cluster);
 }
@@ -366,21 +366,21 @@ static void check_read(struct reader *reader)
     op_clear(&reader->op);
 }
 
-START_TEST(counts_and_reads_of_the_past_survive_an_installation)
+START_TEST(counts_and_historical_reads_survive_a_snapshot_install)
 {
     struct cluster_options options = { .n = 3, .seed = 5, .delay_min_ms = 1, .delay_max_ms = 2,
                                        .disk_min_ms = 1, .disk_max_ms = 3, .log_keep = KEEP,
                                        .history_bytes = 64 * 1024 * 1024 };
     struct cluster *cluster = cluster_new(&options);
     static struct reader readers[READERS];
-    uint32_t lame, leader = must_lead(cluster), reads = 0;
+    uint32_t lagging, leader = must_lead(cluster), reads = 0;
     for (uint32_t i = 0; i < BATCHES; i++)
         must_write_batch(cluster, leader, i);
-    leader = leave_behind(cluster, &lame, 0, 200);
-    cluster_restart(cluster, lame);
-    cluster_hold_disk(cluster, lame, true);
-    struct memory_disk *disk = cluster_disk(cluster, lame);
-    while (stats_of(cluster, lame).snapshots_installed == 0) {
+    leader = leave_behind(cluster, &lagging, 0, 200);
+    cluster_restart(cluster, lagging);
+    cluster_hold_disk(cluster, lagging, true);
+    struct memory_disk *disk = cluster_disk(cluster, lagging);
+    while (stats_of(cluster, lagging).snapshots_installed == 0) {
         cluster_run(cluster, 5);
         if (memory_disk_unwritten(disk, false) > 0)
             memory_disk_write(disk, false);
@@ -390,8 +390,8 @@ START_TEST(counts_and_reads_of_the_past_survive_an_installation)
             continue;
         /* Each write to the state completes after the first turn of the reads. */
         for (uint32_t i = 0; i < READERS; i++)
-            begin_read(cluster, lame, &readers[i], i == 0 ? 0 : 2 + reads++);
-        node_run(cluster_node(cluster, lame));
+            begin_read(cluster, lagging, &readers[i], i == 0 ? 0 : 2 + reads++);
+        node_run(cluster_node(cluster, lagging));
         ck_assert(!readers[0].done && !readers[1].done);
         memory_disk_write(disk, true);
         cluster_run(cluster, 5);
@@ -403,7 +403,7 @@ START_TEST(counts_and_reads_of_the_past_survive_an_installation)
 }
 END_TEST
 
-/* ---- trouble on the way */
+/* ---- faults during a transfer */
 
 /* B53, B55: the receiver dies at every moment between its start and the end of the install. */
 START_TEST(a_receiver_that_dies_at_any_moment_has_one_state_or_the_other)
@@ -411,16 +411,16 @@ START_TEST(a_receiver_that_dies_at_any_moment_has_one_state_or_the_other)
     uint32_t resumed = 0, installed = 0;
     for (uint32_t ms = 1; ms < 160; ms += 2) {
         struct cluster *cluster = new_cluster(3, 1000 + ms, KEEP);
-        uint32_t lame, leader = leave_behind(cluster, &lame, 50, 300);
-        cluster_restart(cluster, lame);
+        uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 300);
+        cluster_restart(cluster, lagging);
         cluster_run(cluster, ms);
-        installed += stats_of(cluster, lame).snapshots_installed > 0;
-        cluster_crash(cluster, lame, ms % 4);
-        cluster_restart(cluster, lame);
-        ck_assert_msg(cluster_node(cluster, lame) != NULL, "it starts again");
-        must_catch_up(cluster, lame, leader);
-        must_hold(cluster, lame, 350);
-        resumed += stats_of(cluster, lame).snapshots_resumed > 0;
+        installed += stats_of(cluster, lagging).snapshots_installed > 0;
+        cluster_crash(cluster, lagging, ms % 4);
+        cluster_restart(cluster, lagging);
+        ck_assert_msg(cluster_node(cluster, lagging) != NULL, "it starts again");
+        must_catch_up(cluster, lagging, leader);
+        must_hold(cluster, lagging, 350);
+        resumed += stats_of(cluster, lagging).snapshots_resumed > 0;
         cluster_free(cluster);
     }
     ck_assert_msg(installed > 0 && installed < 80, "some died before, some after the install (%u)",
@@ -429,7 +429,7 @@ START_TEST(a_receiver_that_dies_at_any_moment_has_one_state_or_the_other)
 }
 END_TEST
 
-START_TEST(a_transfer_goes_on_where_it_was_cut) /* B55 */
+START_TEST(an_interrupted_snapshot_transfer_resumes) /* B55 */
 {
     uint32_t resumed = 0;
     for (uint64_t seed = 1; seed <= 10; seed++) {
@@ -437,8 +437,8 @@ START_TEST(a_transfer_goes_on_where_it_was_cut) /* B55 */
                                            .delay_max_ms = 2, .disk_min_ms = 1, .disk_max_ms = 3,
                                            .log_keep = KEEP, .snapshot_part = 2048 };
         struct cluster *cluster = cluster_new(&options);
-        uint32_t leader = must_lead(cluster), lame = (leader + 1) % 3;
-        cluster_crash(cluster, lame, 0);
+        uint32_t leader = must_lead(cluster), lagging = (leader + 1) % 3;
+        cluster_crash(cluster, lagging, 0);
         static struct client_op ops[400];
         for (int i = 0; i < 400; i++) {
             char key[32];
@@ -448,14 +448,14 @@ START_TEST(a_transfer_goes_on_where_it_was_cut) /* B55 */
         for (int i = 0; i < 400; i++)
             client_wait(&ops[i]);
         cluster_run(cluster, 3000);
-        cluster_restart(cluster, lame);
-        while (status_of(cluster, lame).fetch_bytes < 12000)
+        cluster_restart(cluster, lagging);
+        while (status_of(cluster, lagging).fetch_bytes < 12000)
             ck_assert_msg(cluster_step(cluster, cluster_now(cluster) + 5000), "it fetches");
-        cluster_crash(cluster, lame, 0);
-        cluster_restart(cluster, lame);
-        must_catch_up(cluster, lame, leader);
-        resumed += stats_of(cluster, lame).snapshots_resumed > 0;
-        ck_assert_uint_eq(stats_of(cluster, lame).snapshots_installed, 1);
+        cluster_crash(cluster, lagging, 0);
+        cluster_restart(cluster, lagging);
+        must_catch_up(cluster, lagging, leader);
+        resumed += stats_of(cluster, lagging).snapshots_resumed > 0;
+        ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_installed, 1);
         cluster_free(cluster);
     }
     ck_assert_msg(resumed >= 8, "%u of 10 go on where they were cut", resumed);
@@ -468,15 +468,15 @@ START_TEST(when_the_sender_dies_another_one_sends)
     uint32_t installed = 0;
     for (uint32_t seed = 1; seed <= 10; seed++) {
         struct cluster *cluster = new_cluster(3, seed, KEEP);
-        uint32_t lame, leader = leave_behind(cluster, &lame, 50, 500);
-        cluster_restart(cluster, lame);
-        run_into_the_fetch(cluster, lame);
+        uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500);
+        cluster_restart(cluster, lagging);
+        run_into_the_fetch(cluster, lagging);
         cluster_crash(cluster, leader, 0);
         cluster_run(cluster, 1000);
         uint32_t next = must_lead(cluster); /* it lacks nothing that is committed */
         must_write(cluster, next, 550, 20);
-        must_hold(cluster, lame, 570);
-        installed += (uint32_t)stats_of(cluster, lame).snapshots_installed;
+        must_hold(cluster, lagging, 570);
+        installed += (uint32_t)stats_of(cluster, lagging).snapshots_installed;
         cluster_free(cluster);
     }
     ck_assert_uint_eq(installed, 10);
@@ -490,52 +490,52 @@ START_TEST(a_damaged_snapshot_is_refused_and_fetched_again)
     for (uint32_t seed = 1; seed <= 10; seed++) {
         bool incoming = seed % 2 == 0;
         struct cluster *cluster = new_cluster(3, seed, KEEP);
-        uint32_t lame, leader = leave_behind(cluster, &lame, 50, 500);
-        cluster_restart(cluster, lame);
-        run_into_the_fetch(cluster, lame);
-        ck_assert(memory_disk_corrupt_snapshot(cluster_disk(cluster, incoming ? lame : leader),
+        uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500);
+        cluster_restart(cluster, lagging);
+        run_into_the_fetch(cluster, lagging);
+        ck_assert(memory_disk_corrupt_snapshot(cluster_disk(cluster, incoming ? lagging : leader),
                                                incoming, 8000 + seed));
-        must_catch_up(cluster, lame, leader);
-        must_hold(cluster, lame, 550);
-        damaged += (uint32_t)stats_of(cluster, lame).snapshots_damaged;
-        ck_assert_uint_eq(stats_of(cluster, lame).snapshots_installed, 1);
+        must_catch_up(cluster, lagging, leader);
+        must_hold(cluster, lagging, 550);
+        damaged += (uint32_t)stats_of(cluster, lagging).snapshots_damaged;
+        ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_installed, 1);
         cluster_free(cluster);
     }
     ck_assert_uint_ge(damaged, 5);
 }
 END_TEST
 
-START_TEST(a_full_disk_puts_a_fetch_off)
+START_TEST(a_full_disk_postpones_a_snapshot_fetch)
 {
     struct cluster *cluster = new_cluster(3, 23, KEEP);
-    uint32_t lame, leader = leave_behind(cluster, &lame, 50, 500);
-    cluster_restart(cluster, lame);
-    memory_disk_fill(cluster_disk(cluster, lame), true);
+    uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500);
+    cluster_restart(cluster, lagging);
+    memory_disk_fill(cluster_disk(cluster, lagging), true);
     cluster_run(cluster, 3000);
-    ck_assert_uint_eq(stats_of(cluster, lame).snapshots_installed, 0);
-    memory_disk_fill(cluster_disk(cluster, lame), false);
-    must_catch_up(cluster, lame, leader);
-    ck_assert_uint_eq(stats_of(cluster, lame).snapshots_installed, 1);
+    ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_installed, 0);
+    memory_disk_fill(cluster_disk(cluster, lagging), false);
+    must_catch_up(cluster, lagging, leader);
+    ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_installed, 1);
     cluster_free(cluster);
 }
 END_TEST
 
 /* B56 */
-/* Another member sends its own; while none has room, all that were asked say so. */
-START_TEST(a_sender_without_room_for_a_copy_is_passed_over)
+/* Another member sends its own; while none has space, all that were asked raise the alarm. */
+START_TEST(a_sender_without_space_for_a_snapshot_is_skipped)
 {
     for (uint64_t seed = 1; seed <= 6; seed++) {
         struct cluster *cluster = new_cluster(3, seed, KEEP);
-        uint32_t lame, leader = leave_behind(cluster, &lame, 50, 500), other = 3 - lame - leader;
+        uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500), other = 3 - lagging - leader;
         memory_disk_fill(cluster_disk(cluster, leader), true);
         memory_disk_fill(cluster_disk(cluster, other), true);
-        cluster_restart(cluster, lame);
+        cluster_restart(cluster, lagging);
         cluster_run(cluster, 8000);
-        ck_assert_uint_eq(stats_of(cluster, lame).snapshots_installed, 0);
+        ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_installed, 0);
         ck_assert(status_of(cluster, leader).no_snapshot_space && status_of(cluster, other).no_snapshot_space);
         memory_disk_fill(cluster_disk(cluster, other), false);
-        must_catch_up(cluster, lame, leader);
-        ck_assert_uint_eq(stats_of(cluster, lame).snapshots_installed, 1);
+        must_catch_up(cluster, lagging, leader);
+        ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_installed, 1);
         ck_assert_uint_eq(stats_of(cluster, other).snapshots_sent, 1);
         cluster_run(cluster, 20000);
         ck_assert(!status_of(cluster, leader).no_snapshot_space && !status_of(cluster, other).no_snapshot_space);
@@ -544,7 +544,7 @@ START_TEST(a_sender_without_room_for_a_copy_is_passed_over)
 }
 END_TEST
 
-START_TEST(a_storm_of_snapshots_does_no_harm)
+START_TEST(repeated_snapshot_transfers_keep_the_state_correct)
 {
     for (uint64_t seed = 1; seed <= 6; seed++) {
         struct cluster_options options = { .n = 3, .seed = seed, .delay_min_ms = 1,
@@ -554,11 +554,11 @@ START_TEST(a_storm_of_snapshots_does_no_harm)
         struct cluster *cluster = cluster_new(&options);
         uint32_t written = 0, installed = 0;
         for (uint32_t round = 0; round < 8; round++) {
-            uint32_t leader = must_lead(cluster), lame = (leader + 1 + round % 2) % 3;
-            cluster_isolate(cluster, lame, true);
+            uint32_t leader = must_lead(cluster), lagging = (leader + 1 + round % 2) % 3;
+            cluster_isolate(cluster, lagging, true);
             must_write(cluster, leader, written, 10);
             cluster_run(cluster, 1200);
-            cluster_isolate(cluster, lame, false);
+            cluster_isolate(cluster, lagging, false);
             must_write(cluster, leader, written + 10, 10);
             written += 20;
         }
@@ -574,8 +574,8 @@ START_TEST(a_storm_of_snapshots_does_no_harm)
 }
 END_TEST
 
-/* The writes that an old leader took: their fate lies inside the snapshot. */
-START_TEST(a_write_that_a_snapshot_has_jumped_over_ends_as_unknown)
+/* The writes that an old leader took: their outcome lies inside the snapshot. */
+START_TEST(a_pending_write_covered_by_a_snapshot_ends_as_unknown)
 {
     struct cluster *cluster = new_cluster(3, 29, KEEP);
     uint32_t leader = must_lead(cluster);
@@ -593,7 +593,7 @@ START_TEST(a_write_that_a_snapshot_has_jumped_over_ends_as_unknown)
     ck_assert(!lost.done);
     cluster_isolate(cluster, leader, false);
     must_catch_up(cluster, leader, next);
-    ck_assert_msg(lost.done, "nobody waits for what nobody can know");
+    ck_assert_msg(lost.done, "a write with an unknowable outcome ends at once");
     ck_assert_int_ne(lost.err, OK);
     ck_assert_int_eq(lost.outcome, OUTCOME_UNKNOWN);
     ck_assert_uint_eq(stats_of(cluster, leader).snapshots_installed, 1);
@@ -602,8 +602,8 @@ START_TEST(a_write_that_a_snapshot_has_jumped_over_ends_as_unknown)
 }
 END_TEST
 
-/* Two at a time; the third is told to come later, and gets it. */
-START_TEST(more_followers_than_are_served_at_a_time_all_get_theirs)
+/* Two at a time; the third must retry, and gets it later. */
+START_TEST(followers_beyond_the_transfer_limit_get_their_snapshot_later)
 {
     struct cluster *cluster = new_cluster(7, 31, KEEP);
     uint32_t leader = must_lead(cluster);
@@ -622,16 +622,16 @@ START_TEST(more_followers_than_are_served_at_a_time_all_get_theirs)
 }
 END_TEST
 
-START_TEST(the_rate_is_kept)
+START_TEST(snapshot_transfers_obey_the_rate_limit)
 {
     struct cluster_options options = { .n = 3, .seed = 37, .delay_min_ms = 1, .delay_max_ms = 2,
                                        .disk_min_ms = 1, .disk_max_ms = 3, .log_keep = KEEP,
                                        .snapshot_part = 512, .snapshot_rate = 4096 };
     struct cluster *cluster = cluster_new(&options);
-    uint32_t lame, leader = leave_behind(cluster, &lame, 0, 300);
-    cluster_restart(cluster, lame);
+    uint32_t lagging, leader = leave_behind(cluster, &lagging, 0, 300);
+    cluster_restart(cluster, lagging);
     uint64_t since = cluster_now(cluster);
-    must_catch_up(cluster, lame, leader);
+    must_catch_up(cluster, lagging, leader);
     uint64_t sent = stats_of(cluster, leader).snapshot_bytes_out;
     (void)since;
     ck_assert_uint_gt(sent, 0);
@@ -648,22 +648,22 @@ int main(void)
     tcase_add_test(tcase, the_log_keeps_a_tail_and_no_more);
     tcase_add_test(tcase, a_cluster_whose_logs_are_compacted_starts_again);
     tcase_add_test(tcase, a_follower_within_the_tail_needs_no_snapshot);
-    tcase_add_test(tcase, a_full_log_makes_room_by_itself);
-    tcase_add_test(tcase, a_follower_whose_entries_are_gone_gets_the_state_whole);
-    tcase_add_test(tcase, a_member_that_has_seen_nothing_but_the_birth_comes_up_by_snapshot);
+    tcase_add_test(tcase, a_full_log_is_compacted_automatically);
+    tcase_add_test(tcase, a_follower_whose_entries_were_compacted_gets_a_snapshot);
+    tcase_add_test(tcase, a_member_down_since_bootstrap_catches_up_by_snapshot);
     tcase_add_test(tcase, there_is_no_gap_between_entries_and_snapshot);
-    tcase_add_test(tcase, the_old_state_serves_until_the_new_one_is_there);
-    tcase_add_test(tcase, counts_and_reads_of_the_past_survive_an_installation);
+    tcase_add_test(tcase, the_old_state_is_served_until_the_snapshot_is_installed);
+    tcase_add_test(tcase, counts_and_historical_reads_survive_a_snapshot_install);
     tcase_add_test(tcase, a_receiver_that_dies_at_any_moment_has_one_state_or_the_other);
-    tcase_add_test(tcase, a_transfer_goes_on_where_it_was_cut);
+    tcase_add_test(tcase, an_interrupted_snapshot_transfer_resumes);
     tcase_add_test(tcase, when_the_sender_dies_another_one_sends);
     tcase_add_test(tcase, a_damaged_snapshot_is_refused_and_fetched_again);
-    tcase_add_test(tcase, a_full_disk_puts_a_fetch_off);
-    tcase_add_test(tcase, a_sender_without_room_for_a_copy_is_passed_over);
-    tcase_add_test(tcase, a_storm_of_snapshots_does_no_harm);
-    tcase_add_test(tcase, a_write_that_a_snapshot_has_jumped_over_ends_as_unknown);
-    tcase_add_test(tcase, more_followers_than_are_served_at_a_time_all_get_theirs);
-    tcase_add_test(tcase, the_rate_is_kept);
+    tcase_add_test(tcase, a_full_disk_postpones_a_snapshot_fetch);
+    tcase_add_test(tcase, a_sender_without_space_for_a_snapshot_is_skipped);
+    tcase_add_test(tcase, repeated_snapshot_transfers_keep_the_state_correct);
+    tcase_add_test(tcase, a_pending_write_covered_by_a_snapshot_ends_as_unknown);
+    tcase_add_test(tcase, followers_beyond_the_transfer_limit_get_their_snapshot_later);
+    tcase_add_test(tcase, snapshot_transfers_obey_the_rate_limit);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -22,7 +22,7 @@ static void check_key(struct ranges *ranges, struct range_node *const *in, size_
 {
     struct range_node *found[RANGES], *one;
     size_t n_found = 0, expected = 0;
-    while ((one = ranges_holding(ranges, key)) != NULL) {
+    while ((one = ranges_find_containing(ranges, key)) != NULL) {
         ck_assert(holds(one, key));
         ranges_remove(ranges, one);
         found[n_found++] = one;

@@ -1,4 +1,5 @@
-/* test_rest_parameters.c - parameters, conditions, cursors, quoted bytes. */
+/* test_rest_parameters.c - parsing of query parameters, conditions and cursors, and quoting of
+ * bytes in errors. */
 #include "src/api/rest/cursor.h"
 #include "src/api/parameters.h"
 
@@ -131,7 +132,7 @@ START_TEST(durations_have_a_unit)
 }
 END_TEST
 
-START_TEST(values_that_make_no_sense_are_named)
+START_TEST(invalid_values_are_named_in_the_error)
 {
     static const struct {
         const char *name, *value, *message;
@@ -195,7 +196,7 @@ START_TEST(a_flag_without_value_is_on)
 }
 END_TEST
 
-START_TEST(only_what_the_route_takes_is_taken)
+START_TEST(parameters_unknown_to_the_route_are_refused)
 {
     struct http_request request = { .query = { { "limit", slice_text("5") } } };
     struct parameters parameters;
@@ -250,7 +251,7 @@ static const char *condition_of(const char *if_match, const char *if_none_match,
     return text;
 }
 
-START_TEST(conditions_are_read)
+START_TEST(condition_headers_and_parameters_are_parsed)
 {
     ck_assert_str_eq(condition_of(NULL, NULL, NULL), "none");
     ck_assert_str_eq(condition_of("\"58\"", NULL, NULL), "revision 58");
@@ -294,7 +295,7 @@ static struct list_query query_of(const char *prefix, const char *start, const c
                                  .descending = descending };
 }
 
-START_TEST(a_cursor_goes_with_its_own_list_only)
+START_TEST(a_cursor_is_valid_only_for_its_own_query)
 {
     const struct list_query queries[] = {
         query_of("app/", "", "", false), query_of("app/", "", "", true),
@@ -345,7 +346,7 @@ START_TEST(a_cursor_holds_any_key)
 }
 END_TEST
 
-START_TEST(what_is_not_our_cursor_is_refused)
+START_TEST(a_malformed_cursor_is_refused)
 {
     struct list_query query = query_of("", "", "", false);
     uint64_t digest = cursor_digest(9, &query);
@@ -396,15 +397,15 @@ int main(void)
     tcase_add_test(tcase, without_parameters_the_defaults_hold);
     tcase_add_test(tcase, numbers_are_digits_and_fit_64_bits);
     tcase_add_test(tcase, durations_have_a_unit);
-    tcase_add_test(tcase, values_that_make_no_sense_are_named);
+    tcase_add_test(tcase, invalid_values_are_named_in_the_error);
     tcase_add_test(tcase, keys_and_bounds_have_at_most_511_bytes);
     tcase_add_test(tcase, a_flag_without_value_is_on);
-    tcase_add_test(tcase, only_what_the_route_takes_is_taken);
+    tcase_add_test(tcase, parameters_unknown_to_the_route_are_refused);
     tcase_add_test(tcase, a_bound_on_staleness_means_a_stale_read);
-    tcase_add_test(tcase, conditions_are_read);
-    tcase_add_test(tcase, a_cursor_goes_with_its_own_list_only);
+    tcase_add_test(tcase, condition_headers_and_parameters_are_parsed);
+    tcase_add_test(tcase, a_cursor_is_valid_only_for_its_own_query);
     tcase_add_test(tcase, a_cursor_holds_any_key);
-    tcase_add_test(tcase, what_is_not_our_cursor_is_refused);
+    tcase_add_test(tcase, a_malformed_cursor_is_refused);
     tcase_add_test(tcase, quotes_are_printable_and_short);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

@@ -14,7 +14,7 @@ START_TEST(revision_is_1_when_empty)
 }
 END_TEST
 
-START_TEST(each_entry_that_changes_something_adds_one)
+START_TEST(each_entry_that_changes_a_key_increments_the_revision)
 {
     struct machine m;
     machine_init(&m);
@@ -32,7 +32,7 @@ START_TEST(each_entry_that_changes_something_adds_one)
 }
 END_TEST
 
-START_TEST(what_changes_nothing_adds_none)
+START_TEST(an_entry_without_changes_keeps_the_revision)
 {
     struct machine m;
     struct member_info member = { 7, slice_text("node1"), slice_text("h:1"), slice_text("h:2") };
@@ -81,7 +81,7 @@ START_TEST(versions_count_sets_and_start_over_after_a_delete)
 }
 END_TEST
 
-START_TEST(versions_go_on_over_flush_and_restart)
+START_TEST(versions_continue_across_flush_and_restart)
 {
     struct machine m;
     machine_init(&m);
@@ -98,7 +98,7 @@ END_TEST
 
 /* ---- batches */
 
-START_TEST(operations_see_those_before_them)
+START_TEST(operations_see_earlier_operations_of_their_batch)
 {
     struct machine m;
     machine_init(&m);
@@ -150,7 +150,7 @@ START_TEST(one_failed_condition_applies_nothing)
 }
 END_TEST
 
-START_TEST(a_failed_condition_tells_the_current_revision)
+START_TEST(a_failed_condition_returns_the_current_revision)
 {
     struct machine m;
     machine_init(&m);
@@ -176,7 +176,7 @@ START_TEST(a_failed_condition_tells_the_current_revision)
 END_TEST
 
 /* B49: of two writes that were proposed on the same knowledge the second one loses. */
-START_TEST(conditions_are_judged_when_applied)
+START_TEST(conditions_are_evaluated_at_apply_time)
 {
     struct machine m;
     machine_init(&m);
@@ -229,7 +229,7 @@ END_TEST
 
 /* ---- delete by prefix */
 
-START_TEST(delete_by_prefix_deletes_what_begins_so)
+START_TEST(delete_by_prefix_deletes_exactly_the_matching_keys)
 {
     struct machine m;
     machine_init(&m);
@@ -256,7 +256,7 @@ START_TEST(delete_by_prefix_deletes_what_begins_so)
 }
 END_TEST
 
-START_TEST(a_prefix_of_highest_bytes_has_no_end)
+START_TEST(a_prefix_of_0xff_bytes_has_no_upper_bound)
 {
     struct machine m;
     machine_init(&m);
@@ -313,7 +313,7 @@ START_TEST(delete_by_prefix_is_bounded)
 }
 END_TEST
 
-START_TEST(deletes_by_prefix_in_a_batch_are_few)
+START_TEST(prefix_deletes_per_batch_are_limited)
 {
     struct machine m;
     struct kv_op ops[BATCH_PREFIXES_MAX + 1];
@@ -338,7 +338,7 @@ static void count_part(struct machine *m)
     more_parts++;
 }
 
-START_TEST(what_a_batch_has_deleted_is_not_walked_again)
+START_TEST(a_range_deleted_by_a_batch_is_not_scanned_again)
 {
     enum { KEYS = 10000, PART = 1000 };
     struct machine m;
@@ -402,7 +402,7 @@ START_TEST(keys_and_values_are_any_bytes)
 }
 END_TEST
 
-START_TEST(what_is_no_command_is_refused_and_counted)
+START_TEST(an_invalid_command_is_refused_but_advances_the_applied_index)
 {
     struct machine m;
     machine_init(&m);
@@ -474,23 +474,23 @@ int main(void)
 {
     const TTest *const tests[] = {
         revision_is_1_when_empty,
-        each_entry_that_changes_something_adds_one,
-        what_changes_nothing_adds_none,
+        each_entry_that_changes_a_key_increments_the_revision,
+        an_entry_without_changes_keeps_the_revision,
         versions_count_sets_and_start_over_after_a_delete,
-        versions_go_on_over_flush_and_restart,
-        operations_see_those_before_them,
+        versions_continue_across_flush_and_restart,
+        operations_see_earlier_operations_of_their_batch,
         one_failed_condition_applies_nothing,
-        a_failed_condition_tells_the_current_revision,
-        conditions_are_judged_when_applied,
+        a_failed_condition_returns_the_current_revision,
+        conditions_are_evaluated_at_apply_time,
         a_batch_returns_no_more_than_its_bound,
         results_outlive_a_flush,
-        delete_by_prefix_deletes_what_begins_so,
-        a_prefix_of_highest_bytes_has_no_end,
+        delete_by_prefix_deletes_exactly_the_matching_keys,
+        a_prefix_of_0xff_bytes_has_no_upper_bound,
         delete_by_prefix_is_bounded,
-        deletes_by_prefix_in_a_batch_are_few,
-        what_a_batch_has_deleted_is_not_walked_again,
+        prefix_deletes_per_batch_are_limited,
+        a_range_deleted_by_a_batch_is_not_scanned_again,
         keys_and_values_are_any_bytes,
-        what_is_no_command_is_refused_and_counted,
+        an_invalid_command_is_refused_but_advances_the_applied_index,
         announced_members_are_remembered,
         announced_members_are_bounded,
     };

@@ -56,7 +56,7 @@ static void begin(struct machine *m)
     ck_assert_int_eq(machine_apply(m, token_of(2, "two", "look", 0))->err, OK);
 }
 
-START_TEST(each_operation_of_a_batch_is_judged)
+START_TEST(each_operation_of_a_batch_is_authorized)
 {
     struct machine m;
     begin(&m);
@@ -97,7 +97,7 @@ START_TEST(tokens_expire_by_the_time_of_entries)
 END_TEST
 
 /* A clock that began anew after a restart would let expired tokens write until the next entry. */
-START_TEST(a_crash_changes_no_judgement)
+START_TEST(a_crash_changes_no_authorization_result)
 {
     for (size_t kept = 0; kept < 3; kept++) {
         struct machine m;
@@ -123,7 +123,7 @@ START_TEST(a_crash_changes_no_judgement)
 }
 END_TEST
 
-START_TEST(a_deleted_role_leaves_its_tokens_for_good)
+START_TEST(a_deleted_role_is_permanently_revoked_from_its_tokens)
 {
     struct machine m;
     begin(&m);
@@ -158,7 +158,7 @@ START_TEST(names_and_ids_are_unique)
 }
 END_TEST
 
-START_TEST(only_the_area_auth_changes_roles_and_tokens)
+START_TEST(changing_roles_and_tokens_needs_the_auth_permission)
 {
     struct machine m;
     begin(&m);
@@ -172,7 +172,7 @@ START_TEST(only_the_area_auth_changes_roles_and_tokens)
 }
 END_TEST
 
-START_TEST(there_are_limits_and_expired_tokens_make_room)
+START_TEST(roles_and_tokens_are_limited_and_expired_tokens_are_evicted)
 {
     struct machine m;
     char name[24];
@@ -198,7 +198,7 @@ START_TEST(there_are_limits_and_expired_tokens_make_room)
 END_TEST
 
 /* Without a role or a token there is no clock, and nothing enters the digest. */
-START_TEST(who_has_no_roles_has_no_clock)
+START_TEST(a_state_without_roles_or_tokens_stores_no_clock)
 {
     struct machine m;
     machine_init(&m);
@@ -223,7 +223,7 @@ static enum err as_user(struct machine *m, uint64_t id, uint32_t generation, str
     return machine_apply(m, tied)->err;
 }
 
-START_TEST(enabled_auth_refuses_the_entries_behind_it)
+START_TEST(enabling_auth_refuses_later_unauthenticated_entries)
 {
     const struct auth_edit enable = { .kind = EDIT_ENABLE }, disable = { .kind = EDIT_DISABLE };
     const struct kv_op write = op_set("app/a", "2");
@@ -245,7 +245,7 @@ START_TEST(enabled_auth_refuses_the_entries_behind_it)
 }
 END_TEST
 
-START_TEST(a_new_password_refuses_the_entries_behind_it)
+START_TEST(a_password_change_refuses_later_entries_with_the_old_one)
 {
     const struct auth_edit password = { .kind = EDIT_SET_PASSWORD, .user = slice_text("one"),
                                         .digest = { 1 } };
@@ -265,11 +265,11 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        each_operation_of_a_batch_is_judged, tokens_expire_by_the_time_of_entries,
-        a_crash_changes_no_judgement, a_deleted_role_leaves_its_tokens_for_good, names_and_ids_are_unique,
-        only_the_area_auth_changes_roles_and_tokens, there_are_limits_and_expired_tokens_make_room,
-        who_has_no_roles_has_no_clock,
-        enabled_auth_refuses_the_entries_behind_it, a_new_password_refuses_the_entries_behind_it,
+        each_operation_of_a_batch_is_authorized, tokens_expire_by_the_time_of_entries,
+        a_crash_changes_no_authorization_result, a_deleted_role_is_permanently_revoked_from_its_tokens, names_and_ids_are_unique,
+        changing_roles_and_tokens_needs_the_auth_permission, roles_and_tokens_are_limited_and_expired_tokens_are_evicted,
+        a_state_without_roles_or_tokens_stores_no_clock,
+        enabling_auth_refuses_later_unauthenticated_entries, a_password_change_refuses_later_entries_with_the_old_one,
     };
     return run_tests("roles and tokens", tests, sizeof tests / sizeof tests[0], 30);
 }

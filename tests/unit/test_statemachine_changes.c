@@ -8,19 +8,19 @@ static bool find_replaced(void *sm, const struct kv_change *change, struct slice
     return statemachine_replaced_value(sm, change, value, &(uint64_t){ 0 });
 }
 
-static void add_values(const struct kv_change *change, char *out, size_t room)
+static void add_values(const struct kv_change *change, char *out, size_t capacity)
 {
     size_t size = strlen(out);
-    snprintf(out + size, room - size, "%s%.*s:", size > 0 ? " " : "", (int)change->key.size,
+    snprintf(out + size, capacity - size, "%s%.*s:", size > 0 ? " " : "", (int)change->key.size,
              (const char *)change->key.data);
     size = strlen(out);
     if (change->existed)
-        snprintf(out + size, room - size, "%.*s@%d,%d,%d", (int)change->before.value.size,
+        snprintf(out + size, capacity - size, "%.*s@%d,%d,%d", (int)change->before.value.size,
                  (const char *)change->before.value.data, (int)change->before.create_revision,
                  (int)change->before.revision, (int)change->before.version);
     size = strlen(out);
     if (change->exists)
-        snprintf(out + size, room - size, ">%.*s@%d,%d,%d", (int)change->after.value.size,
+        snprintf(out + size, capacity - size, ">%.*s@%d,%d,%d", (int)change->after.value.size,
                  (const char *)change->after.value.data, (int)change->after.create_revision,
                  (int)change->after.revision, (int)change->after.version);
 }
@@ -82,7 +82,7 @@ START_TEST(a_batch_lists_its_changes_in_order)
 }
 END_TEST
 
-START_TEST(what_changes_nothing_lists_nothing)
+START_TEST(an_entry_without_changes_has_an_empty_change_list)
 {
     struct machine m;
     machine_init(&m);
@@ -133,7 +133,7 @@ START_TEST(a_large_revision_comes_in_parts)
 }
 END_TEST
 
-START_TEST(replaced_values_are_left_out_when_they_are_too_much)
+START_TEST(replaced_values_are_omitted_above_the_size_limit)
 {
     enum { VALUES = CHANGES_OLD_BYTES_MAX / VALUE_SIZE_MAX + 2 };
     struct machine m;
@@ -161,7 +161,7 @@ START_TEST(replaced_values_are_left_out_when_they_are_too_much)
 }
 END_TEST
 
-START_TEST(bytes_that_are_no_list_are_refused)
+START_TEST(a_malformed_change_list_is_refused)
 {
     struct machine m;
     machine_init(&m);
@@ -185,10 +185,10 @@ int main(void)
     const TTest *const tests[] = {
         each_change_is_listed_with_what_it_replaced,
         a_batch_lists_its_changes_in_order,
-        what_changes_nothing_lists_nothing,
+        an_entry_without_changes_has_an_empty_change_list,
         a_large_revision_comes_in_parts,
-        replaced_values_are_left_out_when_they_are_too_much,
-        bytes_that_are_no_list_are_refused,
+        replaced_values_are_omitted_above_the_size_limit,
+        a_malformed_change_list_is_refused,
     };
     return run_tests("changes", tests, sizeof tests / sizeof tests[0], 60);
 }

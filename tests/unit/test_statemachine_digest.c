@@ -11,7 +11,7 @@ static uint64_t walked(struct machine *m)
     return digest;
 }
 
-/* The digest, after a look at every item has confirmed it. */
+/* The digest, after a full scan has confirmed it. */
 static uint64_t digest_of(struct machine *m)
 {
     uint64_t digest = statemachine_digest(m->sm);
@@ -39,7 +39,7 @@ START_TEST(the_order_of_changes_does_not_matter)
 }
 END_TEST
 
-START_TEST(one_changed_byte_matters)
+START_TEST(one_changed_byte_changes_the_digest)
 {
     const struct kv_op ops[] = { op_set("a", "1"), op_set("a", "2"), op_set("b", "1"),
                                  op_set("aa", ""), op_set("a", ""), op_delete("a") };
@@ -53,7 +53,7 @@ START_TEST(one_changed_byte_matters)
 }
 END_TEST
 
-START_TEST(revision_and_version_matter)
+START_TEST(revision_and_version_affect_the_digest)
 {
     struct machine once, twice;
     machine_init(&once);
@@ -91,7 +91,7 @@ START_TEST(a_batch_that_fails_leaves_the_digest_alone)
 }
 END_TEST
 
-START_TEST(deleting_by_prefix_is_deleting_each)
+START_TEST(a_prefix_delete_has_the_same_digest_as_single_deletes)
 {
     struct machine one, other;
     struct machine *both[] = { &one, &other };
@@ -113,7 +113,7 @@ START_TEST(deleting_by_prefix_is_deleting_each)
 }
 END_TEST
 
-START_TEST(members_count)
+START_TEST(announced_members_affect_the_digest)
 {
     struct machine m;
     struct member_info member = { 7, slice_text("n"), slice_text("h:1"), slice_text("h:2") };
@@ -139,7 +139,7 @@ END_TEST
 /* ---- the store */
 
 /* B44 for the digest: wherever the crash falls it is that of the state that is there. */
-START_TEST(it_goes_with_the_state_through_flush_crash_and_replay)
+START_TEST(the_digest_matches_the_state_after_flush_crash_and_replay)
 {
     for (size_t kept = 0; kept < 2; kept++) {
         struct machine m;
@@ -185,7 +185,7 @@ static void write_behind_its_back(struct machine *m, enum state_table table, con
 }
 
 /* What it is not for, and what finds it. */
-START_TEST(a_store_that_changes_by_itself_is_found_by_walking)
+START_TEST(a_full_scan_detects_a_silently_changed_store)
 {
     struct machine m;
     static const char row[] = "\2\0\0\0\0\0\0\0" "\2\0\0\0\0\0\0\0" "\1\0\0\0\0\0\0\0" "2";
@@ -216,7 +216,7 @@ START_TEST(a_store_without_a_digest_is_corrupt)
 }
 END_TEST
 
-START_TEST(rows_that_make_no_sense_are_refused_at_start)
+START_TEST(invalid_digest_rows_are_refused_at_start)
 {
     static const struct { const char *key, *value; } cases[] = {
         { "digest", "" }, { "digest", "12" }, { "digest", "000000000000000g" },
@@ -238,9 +238,9 @@ START_TEST(rows_that_make_no_sense_are_refused_at_start)
 }
 END_TEST
 
-/* ---- doubt */
+/* ---- divergence */
 
-START_TEST(a_doubt_is_kept_beside_the_state)
+START_TEST(divergence_is_stored_with_the_state)
 {
     struct machine m;
     machine_init(&m);
@@ -274,16 +274,16 @@ int main(void)
 {
     const TTest *const tests[] = {
         the_order_of_changes_does_not_matter,
-        one_changed_byte_matters,
-        revision_and_version_matter,
+        one_changed_byte_changes_the_digest,
+        revision_and_version_affect_the_digest,
         a_batch_that_fails_leaves_the_digest_alone,
-        deleting_by_prefix_is_deleting_each,
-        members_count,
-        it_goes_with_the_state_through_flush_crash_and_replay,
-        a_store_that_changes_by_itself_is_found_by_walking,
+        a_prefix_delete_has_the_same_digest_as_single_deletes,
+        announced_members_affect_the_digest,
+        the_digest_matches_the_state_after_flush_crash_and_replay,
+        a_full_scan_detects_a_silently_changed_store,
         a_store_without_a_digest_is_corrupt,
-        rows_that_make_no_sense_are_refused_at_start,
-        a_doubt_is_kept_beside_the_state,
+        invalid_digest_rows_are_refused_at_start,
+        divergence_is_stored_with_the_state,
     };
     return run_tests("digest", tests, sizeof tests / sizeof tests[0], 60);
 }

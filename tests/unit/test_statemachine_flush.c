@@ -6,7 +6,7 @@
 
 /* ---- batches */
 
-START_TEST(without_an_entry_there_is_no_batch)
+START_TEST(nothing_is_flushed_if_no_entry_was_applied)
 {
     struct machine m;
     raft_index applied;
@@ -28,7 +28,7 @@ static void expect_change(const struct state_change *change, enum state_table ta
                   (int)change->value.size, (const char *)change->value.data, value);
 }
 
-START_TEST(a_batch_is_sorted_and_tells_where_it_stands)
+START_TEST(a_flush_is_sorted_and_carries_the_applied_index)
 {
     struct machine m;
     raft_index applied;
@@ -62,7 +62,7 @@ START_TEST(a_batch_is_sorted_and_tells_where_it_stands)
 }
 END_TEST
 
-START_TEST(an_empty_entry_is_a_batch_too)
+START_TEST(an_empty_entry_is_flushed_too)
 {
     struct machine m;
     machine_init(&m);
@@ -75,7 +75,7 @@ START_TEST(an_empty_entry_is_a_batch_too)
 }
 END_TEST
 
-START_TEST(entries_are_applied_while_a_batch_is_out)
+START_TEST(entries_are_applied_while_a_flush_is_in_flight)
 {
     struct machine m;
     machine_init(&m);
@@ -93,7 +93,7 @@ START_TEST(entries_are_applied_while_a_batch_is_out)
     ck_assert_uint_eq(statemachine_applied(m.sm), 2);
 
     ck_assert(memory_disk_write(m.disk, true));
-    ck_assert_uint_eq(statemachine_durable(m.sm), 0); /* not before we are told */
+    ck_assert_uint_eq(statemachine_durable(m.sm), 0); /* not before the completion */
     machine_drain(&m);
     ck_assert_uint_eq(statemachine_durable(m.sm), 1);
     ck_assert(!statemachine_sealed(m.sm));
@@ -112,7 +112,7 @@ END_TEST
 /* ---- crashes */
 
 /* B44: wherever the crash falls, the applied index, the revision and the effects agree. */
-START_TEST(the_applied_index_goes_with_its_effects)
+START_TEST(the_applied_index_is_stored_atomically_with_its_effects)
 {
     for (size_t kept = 0; kept < 2; kept++) {
         struct machine m;
@@ -224,7 +224,7 @@ static enum err boot_error(struct machine *m)
     return err;
 }
 
-START_TEST(meta_that_makes_no_sense_is_refused_at_start)
+START_TEST(invalid_meta_rows_are_refused_at_start)
 {
     static const struct { const char *key, *value; } cases[] = {
         { "applied_index", "" },   { "applied_index", "12x" }, { "applied_term", "-1" },
@@ -248,7 +248,7 @@ START_TEST(meta_that_makes_no_sense_is_refused_at_start)
 }
 END_TEST
 
-START_TEST(members_that_make_no_sense_are_refused_at_start)
+START_TEST(invalid_member_rows_are_refused_at_start)
 {
     struct machine m;
     struct member_info member = { 7, slice_text("n"), slice_text("h:1"), slice_text("h:2") };
@@ -407,15 +407,15 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        without_an_entry_there_is_no_batch,
-        a_batch_is_sorted_and_tells_where_it_stands,
-        an_empty_entry_is_a_batch_too,
-        entries_are_applied_while_a_batch_is_out,
-        the_applied_index_goes_with_its_effects,
+        nothing_is_flushed_if_no_entry_was_applied,
+        a_flush_is_sorted_and_carries_the_applied_index,
+        an_empty_entry_is_flushed_too,
+        entries_are_applied_while_a_flush_is_in_flight,
+        the_applied_index_is_stored_atomically_with_its_effects,
         every_entry_is_applied_exactly_once,
         a_damaged_row_is_never_served,
-        meta_that_makes_no_sense_is_refused_at_start,
-        members_that_make_no_sense_are_refused_at_start,
+        invalid_meta_rows_are_refused_at_start,
+        invalid_member_rows_are_refused_at_start,
         a_store_that_fails_is_reported_and_nothing_is_applied,
     };
     return run_tests("flush", tests, sizeof tests / sizeof tests[0], 60);

@@ -1,4 +1,5 @@
-/* test_statemachine_historical_read.c - the past is what the present was, read in pages while it moves on. */
+/* test_statemachine_historical_read.c - a read at an earlier revision returns that revision's
+ * state, also in pages while writes continue. */
 #include "test_statemachine_support.h"
 
 #include <holdfast/limits.h>
@@ -60,11 +61,11 @@ static void on_item(void *arg, const struct kv_item *item)
 
 static struct past *make_ready(struct machine *m, uint64_t revision, const struct list_query *query, uint64_t work)
 {
-    unsigned char room[KEY_SIZE_MAX];
+    unsigned char buf[KEY_SIZE_MAX];
     struct slice lower, upper;
     bool ready = false;
     uint64_t oldest;
-    list_query_range(query, room, &lower, &upper);
+    list_query_range(query, buf, &lower, &upper);
     if (query->after.size > 0)
         *(query->descending ? &upper : &lower) = query->after;
     struct past *past = statemachine_past_take(m->sm, revision, lower, upper, query->descending);
@@ -74,7 +75,7 @@ static struct past *make_ready(struct machine *m, uint64_t revision, const struc
     return past;
 }
 
-START_TEST(lists_of_any_revision_are_what_they_were)
+START_TEST(a_list_at_any_revision_returns_the_keys_of_that_revision)
 {
     struct machine m;
     struct model *model = memory_new(sizeof *model);
@@ -123,7 +124,7 @@ static void on_old_item(void *arg, const struct kv_item *item)
 }
 
 /* More has been replaced than a table of the past may hold: pages end early, and nothing is missing. */
-START_TEST(a_past_that_is_large_comes_in_more_pages)
+START_TEST(a_large_historical_read_is_split_into_more_pages)
 {
     enum { MANY = 40 };
     struct machine m;
@@ -164,8 +165,8 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        lists_of_any_revision_are_what_they_were,
-        a_past_that_is_large_comes_in_more_pages,
+        a_list_at_any_revision_returns_the_keys_of_that_revision,
+        a_large_historical_read_is_split_into_more_pages,
     };
     return run_tests("past", tests, sizeof tests / sizeof tests[0], 60);
 }

@@ -54,7 +54,7 @@ static void expect(struct machine *m, uint64_t first)
     ck_assert_int_eq(statemachine_read_changes(m->sm, (struct change_position){ first - 1, 0 }, see, &seen), ERR_COMPACTED);
 }
 
-START_TEST(all_changes_are_there_over_flush_crash_and_restart)
+START_TEST(the_history_survives_flush_crash_and_restart)
 {
     struct machine m;
     machine_init(&m);
@@ -78,7 +78,7 @@ START_TEST(all_changes_are_there_over_flush_crash_and_restart)
 }
 END_TEST
 
-START_TEST(the_oldest_go_by_size_and_by_age)
+START_TEST(the_history_is_trimmed_by_size_and_by_age)
 {
     struct machine m;
     machine_init(&m);
@@ -105,7 +105,7 @@ START_TEST(the_oldest_go_by_size_and_by_age)
 }
 END_TEST
 
-START_TEST(without_room_in_the_store_only_memory_has_them)
+START_TEST(a_history_size_of_zero_keeps_changes_only_in_memory)
 {
     struct machine m;
     machine_init(&m);
@@ -156,7 +156,7 @@ START_TEST(a_flush_in_flight_survives_switching_the_history_off)
 }
 END_TEST
 
-START_TEST(a_history_with_a_gap_begins_anew)
+START_TEST(a_history_with_a_gap_is_discarded)
 {
     struct machine m;
     machine_init(&m);
@@ -176,11 +176,11 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        all_changes_are_there_over_flush_crash_and_restart,
-        the_oldest_go_by_size_and_by_age,
-        without_room_in_the_store_only_memory_has_them,
+        the_history_survives_flush_crash_and_restart,
+        the_history_is_trimmed_by_size_and_by_age,
+        a_history_size_of_zero_keeps_changes_only_in_memory,
         a_flush_in_flight_survives_switching_the_history_off,
-        a_history_with_a_gap_begins_anew,
+        a_history_with_a_gap_is_discarded,
     };
     return run_tests("history", tests, sizeof tests / sizeof tests[0], 60);
 }

@@ -13,7 +13,7 @@ static struct blob *keyed(const char *key, const char *done, uint32_t window_ms,
     return command;
 }
 
-static const struct command_result *send(struct machine *m, const char *key, const char *done)
+static const struct command_result *apply_keyed(struct machine *m, const char *key, const char *done)
 {
     return machine_apply(m, keyed(key, done, HOUR_MS, op_set("a", "1")));
 }
@@ -38,14 +38,14 @@ static void restart(struct machine *m)
     ck_assert_uint_eq(walked, before);
 }
 
-START_TEST(a_repetition_gets_the_first_answer)
+START_TEST(a_retry_gets_the_first_result)
 {
     struct machine m;
     machine_init(&m);
-    ck_assert(!send(&m, "k", "")->replayed);
+    ck_assert(!apply_keyed(&m, "k", "")->replayed);
     set(&m, "a", "later");
     restart(&m);
-    ck_assert(send(&m, "k", "k")->replayed && m.result.results[0].created);
+    ck_assert(apply_keyed(&m, "k", "k")->replayed && m.result.results[0].created);
     ck_assert_uint_eq(m.result.revision, 2);
     ck_assert_int_eq(machine_apply(&m, keyed("k", "", 1, op_delete("a")))->err, ERR_KEY_REUSED);
     ck_assert_str_eq(value_of(&m, "a"), "later");
@@ -53,7 +53,7 @@ START_TEST(a_repetition_gets_the_first_answer)
 }
 END_TEST
 
-START_TEST(acknowledged_keys_leave_nothing_whenever_the_state_is_flushed)
+START_TEST(acknowledged_keys_leave_no_rows_regardless_of_flush_timing)
 {
     struct machine m;
     uint64_t seed = 1;
@@ -62,7 +62,7 @@ START_TEST(acknowledged_keys_leave_nothing_whenever_the_state_is_flushed)
     for (int i = 0; i < 3000; i++) {
         char key[] = { (char)('a' + next_random(&seed) % 4), 0 };
         char done[] = { (char)('a' + next_random(&seed) % 4), 0 };
-        ck_assert(send(&m, key, done)->replayed == stored[key[0] - 'a']);
+        ck_assert(apply_keyed(&m, key, done)->replayed == stored[key[0] - 'a']);
         stored[done[0] - 'a'] = false;
         stored[key[0] - 'a'] = true;
         uint64_t choice = next_random(&seed) % 12;
@@ -73,13 +73,13 @@ START_TEST(acknowledged_keys_leave_nothing_whenever_the_state_is_flushed)
         else if (choice == 1)
             machine_submit(&m);
     }
-    send(&m, "", "a b c d");
+    apply_keyed(&m, "", "a b c d");
     ck_assert_uint_eq(statemachine_idempotency_keys(m.sm), 0);
     machine_fini(&m);
 }
 END_TEST
 
-START_TEST(the_clock_of_a_new_leader_ends_no_window)
+START_TEST(a_new_leaders_clock_expires_no_idempotency_key)
 {
     struct machine m;
     machine_init(&m);
@@ -100,7 +100,7 @@ START_TEST(the_clock_of_a_new_leader_ends_no_window)
 }
 END_TEST
 
-/* Stores answers of about this size until one is refused. */
+/* Stores results of about this size until one is refused. */
 static void fill(size_t size, uint64_t expected)
 {
     static char value[VALUE_SIZE_MAX];
@@ -117,9 +117,9 @@ static void fill(size_t size, uint64_t expected)
     ck_assert_uint_eq(statemachine_idempotency_keys(m.sm), expected);
     ck_assert(machine_apply(&m, keyed("0", "", HOUR_MS, op_get("large")))->replayed);
     ck_assert_uint_eq(m.result.results[0].value.size, size);
-    ck_assert_int_eq(send(&m, "new", "1")->err, ERR_KEYS_FULL);
+    ck_assert_int_eq(apply_keyed(&m, "new", "1")->err, ERR_KEYS_FULL);
     ck_assert_ptr_null(value_of(&m, "a"));
-    ck_assert(send(&m, "new", "")->err == OK && !m.result.replayed);
+    ck_assert(apply_keyed(&m, "new", "")->err == OK && !m.result.replayed);
     machine_fini(&m);
 }
 
@@ -136,11 +136,11 @@ static void flush_if_needed(struct machine *m)
         machine_drain(m);
 }
 
-START_TEST(a_flush_within_an_entry_holds_nothing_of_its_key)
+START_TEST(a_flush_during_an_entry_does_not_store_its_idempotency_key)
 {
     struct machine m;
     machine_init(&m);
-    send(&m, "old", "");
+    apply_keyed(&m, "old", "");
     set(&m, "b", "1");
     set(&m, "c", "1");
     m.part = 1;
@@ -159,11 +159,11 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        a_repetition_gets_the_first_answer,
-        acknowledged_keys_leave_nothing_whenever_the_state_is_flushed,
-        the_clock_of_a_new_leader_ends_no_window,
+        a_retry_gets_the_first_result,
+        acknowledged_keys_leave_no_rows_regardless_of_flush_timing,
+        a_new_leaders_clock_expires_no_idempotency_key,
         at_the_bounds_new_keys_are_refused_and_none_is_dropped,
-        a_flush_within_an_entry_holds_nothing_of_its_key,
+        a_flush_during_an_entry_does_not_store_its_idempotency_key,
     };
     return run_tests("answers", tests, sizeof tests / sizeof tests[0], 300);
 }

@@ -32,7 +32,7 @@ static enum err run(struct machine *m, const struct kv_op *ops, uint32_t n)
     return machine_apply(m, txn_of(ops, n))->err;
 }
 
-static enum err bind(struct machine *m, const char *key, uint64_t lease, uint64_t ttl_ms)
+static enum err attach(struct machine *m, const char *key, uint64_t lease, uint64_t ttl_ms)
 {
     struct kv_op op = bound(op_set(key, "1"), lease, ttl_ms);
     return run(m, &op, 1);
@@ -57,8 +57,8 @@ START_TEST(a_lease_ends_with_its_keys_in_one_revision)
     machine_init(&m);
     set(&m, "other", "1");
     ck_assert_int_eq(grant(&m, 7)->err, OK);
-    ck_assert_int_eq(bind(&m, "a", 7, 0), OK);
-    ck_assert_int_eq(bind(&m, "b", 7, 0), OK);
+    ck_assert_int_eq(attach(&m, "a", 7, 0), OK);
+    ck_assert_int_eq(attach(&m, "b", 7, 0), OK);
     ck_assert_uint_eq(item_of(&m, "a").lease, 7);
     ck_assert_uint_eq(n_keys(&m, 7), 2);
     expect_sound_digest(&m);
@@ -81,20 +81,20 @@ START_TEST(a_lease_ends_with_its_keys_in_one_revision)
     ck_assert_uint_eq(statemachine_keys(m.sm), 1);
     ck_assert_ptr_null(statemachine_lease(m.sm, 7));
     ck_assert_int_eq(end(&m, 7)->err, ERR_NO_LEASE);
-    ck_assert_int_eq(bind(&m, "a", 7, 0), ERR_NO_LEASE);
+    ck_assert_int_eq(attach(&m, "a", 7, 0), ERR_NO_LEASE);
     expect_sound_digest(&m);
     machine_fini(&m);
 }
 END_TEST
 
-START_TEST(a_plain_set_frees_a_key_and_an_add_does_not)
+START_TEST(a_plain_set_detaches_a_key_from_its_lease_and_an_add_does_not)
 {
     struct machine m;
     machine_init(&m);
     grant(&m, 7);
-    bind(&m, "a", 7, 0);
-    bind(&m, "n", 7, 0);
-    bind(&m, "gone", 7, 0);
+    attach(&m, "a", 7, 0);
+    attach(&m, "n", 7, 0);
+    attach(&m, "gone", 7, 0);
     const struct kv_op add = { .type = KV_ADD, .key = slice_text("n"), .number = 4 };
     ck_assert_int_eq(run(&m, &add, 1), OK);
     set(&m, "a", "2");
@@ -111,16 +111,16 @@ START_TEST(a_plain_set_frees_a_key_and_an_add_does_not)
 END_TEST
 
 /* The end of its first time, proposed before the second PUT was applied, must not take the key away. */
-START_TEST(each_put_with_a_time_begins_a_new_one)
+START_TEST(each_put_with_a_ttl_creates_a_new_lease)
 {
     struct machine m;
     machine_init(&m);
-    ck_assert_int_eq(bind(&m, "a", 21, 5000), OK);
-    ck_assert_int_eq(bind(&m, "a", 22, 5000), OK);
+    ck_assert_int_eq(attach(&m, "a", 21, 5000), OK);
+    ck_assert_int_eq(attach(&m, "a", 22, 5000), OK);
     ck_assert_ptr_null(statemachine_lease(m.sm, 21));
     ck_assert_int_eq(end(&m, 21)->err, ERR_NO_LEASE);
     ck_assert_str_eq(value_of(&m, "a"), "1");
-    ck_assert_int_eq(bind(&m, "b", 22, 0), ERR_NO_LEASE); /* it is for `a` alone */
+    ck_assert_int_eq(attach(&m, "b", 22, 0), ERR_NO_LEASE); /* it is for `a` alone */
     apply_one(&m, op_delete_prefix(""));
     ck_assert_ptr_null(statemachine_lease(m.sm, 22));
     expect_sound_digest(&m);
@@ -128,12 +128,12 @@ START_TEST(each_put_with_a_time_begins_a_new_one)
 }
 END_TEST
 
-START_TEST(a_failed_transaction_binds_and_frees_nothing)
+START_TEST(a_failed_transaction_attaches_and_detaches_no_key)
 {
     struct machine m;
     machine_init(&m);
     grant(&m, 7);
-    bind(&m, "a", 7, 0);
+    attach(&m, "a", 7, 0);
     const struct kv_op ops[] = { bound(op_set("new", "1"), 7, 0), op_delete("a"), bound(op_set("t", "1"), 31, 5000),
                                  bound(op_set("x", "1"), 99, 0) };
     uint64_t digest = statemachine_digest(m.sm);
@@ -156,13 +156,13 @@ START_TEST(a_crash_forgets_no_key_of_a_lease)
         struct machine m;
         machine_init(&m);
         grant(&m, 7);
-        bind(&m, "a", 7, 0);
-        bind(&m, "b", 7, 0);
+        attach(&m, "a", 7, 0);
+        attach(&m, "b", 7, 0);
         machine_flush(&m);
-        bind(&m, "t", 41, 5000);
+        attach(&m, "t", 41, 5000);
         set(&m, "a", "stays");
         machine_flush(&m);
-        bind(&m, "c", 7, 0);
+        attach(&m, "c", 7, 0);
         grant(&m, 8);
         machine_flush(&m);
         end(&m, 41);
@@ -183,7 +183,7 @@ START_TEST(a_crash_forgets_no_key_of_a_lease)
 }
 END_TEST
 
-START_TEST(a_lease_has_room_for_so_many_keys)
+START_TEST(keys_per_lease_are_limited)
 {
     struct machine m;
     char key[16];
@@ -191,17 +191,17 @@ START_TEST(a_lease_has_room_for_so_many_keys)
     grant(&m, 7);
     for (int i = 0; i < LEASE_KEYS_MAX; i++) {
         snprintf(key, sizeof key, "k%d", i);
-        ck_assert_int_eq(bind(&m, key, 7, 0), OK);
+        ck_assert_int_eq(attach(&m, key, 7, 0), OK);
     }
-    ck_assert_int_eq(bind(&m, "more", 7, 0), ERR_TOO_LARGE);
+    ck_assert_int_eq(attach(&m, "more", 7, 0), ERR_TOO_LARGE);
     ck_assert_int_eq(end(&m, 7)->err, OK);
     ck_assert_uint_eq(statemachine_keys(m.sm), 0);
 
     char longest[LEASED_KEY_SIZE_MAX + 2];
     memset(longest, 'k', sizeof longest - 1);
     longest[sizeof longest - 1] = '\0';
-    ck_assert_int_eq(bind(&m, longest, 51, 5000), ERR_TOO_LARGE);
-    ck_assert_int_eq(bind(&m, longest + 1, 52, 5000), OK);
+    ck_assert_int_eq(attach(&m, longest, 51, 5000), ERR_TOO_LARGE);
+    ck_assert_int_eq(attach(&m, longest + 1, 52, 5000), OK);
     machine_flush(&m);
     machine_crash(&m, 1);
     ck_assert_uint_eq(n_keys(&m, 52), 1);
@@ -210,21 +210,21 @@ START_TEST(a_lease_has_room_for_so_many_keys)
 END_TEST
 
 /* As a snapshot of a hostile member might hold it. */
-START_TEST(a_state_that_contradicts_itself_ends_no_process)
+START_TEST(inconsistent_lease_rows_cause_no_crash)
 {
     for (int missing = 0; missing < 2; missing++) {
         struct machine m;
         machine_init(&m);
         grant(&m, 7);
-        bind(&m, "a", 7, 0);
-        bind(&m, "b", 7, 0);
+        attach(&m, "a", 7, 0);
+        attach(&m, "b", 7, 0);
         machine_flush(&m);
         const char row[] = "l\0\0\0\0\0\0\0\7a";
         memory_table_delete(m.disk, missing == 0 ? TABLE_AUTH : TABLE_KV, missing == 0 ? slice_of(row, 10) : slice_text("a"));
         machine_crash(&m, 1);
         ck_assert_uint_eq(n_keys(&m, 7), missing == 0 ? 1 : 2);
         apply_one(&m, op_delete("a"));
-        bind(&m, "a", 7, 0);
+        attach(&m, "a", 7, 0);
         ck_assert_int_eq(end(&m, 7)->err, OK);
         ck_assert_ptr_null(statemachine_lease(m.sm, 7));
         machine_fini(&m);
@@ -245,9 +245,9 @@ static void make_token(struct machine *m, uint64_t id, const char *name, const c
 
 static enum err as(struct machine *m, uint64_t token, struct blob *command)
 {
-    struct blob *judged = command_encode_as(token, blob_slice(command));
+    struct blob *as_token = command_encode_as(token, blob_slice(command));
     blob_unref(command);
-    return machine_apply(m, judged)->err;
+    return machine_apply(m, as_token)->err;
 }
 
 START_TEST(a_lease_belongs_to_its_identity)
@@ -276,10 +276,10 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        a_lease_ends_with_its_keys_in_one_revision, a_plain_set_frees_a_key_and_an_add_does_not,
-        each_put_with_a_time_begins_a_new_one, a_failed_transaction_binds_and_frees_nothing,
-        a_crash_forgets_no_key_of_a_lease, a_lease_has_room_for_so_many_keys, a_lease_belongs_to_its_identity,
-        a_state_that_contradicts_itself_ends_no_process,
+        a_lease_ends_with_its_keys_in_one_revision, a_plain_set_detaches_a_key_from_its_lease_and_an_add_does_not,
+        each_put_with_a_ttl_creates_a_new_lease, a_failed_transaction_attaches_and_detaches_no_key,
+        a_crash_forgets_no_key_of_a_lease, keys_per_lease_are_limited, a_lease_belongs_to_its_identity,
+        inconsistent_lease_rows_cause_no_crash,
     };
     return run_tests("leases", tests, sizeof tests / sizeof tests[0], 30);
 }

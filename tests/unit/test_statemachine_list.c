@@ -36,7 +36,7 @@ static void expect(struct machine *m, struct list_query query, const char *text,
     ck_assert_int_eq(page.result.more, more);
 }
 
-/* Keys a .. i, spread over all three places, with deleted and overwritten ones among them. */
+/* Keys a .. i, spread over all three layers, with deleted and overwritten ones among them. */
 static void spread(struct machine *m)
 {
     machine_init(m);
@@ -84,12 +84,12 @@ static void expect_spread(struct machine *m)
     ck_assert(!page.result.more && page.text[0] == '\0');
 }
 
-START_TEST(the_newest_of_three_places_counts)
+START_TEST(the_newest_of_three_layers_wins)
 {
     struct machine m;
     spread(&m);
     expect_spread(&m);
-    ck_assert(memory_disk_write(m.disk, true)); /* written, but nobody was told yet */
+    ck_assert(memory_disk_write(m.disk, true)); /* written, but the completion is still pending */
     expect_spread(&m);
     machine_drain(&m);
     expect_spread(&m);
@@ -125,7 +125,7 @@ START_TEST(start_is_included_and_end_is_not)
 }
 END_TEST
 
-START_TEST(pages_go_on_behind_the_cursor)
+START_TEST(pages_continue_after_the_cursor)
 {
     struct machine m;
     spread(&m);
@@ -158,7 +158,7 @@ START_TEST(pages_go_on_behind_the_cursor)
 }
 END_TEST
 
-START_TEST(more_is_exact)
+START_TEST(the_more_flag_is_exact)
 {
     struct machine m;
     machine_init(&m);
@@ -215,7 +215,7 @@ START_TEST(prefixes_bound_both_ends)
 }
 END_TEST
 
-START_TEST(longest_keys_are_bounds_too)
+START_TEST(keys_of_maximum_size_work_as_bounds)
 {
     char key[KEY_SIZE_MAX + 1];
     struct machine m;
@@ -279,7 +279,7 @@ START_TEST(a_page_is_bounded_in_bytes)
 END_TEST
 
 /* The store has them until the next flush. */
-START_TEST(deleted_keys_are_passed_in_pages_too)
+START_TEST(deleted_keys_count_toward_the_work_limit_of_a_page)
 {
     static struct kv_op ops[1000];
     static char keys[1000][8];
@@ -342,14 +342,14 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        the_newest_of_three_places_counts,
+        the_newest_of_three_layers_wins,
         start_is_included_and_end_is_not,
-        pages_go_on_behind_the_cursor,
-        more_is_exact,
+        pages_continue_after_the_cursor,
+        the_more_flag_is_exact,
         prefixes_bound_both_ends,
-        longest_keys_are_bounds_too,
+        keys_of_maximum_size_work_as_bounds,
         a_page_is_bounded_in_bytes,
-        deleted_keys_are_passed_in_pages_too,
+        deleted_keys_count_toward_the_work_limit_of_a_page,
         counting_is_bounded,
     };
     return run_tests("lists", tests, sizeof tests / sizeof tests[0], 120);

@@ -50,7 +50,7 @@ static void take_flushed(struct node_like *node, bool wait)
     node->flushes++;
 }
 
-/* Closing writes what was submitted, though nobody is told any more. */
+/* Closing writes what was submitted, but reports no completion. */
 static void reopen(struct node_like *node)
 {
     raft_index durable = statemachine_durable(node->sm);
@@ -64,7 +64,7 @@ static void reopen(struct node_like *node)
     node->reopens++;
 }
 
-static void stir(struct node_like *node, uint64_t *seed)
+static void flush_or_reopen(struct node_like *node, uint64_t *seed)
 {
     if (model_random(seed) % 10 == 0 && !statemachine_sealed(node->sm))
         seal(node);
@@ -93,7 +93,7 @@ static void run(uint64_t seed)
                       (unsigned long long)node.last);
         blob_unref(a);
         blob_unref(b);
-        stir(&node, &seed);
+        flush_or_reopen(&node, &seed);
         struct random_query random;
         model_random_query(&seed, &random);
         model_check_list(&model, node.sm, &random.query);
@@ -115,7 +115,7 @@ static void run(uint64_t seed)
         blob_unref(node.log[i]);
 }
 
-START_TEST(it_answers_as_the_model_does_on_lmdb)
+START_TEST(results_match_the_model_on_lmdb)
 {
     run(1 + (uint64_t)_i);
 }
@@ -126,7 +126,7 @@ int main(void)
     Suite *suite = suite_create("against the model, on LMDB");
     TCase *tcase = tcase_create("lmdb");
     tcase_set_timeout(tcase, 300);
-    tcase_add_loop_test(tcase, it_answers_as_the_model_does_on_lmdb, 0, 3);
+    tcase_add_loop_test(tcase, results_match_the_model_on_lmdb, 0, 3);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -1,5 +1,5 @@
-/* test_statemachine_members.c - the configuration as of the applied index: what survives, who is
- * forgotten, who is remembered as gone. */
+/* test_statemachine_members.c - the configuration as of the applied index: what survives a restart,
+ * and how removed members are recorded. */
 #include "test_statemachine_support.h"
 
 static struct configuration simple(const raft_id *voters, uint32_t n)
@@ -116,7 +116,7 @@ static uint32_t announced(struct machine *m)
     return statemachine_members(m->sm, members);
 }
 
-START_TEST(who_leaves_is_forgotten_and_remembered_as_gone)
+START_TEST(a_removed_member_loses_its_announcement_and_is_recorded_as_removed)
 {
     struct machine m;
     struct configuration three = simple((raft_id[]){ 1, 2, 3 }, 3);
@@ -166,7 +166,7 @@ START_TEST(the_last_removed_are_remembered_and_no_more)
 }
 END_TEST
 
-START_TEST(an_announced_address_becomes_the_members)
+START_TEST(an_announced_address_updates_the_configuration)
 {
     struct machine m;
     struct configuration two = simple((raft_id[]){ 1, 2 }, 2);
@@ -180,7 +180,7 @@ START_TEST(an_announced_address_becomes_the_members)
 }
 END_TEST
 
-START_TEST(an_entry_that_is_no_configuration_changes_nothing)
+START_TEST(an_invalid_configuration_entry_changes_nothing)
 {
     struct machine m;
     struct configuration one = simple((raft_id[]){ 1 }, 1);
@@ -199,9 +199,9 @@ int main(void)
     const TTest *const tests[] = {
         the_first_configuration_survives_though_nothing_was_applied,
         every_part_of_a_configuration_survives, the_largest_configuration_survives,
-        who_leaves_is_forgotten_and_remembered_as_gone,
-        the_last_removed_are_remembered_and_no_more, an_announced_address_becomes_the_members,
-        an_entry_that_is_no_configuration_changes_nothing,
+        a_removed_member_loses_its_announcement_and_is_recorded_as_removed,
+        the_last_removed_are_remembered_and_no_more, an_announced_address_updates_the_configuration,
+        an_invalid_configuration_entry_changes_nothing,
     };
     return run_tests("the members in the state", tests, sizeof tests / sizeof tests[0], 60);
 }

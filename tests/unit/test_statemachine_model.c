@@ -2,22 +2,22 @@
  *
  * Random commands go to the model and to two state machines, which flush, crash and come back
  * at different random moments: every result, every list and in the end every stored byte must
- * be the same (B50: no answer depends on what is a node's own affair).  One of the two applies its entries in small
- * parts, and counts keys while they are applied. */
+ * be the same (B50: no answer depends on node-local timing).  One of the two applies its entries in
+ * small parts, and counts keys while they are applied. */
 #include "test_statemachine_support.h"
 #include "tests/support/kv_model.h"
 
-/* ---- what is a node's own affair */
+/* ---- node-local timing */
 
-struct marks {
+struct coverage {
     unsigned seals, flushes, crashes, failed_batches, lists, counts;
     size_t most_keys;
 };
 
 static unsigned parts;
 
-/* Half an entry is seen by nobody, and the state before it can be flushed. */
-static void look_between(struct machine *m)
+/* A half-applied entry is invisible, and the state before it can be flushed. */
+static void check_between_parts(struct machine *m)
 {
     uint64_t walked;
     ck_assert_int_eq(statemachine_walk_digest(m->sm, &walked), OK);
@@ -29,7 +29,7 @@ static void look_between(struct machine *m)
 }
 
 /* A few keys at a time; at its end the count is that of the moment. */
-static void count_on(struct machine *m, uint64_t *seed, struct marks *marks)
+static void count_on(struct machine *m, uint64_t *seed, struct coverage *coverage)
 {
     static struct random_query random;
     static struct kv_count count;
@@ -45,25 +45,25 @@ static void count_on(struct machine *m, uint64_t *seed, struct marks *marks)
     if (count.complete) {
         ck_assert_int_eq(statemachine_list(m->sm, &random.query, NULL, NULL, &at_once), OK);
         ck_assert_uint_eq(count.keys, at_once.count);
-        marks->counts++;
+        coverage->counts++;
         statemachine_follow(m->sm, NULL);
     }
     statemachine_read_end(m->sm);
 }
 
-static void stir(struct machine *m, uint64_t *seed, struct marks *marks)
+static void flush_or_crash(struct machine *m, uint64_t *seed, struct coverage *coverage)
 {
     if (next_random(seed) % 20 == 0 && !statemachine_sealed(m->sm) && machine_submit(m))
-        marks->seals++;
+        coverage->seals++;
     if (next_random(seed) % 20 == 0 && memory_disk_write(m->disk, true) && next_random(seed) % 2) {
         machine_drain(m);
-        marks->flushes++;
+        coverage->flushes++;
     }
     if (next_random(seed) % 20 == 0)
         machine_drain(m);
     if (next_random(seed) % 200 == 0) {
         machine_crash(m, next_random(seed) % 2);
-        marks->crashes++;
+        coverage->crashes++;
         machine_replay(m);
     }
 }
@@ -154,7 +154,7 @@ static void check_digest(struct machine *machines, int i)
         ck_assert_uint_eq(kept, statemachine_digest(machines[0].sm));
 }
 
-static void run(uint64_t seed, int entries, struct marks *marks)
+static void run(uint64_t seed, int entries, struct coverage *coverage)
 {
     static struct model model;
     struct machine machines[2];
@@ -165,28 +165,28 @@ static void run(uint64_t seed, int entries, struct marks *marks)
         memory_disk_hold(machines[i].disk, true);
     }
     machines[1].part = 3;
-    machines[1].between = look_between;
+    machines[1].between = check_between_parts;
     for (int entry = 0; entry < entries; entry++) {
         struct blob *payload = model_random_batch(&seed, &model);
         struct command_result wanted = model_apply(&model, blob_slice(payload));
         wanted.index = machines[0].last + 1;
         wanted.term = 1 + wanted.index / 100;
-        marks->failed_batches += wanted.err != OK;
-        marks->most_keys = model.n > marks->most_keys ? model.n : marks->most_keys;
+        coverage->failed_batches += wanted.err != OK;
+        coverage->most_keys = model.n > coverage->most_keys ? model.n : coverage->most_keys;
         struct blob *encoded = result_encode(&wanted);
         for (int i = 0; i < 2; i++) {
             check_result(&machines[i], payload, blob_slice(encoded));
-            stir(&machines[i], &stir_seeds[i], marks);
+            flush_or_crash(&machines[i], &stir_seeds[i], coverage);
             model_check_gets(&model, machines[i].sm, &seed);
             ck_assert_uint_eq(statemachine_keys(machines[i].sm), model.n);
             check_digest(machines, i);
             if (i == 1)
-                count_on(&machines[i], &seed, marks);
+                count_on(&machines[i], &seed, coverage);
             if (next_random(&seed) % 4 == 0) {
                 struct random_query random;
                 model_random_query(&seed, &random);
                 model_check_list(&model, machines[i].sm, &random.query);
-                marks->lists++;
+                coverage->lists++;
             }
         }
         blob_unref(encoded);
@@ -202,25 +202,25 @@ static void run(uint64_t seed, int entries, struct marks *marks)
         machine_fini(&machines[i]);
 }
 
-START_TEST(it_answers_as_the_model_does)
+START_TEST(results_match_the_model)
 {
-    struct marks marks = { 0 };
+    struct coverage coverage = { 0 };
     for (uint64_t seed = 1; seed <= 8; seed++)
-        run(seed * 1000003, 1000, &marks);
+        run(seed * 1000003, 1000, &coverage);
     /* a run in which one of these did not happen proves nothing */
-    ck_assert_uint_gt(marks.seals, 100);
-    ck_assert_uint_gt(marks.flushes, 50);
-    ck_assert_uint_gt(marks.crashes, 20);
-    ck_assert_uint_gt(marks.failed_batches, 100);
-    ck_assert_uint_gt(marks.lists, 1000);
-    ck_assert_uint_gt(marks.counts, 500);
+    ck_assert_uint_gt(coverage.seals, 100);
+    ck_assert_uint_gt(coverage.flushes, 50);
+    ck_assert_uint_gt(coverage.crashes, 20);
+    ck_assert_uint_gt(coverage.failed_batches, 100);
+    ck_assert_uint_gt(coverage.lists, 1000);
+    ck_assert_uint_gt(coverage.counts, 500);
     ck_assert_uint_gt(parts, 500);
-    ck_assert_uint_gt(marks.most_keys, 50);
+    ck_assert_uint_gt(coverage.most_keys, 50);
 }
 END_TEST
 
 /* The same log fed from its beginning makes the same bytes (B50). */
-START_TEST(a_second_node_comes_to_the_same_bytes)
+START_TEST(replaying_the_log_produces_the_same_bytes)
 {
     struct model *model = memory_new(sizeof *model);
     struct machine a, b;
@@ -250,8 +250,8 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        it_answers_as_the_model_does,
-        a_second_node_comes_to_the_same_bytes,
+        results_match_the_model,
+        replaying_the_log_produces_the_same_bytes,
     };
     return run_tests("against the model", tests, sizeof tests / sizeof tests[0], 300);
 }

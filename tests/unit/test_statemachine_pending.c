@@ -1,4 +1,4 @@
-/* test_statemachine_pending.c - the ordered map of changes: order, seeks, and what it weighs. */
+/* test_statemachine_pending.c - the ordered map of changes: order, seeks, and its byte count. */
 #include "src/statemachine/kv/pending.h"
 #include "test_statemachine_support.h"
 
@@ -8,8 +8,8 @@ static void put(struct pending *pending, enum state_table table, const char *key
     memcpy(pending_put(pending, table, slice_text(key), size), row, size);
 }
 
-/* What the nodes weigh, counted one by one. */
-static size_t weigh(struct pending *pending)
+/* The bytes of all nodes, counted one by one. */
+static size_t count_bytes(struct pending *pending)
 {
     size_t bytes = 0, n = 0;
     const struct pending_node *last = NULL;
@@ -54,7 +54,7 @@ START_TEST(a_row_replaces_a_row)
 }
 END_TEST
 
-START_TEST(a_place_that_fits_is_used_again)
+START_TEST(a_buffer_that_fits_is_reused)
 {
     struct pending pending;
     pending_init(&pending);
@@ -72,7 +72,7 @@ START_TEST(a_place_that_fits_is_used_again)
 }
 END_TEST
 
-START_TEST(a_large_place_is_not_kept_for_a_small_row)
+START_TEST(a_large_buffer_is_not_kept_for_a_small_row)
 {
     struct pending pending;
     pending_init(&pending);
@@ -80,7 +80,7 @@ START_TEST(a_large_place_is_not_kept_for_a_small_row)
     ck_assert_uint_gt(pending.bytes, 100000);
     pending_delete(&pending, TABLE_KV, slice_text("a"));
     ck_assert_uint_lt(pending.bytes, 200);
-    ck_assert_uint_eq(pending.bytes, weigh(&pending));
+    ck_assert_uint_eq(pending.bytes, count_bytes(&pending));
     pending_clear(&pending);
 }
 END_TEST
@@ -135,7 +135,7 @@ START_TEST(a_merge_replaces_and_leaves_nothing_behind)
     ck_assert_uint_eq(from.n, 0);
     ck_assert_uint_eq(from.bytes, 0);
     ck_assert_uint_eq(into.n, 4);
-    ck_assert_uint_eq(into.bytes, weigh(&into));
+    ck_assert_uint_eq(into.bytes, count_bytes(&into));
 
     struct state_change changes[4];
     pending_changes(&into, changes);
@@ -161,7 +161,7 @@ START_TEST(an_empty_row_is_not_a_tombstone)
 END_TEST
 
 /* Zeros at the end, and ends on both sides of what a node keeps of the key. */
-START_TEST(the_order_is_that_of_the_bytes)
+START_TEST(keys_are_ordered_bytewise)
 {
     static const unsigned char letters[] = { 0, 1, 'a', 255 };
     struct pending pending;
@@ -188,7 +188,7 @@ START_TEST(the_order_is_that_of_the_bytes)
 }
 END_TEST
 
-START_TEST(its_weight_is_exact_after_anything)
+START_TEST(the_byte_count_is_exact_after_random_changes)
 {
     struct pending pending, other;
     uint64_t seed = 3;
@@ -208,8 +208,8 @@ START_TEST(its_weight_is_exact_after_anything)
             memcpy(pending_put(target, table, slice_text(key), size), row, size);
         if (round % 50 == 0)
             pending_merge(&pending, &other);
-        ck_assert_uint_eq(pending.bytes, weigh(&pending));
-        ck_assert_uint_eq(other.bytes, weigh(&other));
+        ck_assert_uint_eq(pending.bytes, count_bytes(&pending));
+        ck_assert_uint_eq(other.bytes, count_bytes(&other));
     }
     pending_clear(&pending);
     pending_clear(&other);
@@ -220,13 +220,13 @@ int main(void)
 {
     const TTest *const tests[] = {
         a_row_replaces_a_row,
-        a_place_that_fits_is_used_again,
-        a_large_place_is_not_kept_for_a_small_row,
+        a_buffer_that_fits_is_reused,
+        a_large_buffer_is_not_kept_for_a_small_row,
         seeks_find_neighbours_in_their_own_table,
         a_merge_replaces_and_leaves_nothing_behind,
         an_empty_row_is_not_a_tombstone,
-        the_order_is_that_of_the_bytes,
-        its_weight_is_exact_after_anything,
+        keys_are_ordered_bytewise,
+        the_byte_count_is_exact_after_random_changes,
     };
     return run_tests("pending table", tests, sizeof tests / sizeof tests[0], 60);
 }

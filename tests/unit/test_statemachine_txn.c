@@ -61,7 +61,7 @@ static void expect_sound_digest(struct machine *m)
 
 /* ---- comparisons */
 
-START_TEST(each_relation_with_each_aspect)
+START_TEST(every_comparison_operator_works_on_every_target)
 {
     struct machine m;
     machine_init(&m);
@@ -205,7 +205,7 @@ static enum err add(struct machine *m, const char *key, int64_t by)
     return apply_txn(m, &op, 0, 1, 0)->err;
 }
 
-START_TEST(adds_count)
+START_TEST(add_increments_a_counter)
 {
     struct machine m;
     machine_init(&m);
@@ -230,7 +230,7 @@ START_TEST(adds_count)
 }
 END_TEST
 
-START_TEST(only_integers_are_added_to)
+START_TEST(add_refuses_values_that_are_not_integers)
 {
     static const char *const texts[] = { "", "-", "x", "1 ", " 1", "+1", "1.0", "1e3", "01", "-0", "00", "0x1",
                                          "9223372036854775808", "-9223372036854775809", "18446744073709551616", "1\n" };
@@ -336,7 +336,7 @@ static void set_many(struct machine *m, const char *prefix, int from)
 static unsigned parts;
 
 /* Reads see the state before the entry, which the node may flush meanwhile. */
-static void look_and_flush(struct machine *m)
+static void read_and_flush(struct machine *m)
 {
     parts++;
     ck_assert_ptr_null(value_of(m, "new"));
@@ -345,7 +345,7 @@ static void look_and_flush(struct machine *m)
         machine_flush(m);
 }
 
-START_TEST(the_answer_does_not_depend_on_the_parts)
+START_TEST(the_result_does_not_depend_on_where_applying_pauses)
 {
     struct machine m[2];
     struct blob *answers[2];
@@ -364,7 +364,7 @@ START_TEST(the_answer_does_not_depend_on_the_parts)
         if (i > 0)
             machine_flush(&m[i]);
         m[i].part = i > 0 ? 50 : 0;
-        m[i].between = look_and_flush;
+        m[i].between = read_and_flush;
         answers[i] = result_encode(apply_txn(&m[i], txn, 3, 6, 0));
         ck_assert_int_eq(m[i].result.err, OK);
         ck_assert(!m[i].result.otherwise);
@@ -427,7 +427,7 @@ static void make_tokens(struct machine *m)
     ck_assert_int_eq(machine_apply(m, command_encode_token(&token))->err, OK);
 }
 
-START_TEST(everything_that_is_named_is_judged)
+START_TEST(comparisons_and_both_branches_are_authorized)
 {
     struct machine m;
     machine_init(&m);
@@ -473,10 +473,10 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        each_relation_with_each_aspect, an_absent_key_has_zeros_and_no_value, a_prefix_is_compared_key_by_key,
-        one_branch_is_applied_and_only_that, a_branch_does_not_see_the_other, a_failure_undoes_the_branch, adds_count,
-        only_integers_are_added_to, lists_see_the_operations_before_them, lists_are_bounded,
-        the_answer_does_not_depend_on_the_parts, prefixes_are_bounded, everything_that_is_named_is_judged,
+        every_comparison_operator_works_on_every_target, an_absent_key_has_zeros_and_no_value, a_prefix_is_compared_key_by_key,
+        one_branch_is_applied_and_only_that, a_branch_does_not_see_the_other, a_failure_undoes_the_branch, add_increments_a_counter,
+        add_refuses_values_that_are_not_integers, lists_see_the_operations_before_them, lists_are_bounded,
+        the_result_does_not_depend_on_where_applying_pauses, prefixes_are_bounded, comparisons_and_both_branches_are_authorized,
     };
     return run_tests("transactions", tests, sizeof tests / sizeof tests[0], 60);
 }

@@ -1,4 +1,5 @@
-/* diagnosis.c - see diagnosis.h. */
+/* diagnosis.c - compares this node's disk, network and clock with those of a majority of the
+ * voters, and debounces the result. */
 #include "diagnosis.h"
 
 enum {
@@ -11,7 +12,7 @@ enum {
 #define UNKNOWN INT64_MAX
 
 /* The smallest bound that covers the values of a majority of the voters. */
-static int64_t majority_bound(const struct examination *all, const int64_t *values)
+static int64_t majority_bound(const struct cluster_sample *all, const int64_t *values)
 {
     int64_t bound = UNKNOWN;
     for (uint32_t i = 0; i < all->n; i++) {
@@ -31,7 +32,7 @@ static int64_t known(uint32_t us)
     return us > 0 ? (int64_t)us : UNKNOWN;
 }
 
-uint32_t diagnosis_majority_us(const struct examination *all, uint32_t member)
+uint32_t diagnosis_majority_us(const struct cluster_sample *all, uint32_t member)
 {
     const struct member_health *health = &all->at[member].health;
     int64_t trips[MEMBERS_MAX] = { 0 };
@@ -42,7 +43,7 @@ uint32_t diagnosis_majority_us(const struct examination *all, uint32_t member)
     return bound != UNKNOWN ? (uint32_t)bound : 0;
 }
 
-int64_t diagnosis_clock_ms(const struct examination *all)
+int64_t diagnosis_clock_ms(const struct cluster_sample *all)
 {
     for (int64_t sign = -1; sign <= 1; sign += 2) {
         int64_t offsets[MEMBERS_MAX] = { 0 };
@@ -55,13 +56,13 @@ int64_t diagnosis_clock_ms(const struct examination *all)
     return 0;
 }
 
-static bool is_slow(const struct examination *all, const int64_t *times_us)
+static bool is_slow(const struct cluster_sample *all, const int64_t *times_us)
 {
     int64_t own = times_us[all->self];
     return own != UNKNOWN && own > SLOW_US && own / SLOWER_TIMES > majority_bound(all, times_us);
 }
 
-uint8_t diagnosis_symptoms(const struct examination *all)
+uint8_t diagnosis_symptoms(const struct cluster_sample *all)
 {
     int64_t disks[MEMBERS_MAX] = { 0 }, trips[MEMBERS_MAX] = { 0 };
     for (uint32_t i = 0; i < all->n; i++) {
@@ -75,16 +76,16 @@ uint8_t diagnosis_symptoms(const struct examination *all)
                      (clock_ms > CLOCK_OFF_MS || clock_ms < -CLOCK_OFF_MS) << DEGRADED_CLOCK);
 }
 
-void diagnosis_advance(struct course *course, uint8_t symptoms, uint32_t onset_looks)
+void diagnosis_advance(struct degradation_tracker *tracker, uint8_t symptoms, uint32_t onset_checks)
 {
     /* GCC 12 at -O2 miscompiles a comparison of the two single bits. */
-    unsigned contradicted = course->degraded ^ symptoms;
+    unsigned contradicted = tracker->degraded ^ symptoms;
     for (int i = 0; i < DEGRADATIONS; i++) {
-        bool degraded = course->degraded >> i & 1;
-        course->looks[i] = (contradicted >> i & 1) ? course->looks[i] + 1 : 0;
-        if (course->looks[i] < (degraded ? RECOVERY_CHECKS : onset_looks))
+        bool degraded = tracker->degraded >> i & 1;
+        tracker->checks[i] = (contradicted >> i & 1) ? tracker->checks[i] + 1 : 0;
+        if (tracker->checks[i] < (degraded ? RECOVERY_CHECKS : onset_checks))
             continue;
-        course->degraded ^= (uint8_t)(1 << i);
-        course->looks[i] = 0;
+        tracker->degraded ^= (uint8_t)(1 << i);
+        tracker->checks[i] = 0;
     }
 }

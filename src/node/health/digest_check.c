@@ -26,19 +26,19 @@ enum {
     REPEAT = 10,       /* election timeouts after which the same question is asked again */
 };
 
-struct mark {
+struct digest_sample {
     raft_index index; /* 0: none */
     uint64_t digest;  /* of the state after this entry */
 };
 
 struct digests {
-    struct mark newest[NEWEST_MAX]; /* by index */
-    struct mark asked[ASKED_MAX];
+    struct digest_sample newest[NEWEST_MAX]; /* by index */
+    struct digest_sample asked[ASKED_MAX];
     uint32_t n_asked;
-    struct mark agreed;        /* by a majority of the voters, the last that this node knows of */
-    bool counted;              /* this node has counted their answers itself */
-    uint64_t inquiry;          /* request that verifies a leader's claim with the peers; 0: none */
-    struct mark claimed;
+    struct digest_sample agreed; /* by a majority of the voters, the last that this node knows of */
+    bool counted;                /* this node has counted their answers itself */
+    uint64_t verification;      /* request that verifies a leader's claim with the peers; 0: none */
+    struct digest_sample claimed;
 
     /* the current round, on leader and follower */
     uint64_t round;            /* its number */
@@ -48,7 +48,7 @@ struct digests {
     uint64_t round_ms, due_ms; /* as leader: begun; next turn */
     bool decided, undecided;   /* as leader: there is a majority; all differ */
     bool missed;               /* as leader: a node could not supply a digest */
-    bool news;                 /* for the next turn: the doubt changed, or our digest is ready */
+    bool changed;              /* for the next turn: divergence changed, or our digest is ready */
 };
 
 /* ---- this node's past digests */
@@ -56,24 +56,25 @@ struct digests {
 static bool digest_at(const struct node *node, raft_index index, uint64_t *out)
 {
     const struct digests *d = node->digests;
-    const struct mark *mark = &d->newest[index % NEWEST_MAX];
-    for (uint32_t i = 0; i < ASKED_MAX && mark->index != index; i++)
+    const struct digest_sample *sample = &d->newest[index % NEWEST_MAX];
+    for (uint32_t i = 0; i < ASKED_MAX && sample->index != index; i++)
         if (d->asked[i].index == index)
-            mark = &d->asked[i];
-    *out = mark->digest;
-    return index > 0 && mark->index == index;
+            sample = &d->asked[i];
+    *out = sample->digest;
+    return index > 0 && sample->index == index;
 }
 
 /* Remembers a digest until the round's result arrives. */
-static void keep(struct node *node, raft_index index, uint64_t digest)
+static void remember_digest(struct node *node, raft_index index, uint64_t digest)
 {
     struct digests *d = node->digests;
-    d->asked[d->n_asked++ % ASKED_MAX] = (struct mark){ index, digest };
+    d->asked[d->n_asked++ % ASKED_MAX] = (struct digest_sample){ index, digest };
 }
 
-/* ---- doubt */
+/* ---- divergence */
 
-static void say_doubt(const struct node *node, enum state_divergence divergence, raft_index index)
+static void log_divergence(const struct node *node, enum state_divergence divergence,
+                           raft_index index)
 {
     if (divergence == DIVERGENCE_CONFIRMED)
         log_error("this node's data differs from the majority's; it serves no clients until it "
@@ -91,58 +92,58 @@ static void say_doubt(const struct node *node, enum state_divergence divergence,
                  "index=%" PRIu64, index);
 }
 
-static void set_doubt(struct node *node, enum state_divergence divergence, raft_index index)
+static void set_divergence(struct node *node, enum state_divergence divergence, raft_index index)
 {
     if (statemachine_divergence(node->sm) == divergence ||
         statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED)
         return;
-    say_doubt(node, divergence, index);
+    log_divergence(node, divergence, index);
     statemachine_set_divergence(node->sm, divergence, index);
-    node->digests->news = true;
+    node->digests->changed = true;
     node_wake(node);
 }
 
 void digest_contradicted(struct node *node, raft_index index)
 {
-    set_doubt(node, DIVERGENCE_UNDECIDED, index);
+    set_divergence(node, DIVERGENCE_UNDECIDED, index);
 }
 
-/* ---- a leader says that this node differs: do the others agree? */
+/* ---- verifying a leader's claim that this node has diverged */
 
-static void count_witnesses(struct node *node)
+static void count_confirmations(struct node *node)
 {
     struct digests *d = node->digests;
     uint32_t voters = configs_voters(configs_current(node)), agree = 0;
     for (uint32_t i = 0; i < node->n_peers; i++)
-        agree += node->peers[i].digest.witness && configs_is_voter(node, node->peers[i].id);
+        agree += node->peers[i].digest.confirms && configs_is_voter(node, node->peers[i].id);
     if (2 * agree <= voters)
         return;
-    d->inquiry = 0;
-    set_doubt(node, DIVERGENCE_CONFIRMED, d->claimed.index);
+    d->verification = 0;
+    set_divergence(node, DIVERGENCE_CONFIRMED, d->claimed.index);
 }
 
-static void inquire(struct node *node)
+static void verify_claim(struct node *node)
 {
     struct digests *d = node->digests;
     struct frame frame = { .type = FRAME_DIGEST, .request = ++node->next_request };
     frame.digest.term = node->term;
     frame.digest.index = d->agreed.index;
-    d->inquiry = frame.request;
+    d->verification = frame.request;
     d->claimed = d->agreed;
-    set_doubt(node, DIVERGENCE_UNDECIDED, d->agreed.index);
+    set_divergence(node, DIVERGENCE_UNDECIDED, d->agreed.index);
     for (uint32_t i = 0; i < node->n_peers; i++) {
         struct peer *peer = &node->peers[i];
-        peer->digest.witness = peer->id == node->leader;
-        if (peer->member && !peer->digest.witness)
+        peer->digest.confirms = peer->id == node->leader;
+        if (peer->member && !peer->digest.confirms)
             peers_send(node, peer->id, LANE_CONTROL, false, &frame);
     }
-    count_witnesses(node);
+    count_confirmations(node);
 }
 
 /* Compares with what is agreed, if this node knows its own. */
-static void judge(struct node *node)
+static void compare_with_agreed(struct node *node)
 {
-    const struct mark *agreed = &node->digests->agreed;
+    const struct digest_sample *agreed = &node->digests->agreed;
     uint64_t own;
     if (!digest_at(node, agreed->index, &own))
         return;
@@ -150,19 +151,19 @@ static void judge(struct node *node)
         return;
     if (own != agreed->digest) {
         if (node->digests->counted)
-            set_doubt(node, DIVERGENCE_CONFIRMED, agreed->index);
+            set_divergence(node, DIVERGENCE_CONFIRMED, agreed->index);
         else
-            inquire(node);
+            verify_claim(node);
         return;
     }
     node->stats.digests_agreed++;
     if (agreed->index >= statemachine_divergence_index(node->sm))
-        set_doubt(node, DIVERGENCE_NONE, agreed->index);
+        set_divergence(node, DIVERGENCE_NONE, agreed->index);
 }
 
-/* ---- the leader asks */
+/* ---- the leader's requests */
 
-static void ask(struct node *node, const struct peer *peer)
+static void send_request(struct node *node, const struct peer *peer)
 {
     const struct digests *d = node->digests;
     struct frame frame = { .type = FRAME_DIGEST, .request = d->round };
@@ -179,7 +180,7 @@ static bool votes(const struct peer *peer)
     return peer->digest.answered && peer->digest.answer == DIGEST_KNOWN;
 }
 
-static void log_odd(struct peer *peer, raft_index index)
+static void log_diverged_peer(struct peer *peer, raft_index index)
 {
     if (!peer->digest.logged)
         log_error("a member's data differs from the majority's; it serves no clients until it is "
@@ -190,7 +191,7 @@ static void log_odd(struct peer *peer, raft_index index)
 
 /* Each turn asks those that have not answered, or differ.  All learn once how the round has ended,
  * as soon as it has. */
-static void ask_all(struct node *node, bool turn)
+static void send_requests(struct node *node, bool turn)
 {
     const struct digests *d = node->digests;
     bool ended = d->decided || d->undecided;
@@ -200,11 +201,12 @@ static void ask_all(struct node *node, bool turn)
         bool knows =
             peer->digest.answered && peer->digest.answer == DIGEST_DIVERGED; /* it differs */
         if (knows || (d->decided && votes(peer) && !agrees))
-            log_odd(peer, d->index);
-        if (knows || (agrees && peer->digest.told) || (!turn && (!ended || peer->digest.told)))
+            log_diverged_peer(peer, d->index);
+        if (knows || (agrees && peer->digest.notified) ||
+            (!turn && (!ended || peer->digest.notified)))
             continue;
-        peer->digest.told = ended;
-        ask(node, peer);
+        peer->digest.notified = ended;
+        send_request(node, peer);
     }
 }
 
@@ -218,12 +220,12 @@ static void begin_round(struct node *node, uint64_t now_ms)
     d->index = raft_last_index(node->raft);
     d->decided = d->undecided = d->missed = false;
     for (uint32_t i = 0; i < node->n_peers; i++)
-        node->peers[i].digest.answered = node->peers[i].digest.told = false;
+        node->peers[i].digest.answered = node->peers[i].digest.notified = false;
     if (digest_at(node, d->index, &own))
-        keep(node, d->index, own);
+        remember_digest(node, d->index, own);
 }
 
-/* ---- the answers */
+/* ---- replies */
 
 struct count {
     uint64_t votes[RAFT_MEMBERS_MAX];
@@ -274,11 +276,11 @@ static void decide(struct node *node)
     struct count count;
     count_votes(node, &count);
     if (2 * count.best > count.voters) {
-        d->agreed = (struct mark){ d->index, count.digest };
+        d->agreed = (struct digest_sample){ d->index, count.digest };
         d->counted = true;
         d->undecided = false;
         if (!d->decided)
-            judge(node);
+            compare_with_agreed(node);
         d->decided = true;
         return;
     }
@@ -288,17 +290,17 @@ static void decide(struct node *node)
     d->undecided = true;
     uint64_t own;
     if (digest_at(node, d->index, &own))
-        set_doubt(node, DIVERGENCE_UNDECIDED, d->index);
+        set_divergence(node, DIVERGENCE_UNDECIDED, d->index);
 }
 
 void digest_on_reply(struct node *node, raft_id from, const struct frame *frame)
 {
     struct digests *d = node->digests;
     struct peer *peer = peers_find(node, from);
-    if (d->inquiry != 0 && frame->request == d->inquiry) {
-        peer->digest.witness = frame->digest_reply.status == DIGEST_KNOWN &&
+    if (d->verification != 0 && frame->request == d->verification) {
+        peer->digest.confirms = frame->digest_reply.status == DIGEST_KNOWN &&
                                frame->digest_reply.digest == d->claimed.digest;
-        count_witnesses(node);
+        count_confirmations(node);
         return;
     }
     if (node->role != RAFT_LEADER || d->round_term != node->term || frame->request != d->round)
@@ -308,12 +310,12 @@ void digest_on_reply(struct node *node, raft_id from, const struct frame *frame)
     peer->digest.digest = frame->digest_reply.digest;
     d->missed = d->missed || !votes(peer);
     decide(node);
-    ask_all(node, false);
+    send_requests(node, false);
 }
 
 /* ---- followers */
 
-static void answer(struct node *node, raft_id to, uint64_t request, raft_index index)
+static void send_reply(struct node *node, raft_id to, uint64_t request, raft_index index)
 {
     struct frame frame = { .type = FRAME_DIGEST_REPLY, .request = request };
     uint64_t own;
@@ -322,16 +324,16 @@ static void answer(struct node *node, raft_id to, uint64_t request, raft_index i
     } else if (digest_at(node, index, &own)) {
         frame.digest_reply.status = DIGEST_KNOWN;
         frame.digest_reply.digest = own;
-        keep(node, index, own);
+        remember_digest(node, index, own);
     }
     peers_send(node, to, LANE_CONTROL, true, &frame);
 }
 
-void digest_on_question(struct node *node, raft_id from, const struct frame *frame)
+void digest_on_request(struct node *node, raft_id from, const struct frame *frame)
 {
     struct digests *d = node->digests;
-    if (from != node->leader) { /* another follower inquires */
-        answer(node, from, frame->request, frame->digest.index);
+    if (from != node->leader) { /* another follower verifies a claim */
+        send_reply(node, from, frame->request, frame->digest.index);
         return;
     }
     if (frame->digest.term != node->term)
@@ -342,16 +344,16 @@ void digest_on_question(struct node *node, raft_id from, const struct frame *fra
     d->round = frame->request;
     /* An agreed digest for a future entry is kept until that entry is applied. */
     if (frame->digest.agreed_index > 0 && d->agreed.index <= statemachine_applied(node->sm)) {
-        d->agreed = (struct mark){ frame->digest.agreed_index, frame->digest.agreed };
+        d->agreed = (struct digest_sample){ frame->digest.agreed_index, frame->digest.agreed };
         d->counted = false;
-        judge(node);
+        compare_with_agreed(node);
     }
     uint64_t own;
     if (frame->digest.undecided && digest_at(node, frame->digest.index, &own))
-        set_doubt(node, DIVERGENCE_UNDECIDED, frame->digest.index);
+        set_divergence(node, DIVERGENCE_UNDECIDED, frame->digest.index);
     d->wanted_by = 0;
     if (frame->digest.index <= statemachine_applied(node->sm)) {
-        answer(node, from, frame->request, frame->digest.index);
+        send_reply(node, from, frame->request, frame->digest.index);
         return;
     }
     d->wanted_by = from;
@@ -363,16 +365,16 @@ void digest_applied(struct node *node)
     struct digests *d = node->digests;
     raft_index index = statemachine_applied(node->sm);
     d->newest[index % NEWEST_MAX] =
-        (struct mark){ index, statemachine_digest(node->sm) };
+        (struct digest_sample){ index, statemachine_digest(node->sm) };
     if (index == d->agreed.index)
-        judge(node);
+        compare_with_agreed(node);
     if (index != d->index)
         return;
-    keep(node, index, statemachine_digest(node->sm));
+    remember_digest(node, index, statemachine_digest(node->sm));
     if (node->role == RAFT_LEADER)
-        d->news = true;
+        d->changed = true;
     else if (d->wanted_by != 0)
-        answer(node, d->wanted_by, d->round, index);
+        send_reply(node, d->wanted_by, d->round, index);
     d->wanted_by = 0;
 }
 
@@ -395,11 +397,11 @@ static bool wants_a_round(const struct node *node, uint64_t now_ms)
 bool digest_run(struct node *node, uint64_t now_ms)
 {
     struct digests *d = node->digests;
-    bool news = d->news;
-    d->news = false;
+    bool changed = d->changed;
+    d->changed = false;
     bool leads = node->role == RAFT_LEADER && node->n_peers > 0;
     bool due = leads && now_ms >= d->due_ms;
-    if (leads && news && d->round_term == node->term)
+    if (leads && changed && d->round_term == node->term)
         decide(node);
     if (due) {
         d->due_ms = now_ms + node->config.election_min_ms;
@@ -407,9 +409,9 @@ bool digest_run(struct node *node, uint64_t now_ms)
             begin_round(node, now_ms);
         decide(node);
     }
-    if (due || (leads && news && d->round_term == node->term))
-        ask_all(node, due);
-    return news && node_is_doubted(node);
+    if (due || (leads && changed && d->round_term == node->term))
+        send_requests(node, due);
+    return changed && node_is_diverged(node);
 }
 
 void digest_start(struct node *node)
@@ -421,8 +423,8 @@ void digest_start(struct node *node)
     memset(d->newest, 0, sizeof d->newest);
     memset(d->asked, 0, sizeof d->asked);
     d->newest[index % NEWEST_MAX] =
-        (struct mark){ index, statemachine_digest(node->sm) };
-    if (node_is_doubted(node))
+        (struct digest_sample){ index, statemachine_digest(node->sm) };
+    if (node_is_diverged(node))
         log_error("this node's data was found to differ from the other members'; it serves no "
                   "clients",
                   "index=%" PRIu64 " since=%" PRIu64, index,

@@ -1,4 +1,4 @@
-/* disk_full.h - whether there is room for what clients write: on this node's disk, and at a
+/* disk_full.h - handles a full disk or quota: whether client writes fit on this node and on a
  * majority. */
 #ifndef NODE_HEALTH_DISK_FULL_H
 #define NODE_HEALTH_DISK_FULL_H
@@ -6,7 +6,7 @@
 #include "../node_private.h"
 
 /* The result of the last space check. */
-struct space_look {
+struct space_sample {
     uint64_t at_ms;
     bool exhausted;        /* nothing more enters the log */
     uint64_t log_used_bytes, log_free_bytes; /* free: within both the map and the disk */
@@ -24,11 +24,11 @@ uint64_t space_deadline(const struct node *node);
 enum space_for { SPACE_FOR_ALL, SPACE_FOR_DELETES, SPACE_FOR_NONE };
 enum space_for space_for_write(struct node *node, uint64_t bytes);
 /* False: these entries of a leader must not enter the log. */
-bool space_takes(struct node *node, const struct record *records, const struct slice *bytes,
-                 uint32_t n);
+bool space_accepts_entries(struct node *node, const struct record *records,
+                           const struct slice *bytes, uint32_t n);
 void space_on_report(struct node *node, raft_id from, const struct frame *frame);
 
-const struct space_look *space_last_look(const struct node *node);
+const struct space_sample *space_last_sample(const struct node *node);
 /* Whether to flush now, because a later flush would need too much memory or disk space. */
 bool space_wants_flush(const struct node *node);
 void space_status(const struct node *node, struct node_status *out);

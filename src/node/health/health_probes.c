@@ -1,42 +1,43 @@
-/* health_probes.c - see health_probes.h.  A figure is the best of its last samples: load delays
- * some of them, a bad disk or link delays all. */
+/* health_probes.c - exchanges status reports between members, measures disk, links and clocks, and
+ * transfers leadership away from a degraded leader.  A measurement is the best of its last samples:
+ * load delays some of them, a bad disk or link delays all. */
 #include "health_probes.h"
 
 #include "../membership/configs.h"
+#include "../peers.h"
 #include "../replication/raft_core.h"
 #include "diagnosis.h"
-#include "../peers.h"
 #include "disk_full.h"
 
 #include <inttypes.h>
 
 enum {
-    LOOK_MS = 1000,
-    LOOK_LEAST_MS = 50,
-    ONSET_LOOKS = 20,      /* minimum checks per config.degraded_after_ms; shortens the interval */
+    CHECK_MS = 1000,
+    CHECK_MIN_MS = 50,
+    ONSET_CHECKS = 20,     /* minimum checks per config.degraded_after_ms; shortens the interval */
     SILENT_MS = 3000,      /* an older reply is ignored */
-    DISK_IDLE_LOOKS = 10,  /* checks without a write before disk samples are discarded */
+    DISK_IDLE_CHECKS = 10, /* checks without a write before disk samples are discarded */
     SUCCESSOR_LAG = 1024,  /* entries; writes wait while the successor catches up */
 };
 #define CLOCK_APART_MAX_MS (1ULL << 50) /* whatever a peer claims, sums do not overflow */
 
 struct probes {
-    uint64_t look_ms, hand_over_ms; /* not before these */
+    uint64_t check_ms, transfer_ms; /* not before these */
     uint64_t started_us;
     uint32_t space_changes; /* as last reported to the leader */
     struct timings disk;
     uint64_t log_writes, log_total_us; /* the statistics at the last check */
-    uint32_t disk_idle_looks;
+    uint32_t disk_idle_checks;
     struct member_health own;
-    struct examination all;
-    struct course course;
+    struct cluster_sample all;
+    struct degradation_tracker tracker;
     uint32_t majority_us;
     int64_t clock_ms;
 };
 
 static void add_sample(struct timings *samples, uint64_t us)
 {
-    samples->us[samples->next] = (uint32_t)least(us + (us == 0), UINT32_MAX);
+    samples->us[samples->next] = (uint32_t)min_u64(us + (us == 0), UINT32_MAX);
     samples->next = (samples->next + 1) % TIMINGS;
 }
 
@@ -71,8 +72,8 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
 static int64_t clock_ahead_ms(uint64_t theirs_ms, uint64_t ours_ms, uint64_t trip_ms)
 {
     if (theirs_ms >= ours_ms)
-        return (int64_t)least(theirs_ms - ours_ms, CLOCK_APART_MAX_MS);
-    uint64_t behind_ms = least(ours_ms - theirs_ms, CLOCK_APART_MAX_MS);
+        return (int64_t)min_u64(theirs_ms - ours_ms, CLOCK_APART_MAX_MS);
+    uint64_t behind_ms = min_u64(ours_ms - theirs_ms, CLOCK_APART_MAX_MS);
     return behind_ms > trip_ms ? -(int64_t)(behind_ms - trip_ms) : 0;
 }
 
@@ -94,7 +95,7 @@ void probes_on_reply(struct node *node, raft_id from, const struct frame *frame)
 
 static void send_report(struct node *node, raft_id to, bool measure)
 {
-    const struct space_look *space = space_last_look(node);
+    const struct space_sample *space = space_last_sample(node);
     struct peer *peer = peers_find(node, to);
     struct frame frame = { .type = FRAME_REPORT };
     if (peer == NULL)
@@ -112,24 +113,24 @@ static void send_report(struct node *node, raft_id to, bool measure)
 static uint32_t measure_disk(struct probes *probes, const struct histogram *log_us)
 {
     uint64_t writes = log_us->count - probes->log_writes;
-    probes->disk_idle_looks = writes > 0 ? 0 : probes->disk_idle_looks + 1;
+    probes->disk_idle_checks = writes > 0 ? 0 : probes->disk_idle_checks + 1;
     if (writes > 0)
         add_sample(&probes->disk, (log_us->total - probes->log_total_us) / writes);
-    else if (probes->disk_idle_looks >= DISK_IDLE_LOOKS)
+    else if (probes->disk_idle_checks >= DISK_IDLE_CHECKS)
         probes->disk = (struct timings){ 0 };
     probes->log_writes = log_us->count;
     probes->log_total_us = log_us->total;
     return best_sample(&probes->disk);
 }
 
-static void examine(struct node *node, uint32_t self, uint64_t now_ms)
+static void collect_samples(struct node *node, uint32_t self, uint64_t now_ms)
 {
     const struct raft_members *members = &configs_current(node)->members;
     struct probes *probes = node->probes;
-    struct examination *all = &probes->all;
+    struct cluster_sample *all = &probes->all;
     struct member_health *own = &probes->own;
     *own = (struct member_health){ .log_write_us = measure_disk(probes, &node->stats.log_us) };
-    *all = (struct examination){ .n = members->n, .self = self,
+    *all = (struct cluster_sample){ .n = members->n, .self = self,
                                  .election_min_ms = node->config.election_min_ms };
     for (uint32_t i = 0; i < members->n; i++) {
         const struct peer *peer = peers_find(node, members->at[i].id);
@@ -145,55 +146,55 @@ static void examine(struct node *node, uint32_t self, uint64_t now_ms)
     all->at[self].health = *own;
 }
 
-static void judge(struct probes *probes, uint32_t onset_looks)
+static void diagnose(struct probes *probes, uint32_t onset_checks)
 {
     struct member_health *own = &probes->own;
-    uint8_t before = probes->course.degraded;
+    uint8_t before = probes->tracker.degraded;
     probes->majority_us = diagnosis_majority_us(&probes->all, probes->all.self);
     probes->clock_ms = diagnosis_clock_ms(&probes->all);
     own->symptoms = diagnosis_symptoms(&probes->all);
-    diagnosis_advance(&probes->course, own->symptoms, onset_looks);
-    own->degraded = probes->course.degraded;
+    diagnosis_advance(&probes->tracker, own->symptoms, onset_checks);
+    own->degraded = probes->tracker.degraded;
     probes->all.at[probes->all.self].health = *own;
     for (int i = 0; i < DEGRADATIONS; i++) {
         bool degraded = own->degraded >> i & 1;
         if ((own->degraded ^ before) >> i & 1)
             log_write(degraded ? LOG_LEVEL_WARN : LOG_LEVEL_INFO,
-                      degraded ? "this node is ill" : "this node has recovered",
+                      degraded ? "this node is degraded" : "this node has recovered",
                       "cause=%s log_write_us=%u majority_round_trip_us=%u clock_ahead_ms=%" PRId64,
                       degradation_name((enum degradation)i), own->log_write_us, probes->majority_us,
                       probes->clock_ms);
     }
 }
 
-static bool can_succeed(const struct node *node, const struct examined *member)
+static bool can_take_over(const struct node *node, const struct member_sample *member)
 {
     const struct peer *peer = peers_find(node, member->id);
     struct raft_progress progress;
     return peer != NULL && member->voter &&
            (member->health.symptoms | member->health.degraded) == 0 &&
-           !(peer->room.known && peer->room.bytes == 0) &&
+           !(peer->space.known && peer->space.bytes == 0) &&
            core_progress(node, member->id, &progress) && !progress.snapshot &&
            progress.match + SUCCESSOR_LAG >= node->commit;
 }
 
 /* To the healthy voter that is nearest to a majority. */
-static void hand_over(struct node *node, uint64_t now_ms)
+static void transfer_leadership(struct node *node, uint64_t now_ms)
 {
-    const struct examination *all = &node->probes->all;
+    const struct cluster_sample *all = &node->probes->all;
     uint32_t best_us = UINT32_MAX;
     raft_id to = 0;
     for (uint32_t i = 0; i < all->n; i++) {
         uint32_t us = diagnosis_majority_us(all, i);
-        if (us > 0 && us < best_us && can_succeed(node, &all->at[i])) {
+        if (us > 0 && us < best_us && can_take_over(node, &all->at[i])) {
             best_us = us;
             to = all->at[i].id;
         }
     }
-    if (to == 0 || !core_hand_over(node, to))
+    if (to == 0 || !core_transfer_leadership(node, to))
         return;
     log_warn("handing leadership to a healthy member", "peer=%016" PRIx64, to);
-    node->probes->hand_over_ms = now_ms + node->config.degraded_after_ms;
+    node->probes->transfer_ms = now_ms + node->config.degraded_after_ms;
     node->stats.degraded_handovers++;
 }
 
@@ -204,8 +205,8 @@ void probes_run(struct node *node, uint64_t now_ms)
     bool diagnoses = degraded_after_ms > 0;
     if (!diagnoses && probes->all.n > 0) /* switched off by a reload */
         *probes = (struct probes){ .started_us = node_now_us(node) };
-    if (probes->space_changes != space_last_look(node)->changes) {
-        probes->space_changes = space_last_look(node)->changes;
+    if (probes->space_changes != space_last_sample(node)->changes) {
+        probes->space_changes = space_last_sample(node)->changes;
         send_report(node, node->leader, false);
     }
     if (now_ms < probes_deadline(node))
@@ -213,27 +214,27 @@ void probes_run(struct node *node, uint64_t now_ms)
     const struct configuration *current = configs_current(node);
     int self = configuration_slot(current, node->config.identity.id);
     uint32_t every_ms =
-        diagnoses ? (uint32_t)least(degraded_after_ms / ONSET_LOOKS, LOOK_MS) : LOOK_MS;
-    every_ms = every_ms > LOOK_LEAST_MS ? every_ms : LOOK_LEAST_MS;
-    probes->look_ms = now_ms + every_ms;
-    if (self < 0 || configs_unborn(node))
+        diagnoses ? (uint32_t)min_u64(degraded_after_ms / ONSET_CHECKS, CHECK_MS) : CHECK_MS;
+    every_ms = every_ms > CHECK_MIN_MS ? every_ms : CHECK_MIN_MS;
+    probes->check_ms = now_ms + every_ms;
+    if (self < 0 || configs_bootstrapping(node))
         return;
-    bool may_hand_over = node->role == RAFT_LEADER && !current->members.joint;
+    bool may_transfer = node->role == RAFT_LEADER && !current->members.joint;
     if (diagnoses) {
-        examine(node, (uint32_t)self, now_ms);
-        judge(probes, degraded_after_ms / every_ms > ONSET_LOOKS ? degraded_after_ms / every_ms
-                                                                 : ONSET_LOOKS);
+        collect_samples(node, (uint32_t)self, now_ms);
+        diagnose(probes, degraded_after_ms / every_ms > ONSET_CHECKS ? degraded_after_ms / every_ms
+                                                                     : ONSET_CHECKS);
     }
     for (uint32_t i = 0; i < current->members.n; i++)
         send_report(node, current->members.at[i].id, diagnoses);
-    if (may_hand_over && (probes->own.degraded & probes->own.symptoms) &&
-        now_ms >= probes->hand_over_ms)
-        hand_over(node, now_ms);
+    if (may_transfer && (probes->own.degraded & probes->own.symptoms) &&
+        now_ms >= probes->transfer_ms)
+        transfer_leadership(node, now_ms);
 }
 
 uint64_t probes_deadline(const struct node *node)
 {
-    return node->stopping || node->removed ? UINT64_MAX : node->probes->look_ms;
+    return node->stopping || node->removed ? UINT64_MAX : node->probes->check_ms;
 }
 
 void probes_status(const struct node *node, struct node_status *out)
@@ -245,7 +246,7 @@ void probes_status(const struct node *node, struct node_status *out)
 
 void probes_member(const struct node *node, struct node_member *member)
 {
-    const struct examination *all = &node->probes->all;
+    const struct cluster_sample *all = &node->probes->all;
     member->round_trip_us = health_round_trip_us(&node->probes->own, member->id);
     for (uint32_t i = 0; i < all->n; i++) {
         if (all->at[i].id != member->id)

@@ -1,8 +1,9 @@
-/* ack_receipt.c - see ack_receipt.h. */
+/* ack_receipt.c - issues and verifies receipts for acknowledged entries.  The proof is a SHA-256
+ * hash of term and index with a secret key, which is stored in the log's meta rows. */
 #include "ack_receipt.h"
 
-#include "../replication/log_writer.h"
 #include "../peers.h"
+#include "../replication/log_writer.h"
 
 #include <holdfast/hex.h>
 

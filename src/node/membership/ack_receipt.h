@@ -2,7 +2,7 @@
  *
  * With each acknowledgement the leader gets a receipt: the term, the index, and a number that only
  * this data directory can compute from them.  The leader returns it to a node that seems to have
- * forgotten (lost_writes.c).  So no peer can make a node believe that it has lost writes. */
+ * lost entries (lost_writes.c).  So no peer can make a node believe that it has lost writes. */
 #ifndef NODE_MEMBERSHIP_ACK_RECEIPT_H
 #define NODE_MEMBERSHIP_ACK_RECEIPT_H
 

@@ -32,7 +32,7 @@ uint32_t configs_voters(const struct configuration *configuration)
     return voters;
 }
 
-bool configs_unborn(const struct node *node)
+bool configs_bootstrapping(const struct node *node)
 {
     return configs_current(node)->members.bootstrapping &&
            raft_last_index(node->raft) == raft_first_index(node->raft) - 1;
@@ -61,20 +61,20 @@ bool configs_single(const struct node *node)
     return voters == 1 && configs_is_voter(node, node->config.identity.id);
 }
 
-raft_incarnation configs_life(const struct node *node, raft_id id)
+raft_incarnation configs_incarnation(const struct node *node, raft_id id)
 {
     for (uint32_t i = node->configs->n; i-- > 0;) {
         const struct configuration *configuration = &node->configs->at[i].configuration;
-        int place = configuration_slot(configuration, id);
-        if (place >= 0 && configuration->members.at[place].incarnation != 0)
-            return configuration->members.at[place].incarnation;
+        int slot = configuration_slot(configuration, id);
+        if (slot >= 0 && configuration->members.at[slot].incarnation != 0)
+            return configuration->members.at[slot].incarnation;
     }
     return 0;
 }
 
 /* ---- peers */
 
-static void meet_members(struct node *node, const struct configuration *configuration)
+static void add_member_peers(struct node *node, const struct configuration *configuration)
 {
     for (uint32_t i = 0; i < configuration->members.n; i++) {
         raft_id id = configuration->members.at[i].id;
@@ -101,7 +101,7 @@ static void update_peers(struct node *node)
         node->peers[i].member = false;
     }
     for (uint32_t i = node->configs->n; i-- > 0;)
-        meet_members(node, &node->configs->at[i].configuration);
+        add_member_peers(node, &node->configs->at[i].configuration);
     for (uint32_t i = 0; i < n; i++) {
         struct peer *peer = peers_find(node, ids[i]);
         if (was[i] && peer != NULL && !peer->member)
@@ -180,8 +180,8 @@ void configs_installed(struct node *node)
     update_peers(node);
 }
 
-void configs_complete(struct node *node, const struct raft_members *members,
-                      const struct configuration *wanted, struct configuration *out)
+void configs_build(struct node *node, const struct raft_members *members,
+                   const struct configuration *wanted, struct configuration *out)
 {
     const struct configuration *current = configs_current(node);
     const struct configuration *sources[] = { wanted != NULL ? wanted : current, current };
@@ -234,7 +234,7 @@ static bool collect(void *arg, raft_index index, struct slice bytes)
     return true;
 }
 
-static void told_configuration(const struct node_config *config, struct configuration *out)
+static void initial_configuration(const struct node_config *config, struct configuration *out)
 {
     memset(out, 0, sizeof *out);
     out->members.n = config->n_members;
@@ -254,7 +254,7 @@ enum err configs_boot(struct node *node, raft_index first, raft_index last, char
     raft_index applied = statemachine_applied(node->sm);
     node->configs = memory_new(sizeof *node->configs);
     if (!statemachine_configuration(node->sm, &base.configuration, &base.index)) {
-        told_configuration(&node->config, &base.configuration);
+        initial_configuration(&node->config, &base.configuration);
         base.index = 0;
         if (!configuration_valid(&base.configuration)) {
             snprintf(message, STORAGE_MESSAGE_MAX,

@@ -1,4 +1,13 @@
-/* configs.h - the configurations of the log: the members, and where they are reached. */
+/* configs.h - the cluster configurations in the log: the members and their addresses.
+ *
+ * The newest configuration is in effect, committed or not (thesis 4.1).  With applied index 40,
+ * while D replaces C:
+ *
+ *   at[0]  index 12  A B C, learner D
+ *   at[1]  index 41  joint: A B C and A B D
+ *   at[2]  index 42  A B D                     configs_current
+ *
+ * Applying entry 41 drops at[0]; truncating the log from 42 drops at[2]. */
 #ifndef NODE_MEMBERSHIP_CONFIGS_H
 #define NODE_MEMBERSHIP_CONFIGS_H
 
@@ -25,21 +34,21 @@ const struct configuration *configs_current(const struct node *node);
 raft_index configs_last_index(const struct node *node);
 uint32_t configs_voters(const struct configuration *configuration);
 /* The first members are still waiting for each other. */
-bool configs_unborn(const struct node *node);
+bool configs_bootstrapping(const struct node *node);
 /* The log holds a configuration without this node, which was a member until then. */
 bool configs_is_leaving(const struct node *node);
 bool configs_is_voter(const struct node *node, raft_id id);
 bool configs_single(const struct node *node); /* this node is the only voter */
 /* The data directory that the log records for this member; 0: none. */
-raft_incarnation configs_life(const struct node *node, raft_id id);
+raft_incarnation configs_incarnation(const struct node *node, raft_id id);
 
 /* Entries from `first` on are erased; then these are appended. */
 void configs_truncate(struct node *node, raft_index first);
 void configs_push(struct node *node, raft_index index, const struct configuration *configuration);
 /* Builds a configuration from the Raft core's members.  Addresses and learner plans come from
  * `wanted` (or NULL) and the current configuration. */
-void configs_complete(struct node *node, const struct raft_members *members,
-                      const struct configuration *wanted, struct configuration *out);
+void configs_build(struct node *node, const struct raft_members *members,
+                   const struct configuration *wanted, struct configuration *out);
 void configs_applied(struct node *node, raft_index index);
 /* A snapshot replaces the log up to `index`, or the whole log if !keep. */
 void configs_install(struct node *node, raft_index index, const struct configuration *configuration,

@@ -1,5 +1,5 @@
-/* lost_writes.c - a node that has forgotten what it acknowledged is not the same voter any more
- * (RULE: identity): its directory is an old copy, or its disk lied.
+/* lost_writes.c - detects that this node has lost acknowledged writes.  It is then not the same
+ * voter any more (RULE: identity): its directory is an old copy, or its disk lied.
  *
  * The leader returns a node's latest receipt of this term when that node starts, or refuses an
  * append below the receipt's index (most such refusals are only late, and the Raft core ignores
@@ -9,8 +9,8 @@
 #include "membership.h"
 
 #include "../health/digest_check.h"
-#include "../replication/log_writer.h"
 #include "../peers.h"
+#include "../replication/log_writer.h"
 #include "ack_receipt.h"
 
 #include <inttypes.h>
@@ -71,7 +71,7 @@ void lost_on_greeting(struct node *node, raft_id from)
     return_receipt(node, from, 0);
 }
 
-void lost_on_refusal(struct node *node, const struct raft_msg *msg)
+void lost_on_rejection(struct node *node, const struct raft_msg *msg)
 {
     if (msg->term == node->term && !msg->append_reply.ok)
         return_receipt(node, msg->from, msg->append_reply.conflict);

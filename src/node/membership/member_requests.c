@@ -5,15 +5,15 @@
  * next one. */
 #include "membership.h"
 
-#include "configs.h"
-#include "../replication/raft_core.h"
 #include "../peers.h"
+#include "../replication/raft_core.h"
+#include "configs.h"
 
 enum { CHANGES_MAX = 64 }; /* pending requests; more are refused */
 
 /* `why`: a sentence, or "". */
-static void end(struct node *node, struct op *op, enum err err, enum outcome outcome,
-                const char *why)
+static void finish(struct node *node, struct op *op, enum err err, enum outcome outcome,
+                   const char *why)
 {
     TAILQ_REMOVE(&node->changes, op, link);
     node->n_changes--;
@@ -32,12 +32,12 @@ static void set_configuration(struct op *op, const struct configuration *configu
 static void succeed(struct node *node, struct op *op)
 {
     set_configuration(op, configs_current(node));
-    end(node, op, OK, OUTCOME_APPLIED, "");
+    finish(node, op, OK, OUTCOME_APPLIED, "");
 }
 
 static void refuse(struct node *node, struct op *op, enum err err, const char *why)
 {
-    end(node, op, err, OUTCOME_NOT_APPLIED, why);
+    finish(node, op, err, OUTCOME_NOT_APPLIED, why);
 }
 
 void change_submit(struct node *node, struct op *op)
@@ -56,9 +56,9 @@ void change_submit(struct node *node, struct op *op)
 /* ---- on the leader */
 
 /* True: a transfer to `to` (0: any voter) has started; the request continues after it. */
-static bool hand_over(struct node *node, struct op *op, raft_id to, uint64_t now_ms)
+static bool start_transfer(struct node *node, struct op *op, raft_id to, uint64_t now_ms)
 {
-    if (!core_hand_over(node, to))
+    if (!core_transfer_leadership(node, to))
         return false;
     op->change.stage = CHANGE_TRANSFERRING;
     op->change.old_leader = node->config.identity.id;
@@ -66,7 +66,7 @@ static bool hand_over(struct node *node, struct op *op, raft_id to, uint64_t now
     return true;
 }
 
-static void begin_lead(struct node *node, struct op *op, uint64_t now_ms)
+static void begin_transfer(struct node *node, struct op *op, uint64_t now_ms)
 {
     raft_id to = op->change.request->id;
     if (to == node->config.identity.id)
@@ -75,7 +75,7 @@ static void begin_lead(struct node *node, struct op *op, uint64_t now_ms)
         refuse(node, op, ERR_NO_MEMBER, "");
     else if (to != 0 && !configs_is_voter(node, to))
         refuse(node, op, ERR_BAD_REQUEST, "a learner cannot lead: promote it first");
-    else if (hand_over(node, op, to, now_ms) || node->role != RAFT_LEADER)
+    else if (start_transfer(node, op, to, now_ms) || node->role != RAFT_LEADER)
         return;
     else if (configs_single(node))
         refuse(node, op, ERR_BAD_REQUEST, "there is no other voter");
@@ -100,13 +100,13 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
     bool over = now_ms >= op->change.asked_ms + 2 * (uint64_t)node->config.election_max_ms;
     enum err err = plan_change(node, &plan, change);
     /* A node that lost its disk a moment ago still counts as alive at its own address. */
-    if (err == ERR_MEMBER_EXISTS && !over && plan_learner_at(node, change->raft_addr))
+    if (err == ERR_MEMBER_EXISTS && !over && plan_has_learner_at(node, change->raft_addr))
         return;
     if (err == OK && plan.satisfied) { /* done, or about to be */
         await_applied(node, op);
         return;
     }
-    if (err == OK && !plan_may_begin(node))
+    if (err == OK && !plan_can_propose(node))
         err = ERR_CHANGE_UNDER_WAY;
     if (err != OK) {
         refuse(node, op, err, plan.why);
@@ -122,7 +122,7 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
         return;
     }
     /* A leader that is being removed transfers leadership first, to avoid an election timeout. */
-    if (plan_removes_self(node, &plan) && hand_over(node, op, 0, now_ms))
+    if (plan_removes_self(node, &plan) && start_transfer(node, op, 0, now_ms))
         return;
     enum raft_status status = plan_propose(node, &plan);
     if (status == RAFT_OK)
@@ -209,7 +209,7 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
     slice_copy(why, frame->change_reply.why);
     if (err == OK)
         set_configuration(op, &configuration);
-    end(node, op, err, outcome, why);
+    finish(node, op, err, outcome, why);
 }
 
 /* ---- turns */
@@ -226,7 +226,7 @@ void change_new_leader(struct node *node)
         bool any_other = op->change.request->type == MEMBER_LEAD && op->change.request->id == 0;
         if (!lost || node->leader == 0)
             continue;
-        /* "Let another one lead" must not be asked twice. */
+        /* A transfer to any other voter must not be requested twice. */
         op->change.stage = any_other ? CHANGE_TRANSFERRING : CHANGE_WAITING;
         op->change.old_leader = op->change.forwarded.leader;
     }
@@ -243,7 +243,7 @@ void change_run(struct node *node, uint64_t now_ms)
         else if (op->change.stage == CHANGE_WAITING && node->role != RAFT_LEADER)
             forward(node, op, now_ms);
         else if (op->change.stage == CHANGE_WAITING && op->change.request->type == MEMBER_LEAD)
-            begin_lead(node, op, now_ms);
+            begin_transfer(node, op, now_ms);
         else if (node->role == RAFT_LEADER && op->change.stage != CHANGE_FORWARDED)
             begin_change(node, op, now_ms);
     }
@@ -257,6 +257,6 @@ void change_sweep(struct node *node, uint64_t now_ms)
             continue;
         bool begun = op->change.stage != CHANGE_WAITING && op->change.stage != CHANGE_ASKING;
         enum err err = node->stopping ? ERR_SHUTTING_DOWN : begun ? ERR_TIMEOUT : ERR_NO_LEADER;
-        end(node, op, err, begun ? OUTCOME_UNKNOWN : OUTCOME_NOT_APPLIED, "");
+        finish(node, op, err, begun ? OUTCOME_UNKNOWN : OUTCOME_NOT_APPLIED, "");
     }
 }

@@ -21,19 +21,27 @@ struct plan {
     char why[CHANGE_WHY_MAX + 1]; /* the reason if the change is refused */
 };
 
-void plan_start(struct node *node);
+/* Starts from the current configuration, not joint and without the members that are leaving. */
+void plan_init(const struct node *node, struct plan *plan);
+void plan_remove(struct configuration *c, raft_id id);
+/* Makes the learner a voter, and removes the member that it replaces. */
+void plan_promote(struct configuration *c, raft_id id);
+bool plan_is_reachable(const struct node *node, raft_id id);
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change);
 /* ERR_QUORUM_AT_RISK unless majorities of the new and the current voters responded since then. */
 enum err plan_check_quorum(const struct node *node, struct plan *plan, uint64_t since_ms);
-bool plan_learner_at(const struct node *node, const char *raft_addr);
+bool plan_has_learner_at(const struct node *node, const char *raft_addr);
 /* This node would have no vote any more: another one has to lead. */
 bool plan_removes_self(const struct node *node, const struct plan *plan);
-bool plan_may_begin(const struct node *node); /* no change is under way */
+bool plan_can_propose(const struct node *node); /* no change is under way */
 enum raft_status plan_propose(struct node *node, const struct plan *plan);
 
-void plan_run(struct node *node, uint64_t now_ms); /* the leader's automatic changes */
-uint64_t plan_deadline(const struct node *node);
-void plan_new_leader(struct node *node); /* resets the learners' progress checks */
+/* ---- learner_promotion.c: the leader's automatic changes */
+
+void promotion_start(struct node *node);
+void promotion_run(struct node *node, uint64_t now_ms);
+uint64_t promotion_deadline(const struct node *node);
+void promotion_new_leader(struct node *node); /* resets the learners' progress checks */
 
 /* ---- peer_identity.c: verifies a sender's id and data directory */
 
@@ -54,6 +62,6 @@ void lost_on_contradiction(struct node *node, const struct raft_update *update);
 
 /* The leader's side: a peer has greeted this node, or refuses an append. */
 void lost_on_greeting(struct node *node, raft_id from);
-void lost_on_refusal(struct node *node, const struct raft_msg *msg);
+void lost_on_rejection(struct node *node, const struct raft_msg *msg);
 
 #endif

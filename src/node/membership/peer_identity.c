@@ -1,13 +1,13 @@
-/* peer_identity.c - each data directory has a random incarnation, and the log records each member's
- * (RULE: identity).  So a node whose disk was wiped cannot come back under its old id and vote
- * twice, whichever nodes met it before (B37).
+/* peer_identity.c - checks the identity of a sender.  Each data directory has a random incarnation,
+ * and the log records each member's (RULE: identity).  So a node whose disk was wiped cannot come
+ * back under its old id and vote twice, whichever nodes met it before (B37).
  *
  * The Raft core counts no vote and no acknowledgement from another data directory.  Here such a
  * node is refused with the reason, and stops. */
 #include "membership.h"
 
-#include "configs.h"
 #include "../peers.h"
+#include "configs.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -46,7 +46,7 @@ static void list_members(const struct node *node, char *out, size_t size)
 }
 
 /* Whether `cluster` is the id that the initial members would get without a restored backup. */
-static bool is_from_nothing(const struct node *node, uint64_t cluster)
+static bool is_fresh_cluster_id(const struct node *node, uint64_t cluster)
 {
     raft_id ids[MEMBERS_MAX];
     for (uint32_t i = 0; i < node->config.n_members; i++)
@@ -55,9 +55,9 @@ static bool is_from_nothing(const struct node *node, uint64_t cluster)
 }
 
 /* The log records another data directory for it. */
-static bool has_another_disk(const struct node *node, const struct envelope *envelope)
+static bool has_other_incarnation(const struct node *node, const struct envelope *envelope)
 {
-    raft_incarnation recorded = configs_life(node, envelope->from);
+    raft_incarnation recorded = configs_incarnation(node, envelope->from);
     return recorded != 0 && recorded != raft_incarnation_of(envelope->incarnation);
 }
 
@@ -74,7 +74,7 @@ static bool is_voters_address(const struct node *node, const char *raft_addr)
 }
 
 /* Whether this node bootstrapped an empty cluster alone and is still its only member. */
-static bool is_lone_founder(const struct node *node)
+static bool bootstrapped_alone(const struct node *node)
 {
     const struct identity *own = &node->config.identity;
     return configs_current(node)->members.n == 1 && own->cluster == cluster_id_of(&own->id, 1);
@@ -82,7 +82,7 @@ static bool is_lone_founder(const struct node *node)
 
 /* An unknown node is greeted: it may know another data directory under this node's id, and its
  * answer says so. */
-static struct peer *meet(struct node *node, const struct envelope *envelope)
+static struct peer *add_unknown_peer(struct node *node, const struct envelope *envelope)
 {
     struct peer *peer = NULL;
     if (envelope->raft_addr != NULL && envelope->from != node->config.identity.id)
@@ -100,13 +100,13 @@ static enum verdict refuse_cluster(struct node *node, const struct envelope *env
     const struct identity *own = &node->config.identity;
     /* A member of another cluster takes this node for one of its own.  This node may have lost its
      * disk, and bootstrapped again with its old flags. */
-    if (is_lone_founder(node) && peers_find(node, envelope->from) != NULL)
+    if (bootstrapped_alone(node) && peers_find(node, envelope->from) != NULL)
         peers_greet(node, envelope->from);
-    else if (is_lone_founder(node))
-        meet(node, envelope);
+    else if (bootstrapped_alone(node))
+        add_unknown_peer(node, envelope);
     /* Also match by address: a member that was replaced there has a different id. */
-    if (has_another_disk(node, envelope) ||
-        (!configs_unborn(node) && is_voters_address(node, envelope->raft_addr))) {
+    if (has_other_incarnation(node, envelope) ||
+        (!configs_bootstrapping(node) && is_voters_address(node, envelope->raft_addr))) {
         snprintf(why, REFUSAL_MAX,
                  "%s: the cluster %016" PRIx64 " still lists this node as a member; that is "
                  "expected only after holdfast recover or restore",
@@ -121,7 +121,7 @@ static enum verdict refuse_cluster(struct node *node, const struct envelope *env
                         "node %s is in cluster %016" PRIx64
                         " with the members %s; yours is %016" PRIx64 ": ",
                         own->name, own->cluster, members, envelope->cluster);
-    if (configs_unborn(node) && is_from_nothing(node, envelope->cluster))
+    if (configs_bootstrapping(node) && is_fresh_cluster_id(node, envelope->cluster))
         snprintf(why + used, REFUSAL_MAX - (size_t)used,
                  "this cluster started from a backup: move your data directory away, and restore "
                  "the same file too (holdfast restore FILE, then your flags)");
@@ -177,15 +177,15 @@ static bool refuse_outdated(const struct node *node, const struct envelope *enve
 
 /* Whether `id` is this node's predecessor at the same address, which peers keep contacting for a
  * while.  Assumed true until this node sees its own membership. */
-static bool was_here(const struct node *node, raft_id id)
+static bool is_predecessor(const struct node *node, raft_id id)
 {
     if (configuration_slot(configs_current(node), node->config.identity.id) < 0)
         return true;
     for (uint32_t i = 0; i < node->configs->n; i++) {
         const struct configuration *configuration = &node->configs->at[i].configuration;
-        int place = configuration_slot(configuration, id);
-        if (place >= 0 &&
-            strcmp(configuration->raft_addr[place], node->config.identity.raft_addr) == 0)
+        int slot = configuration_slot(configuration, id);
+        if (slot >= 0 &&
+            strcmp(configuration->raft_addr[slot], node->config.identity.raft_addr) == 0)
             return true;
     }
     return statemachine_was_removed(node->sm, id);
@@ -201,7 +201,7 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
     if (envelope->to != own->id) {
         snprintf(why, REFUSAL_MAX, "this is node %s (%016" PRIx64 "), not %016" PRIx64, own->name,
                  own->id, envelope->to);
-        return was_here(node, envelope->to) ? VERDICT_LATER : VERDICT_REFUSED;
+        return is_predecessor(node, envelope->to) ? VERDICT_LATER : VERDICT_REFUSED;
     }
     if (envelope->from == own->id) {
         snprintf(why, REFUSAL_MAX, "the sender has the id of this node");
@@ -211,7 +211,7 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
      * requests without consulting their current configurations" (thesis 4.1). Or it was removed and
      * does not know it yet (B10). */
     struct peer *peer = peers_find(node, envelope->from);
-    if (peer == NULL && (peer = meet(node, envelope)) == NULL) {
+    if (peer == NULL && (peer = add_unknown_peer(node, envelope)) == NULL) {
         snprintf(why, REFUSAL_MAX, "node %016" PRIx64 " is not a member", envelope->from);
         return envelope->raft_addr == NULL ? VERDICT_REFUSED : VERDICT_LATER;
     }
@@ -219,7 +219,7 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
     peer->cluster_version = envelope->cluster_version;
     if (refuse_outdated(node, envelope, why))
         return VERDICT_REFUSED;
-    if (has_another_disk(node, envelope)) {
+    if (has_other_incarnation(node, envelope)) {
         snprintf(why, REFUSAL_MAX,
                  "%s: the cluster knows the node at %s with another data directory; with an empty "
                  "one it "
@@ -231,14 +231,14 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
         return VERDICT_REFUSED;
     }
     if (envelope->raft_addr != NULL)
-        peers_heard_address(node, peer, envelope->raft_addr);
+        peers_note_address(node, peer, envelope->raft_addr);
     if (peers_runs_twice(peer, peer->last_ms)) {
         snprintf(why, REFUSAL_MAX,
                  "this node is running twice, on copies of one data directory: stop one and give "
                  "it an empty directory");
         return VERDICT_REFUSED;
     }
-    peer->heard_ms = peer->last_ms;
+    peer->last_contact_ms = peer->last_ms;
     return VERDICT_ACCEPTED;
 }
 
@@ -275,8 +275,9 @@ enum identity_of_self identity_refused(const struct node *node, raft_id by, cons
     bool removed = begins_with(*why, REMOVED), replaced = begins_with(*why, REPLACED);
     if (peer != NULL && (removed || replaced))
         peer->refused_ms = node_now(node);
-    bool empty = is_lone_founder(node) ||
-                 (configs_unborn(node) && is_from_nothing(node, node->config.identity.cluster));
+    bool empty =
+        bootstrapped_alone(node) ||
+        (configs_bootstrapping(node) && is_fresh_cluster_id(node, node->config.identity.cluster));
     if (!empty && !is_refused_by_members(node))
         return IDENTITY_FINE;
     if (removed) {

@@ -1,11 +1,11 @@
-/* apply_log.c - the work of one turn is bounded, so that peers and clients are served in
- * between. */
+/* apply_log.c - applies committed entries to the state machine and schedules its flushes.  The work
+ * of one turn is bounded, so that peers and clients are served in between. */
 #include "apply_log.h"
 
+#include "../health/disk_full.h"
+#include "../snapshot/snapshots.h"
 #include "log_compaction.h"
 #include "log_writer.h"
-#include "../snapshot/snapshots.h"
-#include "../health/disk_full.h"
 
 enum {
     TURN_WORK = 8 * 1024, /* keys changed or passed in one turn, see statemachine_apply_part */
@@ -111,13 +111,13 @@ uint64_t apply_deadline(const struct node *node)
     /* Without the first flush a node that joined does not know its cluster after a restart. */
     bool first = statemachine_durable(node->sm) == 0;
     if (first || node->stopping || compact_is_urgent(node) || statemachine_urgent(node->sm) ||
-        serve_waits_for_flush(node) || space_wants_flush(node) ||
+        sender_waits_for_flush(node) || space_wants_flush(node) ||
         applying->replay_bytes >= REPLAY_BYTES_MAX ||
         statemachine_applied(node->sm) - statemachine_durable(node->sm) >= REPLAY_ENTRIES_MAX)
         return 0;
-    return least(applying->applied_ms +
-                     least(node->config.flush_ms / IDLE_FLUSH_PART, IDLE_FLUSH_MS),
-                 applying->unsaved_ms + node->config.flush_ms);
+    return min_u64(applying->applied_ms +
+                       min_u64(node->config.flush_ms / IDLE_FLUSH_PART, IDLE_FLUSH_MS),
+                   applying->unsaved_ms + node->config.flush_ms);
 }
 
 /* The state never gets ahead of the local log: a leader may apply what is durable on a majority
@@ -147,7 +147,7 @@ void apply_flushed(struct node *node, struct state_job *job)
     applying->unsaved_ms = node_now(node); /* what was applied meanwhile */
     node->stats.flushes++;
     histogram_add(&node->stats.flush_us, node_now_us(node) - applying->submitted_us);
-    node_wake(node); /* writes that waited for room in the pending table */
+    node_wake(node); /* writes that waited for space in the pending table */
 }
 
 bool apply_is_flushing(const struct node *node)

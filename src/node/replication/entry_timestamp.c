@@ -1,12 +1,11 @@
-/* entry_timestamp.c - the time that a leader writes into its entries, by which tokens and leases
- * are counted.
+/* entry_timestamp.c - the time that a leader writes into its entries, by which tokens expire.
  *
  * It begins with the wall clock.  While the node leads, it advances steadily, and slews toward the
  * wall clock by at most a tenth of the elapsed time: a clock that is wrong for a moment neither
  * ends a token early nor extends one. */
 #include "entry_timestamp.h"
 
-enum { SLOWNESS = 10, ADJUST_MS = 1000 };
+enum { SLEW_DIVISOR = 10, ADJUST_MS = 1000 };
 
 struct stamp {
     raft_term term; /* of the leadership that it is for */
@@ -26,7 +25,7 @@ static uint64_t offset_at(const struct node *node, uint64_t now_ms)
     if (stamp->term != node->term)
         return offset;
     int64_t off = (int64_t)(offset - stamp->offset_ms);
-    int64_t most = (int64_t)((now_ms - stamp->adjusted_ms) / SLOWNESS);
+    int64_t most = (int64_t)((now_ms - stamp->adjusted_ms) / SLEW_DIVISOR);
     return stamp->offset_ms + (uint64_t)(off > most ? most : off < -most ? -most : off);
 }
 

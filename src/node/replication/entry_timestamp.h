@@ -6,6 +6,6 @@
 
 void stamp_start(struct node *node);
 uint64_t stamp_take(struct node *node);
-uint64_t stamp_now(const struct node *node); /* what stamp_take would say */
+uint64_t stamp_now(const struct node *node); /* what stamp_take would return */
 
 #endif

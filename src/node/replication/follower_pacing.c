@@ -65,7 +65,7 @@ static uint32_t rank(const struct raft_progress *members, const uint64_t *delays
     return quicker;
 }
 
-static void think(struct node *node)
+static void rank_followers(struct node *node)
 {
     struct raft_progress members[RAFT_MEMBERS_MAX];
     uint64_t delays[RAFT_MEMBERS_MAX];
@@ -91,18 +91,18 @@ void pace_acknowledged(struct node *node, const struct raft_msg *msg)
     uint64_t sample = node_now_us(node) - peer->pace.since_us, before = peer->pace.ack_us;
     peer->pace.ack_us = before == 0 ? sample : before + sample / SMOOTHING - before / SMOOTHING;
     peer->pace.timed = 0;
-    think(node);
+    rank_followers(node);
 }
 
 /* Leadership changed or an append was lost: restart the measurement. */
-void pace_forget(struct node *node, struct peer *peer)
+void pace_reset(struct node *node, struct peer *peer)
 {
     peer->pace.timed = 0;
     peer->pace.ack_us = 0;
     set_linger(node, peer, 0);
 }
 
-void pace_urge(struct node *node, raft_id id)
+void pace_flush(struct node *node, raft_id id)
 {
     struct peer *peer = peers_find(node, id);
     if (peer == NULL || peer->pace.linger_ms == 0)
@@ -111,7 +111,7 @@ void pace_urge(struct node *node, raft_id id)
     node->network->ops->linger(node->network, id, peer->pace.linger_ms);
 }
 
-bool pace_is_first(struct node *node, raft_id id)
+bool pace_is_immediate(struct node *node, raft_id id)
 {
     const struct peer *peer = peers_find(node, id);
     return peer == NULL || peer->pace.linger_ms == 0;

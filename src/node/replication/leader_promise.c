@@ -12,7 +12,7 @@
 static const char ROW[] = "promised_ms";
 
 struct promise {
-    uint64_t born_ms;
+    uint64_t started_ms;
     uint32_t longest_ms; /* as stored in the meta row */
     bool saving;
 };
@@ -21,7 +21,7 @@ void promise_start(struct node *node)
 {
     char text[META_TEXT_MAX];
     node->promise = memory_new(sizeof *node->promise);
-    node->promise->born_ms = node_now(node);
+    node->promise->started_ms = node_now(node);
     if (node->log->ops->meta_get(node->log, ROW, text) == OK)
         node->promise->longest_ms = (uint32_t)strtoul(text, NULL, 10);
 }
@@ -34,7 +34,7 @@ uint32_t promise_longest_ms(const struct node *node)
 void promise_sweep(struct node *node, uint64_t now_ms)
 {
     uint32_t wanted = node->config.election_min_ms;
-    bool ended = now_ms >= node->promise->born_ms + node->promise->longest_ms;
+    bool ended = now_ms >= node->promise->started_ms + node->promise->longest_ms;
     if (node->promise->saving || wanted == node->promise->longest_ms ||
         (wanted < node->promise->longest_ms && !ended))
         return;

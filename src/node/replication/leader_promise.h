@@ -1,5 +1,5 @@
-/* leader_promise.h - how long this node promises to leaders to vote for no other node
- * (docs/internals/RAFT.md, "Leases"). */
+/* leader_promise.h - leader stickiness: how long this node promises its leader not to vote for
+ * another node (docs/internals/RAFT.md, "Leases"). */
 #ifndef NODE_REPLICATION_LEADER_PROMISE_H
 #define NODE_REPLICATION_LEADER_PROMISE_H
 

@@ -1,4 +1,4 @@
-/* log_compaction.c - how much of the log is kept, and when which part is dropped.
+/* log_compaction.c - decides how much of the log is retained, and drops the rest.
  *
  * Only what the state store holds durably may be dropped.  Some entries before that stay for
  * followers that lag a little, so that they need no snapshot.  The log is shortened in steps of
@@ -6,10 +6,10 @@
  * for it. */
 #include "log_compaction.h"
 
-#include "raft_core.h"
-#include "log_writer.h"
-#include "../snapshot/snapshots.h"
 #include "../health/disk_full.h"
+#include "../snapshot/snapshots.h"
+#include "log_writer.h"
+#include "raft_core.h"
 
 #include <stdlib.h>
 
@@ -38,24 +38,24 @@ void compact_start(struct node *node, raft_index base)
 }
 
 /* How large the log can become: its map or its disk, whichever is smaller. */
-static uint64_t capacity(const struct space_look *look)
+static uint64_t capacity(const struct space_sample *sample)
 {
-    return look->log_used_bytes + look->log_free_bytes;
+    return sample->log_used_bytes + sample->log_free_bytes;
 }
 
 bool compact_is_urgent(const struct node *node)
 {
-    const struct space_look *look = space_last_look(node);
-    return look->log_free_bytes < look->needed_bytes + capacity(look) / TIGHT_PART;
+    const struct space_sample *sample = space_last_sample(node);
+    return sample->log_free_bytes < sample->needed_bytes + capacity(sample) / TIGHT_PART;
 }
 
-static raft_index behind(raft_index index, uint64_t entries)
+static raft_index subtract_or_zero(raft_index index, uint64_t entries)
 {
     return index > entries ? index - entries : 0;
 }
 
 /* Keeps the entries for a live follower that lags by at most twice the normal retention. */
-static raft_index spare_followers(struct node *node, raft_index goal, raft_index floor)
+static raft_index retain_for_followers(struct node *node, raft_index goal, raft_index floor)
 {
     struct raft_progress members[RAFT_MEMBERS_MAX];
     uint32_t n = raft_progress(node->raft, members);
@@ -65,7 +65,7 @@ static raft_index spare_followers(struct node *node, raft_index goal, raft_index
         bool alive = m->last_contact != 0 &&
                      now < m->last_contact + 10 * (uint64_t)node->config.election_max_ms;
         if (m->id != node->config.identity.id && alive && !m->snapshot && m->match >= floor)
-            goal = least(goal, m->match);
+            goal = min_u64(goal, m->match);
     }
     return goal;
 }
@@ -73,28 +73,29 @@ static raft_index spare_followers(struct node *node, raft_index goal, raft_index
 static void move_goal(struct node *node)
 {
     struct compaction *c = node->compaction;
-    const struct space_look *look = space_last_look(node);
+    const struct space_sample *sample = space_last_sample(node);
     raft_index durable = statemachine_durable(node->sm);
-    if (durable == c->seen && look->at_ms == c->seen_ms) /* else followers have moved on, too */
+    if (durable == c->seen && sample->at_ms == c->seen_ms) /* else followers have moved on, too */
         return;
     c->seen = durable;
-    c->seen_ms = look->at_ms;
+    c->seen_ms = sample->at_ms;
 
     uint64_t entries = raft_last_index(node->raft) - c->base;
-    uint64_t entry_bytes = entries < ENTRIES_FOR_A_MEAN ? 0 : look->log_used_bytes / entries;
-    uint64_t keep_bytes = least(node->config.log_keep_bytes, capacity(look) / KEEP_PART);
+    uint64_t entry_bytes = entries < ENTRIES_FOR_A_MEAN ? 0 : sample->log_used_bytes / entries;
+    uint64_t keep_bytes = min_u64(node->config.log_keep_bytes, capacity(sample) / KEEP_PART);
     uint64_t keep = node->config.log_keep, step = 1;
     raft_index goal = durable;
     if (!compact_is_urgent(node)) {
         if (entry_bytes > 0)
-            keep = least(keep, keep_bytes / entry_bytes);
-        step = least(keep / GOAL_STEP_PART + 1, GOAL_STEP_MAX);
-        goal = spare_followers(node, behind(durable, keep),
-                               keep < UINT64_MAX / 2 ? behind(durable, 2 * keep) : 0);
+            keep = min_u64(keep, keep_bytes / entry_bytes);
+        step = min_u64(keep / GOAL_STEP_PART + 1, GOAL_STEP_MAX);
+        goal =
+            retain_for_followers(node, subtract_or_zero(durable, keep),
+                                 keep < UINT64_MAX / 2 ? subtract_or_zero(durable, 2 * keep) : 0);
         /* Keep the entries after a snapshot in transfer, or it would be stale on arrival.  The
          * bound grows with the snapshot, so that a large transfer can finish (B54). */
         uint64_t size;
-        raft_index oldest = serve_oldest(node, &size);
+        raft_index oldest = sender_oldest_index(node, &size);
         uint64_t bytes =
             keep_bytes < UINT64_MAX / FETCH_KEEPS ? FETCH_KEEPS * keep_bytes : UINT64_MAX;
         bytes = bytes < 2 * size ? 2 * size : bytes;
@@ -114,7 +115,7 @@ void compact_run(struct node *node)
     move_goal(node);
     if (c->base >= c->goal || log_writer_is_dropping(node))
         return;
-    raft_index last = least(c->goal, c->base + STEP_ENTRIES);
+    raft_index last = min_u64(c->goal, c->base + STEP_ENTRIES);
     raft_index known = raft_first_index(node->raft) - 1; /* it may have forgotten old terms */
     if (last < known && known <= c->goal)
         last = known;

@@ -126,7 +126,7 @@ void log_writer_stop(struct node *node)
 
 /* ---- writing */
 
-static void take_along_drop(struct log_writer *w, struct log_job *job)
+static void attach_drop(struct log_writer *w, struct log_job *job)
 {
     if (job->base != 0) /* an installed snapshot's, which covers more */
         w->drop = 0;
@@ -156,7 +156,7 @@ void log_writer_accept(struct node *node, struct log_job *job)
         if (job->first <= node->durable)
             node->durable = job->first - 1; /* what was durable there is about to be erased */
     }
-    take_along_drop(w, job);
+    attach_drop(w, job);
 }
 
 void log_writer_submit(struct node *node, struct log_job *job)
@@ -186,7 +186,7 @@ static void note_durable(struct node *node, raft_index last)
     for (uint32_t i = 0; i < node->n_log_writes; i++) {
         raft_index first = w->writes[(w->head + i) % LOG_WRITES_MAX].first;
         if (first > 0)
-            last = least(last, first - 1);
+            last = min_u64(last, first - 1);
     }
     if (last > node->durable)
         node->durable = last;
@@ -215,7 +215,7 @@ void log_writer_done(struct node *node, const struct log_job *job)
     node->durable_ticket = job->ticket;
     if (write.first > 0) {
         note_durable(node, write.last);
-        tail_trim(&w->tail, least(node->durable, statemachine_applied(node->sm)));
+        tail_trim(&w->tail, min_u64(node->durable, statemachine_applied(node->sm)));
     }
 }
 
@@ -245,7 +245,7 @@ void log_writer_flush(struct node *node)
     if (w->drop == 0 || w->dropping || node->n_log_writes > 0)
         return;
     struct log_job *job = log_job_new(0, 0);
-    take_along_drop(w, job);
+    attach_drop(w, job);
     log_writer_submit(node, job);
 }
 
@@ -260,7 +260,7 @@ struct from_log {
     void *arg;
 };
 
-static bool pass_on(void *arg, raft_index index, struct slice record)
+static bool on_stored_record(void *arg, raft_index index, struct slice record)
 {
     struct from_log *from = arg;
     ASSERT(index == from->next);
@@ -277,7 +277,7 @@ void log_writer_read(struct node *node, raft_index first, log_read_fn *fn, void 
     const struct tail *tail = &node->log_writer->tail;
     if (first < tail->first) {
         struct from_log from = { tail, first, false, fn, arg };
-        enum err err = node->log->ops->read(node->log, first, pass_on, &from);
+        enum err err = node->log->ops->read(node->log, first, on_stored_record, &from);
         if (err != OK)
             panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
                   "the log entry %llu cannot be read (%s): stopping and leaving the log "

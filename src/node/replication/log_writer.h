@@ -1,7 +1,11 @@
-/* log_writer.h - the log's writes: in order, one transaction each; and reading the log.
+/* log_writer.h - writes the log in order, one transaction per job, and reads it.
  *
- * What was handed over can be read at once, from memory; `durable` says how far it would survive a
- * crash. */
+ * Submitted entries are readable at once, from an in-memory tail.  node->durable is the last one
+ * that would survive a crash:
+ *
+ *   index   1 ... 90 | 91 ... 97 | 98 99
+ *   store   yes      | yes       | being written     durable = 97
+ *   tail    no       | yes       | yes               log_writer_memory_first = 91 */
 #ifndef NODE_REPLICATION_LOG_WRITER_H
 #define NODE_REPLICATION_LOG_WRITER_H
 

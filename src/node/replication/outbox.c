@@ -2,11 +2,11 @@
  * An append is turned into frames here: its entries are fetched, split by number and size. */
 #include "outbox.h"
 
-#include "log_writer.h"
-#include "follower_pacing.h"
-#include "../peers.h"
-#include "leader_promise.h"
 #include "../membership/ack_receipt.h"
+#include "../peers.h"
+#include "follower_pacing.h"
+#include "leader_promise.h"
+#include "log_writer.h"
 
 enum {
     HELD_MAX = 1024, /* messages that wait for their ticket; beyond, the oldest is dropped */
@@ -25,7 +25,7 @@ void outbox_start(struct node *node)
     node->outbox = memory_new(sizeof *node->outbox);
 }
 
-static bool is_answer(enum raft_msg_type type)
+static bool is_reply(enum raft_msg_type type)
 {
     return type == RAFT_VOTE_REPLY || type == RAFT_APPEND_REPLY || type == RAFT_HEARTBEAT_REPLY;
 }
@@ -89,12 +89,12 @@ static void send_append(struct node *node, const struct raft_msg *msg)
     struct peer *peer = peers_find(node, msg->to);
     if (peer == NULL)
         return; /* forgotten since this message was held */
-    if (peer->cut_short != 0 && msg->append.prev >= peer->cut_short)
+    if (peer->truncated_at != 0 && msg->append.prev >= peer->truncated_at)
         return; /* the previous append was cut short */
     log_writer_read(node, msg->append.prev + 1, append_add, &append);
     pace_sent(node, peer, msg->append.prev + msg->append.n - append.left);
     if (append.left > 0) { /* after this step, RAFT_SENT makes the core resend the rest */
-        peer->cut_short = msg->append.prev + msg->append.n - append.left;
+        peer->truncated_at = msg->append.prev + msg->append.n - append.left;
         node_wake(node);
     }
 }
@@ -127,7 +127,7 @@ static void send_now(struct node *node, const struct raft_msg *msg)
     cap_promise(node, &frame.raft.msg);
     /* A reply uses its request's lane, and releases the request that waits there. */
     enum lane lane = msg->type == RAFT_APPEND_REPLY ? LANE_BULK : LANE_CONTROL;
-    peers_send(node, msg->to, lane, is_answer(msg->type), &frame);
+    peers_send(node, msg->to, lane, is_reply(msg->type), &frame);
     if (msg->type == RAFT_APPEND_REPLY)
         receipt_send(node, msg);
 }
@@ -180,7 +180,7 @@ void outbox_release(struct node *node)
     box->n_held = kept;
 }
 
-bool outbox_take_own(struct node *node, struct raft_msg *msg)
+bool outbox_take_loopback(struct node *node, struct raft_msg *msg)
 {
     struct outbox *box = node->outbox;
     if (box->n_own == 0)

@@ -1,4 +1,4 @@
-/* outbox.h - the Raft core's messages: sent, or held until the write that they wait for is
+/* outbox.h - the Raft core's messages: sent, or held until the log write that they depend on is
  * durable. */
 #ifndef NODE_REPLICATION_OUTBOX_H
 #define NODE_REPLICATION_OUTBOX_H
@@ -12,6 +12,6 @@ void outbox_send(struct node *node, const struct raft_msg *msg);
 /* Sends what waited for the writes that are durable by now. */
 void outbox_release(struct node *node);
 /* The oldest message of this node to itself. */
-bool outbox_take_own(struct node *node, struct raft_msg *msg);
+bool outbox_take_loopback(struct node *node, struct raft_msg *msg);
 
 #endif

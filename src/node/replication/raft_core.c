@@ -1,12 +1,12 @@
-/* raft_core.c - steps the Raft core and carries out what its update asks for: writes of the log and
- * messages. What else a step leads to is reported to node.c. */
+/* raft_core.c - steps the Raft core and executes its update: log writes and messages.  Other
+ * effects of a step are reported to node.c. */
 #include "raft_core.h"
 
 #include "../membership/configs.h"
+#include "../peers.h"
+#include "follower_pacing.h"
 #include "log_writer.h"
 #include "outbox.h"
-#include "follower_pacing.h"
-#include "../peers.h"
 
 #include "entry_timestamp.h"
 #include <inttypes.h>
@@ -23,7 +23,7 @@ void core_start(struct node *node, const struct raft_config *config, const struc
     node->core = memory_new(sizeof *node->core);
     node->raft = memory_new(raft_size());
     raft_init(node->raft, config, boot, node_now(node));
-    node->term = node->born_term = boot->term;
+    node->term = node->boot_term = boot->term;
     node->commit = boot->commit;
 }
 
@@ -59,7 +59,7 @@ static void encode_members(struct node *node, struct log_job *job,
                            const struct configuration *wanted, struct record record)
 {
     static struct configuration configuration;
-    configs_complete(node, raft_members(node->raft, NULL, NULL), wanted, &configuration);
+    configs_build(node, raft_members(node->raft, NULL, NULL), wanted, &configuration);
     configs_push(node, record.index, &configuration);
     struct blob *payload = configuration_encode(&configuration);
     record.payload = blob_slice(payload);
@@ -150,7 +150,7 @@ static void send_messages(struct node *node, bool urgent)
     for (uint32_t i = 0; i < u->n_msgs; i++) {
         const struct raft_msg *msg = &u->msgs[i];
         bool entries = msg->type == RAFT_APPEND && msg->append.n > 0;
-        if ((entries && pace_is_first(node, msg->to)) != urgent)
+        if ((entries && pace_is_immediate(node, msg->to)) != urgent)
             continue;
         any = true;
         outbox_send(node, msg);
@@ -226,7 +226,7 @@ raft_ticket core_last_ticket(const struct node *node)
     return node->core->update.ticket;
 }
 
-bool core_hand_over(struct node *node, raft_id to)
+bool core_transfer_leadership(struct node *node, raft_id to)
 {
     struct raft_event event = { .type = RAFT_TRANSFER, .transfer.to = to };
     return core_step(node, &event, NULL) == RAFT_OK;
@@ -250,7 +250,7 @@ bool core_progress(const struct node *node, raft_id id, struct raft_progress *ou
 uint64_t core_deadline(const struct node *node)
 {
     return node->disk_stalled ? node->core->update.deadline
-                              : least(node->core->update.deadline, log_writer_stalls_at(node));
+                              : min_u64(node->core->update.deadline, log_writer_stalls_at(node));
 }
 
 static void step(struct node *node, struct raft_event event)
@@ -282,12 +282,12 @@ void core_turn(struct node *node)
     if (node_now(node) >= node->core->update.deadline)
         step(node, (struct raft_event){ .type = RAFT_TICK });
     check_fitness(node);
-    while (outbox_take_own(node, &own))
+    while (outbox_take_loopback(node, &own))
         step(node, (struct raft_event){ .type = RAFT_RECV, .recv.msg = &own });
     for (uint32_t i = 0; i < node->n_peers; i++) {
         struct peer *peer = &node->peers[i];
-        raft_index last = peer->cut_short;
-        peer->cut_short = 0;
+        raft_index last = peer->truncated_at;
+        peer->truncated_at = 0;
         if (last != 0)
             step(node, (struct raft_event){ .type = RAFT_SENT, .sent = { peer->id, last } });
     }

@@ -23,7 +23,7 @@ static uint32_t areas_of(const struct op *op)
     return areas;
 }
 
-static bool is_vouched(const struct op *op)
+static bool is_trusted(const struct op *op)
 {
     return op->credential.kind == CREDENTIAL_ROOT || op->credential.kind == CREDENTIAL_NODE;
 }
@@ -36,8 +36,8 @@ static bool needs_identity(const struct op *op)
 
 /* ---- permission checks */
 
-static enum err judge_range(const struct auth_rights *rights, struct slice lower,
-                            struct slice upper, char *why)
+static enum err authorize_range(const struct auth_rights *rights, struct slice lower,
+                                struct slice upper, char *why)
 {
     if (auth_allows_range(rights, ACCESS_READ, lower, upper))
         return OK;
@@ -45,7 +45,7 @@ static enum err judge_range(const struct auth_rights *rights, struct slice lower
     return ERR_FORBIDDEN;
 }
 
-static enum err judge_keys(const struct auth_rights *rights, const struct op *op, char *why)
+static enum err authorize_keys(const struct auth_rights *rights, const struct op *op, char *why)
 {
     unsigned char buf[KEY_SIZE_MAX];
     struct slice lower, upper;
@@ -56,16 +56,16 @@ static enum err judge_keys(const struct auth_rights *rights, const struct op *op
     if (op->type == OP_LIST || op->type == OP_COUNT) {
         list_query_range(op->type == OP_LIST ? &op->list.query : &op->count.query, buf, &lower,
                          &upper);
-        return judge_range(rights, lower, upper, why);
+        return authorize_range(rights, lower, upper, why);
     }
     if (op->type == OP_WATCH)
-        return judge_range(rights, op->watch.cursor->lower, op->watch.cursor->upper, why);
+        return authorize_range(rights, op->watch.cursor->lower, op->watch.cursor->upper, why);
     return OK;
 }
 
 /* A lease may have keys that other identities have bound to it. */
-static enum err judge_lease(struct node *node, const struct auth_rights *rights,
-                            const struct op *op, char *why)
+static enum err authorize_lease(struct node *node, const struct auth_rights *rights,
+                                const struct op *op, char *why)
 {
     const struct lease *lease = statemachine_lease(node->sm, op->lease.id);
     struct slice key = { 0 };
@@ -110,9 +110,9 @@ enum err access_check(struct node *node, struct op *op)
         auth_describe_areas(areas, why);
         err = ERR_FORBIDDEN;
     } else if (op->type == OP_LEASE_GET) {
-        err = judge_lease(node, &identity.rights, op, why);
+        err = authorize_lease(node, &identity.rights, op, why);
     } else {
-        err = judge_keys(&identity.rights, op, why);
+        err = authorize_keys(&identity.rights, op, why);
     }
     if (err != OK)
         op_set_why(op, why);
@@ -133,13 +133,13 @@ static enum err attach_identity(struct op *op, uint64_t token)
     return OK;
 }
 
-static enum err judge_write(struct node *node, struct op *op)
+static enum err authorize_write(struct node *node, struct op *op)
 {
-    bool judged = op->credential.kind != CREDENTIAL_UNCHECKED && !is_vouched(op);
+    bool checked = op->credential.kind != CREDENTIAL_UNCHECKED && !is_trusted(op);
     enum err err = access_check(node, op);
-    if (err == OK && is_vouched(op))
+    if (err == OK && is_trusted(op))
         return attach_identity(op, 0);
-    return err == OK && judged ? attach_identity(op, op->credential.id) : err;
+    return err == OK && checked ? attach_identity(op, op->credential.id) : err;
 }
 
 void access_explain(struct op *op, uint32_t failed_op)
@@ -192,10 +192,10 @@ enum access access_submit(struct node *node, struct op *op)
         return ACCESS_GRANTED;
     if (kind == CREDENTIAL_NONE && needs_identity(op))
         return refuse(op, ERR_UNAUTHENTICATED);
-    enum err err = op_is_write(op) ? judge_write(node, op) : access_check(node, op);
+    enum err err = op_is_write(op) ? authorize_write(node, op) : access_check(node, op);
     /* Where there are users, auth may just have been enabled. */
     bool may_change =
-        kind == CREDENTIAL_UNCHECKED ? statemachine_has_identities(node->sm) : !is_vouched(op);
+        kind == CREDENTIAL_UNCHECKED ? statemachine_has_identities(node->sm) : !is_trusted(op);
     if (err == OK)
         return op->type == OP_CHANGE && may_change ? ACCESS_LATER : ACCESS_GRANTED;
     if (err != ERR_UNAUTHENTICATED && err != ERR_FORBIDDEN)
@@ -205,6 +205,6 @@ enum access access_submit(struct node *node, struct op *op)
 
 bool access_admit(struct node *node, struct op *op)
 {
-    op->err = op_is_write(op) ? judge_write(node, op) : access_check(node, op);
+    op->err = op_is_write(op) ? authorize_write(node, op) : access_check(node, op);
     return op->err == OK;
 }

@@ -1,4 +1,4 @@
-/* authorization.h - authorization of operations.  node.h lists the permissions that each needs.
+/* authorization.h - authorization of operations.  op.h lists the permissions that each needs.
  *
  * Reads the state and modifies only the op; never completes it. */
 #ifndef NODE_REQUESTS_AUTHORIZATION_H

@@ -1,4 +1,5 @@
-/* batching.c - see batching.h. */
+/* batching.c - decides whether the leader delays a group commit.  It predicts the number of writes
+ * from the last batch, and keeps a balance of the time that waiting saved or wasted. */
 #include "batching.h"
 
 enum {

@@ -5,7 +5,11 @@
  * two commits.  A short wait for the clients that were just answered merges the groups.
  *
  * Other clients do not come back in time.  So the time that waiting has saved or wasted is kept in
- * a balance, and the leader does not wait while that is negative.  This affects latency only. */
+ * a balance, and the leader does not wait while that is negative.  This affects latency only.
+ *
+ * Example: a commit takes 4 ms, and two clients were just answered.  The first one's next write
+ * starts a wait of up to 4 ms.  If the second write arrives after 1 ms, both share a commit and the
+ * balance gains 1.5 ms.  If it does not arrive, the balance loses 4 ms. */
 #ifndef NODE_REQUESTS_BATCHING_H
 #define NODE_REQUESTS_BATCHING_H
 

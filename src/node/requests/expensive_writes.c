@@ -1,4 +1,5 @@
-/* expensive_writes.c - see expensive_writes.h. */
+/* expensive_writes.c - estimates the cost of a write from the current state, and computes the pause
+ * that follows an expensive one. */
 #include "expensive_writes.h"
 
 #include "../node_private.h"
@@ -12,7 +13,7 @@ enum {
 
 static struct list_query query_of(const struct kv_op *op)
 {
-    struct list_query query = { .limit = (uint32_t)least(op->number, PAGE_KEYS_MAX),
+    struct list_query query = { .limit = (uint32_t)min_u64(op->number, PAGE_KEYS_MAX),
                                 .end = op->end, .keys_only = op->keys_only };
     *(op->ranged ? &query.start : &query.prefix) = op->key;
     return query;
@@ -48,9 +49,9 @@ static size_t value_size(struct statemachine *sm, struct slice key)
 }
 
 /* Applying verifies the checksum of a whole value, even if it only needs the key's version. */
-static bool reads_much(struct statemachine *sm, const struct command *batch)
+static bool exceeds_read_limit(struct statemachine *sm, const struct command *batch)
 {
-    uint64_t keys = WIDE_KEYS, bytes = WIDE_READ_BYTES;
+    uint64_t keys = EXPENSIVE_KEYS, bytes = EXPENSIVE_READ_BYTES;
     for (uint32_t i = 0; i < batch->n; i++)
         bytes += READS_PER_UPDATE * batch->ops[i].value.size;
     if (statemachine_estimate_begin(sm) != OK)
@@ -62,7 +63,7 @@ static bool reads_much(struct statemachine *sm, const struct command *batch)
         if (!names_one_key(op))
             statemachine_estimate(sm, &query, op->type == KV_LIST ? &first : &keys, &bytes);
         else if (op->type != KV_SKIP)
-            bytes -= least(bytes, value_size(sm, op->key));
+            bytes -= min_u64(bytes, value_size(sm, op->key));
     }
     statemachine_read_end(sm);
     return keys == 0 || bytes == 0;
@@ -84,17 +85,17 @@ static size_t returned_by(struct statemachine *sm, const struct kv_op *op)
     bool read = statemachine_list(sm, &query, add_size, &bytes, &list) == OK;
     return read && (!list.more || list.count == query.limit)
                ? bytes
-               : WIDE_BYTES + 1; /* or it was much work */
+               : EXPENSIVE_RESULT_BYTES + 1; /* or it was much work */
 }
 
-/* True: its gets and lists return more than WIDE_BYTES, by what the keys hold now, or what the
- * batch itself may set before. */
-static bool returns_much(struct statemachine *sm, const struct command *batch)
+/* True: its gets and lists return more than EXPENSIVE_RESULT_BYTES, by what the keys hold now, or
+ * what the batch itself may set before. */
+static bool exceeds_result_limit(struct statemachine *sm, const struct command *batch)
 {
     size_t bytes = 0, largest = 0, all = 0;
     if (statemachine_estimate_begin(sm) != OK)
         return true;
-    for (uint32_t i = batch->n_if; i < batch->n && bytes <= WIDE_BYTES; i++) {
+    for (uint32_t i = batch->n_if; i < batch->n && bytes <= EXPENSIVE_RESULT_BYTES; i++) {
         const struct kv_op *op = &batch->ops[i];
         all += op->value.size;
         if (op->value.size > largest)
@@ -105,30 +106,30 @@ static bool returns_much(struct statemachine *sm, const struct command *batch)
         bytes += now > set ? now : set;
     }
     statemachine_read_end(sm);
-    return bytes > WIDE_BYTES;
+    return bytes > EXPENSIVE_RESULT_BYTES;
 }
 
-enum width width_of(struct statemachine *sm, const struct command *batch)
+enum write_cost write_cost_of(struct statemachine *sm, const struct command *batch)
 {
     if (only_replaces(batch))
-        return NOT_WIDE;
-    if (reads_much(sm, batch))
-        return WIDE_IN_READS;
+        return NOT_EXPENSIVE;
+    if (exceeds_read_limit(sm, batch))
+        return EXPENSIVE_READS;
     for (uint32_t i = 0; i < batch->n; i++)
         if (returns_values(&batch->ops[i]))
-            return returns_much(sm, batch) ? WIDE_IN_RESULTS : NOT_WIDE;
-    return NOT_WIDE;
+            return exceeds_result_limit(sm, batch) ? EXPENSIVE_RESULTS : NOT_EXPENSIVE;
+    return NOT_EXPENSIVE;
 }
 
-uint32_t wide_answer_bytes(struct statemachine *sm, const struct command *batch)
+uint32_t idempotency_reserve_bytes(struct statemachine *sm, const struct command *batch)
 {
     for (uint32_t i = 0; batch->idempotency.key.size > 0 && i < batch->n; i++)
         if (batch->ops[i].type == KV_GET || batch->ops[i].type == KV_LIST)
-            return returns_much(sm, batch) ? BATCH_RESULT_MAX : WIDE_BYTES;
+            return exceeds_result_limit(sm, batch) ? BATCH_RESULT_MAX : EXPENSIVE_RESULT_BYTES;
     return 0;
 }
 
-void wide_pause_begin(struct wide_pause *pause, const struct command_result *result,
+void cost_pause_begin(struct cost_pause *pause, const struct command_result *result,
                       uint64_t proposed_us, uint64_t committed_us, uint64_t now_us)
 {
     /* Extensions between the parts of one request would add up to its timeout. */
@@ -139,7 +140,7 @@ void wide_pause_begin(struct wide_pause *pause, const struct command_result *res
     pause->longest_us = continues ? 0 : BUSY_PAUSE_FACTOR * (now_us - committed_us);
 }
 
-bool wide_pause_is_over(const struct wide_pause *pause, uint64_t submitted_us, uint64_t now_us)
+bool cost_pause_is_over(const struct cost_pause *pause, uint64_t submitted_us, uint64_t now_us)
 {
     uint64_t paused_us = now_us - pause->ended_us;
     bool extended = now_us - pause->ordinary_us < pause->base_us &&

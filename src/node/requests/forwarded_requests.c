@@ -1,4 +1,5 @@
-/* forwarded_requests.c - each request becomes an op of this node, whose result is sent back.
+/* forwarded_requests.c - the leader's side of forwarding: each request from a follower becomes a
+ * local op, whose result is sent back.
  *
  * A request names the term of the leader that it is meant for.  If that term began before this
  * process started, an earlier run may have applied the request, and it must not be applied twice.
@@ -6,8 +7,8 @@
 #include "requests.h"
 
 #include "../membership/membership.h"
-#include "../replication/follower_pacing.h"
 #include "../peers.h"
+#include "../replication/follower_pacing.h"
 
 #include <stdlib.h>
 
@@ -42,7 +43,7 @@ static void remote_free(struct remote *remote)
 
 static bool is_late_or_repeated(struct node *node, raft_id from, uint64_t request, raft_term term)
 {
-    return peers_repeats(peers_find(node, from), request) || term <= node->born_term;
+    return peers_is_duplicate(peers_find(node, from), request) || term <= node->boot_term;
 }
 
 static void refuse(struct node *node, struct op *op)
@@ -52,7 +53,7 @@ static void refuse(struct node *node, struct op *op)
     node->complete(node, op);
 }
 
-static void written(struct op *op)
+static void on_write_done(struct op *op)
 {
     struct remote *remote = op->user;
     struct blob *result = op->write.result != NULL ? result_encode(op->write.result) : NULL;
@@ -73,7 +74,7 @@ void remote_on_write(struct node *node, raft_id from, const struct frame *frame)
 {
     if (is_late_or_repeated(node, from, frame->request, frame->forward.term))
         return;
-    struct remote *remote = remote_new(node, from, frame->request, OP_WRITE, written);
+    struct remote *remote = remote_new(node, from, frame->request, OP_WRITE, on_write_done);
     remote->op.deadline_ms = node_now(node) + frame->forward.timeout_ms;
     remote->op.write.local_only = true;
     remote->op.write.command = blob_copy(frame->forward.command);
@@ -89,7 +90,7 @@ void remote_on_write(struct node *node, raft_id from, const struct frame *frame)
         refuse(node, &remote->op);
 }
 
-static void changed(struct op *op)
+static void on_change_done(struct op *op)
 {
     struct remote *remote = op->user;
     struct blob *configuration = NULL;
@@ -111,7 +112,7 @@ void remote_on_change(struct node *node, raft_id from, const struct frame *frame
 {
     if (is_late_or_repeated(node, from, frame->request, frame->change.term))
         return;
-    struct remote *remote = remote_new(node, from, frame->request, OP_CHANGE, changed);
+    struct remote *remote = remote_new(node, from, frame->request, OP_CHANGE, on_change_done);
     remote->op.deadline_ms = node_now(node) + frame->change.timeout_ms;
     remote->op.change.request = &remote->change;
     remote->change = frame->change.change;
@@ -121,7 +122,7 @@ void remote_on_change(struct node *node, raft_id from, const struct frame *frame
         refuse(node, &remote->op);
 }
 
-static void index_known(struct op *op)
+static void on_read_index_done(struct op *op)
 {
     struct remote *remote = op->user;
     struct frame frame = { .type = FRAME_READ_INDEX_REPLY, .request = remote->request };
@@ -133,12 +134,12 @@ static void index_known(struct op *op)
 
 void remote_on_read_index(struct node *node, raft_id from, const struct frame *frame)
 {
-    struct remote *remote = remote_new(node, from, frame->request, OP_BARRIER, index_known);
+    struct remote *remote = remote_new(node, from, frame->request, OP_BARRIER, on_read_index_done);
     remote->op.deadline_ms = node_now(node) + node->config.election_max_ms;
     if (node->role != RAFT_LEADER) {
         refuse(node, &remote->op);
         return;
     }
-    pace_urge(node, from); /* it will wait for what is committed */
+    pace_flush(node, from); /* it will wait for what is committed */
     reads_submit_index_only(node, &remote->op);
 }

@@ -1,5 +1,5 @@
-/* leader_info.c - a follower asks the leader; the answer is served once this node has applied as
- * much, since it names members by their ids only. */
+/* leader_info.c - fetches the leader's view of the cluster (OP_INFO).  The view names members only
+ * by id, so a follower returns it once it has applied up to the leader's commit index. */
 #include "requests.h"
 
 #include "../peers.h"
@@ -49,7 +49,7 @@ void info_submit(struct node *node, struct op *op)
         info_done(node, op, node->stopping ? ERR_SHUTTING_DOWN : ERR_NO_LEADER);
         return;
     }
-    op->deadline_ms = least(op->deadline_ms, node_now(node) + TIMEOUT_MS);
+    op->deadline_ms = min_u64(op->deadline_ms, node_now(node) + TIMEOUT_MS);
     op->info.request = ++node->next_request;
     frame.request = op->info.request;
     TAILQ_INSERT_TAIL(&node->infos, op, link);

@@ -1,26 +1,26 @@
-/* lease_expiry.c - the leader proposes the end of leases that have expired. */
+/* lease_expiry.c - the leader proposes the revocation of expired leases. */
 #include "requests.h"
 
 enum {
-    ENDED_PER_TURN = 256,
-    SET_PER_TURN = 4096,
-    END_AGAIN_MS = 1000, /* the proposal may have failed */
+    EXPIRED_PER_TURN = 256,
+    CHECKED_PER_TURN = 4096,
+    RETRY_MS = 1000, /* the proposal may have failed */
 };
 
-static void end(struct node *node, struct lease *lease, uint64_t now_ms)
+static void propose_expiry(struct node *node, struct lease *lease, uint64_t now_ms)
 {
     struct op *op = memory_new(sizeof *op);
     struct blob *plain = command_encode_expiry(&lease->info);
     *op = (struct op) { .type = OP_WRITE,
-                        .deadline_ms = now_ms + END_AGAIN_MS,
+                        .deadline_ms = now_ms + RETRY_MS,
                         .write.local_only = true,
                         .write.only_term = node->term,
                         .write.command = command_encode_as_user(0, 0, blob_slice(plain)),
-                        .done = own_write_done };
+                        .done = internal_write_done };
     blob_unref(plain);
     node->stats.leases_expired += lease->ending != node->term;
     lease->ending = node->term;
-    statemachine_lease_due(node->sm, lease, now_ms + END_AGAIN_MS);
+    statemachine_lease_due(node->sm, lease, now_ms + RETRY_MS);
     writes_submit(node, op);
 }
 
@@ -29,11 +29,11 @@ void leases_run(struct node *node, uint64_t now_ms)
     struct lease *lease = statemachine_first_due(node->sm);
     if (node->role != RAFT_LEADER || node->stopping)
         return;
-    leases_lead(node, now_ms);
-    for (int set = 0, over = 0; lease != NULL && lease->due_ms <= now_ms;
+    leases_on_leadership(node, now_ms);
+    for (int checked = 0, expired = 0; lease != NULL && lease->due_ms <= now_ms;
          lease = statemachine_first_due(node->sm)) {
         uint64_t due = leases_due_ms(node, lease, now_ms);
-        if (set++ == SET_PER_TURN || over == ENDED_PER_TURN) {
+        if (checked++ == CHECKED_PER_TURN || expired == EXPIRED_PER_TURN) {
             node_wake(node);
             return;
         }
@@ -41,8 +41,8 @@ void leases_run(struct node *node, uint64_t now_ms)
         if (due > now_ms) {
             statemachine_lease_due(node->sm, lease, due);
         } else {
-            end(node, lease, now_ms);
-            over++;
+            propose_expiry(node, lease, now_ms);
+            expired++;
         }
     }
 }

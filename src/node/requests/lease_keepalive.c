@@ -1,4 +1,4 @@
-/* lease_keepalive.c - keepalives.  When a lease ends is the leader's decision, by its own monotonic
+/* lease_keepalive.c - renews leases.  The leader decides when a lease expires, by its own monotonic
  * clock.
  *
  * A client may count on its lease from the moment when it *sent* the last keepalive that was
@@ -35,7 +35,7 @@ static uint64_t full_ms(const struct lease *lease)
     return lease->info.ttl_ms + lease->info.ttl_ms / DRIFT + 1;
 }
 
-void leases_lead(struct node *node, uint64_t now_ms)
+void leases_on_leadership(struct node *node, uint64_t now_ms)
 {
     if (node->leases->term != node->term)
         *node->leases = (struct lease_times){ node->term, now_ms };
@@ -70,13 +70,13 @@ void leases_decode_keepalive(struct op *op)
     op->keepalive.remaining_ms = op->err == OK ? result->results->revision : 0;
 }
 
-bool leases_is_kept(const struct op *op)
+bool leases_is_keepalive(const struct op *op)
 {
     struct slice command = command_without_as(blob_slice(op->write.command));
     return command.size > 0 && *(const unsigned char *)command.data == COMMAND_KEEP_LEASE;
 }
 
-void leases_keep(struct node *node, struct op *op)
+void leases_submit_keepalive(struct node *node, struct op *op)
 {
     op->write.confirming_term = node->term;
     op->outcome = OUTCOME_NOT_APPLIED;
@@ -104,7 +104,7 @@ static enum err renew(struct node *node, const struct command *command, struct k
     uint64_t due = leases_due_ms(node, lease, now_ms);
     result->type = KV_SET;
     result->version = lease->info.ttl_ms;
-    result->revision = due > now_ms && !ends ? least(due - now_ms, lease->info.ttl_ms) : 0;
+    result->revision = due > now_ms && !ends ? min_u64(due - now_ms, lease->info.ttl_ms) : 0;
     return OK;
 }
 
@@ -119,7 +119,8 @@ bool leases_confirmed(struct node *node, struct op *op)
     if (!op_is_write(op) || op->write.confirming_term == 0)
         return false;
     if (op->write.confirming_term != node->term && node->role == RAFT_LEADER) {
-        leases_keep(node, op); /* an end may be in the log after an earlier term's read index */
+        /* an end may be in the log after an earlier term's read index */
+        leases_submit_keepalive(node, op);
         return true;
     }
     op->write.confirming_term = 0;

@@ -1,17 +1,17 @@
-/* queries.c - reads what operations return: copies of items.
+/* queries.c - reads the state for a client and copies the result into its op.
  *
- * To copy and answer a value of 1 MiB, or a page of a list, takes about as long as a hundred small
- * requests.  So there is one such read in each turn of the loop; many of them delay each other, not
- * small requests. */
+ * Copying and sending a value of 1 MiB, or a page of a list, takes about as long as a hundred small
+ * requests.  So each loop turn does one such read: many of them delay each other, not small
+ * requests. */
 #include "requests.h"
 
 enum {
     LARGE_VALUE = 64 * 1024,
-    LOOKED_AT_MAX = 16 * 1024, /* leases, for one page of a list */
-    GATHER_WORK = 32 * 1024,   /* changes, for a read of the past */
+    LEASES_SCANNED_MAX = 16 * 1024, /* leases, for one page of a list */
+    GATHER_WORK = 32 * 1024,        /* changes, for a historical read */
 };
 
-/* ---- the past */
+/* ---- historical reads */
 
 static struct past *take_past(struct node *node, const struct op *op)
 {
@@ -105,9 +105,9 @@ static void list_leases(struct node *node, struct lease_list_op *page, uint64_t 
 {
     const struct lease *lease;
     page->at = memory_new_array(page->limit, sizeof *page->at);
-    for (int looked = 0; (lease = statemachine_next_lease(node->sm, page->after)) != NULL;
-         looked++) {
-        if (page->n == page->limit || looked == LOOKED_AT_MAX) {
+    for (int scanned = 0; (lease = statemachine_next_lease(node->sm, page->after)) != NULL;
+         scanned++) {
+        if (page->n == page->limit || scanned == LEASES_SCANNED_MAX) {
             page->more = true;
             return;
         }

@@ -1,4 +1,5 @@
-/* range_index.c - see range_index.h. */
+/* range_index.c - an interval treap: split and join keep it balanced by random weights, and each
+ * node caches the greatest upper bound of its subtree. */
 #include "range_index.h"
 
 #include <holdfast/panic.h>
@@ -82,15 +83,15 @@ static struct range_node *insert(struct range_node *root, struct range_node *nod
     return root;
 }
 
-static struct range_node *take_out(struct range_node *root, struct range_node *node)
+static struct range_node *remove_node(struct range_node *root, struct range_node *node)
 {
     ASSERT(root != NULL);
     if (root == node)
         return join(node->left, node->right);
     if (compare(node->lower, node->upper, root) < 0)
-        root->left = take_out(root->left, node);
+        root->left = remove_node(root->left, node);
     else
-        root->right = take_out(root->right, node);
+        root->right = remove_node(root->right, node);
     update_top(root);
     return root;
 }
@@ -109,10 +110,10 @@ void ranges_insert(struct ranges *ranges, struct range_node *node)
 
 void ranges_remove(struct ranges *ranges, struct range_node *node)
 {
-    ranges->root = take_out(ranges->root, node);
+    ranges->root = remove_node(ranges->root, node);
 }
 
-struct range_node *ranges_holding(const struct ranges *ranges, struct slice key)
+struct range_node *ranges_find_containing(const struct ranges *ranges, struct slice key)
 {
     struct range_node *node = ranges->root;
     /* If some range on the left ends after the key, but none there holds it, then that range begins

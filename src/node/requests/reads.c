@@ -1,19 +1,19 @@
-/* reads.c - clients that read.  A linearizable read needs an index that was committed when it
- * arrived (ReadIndex, thesis 6.4) and is served once that is applied; the reads of one loop turn
- * share one request to the Raft core, or to the leader. */
+/* reads.c - serves client reads.  A linearizable read needs an index that was committed when it
+ * arrived (ReadIndex, thesis 6.4), and is served once that index is applied.  The reads of one loop
+ * turn share one request to the Raft core, or to the leader. */
 #include "requests.h"
 
-#include "authorization.h"
-#include "../replication/raft_core.h"
-#include "../peers.h"
 #include "../health/disk_full.h"
+#include "../peers.h"
+#include "../replication/raft_core.h"
+#include "authorization.h"
 
 enum {
-    ROUNDS_MAX = 2,        /* in flight; reads that come meanwhile share the next */
-    RECHECK_ELECTIONS = 2, /* election timeouts that a locally denied op may wait */
-    ASK_AGAIN_MS = 20,     /* after a leader that cannot be reached, or does not lead */
-    COUNT_WORK = 4 * 1024, /* keys counted in one turn */
-    WAITS_ENDED = 16,      /* in each sweep, while more than WAITS_MAX wait */
+    ROUNDS_MAX = 2,           /* in flight; reads that come meanwhile share the next */
+    RECHECK_ELECTIONS = 2,    /* election timeouts that a locally denied op may wait */
+    RETRY_MS = 20,            /* after a leader that cannot be reached, or does not lead */
+    COUNT_WORK = 4 * 1024,    /* keys counted in one turn */
+    EVICTIONS_PER_SWEEP = 16, /* in each sweep, while more than WAITS_MAX wait */
 };
 
 /* One read index request to the core (or to the leader) that many reads share. */
@@ -105,7 +105,7 @@ static uint64_t staleness_of(struct node *node)
 /* ---- counts: small ones at once, others one after the other, a part in each turn */
 
 /* False: the op is done with an error. */
-static bool count_on(struct node *node, struct op *op)
+static bool continue_count(struct node *node, struct op *op)
 {
     enum err err = statemachine_read_begin(node->sm);
     if (err == OK) {
@@ -127,7 +127,7 @@ static bool counted(struct node *node, struct op *op)
         progress = op->count.progress = memory_new(sizeof *progress);
         kv_count_begin(progress, &op->count.query);
     }
-    if (!progress->complete && !count_on(node, op))
+    if (!progress->complete && !continue_count(node, op))
         return false;
     if (!progress->complete) {
         TAILQ_INSERT_TAIL(&node->reads->counting, op, link);
@@ -141,7 +141,7 @@ static bool counted(struct node *node, struct op *op)
 
 /* ---- serving */
 
-static void leave_behind(struct node *node, struct op *op)
+static void stop_revision_wait(struct node *node, struct op *op)
 {
     TAILQ_REMOVE(&node->reads->behind, op, link);
     node->reads->n_behind--;
@@ -157,7 +157,7 @@ static void read_later(struct node *node)
 
 static void serve(struct node *node, struct op *op)
 {
-    if (node_is_doubted(node)) {
+    if (node_is_diverged(node)) {
         done(node, op, ERR_STATE_DIFFERS, 0);
         return;
     }
@@ -234,7 +234,7 @@ void reads_count(struct node *node)
     if (statemachine_followed(node->sm) != op->count.progress)
         statemachine_follow(node->sm, op->count.progress);
     TAILQ_REMOVE(&node->reads->counting, op, link);
-    if (!count_on(node, op))
+    if (!continue_count(node, op))
         return;
     TAILQ_INSERT_HEAD(&node->reads->counting, op, link);
     if (op->count.progress->complete)
@@ -256,7 +256,7 @@ void reads_submit(struct node *node, struct op *op)
         op->read.min_revision = op->read.revision;
     if (node->stopping || node->removed)
         done(node, op, ERR_SHUTTING_DOWN, 0);
-    else if (node_is_doubted(node))
+    else if (node_is_diverged(node))
         done(node, op, ERR_STATE_DIFFERS, 0);
     else if (node->n_reads > READS_MAX)
         done(node, op, ERR_OVERLOADED, 0);
@@ -288,7 +288,7 @@ void reads_submit_auth_recheck(struct node *node, struct op *op)
     node->reads->n_rechecks++;
     op->read.stage = READ_AUTH_RECHECK;
     op->read.saved_deadline_ms = op->deadline_ms;
-    op->deadline_ms = least(op->deadline_ms, until);
+    op->deadline_ms = min_u64(op->deadline_ms, until);
     if (node->stopping || node->removed)
         done(node, op, ERR_SHUTTING_DOWN, 0);
     else if (node->reads->n_rechecks > AUTH_RECHECKS_MAX || node->n_reads > READS_MAX)
@@ -301,7 +301,7 @@ void reads_submit_index_only(struct node *node, struct op *op)
 {
     node->n_reads++;
     op->read.stage = READ_INDEX_ONLY;
-    if (node->n_reads > READS_MAX || node->stopping || node_is_doubted(node))
+    if (node->n_reads > READS_MAX || node->stopping || node_is_diverged(node))
         done(node, op, ERR_OVERLOADED, 0);
     else
         gather(node, op);
@@ -317,25 +317,25 @@ static struct round *free_round(struct node *node)
     return NULL;
 }
 
-static void put_back(struct node *node, struct round *round)
+static void requeue_round(struct node *node, struct round *round)
 {
     round->active = false;
     TAILQ_CONCAT(&round->ops, &node->reads->asking, link); /* oldest first */
     TAILQ_CONCAT(&node->reads->asking, &round->ops, link);
 }
 
-static void ask_again(struct node *node, struct round *round)
+static void retry_now(struct node *node, struct round *round)
 {
-    put_back(node, round);
+    requeue_round(node, round);
     node_wake(node);
 }
 
 /* The node that was asked cannot be reached, or does not lead.  Delay the retry, or a refused
  * connection would cause a busy loop. */
-static void ask_later(struct node *node, struct round *round)
+static void retry_later(struct node *node, struct round *round)
 {
-    put_back(node, round);
-    node->reads->ask_ms = node_now(node) + ASK_AGAIN_MS;
+    requeue_round(node, round);
+    node->reads->ask_ms = node_now(node) + RETRY_MS;
 }
 
 /* A node that has just started needs one index for itself (node_is_catching_up). */
@@ -371,10 +371,10 @@ void reads_run(struct node *node)
     }
     struct raft_event event = { .type = RAFT_READ, .read.tag = round->tag };
     if (core_step(node, &event, NULL) != RAFT_OK)
-        put_back(node, round); /* for the next turn */
+        requeue_round(node, round); /* for the next turn */
 }
 
-static void give_index(struct node *node, struct op *op, raft_index index)
+static void set_read_index(struct node *node, struct op *op, raft_index index)
 {
     op->read.index = index;
     if (op->read.stage == READ_INDEX_ONLY || index <= statemachine_applied(node->sm))
@@ -383,7 +383,7 @@ static void give_index(struct node *node, struct op *op, raft_index index)
         TAILQ_INSERT_TAIL(&node->reads->applying, op, link);
 }
 
-void reads_answered(struct node *node, uint64_t tag, bool ok, raft_index index)
+void reads_on_index(struct node *node, uint64_t tag, bool ok, raft_index index)
 {
     struct round *round = NULL;
     for (int i = 0; i < ROUNDS_MAX; i++)
@@ -392,17 +392,17 @@ void reads_answered(struct node *node, uint64_t tag, bool ok, raft_index index)
     if (round == NULL)
         return; /* abandoned; its reads were retried under another tag (B40) */
     if (!ok) {
-        ask_later(node, round);
+        retry_later(node, round);
         return;
     }
-    node->catch_up_index = least(node->catch_up_index, index);
+    node->catch_up_index = min_u64(node->catch_up_index, index);
     reads_note_fresh(node, round->begun_ms, index);
     round->active = false;
     struct op_list ready;
     TAILQ_INIT(&ready);
     TAILQ_CONCAT(&ready, &round->ops, link);
     for (struct op *op; (op = op_list_pop(&ready)) != NULL;)
-        give_index(node, op, index);
+        set_read_index(node, op, index);
     if (!TAILQ_EMPTY(&node->reads->asking))
         node_wake(node);
 }
@@ -410,7 +410,7 @@ void reads_answered(struct node *node, uint64_t tag, bool ok, raft_index index)
 void reads_on_reply(struct node *node, raft_id from, const struct frame *frame)
 {
     (void)from; /* no two rounds have the same tag */
-    reads_answered(node, frame->request, frame->read_index_reply.ok, frame->read_index_reply.index);
+    reads_on_index(node, frame->request, frame->read_index_reply.ok, frame->read_index_reply.index);
 }
 
 void reads_applied(struct node *node)
@@ -430,7 +430,7 @@ void reads_applied(struct node *node)
     TAILQ_FOREACH_SAFE (op, &node->reads->behind, link, next) {
         if (op->read.min_revision > statemachine_revision(node->sm))
             continue;
-        leave_behind(node, op);
+        stop_revision_wait(node, op);
         serve(node, op);
     }
 }
@@ -453,7 +453,7 @@ void reads_new_leader(struct node *node)
     for (int i = 0; i < ROUNDS_MAX; i++) {
         struct round *round = &node->reads->rounds[i];
         if (round->active && round->asked != 0 && round->asked != node->leader)
-            ask_again(node, round);
+            retry_now(node, round);
     }
     node_wake(node);
 }
@@ -462,10 +462,10 @@ void reads_peer_lost(struct node *node, raft_id peer)
 {
     for (int i = 0; i < ROUNDS_MAX; i++)
         if (node->reads->rounds[i].active && node->reads->rounds[i].asked == peer)
-            ask_later(node, &node->reads->rounds[i]);
+            retry_later(node, &node->reads->rounds[i]);
 }
 
-/* ---- giving up */
+/* ---- timeouts */
 
 static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enum err err)
 {
@@ -480,11 +480,11 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
 
 /* Evicts the longest waiters, since the newer ones will usually get their revision soon.  Only a
  * few at a time, because a refused client may retry immediately. */
-static void end_longest_waits(struct node *node)
+static void evict_oldest_waiters(struct node *node)
 {
-    for (int n = 0; n < WAITS_ENDED && node->reads->n_behind > WAITS_MAX; n++) {
+    for (int n = 0; n < EVICTIONS_PER_SWEEP && node->reads->n_behind > WAITS_MAX; n++) {
         struct op *op = TAILQ_FIRST(&node->reads->behind);
-        leave_behind(node, op);
+        stop_revision_wait(node, op);
         done(node, op, ERR_OVERLOADED, 0);
     }
 }
@@ -501,16 +501,16 @@ void reads_sweep(struct node *node, uint64_t now_ms)
         /* Retry a request that the leader has not answered. */
         if (round->active && round->asked != 0 && now_ms != UINT64_MAX &&
             now_ms >= round->begun_ms + node->config.election_max_ms)
-            ask_again(node, round);
+            retry_now(node, round);
     }
     /* The entries they wait for cannot be appended to a full log. */
-    bool stuck = space_last_look(node)->exhausted &&
+    bool stuck = space_last_sample(node)->exhausted &&
                  statemachine_applied(node->sm) == raft_last_index(node->raft);
     expire(node, &r->applying, stuck ? UINT64_MAX : now_ms, stuck ? ERR_NO_SPACE : waiting);
     expire(node, &r->behind, now_ms, waiting);
     expire(node, &r->counting, now_ms, waiting);
     expire(node, &r->large, now_ms, waiting);
-    end_longest_waits(node);
+    evict_oldest_waiters(node);
 }
 
 void reads_refuse_all(struct node *node, enum err err)

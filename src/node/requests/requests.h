@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 /* The `done` callback of a write that the node itself submits: frees the op. */
-static inline void own_write_done(struct op *op)
+static inline void internal_write_done(struct op *op)
 {
     op_clear(op);
     free(op);
@@ -25,30 +25,30 @@ void writes_refuse_all(struct node *node, enum err err); /* what was not propose
 
 void writes_applied(struct node *node, const struct record *record,
                     const struct command_result *result);
-/* A snapshot has jumped over all entries up to `index`: their results are not known here. */
-void writes_jumped(struct node *node, raft_index index);
+/* A snapshot has replaced all entries up to `index`: their results are not known here. */
+void writes_on_snapshot(struct node *node, raft_index index);
 void writes_logged(struct node *node); /* node->durable has moved */
 void writes_new_leader(struct node *node);
 
 void writes_on_unsent(struct node *node, raft_id to, uint64_t request);
 void writes_on_reply(struct node *node, raft_id from, const struct frame *frame);
 
-/* ---- lease_keepalive.c: keepalives, and how long leases live */
+/* ---- lease_keepalive.c: keepalives, and lease deadlines */
 
 void leases_start(struct node *node);
 /* This node leads; to be called in its first turn as leader. */
-void leases_lead(struct node *node, uint64_t now_ms);
+void leases_on_leadership(struct node *node, uint64_t now_ms);
 /* When the lease ends, as far as is known now. */
 uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint64_t now_ms);
 /* Turn an OP_KEEPALIVE into its command, and that command's result into its own. */
 void leases_encode_keepalive(struct op *op);
 void leases_decode_keepalive(struct op *op);
-/* A write with a COMMAND_KEEP_LEASE: the leader gives it to leases_keep, and the log must not get
- * it. */
-bool leases_is_kept(const struct op *op);
-void leases_keep(struct node *node, struct op *op);
+/* A write with a COMMAND_KEEP_LEASE: the leader gives it to leases_submit_keepalive, and the log
+ * must not get it. */
+bool leases_is_keepalive(const struct op *op);
+void leases_submit_keepalive(struct node *node, struct op *op);
 /* A majority has confirmed that this node led when the op arrived.  False: the op did not come from
- * leases_keep. */
+ * leases_submit_keepalive. */
 bool leases_confirmed(struct node *node, struct op *op);
 
 /* ---- lease_expiry.c */
@@ -72,7 +72,7 @@ void reads_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
 void reads_refuse_all(struct node *node, enum err err);
 
 /* The index for a round has come (or ok is false: ask again). */
-void reads_answered(struct node *node, uint64_t tag, bool ok, raft_index index);
+void reads_on_index(struct node *node, uint64_t tag, bool ok, raft_index index);
 /* The same, from the leader's reply. */
 void reads_on_reply(struct node *node, raft_id from, const struct frame *frame);
 void reads_applied(struct node *node); /* the applied index or the revision has grown */

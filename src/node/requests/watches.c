@@ -1,4 +1,4 @@
-/* watches.c - see watches.h.
+/* watches.c - delivers changes to watches.
  *
  * Watches on the same range share a *topic*.  When a key in the range changes, the topic leaves the
  * index as a whole and records the position of that change, so a change costs as much for one watch
@@ -12,26 +12,26 @@
 #include <stdlib.h>
 
 enum {
-    SWEEP_MS = 200,             /* deadline resolution; a sweep scans all watches */
-    SWEPT_PER_MS = 1000,        /* a sweep that is asked for waits 1 ms for this many watches */
-    CUT_OFF_MS = 3000,          /* without a leader: longer than an election takes */
-    WORK_PER_TURN = 32 * 1024,  /* changes looked at */
-    SENT_PER_WORK = 32,         /* bytes that take as long to send as a change takes to look at */
-    FIRST_CHANGE = 2,           /* revision 1 is the empty store */
-    WORK_ANSWER = 64,           /* cost of completing a watch, in changes examined */
+    SWEEP_MS = 200,            /* deadline resolution; a sweep scans all watches */
+    SWEPT_PER_MS = 1000,       /* a sweep that is asked for waits 1 ms for this many watches */
+    CUT_OFF_MS = 3000,         /* without a leader: longer than an election takes */
+    WORK_PER_TURN = 32 * 1024, /* changes looked at */
+    SENT_PER_WORK = 32,        /* bytes that take as long to send as a change takes to look at */
+    FIRST_CHANGE = 2,          /* revision 1 is the empty store */
+    WORK_COMPLETE = 64,        /* cost of completing a watch, in changes examined */
 };
 
 struct topic {
     struct range_node range; /* first: the index knows only this */
     struct op_list watches;  /* by watch.link */
-    bool has_news;
-    struct change_position news; /* the first change since it entered the index */
-    TAILQ_ENTRY(topic) link;     /* in `topics`, if has_news */
-    unsigned char bytes[];       /* of the bounds */
+    bool has_changes;
+    struct change_position first_change; /* the first change since it entered the index */
+    TAILQ_ENTRY(topic) link;             /* in `topics`, if has_news */
+    unsigned char bytes[];               /* of the bounds */
 };
 
 struct watches {
-    struct ranges quiet;                  /* topics without new changes */
+    struct ranges idle;                   /* topics without new changes */
     TAILQ_HEAD(topic_list, topic) topics; /* with new changes */
     struct op_list behind;                /* watches catching up, in no topic */
     struct op_list ops;                   /* of all watches */
@@ -59,7 +59,7 @@ uint32_t watches_count(const struct node *node)
 static struct topic *topic_of(struct watches *all, const struct watch_cursor *cursor)
 {
     struct slice lower = cursor->lower, upper = cursor->upper;
-    struct topic *topic = (struct topic *)(void *)ranges_find(&all->quiet, lower, upper);
+    struct topic *topic = (struct topic *)(void *)ranges_find(&all->idle, lower, upper);
     if (topic != NULL)
         return topic;
     topic = memory_new(sizeof *topic + lower.size + upper.size);
@@ -68,7 +68,7 @@ static struct topic *topic_of(struct watches *all, const struct watch_cursor *cu
     slice_copy(topic->bytes + lower.size, upper);
     topic->range.lower = slice_of(topic->bytes, lower.size);
     topic->range.upper = slice_of(topic->bytes + lower.size, upper.size);
-    ranges_insert(&all->quiet, &topic->range);
+    ranges_insert(&all->idle, &topic->range);
     return topic;
 }
 
@@ -90,19 +90,19 @@ static void leave(struct watches *all, struct op *op)
     TAILQ_REMOVE(&topic->watches, op, watch.link);
     if (!TAILQ_EMPTY(&topic->watches))
         return;
-    if (topic->has_news)
+    if (topic->has_changes)
         TAILQ_REMOVE(&all->topics, topic, link);
     else
-        ranges_remove(&all->quiet, &topic->range);
+        ranges_remove(&all->idle, &topic->range);
     free(topic);
 }
 
-static void wake_topic(struct node *node, struct topic *topic, struct change_position news)
+static void wake_topic(struct node *node, struct topic *topic, struct change_position first_change)
 {
     struct watches *all = node->watches;
-    ranges_remove(&all->quiet, &topic->range);
-    topic->has_news = true;
-    topic->news = news;
+    ranges_remove(&all->idle, &topic->range);
+    topic->has_changes = true;
+    topic->first_change = first_change;
     TAILQ_INSERT_TAIL(&all->topics, topic, link);
     node_wake(node);
 }
@@ -123,7 +123,7 @@ static void done(struct node *node, struct op *op, enum err err)
 
 /* ---- catching up */
 
-static bool concerns(const struct watch_cursor *cursor, struct slice part, uint64_t *work)
+static bool affects(const struct watch_cursor *cursor, struct slice part, uint64_t *work)
 {
     struct kv_change change;
     for (size_t at = 0; changes_next(part, &at, &change); *work -= *work > 0)
@@ -159,7 +159,7 @@ static bool take_part(void *arg, const struct changes_head *head, struct slice p
         return false;
     cursor->revision = head->last ? head->at.revision + 1 : head->at.revision;
     cursor->part = head->last ? 0 : head->at.part + 1;
-    if (concerns(cursor, part, &reading->work)) {
+    if (affects(cursor, part, &reading->work)) {
         struct blob *bytes = shared != NULL ? blob_ref(shared) : blob_copy(part);
         if (cursor->previous) {
             struct blob *whole = changes_complete(bytes, find_replaced, reading);
@@ -168,23 +168,23 @@ static bool take_part(void *arg, const struct changes_head *head, struct slice p
         }
         watch_parts_add(parts, bytes);
         reading->bytes += bytes->size;
-        reading->work -= least(reading->work, bytes->size / SENT_PER_WORK);
+        reading->work -= min_u64(reading->work, bytes->size / SENT_PER_WORK);
         blob_unref(bytes);
     }
     return true;
 }
 
 /* It is in no list. */
-static void read_on(struct node *node, struct op *op, uint64_t *work)
+static void catch_up(struct node *node, struct op *op, uint64_t *work)
 {
     struct watches *all = node->watches;
     struct watch_cursor *cursor = op->watch.cursor;
     struct reading reading = { .sm = node->sm,
                                .op = op,
-                               .work = *work > WORK_ANSWER ? *work - WORK_ANSWER : 1 };
+                               .work = *work > WORK_COMPLETE ? *work - WORK_COMPLETE : 1 };
     struct change_position from = { cursor->revision, cursor->part };
     enum err err = statemachine_read_changes(node->sm, from, take_part, &reading);
-    *work = *work > WORK_ANSWER ? reading.work : 0;
+    *work = *work > WORK_COMPLETE ? reading.work : 0;
     bool ended = cursor->revision > statemachine_revision(node->sm);
     if (err != OK || op->watch.parts.n > 0 || (ended && cursor->no_wait)) {
         op->watch.oldest = statemachine_first_change(node->sm);
@@ -196,16 +196,16 @@ static void read_on(struct node *node, struct op *op, uint64_t *work)
     }
 }
 
-static struct op *next_with_news(struct watches *all)
+static struct op *next_ready(struct watches *all)
 {
     struct topic *topic = TAILQ_FIRST(&all->topics);
     if (topic == NULL)
         return NULL;
     struct op *op = TAILQ_FIRST(&topic->watches);
     struct watch_cursor *cursor = op->watch.cursor;
-    if (cursor->revision <= topic->news.revision) {
-        cursor->revision = topic->news.revision;
-        cursor->part = topic->news.part;
+    if (cursor->revision <= topic->first_change.revision) {
+        cursor->revision = topic->first_change.revision;
+        cursor->part = topic->first_change.part;
     }
     return op;
 }
@@ -216,9 +216,9 @@ void watches_run(struct node *node)
     uint64_t work = WORK_PER_TURN;
     struct op *op;
     while (work > 0 &&
-           ((op = next_with_news(all)) != NULL || (op = TAILQ_FIRST(&all->behind)) != NULL)) {
+           ((op = next_ready(all)) != NULL || (op = TAILQ_FIRST(&all->behind)) != NULL)) {
         leave(all, op);
-        read_on(node, op, &work);
+        catch_up(node, op, &work);
     }
     if (!TAILQ_EMPTY(&all->topics) || !TAILQ_EMPTY(&all->behind))
         node_wake(node);
@@ -235,9 +235,9 @@ void watches_submit(struct node *node, struct op *op)
     op->watch.topic = NULL;
     all->n++;
     TAILQ_INSERT_TAIL(&all->ops, op, link);
-    if (node->stopping || node_is_doubted(node) || all->n > WATCHES_MAX) {
-        enum err doubted = node_is_doubted(node) ? ERR_STATE_DIFFERS : ERR_OVERLOADED;
-        done(node, op, node->stopping ? ERR_SHUTTING_DOWN : doubted);
+    if (node->stopping || node_is_diverged(node) || all->n > WATCHES_MAX) {
+        enum err refusal = node_is_diverged(node) ? ERR_STATE_DIFFERS : ERR_OVERLOADED;
+        done(node, op, node->stopping ? ERR_SHUTTING_DOWN : refusal);
     } else if (cursor->revision > statemachine_revision(node->sm) && cursor->no_wait) {
         done(node, op, OK);
     } else if (cursor->revision > statemachine_revision(node->sm)) {
@@ -254,31 +254,31 @@ void watches_applied(struct node *node)
     const struct change_list *list = statemachine_changes(node->sm);
     if (list->n == 0)
         return;
-    for (uint32_t i = 0; i < list->n && all->quiet.root != NULL; i++) {
+    for (uint32_t i = 0; i < list->n && all->idle.root != NULL; i++) {
         struct kv_change change;
         struct range_node *range;
         for (size_t at = 0; changes_next(blob_slice(list->parts[i]), &at, &change);)
-            while ((range = ranges_holding(&all->quiet, change.key)) != NULL)
+            while ((range = ranges_find_containing(&all->idle, change.key)) != NULL)
                 wake_topic(node, (struct topic *)(void *)range,
                            (struct change_position) { list->revision, i });
     }
 }
 
-void watches_jumped(struct node *node, uint64_t revision)
+void watches_on_snapshot(struct node *node, uint64_t revision)
 {
     struct watches *all = node->watches;
     all->auth_version = UINT64_MAX;
-    while (all->quiet.root != NULL)
-        wake_topic(node, (struct topic *)(void *)all->quiet.root,
+    while (all->idle.root != NULL)
+        wake_topic(node, (struct topic *)(void *)all->idle.root,
                    (struct change_position) { revision + 1, 0 });
 }
 
-/* ---- giving up */
+/* ---- timeouts and cancellation */
 
-static bool has_news(const struct op *op)
+static bool has_changes(const struct op *op)
 {
     const struct topic *topic = op->watch.topic;
-    return topic != NULL && topic->has_news;
+    return topic != NULL && topic->has_changes;
 }
 
 /* Completes a watch without changes.  A parked watch advances past the current revision. */
@@ -294,19 +294,20 @@ static void expire(struct node *node, struct op *op, enum err err)
     done(node, op, err);
 }
 
-static void look_at(struct node *node, struct op *op, uint64_t now_ms, bool judge)
+static void check_watch(struct node *node, struct op *op, uint64_t now_ms, bool reauthorize)
 {
     bool cancelled = atomic_load_explicit(&op->cancelled, memory_order_relaxed);
     /* auth_version does not cover root tokens. */
-    enum err err = judge || op->credential.kind == CREDENTIAL_ROOT ? access_check(node, op) : OK;
+    enum err err =
+        reauthorize || op->credential.kind == CREDENTIAL_ROOT ? access_check(node, op) : OK;
     if (err != OK)
         expire(node, op, err);
     else if (node->stopping || now_ms == UINT64_MAX)
         expire(node, op, ERR_SHUTTING_DOWN);
-    else if (op->watch.cursor->needs_leader && op->watch.topic != NULL && !has_news(op) &&
+    else if (op->watch.cursor->needs_leader && op->watch.topic != NULL && !has_changes(op) &&
              now_ms >= node->watches->cut_off_ms)
         expire(node, op, ERR_NO_LEADER); /* heartbeats would keep its client here */
-    else if ((now_ms >= op->deadline_ms || cancelled) && !has_news(op))
+    else if ((now_ms >= op->deadline_ms || cancelled) && !has_changes(op))
         expire(node, op, OK);
 }
 
@@ -314,9 +315,9 @@ void watches_sweep(struct node *node, uint64_t now_ms)
 {
     struct watches *all = node->watches;
     uint64_t version = statemachine_auth_version(node->sm);
-    bool judge = version != all->auth_version;
+    bool reauthorize = version != all->auth_version;
     struct op *op, *next;
-    if (now_ms < all->sweep_ms && !judge && !node->stopping)
+    if (now_ms < all->sweep_ms && !reauthorize && !node->stopping)
         return;
     /* After a gap between sweeps, it is not known since when there is no leader. */
     if (node->leader != 0 || all->cut_off_ms == 0 || now_ms > all->sweep_ms + CUT_OFF_MS)
@@ -324,13 +325,13 @@ void watches_sweep(struct node *node, uint64_t now_ms)
     all->sweep_ms = now_ms == UINT64_MAX ? 0 : now_ms + SWEEP_MS;
     all->auth_version = version;
     TAILQ_FOREACH_SAFE (op, &all->ops, link, next)
-        look_at(node, op, now_ms, judge);
+        check_watch(node, op, now_ms, reauthorize);
 }
 
 void watches_sweep_soon(struct node *node)
 {
     struct watches *all = node->watches;
-    all->sweep_ms = least(all->sweep_ms, node_now(node) + 1 + all->n / SWEPT_PER_MS);
+    all->sweep_ms = min_u64(all->sweep_ms, node_now(node) + 1 + all->n / SWEPT_PER_MS);
     node_wake(node);
 }
 

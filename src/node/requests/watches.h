@@ -2,7 +2,11 @@
  *
  * A watch that has seen everything waits in an index of ranges, and costs nothing until a key in
  * its range changes.  One that is behind catches up from its position, with bounded work in each
- * turn. */
+ * turn.
+ *
+ * Example: at revision 7, three watches on [a,b) wait in one topic.  Revision 8 sets "ab", which
+ * moves the topic from the index to the ready list.  watches_run completes each of the three with
+ * that change, and leaves its cursor at revision 9. */
 #ifndef NODE_REQUESTS_WATCHES_H
 #define NODE_REQUESTS_WATCHES_H
 
@@ -12,7 +16,7 @@ void watches_start(struct node *node);
 void watches_fini(struct node *node);
 void watches_submit(struct node *node, struct op *op);
 void watches_applied(struct node *node);   /* after each entry */
-void watches_jumped(struct node *node, uint64_t revision); /* a snapshot replaced the state at
+void watches_on_snapshot(struct node *node, uint64_t revision); /* a snapshot replaced the state at
                                                             * `revision` */
 void watches_run(struct node *node);
 void watches_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */

@@ -1,17 +1,20 @@
-/* writes.c - a write completes when the entry at its index is applied.  If that entry has the
- * write's term, the write was applied; otherwise it never will be.  Until then its outcome is
- * unknown, and a timeout reports that (B48).  A write that was certainly not applied is retried
- * until its deadline. */
+/* writes.c - proposes client writes on the leader, forwards them on a follower, and tracks their
+ * outcome.
+ *
+ * A write completes when the entry at its index is applied.  If that entry has the write's term,
+ * the write was applied; otherwise it never will be.  Until then its outcome is unknown, and a
+ * timeout reports that (B48).  A write that was certainly not applied is retried until its
+ * deadline. */
 #include "requests.h"
 
-#include "authorization.h"
-#include "batching.h"
+#include "../health/disk_full.h"
 #include "../membership/configs.h"
-#include "../replication/raft_core.h"
+#include "../peers.h"
 #include "../replication/log_writer.h"
 #include "../replication/outbox.h"
-#include "../peers.h"
-#include "../health/disk_full.h"
+#include "../replication/raft_core.h"
+#include "authorization.h"
+#include "batching.h"
 #include "expensive_writes.h"
 
 enum {
@@ -20,8 +23,8 @@ enum {
 };
 
 /* The queues of writes that are neither proposed nor forwarded.  The leader admits each write to
- * the queue of its `enum width`; the last two hold the rest. */
-enum { GATHERING = NOT_WIDE, NOT_ADMITTED, KEEPALIVES, QUEUES };
+ * the queue of its `enum write_cost`; the last two hold the rest. */
+enum { GATHERING = NOT_EXPENSIVE, NOT_ADMITTED, KEEPALIVES, QUEUES };
 
 struct writes {
     struct op_list queues[QUEUES];
@@ -30,8 +33,8 @@ struct writes {
     struct { /* the last write of each kind */
         raft_index index;
         uint64_t proposed_us;
-        struct wide_pause pause;
-    } wide[NOT_WIDE];
+        struct cost_pause pause;
+    } expensive[NOT_EXPENSIVE];
     struct op_list proposed;  /* by index; in this leadership or in an earlier one */
     struct op_list forwarded; /* sent to the leader, not answered yet */
     uint64_t give_up_ms;      /* on those that were sent to an earlier leader */
@@ -51,8 +54,8 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
 {
     node->n_writes--;
     node->writes_bytes -= op->write.command->size;
-    node->answers_bytes -= op->write.reserved_bytes;
-    /* Only the table of answers knows what became of the earlier copy. */
+    node->idempotency_bytes -= op->write.reserved_bytes;
+    /* Only the idempotency table knows what became of the earlier copy. */
     if (op->write.resent && (op->write.result == NULL || err == ERR_UNAUTHENTICATED)) {
         op->write.result = NULL;
         err = node->stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
@@ -96,7 +99,7 @@ static enum err check(const struct node *node, const struct op *op)
 {
     if (is_too_late(node, op))
         return ERR_SHUTTING_DOWN;
-    if (node_is_doubted(node))
+    if (node_is_diverged(node))
         return ERR_STATE_DIFFERS;
     if (op->write.command->size > COMMAND_SIZE_MAX)
         return ERR_TOO_LARGE;
@@ -105,12 +108,12 @@ static enum err check(const struct node *node, const struct op *op)
     return op->write.local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
 }
 
-/* Wide writes leave their queue slowly, and must not take the room of all others. */
-static bool is_full(const struct op_list *wide)
+/* Expensive writes leave their queue slowly, and must not fill the limit that all writes share. */
+static bool is_full(const struct op_list *expensive)
 {
     const struct op *op;
     size_t n = 0, bytes = 0;
-    TAILQ_FOREACH (op, wide, link) {
+    TAILQ_FOREACH (op, expensive, link) {
         n++;
         bytes += op->write.command->size;
     }
@@ -126,22 +129,22 @@ static void admit(struct node *node, struct op *op)
     bool known = command_decode(blob_slice(op->write.command), steps, &command) == OK;
     /* The queue of a forbidden batch must not reveal what its keys hold.  Applying refuses it. */
     bool batch = known && command_has_ops(&command) && statemachine_permits(node->sm, &command);
-    enum width width = batch ? width_of(node->sm, &command) : NOT_WIDE;
-    node->answers_bytes -= op->write.reserved_bytes;
-    op->write.reserved_bytes = batch ? wide_answer_bytes(node->sm, &command) : 0;
-    node->answers_bytes += op->write.reserved_bytes;
+    enum write_cost cost = batch ? write_cost_of(node->sm, &command) : NOT_EXPENSIVE;
+    node->idempotency_bytes -= op->write.reserved_bytes;
+    op->write.reserved_bytes = batch ? idempotency_reserve_bytes(node->sm, &command) : 0;
+    node->idempotency_bytes += op->write.reserved_bytes;
     node->writes_bytes -= op->write.command->size; /* space_for_write adds it */
-    enum space_for space = space_for_write(node, op->write.command->size +
-                                                     least(op->write.reserved_bytes, WIDE_BYTES));
+    enum space_for space = space_for_write(
+        node, op->write.command->size + min_u64(op->write.reserved_bytes, EXPENSIVE_RESULT_BYTES));
     node->writes_bytes += op->write.command->size;
     if (space == SPACE_FOR_NONE ||
         (space == SPACE_FOR_DELETES && !(known && only_deletes(&command)))) {
         done(node, op, ERR_NO_SPACE, OUTCOME_NOT_APPLIED);
-    } else if (width != NOT_WIDE && is_full(&w->queues[width])) {
+    } else if (cost != NOT_EXPENSIVE && is_full(&w->queues[cost])) {
         done(node, op, ERR_OVERLOADED, OUTCOME_NOT_APPLIED);
     } else {
-        TAILQ_INSERT_TAIL(&w->queues[width], op, link);
-        if (width == NOT_WIDE)
+        TAILQ_INSERT_TAIL(&w->queues[cost], op, link);
+        if (cost == NOT_EXPENSIVE)
             batching_arrived(&w->batching, in_flight(node));
     }
 }
@@ -149,7 +152,8 @@ static void admit(struct node *node, struct op *op)
 /* For a later turn, which forwards or admits it. */
 static void defer(struct node *node, struct op *op)
 {
-    struct op_list *queue = &node->writes->queues[leases_is_kept(op) ? KEEPALIVES : NOT_ADMITTED];
+    struct op_list *queue =
+        &node->writes->queues[leases_is_keepalive(op) ? KEEPALIVES : NOT_ADMITTED];
     TAILQ_INSERT_TAIL(queue, op, link);
 }
 
@@ -165,7 +169,7 @@ void writes_submit(struct node *node, struct op *op)
         return;
     }
     op->write.since_us = node_now_us(node);
-    if (node->role == RAFT_LEADER && !leases_is_kept(op))
+    if (node->role == RAFT_LEADER && !leases_is_keepalive(op))
         admit(node, op);
     else
         defer(node, op);
@@ -203,13 +207,13 @@ static void insert_proposed(struct op_list *list, struct op *op)
         TAILQ_INSERT_HEAD(list, op, link);
 }
 
-static void propose(struct node *node, enum width width)
+static void propose(struct node *node, enum write_cost cost)
 {
     static enum raft_kind kinds[RAFT_BATCH_MAX];
     struct writes *w = node->writes;
     struct op_list batch;
-    struct op_list *from = &w->queues[width];
-    uint32_t n = take_batch(from, width == NOT_WIDE ? RAFT_BATCH_MAX : 1, &batch);
+    struct op_list *from = &w->queues[cost];
+    uint32_t n = take_batch(from, cost == NOT_EXPENSIVE ? RAFT_BATCH_MAX : 1, &batch);
     for (uint32_t i = 0; i < n; i++)
         kinds[i] = RAFT_DATA;
     raft_index index = raft_last_index(node->raft) + 1;
@@ -220,13 +224,13 @@ static void propose(struct node *node, enum width width)
         return;
     }
     uint64_t now_us = node_now_us(node);
-    if (width == NOT_WIDE) {
+    if (cost == NOT_EXPENSIVE) {
         batching_proposed(&w->batching, in_flight(node), log_writer_us(node), now_us);
-        for (int i = 0; i < NOT_WIDE; i++)
-            w->wide[i].pause.ordinary_us = now_us;
+        for (int i = 0; i < NOT_EXPENSIVE; i++)
+            w->expensive[i].pause.ordinary_us = now_us;
     } else {
-        w->wide[width].index = index;
-        w->wide[width].proposed_us = now_us;
+        w->expensive[cost].index = index;
+        w->expensive[cost].proposed_us = now_us;
     }
     node->stats.proposals += n;
     node->stats.proposal_batches++;
@@ -266,25 +270,26 @@ void writes_logged(struct node *node)
 }
 
 /* This node leads: it answers keepalives itself. */
-static void keep_leases(struct node *node)
+static void submit_keepalives(struct node *node)
 {
     for (struct op *op; (op = op_list_pop(&node->writes->queues[KEEPALIVES])) != NULL;) {
         node->n_writes--;
         node->writes_bytes -= op->write.command->size;
-        leases_keep(node, op);
+        leases_submit_keepalive(node, op);
     }
 }
 
-static bool wide_is_due(const struct node *node, enum width width)
+static bool expensive_is_due(const struct node *node, enum write_cost cost)
 {
     const struct writes *w = node->writes;
-    const struct op *next = TAILQ_FIRST(&w->queues[width]);
+    const struct op *next = TAILQ_FIRST(&w->queues[cost]);
     if (next == NULL)
         return false;
-    for (int i = 0; i < NOT_WIDE; i++) /* or its pause would include the time of the other kind */
-        if (statemachine_applied(node->sm) < w->wide[i].index)
+    for (int i = 0; i < NOT_EXPENSIVE;
+         i++) /* or its pause would include the time of the other kind */
+        if (statemachine_applied(node->sm) < w->expensive[i].index)
             return false;
-    return wide_pause_is_over(&w->wide[width].pause, next->write.since_us, node_now_us(node));
+    return cost_pause_is_over(&w->expensive[cost].pause, next->write.since_us, node_now_us(node));
 }
 
 static bool batch_is_due(struct node *node)
@@ -310,25 +315,25 @@ static void refuse_queue(struct node *node, int queue, enum err err)
         done(node, op, err, OUTCOME_NOT_APPLIED);
 }
 
-static void lead(struct node *node)
+static void run_as_leader(struct node *node)
 {
     struct op_list *waiting = &node->writes->queues[NOT_ADMITTED];
-    keep_leases(node);
+    submit_keepalives(node);
     for (int i = 0; i < ADMISSIONS_PER_TURN && !TAILQ_EMPTY(waiting); i++)
         admit(node, op_list_pop(waiting));
     if (!TAILQ_EMPTY(waiting))
         node_wake(node);
-    for (int i = 0; i < NOT_WIDE && node->stopping; i++) /* they would delay the handover */
+    for (int i = 0; i < NOT_EXPENSIVE && node->stopping; i++) /* they would delay the handover */
         refuse_queue(node, i, ERR_SHUTTING_DOWN);
     /* Group commit: while the log writes, proposals gather, and the next batch takes them all. */
     if (node->n_log_writes > 0 || statemachine_unsaved_bytes(node->sm) >= node->config.cache_bytes)
         return;
-    if (wide_is_due(node, WIDE_IN_READS))
-        propose(node, WIDE_IN_READS);
-    else if (wide_is_due(node, WIDE_IN_RESULTS))
-        propose(node, WIDE_IN_RESULTS);
+    if (expensive_is_due(node, EXPENSIVE_READS))
+        propose(node, EXPENSIVE_READS);
+    else if (expensive_is_due(node, EXPENSIVE_RESULTS))
+        propose(node, EXPENSIVE_RESULTS);
     else if (batch_is_due(node))
-        propose(node, NOT_WIDE);
+        propose(node, NOT_EXPENSIVE);
 }
 
 void writes_run(struct node *node)
@@ -336,7 +341,7 @@ void writes_run(struct node *node)
     struct writes *w = node->writes;
     w->waits_for_more = false;
     if (node->role == RAFT_LEADER) {
-        lead(node);
+        run_as_leader(node);
         return;
     }
     const struct peer *leader = peers_find(node, node->leader);
@@ -362,7 +367,7 @@ bool writes_are_proposed(const struct node *node)
     return TAILQ_EMPTY(&queues[GATHERING]) && TAILQ_EMPTY(&queues[NOT_ADMITTED]);
 }
 
-/* ---- the end of a write */
+/* ---- completing writes */
 
 /* Retries in a later turn, so that two nodes that disagree about the leader do not bounce a write
  * back and forth. */
@@ -374,9 +379,9 @@ static void retry(struct node *node, struct op *op)
         defer(node, op);
 }
 
-static void answer(struct node *node, struct op *op, const struct command_result *result)
+static void complete_applied(struct node *node, struct op *op, const struct command_result *result)
 {
-    if (node_is_doubted(node)) { /* other nodes may have a different result */
+    if (node_is_diverged(node)) { /* other nodes may have a different result */
         done(node, op, ERR_STATE_DIFFERS, OUTCOME_UNKNOWN);
         return;
     }
@@ -392,8 +397,8 @@ static void answer(struct node *node, struct op *op, const struct command_result
 
 /* The entry at `index` had this term and result.  Result NULL: a snapshot took the place of all
  * entries up to there, and their results are not known here. */
-static void settle(struct node *node, raft_index index, raft_term term,
-                   const struct command_result *result)
+static void resolve_proposed(struct node *node, raft_index index, raft_term term,
+                             const struct command_result *result)
 {
     struct op_list *proposed = &node->writes->proposed;
     struct op *op;
@@ -402,7 +407,7 @@ static void settle(struct node *node, raft_index index, raft_term term,
         if (result == NULL)
             done(node, op, ERR_TIMEOUT, OUTCOME_UNKNOWN);
         else if (op->write.proposed.index == index && op->write.proposed.term == term)
-            answer(node, op, result);
+            complete_applied(node, op, result);
         else
             retry(node, op);
     }
@@ -412,19 +417,19 @@ void writes_applied(struct node *node, const struct record *record,
                     const struct command_result *result)
 {
     struct writes *w = node->writes;
-    settle(node, record->index, record->term, result);
-    for (int i = 0; i < NOT_WIDE; i++) /* with the time that writing a large answer took */
-        if (w->wide[i].index == record->index)
-            wide_pause_begin(&w->wide[i].pause, result, w->wide[i].proposed_us, node->committed_us,
-                             node_now_us(node));
+    resolve_proposed(node, record->index, record->term, result);
+    for (int i = 0; i < NOT_EXPENSIVE; i++) /* with the time that writing a large answer took */
+        if (w->expensive[i].index == record->index)
+            cost_pause_begin(&w->expensive[i].pause, result, w->expensive[i].proposed_us,
+                             node->committed_us, node_now_us(node));
 }
 
-void writes_jumped(struct node *node, raft_index index)
+void writes_on_snapshot(struct node *node, raft_index index)
 {
-    settle(node, index, 0, NULL);
+    resolve_proposed(node, index, 0, NULL);
 }
 
-/* ---- answers of the leader */
+/* ---- replies from the leader */
 
 /* Takes the op with this request off the list; NULL: it has ended meanwhile. */
 static struct op *take_forwarded(struct node *node, raft_id to, uint64_t request)
@@ -512,8 +517,8 @@ static void drop_outdated(struct node *node, struct op_list *queue)
 /* The old leader may still answer for a moment, but not later. */
 void writes_new_leader(struct node *node)
 {
-    for (int i = 0; i < NOT_WIDE; i++)
-        node->writes->wide[i].index = 0;
+    for (int i = 0; i < NOT_EXPENSIVE; i++)
+        node->writes->expensive[i].index = 0;
     for (int i = 0; i < KEEPALIVES; i++)
         drop_outdated(node, &node->writes->queues[i]);
     resend_repeatable(node);
@@ -521,7 +526,7 @@ void writes_new_leader(struct node *node)
     node->writes->give_up_ms = node_now(node) + node->config.election_min_ms;
 }
 
-/* ---- giving up */
+/* ---- timeouts */
 
 /* What has not been proposed or sent is certainly not applied; the outcome of the others is
  * unknown. */

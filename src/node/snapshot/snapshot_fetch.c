@@ -1,9 +1,9 @@
 /* snapshot_fetch.c - a follower whose next entries the leader no longer has fetches the leader's
  * state.
  *
- * It opens a snapshot, pulls it part by part into the snapshot store, has it verified, and tells
- * the Raft core.  One fetch at a time; after any failure it restarts a little later, and the store
- * keeps the parts already received of the same file (B54, B55).
+ * It opens a snapshot, pulls it part by part into the snapshot store, has it verified, and reports
+ * it to the Raft core.  One fetch at a time; after any failure it restarts a little later, and the
+ * store keeps the parts already received of the same file (B54, B55).
  *
  * The order of the installation makes a crash harmless: the core agrees; one write of the log
  * erases what the snapshot covers and says that it is to be installed; when that is durable the
@@ -13,9 +13,9 @@
 #include "snapshots.h"
 
 #include "../membership/configs.h"
-#include "../replication/raft_core.h"
-#include "../replication/log_writer.h"
 #include "../peers.h"
+#include "../replication/log_writer.h"
+#include "../replication/raft_core.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -24,12 +24,12 @@ enum {
     PART_BYTES = 256 * 1024,  /* asked for at a time, unless configured */
     WINDOW = 8,               /* parts asked for and not yet stored */
     /* in election timeouts: */
-    ASK_TIMEOUTS = 4,         /* before a request is retried */
+    RETRY_TIMEOUTS = 4,       /* before a request is retried */
     LOST_TIMEOUTS = 10,       /* without progress before the fetch restarts */
     LEFT_TIMEOUTS = 4,        /* the same, if the sender is not the current leader */
     UNWANTED_TIMEOUTS = 10,   /* the leader no longer says that a snapshot is needed */
-    REST_MAX_TIMEOUTS = 8,    /* maximum of the exponential backoff after a failure */
-    REST_MIN_MS = 50,
+    BACKOFF_MAX_TIMEOUTS = 8, /* maximum of the exponential backoff after a failure */
+    BACKOFF_MIN_MS = 50,
 };
 
 struct fetch {
@@ -43,24 +43,24 @@ struct fetch {
         INSTALLING, /* the state store swaps */
     } phase;
     raft_id from;
-    uint32_t turn; /* 0: ask the leader; if it lacks space for a copy, each member in turn */
+    uint32_t turn; /* 0: ask the leader; if it lacks space for a snapshot, each member in turn */
     uint64_t request, file;
     struct snapshot_info info;
-    uint64_t asked_ms;         /* when the last request was sent */
-    uint64_t moved_ms;         /* when there was progress last */
-    uint64_t wanted_ms;        /* when the core last asked for a snapshot */
-    uint64_t rest_ms, next_ms; /* after a failure: how long, until when */
+    uint64_t asked_ms;            /* when the last request was sent */
+    uint64_t progress_ms;         /* when there was progress last */
+    uint64_t wanted_ms;           /* when the core last asked for a snapshot */
+    uint64_t backoff_ms, next_ms; /* after a failure: how long, until when */
     uint64_t begun_ms;
     bool has_configuration;
     struct configuration configuration;
-    uint64_t stored;           /* bytes of the file written so far */
-    uint64_t damaged;          /* checksum of the last that was found damaged; 0: none */
-    struct slot {              /* the parts that follow */
-        uint64_t asked_ms;     /* 0: not yet */
-        struct blob *bytes;    /* NULL: not here yet */
+    uint64_t stored;        /* bytes of the file written so far */
+    uint64_t damaged;       /* checksum of the last that was found damaged; 0: none */
+    struct window_slot {    /* the parts that follow */
+        uint64_t asked_ms;  /* 0: not yet */
+        struct blob *bytes; /* NULL: not here yet */
     } window[WINDOW];
     struct snapshot_job job;
-    bool job_out;
+    bool job_in_flight;
     raft_ticket ticket;        /* SAVING: of the log's write */
 };
 
@@ -81,7 +81,7 @@ static uint32_t part_size(const struct node *node)
 
 /* ---- aborting and restarting */
 
-static void forget_window(struct fetch *fetch)
+static void clear_window(struct fetch *fetch)
 {
     for (int i = 0; i < WINDOW; i++)
         blob_unref(fetch->window[i].bytes);
@@ -90,17 +90,18 @@ static void forget_window(struct fetch *fetch)
 
 static void reset(struct node *node)
 {
-    forget_window(node->fetch);
+    clear_window(node->fetch);
     node->fetch->phase = IDLE;
     node->fetch->request = node->fetch->file = 0;
 }
 
-static void rest(struct node *node)
+static void back_off(struct node *node)
 {
     struct fetch *fetch = node->fetch;
     reset(node);
-    fetch->rest_ms = least(2 * fetch->rest_ms + REST_MIN_MS, timeouts(node, REST_MAX_TIMEOUTS));
-    fetch->next_ms = node_now(node) + fetch->rest_ms;
+    fetch->backoff_ms =
+        min_u64(2 * fetch->backoff_ms + BACKOFF_MIN_MS, timeouts(node, BACKOFF_MAX_TIMEOUTS));
+    fetch->next_ms = node_now(node) + fetch->backoff_ms;
 }
 
 /* Any member's snapshot will do if the leader's log continues from it.  The leader has a turn of
@@ -113,7 +114,7 @@ static raft_id choose_sender(const struct node *node)
     return id != node->config.identity.id ? id : node->leader;
 }
 
-static void ask_open(struct node *node)
+static void send_open(struct node *node)
 {
     struct fetch *fetch = node->fetch;
     raft_id sender = choose_sender(node);
@@ -127,13 +128,13 @@ static void ask_open(struct node *node)
     peers_send(node, fetch->from, LANE_CONTROL, false, &frame);
 }
 
-static void open_anew(struct node *node)
+static void reopen(struct node *node)
 {
     struct fetch *fetch = node->fetch;
     reset(node);
     fetch->phase = OPENING;
-    fetch->moved_ms = node_now(node);
-    ask_open(node);
+    fetch->progress_ms = node_now(node);
+    send_open(node);
 }
 
 void fetch_wanted(struct node *node)
@@ -143,14 +144,14 @@ void fetch_wanted(struct node *node)
     if (node->snapshots == NULL || node->leader == 0 || node->leader == node->config.identity.id)
         return;
     fetch->wanted_ms = now;
-    if (fetch->phase != IDLE || fetch->job_out || now < fetch->next_ms)
+    if (fetch->phase != IDLE || fetch->job_in_flight || now < fetch->next_ms)
         return;
     fetch->from = node->leader;
     fetch->turn = 0;
     fetch->begun_ms = now;
     log_info("needs a snapshot", "leader=%016" PRIx64 " applied=%" PRIu64, node->leader,
              statemachine_applied(node->sm));
-    open_anew(node);
+    reopen(node);
 }
 
 /* ---- the store */
@@ -158,16 +159,16 @@ void fetch_wanted(struct node *node)
 static void submit(struct node *node, struct snapshot_job job)
 {
     struct fetch *fetch = node->fetch;
-    ASSERT(!fetch->job_out);
+    ASSERT(!fetch->job_in_flight);
     fetch->job = job;
-    fetch->job_out = true;
+    fetch->job_in_flight = true;
     node->snapshots->ops->submit(node->snapshots, &fetch->job);
 }
 
 static void store_next(struct node *node)
 {
     struct fetch *fetch = node->fetch;
-    if (fetch->phase != READING || fetch->job_out)
+    if (fetch->phase != READING || fetch->job_in_flight)
         return;
     if (fetch->stored == fetch->info.size) {
         fetch->phase = VERIFYING;
@@ -188,7 +189,7 @@ static void store_next(struct node *node)
 
 /* ---- requests and replies */
 
-static void ask_part(struct node *node, uint64_t offset, uint64_t size)
+static void request_part(struct node *node, uint64_t offset, uint64_t size)
 {
     struct fetch *fetch = node->fetch;
     struct frame frame = { .type = FRAME_SNAPSHOT_READ, .request = ++node->next_request };
@@ -199,18 +200,18 @@ static void ask_part(struct node *node, uint64_t offset, uint64_t size)
     peers_send(node, fetch->from, LANE_BULK, true, &frame);
 }
 
-static void ask_parts(struct node *node)
+static void request_parts(struct node *node)
 {
     struct fetch *fetch = node->fetch;
     uint64_t now = node_now(node), offset = fetch->stored;
     for (int i = 0; i < WINDOW && offset < fetch->info.size; i++, offset += part_size(node)) {
-        struct slot *slot = &fetch->window[i];
+        struct window_slot *slot = &fetch->window[i];
         bool asked = slot->asked_ms != 0;
-        if (slot->bytes != NULL || (asked && now < slot->asked_ms + timeouts(node, ASK_TIMEOUTS)))
+        if (slot->bytes != NULL || (asked && now < slot->asked_ms + timeouts(node, RETRY_TIMEOUTS)))
             continue;
         node->stats.snapshot_parts_repeated += asked;
         slot->asked_ms = now;
-        ask_part(node, offset, least(part_size(node), fetch->info.size - offset));
+        request_part(node, offset, min_u64(part_size(node), fetch->info.size - offset));
     }
 }
 
@@ -218,32 +219,32 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
 {
     struct fetch *fetch = node->fetch;
     if (fetch->phase != OPENING || fetch->from != from || frame->request != fetch->request ||
-        fetch->job_out)
+        fetch->job_in_flight)
         return;
     uint64_t now = node_now(node);
     if (frame->snapshot_open_reply.file == 0) {
         /* Adjust asked_ms so that the retry is due after `wait`. */
-        uint64_t late = timeouts(node, ASK_TIMEOUTS);
-        uint64_t wait = least(frame->snapshot_open_reply.wait_ms, late);
+        uint64_t late = timeouts(node, RETRY_TIMEOUTS);
+        uint64_t wait = min_u64(frame->snapshot_open_reply.wait_ms, late);
         fetch->turn += frame->snapshot_open_reply.wait_ms >= SNAPSHOT_NO_SPACE_MS;
-        fetch->moved_ms = now + wait; /* the next sender gets a full timeout */
+        fetch->progress_ms = now + wait; /* the next sender gets a full timeout */
         fetch->asked_ms = now - (late - wait);
         return;
     }
     if (frame->snapshot_open_reply.info.index <= statemachine_applied(node->sm)) {
-        rest(node);
+        back_off(node);
         return;
     }
     struct slice bytes = frame->snapshot_open_reply.configuration;
     fetch->has_configuration = bytes.size > 0;
     if (fetch->has_configuration && configuration_decode(bytes, &fetch->configuration) != OK) {
-        rest(node);
+        back_off(node);
         return;
     }
     fetch->file = frame->snapshot_open_reply.file;
     fetch->info = frame->snapshot_open_reply.info;
     fetch->phase = BEGINNING;
-    fetch->moved_ms = now;
+    fetch->progress_ms = now;
     submit(node, (struct snapshot_job){ .type = SNAPSHOT_BEGIN, .info = fetch->info });
 }
 
@@ -255,17 +256,17 @@ void fetch_on_part(struct node *node, raft_id from, const struct frame *frame)
         return;
     struct slice bytes = frame->snapshot_part.bytes;
     if (bytes.size == 0) { /* the sender dropped the file or restarted */
-        open_anew(node);
+        reopen(node);
         return;
     }
-    uint64_t ahead = frame->snapshot_part.offset - fetch->stored, place = ahead / part_size(node);
+    uint64_t ahead = frame->snapshot_part.offset - fetch->stored, slot = ahead / part_size(node);
     if (frame->snapshot_part.offset < fetch->stored || ahead % part_size(node) != 0 ||
-        place >= WINDOW || fetch->window[place].bytes != NULL ||
+        slot >= WINDOW || fetch->window[slot].bytes != NULL ||
         frame->snapshot_part.total != fetch->info.size ||
-        bytes.size != least(part_size(node), fetch->info.size - frame->snapshot_part.offset))
+        bytes.size != min_u64(part_size(node), fetch->info.size - frame->snapshot_part.offset))
         return;
-    fetch->window[place].bytes = blob_copy(bytes);
-    fetch->moved_ms = node_now(node);
+    fetch->window[slot].bytes = blob_copy(bytes);
+    fetch->progress_ms = node_now(node);
     node->stats.snapshot_parts_in++;
     node->stats.snapshot_bytes_in += bytes.size;
     store_next(node);
@@ -278,7 +279,7 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
     struct fetch *fetch = node->fetch;
     if (job->err != OK || job->offset > fetch->info.size) {
         log_warn("a snapshot cannot be stored", "err=%s", err_name(job->err));
-        rest(node);
+        back_off(node);
         return;
     }
     node->stats.snapshots_resumed += job->offset > 0;
@@ -287,8 +288,8 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
              fetch->from, fetch->info.index, fetch->info.size, job->offset);
     fetch->phase = READING;
     fetch->stored = job->offset;
-    fetch->moved_ms = node_now(node);
-    ask_parts(node);
+    fetch->progress_ms = node_now(node);
+    request_parts(node);
     store_next(node);
 }
 
@@ -297,14 +298,14 @@ static void on_written(struct node *node, const struct snapshot_job *job)
     struct fetch *fetch = node->fetch;
     if (job->err != OK) {
         log_warn("a part of a snapshot cannot be stored", "err=%s", err_name(job->err));
-        rest(node);
+        back_off(node);
         return;
     }
     fetch->stored += job->size;
     blob_unref(fetch->window[0].bytes);
     memmove(fetch->window, fetch->window + 1, sizeof fetch->window - sizeof fetch->window[0]);
-    fetch->window[WINDOW - 1] = (struct slot){ 0 };
-    ask_parts(node);
+    fetch->window[WINDOW - 1] = (struct window_slot){ 0 };
+    request_parts(node);
     store_next(node);
 }
 
@@ -331,7 +332,7 @@ static void offer_to_core(struct node *node)
         return;
     }
     log_info("a fetched snapshot is no longer needed", "index=%" PRIu64, fetch->info.index);
-    rest(node);
+    back_off(node);
     submit(node, (struct snapshot_job){ .type = SNAPSHOT_ABORT });
 }
 
@@ -347,14 +348,14 @@ static void on_verified(struct node *node, const struct snapshot_job *job)
     node->stats.snapshots_damaged++;
     if (job->err == ERR_CORRUPT)
         fetch->damaged = fetch->info.checksum;
-    rest(node);
+    back_off(node);
 }
 
 void fetch_done(struct node *node, struct snapshot_job *job)
 {
     struct fetch *fetch = node->fetch;
-    ASSERT(job == &fetch->job && fetch->job_out);
-    fetch->job_out = false;
+    ASSERT(job == &fetch->job && fetch->job_in_flight);
+    fetch->job_in_flight = false;
     node_wake(node);
     /* It may have been given up while the store was busy with it. */
     if (job->type == SNAPSHOT_BEGIN && fetch->phase == BEGINNING)
@@ -369,13 +370,13 @@ void fetch_done(struct node *node, struct snapshot_job *job)
 /* ---- turns */
 
 /* Requests one byte periodically, so that the sender keeps the entries after the snapshot. */
-static void stay_in_touch(struct node *node, uint64_t now)
+static void send_keepalive(struct node *node, uint64_t now)
 {
-    if (now >= node->fetch->asked_ms + timeouts(node, ASK_TIMEOUTS))
-        ask_part(node, 0, 1);
+    if (now >= node->fetch->asked_ms + timeouts(node, RETRY_TIMEOUTS))
+        request_part(node, 0, 1);
 }
 
-static bool is_needless(const struct node *node, uint64_t now)
+static bool is_obsolete(const struct node *node, uint64_t now)
 {
     const struct fetch *fetch = node->fetch;
     return node->role == RAFT_LEADER ||
@@ -384,7 +385,7 @@ static bool is_needless(const struct node *node, uint64_t now)
             now >= fetch->wanted_ms + timeouts(node, UNWANTED_TIMEOUTS));
 }
 
-static uint64_t patience(const struct node *node)
+static uint64_t progress_timeout_ms(const struct node *node)
 {
     bool left = node->leader != 0 && node->leader != node->fetch->from;
     return timeouts(node, left ? LEFT_TIMEOUTS : LOST_TIMEOUTS);
@@ -395,37 +396,37 @@ void fetch_run(struct node *node)
     struct fetch *fetch = node->fetch;
     uint64_t now = node_now(node);
     if (fetch->phase == VERIFYING || fetch->phase >= SAVING) {
-        stay_in_touch(node, now);
+        send_keepalive(node, now);
         return;
     }
     if ((fetch->phase != OPENING && fetch->phase != READING) || node->stopping)
         return;
-    if (is_needless(node, now)) {
+    if (is_obsolete(node, now)) {
         log_info("no longer needs a snapshot", "applied=%" PRIu64, statemachine_applied(node->sm));
         reset(node);
-    } else if (now >= fetch->moved_ms + patience(node)) {
+    } else if (now >= fetch->progress_ms + progress_timeout_ms(node)) {
         fetch->turn += fetch->phase == OPENING && fetch->turn > 0;
-        open_anew(node);
+        reopen(node);
     } else if (fetch->phase == READING) {
-        ask_parts(node);
-    } else if (now >= fetch->asked_ms + timeouts(node, ASK_TIMEOUTS)) {
-        ask_open(node);
+        request_parts(node);
+    } else if (now >= fetch->asked_ms + timeouts(node, RETRY_TIMEOUTS)) {
+        send_open(node);
     }
 }
 
 uint64_t fetch_deadline(const struct node *node)
 {
     const struct fetch *fetch = node->fetch;
-    uint64_t late = timeouts(node, ASK_TIMEOUTS);
+    uint64_t late = timeouts(node, RETRY_TIMEOUTS);
     if (fetch->phase == IDLE || fetch->phase == BEGINNING || node->stopping)
         return UINT64_MAX;
     if (fetch->phase != READING)
         return fetch->asked_ms + late;
-    uint64_t due = fetch->moved_ms + patience(node);
+    uint64_t due = fetch->progress_ms + progress_timeout_ms(node);
     for (int i = 0; i < WINDOW; i++) {
-        const struct slot *slot = &fetch->window[i];
+        const struct window_slot *slot = &fetch->window[i];
         if (slot->asked_ms != 0 && slot->bytes == NULL)
-            due = least(due, slot->asked_ms + late);
+            due = min_u64(due, slot->asked_ms + late);
     }
     return due;
 }
@@ -459,7 +460,7 @@ void fetch_installed(struct node *node)
              " ms=%" PRIu64 " revision=%" PRIu64, fetch->from, fetch->info.index, fetch->info.size,
              ms, statemachine_revision(node->sm));
     node->installing = false;
-    fetch->rest_ms = fetch->next_ms = 0;
+    fetch->backoff_ms = fetch->next_ms = 0;
     reset(node);
 }
 
@@ -478,8 +479,8 @@ raft_id fetch_sender(const struct node *node)
     return node->fetch->phase != IDLE ? node->fetch->from : 0;
 }
 
-void fetch_end(struct node *node)
+void fetch_fini(struct node *node)
 {
-    forget_window(node->fetch); /* what a job holds was the store's to drop */
+    clear_window(node->fetch); /* what a job holds was the store's to drop */
     free(node->fetch);
 }

@@ -1,5 +1,5 @@
-/* snapshots.h - copies of the whole state: sent to followers that lag too far behind, fetched by
- * them, and taken as backups. */
+/* snapshots.h - snapshots of the whole state, for followers that lag too far behind and for
+ * backups. */
 #ifndef NODE_SNAPSHOT_SNAPSHOTS_H
 #define NODE_SNAPSHOT_SNAPSHOTS_H
 
@@ -7,28 +7,28 @@
 
 /* ---- snapshot_send.c */
 
-void serve_start(struct node *node);
-void serve_end(struct node *node); /* backups end with ERR_SHUTTING_DOWN */
-void serve_run(struct node *node);
-uint64_t serve_deadline(const struct node *node);
-void serve_done(struct node *node, struct snapshot_job *job); /* COPY, READ, DROP */
+void sender_start(struct node *node);
+void sender_fini(struct node *node); /* backups end with ERR_SHUTTING_DOWN */
+void sender_run(struct node *node);
+uint64_t sender_deadline(const struct node *node);
+void sender_job_done(struct node *node, struct snapshot_job *job); /* COPY, READ, DROP */
 
-void serve_on_open(struct node *node, raft_id from, const struct frame *frame);
-void serve_on_read(struct node *node, raft_id from, const struct frame *frame);
-void serve_backup(struct node *node, struct op *op); /* OP_BACKUP_* */
-void serve_refuse_waiting(struct node *node); /* ends backups that wait for something */
+void sender_on_open(struct node *node, raft_id from, const struct frame *frame);
+void sender_on_read(struct node *node, raft_id from, const struct frame *frame);
+void sender_submit_backup(struct node *node, struct op *op); /* OP_BACKUP_* */
+void sender_refuse_waiting(struct node *node);            /* ends backups that wait for something */
 
-bool serve_waits_for_flush(const struct node *node);
-/* Whether a recent copy for a follower failed for lack of space. */
-bool serve_lacks_room(const struct node *node);
+bool sender_waits_for_flush(const struct node *node);
+/* Whether a recent snapshot for a follower failed for lack of space. */
+bool sender_lacks_space(const struct node *node);
 /* The index of the oldest snapshot that a follower fetches, and its size; UINT64_MAX: none does. */
-raft_index serve_oldest(const struct node *node, uint64_t *size);
+raft_index sender_oldest_index(const struct node *node, uint64_t *size);
 
 /* ---- snapshot_fetch.c: when the leader no longer has the next entries */
 
 void fetch_start(struct node *node);
-void fetch_end(struct node *node);
-void fetch_wanted(struct node *node); /* the Raft core says so (RAFT_FETCH) */
+void fetch_fini(struct node *node);
+void fetch_wanted(struct node *node); /* on RAFT_FETCH from the core */
 void fetch_run(struct node *node);
 uint64_t fetch_deadline(const struct node *node);
 void fetch_done(struct node *node, struct snapshot_job *job); /* BEGIN, WRITE, VERIFY, ABORT */

@@ -1,6 +1,6 @@
-/* discover.c - a node without a data directory finds the others by name.  In rounds it looks up the
- * name, asks every address, and answers the same question itself, until discover_rules.c decides to
- * begin or to join a cluster.  Nothing is written and nothing else is served meanwhile. */
+/* discover.c - a node without a data directory finds the others by name.  In each round it resolves
+ * the name and sends GET /raft/whois to every address, until discover_rules.c decides to bootstrap
+ * or join a cluster.  Meanwhile it serves only that request, and writes nothing. */
 #include "discover.h"
 #include "../process.h"
 
@@ -21,20 +21,20 @@
 #include <unistd.h>
 
 enum {
-    LOOK_MS = 10,       /* polls for the end of a lookup, and for answers */
+    POLL_MS = 10,       /* polls for the end of a lookup, and for answers */
     PAUSE_MIN_MS = 250, /* between rounds while something changes */
     PAUSE_MAX_MS = 4000,
-    ASK_TIMEOUT_MS = 2000,
+    REQUEST_TIMEOUT_MS = 2000,
     LOG_AGAIN_MS = 10 * 1000,
     WHOIS_MAX = 16 * 1024,
 };
 
-struct asking {
-    struct seeker *seeker;
-    struct answer *answer;
+struct whois_request {
+    struct discoverer *discoverer;
+    struct whois_reply *reply;
 };
 
-struct seeker {
+struct discoverer {
     const struct options *options;
     struct tls *tls; /* or NULL */
     struct event_base *base;
@@ -43,20 +43,20 @@ struct seeker {
     bool ending;
     struct discovery discovery;
     struct round round;
-    struct asking askings[ANSWERS_MAX];
+    struct whois_request requests[REPLIES_MAX];
     uint32_t n_pending;
     char logged[WHY_MAX];
     uint64_t logged_ms;
 };
 
-static void turn(struct seeker *seeker, uint32_t ms)
+static void run_loop_for(struct discoverer *discoverer, uint32_t ms)
 {
     struct timeval time = { ms / 1000, (ms % 1000) * 1000 };
-    event_base_loopexit(seeker->base, &time);
-    event_base_dispatch(seeker->base);
+    event_base_loopexit(discoverer->base, &time);
+    event_base_dispatch(discoverer->base);
 }
 
-/* ---- what this node answers */
+/* ---- this node's reply */
 
 static void write_whois(struct json *json, const struct discovery *discovery)
 {
@@ -71,13 +71,13 @@ static void write_whois(struct json *json, const struct discovery *discovery)
 
 static void on_request(void *arg, struct http_request *request)
 {
-    const struct seeker *seeker = arg;
+    const struct discoverer *discoverer = arg;
     struct json json;
     bool whois = http_request_method(request) == HTTP_GET &&
                  slice_equal(http_request_path(request), slice_text("/raft/whois"));
     json_init_object(&json);
     if (whois) {
-        write_whois(&json, &seeker->discovery);
+        write_whois(&json, &discoverer->discovery);
     } else {
         json_open(&json, "error", '{');
         json_text(&json, "code", "no_leader");
@@ -90,11 +90,11 @@ static void on_request(void *arg, struct http_request *request)
     json_fini(&json);
 }
 
-static bool open_port(struct seeker *seeker, char *why)
+static bool open_port(struct discoverer *discoverer, char *why)
 {
     struct http_config config = {
-        .address = seeker->options->raft_listen,
-        .tls = seeker->tls,
+        .address = discoverer->options->raft_listen,
+        .tls = discoverer->tls,
         .headers_max = 4096,
         .body_max = 64 * 1024,
         .connections_max = 64,
@@ -106,13 +106,13 @@ static bool open_port(struct seeker *seeker, char *why)
         .write_timeout_ms = 2000,
     };
     char message[HTTP_MESSAGE_MAX];
-    if (http_server_new(seeker->base, &config, on_request, NULL, seeker, &seeker->server,
-                        message) == OK)
+    if (http_server_new(discoverer->base, &config, on_request, NULL, discoverer,
+                        &discoverer->server, message) == OK)
         return true;
     return reject(why, "--raft-listen: %s", message);
 }
 
-/* ---- what the others answer */
+/* ---- the other nodes' replies */
 
 static bool read_address(const cJSON *item, char out[ADDRESS_MAX + 1])
 {
@@ -133,7 +133,8 @@ static bool read_set(const cJSON *json, const char *name, struct address_list *o
     return good;
 }
 
-static void read_answer(const struct discovery *discovery, struct slice text, struct answer *out)
+static void read_reply(const struct discovery *discovery, struct slice text,
+                       struct whois_reply *out)
 {
     cJSON *json = cJSON_ParseWithLength(text.data, text.size);
     const cJSON *expect = cJSON_GetObjectItemCaseSensitive(json, "expect"), *item;
@@ -143,13 +144,13 @@ static void read_answer(const struct discovery *discovery, struct slice text, st
     }
     if (server_read_id(json, "waits", &out->nonce) && read_set(json, "ready", &out->set) &&
         cJSON_IsNumber(expect)) {
-        out->kind = ANSWER_WAITS;
+        out->kind = WHOIS_WAITING;
         out->expect = expect->valuedouble >= 0 && expect->valuedouble <= VOTERS_MAX
                           ? (uint32_t)expect->valuedouble
                           : 0;
     } else if (server_read_id(json, "cluster_id", &out->cluster) &&
                read_set(json, "first_members", &out->set)) {
-        out->kind = ANSWER_MEMBER;
+        out->kind = WHOIS_MEMBER;
         cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(json, "vacant"))
         {
             const char *address = cJSON_GetStringValue(item);
@@ -160,48 +161,48 @@ static void read_answer(const struct discovery *discovery, struct slice text, st
     cJSON_Delete(json);
 }
 
-static void on_answer(void *arg, const struct http_client_response *response)
+static void on_reply(void *arg, const struct http_client_response *response)
 {
-    struct asking *asking = arg;
-    struct answer *answer = asking->answer;
+    struct whois_request *whois_request = arg;
+    struct whois_reply *reply = whois_request->reply;
     char host[256], why[ADDRESS_WHY_MAX];
     uint16_t port;
-    asking->seeker->n_pending--;
+    whois_request->discoverer->n_pending--;
     if (response->status == 200)
-        read_answer(&asking->seeker->discovery, blob_slice(response->body), answer);
-    if (answer->kind != ANSWER_NONE &&
-        !(address_parse(answer->raft_addr, false, host, &port, why) &&
-          tls_matches_host(response->connection, host))) {
+        read_reply(&whois_request->discoverer->discovery, blob_slice(response->body), reply);
+    if (reply->kind != WHOIS_NONE && !(address_parse(reply->raft_addr, false, host, &port, why) &&
+                                       tls_matches_host(response->connection, host))) {
         log_warn("a node's certificate does not name the host of its raft address",
-                 "asked=%s raft_addr=%s", answer->contact, answer->raft_addr);
-        answer->kind = ANSWER_NONE;
+                 "asked=%s raft_addr=%s", reply->contact, reply->raft_addr);
+        reply->kind = WHOIS_NONE;
     }
 }
 
-static void ask(struct seeker *seeker, const char *contact)
+static void send_whois(struct discoverer *discoverer, const char *contact)
 {
-    struct round *round = &seeker->round;
+    struct round *round = &discoverer->round;
     struct http_client_request request = {
         .address = contact,
-        .tls = seeker->tls,
+        .tls = discoverer->tls,
         .any_host = true, /* DNS gives addresses, certificates have names: the answer says which */
         .method = "GET",
         .path = "/raft/whois",
         .headers = "",
         .response_max = WHOIS_MAX,
-        .connect_timeout_ms = ASK_TIMEOUT_MS,
-        .response_timeout_ms = ASK_TIMEOUT_MS,
+        .connect_timeout_ms = REQUEST_TIMEOUT_MS,
+        .response_timeout_ms = REQUEST_TIMEOUT_MS,
     };
     for (uint32_t i = 0; i < round->n; i++)
-        if (strcmp(round->answers[i].contact, contact) == 0)
+        if (strcmp(round->replies[i].contact, contact) == 0)
             return;
-    if (round->n == ANSWERS_MAX)
+    if (round->n == REPLIES_MAX)
         return;
-    struct asking *asking = &seeker->askings[round->n];
-    *asking = (struct asking) { .seeker = seeker, .answer = &round->answers[round->n++] };
-    snprintf(asking->answer->contact, sizeof asking->answer->contact, "%s", contact);
-    seeker->n_pending++;
-    http_client_start(seeker->base, &request, on_answer, asking);
+    struct whois_request *whois_request = &discoverer->requests[round->n];
+    *whois_request =
+        (struct whois_request) { .discoverer = discoverer, .reply = &round->replies[round->n++] };
+    snprintf(whois_request->reply->contact, sizeof whois_request->reply->contact, "%s", contact);
+    discoverer->n_pending++;
+    http_client_start(discoverer->base, &request, on_reply, whois_request);
 }
 
 /* ---- a lookup, on its own thread so that requests are answered meanwhile */
@@ -218,73 +219,73 @@ static void *run_lookup(void *arg)
 {
     struct lookup_job *job = arg;
     job->good =
-        discover_look_up(&job->options->discover, job->options->dns_server, job->found, job->why);
+        discover_resolve(&job->options->discover, job->options->dns_server, job->found, job->why);
     atomic_store(&job->done, true);
     return NULL;
 }
 
-static bool look_up(struct seeker *seeker, struct contacts *out, char *why)
+static bool resolve(struct discoverer *discoverer, struct contacts *out, char *why)
 {
-    struct lookup_job job = { .options = seeker->options, .found = out, .why = why };
+    struct lookup_job job = { .options = discoverer->options, .found = out, .why = why };
     pthread_t thread;
     if (!thread_start(&thread, "lookup", run_lookup, &job))
         panic(EXIT_STATUS_IO, "cannot create a thread");
     while (!atomic_load(&job.done))
-        turn(seeker, LOOK_MS);
+        run_loop_for(discoverer, POLL_MS);
     pthread_join(thread, NULL);
     return job.good;
 }
 
 /* ---- rounds */
 
-static void run_round(struct seeker *seeker, const struct contacts *seen)
+static void run_round(struct discoverer *discoverer, const struct contacts *seen)
 {
-    struct round *round = &seeker->round;
-    const struct contacts *known = &seeker->discovery.known;
+    struct round *round = &discoverer->round;
+    const struct contacts *known = &discoverer->discovery.known;
     memset(round, 0, sizeof *round);
     round->seen = *seen;
     for (uint32_t i = 0; i < seen->n; i++)
-        ask(seeker, seen->at[i]);
+        send_whois(discoverer, seen->at[i]);
     for (uint32_t i = 0; i < known->n; i++)
-        ask(seeker, known->at[i]);
-    while (seeker->n_pending > 0)
-        turn(seeker, LOOK_MS);
+        send_whois(discoverer, known->at[i]);
+    while (discoverer->n_pending > 0)
+        run_loop_for(discoverer, POLL_MS);
 }
 
 /* Logs a new reason at once, an old one every ten seconds.  Returns true if it is new. */
-static bool log_reason(struct seeker *seeker, const char *why)
+static bool log_reason(struct discoverer *discoverer, const char *why)
 {
     uint64_t now_ms = clock_monotonic_ms();
-    bool fresh = strcmp(why, seeker->logged) != 0;
-    if (fresh || now_ms - seeker->logged_ms >= LOG_AGAIN_MS) {
-        log_info("looking for the other nodes", "at=%s why=\"%s\"", seeker->options->discover.name,
-                 why);
-        snprintf(seeker->logged, sizeof seeker->logged, "%s", why);
-        seeker->logged_ms = now_ms;
+    bool fresh = strcmp(why, discoverer->logged) != 0;
+    if (fresh || now_ms - discoverer->logged_ms >= LOG_AGAIN_MS) {
+        log_info("looking for the other nodes", "at=%s why=\"%s\"",
+                 discoverer->options->discover.name, why);
+        snprintf(discoverer->logged, sizeof discoverer->logged, "%s", why);
+        discoverer->logged_ms = now_ms;
     }
     return fresh;
 }
 
-static enum discovery_verdict seek(struct seeker *seeker)
+static enum discovery_verdict run_rounds(struct discoverer *discoverer)
 {
     uint32_t pause_ms = PAUSE_MIN_MS;
-    while (!seeker->ending) {
+    while (!discoverer->ending) {
         char why[WHY_MAX];
         struct contacts seen;
         enum discovery_verdict verdict = DISCOVERY_WAIT;
-        if (look_up(seeker, &seen, why)) {
-            run_round(seeker, &seen);
-            verdict = discovery_decide(&seeker->discovery, &seeker->round, why);
+        if (resolve(discoverer, &seen, why)) {
+            run_round(discoverer, &seen);
+            verdict = discovery_decide(&discoverer->discovery, &discoverer->round, why);
         }
         if (verdict != DISCOVERY_WAIT)
             return verdict;
-        bool fresh = log_reason(seeker, why);
+        bool fresh = log_reason(discoverer, why);
         pause_ms = fresh                             ? PAUSE_MIN_MS
                    : pause_ms * 3 / 2 < PAUSE_MAX_MS ? pause_ms * 3 / 2
                                                      : PAUSE_MAX_MS;
         uint64_t until_ms = clock_monotonic_ms() + pause_ms;
-        while (!seeker->ending && clock_monotonic_ms() < until_ms)
-            turn(seeker, LOOK_MS);
+        while (!discoverer->ending && clock_monotonic_ms() < until_ms)
+            run_loop_for(discoverer, POLL_MS);
     }
     return DISCOVERY_WAIT;
 }
@@ -292,70 +293,70 @@ static enum discovery_verdict seek(struct seeker *seeker)
 static void on_signal(int number, short what, void *arg)
 {
     (void)number, (void)what;
-    ((struct seeker *)arg)->ending = true;
+    ((struct discoverer *)arg)->ending = true;
 }
 
-static void close_seeker(struct seeker *seeker)
+static void close_discoverer(struct discoverer *discoverer)
 {
-    if (seeker->server != NULL)
-        http_server_free(seeker->server);
-    if (seeker->sigterm != NULL)
-        event_free(seeker->sigterm);
-    if (seeker->sigint != NULL)
-        event_free(seeker->sigint);
-    event_base_free(seeker->base);
-    free(seeker);
+    if (discoverer->server != NULL)
+        http_server_free(discoverer->server);
+    if (discoverer->sigterm != NULL)
+        event_free(discoverer->sigterm);
+    if (discoverer->sigint != NULL)
+        event_free(discoverer->sigint);
+    event_base_free(discoverer->base);
+    free(discoverer);
 }
 
-static struct seeker *open_seeker(const struct process *process, char *why)
+static struct discoverer *open_discoverer(const struct process *process, char *why)
 {
-    struct seeker *seeker = memory_new(sizeof *seeker);
-    seeker->options = &process->options;
-    seeker->tls = process->peer_tls;
-    seeker->discovery.raft_addr = process->options.raft_addr;
-    seeker->discovery.expect = (uint32_t)process->options.expect;
-    random_bytes(&seeker->discovery.nonce, sizeof seeker->discovery.nonce);
-    seeker->base = event_base_new();
-    if (seeker->base == NULL)
+    struct discoverer *discoverer = memory_new(sizeof *discoverer);
+    discoverer->options = &process->options;
+    discoverer->tls = process->peer_tls;
+    discoverer->discovery.raft_addr = process->options.raft_addr;
+    discoverer->discovery.expect = (uint32_t)process->options.expect;
+    random_bytes(&discoverer->discovery.nonce, sizeof discoverer->discovery.nonce);
+    discoverer->base = event_base_new();
+    if (discoverer->base == NULL)
         panic(EXIT_STATUS_IO, "cannot create the event loop");
-    seeker->sigterm = evsignal_new(seeker->base, SIGTERM, on_signal, seeker);
-    seeker->sigint = evsignal_new(seeker->base, SIGINT, on_signal, seeker);
-    if (seeker->sigterm == NULL || seeker->sigint == NULL ||
-        event_add(seeker->sigterm, NULL) != 0 || event_add(seeker->sigint, NULL) != 0)
+    discoverer->sigterm = evsignal_new(discoverer->base, SIGTERM, on_signal, discoverer);
+    discoverer->sigint = evsignal_new(discoverer->base, SIGINT, on_signal, discoverer);
+    if (discoverer->sigterm == NULL || discoverer->sigint == NULL ||
+        event_add(discoverer->sigterm, NULL) != 0 || event_add(discoverer->sigint, NULL) != 0)
         panic(EXIT_STATUS_IO, "cannot set up signal handlers");
-    if (open_port(seeker, why))
-        return seeker;
-    close_seeker(seeker);
+    if (open_port(discoverer, why))
+        return discoverer;
+    close_discoverer(discoverer);
     return NULL;
 }
 
 bool server_discover(struct process *process, bool *stopped, char *why)
 {
     struct options *options = &process->options;
-    struct seeker *seeker = open_seeker(process, why);
+    struct discoverer *discoverer = open_discoverer(process, why);
     *stopped = false;
-    if (seeker == NULL)
+    if (discoverer == NULL)
         return false;
-    enum discovery_verdict verdict = seek(seeker);
+    enum discovery_verdict verdict = run_rounds(discoverer);
     *stopped = verdict == DISCOVERY_WAIT;
     options->join.n = options->peers.n = 0;
-    if (verdict == DISCOVERY_BEGIN)
-        for (uint32_t i = 0; i < seeker->discovery.ready.n; i++)
-            if (strcmp(seeker->discovery.ready.at[i], options->raft_addr) != 0)
-                memcpy(options->peers.at[options->peers.n++], seeker->discovery.ready.at[i],
+    if (verdict == DISCOVERY_BOOTSTRAP)
+        for (uint32_t i = 0; i < discoverer->discovery.ready.n; i++)
+            if (strcmp(discoverer->discovery.ready.at[i], options->raft_addr) != 0)
+                memcpy(options->peers.at[options->peers.n++], discoverer->discovery.ready.at[i],
                        sizeof options->peers.at[0]);
-    for (uint32_t i = 0; verdict == DISCOVERY_JOIN && i < seeker->round.n; i++)
-        if (seeker->round.answers[i].kind == ANSWER_MEMBER && options->join.n < VOTERS_MAX)
+    for (uint32_t i = 0; verdict == DISCOVERY_JOIN && i < discoverer->round.n; i++)
+        if (discoverer->round.replies[i].kind == WHOIS_MEMBER && options->join.n < VOTERS_MAX)
             /* A certificate may not name the address that DNS has given. */
             memcpy(options->join.at[options->join.n++],
-                   seeker->tls != NULL ? seeker->round.answers[i].raft_addr
-                                       : seeker->round.answers[i].contact,
+                   discoverer->tls != NULL ? discoverer->round.replies[i].raft_addr
+                                       : discoverer->round.replies[i].contact,
                    sizeof options->join.at[0]);
-    close_seeker(seeker);
-    if (verdict == DISCOVERY_BEGIN)
+    close_discoverer(discoverer);
+    if (verdict == DISCOVERY_BOOTSTRAP)
         log_info("all nodes are ready: creating the cluster", "nodes=%u", options->peers.n + 1);
     else if (verdict == DISCOVERY_JOIN)
         log_info("found a cluster to join", "at=%s", options->join.at[0]);
     process->must_join = verdict == DISCOVERY_JOIN;
-    return verdict != DISCOVERY_BEGIN || server_begin(process, why);
+    return verdict != DISCOVERY_BOOTSTRAP || server_bootstrap(process, why);
 }

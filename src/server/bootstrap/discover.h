@@ -1,8 +1,15 @@
-/* discover.h - finding the other nodes by a name, and agreeing on the set that begins a cluster.
+/* discover.h - finding the other nodes by a name, and agreeing on the set that bootstraps a
+ * cluster.
  *
  * What a node does is decided by one function without I/O, discovery_decide, once a round.  In a
  * round the name is looked up, and every address found is sent GET /raft/whois on the raft port.
- * discover_rules.c has the rules, and the proof that they cannot lead to two clusters. */
+ * discover_rules.c has the rules, and the proof that they cannot lead to two clusters.
+ *
+ * Example with --expect=3 and DNS returning A, B and C, as seen by A:
+ *
+ *   round 1  B and C are waiting             wait: the lookup must be confirmed
+ *   round 2  the same addresses              wait: A is now ready for {A, B, C}
+ *   round 3  B and C are ready for that set  bootstrap */
 #ifndef SERVER_BOOTSTRAP_DISCOVER_H
 #define SERVER_BOOTSTRAP_DISCOVER_H
 
@@ -20,17 +27,17 @@ struct contacts {
 /* Asks DNS; may take seconds.  `server` is IP:port, or "" for those of resolv.conf.  A name that is
  * not there, or not yet, is found at no address.  False with a sentence in `why` (WHY_MAX bytes):
  * DNS could not be asked. */
-bool discover_look_up(const struct discover_source *source, const char *server,
+bool discover_resolve(const struct discover_source *source, const char *server,
                       struct contacts *out, char *why);
 
-enum response_kind {
-    ANSWER_NONE,   /* none, or not that of a Holdfast node */
-    ANSWER_WAITS,  /* a node that belongs to no cluster yet; also this node itself */
-    ANSWER_MEMBER, /* a node with a data directory */
+enum whois_kind {
+    WHOIS_NONE,    /* none, or not that of a Holdfast node */
+    WHOIS_WAITING, /* a node that belongs to no cluster yet; also this node itself */
+    WHOIS_MEMBER,  /* a node with a data directory */
 };
 
-struct answer {
-    enum response_kind kind;
+struct whois_reply {
+    enum whois_kind kind;
     char contact[ADDRESS_MAX + 1];   /* the address that was asked */
     char raft_addr[ADDRESS_MAX + 1]; /* its --raft-addr */
     uint64_t nonce;                  /* of a waiting node: random, per process */
@@ -40,13 +47,13 @@ struct answer {
     bool vacant; /* of a member: this node is one of the first members and has never started */
 };
 
-enum { ANSWERS_MAX = 2 * CONTACTS_MAX };
+enum { REPLIES_MAX = 2 * CONTACTS_MAX };
 
-/* One round.  All answers were asked for after the judgement of the round before. */
+/* One round.  All its requests were sent after the previous round's decision. */
 struct round {
     struct contacts seen;
     uint32_t n;
-    struct answer answers[ANSWERS_MAX];
+    struct whois_reply replies[REPLIES_MAX];
 };
 
 /* What a node that waits remembers from round to round. */
@@ -57,14 +64,14 @@ struct discovery {
     struct address_list ready; /* announced to all that ask; n = 0: none */
     struct address_list left;  /* announced before; others may still rely on it */
     struct contacts before;    /* of the last round */
-    bool looked_before;
+    bool has_previous;
     struct contacts known; /* where the nodes of `ready` and `left` were met */
 };
 
 enum discovery_verdict {
-    DISCOVERY_WAIT,  /* for what `why` says */
-    DISCOVERY_BEGIN, /* with discovery->ready as the first members */
-    DISCOVERY_JOIN,  /* the cluster of any node that answered as a member */
+    DISCOVERY_WAIT,      /* for what `why` says */
+    DISCOVERY_BOOTSTRAP, /* with discovery->ready as the first members */
+    DISCOVERY_JOIN,      /* the cluster of any node that answered as a member */
 };
 
 /* `why` has WHY_MAX bytes, and is always set. */

@@ -20,16 +20,16 @@ enum { DNS_ANSWER_MAX = 16 * 1024, DNS_TIMEOUT_S = 2, DNS_TRIES = 2 };
 
 struct lookup {
     struct __res_state resolver;
-    unsigned char answer[DNS_ANSWER_MAX];
+    unsigned char reply[DNS_ANSWER_MAX];
     ns_msg message;
     char *why;
 };
 
 /* The number of records in the answer; 0 as well if there is no such name; -1: see `why`. */
-static int ask(struct lookup *lookup, const char *name, ns_type type)
+static int query(struct lookup *lookup, const char *name, ns_type type)
 {
     int size =
-        res_nsearch(&lookup->resolver, name, ns_c_in, (int)type, lookup->answer, DNS_ANSWER_MAX);
+        res_nsearch(&lookup->resolver, name, ns_c_in, (int)type, lookup->reply, DNS_ANSWER_MAX);
     int problem = lookup->resolver.res_h_errno;
     if (size < 0 && (problem == HOST_NOT_FOUND || problem == NO_DATA))
         return 0;
@@ -38,7 +38,7 @@ static int ask(struct lookup *lookup, const char *name, ns_type type)
                  hstrerror(problem));
         return -1;
     }
-    if (size > DNS_ANSWER_MAX || ns_initparse(lookup->answer, size, &lookup->message) != 0) {
+    if (size > DNS_ANSWER_MAX || ns_initparse(lookup->reply, size, &lookup->message) != 0) {
         snprintf(lookup->why, WHY_MAX, "cannot parse the DNS response for %.250s", name);
         return -1;
     }
@@ -71,7 +71,7 @@ static bool add_addresses(struct lookup *lookup, const char *name, uint16_t port
     } kinds[] = { { ns_t_a, AF_INET, 4 }, { ns_t_aaaa, AF_INET6, 16 } };
     uint32_t added = 0;
     for (size_t k = 0; k < 2 && added == 0; k++) {
-        int n = ask(lookup, name, kinds[k].type);
+        int n = query(lookup, name, kinds[k].type);
         if (n < 0)
             return false;
         for (int i = 0; i < n && added < max; i++) {
@@ -93,7 +93,7 @@ static bool add_services(struct lookup *lookup, const char *name, struct contact
         uint16_t port;
     } targets[CONTACTS_MAX];
     uint32_t n_targets = 0;
-    int n = ask(lookup, name, ns_t_srv);
+    int n = query(lookup, name, ns_t_srv);
     for (int i = 0; i < n && n_targets < CONTACTS_MAX; i++) {
         ns_rr record;
         if (ns_parserr(&lookup->message, ns_s_an, i, &record) != 0 ||
@@ -124,7 +124,7 @@ static void use_server(struct lookup *lookup, const char *server)
     lookup->resolver.options |= RES_NORELOAD;
 }
 
-bool discover_look_up(const struct discover_source *source, const char *server,
+bool discover_resolve(const struct discover_source *source, const char *server,
                       struct contacts *out, char *why)
 {
     struct lookup *lookup = calloc(1, sizeof *lookup);

@@ -63,53 +63,53 @@ static bool same_contacts(const struct contacts *a, const struct contacts *b)
     return true;
 }
 
-static bool is_self(const struct discovery *discovery, const struct answer *answer)
+static bool is_self(const struct discovery *discovery, const struct whois_reply *reply)
 {
-    return answer->kind == ANSWER_WAITS && answer->nonce == discovery->nonce;
+    return reply->kind == WHOIS_WAITING && reply->nonce == discovery->nonce;
 }
 
 /* Ready for this set, or a member of the cluster that began with it. */
-static bool stands_by(const struct answer *answer, const struct address_list *set)
+static bool is_committed_to(const struct whois_reply *reply, const struct address_list *set)
 {
     raft_id ids[MEMBERS_MAX];
-    if (answer->kind == ANSWER_NONE || !same(&answer->set, set) || set->n > VOTERS_MAX)
+    if (reply->kind == WHOIS_NONE || !same(&reply->set, set) || set->n > VOTERS_MAX)
         return false;
     for (uint32_t i = 0; i < set->n; i++)
         ids[i] = id_of_address(set->at[i]);
-    return answer->kind == ANSWER_WAITS || answer->cluster == cluster_id_of(ids, set->n);
+    return reply->kind == WHOIS_WAITING || reply->cluster == cluster_id_of(ids, set->n);
 }
 
 /* The answer of the node with this address; NULL: there is none. */
-static const struct answer *answer_of(const struct round *round, const char *raft_addr)
+static const struct whois_reply *reply_of(const struct round *round, const char *raft_addr)
 {
     for (uint32_t i = 0; i < round->n; i++)
-        if (round->answers[i].kind != ANSWER_NONE &&
-            strcmp(round->answers[i].raft_addr, raft_addr) == 0)
-            return &round->answers[i];
+        if (round->replies[i].kind != WHOIS_NONE &&
+            strcmp(round->replies[i].raft_addr, raft_addr) == 0)
+            return &round->replies[i];
     return NULL;
 }
 
-static const struct answer *answer_at(const struct round *round, const char *contact)
+static const struct whois_reply *reply_at(const struct round *round, const char *contact)
 {
     for (uint32_t i = 0; i < round->n; i++)
-        if (strcmp(round->answers[i].contact, contact) == 0)
-            return &round->answers[i];
+        if (strcmp(round->replies[i].contact, contact) == 0)
+            return &round->replies[i];
     return NULL;
 }
 
 /* ---- rule 2 */
 
-static bool all_stand_by(const struct discovery *discovery, const struct round *round, char *why)
+static bool all_committed(const struct discovery *discovery, const struct round *round, char *why)
 {
     const struct address_list *set = &discovery->ready;
     for (uint32_t i = 0; i < set->n; i++) {
         if (strcmp(set->at[i], discovery->raft_addr) == 0)
             continue;
-        const struct answer *answer = answer_of(round, set->at[i]);
-        if (answer != NULL && stands_by(answer, set))
+        const struct whois_reply *reply = reply_of(round, set->at[i]);
+        if (reply != NULL && is_committed_to(reply, set))
             continue;
         return reject(why, "ready to form a cluster of %u; %s %s", set->n, set->at[i],
-                      answer == NULL ? "does not answer"
+                      reply == NULL ? "does not answer"
                                      : "is not ready for the same set of nodes yet");
     }
     return true;
@@ -117,15 +117,15 @@ static bool all_stand_by(const struct discovery *discovery, const struct round *
 
 /* ---- rule 3 */
 
-static bool is_free_of(const struct discovery *discovery, const struct round *round, char *why)
+static bool may_leave_set(const struct discovery *discovery, const struct round *round, char *why)
 {
     const struct address_list *left = &discovery->left;
     uint32_t free_nodes = 0;
     for (uint32_t i = 0; i < left->n; i++) {
-        const struct answer *answer = answer_of(round, left->at[i]);
+        const struct whois_reply *reply = reply_of(round, left->at[i]);
         if (strcmp(left->at[i], discovery->raft_addr) == 0)
             free_nodes++;
-        else if (answer != NULL && !same(&answer->set, left))
+        else if (reply != NULL && !same(&reply->set, left))
             free_nodes++;
     }
     if (left->n == 0 || left->n - free_nodes < left->n / 2 + 1)
@@ -138,19 +138,19 @@ static bool is_free_of(const struct discovery *discovery, const struct round *ro
 
 /* ---- rule 1 */
 
-/* A member's cluster in which this node has a place that it never took: *out is set. */
+/* A member's cluster in which this node is an initial member that never started: *out is set. */
 static bool is_awaited(const struct discovery *discovery, const struct round *round,
                        struct address_list *out)
 {
     out->n = 0;
     for (uint32_t i = 0; i < round->n; i++) {
-        const struct answer *answer = &round->answers[i];
-        if (answer->kind != ANSWER_MEMBER || !has(&answer->set, discovery->raft_addr))
+        const struct whois_reply *reply = &round->replies[i];
+        if (reply->kind != WHOIS_MEMBER || !has(&reply->set, discovery->raft_addr))
             continue;
-        if (!answer->vacant)
+        if (!reply->vacant)
             return false;
-        if (out->n == 0 && stands_by(answer, &answer->set))
-            *out = answer->set;
+        if (out->n == 0 && is_committed_to(reply, &reply->set))
+            *out = reply->set;
     }
     return out->n > 0;
 }
@@ -158,7 +158,7 @@ static bool is_awaited(const struct discovery *discovery, const struct round *ro
 static bool any_member(const struct round *round)
 {
     for (uint32_t i = 0; i < round->n; i++)
-        if (round->answers[i].kind == ANSWER_MEMBER)
+        if (round->replies[i].kind == WHOIS_MEMBER)
             return true;
     return false;
 }
@@ -171,20 +171,20 @@ static bool all_wait(const struct discovery *discovery, const struct round *roun
     out->n = 0;
     for (uint32_t i = 0; i < round->seen.n; i++) {
         const char *contact = round->seen.at[i];
-        const struct answer *answer = answer_at(round, contact);
-        if (answer == NULL || answer->kind != ANSWER_WAITS)
+        const struct whois_reply *reply = reply_at(round, contact);
+        if (reply == NULL || reply->kind != WHOIS_WAITING)
             return reject(why, "found %u addresses, as expected; %s does not answer yet",
                           round->seen.n, contact);
-        if (has(out, answer->raft_addr))
+        if (has(out, reply->raft_addr))
             return reject(why,
                           "two of the addresses found belong to nodes with raft-addr %s; each "
                           "node needs its own, reachable by the others",
-                          answer->raft_addr);
-        if (!is_self(discovery, answer) && answer->expect != discovery->expect)
+                          reply->raft_addr);
+        if (!is_self(discovery, reply) && reply->expect != discovery->expect)
             return reject(why, "%s expects %u nodes, this one %u: start all with the same --expect",
-                          answer->raft_addr, answer->expect, discovery->expect);
-        self = self || is_self(discovery, answer);
-        memcpy(out->at[out->n++], answer->raft_addr, sizeof out->at[0]);
+                          reply->raft_addr, reply->expect, discovery->expect);
+        self = self || is_self(discovery, reply);
+        memcpy(out->at[out->n++], reply->raft_addr, sizeof out->at[0]);
     }
     if (!self)
         snprintf(why, WHY_MAX,
@@ -194,7 +194,7 @@ static bool all_wait(const struct discovery *discovery, const struct round *roun
     return self;
 }
 
-/* The set to begin with; n = 0 and a sentence in `why`: there is none yet. */
+/* The set to bootstrap with; n = 0 and a sentence in `why`: there is none yet. */
 static void wanted_set(const struct discovery *discovery, const struct round *round, bool twice,
                        struct address_list *out, char *why)
 {
@@ -221,19 +221,19 @@ static void wanted_set(const struct discovery *discovery, const struct round *ro
     }
 }
 
-/* ---- the whole */
+/* ---- the decision */
 
 static void remember_contacts(struct discovery *discovery, const struct round *round)
 {
     struct contacts *known = &discovery->known;
     known->n = 0;
     for (uint32_t i = 0; i < round->n && known->n < CONTACTS_MAX; i++) {
-        const struct answer *answer = &round->answers[i];
+        const struct whois_reply *reply = &round->replies[i];
         /* A node that misses a round is retried at its known address. */
-        bool silent = answer->kind == ANSWER_NONE && discovery->ready.n + discovery->left.n > 0;
-        if (silent || has(&discovery->ready, answer->raft_addr) ||
-            has(&discovery->left, answer->raft_addr))
-            memcpy(known->at[known->n++], answer->contact, sizeof known->at[0]);
+        bool silent = reply->kind == WHOIS_NONE && discovery->ready.n + discovery->left.n > 0;
+        if (silent || has(&discovery->ready, reply->raft_addr) ||
+            has(&discovery->left, reply->raft_addr))
+            memcpy(known->at[known->n++], reply->contact, sizeof known->at[0]);
     }
 }
 
@@ -242,8 +242,8 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
 {
     struct address_list want = { .n = 0 };
     struct address_list *ready = &discovery->ready, *left = &discovery->left;
-    if (ready->n > 0 && all_stand_by(discovery, round, why))
-        return DISCOVERY_BEGIN;
+    if (ready->n > 0 && all_committed(discovery, round, why))
+        return DISCOVERY_BOOTSTRAP;
     bool awaited = discovery->expect > 0 && is_awaited(discovery, round, &want);
     bool joins = !awaited && any_member(round);
     if (!awaited && !joins) {
@@ -262,7 +262,7 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
         snprintf(why, WHY_MAX, "the set of nodes has changed");
         return DISCOVERY_WAIT;
     }
-    if ((joins || !same(left, &want)) && !is_free_of(discovery, round, why))
+    if ((joins || !same(left, &want)) && !may_leave_set(discovery, round, why))
         return DISCOVERY_WAIT;
     left->n = 0;
     if (joins)
@@ -276,10 +276,10 @@ enum discovery_verdict discovery_decide(struct discovery *discovery, const struc
                                        char *why)
 {
     why[0] = '\0';
-    bool twice = discovery->looked_before && same_contacts(&discovery->before, &round->seen);
+    bool twice = discovery->has_previous && same_contacts(&discovery->before, &round->seen);
     enum discovery_verdict verdict = decide(discovery, round, twice, why);
     discovery->before = round->seen;
-    discovery->looked_before = true;
+    discovery->has_previous = true;
     remember_contacts(discovery, round);
     return verdict;
 }

@@ -54,7 +54,7 @@ void server_data_path(const struct options *options, char *out, size_t size)
     snprintf(out, size, "%s/%s", options->data_dir, options->id);
 }
 
-void server_tune(const struct options *options, struct node_config *config)
+void server_live_settings(const struct options *options, struct node_config *config)
 {
     config->linger_ms = (uint32_t)options->linger_ms;
     config->degraded_after_ms = (uint32_t)options->degraded_after_ms;
@@ -77,15 +77,15 @@ static void take_settings(struct process *process)
     config->heartbeat_ms = (uint32_t)options->heartbeat_ms;
     config->batch_entries = (uint32_t)options->batch_entries;
     config->log_keep_bytes = LOG_KEEP_BYTES_MAX;
-    server_tune(options, config);
+    server_live_settings(options, config);
     config->pre_vote = config->check_quorum = true;
     random_bytes(&config->seed, sizeof config->seed);
     random_bytes(config->secret, sizeof config->secret);
 }
 
 /* The addresses stored in the directory: the node may have crashed before it stored a
- * configuration.  A node that joined asks them again; for a node that began the cluster they are
- * the first members. */
+ * configuration.  A node that joined asks them again; for a node that bootstrapped the cluster they
+ * are the first members. */
 static void use_stored_members(struct process *process)
 {
     struct identity *identity = &process->config.identity;
@@ -117,9 +117,9 @@ static bool compare_members(struct process *process, bool *same, char *why)
     return true;
 }
 
-/* The first start named other members than this one, which a mistyped address does, or this one
- * joins instead; and it came to nothing.  *cleared: the directory holds no node any more. */
-static bool begins_anew(struct process *process, const char *path, bool *cleared, char *why)
+/* Clears a directory whose bootstrap never completed, if this start names other members (the first
+ * may have had a mistyped address) or joins instead.  *cleared: it was cleared. */
+static bool clear_if_unused(struct process *process, const char *path, bool *cleared, char *why)
 {
     const struct identity *stored = &process->config.identity;
     bool joins = process->options.join.n > 0, same = false;
@@ -155,7 +155,7 @@ static bool join_identity(struct process *process, bool *known, char *why)
     if (err != OK && err != ERR_NOT_FOUND)
         return reject(why, "%s", message);
     bool cleared = false;
-    if (err == OK && !begins_anew(process, path, &cleared, why))
+    if (err == OK && !clear_if_unused(process, path, &cleared, why))
         return false;
     *known = err == OK && !cleared;
     if (*known && strcmp(identity->name, options->id) != 0)
@@ -202,7 +202,7 @@ bool server_first_members(const struct options *options, struct node_config *con
     return true;
 }
 
-bool server_begin(struct process *process, char *why)
+bool server_bootstrap(struct process *process, char *why)
 {
     memcpy(process->stored_raft_addr, process->options.raft_addr, sizeof process->stored_raft_addr);
     return server_first_members(&process->options, &process->config, why);
@@ -212,5 +212,5 @@ bool server_identity(struct process *process, char *why)
 {
     bool known;
     take_settings(process);
-    return join_identity(process, &known, why) && (known || server_begin(process, why));
+    return join_identity(process, &known, why) && (known || server_bootstrap(process, why));
 }

@@ -1,7 +1,7 @@
-/* join.c - joining an existing cluster: any of its nodes is asked on its raft port, and the answer
- * contains the identity of this node.
+/* join.c - joins an existing cluster.  The request goes to the raft port of any member, and the
+ * response contains the cluster's id and initial configuration.
  *
- * The request can be repeated.  A node that crashes between the answer and its first start asks
+ * The request can be retried.  A node that crashes between the response and its first start joins
  * again from the same raft address with a new id, and replaces the member that never started. */
 #include "../process.h"
 
@@ -19,8 +19,8 @@
 #include <string.h>
 #include <time.h>
 
-enum { ASK_TIMEOUT_MS = 5000, AGAIN_MS = 500, LOG_AGAIN_MS = 10 * 1000, UNKNOWN_MAX = 20 };
-enum { ANSWER_MAX = 1024 * 1024 };
+enum { REQUEST_TIMEOUT_MS = 5000, RETRY_MS = 500, LOG_AGAIN_MS = 10 * 1000, UNKNOWN_MAX = 20 };
+enum { RESPONSE_MAX = 1024 * 1024 };
 
 static const char JOINED[] = "joined "; /* begins the members row of a node that joined */
 
@@ -31,7 +31,7 @@ bool server_has_joined(const struct identity *identity)
 
 /* ---- the request */
 
-static void write_question(struct json *json, const struct process *process)
+static void write_request(struct json *json, const struct process *process)
 {
     const struct options *options = &process->options;
     json_open(json, NULL, '{');
@@ -48,7 +48,7 @@ static void write_question(struct json *json, const struct process *process)
     json_close(json, '}');
 }
 
-/* ---- the answer */
+/* ---- the response */
 
 bool server_read_id(const cJSON *object, const char *name, uint64_t *out)
 {
@@ -69,7 +69,7 @@ static bool read_member(const cJSON *json, struct node_peer *out)
     return true;
 }
 
-static bool read_answer(struct process *process, struct slice text)
+static bool read_response(struct process *process, struct slice text)
 {
     struct node_config *config = &process->config;
     cJSON *json = cJSON_ParseWithLength(text.data, text.size);
@@ -94,9 +94,9 @@ static bool read_answer(struct process *process, struct slice text)
     return good && config->n_members > 0;
 }
 
-/* ---- asking until there is an answer */
+/* ---- retrying until a member accepts or refuses */
 
-/* What a member says when it does not let this node in, or "": it says nothing. */
+/* A member's error response; the fields are "" if it sent none. */
 struct refusal {
     char code[64], message[320], hint[240];
 };
@@ -107,16 +107,17 @@ static void copy_text(const cJSON *object, const char *name, char *out, size_t s
     snprintf(out, size, "%s", text != NULL ? text : "");
 }
 
-static void read_refusal(const struct http_client_response *answer, struct refusal *out)
+static void read_refusal(const struct http_client_response *response, struct refusal *out)
 {
-    cJSON *json = cJSON_ParseWithLength((const char *)answer->body->data, answer->body->size);
+    cJSON *json = cJSON_ParseWithLength((const char *)response->body->data, response->body->size);
     const cJSON *error = cJSON_GetObjectItemCaseSensitive(json, "error");
     copy_text(error, "code", out->code, sizeof out->code);
     copy_text(error, "message", out->message, sizeof out->message);
     copy_text(error, "hint", out->hint, sizeof out->hint);
     if (out->message[0] == '\0')
         snprintf(out->message, sizeof out->message, "%s",
-                 answer->status == 0 ? answer->why : "the response is not from a Holdfast node");
+                 response->status == 0 ? response->why
+                                       : "the response is not from a Holdfast node");
     cJSON_Delete(json);
 }
 
@@ -155,7 +156,7 @@ static void on_response(void *arg, const struct http_client_response *response)
 }
 
 /* Waits for the response, whose body the caller releases.  Nothing else runs yet. */
-static void post(struct tls *tls, unsigned key, const char *address, struct slice question,
+static void post(struct tls *tls, unsigned key, const char *address, struct slice payload,
                  struct http_client_response *out)
 {
     struct http_client_request request = {
@@ -165,10 +166,10 @@ static void post(struct tls *tls, unsigned key, const char *address, struct slic
         .method = "POST",
         .path = "/cluster/members",
         .headers = "Content-Type: application/json\r\n",
-        .body = question,
-        .response_max = ANSWER_MAX,
-        .connect_timeout_ms = ASK_TIMEOUT_MS,
-        .response_timeout_ms = ASK_TIMEOUT_MS,
+        .body = payload,
+        .response_max = RESPONSE_MAX,
+        .connect_timeout_ms = REQUEST_TIMEOUT_MS,
+        .response_timeout_ms = REQUEST_TIMEOUT_MS,
     };
     struct event_base *base = event_base_new();
     require_memory(base != NULL);
@@ -177,22 +178,22 @@ static void post(struct tls *tls, unsigned key, const char *address, struct slic
     event_base_free(base);
 }
 
-enum joining { JOINING_ON, JOINING_DONE, JOINING_REFUSED };
+enum joining { JOINING_RETRY, JOINING_DONE, JOINING_REFUSED };
 
 static enum joining ask_member(struct process *process, unsigned key, const char *address,
-                               struct slice question, struct refusal *refusal, unsigned *unknown,
+                               struct slice payload, struct refusal *refusal, unsigned *unknown,
                                char *why)
 {
-    enum joining result = JOINING_ON;
-    struct http_client_response answer;
-    post(process->peer_tls, key, address, question, &answer);
-    if (answer.status == 200 && read_answer(process, blob_slice(answer.body))) {
+    enum joining result = JOINING_RETRY;
+    struct http_client_response response;
+    post(process->peer_tls, key, address, payload, &response);
+    if (response.status == 200 && read_response(process, blob_slice(response.body))) {
         result = JOINING_DONE;
-    } else if (answer.status == 200) {
+    } else if (response.status == 200) {
         snprintf(why, WHY_MAX, "the response from %.200s is not from a Holdfast node", address);
         result = JOINING_REFUSED;
     } else {
-        read_refusal(&answer, refusal);
+        read_refusal(&response, refusal);
         if (strcmp(refusal->code, "tls_required") == 0) {
             snprintf(why, WHY_MAX,
                      "this cluster accepts only authenticated nodes: copy the cluster key from "
@@ -205,11 +206,11 @@ static enum joining ask_member(struct process *process, unsigned key, const char
             result = JOINING_REFUSED;
         }
     }
-    blob_unref(answer.body);
+    blob_unref(response.body);
     return result;
 }
 
-static enum joining ask_members(struct process *process, struct slice question, char *why)
+static enum joining ask_members(struct process *process, struct slice payload, char *why)
 {
     const struct address_list *join = &process->options.join;
     uint64_t logged_ms = 0;
@@ -219,11 +220,11 @@ static enum joining ask_members(struct process *process, struct slice question, 
         if (strcmp(join->at[i], process->options.raft_addr) == 0)
             continue;
         enum joining result =
-            ask_member(process, tries++ / join->n, join->at[i], question, &refusal, &unknown, why);
-        if (result != JOINING_ON)
+            ask_member(process, tries++ / join->n, join->at[i], payload, &refusal, &unknown, why);
+        if (result != JOINING_RETRY)
             return result;
         log_waiting(&refusal, join->at[i], &logged_ms);
-        struct timespec pause = { 0, AGAIN_MS * 1000000L };
+        struct timespec pause = { 0, RETRY_MS * 1000000L };
         nanosleep(&pause, NULL);
     }
 }
@@ -245,7 +246,7 @@ bool server_join(struct process *process, char *why)
         random_bytes(&process->config.identity.id, sizeof process->config.identity.id);
     struct json body;
     json_init(&body);
-    write_question(&body, process);
+    write_request(&body, process);
     log_info("asking to join a cluster", "members=%u", process->options.join.n);
     bool good = ask_members(process, json_slice(&body), why) == JOINING_DONE;
     json_fini(&body);

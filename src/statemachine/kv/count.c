@@ -20,8 +20,8 @@ static struct slice slice_of_bound(const struct bound *bound)
 
 void kv_count_begin(struct kv_count *count, const struct list_query *query)
 {
-    unsigned char room[KEY_SIZE_MAX];
-    struct range range = range_of(query, room);
+    unsigned char buf[KEY_SIZE_MAX];
+    struct range range = range_of(query, buf);
     count->keys = 0;
     count->more = count->complete = false;
     copy(&count->lower, range.lower);
@@ -67,8 +67,8 @@ enum err statemachine_count(struct statemachine *sm, struct kv_count *count, uin
 void statemachine_estimate(struct statemachine *sm, const struct list_query *query, uint64_t *keys,
                            uint64_t *bytes)
 {
-    unsigned char room[KEY_SIZE_MAX];
-    struct range range = range_of(query, room);
+    unsigned char buf[KEY_SIZE_MAX];
+    struct range range = range_of(query, buf);
     struct walk walk;
     uint64_t values = 0;
     range.work = *keys;

@@ -98,8 +98,8 @@ bool past_limit(struct past *past, struct range *range, struct slice *last)
 /* ---- slots */
 
 /* Whether the table is, or will be, good for this range, and more than its last key. */
-static bool suits(struct past *past, uint64_t revision, struct slice lower, struct slice upper,
-                  bool backward)
+static bool covers_range(struct past *past, uint64_t revision, struct slice lower,
+                         struct slice upper, bool backward)
 {
     struct slice own_upper = slice_of_edge(&past->upper);
     if (past->revision != revision || past->held || past->backward != backward ||
@@ -140,7 +140,7 @@ struct past *statemachine_past_take(struct statemachine *sm, uint64_t revision, 
         sm->pasts = memory_new_array(PASTS_MAX, sizeof *sm->pasts);
     for (int i = 0; i < PASTS_MAX; i++) {
         struct past *past = &sm->pasts[i];
-        if (suits(past, revision, lower, upper, backward)) {
+        if (covers_range(past, revision, lower, upper, backward)) {
             oldest = past;
             break;
         }
@@ -149,7 +149,7 @@ struct past *statemachine_past_take(struct statemachine *sm, uint64_t revision, 
     }
     if (oldest == NULL)
         return NULL;
-    if (!suits(oldest, revision, lower, upper, backward)) {
+    if (!covers_range(oldest, revision, lower, upper, backward)) {
         clear(oldest);
         oldest->revision = revision;
         oldest->backward = backward;
@@ -194,7 +194,7 @@ struct gathering {
     uint64_t omitted; /* this revision has replaced a value that was not kept; 0: none */
 };
 
-static void give_up_end(struct past *past)
+static void truncate_range(struct past *past)
 {
     while (past->rows.bytes > PAST_BYTES_MAX && past->rows.n > 1) {
         pending_remove(&past->rows, last_row(past));
@@ -226,7 +226,7 @@ static void add(struct gathering *gathering, uint64_t revision, const struct kv_
         row_encode(&row,
                    pending_put_found(&past->rows, &probe, NULL, row_header_size(&row) + old.size));
     }
-    give_up_end(past);
+    truncate_range(past);
 }
 
 static bool gather(void *arg, const struct changes_head *head, struct slice part,

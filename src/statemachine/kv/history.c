@@ -1,7 +1,7 @@
-/* history.c - see history.h.
+/* history.c - records the changes of each revision, trims them, and reads them back.
  *
  * Parts enter at the end, go to the store with the batch that has their entries, and stay in memory
- * afterwards while there is room.  So the store has every part that memory has dropped, and a
+ * afterwards within a size limit.  So the store has every part that memory has dropped, and a
  * reader goes through the store first, then through memory.  The row `history` of TABLE_META says
  * which revisions the store has; if it does not end at the state's, the history is discarded. */
 #include "../statemachine_private.h"
@@ -41,7 +41,7 @@ static void drop_first(struct history *history)
 }
 
 /* Evicts parts that are not waiting for a flush, until the memory limits are met. */
-static void make_room(struct history *history)
+static void evict(struct history *history)
 {
     while (history->n > history->n_open + history->n_sealed &&
            (history->bytes > RECENT_BYTES_MAX || history->n > RECENT_PARTS_MAX))
@@ -92,7 +92,7 @@ void history_add(struct history *history, struct change_list *list)
     }
     if (list->n > 0)
         end_segment(history, list);
-    make_room(history);
+    evict(history);
 }
 
 uint32_t history_seek(const struct history *history, struct change_position at)
@@ -219,7 +219,7 @@ void history_flushed(struct history *history, const struct state_job *job)
     if (!history->excess)
         history->trimmed = history->trimming;
     release_sealed(history);
-    make_room(history);
+    evict(history);
 }
 
 /* ---- compaction, as etcd's clients see it.  It only sets a mark: the history has its own

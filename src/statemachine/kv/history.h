@@ -4,7 +4,10 @@
  * A replaced value is not written twice: it is found in the revision that set it, if that is in the
  * same *segment*, a sixteenth of the history.  So only whole segments are forgotten.
  *
- * Retention is local to each node: the history is not part of the digest. */
+ * Retention is local to each node: the history is not part of the digest.
+ *
+ * Example: with revisions 2 to 9 in the store and 8 to 12 in memory, a read from revision 5 gets 5
+ * to 7 from the store, then 8 to 12 from memory.  The next batch stores 10 to 12. */
 #ifndef STATEMACHINE_KV_HISTORY_H
 #define STATEMACHINE_KV_HISTORY_H
 
@@ -37,8 +40,8 @@ void history_fini(struct history *history);
 void history_add(struct history *history, struct change_list *list);
 /* The index of the first in-memory part at or after the position; n if there is none. */
 uint32_t history_seek(const struct history *history, struct change_position at);
-/* Appends the open parts to a batch's changes, where there is room, and says what may be
- * deleted. */
+/* Appends the open parts to a batch's changes, which must have capacity for them, and says what may
+ * be deleted. */
 void history_seal(struct history *history, struct state_job *job);
 void history_flushed(struct history *history, const struct state_job *job);
 

@@ -1,4 +1,5 @@
-/* layered_get.c - one key through all layers. */
+/* layered_get.c - looks up one key in the stage, the open table, the sealed table and the store, in
+ * that order. */
 #include "../statemachine_private.h"
 
 enum err view_open_store(struct statemachine *sm)
@@ -18,8 +19,8 @@ void view_close_store(struct statemachine *sm)
     sm->store_reading = false;
 }
 
-enum err view_look(struct statemachine *sm, const struct pending_node *probe,
-                   const struct pending *target, struct pending_node **here, struct row *out)
+enum err view_lookup(struct statemachine *sm, const struct pending_node *probe,
+                     const struct pending *target, struct pending_node **here, struct row *out)
 {
     *here = NULL;
     for (int i = first_layer(sm); i < LAYERS; i++) {
@@ -44,5 +45,5 @@ enum err view_look(struct statemachine *sm, const struct pending_node *probe,
 enum err view_get(struct statemachine *sm, struct slice key, struct row *out)
 {
     struct pending_node probe = pending_probe(TABLE_KV, key), *here;
-    return view_look(sm, &probe, NULL, &here, out);
+    return view_lookup(sm, &probe, NULL, &here, out);
 }

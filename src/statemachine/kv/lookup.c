@@ -86,7 +86,7 @@ static enum err count_at_once(struct statemachine *sm, const struct list_query *
 enum err statemachine_list(struct statemachine *sm, const struct list_query *query,
                            list_item_fn *item, void *arg, struct list_result *out)
 {
-    unsigned char room[KEY_SIZE_MAX];
+    unsigned char buf[KEY_SIZE_MAX];
     struct walk walk;
     ASSERT(sm->reading);
     ASSERT(query->count_only || (query->limit >= 1 && query->limit <= PAGE_KEYS_MAX));
@@ -94,7 +94,7 @@ enum err statemachine_list(struct statemachine *sm, const struct list_query *que
     out->more = false;
     if (query->count_only)
         return count_at_once(sm, query, out);
-    struct range range = range_of(query, room);
+    struct range range = range_of(query, buf);
     struct slice last;
     bool cut = sm->past != NULL && past_limit(sm->past, &range, &last);
     range.work = PAGE_WORK_MAX;

@@ -147,20 +147,20 @@ void walk_close_part(struct walk *walk)
     walk_close(walk);
 }
 
-void list_query_range(const struct list_query *query, unsigned char *room, struct slice *lower,
+void list_query_range(const struct list_query *query, unsigned char *buf, struct slice *lower,
                       struct slice *upper)
 {
-    struct range range = range_of(query, room);
+    struct range range = range_of(query, buf);
     *lower = range.lower;
     *upper = range.upper;
 }
 
-struct range range_of(const struct list_query *query, unsigned char *room)
+struct range range_of(const struct list_query *query, unsigned char *buf)
 {
     ASSERT(query->start.size <= KEY_SIZE_MAX && query->end.size <= KEY_SIZE_MAX &&
            query->prefix.size <= KEY_SIZE_MAX && query->after.size <= KEY_SIZE_MAX);
     struct range range = { .lower = query->start,
-                           .upper = slice_prefix_end(query->prefix, room),
+                           .upper = slice_prefix_end(query->prefix, buf),
                            .after = query->after,
                            .backward = query->descending,
                            .work = UINT64_MAX };

@@ -146,9 +146,10 @@ static bool fits(const struct pending_node *node, size_t row_size)
     return row_size <= node->row_capacity && node->row_capacity / 2 <= row_size + 64;
 }
 
-/* The node of this key with room for the row: the old one, or a new one in its place. */
-static struct pending_node *place(struct pending *pending, const struct pending_node *probe,
-                                  struct pending_node *old, size_t row_size)
+/* The node of this key with capacity for the row: the old one, or a new one in its place. */
+static struct pending_node *reuse_or_allocate(struct pending *pending,
+                                              const struct pending_node *probe,
+                                              struct pending_node *old, size_t row_size)
 {
     size_t key_size = probe->key_size;
     if (old != NULL && fits(old, row_size)) {
@@ -172,7 +173,7 @@ static struct pending_node *place(struct pending *pending, const struct pending_
 unsigned char *pending_put_found(struct pending *pending, const struct pending_node *probe,
                                  struct pending_node *old, size_t row_size)
 {
-    struct pending_node *node = place(pending, probe, old, row_size);
+    struct pending_node *node = reuse_or_allocate(pending, probe, old, row_size);
     node->tombstone = false;
     return node->bytes + node->key_size;
 }
@@ -190,7 +191,7 @@ void pending_delete(struct pending *pending, enum state_table table, struct slic
     probe.existed = true;
     struct pending_node *old =
         is_behind_all(pending, &probe) ? NULL : pending_find(pending, &probe);
-    place(pending, &probe, old, 0)->tombstone = true;
+    reuse_or_allocate(pending, &probe, old, 0)->tombstone = true;
 }
 
 void pending_remove(struct pending *pending, struct pending_node *node)

@@ -2,7 +2,13 @@
  * of table and key to a row, or to a tombstone, which says that the key is gone.
  *
  * The order is the state store's: by table, then by key as bytes.  Rows stay where they are
- * until their key is put or deleted again. */
+ * until their key is put or deleted again.
+ *
+ * With a=1 and b=2 in the store, "put a=3, delete b, put c=4" leaves
+ *
+ *   a -> row 3,  b -> tombstone,  c -> row 4
+ *
+ * and a read sees a=3 and c=4. */
 #ifndef STATEMACHINE_KV_PENDING_H
 #define STATEMACHINE_KV_PENDING_H
 

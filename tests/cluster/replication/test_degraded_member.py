@@ -39,7 +39,7 @@ class Degradation(unittest.TestCase):
             wait("the others see that it is degraded", lambda: series(metrics(other)).get(metric))
             wait("the degraded leader has handed over", handed_over)
             figure = float(wait("the doctor names it", diagnosed)[1])
-            self.assertIn(f"this node is ill cause={cause}", victim.log())
+            self.assertIn(f"this node is degraded cause={cause}", victim.log())
             set_fault(cluster, victim, False)
             wait("it recovers", lambda: f"has recovered cause={cause}" in victim.log())
             return figure

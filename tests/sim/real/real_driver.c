@@ -439,7 +439,7 @@ bool real_lost_disk_is_recorded(const struct real_world *w, uint32_t i)
     raft_incarnation incarnation = raft_incarnation_of(w->node[i].identity.incarnation), recorded = 0;
     for (uint32_t k = 0; k < w->options.n && recorded == 0; k++)
         if (real_is_up(w, k))
-            recorded = configs_life(w->node[k].node, w->peers[i].id);
+            recorded = configs_incarnation(w->node[k].node, w->peers[i].id);
     return recorded != 0 && recorded != incarnation;
 }
 
