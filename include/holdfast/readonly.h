@@ -24,31 +24,31 @@ struct directory_scan {
 /* ERR_NOT_FOUND (there is no such directory), ERR_IO, with a sentence in `message`. */
 MUST_CHECK enum err directory_scan(const char *path, struct directory_scan *out, char *message);
 
-/* ---- an environment */
+/* ---- an LMDB environment */
 
 enum readonly_env { READONLY_LOG, READONLY_STATE };
 
-struct look;
+struct readonly;
 
 /* Opens `<path>/log` or `<path>/state`.  ERR_NOT_FOUND: it does not exist; ERR_FOREIGN: not ours,
  * or of another format; ERR_CORRUPT, ERR_IO; each with a sentence in `message`
  * (STORAGE_MESSAGE_MAX). */
-MUST_CHECK enum err readonly_open(const char *path, enum readonly_env which, struct look **out,
-                              char *message);
-void readonly_close(struct look *look); /* NULL is fine */
+MUST_CHECK enum err readonly_open(const char *path, enum readonly_env which, struct readonly **out,
+                                  char *message);
+void readonly_close(struct readonly *readonly); /* NULL is fine */
 
 /* A read sees one consistent state from begin to end, and pins its pages.  On a running node, keep
  * reads short and resume in a new one. */
-MUST_CHECK enum err readonly_begin(struct look *look);
-void readonly_end(struct look *look);
+MUST_CHECK enum err readonly_begin(struct readonly *readonly);
+void readonly_end(struct readonly *readonly);
 
-/* Each callback returns false to stop; what it is given lives until look_end. */
+/* Each callback returns false to stop; what it is given lives until readonly_end. */
 typedef bool readonly_row_fn(void *arg, struct slice key, struct slice text);
 /* The rows of `meta`, in the order of their keys. */
-MUST_CHECK enum err readonly_rows(struct look *look, readonly_row_fn *fn, void *arg);
+MUST_CHECK enum err readonly_rows(struct readonly *readonly, readonly_row_fn *fn, void *arg);
 /* One such row; false if absent, or not text shorter than `size` bytes. */
-bool readonly_row(struct look *look, const char *key, char *out, size_t size);
-bool readonly_number(struct look *look, const char *key, uint64_t *out); /* decimal */
+bool readonly_row(struct readonly *readonly, const char *key, char *out, size_t size);
+bool readonly_number(struct readonly *readonly, const char *key, uint64_t *out); /* decimal */
 
 struct readonly_entry {
     raft_index index;
@@ -58,11 +58,11 @@ struct readonly_entry {
 };
 typedef bool readonly_entry_fn(void *arg, const struct readonly_entry *entry);
 /* Visits the log entries from `first` on, in order, continuing past gaps. */
-MUST_CHECK enum err readonly_entries(struct look *look, raft_index first, readonly_entry_fn *fn,
-                                     void *arg);
+MUST_CHECK enum err readonly_entries(struct readonly *readonly, raft_index first,
+                                     readonly_entry_fn *fn, void *arg);
 /* 0 and 0: there are none. */
-MUST_CHECK enum err readonly_bounds(struct look *look, raft_index *first, raft_index *last,
-                                uint64_t *count);
+MUST_CHECK enum err readonly_bounds(struct readonly *readonly, raft_index *first, raft_index *last,
+                                    uint64_t *count);
 
 struct readonly_item {
     enum state_table table;
@@ -71,21 +71,22 @@ struct readonly_item {
     enum err err;         /* OK, ERR_CORRUPT */
 };
 typedef bool readonly_item_fn(void *arg, const struct readonly_item *item);
-/* Visits the state's items, starting at `first` (after it, if `behind`). */
-MUST_CHECK enum err readonly_items(struct look *look, enum state_table table, struct slice first,
-                               bool behind, readonly_item_fn *fn, void *arg);
+/* Visits the state's items, starting at `first` (after it, if `exclusive`). */
+MUST_CHECK enum err readonly_items(struct readonly *readonly, enum state_table table,
+                                   struct slice first, bool exclusive, readonly_item_fn *fn,
+                                   void *arg);
 /* Runs the verifier on the state, in one read of its own. */
-MUST_CHECK enum err readonly_verify(struct look *look, struct verifier *verifier);
+MUST_CHECK enum err readonly_verify(struct readonly *readonly, struct verifier *verifier);
 
 struct readonly_stats {
     uint64_t map_bytes, file_bytes, used_bytes, page_bytes;
     uint64_t transaction;    /* the last one */
     uint64_t entries[STATE_TABLES]; /* of the state, by table; of the log: [0] meta, [1] log */
 };
-MUST_CHECK enum err readonly_stats(struct look *look, struct readonly_stats *out);
+MUST_CHECK enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out);
 
 /* Called for each reader; `reads` false: it holds a slot but is idle. */
 typedef void readonly_reader_fn(void *arg, long pid, bool reads, uint64_t transaction);
-void readonly_readers(struct look *look, readonly_reader_fn *fn, void *arg);
+void readonly_readers(struct readonly *readonly, readonly_reader_fn *fn, void *arg);
 
 #endif

@@ -1,8 +1,8 @@
 /* storage.h - durable storage: the log store and the state store.
  *
  * Each is a small table of functions with two implementations: LMDB, with a writer thread of its
- * own, and a memory twin that models crashes.  The loop thread calls everything here; submit queues
- * jobs, and drain returns them in order.  A job belongs to the store from submit until its
+ * own, and an in-memory one that models crashes.  The loop thread calls everything here; submit
+ * queues jobs, and drain returns them in order.  A job belongs to the store from submit until its
  * completion is delivered.
  *
  * A failed commit ends the process (panic, EXIT_STATUS_IO), except a full disk or map, found before
@@ -27,7 +27,7 @@ struct store_space {
     uint64_t bytes;        /* excludes a reserve for essential writes: votes, deletes... */
     uint64_t emergency_bytes;   /* includes half of that reserve */
     uint64_t pinned_bytes; /* freed pages that an open reader still pins */
-    long pinned_by;        /* pid of the oldest reader; 0: none, or this process making a copy */
+    long pinned_by;        /* pid of the oldest reader; 0: none, or our own snapshot thread */
 };
 
 /* ---- the log: entries, term and vote, and readable meta */
@@ -44,7 +44,11 @@ struct meta_put {
     char text[META_TEXT_MAX];
 };
 
-/* One durable write: everything in it is one transaction. */
+/* One durable write: everything in it is one transaction.  For example, on a log with entries 1..7:
+ *
+ *     first = 8, n = 2    appends 8 and 9
+ *     first = 6, n = 1    erases 6 and 7, then stores a new 6 (a conflict with the leader)
+ *     base = 4            compacts the log to 5..7 */
 struct log_job {
     struct storage_link link;   /* private to the store while it owns the job */
     raft_ticket ticket;         /* 0: a meta-only job */
@@ -150,7 +154,7 @@ struct state_stats {
 };
 
 struct state_store;
-struct state_cursor; /* an ordered walk over one table within one read */
+struct state_cursor; /* an ordered iterator over one table within one read */
 
 typedef void state_done_fn(void *arg, struct state_job *job);
 /* OK; a failure ends the process. */
@@ -190,7 +194,7 @@ struct state_store {
     bool estimating; /* set by the reader: only sizes matter, so checksums may be skipped */
 };
 
-/* ---- snapshots: copies of the state as files, made and checked by a thread of their own
+/* ---- snapshots: the state as a file, created and verified by the snapshot thread
  *
  * Outgoing: SNAPSHOT_COPY makes a consistent copy of the state, a standalone LMDB file (`mdb_stat
  * -n`).  It stays until dropped; at most SNAPSHOT_FILES_MAX at a time, and none outlives the
@@ -217,8 +221,7 @@ enum snapshot_job_type {
     SNAPSHOT_WRITE,  /* offset (the end of the last write), bytes.  ERR_CORRUPT: wrong offset, or
                       * beyond info.size; nothing is written, and BEGIN returns where to resume.
                       * ERR_NO_SPACE, ERR_IO: dropped */
-    SNAPSHOT_VERIFY, /* runs the verifier and compares with info; made ours; fsynced.
-                        ERR_CORRUPT: dropped */
+    SNAPSHOT_VERIFY, /* verifies it against info and adopts it.  ERR_CORRUPT: dropped */
     SNAPSHOT_ABORT,  /* drops the incoming one */
 };
 
@@ -227,7 +230,7 @@ struct snapshot_job {
     enum snapshot_job_type type;
     uint64_t file, offset;
     size_t size;
-    struct blob *bytes;        /* WRITE: the job's reference; READ: the answer, the submitter's */
+    struct blob *bytes; /* WRITE: the job's reference; READ: the result, the submitter's */
     struct snapshot_info info;
     enum err err;              /* OK, ERR_IO, ERR_NO_SPACE, ERR_CORRUPT, ERR_NOT_FOUND (no such
                                 * file), ERR_FOREIGN (VERIFY: of another cluster; dropped),
@@ -310,7 +313,7 @@ MUST_CHECK enum err snapshot_lmdb_open(struct data_directory *dir, struct state_
                                        const struct storage_options *options,
                                        struct snapshot_store **out, char *message);
 
-/* ---- a data directory from outside: for commands (readonly.h reads one) */
+/* ---- offline operations on a data directory (to read one, see readonly.h) */
 
 /* Atomically creates the data directory `path` (absent or empty) from the snapshot `file`.  The
  * contents are verified first; checking the file's size and checksum is up to the caller.  The log
@@ -339,7 +342,7 @@ struct recovery {
 MUST_CHECK enum err data_directory_recover(const char *path, bool write, struct recovery *out,
                                            char *message);
 
-/* ---- the memory twins: --storage=memory, tests, the simulator */
+/* ---- the in-memory stores: --storage=memory, tests, the simulator */
 
 /* A simulated disk; it outlives the stores opened on it. */
 struct memory_disk;
@@ -366,7 +369,7 @@ bool memory_disk_corrupt_log(struct memory_disk *disk, raft_index index, size_t 
 bool memory_disk_corrupt_state(struct memory_disk *disk, enum state_table table, struct slice key,
                                size_t bit);
 
-/* Flips one bit of the unverified incoming snapshot, or of the newest copy. */
+/* Flips one bit of the unverified incoming snapshot, or of the newest outgoing one. */
 bool memory_disk_corrupt_snapshot(struct memory_disk *disk, bool incoming, size_t bit);
 /* Truncates the incoming snapshot to `size` bytes.  False: it is not longer, or is verified. */
 bool memory_disk_truncate_snapshot(struct memory_disk *disk, size_t size);

@@ -11,7 +11,7 @@
 /* The checks that need the state machine, which storage does not know (node_state_checks). */
 struct state_checks {
     bool (*row_decodes)(enum state_table table, struct slice key, struct slice content);
-    /* Runs last, on a read-only store, if all else is in order.  Not in the memory twin. */
+    /* Runs last, on a read-only store, if all else is in order.  Not in the in-memory store. */
     enum err (*load)(struct state_store *store);
 };
 
@@ -42,7 +42,7 @@ struct verifier {
 void verifier_init(struct verifier *verifier, const struct state_checks *checks);
 
 /* Verifies a file that no process writes.  This must precede LMDB's first access to a file from
- * outside.  ERR_NOT_FOUND, ERR_CORRUPT, ERR_IO.  For a node's own state, see look_verify. */
+ * outside.  ERR_NOT_FOUND, ERR_CORRUPT, ERR_IO.  For a node's own state, see readonly_verify. */
 MUST_CHECK enum err verify_snapshot(struct verifier *verifier, const char *file);
 /* Explains that error to the operator, in `message` (STORAGE_MESSAGE_MAX). */
 void verify_explain(const struct verifier *verifier, const char *file, char *message);

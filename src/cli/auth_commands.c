@@ -1,4 +1,4 @@
-/* auth_commands.c - holdfast role, token and whoami: who may do what.
+/* auth_commands.c - holdfast role, token and whoami: access control.
  *
  * A permission is one word: read:app/ for all keys that begin with app/, write=app/a for one key,
  * admin:members for what only administrators do.  It is printed as it is typed. */

@@ -1,4 +1,4 @@
-/* backup_command.c - holdfast backup: a copy of all data, from any node, into a file.
+/* backup_command.c - holdfast backup: downloads a snapshot from any node into a file.
  *
  * The file appears under its name only when it is complete, verified and flushed.  Its SHA-256 goes
  * into a second file. */
@@ -88,7 +88,7 @@ static bool on_data(void *arg, const void *data, size_t size)
 
 static const char *unfinished; /* the file that is being written */
 
-/* The node drops its copy when the connection closes. */
+/* The node drops its snapshot when the connection closes. */
 static void on_interrupt(int number)
 {
     (void)unlink(unfinished);
@@ -123,7 +123,7 @@ static int open_target(struct target *target, const char *file, bool force)
 }
 
 /* Flushes the file, gives it its final name, and writes the checksum file. */
-static int settle(struct target *target, const char *sha256)
+static int finish_file(struct target *target, const char *sha256)
 {
     char old[SUMS_PATH_MAX + 16];
     int code = fsync(target->fd) == 0 ? 0 : errno;
@@ -218,7 +218,7 @@ static int save(struct session *session, const struct client_flags *flags, struc
     int status = fetch(session, flags, target);
     sums_sha256(target->sums, sha256);
     if (status == COMMAND_OK && target->file != NULL)
-        status = settle(target, sha256);
+        status = finish_file(target, sha256);
     if (status == COMMAND_OK)
         report(target, flags, sha256);
     else if (target->file != NULL)

@@ -1,4 +1,5 @@
-/* interrupt.c - see interrupt.h. */
+/* interrupt.c - installs and restores the handlers of SIGINT, SIGTERM and SIGHUP, and ends the
+ * process by such a signal once a command has cleaned up. */
 #include "interrupt.h"
 
 #include <stdbool.h>

@@ -1,4 +1,5 @@
-/* kv_commands.c - get, put, delete, list. */
+/* kv_commands.c - the commands get, put, delete and list.  list fetches page after page, and prints
+ * each as it arrives. */
 #include "session.h"
 
 #include <inttypes.h>

@@ -135,8 +135,8 @@ static int replace(struct session *session, const struct client_flags *flags, co
     return status;
 }
 
-static int about(struct session *session, const struct client_flags *flags, const char *member,
-                 bool promote)
+static int promote_or_remove(struct session *session, const struct client_flags *flags,
+                             const char *member, bool promote)
 {
     char path[1024], done[300];
     path_of(path, sizeof path, member, promote ? "/promote" : "", flags->force);
@@ -152,9 +152,9 @@ int client_member(struct session *session, const struct client_flags *flags, int
     if (strcmp(what, "add") == 0 && argc == 2)
         return add(session, flags, argv[1]);
     if (strcmp(what, "remove") == 0 && argc == 2)
-        return about(session, flags, argv[1], false);
+        return promote_or_remove(session, flags, argv[1], false);
     if (strcmp(what, "promote") == 0 && argc == 2)
-        return about(session, flags, argv[1], true);
+        return promote_or_remove(session, flags, argv[1], true);
     if (strcmp(what, "replace") == 0 && argc == 3)
         return replace(session, flags, argv[1], argv[2]);
     return usage_error("member takes: list | add HOST:RAFTPORT | remove MEMBER | promote MEMBER | "

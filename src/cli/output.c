@@ -1,4 +1,4 @@
-/* output.c - how the client's subcommands read arguments, print answers and fail. */
+/* output.c - how the client's subcommands read arguments, print responses and report errors. */
 #include "session.h"
 
 #include <holdfast/json.h>

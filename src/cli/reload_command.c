@@ -11,17 +11,18 @@ static void print_names(const char *what, const cJSON *names)
         printf("%s%s", name == names->child ? what : ", ", cJSON_GetStringValue(name));
 }
 
-static void print_answer(const char *address, const cJSON *answer)
+static void print_response(const char *address, const cJSON *response)
 {
     const struct {
         const char *member, *what;
     } lists[] = { { "changed", " changed " }, { "files", " read " }, { "needs_restart",
         " needs a restart: " } };
-    const char *refused = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(answer, "refused"));
+    const char *refused =
+        cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(response, "refused"));
     const char *separator = "";
     printf("%s:", address);
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
-        const cJSON *names = cJSON_GetObjectItemCaseSensitive(answer, lists[i].member);
+        const cJSON *names = cJSON_GetObjectItemCaseSensitive(response, lists[i].member);
         if (cJSON_GetArraySize(names) == 0)
             continue;
         fputs(separator, stdout);
@@ -37,15 +38,15 @@ static void print_answer(const char *address, const cJSON *answer)
 static bool show(const struct client_flags *flags, cJSON *nodes, const char *address,
                  struct holdfast_bytes json)
 {
-    cJSON *answer = cJSON_ParseWithLength(json.data, json.size);
-    bool refused = cJSON_IsString(cJSON_GetObjectItemCaseSensitive(answer, "refused"));
+    cJSON *response = cJSON_ParseWithLength(json.data, json.size);
+    bool refused = cJSON_IsString(cJSON_GetObjectItemCaseSensitive(response, "refused"));
     if (!flags->json) {
-        print_answer(address, answer);
-        cJSON_Delete(answer);
+        print_response(address, response);
+        cJSON_Delete(response);
         return refused;
     }
-    cJSON_AddStringToObject(answer, "node", address);
-    cJSON_AddItemToArray(nodes, answer);
+    cJSON_AddStringToObject(response, "node", address);
+    cJSON_AddItemToArray(nodes, response);
     return refused;
 }
 

@@ -1,4 +1,5 @@
-/* status_commands.c - status, info; stats and health of the shell. */
+/* status_commands.c - the commands that report on a cluster: status (one line per node), info (the
+ * leader and the members), stats and health. */
 #include "session.h"
 
 #include <cjson/cJSON.h>
@@ -17,7 +18,7 @@ static struct holdfast_call short_call(const struct client_flags *flags)
 
 /* ---- status: one line for each node */
 
-struct census {
+struct status_table {
     const struct client_flags *flags;
     const struct holdfast_result *info; /* has the members; NULL: not known */
     cJSON *rows;                        /* for people */
@@ -27,28 +28,29 @@ struct census {
 };
 
 /* A node may have two names: localhost and 127.0.0.1.  False: it is listed already. */
-static bool note(struct census *census, const char *id)
+static bool mark_listed(struct status_table *status_table, const char *id)
 {
-    for (size_t i = 0; i < census->n_seen; i++) {
-        if (strcmp(census->seen[i], id) == 0)
+    for (size_t i = 0; i < status_table->n_seen; i++) {
+        if (strcmp(status_table->seen[i], id) == 0)
             return false;
     }
-    if (census->n_seen < HOLDFAST_NODES_MAX)
-        snprintf(census->seen[census->n_seen++], sizeof census->seen[0], "%s", id);
+    if (status_table->n_seen < HOLDFAST_NODES_MAX)
+        snprintf(status_table->seen[status_table->n_seen++], sizeof status_table->seen[0], "%s",
+                 id);
     return true;
 }
 
 /* In JSON the nodes are an array of their responses. */
-static void write_json(struct census *census, struct holdfast_bytes json)
+static void write_json(struct status_table *status_table, struct holdfast_bytes json)
 {
     const char *text = json.data;
     while (json.size > 0 && text[json.size - 1] == '\n')
         json.size--;
-    fputs(census->written++ == 0 ? "{\"nodes\":[" : ",", stdout);
+    fputs(status_table->written++ == 0 ? "{\"nodes\":[" : ",", stdout);
     fwrite(json.data, 1, json.size, stdout);
 }
 
-static void add_status(struct census *census, const char *address,
+static void add_status(struct status_table *status_table, const char *address,
                        const struct holdfast_result *result)
 {
     const struct holdfast_status *status = result->status;
@@ -64,51 +66,52 @@ static void add_status(struct census *census, const char *address,
         cJSON_ReplaceItemInObjectCaseSensitive(row, "leader_name",
                                                cJSON_CreateString(status->leader));
     cJSON_AddStringToObject(row, "endpoint", address);
-    cJSON_AddItemToArray(census->rows, row);
+    cJSON_AddItemToArray(status_table->rows, row);
 }
 
 /* A member that was never started has no name yet, and is known by its raft address. */
-static void add_unreachable(struct census *census, const struct holdfast_member *member,
+static void add_unreachable(struct status_table *status_table, const struct holdfast_member *member,
                             const char *address)
 {
     cJSON *row = cJSON_CreateObject();
-    if (member != NULL && census->flags->json)
+    if (member != NULL && status_table->flags->json)
         cJSON_AddStringToObject(row, "id", member->id);
     if (member != NULL)
         cJSON_AddStringToObject(row, "name",
-                                member->name[0] != '\0' || census->flags->json ? member->name
-                                                                               : member->raft_addr);
+                                member->name[0] != '\0' || status_table->flags->json
+                                    ? member->name
+                                    : member->raft_addr);
     if (member != NULL)
         cJSON_AddStringToObject(row, "raft_addr", member->raft_addr);
-    cJSON_AddStringToObject(row, census->flags->json ? "http_addr" : "endpoint", address);
+    cJSON_AddStringToObject(row, status_table->flags->json ? "http_addr" : "endpoint", address);
     cJSON_AddStringToObject(row, "state", "unreachable");
-    if (!census->flags->json) {
-        cJSON_AddItemToArray(census->rows, row);
+    if (!status_table->flags->json) {
+        cJSON_AddItemToArray(status_table->rows, row);
         return;
     }
     char *text = cJSON_PrintUnformatted(row);
-    write_json(census, holdfast_text(text == NULL ? "{}" : text));
+    write_json(status_table, holdfast_text(text == NULL ? "{}" : text));
     cJSON_free(text);
     cJSON_Delete(row);
 }
 
-static void ask_node(struct session *session, const char *url, struct census *census)
+static void query_node(struct session *session, const char *url, struct status_table *status_table)
 {
-    struct holdfast_call call = short_call(census->flags);
+    struct holdfast_call call = short_call(status_table->flags);
     const char *address = strstr(url, "://") + 3;
     call.node = url;
     struct holdfast_result *result = holdfast_status(session->db, &call);
     if (result->error != HOLDFAST_OK) {
         /* With a list of the members, only those are listed as unreachable. */
-        if (census->info == NULL)
-            add_unreachable(census, NULL, address);
-    } else if (note(census, result->status->id)) {
-        census->answered++;
+        if (status_table->info == NULL)
+            add_unreachable(status_table, NULL, address);
+    } else if (mark_listed(status_table, result->status->id)) {
+        status_table->answered++;
         client_note(session, result);
-        if (census->flags->json)
-            write_json(census, result->json);
+        if (status_table->flags->json)
+            write_json(status_table, result->json);
         else
-            add_status(census, address, result);
+            add_status(status_table, address, result);
     }
     holdfast_result_free(result);
 }
@@ -123,7 +126,7 @@ int client_status(struct session *session, const struct client_flags *flags, int
                                          "keys",  "digest",       "uptime_ms",     "version",
                                          "alarms" };
     char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
-    struct census census = { .flags = flags };
+    struct status_table status_table = { .flags = flags };
     struct holdfast_call call = short_call(flags);
     (void)argc, (void)argv;
     /* The library also learns the members that are not endpoints.  Their status is unknown unless
@@ -132,22 +135,22 @@ int client_status(struct session *session, const struct client_flags *flags, int
     if (client_is_refused(info))
         return client_fail(session, flags, info);
     if (info->error == HOLDFAST_OK && info->n_members > 0 && !session->connect.only_endpoints)
-        census.info = info;
-    census.rows = cJSON_CreateArray();
+        status_table.info = info;
+    status_table.rows = cJSON_CreateArray();
     size_t n = holdfast_nodes(session->db, urls, HOLDFAST_NODES_MAX);
     for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++)
-        ask_node(session, urls[i], &census);
-    for (size_t i = 0; census.info != NULL && i < info->n_members; i++) {
-        if (note(&census, info->members[i].id))
-            add_unreachable(&census, &info->members[i], info->members[i].http_addr);
+        query_node(session, urls[i], &status_table);
+    for (size_t i = 0; status_table.info != NULL && i < info->n_members; i++) {
+        if (mark_listed(&status_table, info->members[i].id))
+            add_unreachable(&status_table, &info->members[i], info->members[i].http_addr);
     }
     if (flags->json)
-        puts(census.written == 0 ? "{\"nodes\":[]}" : "]}");
+        puts(status_table.written == 0 ? "{\"nodes\":[]}" : "]}");
     else
-        client_print_rows(census.rows, sizeof names / sizeof names[0], headings, names);
-    cJSON_Delete(census.rows);
+        client_print_rows(status_table.rows, sizeof names / sizeof names[0], headings, names);
+    cJSON_Delete(status_table.rows);
     holdfast_result_free(info);
-    if (census.answered > 0)
+    if (status_table.answered > 0)
         return COMMAND_OK;
     fflush(stdout);
     fprintf(stderr, "holdfast: no node answered; start the nodes, or name others with --endpoints "

@@ -52,11 +52,11 @@ static struct holdfast_result *watch_on(struct session *session, struct holdfast
 {
     const struct printing *printing = watch->arg;
     struct holdfast_result *result = holdfast_watch(session->db, watch, call);
-    bool said = false;
+    bool reported = false;
     while (printing->connected && is_outage(result)) {
-        if (!said)
+        if (!reported)
             fprintf(stderr, "holdfast: %s; waiting for the cluster\n", result->message);
-        said = true;
+        reported = true;
         if (result->revision > 0) {
             watch->from_revision = result->revision + 1;
             watch->initial = false;

@@ -1,8 +1,7 @@
-/* crash_point.h - places where a crash is interesting.
+/* crash_point.h - marks the points at which the crash tests kill the process.
  *
- * In the product a step is nothing.  The crash tests compile the storage sources a second
- * time with HOLDFAST_CRASH_POINTS and bring a crash_point of their own, which counts and
- * kills. */
+ * In production a crash point compiles to nothing.  The crash tests compile the storage sources
+ * again with HOLDFAST_CRASH_POINTS, and define crash_point themselves. */
 #ifndef STORAGE_CRASH_POINT_H
 #define STORAGE_CRASH_POINT_H
 

@@ -1,4 +1,5 @@
-/* files.c - see files.h.  Each step that changes a disk is one at which the tests can die. */
+/* files.c - wrappers around the system calls that create, flush, rename and remove files.  Each
+ * such change is followed by a crash point, where the crash tests kill the process. */
 #include "files.h"
 #include "lmdb/lmdb_env.h"
 #include "crash_point.h"
@@ -79,7 +80,7 @@ void files_remove_directory(int *code, const char *path, const char *name)
     remove_one(code, path, name, true);
 }
 
-/* By name, never by pattern: what is not ours stays, and rmdir then says so. */
+/* By name, never by pattern: a foreign file stays, and makes rmdir fail. */
 void files_remove_environment(int *code, const char *path, const char *name)
 {
     static const char *const known[] = { "data.mdb", "lock.mdb", "info", "info.new" };
@@ -91,13 +92,13 @@ void files_remove_environment(int *code, const char *path, const char *name)
     files_remove_directory(code, path, name);
 }
 
-uint64_t files_room_bytes(const char *path)
+uint64_t files_free_bytes(const char *path)
 {
     struct statvfs disk;
     if (statvfs(path, &disk) != 0)
-        return UINT64_MAX; /* the disk itself will say */
-    uint64_t room = (uint64_t)disk.f_bavail * disk.f_frsize;
-    return room > DISK_RESERVE_BYTES ? room - DISK_RESERVE_BYTES : 0;
+        return UINT64_MAX; /* unknown: let the write fail */
+    uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
+    return free_bytes > DISK_RESERVE_BYTES ? free_bytes - DISK_RESERVE_BYTES : 0;
 }
 
 int files_write(int fd, const void *data, size_t size, uint64_t offset)

@@ -1,4 +1,4 @@
-/* files.h - small steps with files and directories, for what must survive a crash.
+/* files.h - file and directory operations for crash-safe updates.
  *
  * The functions that take `code` run only if it is 0, and set it to errno if they fail; the caller
  * checks once, at the end. */
@@ -16,19 +16,19 @@ void files_make_directory(int *code, const char *path, const char *name);
 /* Opens, flushes to disk, closes; a file or a directory ("." for `path` itself). */
 void files_sync(int *code, const char *path, const char *name);
 void files_move(int *code, const char *path, const char *from, const char *to);
-/* One that is absent is fine. */
+/* A missing file is not an error. */
 void files_remove(int *code, const char *path, const char *name);
 void files_remove_directory(int *code, const char *path, const char *name);
 
-/* What one of our directories with an environment in it can hold, then itself. */
+/* Removes an environment's known files, then its directory. */
 void files_remove_environment(int *code, const char *path, const char *name);
 
-/* Bytes that the file system of `path` still gives, less what is kept for the stores. */
-uint64_t files_room_bytes(const char *path);
+/* Free bytes on the file system of `path`, less DISK_RESERVE_BYTES. */
+uint64_t files_free_bytes(const char *path);
 
-/* All of `size` bytes, or errno. */
+/* Writes all `size` bytes.  0 or errno. */
 int files_write(int fd, const void *data, size_t size, uint64_t offset);
-/* Fewer only at the end of the file. */
+/* Reads fewer than `size` bytes only at the end of the file. */
 int files_read(int fd, void *out, size_t size, uint64_t offset, size_t *got);
 
 /* XXH3 (seed 0) and size of the whole file. */

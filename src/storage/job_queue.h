@@ -1,4 +1,4 @@
-/* job_queue.h - chains of jobs, whatever they are. */
+/* job_queue.h - a FIFO queue of storage jobs of any kind. */
 #ifndef STORAGE_JOB_QUEUE_H
 #define STORAGE_JOB_QUEUE_H
 
@@ -6,7 +6,7 @@
 
 STAILQ_HEAD(storage_queue, storage_link);
 
-/* The oldest job, taken off; NULL if there is none. */
+/* Removes and returns the oldest job; NULL if the queue is empty. */
 static inline struct storage_link *queue_pop(struct storage_queue *queue)
 {
     struct storage_link *link = STAILQ_FIRST(queue);

@@ -1,4 +1,4 @@
-/* log_job.c - log jobs: made by the submitter, owned by a store until they come back. */
+/* log_job.c - allocates and frees log jobs.  A job holds a reference to each of its entries. */
 #include <holdfast/storage.h>
 
 #include <stdlib.h>

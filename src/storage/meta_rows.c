@@ -1,4 +1,5 @@
-/* meta_rows.c - numbers and identities as text, and back. */
+/* meta_rows.c - encodes a node's identity, its term and vote, and the log's base as text rows of
+ * `meta`, so that mdb_dump shows them readably. */
 #include "meta_rows.h"
 
 #include <holdfast/hex.h>

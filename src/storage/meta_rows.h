@@ -4,10 +4,10 @@
 
 #include <holdfast/storage.h>
 
-/* The first word tells our files from others', the number tells layouts apart. */
+/* The first word identifies our files; the number is the format version. */
 #define LOG_FORMAT "holdfast-log " FORMAT_VERSION_TEXT
 
-/* Why the cluster's id is not that of its first configuration; absent: it is. */
+/* Present after a restore or recovery: the cluster id does not derive from the initial members. */
 #define META_ORIGIN "origin"
 #define META_RECOVERED_FROM " from cluster " /* and its id */
 
@@ -32,7 +32,7 @@ void meta_of_base(raft_index base, raft_term base_term, struct meta_put rows[BAS
 
 void meta_incarnation_text(const unsigned char in[INCARNATION_SIZE], char out[INCARNATION_TEXT]);
 
-/* False: it is not what the function above writes. */
+/* False: the text is malformed. */
 bool meta_parse_incarnation(const char *text, unsigned char out[INCARNATION_SIZE]);
 
 #endif

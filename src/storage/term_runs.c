@@ -1,5 +1,5 @@
-/* term_runs.c - finds where each term begins by looking at few entries: terms never fall along a
- * log, so two entries of one term have only that term between them. */
+/* term_runs.c - finds where each term begins by binary search.  Terms never decrease along a log,
+ * so two entries of one term have only that term between them. */
 #include "term_runs.h"
 
 #include <holdfast/panic.h>
@@ -14,8 +14,9 @@ static void push(struct log_boot *out, raft_index first, raft_term term)
     out->runs[out->n_runs++] = (struct raft_run){ first, term };
 }
 
-/* The first entry after `low` whose term is not `term`, given that the one at `high` is such. */
-static enum err find_end(raft_index low, raft_index high, raft_term term, runs_term_fn *term_at,
+/* The first entry after `low` whose term is not `term`, given that the one at `high` has another
+ * term. */
+static enum err find_end(raft_index low, raft_index high, raft_term term, term_at_fn *term_at,
                          void *arg, raft_index *end, raft_term *end_term)
 {
     /* Exponential search first, since most runs are short relative to the log; then bisection. */
@@ -42,7 +43,7 @@ static enum err find_end(raft_index low, raft_index high, raft_term term, runs_t
     return OK;
 }
 
-enum err runs_find(struct log_boot *out, runs_term_fn *term_at, void *arg)
+enum err term_runs_find(struct log_boot *out, term_at_fn *term_at, void *arg)
 {
     out->runs = NULL;
     out->n_runs = 0;

@@ -1,5 +1,5 @@
-/* value_checksum.c - a value's checksum covers its table and key too, so that a value found under
- * another key, or in another table, is as wrong as a changed one. */
+/* value_checksum.c - adds and verifies the checksums of stored values.  A checksum also covers the
+ * table and the key, so a misplaced value is detected like a changed one. */
 #include "value_checksum.h"
 
 #include <holdfast/panic.h>

@@ -1,9 +1,8 @@
-/* writer_thread.c - the thread that waits for the disk so that the loop need not.
+/* writer_thread.c - the thread that waits for the disk, so that the event loop does not.
  *
- * Jobs gather while a commit is under way, and the next commit takes them all: that is the
- * whole of group commit.  One mutex, held to move a chain of pointers, never during a write.
- * The queues have no bound of their own: proposals and the pending table, which feed them,
- * are bounded (limits.h). */
+ * Jobs accumulate during a commit, and the next commit takes them all: this is group commit.  The
+ * mutex is held only to move list pointers, never during a write.  The queues need no bound of
+ * their own, because proposals and the pending table, which feed them, are bounded. */
 #include "writer_thread.h"
 
 #include <holdfast/panic.h>
@@ -22,8 +21,8 @@ struct writer {
     pthread_t thread;
 
     pthread_mutex_t mutex;
-    pthread_cond_t more; /* `down` is not empty, or `stopping` */
-    struct storage_queue down, up;
+    pthread_cond_t more; /* `submitted` is not empty, or `stopping` */
+    struct storage_queue submitted, completed;
     bool stopping;
 };
 
@@ -32,9 +31,9 @@ struct writer {
 static bool take(struct writer *writer, struct storage_queue *jobs)
 {
     pthread_mutex_lock(&writer->mutex);
-    while (STAILQ_EMPTY(jobs) && STAILQ_EMPTY(&writer->down) && !writer->stopping)
+    while (STAILQ_EMPTY(jobs) && STAILQ_EMPTY(&writer->submitted) && !writer->stopping)
         pthread_cond_wait(&writer->more, &writer->mutex);
-    STAILQ_CONCAT(jobs, &writer->down);
+    STAILQ_CONCAT(jobs, &writer->submitted);
     pthread_mutex_unlock(&writer->mutex);
     return !STAILQ_EMPTY(jobs);
 }
@@ -42,13 +41,13 @@ static bool take(struct writer *writer, struct storage_queue *jobs)
 static void deliver(struct writer *writer, struct storage_queue *done)
 {
     pthread_mutex_lock(&writer->mutex);
-    STAILQ_CONCAT(&writer->up, done);
+    STAILQ_CONCAT(&writer->completed, done);
     pthread_mutex_unlock(&writer->mutex);
     if (writer->wake != NULL)
         writer->wake(writer->wake_arg);
 }
 
-/* Until there may be room again. False: the writer is to stop. */
+/* Waits before a retry for lack of space.  False: the writer is stopping. */
 static bool pause_writing(struct writer *writer)
 {
     struct timespec until;
@@ -60,9 +59,9 @@ static bool pause_writing(struct writer *writer)
     int code = 0;
     while (!writer->stopping && code == 0)
         code = pthread_cond_timedwait(&writer->more, &writer->mutex, &until);
-    bool go_on = !writer->stopping;
+    bool running = !writer->stopping;
     pthread_mutex_unlock(&writer->mutex);
-    return go_on;
+    return running;
 }
 
 static void *run(void *arg)
@@ -89,8 +88,8 @@ struct writer *writer_new(const char *name, writer_work_fn *work, void *arg,
     writer->arg = arg;
     writer->wake = wake->wake;
     writer->wake_arg = wake->wake_arg;
-    STAILQ_INIT(&writer->down);
-    STAILQ_INIT(&writer->up);
+    STAILQ_INIT(&writer->submitted);
+    STAILQ_INIT(&writer->completed);
     pthread_mutex_init(&writer->mutex, NULL);
     pthread_cond_init(&writer->more, NULL);
 
@@ -107,8 +106,8 @@ void writer_submit(struct writer *writer, struct storage_link *job)
 {
     pthread_mutex_lock(&writer->mutex);
     ASSERT(!writer->stopping);
-    bool idle = STAILQ_EMPTY(&writer->down);
-    STAILQ_INSERT_TAIL(&writer->down, job, next);
+    bool idle = STAILQ_EMPTY(&writer->submitted);
+    STAILQ_INSERT_TAIL(&writer->submitted, job, next);
     pthread_mutex_unlock(&writer->mutex);
     if (idle)
         pthread_cond_signal(&writer->more);
@@ -116,10 +115,10 @@ void writer_submit(struct writer *writer, struct storage_link *job)
 
 void writer_drain(struct writer *writer, writer_done_fn *done, void *arg)
 {
-    /* Taken whole first: `done` may submit, and what that finishes waits for the next drain. */
+    /* Take the whole queue first: jobs that `done` submits complete in a later drain. */
     struct storage_queue ready = STAILQ_HEAD_INITIALIZER(ready);
     pthread_mutex_lock(&writer->mutex);
-    STAILQ_CONCAT(&ready, &writer->up);
+    STAILQ_CONCAT(&ready, &writer->completed);
     pthread_mutex_unlock(&writer->mutex);
     struct storage_link *link;
     while ((link = queue_pop(&ready)) != NULL)

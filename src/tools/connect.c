@@ -1,4 +1,5 @@
-/* connect.c - see connect.h. */
+/* connect.c - collects the connection settings of a command from flags, environment and profile, in
+ * that order of precedence; reads the token; and opens the client handle. */
 #include <holdfast/blob.h>
 #include <holdfast/connect.h>
 #include <holdfast/secret_file.h>
@@ -117,13 +118,13 @@ static bool check_key(const char *path, char *why)
 {
     char *text = memory_new(KEY_FILE_MAX + 1);
     size_t size;
-    bool fine = secret_file_read(path, KEY_FILE_MAX, text, &size, why);
+    bool ok = secret_file_read(path, KEY_FILE_MAX, text, &size, why);
     explicit_bzero(text, KEY_FILE_MAX);
     free(text);
-    return fine;
+    return ok;
 }
 
-static bool settle(struct connect *connect, char *why)
+static bool resolve_settings(struct connect *connect, char *why)
 {
     static struct profile profile;
     char path[PATH_SIZE_MAX];
@@ -150,7 +151,7 @@ static bool settle(struct connect *connect, char *why)
 int connect_open(struct connect *connect, struct holdfast_options *options, struct holdfast **out)
 {
     char why[WHY_MAX];
-    if (!settle(connect, why))
+    if (!resolve_settings(connect, why))
         return usage_error("%s", why);
     options->user_agent = "holdfast";
     options->only_endpoints = connect->only_endpoints;

@@ -1,4 +1,5 @@
-/* offline.c - see offline.h. */
+/* offline.c - finds a node's directory from --data-dir and --id, and turns a crash inside LMDB,
+ * caused by a damaged file, into a message.  For inspect and doctor. */
 #include "offline.h"
 
 #include <dirent.h>
@@ -59,7 +60,7 @@ static bool find_only(const char *data_dir, char out[OPTION_PATH_MAX])
     return n == 1;
 }
 
-bool tool_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX])
+bool offline_find_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX])
 {
     char name[NODE_NAME_MAX + 1], why[WHY_MAX];
     if (id == NULL && is_node(data_dir) && strlen(data_dir) < OPTION_PATH_MAX) {
@@ -91,7 +92,7 @@ static void on_fault(int number)
     _exit(written < 0 ? COMMAND_USAGE : COMMAND_NOT_FOUND);
 }
 
-void tool_guard(const char *line)
+void offline_guard(const char *line)
 {
     static const int signals[] = { SIGBUS, SIGSEGV, SIGABRT };
     struct sigaction action = { .sa_handler = line == NULL ? SIG_DFL : on_fault };

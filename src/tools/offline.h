@@ -8,11 +8,11 @@
 
 /* The directory of one node: that of node `id` in `data_dir`; without an id `data_dir` itself, or
  * the only node's in it.  False after an error message if there is none, or more than one. */
-bool tool_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX]);
+bool offline_find_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX]);
 
 /* From here on a SIGBUS or SIGSEGV, as LMDB gets from a file that is truncated or whose pages are
  * damaged, prints `line` to standard output and exits with status 1.  NULL: as before.  This is
  * for showing what is left of a damaged file; verify.h decides whether a state is sound. */
-void tool_guard(const char *line);
+void offline_guard(const char *line);
 
 #endif

@@ -1,4 +1,5 @@
-/* readonly_walk.c - see readonly_walk.h. */
+/* readonly_walk.c - scans a log or a state in a series of short read transactions (views).  A view
+ * ends after a time limit or 1 MiB, and the next one resumes after the last entry or key. */
 #include "readonly_walk.h"
 
 #include <holdfast/clock.h>
@@ -18,25 +19,25 @@ static enum err begin_view(struct view *view)
     view->began_us = clock_monotonic_us();
     view->bytes = 0;
     view->paused = false;
-    enum err err = readonly_begin(view->walk->look);
+    enum err err = readonly_begin(view->walk->readonly);
     if (err == OK && view->walk->begin != NULL)
-        view->walk->begin(view->walk->arg, view->walk->look);
+        view->walk->begin(view->walk->arg, view->walk->readonly);
     return err;
 }
 
 static void end_view(struct view *view)
 {
-    readonly_end(view->walk->look);
-    if (view->walk->rest != NULL)
-        view->walk->rest(view->walk->arg);
+    readonly_end(view->walk->readonly);
+    if (view->walk->after_view != NULL)
+        view->walk->after_view(view->walk->arg);
 }
 
 /* False: the view ends, or the walk. */
-static bool goes_on(struct view *view, bool wanted, size_t bytes)
+static bool view_continues(struct view *view, bool wanted, size_t bytes)
 {
     view->ended = !wanted;
     view->bytes += bytes;
-    view->paused = (view->walk->rest != NULL && view->bytes > VIEW_BYTES) ||
+    view->paused = (view->walk->after_view != NULL && view->bytes > VIEW_BYTES) ||
                    clock_monotonic_us() - view->began_us > view->walk->view_us;
     return !view->ended && !view->paused;
 }
@@ -53,14 +54,14 @@ struct log_walk {
 static bool on_entry(void *arg, const struct readonly_entry *entry)
 {
     struct log_walk *log = arg;
-    bool goes = true;
+    bool more = true;
     if (entry->index >= log->next) { /* the previous entry is read only for its term */
-        goes = goes_on(&log->view, log->fn(log->view.walk->arg, entry, log->next, log->term),
-                       entry->bytes.size);
+        more = view_continues(&log->view, log->fn(log->view.walk->arg, entry, log->next, log->term),
+                              entry->bytes.size);
         log->next = entry->index + 1;
     }
     log->term = entry->err == OK ? entry->record.term : log->term;
-    return goes;
+    return more;
 }
 
 enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn)
@@ -74,13 +75,13 @@ enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn)
             break;
         /* Between two views the node may have trimmed the head, or replaced the tail. */
         log.term = 0;
-        readonly_number(walk->look, "base_index", &base);
+        readonly_number(walk->readonly, "base_index", &base);
         if (log.next <= base + 1) {
             log.next = base + 1;
-            readonly_number(walk->look, "base_term", &log.term);
+            readonly_number(walk->readonly, "base_term", &log.term);
         }
-        err = readonly_entries(walk->look, log.next > base + 1 ? log.next - 1 : log.next, on_entry,
-                               &log);
+        err = readonly_entries(walk->readonly, log.next > base + 1 ? log.next - 1 : log.next,
+                               on_entry, &log);
         end_view(&log.view);
     }
     return err;
@@ -103,7 +104,7 @@ static bool on_item(void *arg, const struct readonly_item *item)
         return false;
     memcpy(state->key, item->key.data, item->key.size);
     state->key_size = item->key.size;
-    return goes_on(&state->view, state->fn(state->view.walk->arg, item), item->content.size);
+    return view_continues(&state->view, state->fn(state->view.walk->arg, item), item->content.size);
 }
 
 enum err walk_state(struct walk *walk, enum state_table table, struct slice prefix,
@@ -117,14 +118,15 @@ enum err walk_state(struct walk *walk, enum state_table table, struct slice pref
         return OK; /* no key is this long */
     while (err == OK && state.view.paused && !state.view.ended) {
         unsigned char from[KEY_SIZE_MAX]; /* state.key changes during the walk */
-        bool behind = state.key_size > 0;
-        size_t size = behind ? state.key_size : prefix.size;
+        bool exclusive = state.key_size > 0;
+        size_t size = exclusive ? state.key_size : prefix.size;
         if (size > 0)
-            memcpy(from, behind ? state.key : prefix.data, size);
+            memcpy(from, exclusive ? state.key : prefix.data, size);
         err = begin_view(&state.view);
         if (err != OK)
             break;
-        err = readonly_items(walk->look, table, slice_of(from, size), behind, on_item, &state);
+        err =
+            readonly_items(walk->readonly, table, slice_of(from, size), exclusive, on_item, &state);
         end_view(&state.view);
     }
     return err;

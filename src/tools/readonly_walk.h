@@ -8,11 +8,11 @@
 #include <holdfast/readonly.h>
 
 struct walk {
-    struct look *look;
+    struct readonly *readonly;
     uint64_t view_us;                            /* how long a view may last */
     void *arg;                                   /* of all callbacks */
-    void (*begin)(void *arg, struct look *look); /* a view begins; or NULL */
-    void (*rest)(void *arg);                     /* after each view; or NULL */
+    void (*begin)(void *arg, struct readonly *readonly); /* a view begins; or NULL */
+    void (*after_view)(void *arg);                       /* after each view; or NULL */
 };
 
 /* Returns false to end the walk.  `expected`: the next expected index; `term`: that of the entry

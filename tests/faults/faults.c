@@ -1,7 +1,7 @@
 /* faults.c - a library for LD_PRELOAD that makes disks slow, failing, full or forgetful, jumps
  * the wall clock, and leads connections between nodes through a proxy.  For tests alone.
  *
- * HOLDFAST_FAULTS names the file with the orders (faults.h); without it all calls are passed on.
+ * HOLDFAST_FAULTS names the file with the settings (faults.h); without it all calls are passed on.
  * HOLDFAST_FAULTS_UNDO names a folder: there `log.undo` and `state.undo` hold what stood where
  * pages were written and not yet flushed.  A test that has killed the process can put any part
  * of it back: a power loss.  The folder must not be on a disk that this library makes fail.
@@ -48,7 +48,7 @@ static void must(bool good, const char *what)
     _exit(DIE_STATUS);
 }
 
-/* ---- orders */
+/* ---- settings */
 
 static void open_undo(const char *folder)
 {
@@ -91,7 +91,7 @@ __attribute__((constructor)) static void prepare(void)
         read_routes(lead);
 }
 
-static int64_t order(enum fault_slot slot)
+static int64_t setting(enum fault_slot slot)
 {
     return atomic_load(&slots[slot]);
 }
@@ -130,7 +130,7 @@ static bool is_dsync(int fd)
 /* True: this call is to fail. */
 static bool fails(enum fault_call call, int file)
 {
-    if ((order(FAULT_CALLS) & (int64_t)call) == 0 || (order(FAULT_FILES) & file) == 0)
+    if ((setting(FAULT_CALLS) & (int64_t)call) == 0 || (setting(FAULT_FILES) & file) == 0)
         return false;
     if (atomic_fetch_sub(&slots[FAULT_SKIP], 1) > 0)
         return false;
@@ -141,7 +141,7 @@ static bool fails(enum fault_call call, int file)
 
 static void wait_for_disk(void)
 {
-    int64_t ms = order(FAULT_SYNC_DELAY_MS);
+    int64_t ms = setting(FAULT_SYNC_DELAY_MS);
     struct timespec rest = { ms / 1000, ms % 1000 * 1000000 };
     if (ms <= 0)
         return;
@@ -159,7 +159,7 @@ static void write_undo(int undo, const void *bytes, size_t size)
 static void remember(int fd, int file, off_t offset, size_t size)
 {
     int undo = undo_fds[file == FAULT_FILE_LOG ? 0 : 1];
-    if (order(FAULT_UNDO) == 0 || undo < 0)
+    if (setting(FAULT_UNDO) == 0 || undo < 0)
         return;
     pthread_mutex_lock(&undo_mutex);
     while (size > 0) {
@@ -199,17 +199,17 @@ static ssize_t before_write(int fd, int file, const struct iovec *parts, int n, 
         size += parts[i].iov_len;
     bool meta = is_dsync(fd);
     count(meta ? FAULT_META_WRITES : FAULT_PAGE_WRITES);
-    int64_t room = order(FAULT_ROOM_BYTES);
+    int64_t limit = setting(FAULT_ROOM_BYTES);
     struct stat now;
-    if (room > 0 && offset + (off_t)size > room && fstat(fd, &now) == 0 &&
+    if (limit > 0 && offset + (off_t)size > limit && fstat(fd, &now) == 0 &&
         offset + (off_t)size > now.st_size) {
         count(FAULT_FAILED);
         errno = ENOSPC;
         return -1;
     }
     bool fail = fails(meta ? FAULT_CALL_META : FAULT_CALL_PAGES, file);
-    if (fail && order(FAULT_SHORT) == 0) {
-        errno = (int)order(FAULT_ERRNO);
+    if (fail && setting(FAULT_SHORT) == 0) {
+        errno = (int)setting(FAULT_ERRNO);
         return -1;
     }
     if (!meta)
@@ -228,8 +228,8 @@ ssize_t pwrite(int fd, const void *bytes, size_t size, off_t offset)
     struct iovec part = { .iov_len = size };
     memcpy(&part.iov_base, &bytes, sizeof bytes); /* struct iovec knows no const */
     int file = file_of(fd);
-    ssize_t answer = file != 0 ? before_write(fd, file, &part, 1, offset) : -2;
-    return answer != -2 ? answer : syscall(SYS_pwrite64, fd, bytes, size, offset);
+    ssize_t result = file != 0 ? before_write(fd, file, &part, 1, offset) : -2;
+    return result != -2 ? result : syscall(SYS_pwrite64, fd, bytes, size, offset);
 }
 
 ssize_t pwrite64(int fd, const void *bytes, size_t size, off_t offset)
@@ -240,16 +240,16 @@ ssize_t pwrite64(int fd, const void *bytes, size_t size, off_t offset)
 ssize_t pwritev(int fd, const struct iovec *parts, int n, off_t offset)
 {
     int file = file_of(fd);
-    ssize_t answer = file != 0 ? before_write(fd, file, parts, n, offset) : -2;
-    return answer != -2 ? answer : syscall(SYS_pwritev, fd, parts, n, offset, 0);
+    ssize_t result = file != 0 ? before_write(fd, file, parts, n, offset) : -2;
+    return result != -2 ? result : syscall(SYS_pwritev, fd, parts, n, offset, 0);
 }
 
 /* LMDB seeks and writes where pages lie side by side. */
 ssize_t writev(int fd, const struct iovec *parts, int n)
 {
     int file = file_of(fd);
-    ssize_t answer = file != 0 ? before_write(fd, file, parts, n, lseek(fd, 0, SEEK_CUR)) : -2;
-    return answer != -2 ? answer : syscall(SYS_writev, fd, parts, n);
+    ssize_t result = file != 0 ? before_write(fd, file, parts, n, lseek(fd, 0, SEEK_CUR)) : -2;
+    return result != -2 ? result : syscall(SYS_writev, fd, parts, n);
 }
 
 ssize_t write(int fd, const void *bytes, size_t size)
@@ -257,15 +257,15 @@ ssize_t write(int fd, const void *bytes, size_t size)
     struct iovec part = { .iov_len = size };
     memcpy(&part.iov_base, &bytes, sizeof bytes);
     int file = file_of(fd);
-    ssize_t answer = file != 0 ? before_write(fd, file, &part, 1, lseek(fd, 0, SEEK_CUR)) : -2;
-    return answer != -2 ? answer : syscall(SYS_write, fd, bytes, size);
+    ssize_t result = file != 0 ? before_write(fd, file, &part, 1, lseek(fd, 0, SEEK_CUR)) : -2;
+    return result != -2 ? result : syscall(SYS_write, fd, bytes, size);
 }
 
 ssize_t pread(int fd, void *bytes, size_t size, off_t offset)
 {
-    int file = order(FAULT_CALLS) != 0 ? file_of(fd) : 0;
+    int file = setting(FAULT_CALLS) != 0 ? file_of(fd) : 0;
     if (file != 0 && fails(FAULT_CALL_READ, file)) {
-        errno = (int)order(FAULT_ERRNO);
+        errno = (int)setting(FAULT_ERRNO);
         return -1;
     }
     return syscall(SYS_pread64, fd, bytes, size, offset);
@@ -274,9 +274,9 @@ ssize_t pread(int fd, void *bytes, size_t size, off_t offset)
 /* A full disk has no blocks for a file that is to grow, either. */
 int fallocate(int fd, int mode, off_t offset, off_t size)
 {
-    int64_t room = order(FAULT_ROOM_BYTES);
-    if (room > 0 && offset + size > room && file_of(fd) != 0) {
-        errno = ENOSPC; /* not counted: the node waits for room, and goes on */
+    int64_t limit = setting(FAULT_ROOM_BYTES);
+    if (limit > 0 && offset + size > limit && file_of(fd) != 0) {
+        errno = ENOSPC; /* not counted: the node waits for space, and continues */
         return -1;
     }
     return (int)syscall(SYS_fallocate, fd, mode, offset, size);
@@ -297,15 +297,15 @@ static int flush(int fd, long call)
     count(FAULT_SYNCS);
     wait_for_disk();
     if (fails(FAULT_CALL_SYNC, file)) {
-        errno = (int)order(FAULT_ERRNO);
+        errno = (int)setting(FAULT_ERRNO);
         return -1;
     }
-    if (order(FAULT_LIE) != 0)
+    if (setting(FAULT_LIE) != 0)
         return 0;
-    int answer = (int)syscall(call, fd);
-    if (answer == 0)
+    int result = (int)syscall(call, fd);
+    if (result == 0)
         forget(file);
-    return answer;
+    return result;
 }
 
 int fdatasync(int fd)
@@ -322,7 +322,7 @@ int sync_file_range(int fd, off64_t offset, off64_t size, unsigned flags)
 {
     int file = file_of(fd);
     if (file != 0 && fails(FAULT_CALL_RANGE, file)) {
-        errno = (int)order(FAULT_ERRNO);
+        errno = (int)setting(FAULT_ERRNO);
         return -1;
     }
     return (int)syscall(SYS_sync_file_range, fd, offset, size, flags);
@@ -346,17 +346,17 @@ int clock_gettime(clockid_t which, struct timespec *now)
         memcpy(&function, &found, sizeof function); /* ISO C knows no such cast */
         next = function;
     }
-    int answer = next(which, now);
-    if (answer == 0 && which == CLOCK_REALTIME) {
-        int64_t ms = order(FAULT_WALL_MS);
+    int result = next(which, now);
+    if (result == 0 && which == CLOCK_REALTIME) {
+        int64_t ms = setting(FAULT_WALL_MS);
         int64_t ns = now->tv_nsec + ms % 1000 * 1000000;
         now->tv_sec += ms / 1000 + (ns < 0 ? -1 : ns / 1000000000);
         now->tv_nsec = ns < 0 ? ns + 1000000000 : ns % 1000000000;
         count(FAULT_WALL_READS);
     }
-    if (answer == 0 && (which == CLOCK_MONOTONIC || which == CLOCK_MONOTONIC_COARSE))
-        subtract(now, order(FAULT_SUSPENDED_MS));
-    return answer;
+    if (result == 0 && (which == CLOCK_MONOTONIC || which == CLOCK_MONOTONIC_COARSE))
+        subtract(now, setting(FAULT_SUSPENDED_MS));
+    return result;
 }
 
 /* ---- connections */

@@ -1,4 +1,4 @@
-/* faults.h - what a test tells the preloaded library `faults.so`, and what that counts.
+/* faults.h - the settings and counters of the preloaded library `faults.so`.
  *
  * A test makes a file of FAULT_SLOTS whole numbers of 64 bits and names it in HOLDFAST_FAULTS;
  * the library maps it, so a change takes effect with the next system call.  The slots stand in
@@ -7,12 +7,12 @@
 #define TESTS_FAULTS_H
 
 enum fault_slot {
-    /* orders */
+    /* settings */
     FAULT_SYNC_DELAY_MS, /* how long each flush (fdatasync, a write of O_DSYNC) takes at least */
     FAULT_CALLS,         /* which calls fail: sum of enum fault_call */
     FAULT_FILES,         /* of which files: sum of enum fault_file */
     FAULT_ERRNO,         /* how */
-    FAULT_SKIP,          /* so many such calls succeed before */
+    FAULT_SKIP,          /* number of such calls that succeed first */
     FAULT_SHORT,         /* 1: a failing write writes the first half and says so, instead of errno */
     FAULT_ROOM_BYTES,    /* not 0: a write that would make a file larger than this is ENOSPC */
     FAULT_WALL_MS,       /* is added to CLOCK_REALTIME */
@@ -25,7 +25,7 @@ enum fault_slot {
     FAULT_FAILED,
     FAULT_WALL_READS,
     FAULT_CONNECTS, /* that were led to another port */
-    FAULT_SUSPENDED_MS, /* an order: the machine was suspended so long, when only CLOCK_BOOTTIME ran */
+    FAULT_SUSPENDED_MS, /* a setting: time spent suspended, which only CLOCK_BOOTTIME counts */
     FAULT_SLOTS = 32,
 };
 
@@ -34,7 +34,7 @@ enum fault_call {
     FAULT_CALL_PAGES = 2, /* a write to a file that is not O_DSYNC: LMDB's pages */
     FAULT_CALL_META = 4,  /* a write to one that is: LMDB's meta pages */
     FAULT_CALL_READ = 8,  /* pread: LMDB's reading of the meta pages at the start */
-    FAULT_CALL_RANGE = 16, /* sync_file_range: a step of a gentle flush */
+    FAULT_CALL_RANGE = 16, /* sync_file_range: a step of a paced flush */
 };
 
 enum fault_file {

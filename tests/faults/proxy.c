@@ -3,13 +3,13 @@
  * Each ordered pair of nodes has a port of its own here, which leads to the second one's Raft
  * port.  Commands come on standard input, one a line; each is answered by one line:
  *
- *     link FROM TO PORT    a new way from node FROM to node TO at PORT; answers with its port
- *     cut FROM TO          bytes from FROM to TO, on any way, are held back
+ *     link FROM TO PORT    a new route from node FROM to node TO at PORT; prints its port
+ *     cut FROM TO          bytes from FROM to TO, on any route, are held back
  *     heal FROM TO         they flow again
  *     delay FROM TO MS     bytes from FROM to TO take at least so long; 0: no time
  *     drop FROM TO         connections that FROM made to TO are reset
- *     count                answers with the bytes carried since the start
- *     record DIRECTORY     from now on what who connects says is also written there, each connection
+ *     count                prints the bytes carried since the start
+ *     record DIRECTORY     from now on the connecting side's bytes are also written there, each connection
  *                          to a file of its own, at most 4 MiB of it
  *     record               stops recording, so that a busy disk cannot hold up the links
  *
@@ -43,7 +43,7 @@ struct link {
 struct pipe {
     unsigned from, to;
     int in, out;
-    bool ended, passed_end; /* `in` has ended; `out` was told */
+    bool ended, passed_end; /* `in` has ended; `out` was shut down */
     FILE *record;           /* or NULL */
     size_t recorded;
     size_t begin, end;
@@ -52,7 +52,7 @@ struct pipe {
 };
 
 struct pair {
-    unsigned from, to; /* who connected to whom */
+    unsigned from, to; /* the connecting and the accepting node */
     struct pipe pipes[2];
 };
 
@@ -183,7 +183,7 @@ static short wants_out(const struct pipe *pipe)
     return is_full(pipe) && now_ms() >= pipe->due_ms ? POLLOUT : 0;
 }
 
-static bool trouble(ssize_t got)
+static bool is_error(ssize_t got)
 {
     return got < 0 && errno != EAGAIN && errno != EINTR && errno != ENOTCONN;
 }
@@ -195,7 +195,7 @@ static bool pipe_move(struct pipe *pipe)
         return true;
     if (wants_in(pipe)) {
         ssize_t got = read(pipe->in, pipe->bytes, BUFFER);
-        if (trouble(got))
+        if (is_error(got))
             return false;
         pipe->begin = 0;
         pipe->end = got > 0 ? (size_t)got : 0;
@@ -205,7 +205,7 @@ static bool pipe_move(struct pipe *pipe)
     }
     if (wants_out(pipe)) {
         ssize_t put = write(pipe->out, pipe->bytes + pipe->begin, pipe->end - pipe->begin);
-        if (trouble(put))
+        if (is_error(put))
             return false;
         if (put > 0) {
             pipe->begin += (size_t)put;
@@ -234,7 +234,7 @@ static void drop(unsigned from, unsigned to)
             pair_close(i);
 }
 
-static void obey(const char *line)
+static void run_command(const char *line)
 {
     unsigned from = 0, to = 0, port = 0;
     char word[16] = "";
@@ -279,7 +279,7 @@ static bool read_commands(void)
     char *line = buffer;
     for (char *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
         *end = '\0';
-        obey(line);
+        run_command(line);
     }
     used = strlen(line);
     memmove(buffer, line, used + 1);

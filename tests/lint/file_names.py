@@ -12,7 +12,6 @@ LAYERED = {
     "idempotency.c": {"api", "client", "statemachine"},
     "leases.c": {"api/rest", "client", "statemachine"},
     "members.c": {"raft", "statemachine"},
-    "recover.c": {"storage", "tools"},
     "txn.c": {"api/rest", "statemachine"},
     "watch.c": {"api/rest", "client"},
 }

@@ -1,4 +1,6 @@
-/* crash.c - see crash.h. */
+/* crash.c - intercepts the system calls that change files, counts them as steps, and kills the
+ * process at the chosen step.  To simulate power loss it keeps the old contents of unflushed
+ * pages. */
 #include "crash.h"
 
 #include <check.h>
@@ -116,10 +118,10 @@ static void undo_one(const struct undo *undo)
 _Noreturn static void die(const char *name)
 {
     snprintf(crash_shared->where, sizeof crash_shared->where, "%s", name);
-    uint64_t chance = crash_shared->seed;
+    uint64_t random = crash_shared->seed;
     /* Newest first, so that what is undone is what was there before the oldest of them. */
     for (struct undo *undo = unflushed; undo != NULL; undo = undo->older)
-        if (crash_random(&chance) % 2 == 0)
+        if (crash_random(&random) % 2 == 0)
             undo_one(undo);
     kill(getpid(), SIGKILL);
     for (;;)
@@ -127,7 +129,7 @@ _Noreturn static void die(const char *name)
 }
 
 /* With the mutex held. */
-static bool due(void)
+static bool is_crash_step(void)
 {
     return crash_shared != NULL && atomic_fetch_add(&crash_shared->steps, 1) + 1 ==
                                        crash_shared->die_at;
@@ -135,7 +137,7 @@ static bool due(void)
 
 static void step(const char *name)
 {
-    if (due())
+    if (is_crash_step())
         die(name);
 }
 
@@ -172,7 +174,7 @@ ssize_t pwrite(int fd, const void *data, size_t size, off_t offset)
     if (crash_shared != NULL && size >= UNDO_PAGE && refuse(crash_shared->fail_write))
         return -1;
     remember(fd, offset, size);
-    if (size > 512 && due()) { /* torn: some sectors are there, the rest is not */
+    if (size > 512 && is_crash_step()) { /* torn: some sectors are there, the rest is not */
         (void)!raw_pwrite(fd, data, size / 2 & ~(size_t)511, offset);
         die("within a pwrite");
     }
@@ -193,7 +195,7 @@ ssize_t writev(int fd, const struct iovec *parts, int n)
     off_t at = lseek(fd, 0, SEEK_CUR);
     if (at >= 0)
         remember(fd, at, size);
-    if (n > 1 && due()) {
+    if (n > 1 && is_crash_step()) {
         (void)!syscall(SYS_writev, fd, parts, n / 2);
         die("within a writev");
     }
@@ -213,7 +215,7 @@ ssize_t write(int fd, const void *data, size_t size)
     off_t at = lseek(fd, 0, SEEK_CUR);
     if (at >= 0)
         remember(fd, at, size);
-    if (size > 512 && due()) {
+    if (size > 512 && is_crash_step()) {
         (void)!syscall(SYS_write, fd, data, size / 2);
         die("within a write");
     }
@@ -278,8 +280,8 @@ int ftruncate(int fd, off_t size)
 int fallocate(int fd, int mode, off_t offset, off_t size)
 {
     crash_point("before an fallocate");
-    if (crash_shared != NULL && atomic_load(&crash_shared->no_room) > 0) {
-        atomic_fetch_sub(&crash_shared->no_room, 1);
+    if (crash_shared != NULL && atomic_load(&crash_shared->no_space) > 0) {
+        atomic_fetch_sub(&crash_shared->no_space, 1);
         errno = ENOSPC;
         return -1;
     }

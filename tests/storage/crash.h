@@ -1,10 +1,9 @@
-/* crash.h - processes that die at a chosen step, and what they told before.
+/* crash.h - child processes that are killed at a chosen step, and what they reported until then.
  *
- * A step is a crash_point of the storage sources, or a system call that changes a disk: this
- * program defines pwrite, write, writev, fdatasync, fsync, rename, mkdir, rmdir, unlink, ftruncate and
- * fallocate itself, and LMDB, a shared library, calls those.  At the chosen step the process kills
- * itself; with `power_loss`, each page that was written and not flushed is first undone or
- * kept, by chance. */
+ * A step is a crash_point in the storage sources, or a system call that changes a disk.  This
+ * program defines pwrite, write, writev, fdatasync, fsync, rename, mkdir, rmdir, unlink, ftruncate
+ * and fallocate itself, and LMDB, a shared library, calls those.  At the chosen step the process
+ * kills itself.  With `power_loss`, each unflushed page is first reverted or kept, at random. */
 #ifndef HOLDFAST_TESTS_STORAGE_CRASH_H
 #define HOLDFAST_TESTS_STORAGE_CRASH_H
 
@@ -18,16 +17,16 @@ struct crash_shared {
     unsigned die_at;       /* the step, from 1; 0: never */
     bool power_loss;
     uint64_t seed;         /* of what a power loss keeps */
-    int fail_flush;        /* errno that each fdatasync of the child answers; 0: none */
-    int fail_write;        /* errno that each pwrite and writev of a page or more answers */
-    atomic_uint no_room;   /* so many times the disk has no blocks for a file that grows */
+    int fail_flush;        /* errno that each fdatasync of the child returns; 0: none */
+    int fail_write;        /* errno that each pwrite and writev of a page or more returns */
+    atomic_uint no_space;   /* number of fallocate calls that fail with ENOSPC */
     atomic_uint steps;     /* passed so far */
     char where[64];        /* the step at which it died */
     atomic_uint flushes;   /* fdatasync and fsync calls, and writes through O_DSYNC */
 
-    /* Told by the workload. */
+    /* Reported by the workload. */
     atomic_uint submitted, durable;     /* log jobs: all up to this number */
-    atomic_uint handed, flushed;        /* state jobs */
+    atomic_uint state_submitted, flushed;        /* state jobs */
     atomic_bool opened;
     atomic_uint phase;     /* of test_crash_install */
     unsigned char incarnation[INCARNATION_SIZE];

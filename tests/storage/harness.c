@@ -1,4 +1,5 @@
-/* harness.c - see harness.h. */
+/* harness.c - opens the three stores in memory or on LMDB, builds jobs, waits for their
+ * completions, and compares the stored data with expectations. */
 #include "harness.h"
 
 #include <holdfast/clock.h>
@@ -185,7 +186,7 @@ enum err snapshot_do(struct harness *h, struct snapshot_job *job)
     return job->err;
 }
 
-void snapshot_carry(struct harness *from, struct harness *to, size_t part,
+void snapshot_transfer(struct harness *from, struct harness *to, size_t part,
                     struct snapshot_info *info)
 {
     struct snapshot_job copy = { .type = SNAPSHOT_COPY };
@@ -357,7 +358,7 @@ void expect_log(struct harness *h, raft_index first, const char *terms)
     ck_assert_msg(err == OK, "reading the log: %s", err_text(err));
     ck_assert_str_eq(walk.terms, terms);
 
-    /* What boot finds must be the same, though it looks at few entries. */
+    /* What boot finds must be the same, though it reads few entries. */
     struct log_boot boot;
     ck_assert_int_eq(h->log->ops->boot(h->log, &boot), OK);
     struct walk found = { .next = first };

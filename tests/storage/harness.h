@@ -1,4 +1,4 @@
-/* harness.h - a log store and a state store to try, in memory or in LMDB, alike. */
+/* harness.h - runs the same tests on the in-memory stores and on the LMDB stores. */
 #ifndef HOLDFAST_TESTS_STORAGE_HARNESS_H
 #define HOLDFAST_TESTS_STORAGE_HARNESS_H
 
@@ -58,17 +58,17 @@ struct state_change unset_text(enum state_table table, const char *key);
 /* Fails unless the log holds exactly entries first .. last, each with the term given by
  * `terms` ("1*3 2*2": three entries of term 1, then two of term 2). */
 void expect_log(struct harness *h, raft_index first, const char *terms);
-/* Fails unless boot answers so; last == base: an empty log. */
+/* Fails unless boot returns these bounds; last == base: an empty log. */
 void expect_bounds(struct harness *h, raft_index base, raft_term base_term, raft_index last);
 void expect_meta(struct harness *h, const char *key, const char *text); /* text NULL: absent */
-/* Fails unless `get` answers so; value NULL: absent. */
+/* Fails unless `get` returns this value; value NULL: absent. */
 void expect_value(struct harness *h, enum state_table table, const char *key, const char *value);
 
 /* Submits the job and waits for it; its err. */
 enum err snapshot_do(struct harness *h, struct snapshot_job *job);
 /* Copies the state of `from` and brings all of it to `to`, `part` bytes at a time, without
  * VERIFY; *info: of the copy.  The copy is dropped. */
-void snapshot_carry(struct harness *from, struct harness *to, size_t part,
+void snapshot_transfer(struct harness *from, struct harness *to, size_t part,
                     struct snapshot_info *info);
 enum err snapshot_verify(struct harness *h);
 /* The log job with base, row `install` and `first`, then state_store_ops.install. */

@@ -1,5 +1,5 @@
-/* test_contract.c - what storage.h promises, tried alike on the LMDB stores and on their
- * memory twins: each test runs once for each. */
+/* test_contract.c - the contract of storage.h.  Each test runs on the LMDB stores and on the
+ * in-memory stores. */
 #include "harness.h"
 
 #include <stdio.h>
@@ -59,8 +59,8 @@ START_TEST(completions_come_in_the_order_of_submission)
 }
 END_TEST
 
-/* B59: a conflicting suffix goes and the new entries come in one transaction. */
-START_TEST(a_job_erases_from_first_on_and_then_stores)
+/* Removing a conflicting suffix and appending are one transaction. */
+START_TEST(a_job_truncates_the_log_and_then_appends)
 {
     harness_init(&h, (enum kind)_i);
     submit(&h, job_entries(1, 1, 10, 1, 50));
@@ -106,7 +106,7 @@ START_TEST(term_and_vote_survive_and_can_be_read_as_text)
 }
 END_TEST
 
-START_TEST(meta_holds_the_identity_and_whatever_is_put)
+START_TEST(meta_stores_the_identity_and_custom_rows)
 {
     harness_init(&h, (enum kind)_i);
     char long_text[META_TEXT_MAX];
@@ -136,7 +136,7 @@ START_TEST(meta_holds_the_identity_and_whatever_is_put)
 }
 END_TEST
 
-START_TEST(many_terms_are_found_without_reading_all)
+START_TEST(boot_finds_the_start_of_every_term)
 {
     harness_init(&h, (enum kind)_i);
     /* Runs of length 1, 2, ... 9, 1, 200, 1. */
@@ -160,7 +160,7 @@ static bool stop_at_three(void *arg, raft_index index, struct slice record)
     return index < 3;
 }
 
-START_TEST(a_reader_stops_when_told)
+START_TEST(a_read_stops_when_the_callback_returns_false)
 {
     harness_init(&h, (enum kind)_i);
     submit(&h, job_entries(1, 1, 10, 1, 20));
@@ -217,7 +217,7 @@ START_TEST(a_batch_sets_and_deletes)
 END_TEST
 
 /* The log's writer takes 64 MiB at a time; nobody submits anything to wake it for the rest. */
-START_TEST(what_one_transaction_leaves_is_written_by_the_next)
+START_TEST(jobs_beyond_one_transaction_are_written_by_the_next)
 {
     enum { JOBS = 5, ENTRIES = 10, SIZE = 2000000 };
     harness_init(&h, (enum kind)_i);
@@ -282,7 +282,7 @@ static void walk_keys(struct state_cursor *cursor, const char *from, bool backwa
     out[used + 1] = '\0';
 }
 
-START_TEST(cursors_walk_both_ways_from_anywhere)
+START_TEST(cursors_iterate_in_both_directions_from_any_key)
 {
     harness_init(&h, (enum kind)_i);
     struct state_change changes[] = {
@@ -311,7 +311,7 @@ START_TEST(cursors_walk_both_ways_from_anywhere)
         ck_assert_msg(strcmp(found, walks[i].keys) == 0, "from \"%s\"%s: expected %s got %s",
                       walks[i].from, walks[i].backward ? " backward" : "", walks[i].keys, found);
     }
-    /* To and fro. */
+    /* Changing direction. */
     ck_assert_int_eq(h.state->ops->seek(cursor, slice_text("c"), false, &key, &value), OK);
     expect_slice(key, "d");
     ck_assert_int_eq(h.state->ops->step(cursor, true, &key, &value), OK);
@@ -355,7 +355,7 @@ START_TEST(a_read_sees_one_state_while_a_batch_is_written)
 }
 END_TEST
 
-START_TEST(ten_thousand_keys_in_one_batch)
+START_TEST(a_batch_can_hold_ten_thousand_keys)
 {
     enum { KEYS = 10000 };
     harness_init(&h, (enum kind)_i);
@@ -397,18 +397,18 @@ int main(void)
     tcase_add_loop_test(tcase, a_new_log_is_empty, 0, KINDS);
     tcase_add_loop_test(tcase, entries_come_back_as_they_were_stored, 0, KINDS);
     tcase_add_loop_test(tcase, completions_come_in_the_order_of_submission, 0, KINDS);
-    tcase_add_loop_test(tcase, a_job_erases_from_first_on_and_then_stores, 0, KINDS);
+    tcase_add_loop_test(tcase, a_job_truncates_the_log_and_then_appends, 0, KINDS);
     tcase_add_loop_test(tcase, term_and_vote_survive_and_can_be_read_as_text, 0, KINDS);
-    tcase_add_loop_test(tcase, meta_holds_the_identity_and_whatever_is_put, 0, KINDS);
-    tcase_add_loop_test(tcase, many_terms_are_found_without_reading_all, 0, KINDS);
-    tcase_add_loop_test(tcase, a_reader_stops_when_told, 0, KINDS);
+    tcase_add_loop_test(tcase, meta_stores_the_identity_and_custom_rows, 0, KINDS);
+    tcase_add_loop_test(tcase, boot_finds_the_start_of_every_term, 0, KINDS);
+    tcase_add_loop_test(tcase, a_read_stops_when_the_callback_returns_false, 0, KINDS);
     tcase_add_loop_test(tcase, close_finishes_what_was_submitted, 0, KINDS);
     tcase_add_loop_test(tcase, a_batch_sets_and_deletes, 0, KINDS);
-    tcase_add_loop_test(tcase, what_one_transaction_leaves_is_written_by_the_next, 0, KINDS);
+    tcase_add_loop_test(tcase, jobs_beyond_one_transaction_are_written_by_the_next, 0, KINDS);
     tcase_add_loop_test(tcase, the_longest_key_and_value_fit, 0, KINDS);
-    tcase_add_loop_test(tcase, cursors_walk_both_ways_from_anywhere, 0, KINDS);
+    tcase_add_loop_test(tcase, cursors_iterate_in_both_directions_from_any_key, 0, KINDS);
     tcase_add_loop_test(tcase, a_read_sees_one_state_while_a_batch_is_written, 0, KINDS);
-    tcase_add_loop_test(tcase, ten_thousand_keys_in_one_batch, 0, KINDS);
+    tcase_add_loop_test(tcase, a_batch_can_hold_ten_thousand_keys, 0, KINDS);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

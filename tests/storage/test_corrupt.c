@@ -1,5 +1,5 @@
-/* test_corrupt.c - what is not as it was written is noticed by whoever reads it, and is
- * neither served nor cut off (I15). */
+/* test_corrupt.c - reads detect corrupt data.  It is never served, and the log is never truncated
+ * because of it. */
 #include "harness.h"
 
 #include <lmdb.h>
@@ -84,7 +84,7 @@ START_TEST(a_flipped_bit_in_a_record_is_corruption)
 }
 END_TEST
 
-START_TEST(boot_notices_a_broken_last_record)
+START_TEST(boot_detects_a_corrupt_last_record)
 {
     harness_init(&h, (enum kind)_i);
     submit(&h, job_entries(1, 1, 9, 1, 100));
@@ -96,7 +96,7 @@ START_TEST(boot_notices_a_broken_last_record)
 }
 END_TEST
 
-START_TEST(boot_notices_terms_that_fall)
+START_TEST(boot_detects_decreasing_terms)
 {
     harness_init(&h, (enum kind)_i);
     submit(&h, job_entries(1, 1, 3, 5, 10));
@@ -138,7 +138,7 @@ START_TEST(a_flipped_bit_in_a_value_is_corruption)
 }
 END_TEST
 
-/* ---- LMDB only: changes behind our back */
+/* ---- LMDB only: external changes to the files */
 
 typedef void edit_fn(MDB_txn *txn, MDB_dbi dbi);
 
@@ -214,8 +214,8 @@ START_TEST(a_hole_in_the_log_is_corruption)
 }
 END_TEST
 
-/* Found at the opening, not by a signal at the first read behind the end. */
-START_TEST(a_file_that_was_cut_off_is_corruption)
+/* Detected at open, not by a SIGBUS at the first read past the end. */
+START_TEST(a_truncated_file_is_corruption)
 {
     static const char *const names[] = { "log/data.mdb", "state/data.mdb" };
     for (size_t i = 0; i < 2; i++) {
@@ -237,17 +237,17 @@ START_TEST(a_file_that_was_cut_off_is_corruption)
 }
 END_TEST
 
-static void spoil_term(MDB_txn *txn, MDB_dbi dbi)
+static void corrupt_term(MDB_txn *txn, MDB_dbi dbi)
 {
     MDB_val key = { 4, "term" }, value = { 3, "ten" };
     ck_assert_int_eq(mdb_put(txn, dbi, &key, &value, 0), 0);
 }
 
-START_TEST(a_term_that_is_no_number_is_corruption)
+START_TEST(a_non_numeric_term_is_corruption)
 {
     harness_init(&h, KIND_LMDB);
     harness_close(&h);
-    edit("log", "meta", spoil_term);
+    edit("log", "meta", corrupt_term);
     harness_open(&h);
     struct log_boot boot;
     ck_assert_int_eq(h.log->ops->boot(h.log, &boot), ERR_CORRUPT);
@@ -260,13 +260,13 @@ int main(void)
     Suite *suite = suite_create("storage corruption");
     TCase *tcase = tcase_create("noticed");
     tcase_add_loop_test(tcase, a_flipped_bit_in_a_record_is_corruption, 0, KINDS);
-    tcase_add_loop_test(tcase, boot_notices_a_broken_last_record, 0, KINDS);
-    tcase_add_loop_test(tcase, boot_notices_terms_that_fall, 0, KINDS);
+    tcase_add_loop_test(tcase, boot_detects_a_corrupt_last_record, 0, KINDS);
+    tcase_add_loop_test(tcase, boot_detects_decreasing_terms, 0, KINDS);
     tcase_add_loop_test(tcase, a_flipped_bit_in_a_value_is_corruption, 0, KINDS);
     tcase_add_test(tcase, a_value_under_another_key_is_corruption);
     tcase_add_test(tcase, a_hole_in_the_log_is_corruption);
-    tcase_add_test(tcase, a_file_that_was_cut_off_is_corruption);
-    tcase_add_test(tcase, a_term_that_is_no_number_is_corruption);
+    tcase_add_test(tcase, a_truncated_file_is_corruption);
+    tcase_add_test(tcase, a_non_numeric_term_is_corruption);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

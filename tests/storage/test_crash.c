@@ -1,5 +1,5 @@
-/* test_crash.c - a process is killed at every step of its storage work in turn; what it said
- * was durable must be there, and nothing may be half there. */
+/* test_crash.c - kills a process at each step of its storage work in turn.  Everything reported as
+ * durable must survive, and nothing may be partly written. */
 #include "crash.h"
 #include "harness.h"
 #include "workload.h"
@@ -47,15 +47,14 @@ static void crash_everywhere(bool power_loss, uint64_t seed)
     ck_assert_uint_gt(step, 100); /* else the steps are not reached */
 }
 
-/* B2, B44, B59 */
-START_TEST(killed_at_any_step_what_was_told_is_there)
+START_TEST(acknowledged_writes_survive_a_kill_at_any_step)
 {
     crash_everywhere(false, 1);
 }
 END_TEST
 
-/* B1, B15: as above, and what was not flushed may be lost, page by page. */
-START_TEST(after_a_power_loss_at_any_step_what_was_told_is_there)
+/* As above, but unflushed pages may be lost. */
+START_TEST(acknowledged_writes_survive_power_loss_at_any_step)
 {
     crash_everywhere(true, (uint64_t)_i + 2);
 }
@@ -77,7 +76,7 @@ static void wait_for_work(const struct crash_shared *shared, unsigned log_from)
     }
 }
 
-START_TEST(killed_at_random_times_again_and_again)
+START_TEST(acknowledged_writes_survive_repeated_random_kills)
 {
     char dir[64];
     make_temporary(dir);
@@ -97,7 +96,7 @@ START_TEST(killed_at_random_times_again_and_again)
         /* The next child sets these only once it runs. */
         atomic_store(&shared->submitted, work.log_from);
         atomic_store(&shared->durable, work.log_from);
-        atomic_store(&shared->handed, work.state_from);
+        atomic_store(&shared->state_submitted, work.state_from);
         atomic_store(&shared->flushed, work.state_from);
     }
     ck_assert_uint_ge(work.log_from, 20); /* each second round did something */
@@ -108,7 +107,7 @@ END_TEST
 
 /* ---- creation */
 
-static void open_and_tell(void *arg)
+static void open_and_report(void *arg)
 {
     struct identity identity = identity_example();
     struct data_directory *dir;
@@ -127,7 +126,7 @@ static bool exists(const char *path, const char *name)
     return stat(full, &found) == 0;
 }
 
-/* The directory is absent (and is then made), or whole. */
+/* The directory is absent (and is then created), or complete. */
 static void verify_creation(char *path, const struct crash_shared *shared)
 {
     bool was_there = exists(path, "log");
@@ -163,11 +162,11 @@ static bool create_once(unsigned first, unsigned second)
     snprintf(path, sizeof path, "%s/a/b", base);
     struct crash_shared *shared = crash_shared_new();
     shared->die_at = first;
-    bool survived = crash_wait(crash_start(shared, open_and_tell, path), shared);
+    bool survived = crash_wait(crash_start(shared, open_and_report, path), shared);
     if (second > 0) {
         shared->die_at = second;
         atomic_store(&shared->steps, 0);
-        survived = crash_wait(crash_start(shared, open_and_tell, path), shared);
+        survived = crash_wait(crash_start(shared, open_and_report, path), shared);
     }
     verify_creation(path, shared);
     crash_shared_free(shared);
@@ -175,7 +174,7 @@ static bool create_once(unsigned first, unsigned second)
     return survived;
 }
 
-START_TEST(a_creation_killed_at_any_step_is_absent_or_whole)
+START_TEST(directory_creation_is_atomic)
 {
     unsigned step = 1;
     while (!create_once(step, 0))
@@ -184,9 +183,9 @@ START_TEST(a_creation_killed_at_any_step_is_absent_or_whole)
 }
 END_TEST
 
-START_TEST(so_is_one_whose_repair_is_killed_too)
+START_TEST(directory_creation_is_atomic_if_the_cleanup_is_killed_too)
 {
-    /* Two thirds of the way the first is cut most often in its moves; take all its last steps. */
+    /* Kill the creation and the following start at random steps. */
     uint64_t random = 7;
     for (unsigned i = 0; i < 150; i++) {
         unsigned first = (unsigned)(1 + crash_random(&random) % 90);
@@ -198,7 +197,7 @@ END_TEST
 
 /* ---- flushes */
 
-/* RULE: durability: a completion is told after the disk was flushed for it. */
+/* A completion is delivered only after the disk was flushed for it. */
 START_TEST(each_commit_flushes_data_and_meta)
 {
     char dir[64];
@@ -221,11 +220,11 @@ START_TEST(each_commit_flushes_data_and_meta)
 }
 END_TEST
 
-/* ---- a disk that refuses */
+/* ---- a failing disk */
 
-/* Runs the workload in a child whose disk refuses, and returns how it ended; what it had been
- * told is durable must be there, and after a refusal nothing more may be told. */
-static int refused(struct workload work, unsigned durable_most)
+/* Runs the workload in a child whose disk fails, and returns its exit status.  What was reported as
+ * durable must be there, and nothing may be reported after the failure. */
+static int run_on_failing_disk(struct workload work, unsigned durable_max)
 {
     char dir[64];
     unsigned log_at, state_at;
@@ -233,40 +232,40 @@ static int refused(struct workload work, unsigned durable_most)
     work.dir = dir;
     struct crash_shared *shared = crash_shared_new();
     int status = crash_wait_status(crash_start(shared, workload_run, &work));
-    ck_assert_uint_le(atomic_load(&shared->durable), durable_most);
+    ck_assert_uint_le(atomic_load(&shared->durable), durable_max);
     workload_verify(&work, shared, &log_at, &state_at);
     crash_shared_free(shared);
     remove_tree(dir);
     return status;
 }
 
-/* RULE: durability, 3: after a failed flush the next one would succeed, and lie. */
+/* After a failed flush the next one could succeed, although data was lost. */
 START_TEST(a_failed_flush_ends_the_process)
 {
     struct workload log = { .seed = 4, .log_to = 3, .fail_flush = EIO };
-    ck_assert_int_eq(refused(log, 0), EXIT_STATUS_IO);
+    ck_assert_int_eq(run_on_failing_disk(log, 0), EXIT_STATUS_IO);
     struct workload state = { .seed = 4, .state_to = 1, .fail_flush = EIO };
-    ck_assert_int_eq(refused(state, 0), EXIT_STATUS_IO);
+    ck_assert_int_eq(run_on_failing_disk(state, 0), EXIT_STATUS_IO);
 }
 END_TEST
 
-START_TEST(a_full_disk_ends_the_process)
+START_TEST(a_disk_that_fills_during_a_commit_ends_the_process)
 {
     struct workload work = { .seed = 5, .log_to = 3, .fail_write = ENOSPC };
-    ck_assert_int_eq(refused(work, 0), EXIT_STATUS_IO);
+    ck_assert_int_eq(run_on_failing_disk(work, 0), EXIT_STATUS_IO);
 }
 END_TEST
 
-/* Found before anything is written, a lack of room is waited for: nothing is told meanwhile, all is
- * written after it, and a process that is killed anywhere in between leaves what it told. */
-START_TEST(a_full_disk_that_is_noticed_in_time_is_waited_for)
+/* Nothing is acknowledged while the disk is full, everything is written afterwards, and a kill in
+ * between loses no acknowledged write. */
+START_TEST(writes_wait_if_a_full_disk_is_detected_before_the_commit)
 {
     for (unsigned die_at = 0; die_at < 60; die_at += 4) {
         char dir[64];
         unsigned log_at, state_at;
         make_temporary(dir);
         struct crash_shared *shared = crash_shared_new();
-        struct workload work = { .dir = dir, .seed = 7, .log_to = 18, .state_to = 4, .no_room = 6 };
+        struct workload work = { .dir = dir, .seed = 7, .log_to = 18, .state_to = 4, .no_space = 6 };
         ck_assert(crash_wait(crash_start(shared, workload_run,
                                          &(struct workload){ .dir = dir, .seed = 7 }), shared));
         atomic_store(&shared->steps, 0);
@@ -274,7 +273,7 @@ START_TEST(a_full_disk_that_is_noticed_in_time_is_waited_for)
         bool survived = crash_wait(crash_start(shared, workload_run, &work), shared);
         workload_verify(&work, shared, &log_at, &state_at);
         if (survived) {
-            ck_assert_uint_eq(atomic_load(&shared->no_room), 0);
+            ck_assert_uint_eq(atomic_load(&shared->no_space), 0);
             ck_assert_uint_eq(log_at, work.log_to);
             ck_assert_uint_eq(state_at, work.state_to);
         }
@@ -288,7 +287,7 @@ START_TEST(a_full_map_ends_the_process)
 {
     struct workload work = { .seed = 6, .log_to = 100000,
                              .options = { .log_map_bytes = 256 * 1024 } };
-    ck_assert_int_eq(refused(work, 99999), EXIT_STATUS_IO);
+    ck_assert_int_eq(run_on_failing_disk(work, 99999), EXIT_STATUS_IO);
 }
 END_TEST
 
@@ -303,14 +302,14 @@ int main(void)
     tcase_set_timeout(tcase, 600);
     tcase_add_test(tcase, each_commit_flushes_data_and_meta);
     tcase_add_test(tcase, a_failed_flush_ends_the_process);
-    tcase_add_test(tcase, a_full_disk_ends_the_process);
-    tcase_add_test(tcase, a_full_disk_that_is_noticed_in_time_is_waited_for);
+    tcase_add_test(tcase, a_disk_that_fills_during_a_commit_ends_the_process);
+    tcase_add_test(tcase, writes_wait_if_a_full_disk_is_detected_before_the_commit);
     tcase_add_test(tcase, a_full_map_ends_the_process);
-    tcase_add_test(tcase, a_creation_killed_at_any_step_is_absent_or_whole);
-    tcase_add_test(tcase, so_is_one_whose_repair_is_killed_too);
-    tcase_add_test(tcase, killed_at_any_step_what_was_told_is_there);
-    tcase_add_loop_test(tcase, after_a_power_loss_at_any_step_what_was_told_is_there, 0, 2);
-    tcase_add_test(tcase, killed_at_random_times_again_and_again);
+    tcase_add_test(tcase, directory_creation_is_atomic);
+    tcase_add_test(tcase, directory_creation_is_atomic_if_the_cleanup_is_killed_too);
+    tcase_add_test(tcase, acknowledged_writes_survive_a_kill_at_any_step);
+    tcase_add_loop_test(tcase, acknowledged_writes_survive_power_loss_at_any_step, 0, 2);
+    tcase_add_test(tcase, acknowledged_writes_survive_repeated_random_kills);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

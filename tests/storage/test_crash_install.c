@@ -1,6 +1,6 @@
-/* test_crash_install.c - a process is killed at every step of trimming its log, copying its state,
- * receiving another's and installing it.  Whatever is found then is the old state or the new one,
- * with the log that belongs to it, and what was told is there. */
+/* test_crash_install.c - kills a process at each step of compacting its log, taking a snapshot, and
+ * receiving and installing another.  The result must be the old state or the new one, with the
+ * matching log and everything that was acknowledged. */
 #include "crash.h"
 #include "harness.h"
 
@@ -12,10 +12,10 @@
 
 enum { KEYS = 12, VALUE = 900, ENTRIES = 20, TRIMMED = 3, OLD = 5, NEW = 30, PART = 6000 };
 
-/* What the child has been told, in this order. */
+/* The completions that the child has received, in order. */
 enum phase {
     NOTHING, ENTRIES_STORED, STATE_FLUSHED, LOG_TRIMMED, COPIED, RECEIVED, VERIFIED, ROW_DURABLE,
-    INSTALLED, WENT_ON
+    INSTALLED, CONTINUED
 };
 
 static struct snapshot_info info;
@@ -50,7 +50,7 @@ static void open_at(struct harness *h, const char *dir)
     harness_open(h);
 }
 
-static void tell(enum phase phase)
+static void report_phase(enum phase phase)
 {
     atomic_store(&crash_shared->phase, (unsigned)phase);
 }
@@ -76,7 +76,7 @@ static void copy_and_drop(struct harness *h)
     ck_assert_int_eq(snapshot_do(h, &drop), OK);
 }
 
-static void install_it(struct harness *h)
+static void install(struct harness *h)
 {
     char text[META_TEXT_MAX];
     snprintf(text, sizeof text, "%d 2", NEW);
@@ -87,9 +87,9 @@ static void install_it(struct harness *h)
     job->first = NEW + 1;
     submit(h, job);
     wait_log(h, h->n_done + 1);
-    tell(ROW_DURABLE);
+    report_phase(ROW_DURABLE);
     snapshot_install(h, &info, 101); /* the row once more changes nothing */
-    tell(INSTALLED);
+    report_phase(INSTALLED);
 }
 
 static void run(void *arg)
@@ -98,32 +98,32 @@ static void run(void *arg)
     open_at(&h, arg);
     submit(&h, job_entries(1, 1, ENTRIES, 2, 600));
     wait_log(&h, 1);
-    tell(ENTRIES_STORED);
+    report_phase(ENTRIES_STORED);
     put_state(&h, OLD);
-    tell(STATE_FLUSHED);
+    report_phase(STATE_FLUSHED);
     submit(&h, job_base(2, TRIMMED, 2));
     wait_log(&h, 2);
-    tell(LOG_TRIMMED);
+    report_phase(LOG_TRIMMED);
     copy_and_drop(&h);
-    tell(COPIED);
+    report_phase(COPIED);
     receive(&h);
-    tell(RECEIVED);
+    report_phase(RECEIVED);
     ck_assert_int_eq(snapshot_verify(&h), OK);
-    tell(VERIFIED);
-    install_it(&h);
+    report_phase(VERIFIED);
+    install(&h);
     put_state(&h, NEW + 1);
     submit(&h, job_entries(102, NEW + 1, 2, 3, 600));
     wait_log(&h, h.n_done + 1);
-    tell(WENT_ON);
+    report_phase(CONTINUED);
     harness_close(&h);
 }
 
-/* ---- the verdict */
+/* ---- verification */
 
 static const struct crash_shared *died; /* for messages */
 
 #define EXPECT(condition) \
-    ck_assert_msg(condition, "died at step %u (%s), told %u: " #condition, died->die_at, \
+    ck_assert_msg(condition, "died at step %u (%s), phase %u: " #condition, died->die_at, \
                   died->where, atomic_load(&died->phase))
 
 static unsigned applied_in(struct harness *h)
@@ -168,12 +168,12 @@ static void check_log(struct harness *h, unsigned applied, unsigned phase)
         EXPECT(phase >= VERIFIED);
         EXPECT(applied == NEW || applied == NEW + 1);
         EXPECT(boot.last == NEW || boot.last == NEW + 2);
-        EXPECT(phase < WENT_ON || (boot.last == NEW + 2 && applied == NEW + 1));
+        EXPECT(phase < CONTINUED || (boot.last == NEW + 2 && applied == NEW + 1));
     }
 }
 
-/* And it goes on from there to the same end. */
-static void go_on(struct harness *h, unsigned applied)
+/* The installation can be completed from there. */
+static void finish_install(struct harness *h, unsigned applied)
 {
     if (applied < NEW) {
         receive(h);
@@ -192,39 +192,39 @@ static void verify(const char *dir, const struct crash_shared *shared)
     open_at(&h, dir);
     unsigned applied = applied_in(&h);
     check_log(&h, applied, atomic_load(&shared->phase));
-    go_on(&h, applied);
+    finish_install(&h, applied);
     harness_close(&h);
     close(h.wake_fd);
 }
 
 /* ---- all steps */
 
-struct place {
+struct crash_site {
     char name[64];
     unsigned deaths;
 };
 
-static struct place places[128];
+static struct crash_site crash_sites[128];
 
-static void count_place(const char *name)
+static void count_crash_site(const char *name)
 {
-    struct place *place = places;
-    while (place->deaths > 0 && strcmp(place->name, name) != 0)
-        place++;
-    ck_assert(place < places + 127);
-    snprintf(place->name, sizeof place->name, "%s", name);
-    place->deaths++;
+    struct crash_site *crash_site = crash_sites;
+    while (crash_site->deaths > 0 && strcmp(crash_site->name, name) != 0)
+        crash_site++;
+    ck_assert(crash_site < crash_sites + 127);
+    snprintf(crash_site->name, sizeof crash_site->name, "%s", name);
+    crash_site->deaths++;
 }
 
-static void print_places(unsigned steps)
+static void print_crash_sites(unsigned steps)
 {
     printf("%u steps:", steps);
-    for (struct place *place = places; place->deaths > 0; place++)
-        printf("%s %s %u", place == places ? "" : ",", place->name, place->deaths);
+    for (struct crash_site *crash_site = crash_sites; crash_site->deaths > 0; crash_site++)
+        printf("%s %s %u", crash_site == crash_sites ? "" : ",", crash_site->name, crash_site->deaths);
     printf("\n");
 }
 
-/* Its making has tests of its own. */
+/* Creation has its own tests. */
 static void make_directory(const char *dir)
 {
     struct identity identity = identity_example();
@@ -235,7 +235,7 @@ static void make_directory(const char *dir)
 }
 
 /* To die at step `die_at`. True: it ran to its end. */
-static bool once(unsigned die_at, bool power_loss, uint64_t seed)
+static bool crash_once(unsigned die_at, bool power_loss, uint64_t seed)
 {
     char dir[64];
     make_temporary(dir);
@@ -246,9 +246,9 @@ static bool once(unsigned die_at, bool power_loss, uint64_t seed)
     shared->seed = seed * 31 + die_at;
     bool survived = crash_wait(crash_start(shared, run, dir), shared);
     if (survived)
-        ck_assert_uint_eq(atomic_load(&shared->phase), WENT_ON);
+        ck_assert_uint_eq(atomic_load(&shared->phase), CONTINUED);
     else
-        count_place(shared->where);
+        count_crash_site(shared->where);
     verify(dir, shared);
     crash_shared_free(shared);
     remove_tree(dir);
@@ -271,15 +271,14 @@ static void make_snapshot(void)
     harness_fini(&h);
 }
 
-/* B45, B53 */
-START_TEST(killed_at_any_step_it_is_one_of_the_two_states)
+START_TEST(a_killed_installation_leaves_the_old_or_the_new_state)
 {
     unsigned step = 1;
     make_snapshot();
-    while (!once(step, _i > 0, (uint64_t)_i))
+    while (!crash_once(step, _i > 0, (uint64_t)_i))
         step++;
     ck_assert_uint_gt(step, 150); /* else the steps are not reached */
-    print_places(step);
+    print_crash_sites(step);
     blob_unref(bytes);
 }
 END_TEST
@@ -316,7 +315,7 @@ static void run_full(void *arg)
     harness_close(&h);
 }
 
-START_TEST(a_full_disk_ends_no_process)
+START_TEST(a_full_disk_fails_snapshot_jobs_without_ending_the_process)
 {
     char dir[64];
     make_snapshot();
@@ -336,8 +335,8 @@ int main(void)
     Suite *suite = suite_create("crashes around snapshots");
     TCase *tcase = tcase_create("killed");
     tcase_set_timeout(tcase, 600);
-    tcase_add_test(tcase, a_full_disk_ends_no_process);
-    tcase_add_loop_test(tcase, killed_at_any_step_it_is_one_of_the_two_states, 0, 2);
+    tcase_add_test(tcase, a_full_disk_fails_snapshot_jobs_without_ending_the_process);
+    tcase_add_loop_test(tcase, a_killed_installation_leaves_the_old_or_the_new_state, 0, 2);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -1,5 +1,6 @@
-/* test_crash_offline.c - holdfast restore and holdfast recover, killed at every step.  What is found
- * then is nothing or a whole node, the old cluster or the new one; and to say it once more does it. */
+/* test_crash_offline.c - kills holdfast restore and holdfast recover at each step.  The result must
+ * be no node or a complete one, the old cluster or the new one; and repeating the command must
+ * finish the job. */
 #include "crash.h"
 #include "harness.h"
 
@@ -48,7 +49,7 @@ static void tear_down(void)
 }
 
 /* True: it ran to its end. */
-static bool once(crash_body_fn *body, unsigned die_at, bool power_loss)
+static bool crash_once(crash_body_fn *body, unsigned die_at, bool power_loss)
 {
     struct crash_shared *shared = crash_shared_new();
     shared->die_at = die_at;
@@ -61,7 +62,7 @@ static bool once(crash_body_fn *body, unsigned die_at, bool power_loss)
 
 /* ---- restore */
 
-static struct identity newcomer(void)
+static struct identity new_cluster_identity(void)
 {
     struct identity identity = identity_example();
     identity.cluster = 0xcc;
@@ -70,14 +71,14 @@ static struct identity newcomer(void)
 
 static void run_restore(void *arg)
 {
-    struct identity identity = newcomer();
+    struct identity identity = new_cluster_identity();
     struct snapshot_info info;
     (void)arg;
     crash_require(data_directory_restore(restored, &identity, file, true, &info, message) == OK,
                   message);
 }
 
-/* Whole, with the file's state and a log that begins behind it; found by who knows another cluster. */
+/* It has the file's state, a log that starts after it, and the new cluster's id. */
 static void verify_restored(void)
 {
     struct harness h = { .kind = KIND_LMDB, .identity = identity_example(), .wake_fd = node.wake_fd };
@@ -94,13 +95,13 @@ static void verify_restored(void)
     harness_close(&h);
 }
 
-START_TEST(a_restore_makes_a_node_or_nothing)
+START_TEST(a_killed_restore_leaves_a_complete_node_or_nothing)
 {
     unsigned step = 1, whole = 0;
     set_up();
     for (bool survived = false; !survived; step++) {
-        survived = once(run_restore, step, _i > 0);
-        struct identity identity = newcomer();
+        survived = crash_once(run_restore, step, _i > 0);
+        struct identity identity = new_cluster_identity();
         struct snapshot_info info;
         enum err err = data_directory_restore(restored, &identity, file, true, &info, message);
         ck_assert_msg(err == OK || err == ERR_FOREIGN, "step %u: %s", step, message);
@@ -133,14 +134,14 @@ static void verify_recovered(const struct recovery *expected)
     harness_close(&node);
 }
 
-START_TEST(a_recovery_is_done_or_not_begun)
+START_TEST(a_killed_recovery_leaves_the_old_or_the_new_cluster)
 {
     unsigned step = 1, done = 0;
     for (bool survived = false; !survived; step++) {
         struct recovery before, found, after;
         set_up();
         ck_assert_int_eq(data_directory_recover(node.dir, false, &before, message), OK);
-        survived = once(run_recover, step, _i > 0);
+        survived = crash_once(run_recover, step, _i > 0);
         enum err err = data_directory_recover(node.dir, false, &found, message);
         ck_assert_msg(err == OK, "step %u: %s", step, message);
         ck_assert_uint_eq(found.last, found.done ? LAST + 1 : LAST);
@@ -164,8 +165,8 @@ int main(void)
     Suite *suite = suite_create("crashes of commands");
     TCase *tcase = tcase_create("killed");
     tcase_set_timeout(tcase, 600);
-    tcase_add_loop_test(tcase, a_restore_makes_a_node_or_nothing, 0, 2);
-    tcase_add_loop_test(tcase, a_recovery_is_done_or_not_begun, 0, 2);
+    tcase_add_loop_test(tcase, a_killed_restore_leaves_a_complete_node_or_nothing, 0, 2);
+    tcase_add_loop_test(tcase, a_killed_recovery_leaves_the_old_or_the_new_cluster, 0, 2);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

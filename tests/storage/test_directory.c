@@ -1,5 +1,5 @@
-/* test_directory.c - a data directory is made where there is none, found where it is ours,
- * and otherwise left alone with a sentence that says what to do. */
+/* test_directory.c - a data directory is created if it is missing, opened if it is ours, and
+ * otherwise refused untouched, with advice. */
 #include "harness.h"
 
 #include <lmdb.h>
@@ -29,13 +29,13 @@ static void teardown(void)
     remove_tree(base);
 }
 
-static void below(char out[256], const char *name)
+static void path_in_directory(char out[256], const char *name)
 {
     snprintf(out, 256, "%s/%s", path, name);
 }
 
 /* Opens and closes; fails the test unless it goes well.  True: it was created. */
-static bool open_well(void)
+static bool must_open(void)
 {
     struct data_directory *dir;
     enum err err = data_directory_open(path, &identity, &dir, message);
@@ -45,7 +45,7 @@ static bool open_well(void)
     return created;
 }
 
-static void expect_said(const char *part)
+static void expect_message(const char *part)
 {
     ck_assert_msg(strstr(message, part) != NULL, "\"%s\" does not say \"%s\"", message, part);
 }
@@ -57,14 +57,14 @@ static void expect_refused(enum err expected, const char *part)
     enum err err = data_directory_open(path, &asked, &dir, message);
     ck_assert_msg(err == expected, "expected %s, got %s: %s", err_name(expected), err_name(err),
                   message);
-    expect_said(part);
+    expect_message(part);
     ck_assert_msg(strstr(message, "; ") != NULL, "\"%s\" does not say what to do", message);
 }
 
 static void make_file(const char *name, const char *text)
 {
     char full[256];
-    below(full, name);
+    path_in_directory(full, name);
     FILE *file = fopen(full, "w");
     ck_assert_ptr_nonnull(file);
     fputs(text, file);
@@ -74,14 +74,14 @@ static void make_file(const char *name, const char *text)
 static void make_folder(const char *name)
 {
     char full[256];
-    below(full, name);
+    path_in_directory(full, name);
     ck_assert_int_eq(mkdir(full, 0755), 0);
 }
 
-static bool there(const char *name)
+static bool exists(const char *name)
 {
     char full[256];
-    below(full, name);
+    path_in_directory(full, name);
     return access(full, F_OK) == 0;
 }
 
@@ -96,15 +96,15 @@ static unsigned count_names(void)
     return n - 2;
 }
 
-/* ---- making */
+/* ---- creation */
 
-START_TEST(it_is_made_with_its_parents)
+START_TEST(a_directory_is_created_with_its_parents)
 {
     snprintf(path, sizeof path, "%s/a//b/c/", base);
-    ck_assert(open_well());
-    ck_assert(there("log/data.mdb") && there("state/data.mdb") && there("LOCK"));
-    ck_assert(!there("creating"));
-    ck_assert(!open_well());
+    ck_assert(must_open());
+    ck_assert(exists("log/data.mdb") && exists("state/data.mdb") && exists("LOCK"));
+    ck_assert(!exists("creating"));
+    ck_assert(!must_open());
 }
 END_TEST
 
@@ -112,29 +112,29 @@ START_TEST(an_empty_directory_is_used)
 {
     ck_assert_int_eq(mkdir(path, 0755), 0);
     make_folder("lost+found"); /* it may be the root of a disk */
-    ck_assert(open_well());
-    ck_assert(!open_well());
+    ck_assert(must_open());
+    ck_assert(!must_open());
 }
 END_TEST
 
-START_TEST(the_incarnation_is_drawn_once)
+START_TEST(the_incarnation_is_generated_once)
 {
     unsigned char first[INCARNATION_SIZE], none[INCARNATION_SIZE] = { 0 };
-    open_well();
+    must_open();
     memcpy(first, identity.incarnation, INCARNATION_SIZE);
     ck_assert_mem_ne(first, none, INCARNATION_SIZE);
     memset(identity.incarnation, 0, INCARNATION_SIZE);
-    open_well();
+    must_open();
     ck_assert_mem_eq(identity.incarnation, first, INCARNATION_SIZE);
     snprintf(path, sizeof path, "%s/other", base);
-    open_well();
+    must_open();
     ck_assert_mem_ne(identity.incarnation, first, INCARNATION_SIZE);
 }
 END_TEST
 
 /* ---- refusing */
 
-START_TEST(a_file_in_the_way_is_named)
+START_TEST(a_file_in_the_path_is_reported)
 {
     ck_assert_int_eq(mkdir(path, 0755), 0);
     make_file("file", "x");
@@ -145,7 +145,7 @@ START_TEST(a_file_in_the_way_is_named)
 }
 END_TEST
 
-START_TEST(strangers_files_are_never_touched)
+START_TEST(a_directory_with_foreign_files_is_refused_untouched)
 {
     ck_assert_int_eq(mkdir(path, 0755), 0);
     make_file("thesis.tex", "years of work");
@@ -154,7 +154,7 @@ START_TEST(strangers_files_are_never_touched)
 }
 END_TEST
 
-START_TEST(a_strangers_log_folder_is_not_ours)
+START_TEST(a_foreign_log_folder_is_refused)
 {
     ck_assert_int_eq(mkdir(path, 0755), 0);
     make_folder("log"); /* as /var has one */
@@ -166,7 +166,7 @@ START_TEST(a_strangers_log_folder_is_not_ours)
 }
 END_TEST
 
-START_TEST(a_strangers_creating_folder_is_not_ours)
+START_TEST(a_foreign_creating_folder_is_refused)
 {
     ck_assert_int_eq(mkdir(path, 0755), 0);
     make_folder("creating");
@@ -174,18 +174,18 @@ START_TEST(a_strangers_creating_folder_is_not_ours)
     make_file("LOCK", "");
     make_file("creating/poem", "o");
     expect_refused(ERR_FOREIGN, "creating");
-    ck_assert(there("creating/poem"));
+    ck_assert(exists("creating/poem"));
 }
 END_TEST
 
-START_TEST(another_programs_lmdb_is_not_ours)
+START_TEST(another_programs_lmdb_is_refused)
 {
     char full[256];
     MDB_env *env;
     ck_assert_int_eq(mkdir(path, 0755), 0);
     make_folder("log");
     make_folder("state");
-    below(full, "log");
+    path_in_directory(full, "log");
     ck_assert_int_eq(mdb_env_create(&env), 0);
     ck_assert_int_eq(mdb_env_open(env, full, 0, 0640), 0);
     mdb_env_close(env);
@@ -229,7 +229,7 @@ static void expect_other_owner(void)
     expect_within(ERR_FOREIGN, "belongs to the user root", "chown -R ");
 }
 
-START_TEST(what_may_not_be_written_is_said)
+START_TEST(missing_permissions_are_reported)
 {
     ck_assert_int_eq(chmod(base, 0555), 0);
     as_nobody(expect_permission_denied); /* cannot be made */
@@ -237,7 +237,7 @@ START_TEST(what_may_not_be_written_is_said)
     ck_assert_int_eq(mkdir(path, 0555), 0);
     as_nobody(geteuid() == 0 ? expect_other_owner : expect_permission_denied); /* empty */
     ck_assert_int_eq(chmod(path, 0755), 0);
-    open_well();
+    must_open();
     ck_assert_int_eq(chmod(path, 0755), 0);
     if (geteuid() == 0)
         as_nobody(expect_other_owner);
@@ -254,33 +254,33 @@ static unsigned mode_of(const char *file)
     return found.st_mode & 0777;
 }
 
-START_TEST(files_are_the_owners_alone_whatever_the_umask)
+START_TEST(files_are_private_regardless_of_the_umask)
 {
     char command[256];
     umask(0);
-    open_well();
+    must_open();
     snprintf(command, sizeof command, "test -z \"$(find '%s' -perm /077 -print | tee /dev/stderr)\"",
              path);
     ck_assert_int_eq(system(command), 0);
 }
 END_TEST
 
-START_TEST(only_the_owner_gets_in)
+START_TEST(other_users_lose_access_to_the_directory)
 {
-    open_well();
+    must_open();
     ck_assert_uint_eq(mode_of(path), 0700);
     ck_assert_int_eq(chmod(path, 0750), 0); /* opened for a group */
-    open_well();
+    must_open();
     ck_assert_uint_eq(mode_of(path), 0750);
     ck_assert_int_eq(chmod(path, 0755), 0); /* made by hand before the first start */
-    open_well();
+    must_open();
     ck_assert_uint_eq(mode_of(path), 0750);
     ck_assert_int_eq(chmod(path, 0757), 0);
     char command[256];
     snprintf(command, sizeof command, "chmod -R o= '%s'", path);
     expect_refused(ERR_FOREIGN, command);
     ck_assert_int_eq(system(command), 0);
-    open_well();
+    must_open();
 }
 END_TEST
 
@@ -296,53 +296,53 @@ START_TEST(a_path_that_is_too_long_or_empty_is_refused)
 }
 END_TEST
 
-/* ---- whose is it? */
+/* ---- identity */
 
-START_TEST(another_nodes_name_is_noticed)
+START_TEST(another_node_name_is_refused)
 {
-    open_well();
+    must_open();
     snprintf(identity.name, sizeof identity.name, "node2");
     expect_refused(ERR_FOREIGN, "the node named node1, not to node2");
-    expect_said(path);
+    expect_message(path);
 }
 END_TEST
 
-START_TEST(another_raft_address_is_noticed)
+START_TEST(another_raft_address_is_refused)
 {
-    open_well();
+    must_open();
     snprintf(identity.raft_addr, sizeof identity.raft_addr, "127.0.0.1:9009");
     expect_refused(ERR_FOREIGN, "127.0.0.1:9001, not to 127.0.0.1:9009");
 }
 END_TEST
 
-START_TEST(another_list_of_members_is_noticed)
+START_TEST(another_member_list_is_refused)
 {
-    open_well();
+    must_open();
     snprintf(identity.members, sizeof identity.members, "127.0.0.1:9001,127.0.0.1:9002");
     expect_refused(ERR_FOREIGN, "127.0.0.1:9003, not to 127.0.0.1:9001,127.0.0.1:9002");
 }
 END_TEST
 
-START_TEST(a_long_list_of_members_still_ends_in_advice)
+START_TEST(the_error_for_a_long_member_list_keeps_its_advice)
 {
     memset(identity.members, 'm', META_TEXT_MAX - 1);
-    open_well();
+    must_open();
     memset(identity.members, 'n', META_TEXT_MAX - 1);
     expect_refused(ERR_FOREIGN, "--peers");
 }
 END_TEST
 
-START_TEST(another_cluster_is_noticed)
+START_TEST(another_cluster_id_is_refused)
 {
-    open_well();
+    must_open();
     identity.cluster++;
     expect_refused(ERR_FOREIGN, "1122334455667788, not to 1122334455667789");
 }
 END_TEST
 
-START_TEST(another_id_is_noticed)
+START_TEST(another_node_id_is_refused)
 {
-    open_well();
+    must_open();
     identity.id++;
     expect_refused(ERR_FOREIGN, "00000000000000a1, not to 00000000000000a2");
 }
@@ -354,7 +354,7 @@ static void put_raw(const char *environment, const char *key, const char *text)
     MDB_env *env;
     MDB_txn *txn;
     MDB_dbi dbi;
-    below(full, environment);
+    path_in_directory(full, environment);
     ck_assert_int_eq(mdb_env_create(&env), 0);
     ck_assert_int_eq(mdb_env_set_maxdbs(env, 8), 0);
     ck_assert_int_eq(mdb_env_open(env, full, 0, 0640), 0);
@@ -369,9 +369,9 @@ static void put_raw(const char *environment, const char *key, const char *text)
     mdb_env_close(env);
 }
 
-START_TEST(an_unknown_format_is_not_guessed_at)
+START_TEST(an_unknown_format_is_refused)
 {
-    open_well();
+    must_open();
     put_raw("state", "format", "holdfast-state 5");
     expect_refused(ERR_FOREIGN, "\"holdfast-state 5\"");
     put_raw("log", "format", "holdfast-log 2");
@@ -379,55 +379,55 @@ START_TEST(an_unknown_format_is_not_guessed_at)
 }
 END_TEST
 
-START_TEST(an_incarnation_that_is_none_is_corruption)
+START_TEST(an_invalid_incarnation_is_corruption)
 {
-    open_well();
+    must_open();
     put_raw("log", "incarnation", "xyz");
     expect_refused(ERR_CORRUPT, "incarnation");
 }
 END_TEST
 
-START_TEST(a_state_of_another_log_is_noticed)
+START_TEST(a_state_of_another_log_is_refused)
 {
     char here[256], other[256];
-    open_well();
+    must_open();
     snprintf(path, sizeof path, "%s/other", base);
-    open_well();
-    below(other, "state");
+    must_open();
+    path_in_directory(other, "state");
     snprintf(path, sizeof path, "%s/node1", base);
-    below(here, "state");
+    path_in_directory(here, "state");
     remove_tree(here);
     ck_assert_int_eq(rename(other, here), 0);
     expect_refused(ERR_FOREIGN, "a different log");
 }
 END_TEST
 
-/* ---- what was lost */
+/* ---- missing files */
 
-START_TEST(a_lost_folder_is_not_made_anew)
+START_TEST(a_missing_folder_is_not_recreated)
 {
     char full[256];
-    open_well();
-    below(full, "state");
+    must_open();
+    path_in_directory(full, "state");
     remove_tree(full);
     expect_refused(ERR_CORRUPT, "lost its folder state");
     teardown();
     setup();
-    open_well();
-    below(full, "log"); /* made anew, the node could vote twice */
+    must_open();
+    path_in_directory(full, "log"); /* if recreated, the node could vote twice */
     remove_tree(full);
     expect_refused(ERR_CORRUPT, "lost its folder log");
-    ck_assert(there("state/data.mdb"));
+    ck_assert(exists("state/data.mdb"));
 }
 END_TEST
 
-START_TEST(a_lost_or_broken_file_is_not_made_anew)
+START_TEST(a_missing_or_corrupt_file_is_not_recreated)
 {
     char full[256];
-    open_well();
+    must_open();
     make_file("state/data.mdb", "");
     expect_refused(ERR_CORRUPT, "state/data.mdb is missing or empty");
-    below(full, "state/data.mdb");
+    path_in_directory(full, "state/data.mdb");
     unlink(full);
     expect_refused(ERR_CORRUPT, "state/data.mdb is missing or empty");
     char *noise = malloc(20000);
@@ -439,22 +439,22 @@ START_TEST(a_lost_or_broken_file_is_not_made_anew)
 }
 END_TEST
 
-START_TEST(more_files_beside_ours_do_no_harm)
+START_TEST(additional_files_are_ignored)
 {
-    open_well();
+    must_open();
     make_file("NOTES", "mine");
-    ck_assert(!open_well());
-    ck_assert(there("NOTES"));
+    ck_assert(!must_open());
+    ck_assert(exists("NOTES"));
 }
 END_TEST
 
-START_TEST(a_copy_without_its_lock_file_opens)
+START_TEST(a_directory_without_its_lock_file_opens)
 {
     char full[256];
-    open_well();
-    below(full, "LOCK");
+    must_open();
+    path_in_directory(full, "LOCK");
     unlink(full);
-    ck_assert(!open_well());
+    ck_assert(!must_open());
 }
 END_TEST
 
@@ -475,7 +475,7 @@ static pid_t hold_in_child(int ready[2])
         pause();
 }
 
-START_TEST(a_second_process_is_told_who_holds_it)
+START_TEST(a_locked_directory_reports_the_pid_of_its_holder)
 {
     int ready[2];
     char byte, expected[64];
@@ -486,18 +486,18 @@ START_TEST(a_second_process_is_told_who_holds_it)
     expect_refused(ERR_LOCKED, expected);
     ck_assert_int_eq(kill(pid, SIGKILL), 0);
     ck_assert_int_eq(waitpid(pid, NULL, 0), pid);
-    ck_assert(!open_well()); /* the lock died with its holder */
+    ck_assert(!must_open()); /* the lock died with its holder */
     close(ready[0]);
 }
 END_TEST
 
-START_TEST(so_is_the_same_process)
+START_TEST(one_process_cannot_open_a_directory_twice)
 {
     struct data_directory *dir;
     ck_assert_int_eq(data_directory_open(path, &identity, &dir, message), OK);
     expect_refused(ERR_LOCKED, "in use by process");
     data_directory_close(dir);
-    ck_assert(!open_well());
+    ck_assert(!must_open());
 }
 END_TEST
 
@@ -557,8 +557,8 @@ START_TEST(dead_readers_are_cleared_at_the_start)
     MDB_env *env;
     if (system("command -v mdb_stat >/dev/null") != 0)
         return; /* needs lmdb-utils */
-    open_well();
-    below(full, "log");
+    must_open();
+    path_in_directory(full, "log");
     pid_t alive = read_in_child(&env, full), dead = read_in_child(&env, full);
     for (unsigned i = 0; readers_in(path) < 2; i++) {
         ck_assert_uint_lt(i, 1000);
@@ -567,7 +567,7 @@ START_TEST(dead_readers_are_cleared_at_the_start)
     ck_assert_int_eq(kill(dead, SIGKILL), 0);
     ck_assert_int_eq(waitpid(dead, NULL, 0), dead);
     ck_assert_int_eq(readers_in(path), 2); /* nobody noticed: its pages would stay pinned */
-    open_well();
+    must_open();
     ck_assert_int_eq(readers_in(path), 1);
     ck_assert_int_eq(kill(alive, SIGKILL), 0);
     ck_assert_int_eq(waitpid(alive, NULL, 0), alive);
@@ -603,33 +603,33 @@ int main(void)
     TCase *tcase = tcase_create("directory");
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, it_is_made_with_its_parents);
+    tcase_add_test(tcase, a_directory_is_created_with_its_parents);
     tcase_add_test(tcase, an_empty_directory_is_used);
-    tcase_add_test(tcase, the_incarnation_is_drawn_once);
-    tcase_add_test(tcase, a_file_in_the_way_is_named);
-    tcase_add_test(tcase, strangers_files_are_never_touched);
-    tcase_add_test(tcase, a_strangers_log_folder_is_not_ours);
-    tcase_add_test(tcase, a_strangers_creating_folder_is_not_ours);
-    tcase_add_test(tcase, another_programs_lmdb_is_not_ours);
-    tcase_add_test(tcase, what_may_not_be_written_is_said);
-    tcase_add_test(tcase, only_the_owner_gets_in);
-    tcase_add_test(tcase, files_are_the_owners_alone_whatever_the_umask);
+    tcase_add_test(tcase, the_incarnation_is_generated_once);
+    tcase_add_test(tcase, a_file_in_the_path_is_reported);
+    tcase_add_test(tcase, a_directory_with_foreign_files_is_refused_untouched);
+    tcase_add_test(tcase, a_foreign_log_folder_is_refused);
+    tcase_add_test(tcase, a_foreign_creating_folder_is_refused);
+    tcase_add_test(tcase, another_programs_lmdb_is_refused);
+    tcase_add_test(tcase, missing_permissions_are_reported);
+    tcase_add_test(tcase, other_users_lose_access_to_the_directory);
+    tcase_add_test(tcase, files_are_private_regardless_of_the_umask);
     tcase_add_test(tcase, a_path_that_is_too_long_or_empty_is_refused);
-    tcase_add_test(tcase, another_nodes_name_is_noticed);
-    tcase_add_test(tcase, another_raft_address_is_noticed);
-    tcase_add_test(tcase, another_list_of_members_is_noticed);
-    tcase_add_test(tcase, a_long_list_of_members_still_ends_in_advice);
-    tcase_add_test(tcase, another_cluster_is_noticed);
-    tcase_add_test(tcase, another_id_is_noticed);
-    tcase_add_test(tcase, an_unknown_format_is_not_guessed_at);
-    tcase_add_test(tcase, an_incarnation_that_is_none_is_corruption);
-    tcase_add_test(tcase, a_state_of_another_log_is_noticed);
-    tcase_add_test(tcase, a_lost_folder_is_not_made_anew);
-    tcase_add_test(tcase, a_lost_or_broken_file_is_not_made_anew);
-    tcase_add_test(tcase, more_files_beside_ours_do_no_harm);
-    tcase_add_test(tcase, a_copy_without_its_lock_file_opens);
-    tcase_add_test(tcase, a_second_process_is_told_who_holds_it);
-    tcase_add_test(tcase, so_is_the_same_process);
+    tcase_add_test(tcase, another_node_name_is_refused);
+    tcase_add_test(tcase, another_raft_address_is_refused);
+    tcase_add_test(tcase, another_member_list_is_refused);
+    tcase_add_test(tcase, the_error_for_a_long_member_list_keeps_its_advice);
+    tcase_add_test(tcase, another_cluster_id_is_refused);
+    tcase_add_test(tcase, another_node_id_is_refused);
+    tcase_add_test(tcase, an_unknown_format_is_refused);
+    tcase_add_test(tcase, an_invalid_incarnation_is_corruption);
+    tcase_add_test(tcase, a_state_of_another_log_is_refused);
+    tcase_add_test(tcase, a_missing_folder_is_not_recreated);
+    tcase_add_test(tcase, a_missing_or_corrupt_file_is_not_recreated);
+    tcase_add_test(tcase, additional_files_are_ignored);
+    tcase_add_test(tcase, a_directory_without_its_lock_file_opens);
+    tcase_add_test(tcase, a_locked_directory_reports_the_pid_of_its_holder);
+    tcase_add_test(tcase, one_process_cannot_open_a_directory_twice);
     tcase_add_test(tcase, no_descriptor_leaks_into_other_programs);
     tcase_add_test(tcase, dead_readers_are_cleared_at_the_start);
     tcase_add_test(tcase, mdb_dump_shows_term_and_vote_of_a_running_node);

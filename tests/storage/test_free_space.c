@@ -1,5 +1,5 @@
-/* test_free_space.c - what other processes read in a store's files is seen, counted, and waited for; who has
- * died is forgotten. */
+/* test_free_space.c - pages pinned by other processes count as used, writes wait for them, and the
+ * slots of dead readers are cleared. */
 #include "harness.h"
 
 #include <lmdb.h>
@@ -48,7 +48,7 @@ static void end_reader(pid_t pid)
     ck_assert_int_eq(waitpid(pid, NULL, 0), pid);
 }
 
-/* One more entry, and the one before it goes: the log stays as it is, in ever other pages. */
+/* Appends an entry and compacts the previous one: the size is constant, but the pages change. */
 static void write_entry(void)
 {
     if (written > 0)
@@ -74,7 +74,7 @@ static bool all_written(unsigned ms)
     return done == jobs;
 }
 
-static struct store_space room(void)
+static struct store_space space(void)
 {
     struct log_stats stats;
     h.log->ops->stats(h.log, &stats);
@@ -100,20 +100,20 @@ static void teardown(void)
     harness_fini(&h);
 }
 
-START_TEST(pages_that_a_reader_keeps_are_no_room)
+START_TEST(pinned_pages_do_not_count_as_free_space)
 {
-    uint64_t before = room().bytes;
+    uint64_t before = space().bytes;
     pid_t reader = start_reader("log");
     for (unsigned i = 0; i < 20; i++)
         write_entry();
     ck_assert(all_written(30000));
-    struct store_space now = room();
+    struct store_space now = space();
     ck_assert_int_eq(now.pinned_by, reader);
     ck_assert_uint_ge(now.pinned_bytes, 18 * SIZE);
     ck_assert_uint_le(now.bytes + 18 * SIZE, before);
-    ck_assert_uint_eq(room().pinned_bytes, now.pinned_bytes); /* none is counted twice */
+    ck_assert_uint_eq(space().pinned_bytes, now.pinned_bytes); /* none is counted twice */
     end_reader(reader);
-    now = room();
+    now = space();
     ck_assert_int_eq(now.pinned_by, 0);
     ck_assert_uint_eq(now.pinned_bytes, 0);
     ck_assert_uint_ge(now.bytes + 2 * SIZE, before);
@@ -121,7 +121,7 @@ START_TEST(pages_that_a_reader_keeps_are_no_room)
 END_TEST
 
 /* Each dies within a transaction; the log writes many times what its map holds. */
-START_TEST(dead_readers_keep_nothing)
+START_TEST(dead_readers_pin_no_pages)
 {
     for (unsigned i = 0; i < 20; i++) {
         end_reader(start_reader("log"));
@@ -132,8 +132,8 @@ START_TEST(dead_readers_keep_nothing)
 }
 END_TEST
 
-/* The map is full only because somebody reads: no write is lost or told as done, and all go on later. */
-START_TEST(a_map_that_a_reader_has_filled_is_waited_for)
+/* No write is lost or acknowledged while the map is full, and all complete afterwards. */
+START_TEST(writes_wait_while_a_reader_pins_the_whole_map)
 {
     pid_t reader = start_reader("log");
     for (unsigned i = 0; i < 200; i++)
@@ -145,7 +145,7 @@ START_TEST(a_map_that_a_reader_has_filled_is_waited_for)
 }
 END_TEST
 
-START_TEST(who_waits_for_room_can_be_closed)
+START_TEST(a_log_that_waits_for_space_can_be_closed)
 {
     pid_t reader = start_reader("log");
     for (unsigned i = 0; i < 200; i++)
@@ -159,14 +159,14 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("storage room");
+    Suite *suite = suite_create("free space");
     TCase *tcase = tcase_create("readers");
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, pages_that_a_reader_keeps_are_no_room);
-    tcase_add_test(tcase, dead_readers_keep_nothing);
-    tcase_add_test(tcase, a_map_that_a_reader_has_filled_is_waited_for);
-    tcase_add_test(tcase, who_waits_for_room_can_be_closed);
+    tcase_add_test(tcase, pinned_pages_do_not_count_as_free_space);
+    tcase_add_test(tcase, dead_readers_pin_no_pages);
+    tcase_add_test(tcase, writes_wait_while_a_reader_pins_the_whole_map);
+    tcase_add_test(tcase, a_log_that_waits_for_space_can_be_closed);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

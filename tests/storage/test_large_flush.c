@@ -1,8 +1,7 @@
-/* test_large_flush.c - flushes thinly over all pages of a large state, each one transaction.
+/* test_large_flush.c - flushes that touch pages all over a large state, each as one transaction.
  *
  * With HOLDFAST_FLUSH_KEYS=1600000 (make check-long; 1.5 GB of disk) each touches more pages than
- * LMDB keeps in memory for one transaction (131,071), so that it writes some out before the
- * commit: it is one transaction all the same. */
+ * LMDB keeps in memory for one transaction (131,071), so LMDB spills some before the commit. */
 #include "crash.h"
 #include "harness.h"
 
@@ -51,12 +50,12 @@ static void verify(void)
     h.state->ops->read_end(h.state);
 }
 
-START_TEST(a_flush_beyond_lmdbs_page_list_is_whole)
+START_TEST(a_flush_that_spills_pages_is_stored_completely)
 {
     for (unsigned i = 0; i < 256; i++)
         memset(values[i], (int)i, SIZE);
-    const char *asked = getenv("HOLDFAST_FLUSH_KEYS");
-    n_keys = asked != NULL ? (unsigned)strtoul(asked, NULL, 10) / PER_FLUSH * PER_FLUSH
+    const char *wanted = getenv("HOLDFAST_FLUSH_KEYS");
+    n_keys = wanted != NULL ? (unsigned)strtoul(wanted, NULL, 10) / PER_FLUSH * PER_FLUSH
                            : KEYS_DEFAULT;
     ck_assert_uint_ge(n_keys, PER_FLUSH);
     version = memory_new(n_keys);
@@ -91,10 +90,10 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("big flush");
-    TCase *tcase = tcase_create("big flush");
+    Suite *suite = suite_create("large flush");
+    TCase *tcase = tcase_create("large flush");
     tcase_set_timeout(tcase, 600);
-    tcase_add_test(tcase, a_flush_beyond_lmdbs_page_list_is_whole);
+    tcase_add_test(tcase, a_flush_that_spills_pages_is_stored_completely);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

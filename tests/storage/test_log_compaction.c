@@ -1,5 +1,5 @@
-/* test_log_compaction.c - a log that loses its head: what it remembers of it, and what becomes of the
- * space.  Each test runs on the LMDB store and on its memory twin. */
+/* test_log_compaction.c - log compaction: the base index and term are kept, and the space is
+ * reused.  Most tests run on both the LMDB store and the in-memory store. */
 #include "harness.h"
 
 #include <lmdb.h>
@@ -17,7 +17,7 @@ static void init(int kind)
     flush(&h, &applied, 1);
 }
 
-START_TEST(the_head_goes_and_its_last_term_is_remembered)
+START_TEST(compaction_removes_entries_and_keeps_the_base_term)
 {
     init(_i);
     expect_bounds(&h, 0, 0, 0);
@@ -54,8 +54,8 @@ START_TEST(the_base_never_goes_back)
 }
 END_TEST
 
-/* B58: nothing is left to ask for the last term but the base. */
-START_TEST(a_log_of_which_nothing_is_left_goes_on_behind_its_base)
+/* Only the base still knows the last term. */
+START_TEST(a_fully_compacted_log_continues_after_its_base)
 {
     init(_i);
     submit(&h, job_entries(1, 1, 10, 3, 5000));
@@ -76,7 +76,7 @@ START_TEST(a_log_of_which_nothing_is_left_goes_on_behind_its_base)
 END_TEST
 
 /* A snapshot from far ahead: the base lies beyond the log's end, or the log conflicts with it. */
-START_TEST(a_base_beyond_the_end_throws_the_log_away)
+START_TEST(a_base_beyond_the_last_entry_empties_the_log)
 {
     init(_i);
     submit(&h, job_entries(1, 1, 10, 1, 50));
@@ -114,12 +114,12 @@ START_TEST(base_entries_vote_and_meta_are_one_write)
 }
 END_TEST
 
-START_TEST(the_space_of_what_went_is_used_again)
+START_TEST(space_of_compacted_entries_is_reused)
 {
     enum { ENTRIES = 200000, KEPT = 10000, STEP = 1000 };
     init(_i);
     struct log_stats stats;
-    uint64_t most_early = 0, most_late = 0;
+    uint64_t peak_early = 0, peak_late = 0;
     uint32_t jobs = 0;
     for (raft_index at = 1; at <= ENTRIES; at += STEP) {
         submit(&h, job_entries(++jobs, at, STEP, 1, 100));
@@ -127,13 +127,13 @@ START_TEST(the_space_of_what_went_is_used_again)
             submit(&h, job_base(++jobs, at - KEPT + STEP - 1, 1));
         wait_log(&h, jobs);
         h.log->ops->stats(h.log, &stats);
-        uint64_t *most = at < ENTRIES / 2 ? &most_early : &most_late;
-        *most = stats.used_bytes > *most ? stats.used_bytes : *most;
+        uint64_t *peak = at < ENTRIES / 2 ? &peak_early : &peak_late;
+        *peak = stats.used_bytes > *peak ? stats.used_bytes : *peak;
     }
     expect_bounds(&h, ENTRIES - KEPT, 1, ENTRIES);
     /* A record of 132 bytes with LMDB's head and index: 30 to a page of 4 KiB. */
-    ck_assert_uint_lt(most_late, (uint64_t)2 * KEPT * 150);
-    ck_assert_uint_le(most_late, most_early + most_early / 10);
+    ck_assert_uint_lt(peak_late, (uint64_t)2 * KEPT * 150);
+    ck_assert_uint_le(peak_late, peak_early + peak_early / 10);
     harness_fini(&h);
 }
 END_TEST
@@ -145,8 +145,8 @@ static uint64_t file_size(const char *path)
     return (uint64_t)found.st_size;
 }
 
-/* The file's own size, which `used_bytes` does not tell. */
-START_TEST(the_file_levels_off)
+/* The file's own size, which `used_bytes` does not show. */
+START_TEST(a_compacted_log_file_stops_growing)
 {
     enum { ROUNDS = 400, STEP = 500, KEPT = 2000 };
     harness_init(&h, KIND_LMDB);
@@ -170,7 +170,7 @@ START_TEST(the_file_levels_off)
 }
 END_TEST
 
-/* ---- B53: a log that does not reach its base, or says so wrongly */
+/* ---- a log that does not match its base */
 
 static void edit_log(const char *key, const char *text, raft_index erased)
 {
@@ -193,7 +193,7 @@ static void edit_log(const char *key, const char *text, raft_index erased)
     mdb_env_close(env);
 }
 
-START_TEST(a_log_that_does_not_begin_behind_its_base_is_refused)
+START_TEST(a_log_that_does_not_start_after_its_base_is_refused)
 {
     static const struct {
         const char *key, *text;
@@ -231,14 +231,14 @@ int main(void)
     Suite *suite = suite_create("log base");
     TCase *tcase = tcase_create("memory (0) and LMDB (1)");
     tcase_set_timeout(tcase, 300);
-    tcase_add_loop_test(tcase, the_head_goes_and_its_last_term_is_remembered, 0, KINDS);
+    tcase_add_loop_test(tcase, compaction_removes_entries_and_keeps_the_base_term, 0, KINDS);
     tcase_add_loop_test(tcase, the_base_never_goes_back, 0, KINDS);
-    tcase_add_loop_test(tcase, a_log_of_which_nothing_is_left_goes_on_behind_its_base, 0, KINDS);
-    tcase_add_loop_test(tcase, a_base_beyond_the_end_throws_the_log_away, 0, KINDS);
+    tcase_add_loop_test(tcase, a_fully_compacted_log_continues_after_its_base, 0, KINDS);
+    tcase_add_loop_test(tcase, a_base_beyond_the_last_entry_empties_the_log, 0, KINDS);
     tcase_add_loop_test(tcase, base_entries_vote_and_meta_are_one_write, 0, KINDS);
-    tcase_add_loop_test(tcase, the_space_of_what_went_is_used_again, 0, KINDS);
-    tcase_add_test(tcase, the_file_levels_off);
-    tcase_add_test(tcase, a_log_that_does_not_begin_behind_its_base_is_refused);
+    tcase_add_loop_test(tcase, space_of_compacted_entries_is_reused, 0, KINDS);
+    tcase_add_test(tcase, a_compacted_log_file_stops_growing);
+    tcase_add_test(tcase, a_log_that_does_not_start_after_its_base_is_refused);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -1,5 +1,5 @@
-/* test_memory.c - the controls of the memory disk: when jobs are written, what a crash keeps,
- * what a flipped bit does.  Fakes need tests. */
+/* test_memory.c - the fault injection of the simulated disk: when jobs are written, what a crash
+ * keeps, and what a flipped bit does. */
 #include "harness.h"
 
 #include <stdlib.h>
@@ -22,7 +22,7 @@ static void expect_last(raft_index last)
     free(boot.runs);
 }
 
-START_TEST(what_is_held_is_written_one_by_one)
+START_TEST(held_jobs_are_written_one_by_one)
 {
     harness_init(&h, KIND_MEMORY);
     memory_disk_hold(h.disk, true);
@@ -68,7 +68,7 @@ static void crash_and_reopen(size_t kept_log, size_t kept_state)
     harness_open(&h);
 }
 
-START_TEST(a_crash_keeps_what_was_written_and_as_many_jobs_as_told)
+START_TEST(a_crash_keeps_written_jobs_and_the_given_number_of_unwritten_ones)
 {
     for (size_t kept = 0; kept <= 3; kept++) {
         harness_init(&h, KIND_MEMORY);
@@ -138,7 +138,7 @@ static struct harness source;
 static struct snapshot_info info;
 
 /* A snapshot at index 9 has arrived whole; `h` is at 4. */
-static void carry(void)
+static void transfer(void)
 {
     struct state_change nine[] = { set_text(TABLE_META, "applied_index", "9"),
                                    set_text(TABLE_META, "keys", "1"),
@@ -149,7 +149,7 @@ static void carry(void)
     harness_init(&h, KIND_MEMORY);
     flush(&source, nine, 3);
     flush(&h, four, 2);
-    snapshot_carry(&source, &h, 100, &info);
+    snapshot_transfer(&source, &h, 100, &info);
 }
 
 static void fini(void)
@@ -163,11 +163,10 @@ static void note_installed(void *arg)
     ++*(unsigned *)arg;
 }
 
-/* B53: whatever was written before the crash, one of the two states is there. */
 START_TEST(a_crash_within_an_installation_leaves_one_of_the_two_states)
 {
     for (unsigned step = 0; step < 4; step++) {
-        carry();
+        transfer();
         unsigned installed = 0;
         ck_assert_int_eq(snapshot_verify(&h), OK);
         memory_disk_hold(h.disk, true);
@@ -180,7 +179,7 @@ START_TEST(a_crash_within_an_installation_leaves_one_of_the_two_states)
             h.state->ops->install(h.state, note_installed, &installed);
             ck_assert_uint_eq(memory_disk_unwritten(h.disk, true), 1);
         }
-        if (step == 3) { /* written, and nobody was told: the old state is still read */
+        if (step == 3) { /* written, but not yet delivered: the old state is still read */
             ck_assert(memory_disk_write(h.disk, true));
             expect_value(&h, TABLE_KV, "k", "four");
         }
@@ -195,19 +194,19 @@ END_TEST
 
 START_TEST(an_incoming_snapshot_can_be_damaged_until_it_is_verified)
 {
-    carry();
+    transfer();
     ck_assert(memory_disk_corrupt_snapshot(h.disk, true, 1001));
     ck_assert_int_eq(snapshot_verify(&h), ERR_CORRUPT);
     ck_assert(!memory_disk_corrupt_snapshot(h.disk, true, 1001)); /* dropped */
     fini();
-    carry();
+    transfer();
     ck_assert(memory_disk_truncate_snapshot(h.disk, 50));
     ck_assert(!memory_disk_truncate_snapshot(h.disk, 50));
     struct snapshot_job begin = { .type = SNAPSHOT_BEGIN, .info = info };
     ck_assert_int_eq(snapshot_do(&h, &begin), OK);
     ck_assert_uint_eq(begin.offset, 50);
     ck_assert_int_eq(snapshot_verify(&h), ERR_CORRUPT);
-    snapshot_carry(&source, &h, 100, &info);
+    snapshot_transfer(&source, &h, 100, &info);
     ck_assert_int_eq(snapshot_verify(&h), OK);
     ck_assert(!memory_disk_corrupt_snapshot(h.disk, true, 1));
     ck_assert(!memory_disk_truncate_snapshot(h.disk, 1));
@@ -219,9 +218,9 @@ START_TEST(an_incoming_snapshot_can_be_damaged_until_it_is_verified)
 }
 END_TEST
 
-START_TEST(held_snapshot_jobs_wait_and_a_crash_forgets_them)
+START_TEST(held_snapshot_jobs_are_lost_in_a_crash)
 {
-    carry();
+    transfer();
     memory_disk_hold(h.disk, true);
     struct snapshot_job copy = { .type = SNAPSHOT_COPY };
     h.snapshots->ops->submit(h.snapshots, &copy);
@@ -244,7 +243,7 @@ START_TEST(held_snapshot_jobs_wait_and_a_crash_forgets_them)
 }
 END_TEST
 
-START_TEST(there_must_be_something_to_corrupt)
+START_TEST(corrupting_missing_data_fails)
 {
     harness_init(&h, KIND_MEMORY);
     ck_assert(!memory_disk_corrupt_log(h.disk, 1, 0));
@@ -257,15 +256,15 @@ int main(void)
 {
     Suite *suite = suite_create("memory disk");
     TCase *tcase = tcase_create("controls");
-    tcase_add_test(tcase, what_is_held_is_written_one_by_one);
+    tcase_add_test(tcase, held_jobs_are_written_one_by_one);
     tcase_add_test(tcase, each_written_job_wakes_the_loop);
-    tcase_add_test(tcase, a_crash_keeps_what_was_written_and_as_many_jobs_as_told);
+    tcase_add_test(tcase, a_crash_keeps_written_jobs_and_the_given_number_of_unwritten_ones);
     tcase_add_test(tcase, a_crash_keeps_whole_flushes);
     tcase_add_test(tcase, a_disk_keeps_its_identity);
     tcase_add_test(tcase, a_crash_within_an_installation_leaves_one_of_the_two_states);
     tcase_add_test(tcase, an_incoming_snapshot_can_be_damaged_until_it_is_verified);
-    tcase_add_test(tcase, held_snapshot_jobs_wait_and_a_crash_forgets_them);
-    tcase_add_test(tcase, there_must_be_something_to_corrupt);
+    tcase_add_test(tcase, held_snapshot_jobs_are_lost_in_a_crash);
+    tcase_add_test(tcase, corrupting_missing_data_fails);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -1,4 +1,5 @@
-/* test_offline.c - what commands do with a data directory or a snapshot file from outside. */
+/* test_offline.c - restore, recovery and read-only access, on a data directory or a snapshot
+ * file. */
 #include "harness.h"
 
 #include <holdfast/readonly.h>
@@ -66,12 +67,12 @@ static enum err verify(struct snapshot_info *info)
     return err;
 }
 
-static void expect_said(const char *part)
+static void expect_message(const char *part)
 {
     ck_assert_msg(strstr(message, part) != NULL, "\"%s\" does not say \"%s\"", message, part);
 }
 
-START_TEST(a_directory_is_made_from_a_snapshot)
+START_TEST(a_directory_is_restored_from_a_snapshot)
 {
     struct snapshot_info info;
     enum err err = data_directory_restore(path, &identity, file, false, &info, message);
@@ -94,7 +95,7 @@ START_TEST(a_directory_is_made_from_a_snapshot)
     harness_close(&b);
     err = data_directory_restore(path, &identity, file, false, &info, message);
     ck_assert_int_eq(err, ERR_FOREIGN); /* never over a node that is there */
-    expect_said("already holds a node");
+    expect_message("already holds a node");
 }
 END_TEST
 
@@ -104,7 +105,7 @@ START_TEST(a_snapshot_of_another_cluster_must_be_adopted)
     identity.cluster = 0xcc;
     ck_assert_int_eq(data_directory_restore(path, &identity, file, false, &info, message),
                      ERR_FOREIGN);
-    expect_said("cluster");
+    expect_message("cluster");
     ck_assert_int_ne(access(path, F_OK), 0);
     ck_assert_int_eq(data_directory_restore(path, &identity, file, true, &info, message), OK);
     struct data_directory *dir;
@@ -113,14 +114,14 @@ START_TEST(a_snapshot_of_another_cluster_must_be_adopted)
 }
 END_TEST
 
-START_TEST(a_damaged_snapshot_makes_nothing)
+START_TEST(restoring_a_damaged_snapshot_creates_nothing)
 {
     struct snapshot_info info;
     ck_assert_int_eq(verify(&info), OK);
     ck_assert_int_eq(truncate(file, (off_t)info.size - 4096), 0);
     ck_assert_int_eq(data_directory_restore(path, &identity, file, false, &info, message),
                      ERR_CORRUPT);
-    expect_said("not a complete, valid snapshot");
+    expect_message("not a complete, valid snapshot");
     FILE *text = fopen(file, "w");
     fputs("no snapshot at all", text);
     fclose(text);
@@ -133,8 +134,7 @@ START_TEST(a_damaged_snapshot_makes_nothing)
 }
 END_TEST
 
-/* Wherever a value's byte lies: each flip in one is noticed. */
-START_TEST(a_flipped_bit_in_a_value_is_noticed)
+START_TEST(a_flipped_bit_in_a_value_is_detected)
 {
     struct snapshot_info info;
     char *all = memory_new(1 << 20);
@@ -152,11 +152,11 @@ END_TEST
 static enum err verify_restored(void)
 {
     struct verifier verifier;
-    struct look *look;
-    ck_assert_msg(readonly_open(path, READONLY_STATE, &look, message) == OK, "%s", message);
+    struct readonly *readonly;
+    ck_assert_msg(readonly_open(path, READONLY_STATE, &readonly, message) == OK, "%s", message);
     verifier_init(&verifier, NULL);
-    enum err err = readonly_verify(look, &verifier);
-    readonly_close(look);
+    enum err err = readonly_verify(readonly, &verifier);
+    readonly_close(readonly);
     ck_assert_uint_eq(verifier.keys, 3);
     return err;
 }
@@ -187,7 +187,7 @@ START_TEST(a_flip_in_any_page_header_is_refused_or_harmless)
 END_TEST
 
 /* The configuration of one, in the log, with the next term; all in one write. */
-START_TEST(a_node_that_is_left_becomes_a_cluster)
+START_TEST(recovery_turns_a_node_into_a_single_node_cluster)
 {
     struct recovery before, after, again;
     harness_close(&a);
@@ -214,11 +214,11 @@ START_TEST(a_node_that_is_left_becomes_a_cluster)
 }
 END_TEST
 
-START_TEST(nobody_is_recovered_where_no_node_is)
+START_TEST(recovery_refuses_a_missing_or_locked_directory)
 {
     struct recovery recovery;
     ck_assert_int_eq(data_directory_recover(path, true, &recovery, message), ERR_NOT_FOUND);
-    expect_said("there is no node");
+    expect_message("there is no node");
     ck_assert_int_eq(data_directory_recover(a.dir, true, &recovery, message), ERR_LOCKED);
 }
 END_TEST
@@ -256,35 +256,35 @@ static bool on_entry(void *arg, const struct readonly_entry *entry)
     return seen->n < 5;
 }
 
-static struct look *open_look(enum readonly_env which)
+static struct readonly *open_readonly(enum readonly_env which)
 {
-    struct look *look;
-    enum err err = readonly_open(a.dir, which, &look, message);
+    struct readonly *readonly;
+    enum err err = readonly_open(a.dir, which, &readonly, message);
     ck_assert_msg(err == OK, "%s", message);
-    ck_assert_int_eq(readonly_begin(look), OK);
-    return look;
+    ck_assert_int_eq(readonly_begin(readonly), OK);
+    return readonly;
 }
 
-/* Another process must look at a running one: LMDB opens an environment once in each. */
-START_TEST(a_log_can_be_looked_at)
+/* Closed first: LMDB can open an environment only once per process. */
+START_TEST(a_log_can_be_opened_read_only)
 {
     struct seen meta = { 0 }, some = { 0 }, later = { 0 };
     struct readonly_stats stats;
-    uint64_t behind, count;
+    uint64_t number, count;
     raft_index first, last;
     harness_close(&a);
-    struct look *log = open_look(READONLY_LOG);
+    struct readonly *log = open_readonly(READONLY_LOG);
     ck_assert_int_eq(readonly_rows(log, on_row, &meta), OK);
     ck_assert_uint_ge(meta.n, 9);
-    ck_assert(readonly_number(log, "base_index", &behind));
-    ck_assert_uint_eq(behind, 40);
-    ck_assert(!readonly_number(log, "no such row", &behind));
-    ck_assert(!readonly_number(log, "format", &behind)); /* no number */
+    ck_assert(readonly_number(log, "base_index", &number));
+    ck_assert_uint_eq(number, 40);
+    ck_assert(!readonly_number(log, "no such row", &number));
+    ck_assert(!readonly_number(log, "format", &number)); /* no number */
     ck_assert_int_eq(readonly_bounds(log, &first, &last, &count), OK);
     ck_assert(first == 41 && last == 50 && count == 10);
     ck_assert_int_eq(readonly_entries(log, 1, on_entry, &some), OK);
     ck_assert_uint_eq(some.first, 41);
-    ck_assert_uint_eq(some.last, 45); /* as it was told to stop */
+    ck_assert_uint_eq(some.last, 45); /* the callback stopped it */
     ck_assert_int_eq(readonly_entries(log, 48, on_entry, &later), OK);
     ck_assert_uint_eq(later.n, 3);
     ck_assert_uint_eq(some.broken + later.broken, 0);
@@ -295,28 +295,28 @@ START_TEST(a_log_can_be_looked_at)
 }
 END_TEST
 
-START_TEST(a_state_can_be_looked_at)
+START_TEST(a_state_can_be_opened_read_only)
 {
-    struct seen all = { 0 }, from = { 0 }, behind = { 0 };
+    struct seen all = { 0 }, from = { 0 }, after = { 0 };
     struct readonly_stats stats;
     harness_close(&a);
-    struct look *state = open_look(READONLY_STATE);
+    struct readonly *state = open_readonly(READONLY_STATE);
     ck_assert_int_eq(readonly_items(state, TABLE_KV, slice_of(NULL, 0), false, on_item, &all), OK);
     ck_assert_int_eq(readonly_items(state, TABLE_KV, slice_text("b"), false, on_item, &from), OK);
-    ck_assert_int_eq(readonly_items(state, TABLE_KV, slice_text("b"), true, on_item, &behind), OK);
-    ck_assert(all.n == 3 && from.n == 2 && behind.n == 1);
+    ck_assert_int_eq(readonly_items(state, TABLE_KV, slice_text("b"), true, on_item, &after), OK);
+    ck_assert(all.n == 3 && from.n == 2 && after.n == 1);
     ck_assert_uint_eq(all.broken, 0);
     ck_assert_int_eq(readonly_stats(state, &stats), OK);
     ck_assert_uint_eq(stats.entries[TABLE_KV], 3);
     ck_assert_uint_eq(stats.entries[TABLE_MEMBERS], 1);
     readonly_close(state);
     ck_assert_int_eq(readonly_open(base, READONLY_STATE, &state, message), ERR_NOT_FOUND);
-    expect_said("there is no");
+    expect_message("there is no");
 }
 END_TEST
 
-/* Without a try of the lock, during which no node could start. */
-START_TEST(who_holds_a_directory_is_seen)
+/* Without trying the lock, which could keep a node from starting. */
+START_TEST(a_directory_scan_finds_the_lock_holder)
 {
     struct directory_scan found;
     ck_assert_int_eq(directory_scan(a.dir, &found, message), OK);
@@ -338,16 +338,16 @@ int main(void)
     TCase *tcase = tcase_create("from outside");
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_add_test(tcase, a_directory_is_made_from_a_snapshot);
+    tcase_add_test(tcase, a_directory_is_restored_from_a_snapshot);
     tcase_add_test(tcase, a_snapshot_of_another_cluster_must_be_adopted);
-    tcase_add_test(tcase, a_damaged_snapshot_makes_nothing);
-    tcase_add_test(tcase, a_flipped_bit_in_a_value_is_noticed);
+    tcase_add_test(tcase, restoring_a_damaged_snapshot_creates_nothing);
+    tcase_add_test(tcase, a_flipped_bit_in_a_value_is_detected);
     tcase_add_test(tcase, a_flip_in_any_page_header_is_refused_or_harmless);
-    tcase_add_test(tcase, a_node_that_is_left_becomes_a_cluster);
-    tcase_add_test(tcase, nobody_is_recovered_where_no_node_is);
-    tcase_add_test(tcase, a_log_can_be_looked_at);
-    tcase_add_test(tcase, a_state_can_be_looked_at);
-    tcase_add_test(tcase, who_holds_a_directory_is_seen);
+    tcase_add_test(tcase, recovery_turns_a_node_into_a_single_node_cluster);
+    tcase_add_test(tcase, recovery_refuses_a_missing_or_locked_directory);
+    tcase_add_test(tcase, a_log_can_be_opened_read_only);
+    tcase_add_test(tcase, a_state_can_be_opened_read_only);
+    tcase_add_test(tcase, a_directory_scan_finds_the_lock_holder);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -1,7 +1,7 @@
-/* test_page_check.c - what LMDB writes is found good, and what is found good does not end a process,
- * whatever was changed in it.
+/* test_page_check.c - the page check accepts every file that LMDB writes, and no mutated file that
+ * it accepts crashes LMDB.
  *
- * HOLDFAST_PAGES: how many changed files are tried (300). */
+ * HOLDFAST_PAGES: the number of mutated files to try (300). */
 #include "src/storage/snapshot/page_check.h"
 #include "harness.h"
 
@@ -59,7 +59,7 @@ static void on_row(void *arg, struct slice key, struct slice value)
     *sum = checksum(checksum(*sum, key), value);
 }
 
-static enum err judge(const char *name)
+static enum err check_file(const char *name)
 {
     int fd = open(name, O_RDONLY | O_CLOEXEC);
     ck_assert_int_ge(fd, 0);
@@ -102,20 +102,20 @@ static void copy_to(char out[160], unsigned flags)
     close(fd);
 }
 
-START_TEST(what_lmdb_writes_is_good)
+START_TEST(files_written_by_lmdb_are_accepted)
 {
     char copy[160];
     open_env();
     for (unsigned round = 0; round < 30; round++) {
         fill(round * 200, round * 200 + (round % 3 == 0 ? 1 : 900));
-        ck_assert_int_eq(judge(file), OK);
+        ck_assert_int_eq(check_file(file), OK);
         if (round % 4 == 3)
             delete_some(2 + round % 7);
-        ck_assert_int_eq(judge(file), OK);
+        ck_assert_int_eq(check_file(file), OK);
         copy_to(copy, 0);
-        ck_assert_int_eq(judge(copy), OK);
+        ck_assert_int_eq(check_file(copy), OK);
         copy_to(copy, MDB_CP_COMPACT);
-        ck_assert_int_eq(judge(copy), OK);
+        ck_assert_int_eq(check_file(copy), OK);
     }
     mdb_env_close(env);
     remove_tree(path);
@@ -153,10 +153,10 @@ START_TEST(a_file_in_use_is_accepted_and_read_as_lmdb_reads_it)
         if (rand() % 10 == 0)
             ck_assert_int_eq(mdb_drop(txn, kv, 0), 0);
         ck_assert_int_eq(mdb_txn_commit(txn), 0);
-        ck_assert_msg(judge(file) == OK, "round %u", round);
+        ck_assert_msg(check_file(file) == OK, "round %u", round);
         if (rand() % 4 == 0)
             delete_some(2 + (unsigned)rand() % 50);
-        ck_assert_msg(judge(file) == OK, "round %u, after deleting", round);
+        ck_assert_msg(check_file(file) == OK, "round %u, after deleting", round);
         ck_assert_uint_eq(rows_sum, sum_by_lmdb());
     }
     mdb_env_close(env);
@@ -187,7 +187,7 @@ static void use(const char *name)
     mdb_env_close(env);
 }
 
-static unsigned char *slurp(const char *name, size_t *size)
+static unsigned char *read_file(const char *name, size_t *size)
 {
     struct stat found;
     ck_assert_int_eq(stat(name, &found), 0);
@@ -200,7 +200,7 @@ static unsigned char *slurp(const char *name, size_t *size)
 }
 
 /* Mostly in the heads of pages and nodes, where numbers are. */
-static void change(unsigned char *all, size_t size)
+static void mutate(unsigned char *all, size_t size)
 {
     size_t page = (size_t)rand() % (size / 4096) * 4096;
     size_t at = page + (size_t)rand() % (rand() % 3 == 0 ? 4096 : rand() % 2 == 0 ? 160 : 40);
@@ -211,7 +211,7 @@ static void change(unsigned char *all, size_t size)
     all[at] = rand() % 2 == 0 ? (unsigned char)rand() : (unsigned char)(all[at] ^ 1 << rand() % 8);
 }
 
-START_TEST(what_is_found_good_can_be_used)
+START_TEST(mutated_files_that_are_accepted_do_not_crash_lmdb)
 {
     const char *wanted = getenv("HOLDFAST_PAGES");
     unsigned n = wanted != NULL ? (unsigned)atoi(wanted) : 300, good = 0;
@@ -223,17 +223,17 @@ START_TEST(what_is_found_good_can_be_used)
     fill(200, 500);
     copy_to(copy, 0);
     mdb_env_close(env);
-    unsigned char *all = slurp(copy, &size), *other = malloc(size);
+    unsigned char *all = read_file(copy, &size), *other = malloc(size);
     snprintf(changed, sizeof changed, "%s/changed", path);
     srand(7);
     for (unsigned i = 0; i < n; i++) {
         memcpy(other, all, size);
         for (int changes = 1 + rand() % 3; changes > 0; changes--)
-            change(other, size);
+            mutate(other, size);
         FILE *out = fopen(changed, "w");
         ck_assert_uint_eq(fwrite(other, 1, size, out), size);
         fclose(out);
-        if (judge(changed) != OK)
+        if (check_file(changed) != OK)
             continue;
         good++;
         use(changed);
@@ -253,9 +253,9 @@ int main(void)
     Suite *suite = suite_create("pages");
     TCase *tcase = tcase_create("pages");
     tcase_set_timeout(tcase, 0);
-    tcase_add_test(tcase, what_lmdb_writes_is_good);
+    tcase_add_test(tcase, files_written_by_lmdb_are_accepted);
     tcase_add_test(tcase, a_file_in_use_is_accepted_and_read_as_lmdb_reads_it);
-    tcase_add_test(tcase, what_is_found_good_can_be_used);
+    tcase_add_test(tcase, mutated_files_that_are_accepted_do_not_crash_lmdb);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

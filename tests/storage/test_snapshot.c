@@ -1,5 +1,5 @@
-/* test_snapshot.c - copies of the state, on their way to another node and into its place.  What
- * the contract promises is tried on the LMDB stores and on their memory twins alike. */
+/* test_snapshot.c - creating, transferring, verifying and installing snapshots.  Most tests run on
+ * both the LMDB stores and the in-memory stores. */
 #include "harness.h"
 
 #include <holdfast/verify.h>
@@ -59,7 +59,7 @@ static void expect_first_byte(struct harness *h, const char *key, char byte)
     h->state->ops->read_end(h->state);
 }
 
-static struct snapshot_job copy_of(struct harness *h)
+static struct snapshot_job take_snapshot(struct harness *h)
 {
     struct snapshot_job copy = { .type = SNAPSHOT_COPY };
     ck_assert_int_eq(snapshot_do(h, &copy), OK);
@@ -81,16 +81,16 @@ static bool exists(const struct harness *h, const char *name)
 
 /* ---- outgoing */
 
-START_TEST(a_copy_tells_what_is_in_it)
+START_TEST(a_snapshot_describes_its_contents)
 {
     setup(_i);
     fill(&a, 26, 100, 50);
-    struct snapshot_job copy = copy_of(&a);
+    struct snapshot_job copy = take_snapshot(&a);
     ck_assert_uint_eq(copy.info.index, 26);
     ck_assert_uint_eq(copy.info.term, 3);
     ck_assert_uint_eq(copy.info.keys, 100);
     ck_assert_uint_eq(copy.info.revision, 26);
-    /* Its bytes, in parts of any size, are those of the checksum; nothing lies behind them. */
+    /* Its bytes, in parts of any size, are those of the checksum; nothing follows them. */
     struct checksum_stream *sum = checksum_stream_new();
     uint64_t at = 0;
     for (size_t part = 1000;; part += 777) {
@@ -110,19 +110,19 @@ START_TEST(a_copy_tells_what_is_in_it)
 }
 END_TEST
 
-START_TEST(a_copy_stays_as_it_was_while_the_state_goes_on)
+START_TEST(a_snapshot_is_unaffected_by_later_writes)
 {
     setup(_i);
     struct snapshot_info info;
     fill(&a, 26, 100, 50);
-    struct snapshot_job copy = copy_of(&a);
+    struct snapshot_job copy = take_snapshot(&a);
     fill(&a, 27, 200, 50);
-    struct snapshot_job second = copy_of(&a);
+    struct snapshot_job second = take_snapshot(&a);
     ck_assert_uint_eq(second.info.index, 27);
     ck_assert(second.info.checksum != copy.info.checksum);
     drop(&a, second.file, OK);
     fill(&a, 28, 10, 50);
-    snapshot_carry(&a, &b, 5000, &info); /* the third is of 28 */
+    snapshot_transfer(&a, &b, 5000, &info); /* the third is of 28 */
     ck_assert_uint_eq(info.index, 28);
     struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file,
                                  .size = SNAPSHOT_PART_MAX };
@@ -134,13 +134,13 @@ START_TEST(a_copy_stays_as_it_was_while_the_state_goes_on)
 }
 END_TEST
 
-START_TEST(the_number_of_copies_is_bounded)
+START_TEST(the_number_of_outgoing_snapshots_is_bounded)
 {
     setup(_i);
     fill(&a, 1, 10, 50);
-    struct snapshot_job one = copy_of(&a), two = copy_of(&a);
+    struct snapshot_job one = take_snapshot(&a), two = take_snapshot(&a);
     for (int i = 2; i < SNAPSHOT_FILES_MAX; i++)
-        copy_of(&a);
+        take_snapshot(&a);
     ck_assert_uint_ne(one.file, two.file);
     struct snapshot_job one_more = { .type = SNAPSHOT_COPY };
     ck_assert_int_eq(snapshot_do(&a, &one_more), ERR_OVERLOADED);
@@ -148,18 +148,18 @@ START_TEST(the_number_of_copies_is_bounded)
     drop(&a, one.file, ERR_NOT_FOUND);
     struct snapshot_job read = { .type = SNAPSHOT_READ, .file = one.file, .size = 10 };
     ck_assert_int_eq(snapshot_do(&a, &read), ERR_NOT_FOUND);
-    struct snapshot_job three = copy_of(&a);
+    struct snapshot_job three = take_snapshot(&a);
     ck_assert(three.file != one.file && three.file != two.file);
     harness_reopen(&a); /* none outlives its process */
     read = (struct snapshot_job){ .type = SNAPSHOT_READ, .file = two.file, .size = 10 };
     ck_assert_int_eq(snapshot_do(&a, &read), ERR_NOT_FOUND);
-    copy_of(&a);
-    copy_of(&a);
+    take_snapshot(&a);
+    take_snapshot(&a);
     teardown();
 }
 END_TEST
 
-START_TEST(copies_that_a_killed_process_left_are_removed)
+START_TEST(snapshots_left_by_a_killed_process_are_removed)
 {
     char path[128];
     harness_init(&a, KIND_LMDB);
@@ -176,14 +176,14 @@ END_TEST
 
 /* ---- incoming */
 
-START_TEST(it_arrives_and_takes_the_states_place)
+START_TEST(an_installed_snapshot_replaces_the_state)
 {
     setup(_i);
     struct snapshot_info info;
     fill(&a, 26, 300, 700);
     fill(&b, 3, 5, 10);
     submit(&b, job_entries(1, 1, 5, 1, 100));
-    snapshot_carry(&a, &b, 4096 + 17, &info);
+    snapshot_transfer(&a, &b, 4096 + 17, &info);
     expect_value(&b, TABLE_META, "applied_index", "3");
     ck_assert_int_eq(snapshot_verify(&b), OK);
     expect_value(&b, TABLE_META, "applied_index", "3");
@@ -208,16 +208,15 @@ START_TEST(it_arrives_and_takes_the_states_place)
 }
 END_TEST
 
-/* B56 */
-START_TEST(one_after_another_and_copied_again_at_once)
+START_TEST(repeated_installations_leave_outgoing_snapshots_intact)
 {
     setup(_i);
     for (unsigned i = 1; i <= 10; i++) {
         struct snapshot_info info;
         fill(&a, i * 10, 50 + i, 300);
-        snapshot_carry(&a, &b, SNAPSHOT_PART_MAX, &info);
+        snapshot_transfer(&a, &b, SNAPSHOT_PART_MAX, &info);
         ck_assert_int_eq(snapshot_verify(&b), OK);
-        struct snapshot_job copy = copy_of(&b); /* of the old state, still there afterwards (B60) */
+        struct snapshot_job copy = take_snapshot(&b); /* of the old state, still there afterwards */
         snapshot_install(&b, &info, i);
         ck_assert_uint_eq(copy.info.index, 10 * (i - 1));
         struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file,
@@ -250,9 +249,9 @@ static void begin_and_write(const struct snapshot_info *info, struct slice bytes
 }
 
 /* All bytes of a copy of `a`'s state. */
-static struct blob *bytes_of_copy(struct snapshot_info *info)
+static struct blob *snapshot_bytes(struct snapshot_info *info)
 {
-    struct snapshot_job copy = copy_of(&a);
+    struct snapshot_job copy = take_snapshot(&a);
     struct blob *all = blob_new((size_t)copy.info.size);
     for (uint64_t at = 0; at < copy.info.size;) {
         struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file, .offset = at,
@@ -267,12 +266,12 @@ static struct blob *bytes_of_copy(struct snapshot_info *info)
     return all;
 }
 
-START_TEST(it_goes_on_where_it_stopped)
+START_TEST(an_interrupted_transfer_resumes)
 {
     setup(_i);
     fill(&a, 26, 300, 700);
     struct snapshot_info info;
-    struct blob *all = bytes_of_copy(&info);
+    struct blob *all = snapshot_bytes(&info);
     begin_and_write(&info, blob_slice(all), 100000, 9999);
     struct snapshot_job begin = { .type = SNAPSHOT_BEGIN, .info = info };
     ck_assert_int_eq(snapshot_do(&b, &begin), OK);
@@ -282,7 +281,7 @@ START_TEST(it_goes_on_where_it_stopped)
     ck_assert_uint_le(begin.offset, 100000);
     begin_and_write(&info, blob_slice(all), info.size, 9999);
     ck_assert_int_eq(snapshot_verify(&b), OK);
-    harness_reopen(&b); /* what was found good needs not to be sent again */
+    harness_reopen(&b); /* a verified snapshot is not sent again */
     ck_assert_int_eq(snapshot_do(&b, &begin), OK);
     ck_assert_uint_eq(begin.offset, info.size);
     ck_assert_int_eq(snapshot_verify(&b), OK);
@@ -298,7 +297,7 @@ START_TEST(it_goes_on_where_it_stopped)
 }
 END_TEST
 
-START_TEST(parts_must_follow_each_other)
+START_TEST(parts_must_be_contiguous)
 {
     setup(_i);
     struct snapshot_job write = { .type = SNAPSHOT_WRITE, .bytes = blob_new(10) };
@@ -340,7 +339,7 @@ START_TEST(damaged_bytes_are_refused)
     fill(&a, 26, 40, 700);
     fill(&b, 3, 5, 10);
     struct snapshot_info info, other;
-    struct blob *all = bytes_of_copy(&info);
+    struct blob *all = snapshot_bytes(&info);
     for (size_t i = 0; i < 64; i++) {
         size_t at = i * (all->size - 1) / 63;
         all->data[at] ^= (unsigned char)(1u << i % 8);
@@ -354,7 +353,7 @@ START_TEST(damaged_bytes_are_refused)
     other = info; /* one part less than announced */
     begin_and_write(&other, blob_slice(all), other.size - 1, SNAPSHOT_PART_MAX);
     ck_assert_int_eq(snapshot_verify(&b), ERR_CORRUPT);
-    /* The bytes are whole, what was told of them is not so. */
+    /* The bytes are intact, but the announcement is wrong. */
     other = info, other.index++;
     expect_refused(&other, all, ERR_CORRUPT);
     other = info, other.term++;
@@ -373,12 +372,12 @@ START_TEST(damaged_bytes_are_refused)
 END_TEST
 
 /* A flipped bit that the sender's disk had already, under the sender's checksum. */
-START_TEST(a_value_that_was_broken_at_its_source_is_refused)
+START_TEST(a_value_corrupted_on_the_sender_is_refused)
 {
     setup(_i);
     fill(&a, 26, 40, 700);
     struct snapshot_info info;
-    struct blob *all = bytes_of_copy(&info);
+    struct blob *all = snapshot_bytes(&info);
     unsigned char run[100];
     memset(run, 'a', sizeof run);
     unsigned char *value = memmem(all->data, all->size, run, sizeof run);
@@ -392,12 +391,12 @@ START_TEST(a_value_that_was_broken_at_its_source_is_refused)
 END_TEST
 
 /* Pages that no LMDB has written would end the process that opens them. */
-START_TEST(pages_that_were_made_up_are_refused)
+START_TEST(forged_pages_are_refused)
 {
     setup(KIND_LMDB);
     fill(&a, 26, 40, 700);
     struct snapshot_info info;
-    struct blob *all = bytes_of_copy(&info);
+    struct blob *all = snapshot_bytes(&info);
     for (size_t page = 0; page < all->size; page += 4096) {
         for (size_t at = 10; at < 24; at += 2) { /* flags, free space, the first nodes */
             unsigned char before = all->data[page + at];
@@ -414,16 +413,16 @@ START_TEST(pages_that_were_made_up_are_refused)
 }
 END_TEST
 
-static enum err judged;
+static enum err load_result;
 
-static enum err judge(struct state_store *received)
+static enum err load_state(struct state_store *received)
 {
     struct slice value;
     ck_assert_int_eq(received->ops->read_begin(received), OK);
     ck_assert_int_eq(received->ops->get(received, TABLE_META, slice_text("applied_index"), &value), OK);
     expect_slice(value, "26");
     received->ops->read_end(received);
-    return judged;
+    return load_result;
 }
 
 static bool rows_decode;
@@ -434,16 +433,16 @@ static bool row_decodes(enum state_table table, struct slice key, struct slice c
     return rows_decode || !slice_equal(key, slice_text("key000007"));
 }
 
-START_TEST(the_receiver_may_refuse_what_is_in_it)
+START_TEST(the_state_machine_checks_can_refuse_a_snapshot)
 {
     setup(KIND_LMDB);
     fill(&a, 26, 40, 700);
     struct snapshot_info info;
-    const struct state_checks checks = { row_decodes, judge };
+    const struct state_checks checks = { row_decodes, load_state };
     for (int i = 0; i < 3; i++) {
-        judged = i == 0 ? ERR_CORRUPT : OK;
+        load_result = i == 0 ? ERR_CORRUPT : OK;
         rows_decode = i != 1;
-        snapshot_carry(&a, &b, SNAPSHOT_PART_MAX, &info);
+        snapshot_transfer(&a, &b, SNAPSHOT_PART_MAX, &info);
         struct snapshot_job verify = { .type = SNAPSHOT_VERIFY, .checks = &checks };
         ck_assert_int_eq(snapshot_do(&b, &verify), i < 2 ? ERR_CORRUPT : OK);
     }
@@ -460,12 +459,12 @@ START_TEST(a_count_or_digest_that_does_not_match_is_refused)
     fill(&a, 26, 40, 700);
     struct state_change wrong = set_text(TABLE_META, "keys", "41");
     flush(&a, &wrong, 1);
-    snapshot_carry(&a, &b, SNAPSHOT_PART_MAX, &info);
+    snapshot_transfer(&a, &b, SNAPSHOT_PART_MAX, &info);
     ck_assert_int_eq(snapshot_verify(&b), ERR_CORRUPT);
     fill(&a, 27, 40, 700);
     wrong = set_text(TABLE_META, "digest", "0123456789abcdef");
     flush(&a, &wrong, 1);
-    snapshot_carry(&a, &b, SNAPSHOT_PART_MAX, &info);
+    snapshot_transfer(&a, &b, SNAPSHOT_PART_MAX, &info);
     ck_assert(info.digest == 0x0123456789abcdef);
     ck_assert_int_eq(snapshot_verify(&b), ERR_CORRUPT);
     teardown();
@@ -479,11 +478,11 @@ START_TEST(another_clusters_snapshot_is_refused)
     fill(&a, 26, 40, 700);
     struct state_change change = set_text(TABLE_META, "cluster", "00000000000000cc");
     flush(&a, &change, 1);
-    snapshot_carry(&a, &b, SNAPSHOT_PART_MAX, &info);
+    snapshot_transfer(&a, &b, SNAPSHOT_PART_MAX, &info);
     ck_assert_int_eq(snapshot_verify(&b), ERR_FOREIGN);
     change = unset_text(TABLE_META, "cluster"); /* one that was made before it was written */
     flush(&a, &change, 1);
-    snapshot_carry(&a, &b, SNAPSHOT_PART_MAX, &info);
+    snapshot_transfer(&a, &b, SNAPSHOT_PART_MAX, &info);
     ck_assert_int_eq(snapshot_verify(&b), OK);
     snapshot_install(&b, &info, 1);
     expect_value(&b, TABLE_META, "cluster", "1122334455667788");
@@ -498,18 +497,18 @@ int main(void)
     Suite *suite = suite_create("snapshots");
     TCase *tcase = tcase_create("memory (0) and LMDB (1)");
     tcase_set_timeout(tcase, 120);
-    tcase_add_loop_test(tcase, a_copy_tells_what_is_in_it, 0, KINDS);
-    tcase_add_loop_test(tcase, a_copy_stays_as_it_was_while_the_state_goes_on, 0, KINDS);
-    tcase_add_loop_test(tcase, the_number_of_copies_is_bounded, 0, KINDS);
-    tcase_add_test(tcase, copies_that_a_killed_process_left_are_removed);
-    tcase_add_loop_test(tcase, it_arrives_and_takes_the_states_place, 0, KINDS);
-    tcase_add_loop_test(tcase, one_after_another_and_copied_again_at_once, 0, KINDS);
-    tcase_add_loop_test(tcase, it_goes_on_where_it_stopped, 0, KINDS);
-    tcase_add_loop_test(tcase, parts_must_follow_each_other, 0, KINDS);
+    tcase_add_loop_test(tcase, a_snapshot_describes_its_contents, 0, KINDS);
+    tcase_add_loop_test(tcase, a_snapshot_is_unaffected_by_later_writes, 0, KINDS);
+    tcase_add_loop_test(tcase, the_number_of_outgoing_snapshots_is_bounded, 0, KINDS);
+    tcase_add_test(tcase, snapshots_left_by_a_killed_process_are_removed);
+    tcase_add_loop_test(tcase, an_installed_snapshot_replaces_the_state, 0, KINDS);
+    tcase_add_loop_test(tcase, repeated_installations_leave_outgoing_snapshots_intact, 0, KINDS);
+    tcase_add_loop_test(tcase, an_interrupted_transfer_resumes, 0, KINDS);
+    tcase_add_loop_test(tcase, parts_must_be_contiguous, 0, KINDS);
     tcase_add_loop_test(tcase, damaged_bytes_are_refused, 0, KINDS);
-    tcase_add_loop_test(tcase, a_value_that_was_broken_at_its_source_is_refused, 0, KINDS);
-    tcase_add_test(tcase, pages_that_were_made_up_are_refused);
-    tcase_add_test(tcase, the_receiver_may_refuse_what_is_in_it);
+    tcase_add_loop_test(tcase, a_value_corrupted_on_the_sender_is_refused, 0, KINDS);
+    tcase_add_test(tcase, forged_pages_are_refused);
+    tcase_add_test(tcase, the_state_machine_checks_can_refuse_a_snapshot);
     tcase_add_loop_test(tcase, a_count_or_digest_that_does_not_match_is_refused, 0, KINDS);
     tcase_add_loop_test(tcase, another_clusters_snapshot_is_refused, 0, KINDS);
     suite_add_tcase(suite, tcase);

@@ -1,4 +1,6 @@
-/* workload.c - see workload.h.  Job number n depends on the seed, n and the jobs before it. */
+/* workload.c - generates log jobs and state flushes from a seed, runs them in a child process, and
+ * compares the directory with a model afterwards.  Job n depends on the seed, n and the jobs before
+ * it. */
 #include "workload.h"
 #include "harness.h"
 
@@ -179,7 +181,7 @@ static void do_jobs(const struct workload *work, struct log_store *log, struct s
         if (flush < work->state_to &&
             (job >= flush * JOBS_PER_FLUSH || job == work->log_to)) {
             struct flush *next = next_flush(state_model, work->seed, ++flush);
-            atomic_store(&crash_shared->handed, flush);
+            atomic_store(&crash_shared->state_submitted, flush);
             state->ops->submit(state, &next->job);
         }
         wait_for(log, state, job, flush);
@@ -201,14 +203,14 @@ void workload_run(void *arg)
     wake_fd = eventfd(0, EFD_CLOEXEC);
     atomic_store(&crash_shared->submitted, work->log_from);
     atomic_store(&crash_shared->durable, work->log_from);
-    atomic_store(&crash_shared->handed, work->state_from);
+    atomic_store(&crash_shared->state_submitted, work->state_from);
     atomic_store(&crash_shared->flushed, work->state_from);
     crash_require(data_directory_open(work->dir, &identity, &dir, message) == OK, message);
     crash_require(log_lmdb_open(dir, &options, &log, message) == OK, message);
     crash_require(state_lmdb_open(dir, &options, &state, message) == OK, message);
     crash_shared->fail_flush = work->fail_flush;
     crash_shared->fail_write = work->fail_write;
-    atomic_store(&crash_shared->no_room, work->no_room);
+    atomic_store(&crash_shared->no_space, work->no_space);
     do_jobs(work, log, state);
     log->ops->close(log);
     state->ops->close(state);
@@ -216,7 +218,7 @@ void workload_run(void *arg)
     close(wake_fd);
 }
 
-/* ---- the verdict */
+/* ---- verification */
 
 struct found_log {
     struct log_boot boot;
@@ -264,16 +266,16 @@ static unsigned verify_log(const struct workload *work, const struct crash_share
     if (log->ops->meta_get(log, "mark", mark) == OK)
         found->mark = (unsigned)strtoul(mark, NULL, 10);
 
-    unsigned least = atomic_load(&shared->durable), most = atomic_load(&shared->submitted);
+    unsigned min = atomic_load(&shared->durable), max = atomic_load(&shared->submitted);
     unsigned job = 0;
-    while (job < least)
+    while (job < min)
         log_job_free(next_job(model, work->seed, ++job));
-    while (!same_log(found, model) && job < most)
+    while (!same_log(found, model) && job < max)
         log_job_free(next_job(model, work->seed, ++job));
     ck_assert_msg(same_log(found, model),
                   "died at step %u (%s): the log is not what it was after any of jobs %u to %u "
                   "(term %llu vote %llx last %llu)",
-                  shared->die_at, shared->where, least, most,
+                  shared->die_at, shared->where, min, max,
                   (unsigned long long)found->boot.term, (unsigned long long)found->boot.vote,
                   (unsigned long long)found->entries.last);
     free(found);
@@ -300,7 +302,7 @@ static void verify_value(struct state_store *state, const struct state_model *mo
         ck_assert_uint_eq(((const unsigned char *)value.data)[j], model->keys[i].flush & 0xff);
 }
 
-/* B44: the applied index and its effects are one. */
+/* The applied index and its effects are stored atomically. */
 static unsigned verify_state(const struct workload *work, const struct crash_shared *shared,
                              struct state_store *state)
 {
@@ -311,10 +313,10 @@ static unsigned verify_state(const struct workload *work, const struct crash_sha
     if (state->ops->get(state, TABLE_META, slice_text("applied"), &text) == OK)
         for (size_t i = 0; i < text.size; i++)
             applied = applied * 10 + (unsigned)(((const char *)text.data)[i] - '0');
-    ck_assert_msg(applied >= atomic_load(&shared->flushed) && applied <= atomic_load(&shared->handed),
-                  "died at step %u (%s): applied %u, told %u, handed %u", shared->die_at,
+    ck_assert_msg(applied >= atomic_load(&shared->flushed) && applied <= atomic_load(&shared->state_submitted),
+                  "died at step %u (%s): applied %u, flushed %u, submitted %u", shared->die_at,
                   shared->where, applied, atomic_load(&shared->flushed),
-                  atomic_load(&shared->handed));
+                  atomic_load(&shared->state_submitted));
     while (flush < applied)
         flush_free(next_flush(model, work->seed, ++flush));
     for (unsigned i = 0; i < WORKLOAD_KEYS; i++)

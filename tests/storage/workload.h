@@ -34,14 +34,14 @@ struct workload {
     unsigned state_from, state_to; /* flushes, likewise; one after every few jobs */
     struct storage_options options;
     int fail_flush, fail_write;    /* as in crash_shared, once the stores are open */
-    unsigned no_room;
+    unsigned no_space;
 };
 
-/* The child's: opens the directory and does the jobs, telling crash_shared. */
+/* Runs in the child: opens the directory, does the jobs, and reports progress in crash_shared. */
 void workload_run(void *workload);
 
-/* Opens the directory and compares.  *log_at, *state_at: how far it got; must lie in
- * durable .. submitted and flushed .. handed of `shared`, counted from the workload's start. */
+/* Opens the directory and compares. *log_at, *state_at: how far it got; must lie in durable ..
+ * submitted and flushed .. state_submitted of `shared`, counted from the workload's start. */
 void workload_verify(const struct workload *workload, const struct crash_shared *shared,
                      unsigned *log_at, unsigned *state_at);
 

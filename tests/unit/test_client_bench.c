@@ -1,5 +1,5 @@
-/* test_client_bench.c - the pure parts of `holdfast bench`: what its requests are, when they are due,
- * how what they took is shown. */
+/* test_client_bench.c - the pure parts of `holdfast bench`: generating requests, scheduling them,
+ * and showing their latencies. */
 #include "src/cli/bench/bench.h"
 #include <holdfast/text.h>
 
@@ -54,7 +54,7 @@ START_TEST(a_seed_repeats_a_load)
 }
 END_TEST
 
-START_TEST(mixed_goes_from_no_reads_to_nothing_else)
+START_TEST(a_mixed_load_ranges_from_no_reads_to_only_reads)
 {
     bench.plan.kind = BENCH_MIXED;
     for (uint64_t k = 0; k < 1000; k++) {
@@ -66,7 +66,7 @@ START_TEST(mixed_goes_from_no_reads_to_nothing_else)
 }
 END_TEST
 
-START_TEST(keys_are_spread_over_all_there_are)
+START_TEST(requests_cover_all_keys)
 {
     unsigned char seen[100] = { 0 };
     bench.plan.keys = sizeof seen;
@@ -79,7 +79,7 @@ START_TEST(keys_are_spread_over_all_there_are)
 END_TEST
 
 /* The text, which the caller frees. */
-static char *left(const char *prefix, size_t size, bool force)
+static char *cleanup_hint(const char *prefix, size_t size, bool force)
 {
     char *text = NULL;
     size_t length = 0;
@@ -91,20 +91,20 @@ static char *left(const char *prefix, size_t size, bool force)
     return text;
 }
 
-START_TEST(how_to_delete_what_is_left_can_be_copied)
+START_TEST(the_cleanup_command_is_safe_to_paste)
 {
-    char *text = left("bench/", 6, false);
+    char *text = cleanup_hint("bench/", 6, false);
     ck_assert_str_eq(text, "keys may be left under \"bench/\"; to delete them: "
                            "holdfast delete --prefix=bench/\n");
     free(text);
-    text = left("a \0'%", 5, true);
+    text = cleanup_hint("a \0'%", 5, true);
     ck_assert_str_eq(text, "keys may be left under \"a \\x00'%\"; to delete everything under it: "
                            "holdfast delete --percent --prefix=a%20%00%27%25\n");
     free(text);
     char longest[HOLDFAST_KEY_MAX - BENCH_KEY_DIGITS];
     memset(longest, 1, sizeof longest);
     bench.plan.keys = 10000000;
-    text = left(longest, sizeof longest, true);
+    text = cleanup_hint(longest, sizeof longest, true);
     ck_assert_ptr_nonnull(strstr(text, "extend the prefix with the first digits, 000, 001 ...)\n"));
     free(text);
 }
@@ -136,7 +136,7 @@ START_TEST(requests_are_due_evenly)
 }
 END_TEST
 
-START_TEST(as_many_are_due_before_as_have_an_earlier_time)
+START_TEST(the_count_of_due_requests_matches_their_due_times)
 {
     static const uint64_t rates[] = { 1, 3, 7, 1000, 4096, 999999, 1000000 };
     for (size_t r = 0; r < sizeof rates / sizeof rates[0]; r++) {
@@ -156,7 +156,7 @@ END_TEST
 /* ---- how it is shown */
 
 /* The bounds rise and the requests add up; returns how many buckets there are. */
-static size_t look(void)
+static size_t check_buckets(void)
 {
     uint64_t sum = 0;
     size_t n = bench_buckets(&latency, buckets);
@@ -171,12 +171,12 @@ static size_t look(void)
 
 START_TEST(buckets_reach_from_the_first_value_to_the_last)
 {
-    ck_assert_uint_eq(look(), 0);
+    ck_assert_uint_eq(check_buckets(), 0);
     histogram_add(&latency, 1234);
-    ck_assert_uint_eq(look(), 1);
+    ck_assert_uint_eq(check_buckets(), 1);
     ck_assert_uint_eq(buckets[0].up_to_us, 1500);
     histogram_add_times(&latency, 4000, 9);
-    ck_assert_uint_eq(look(), 4);
+    ck_assert_uint_eq(check_buckets(), 4);
     ck_assert_uint_eq(buckets[1].up_to_us, 2000);
     ck_assert_uint_eq(buckets[1].requests, 0);
     ck_assert_uint_eq(buckets[3].up_to_us, 5000);
@@ -184,22 +184,22 @@ START_TEST(buckets_reach_from_the_first_value_to_the_last)
 }
 END_TEST
 
-START_TEST(too_many_buckets_begin_with_a_wide_one)
+START_TEST(excess_buckets_are_merged_into_the_first)
 {
     histogram_add(&latency, 130);
     histogram_add(&latency, 1300000);
-    ck_assert_uint_eq(look(), BENCH_BUCKETS_MAX);
+    ck_assert_uint_eq(check_buckets(), BENCH_BUCKETS_MAX);
     ck_assert_uint_eq(buckets[0].requests, 1);
     ck_assert_uint_eq(buckets[BENCH_BUCKETS_MAX - 1].up_to_us, 1500000);
     histogram_add(&latency, 0);
     histogram_add(&latency, 3600000000);
     histogram_add(&latency, UINT64_MAX);
-    ck_assert_uint_eq(look(), BENCH_BUCKETS_MAX);
+    ck_assert_uint_eq(check_buckets(), BENCH_BUCKETS_MAX);
     ck_assert(buckets[0].requests > 0 && buckets[BENCH_BUCKETS_MAX - 1].requests > 0);
 }
 END_TEST
 
-START_TEST(spans_have_three_digits)
+START_TEST(durations_have_three_significant_digits)
 {
     static const struct {
         uint64_t us;
@@ -221,15 +221,15 @@ int main(void)
     TCase *tcase = tcase_create("client bench");
     tcase_add_checked_fixture(tcase, setup, NULL);
     tcase_add_test(tcase, a_seed_repeats_a_load);
-    tcase_add_test(tcase, mixed_goes_from_no_reads_to_nothing_else);
-    tcase_add_test(tcase, keys_are_spread_over_all_there_are);
-    tcase_add_test(tcase, how_to_delete_what_is_left_can_be_copied);
+    tcase_add_test(tcase, a_mixed_load_ranges_from_no_reads_to_only_reads);
+    tcase_add_test(tcase, requests_cover_all_keys);
+    tcase_add_test(tcase, the_cleanup_command_is_safe_to_paste);
     tcase_add_test(tcase, a_batch_fits_into_a_request);
     tcase_add_test(tcase, requests_are_due_evenly);
-    tcase_add_test(tcase, as_many_are_due_before_as_have_an_earlier_time);
+    tcase_add_test(tcase, the_count_of_due_requests_matches_their_due_times);
     tcase_add_test(tcase, buckets_reach_from_the_first_value_to_the_last);
-    tcase_add_test(tcase, too_many_buckets_begin_with_a_wide_one);
-    tcase_add_test(tcase, spans_have_three_digits);
+    tcase_add_test(tcase, excess_buckets_are_merged_into_the_first);
+    tcase_add_test(tcase, durations_have_three_significant_digits);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

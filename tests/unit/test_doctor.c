@@ -1,4 +1,4 @@
-/* test_doctor.c - what the doctor makes of what was seen of a cluster. */
+/* test_doctor.c - the findings that holdfast doctor derives from observations of a cluster. */
 #include "src/tools/doctor/doctor.h"
 
 #include <holdfast/wire.h>
@@ -7,21 +7,21 @@
 #include <stdlib.h>
 
 static struct report report;
-static struct seen_cluster cluster;
+static struct observed_cluster cluster;
 static char *text;
 static size_t size;
 
-/* Three nodes that are well; n1 leads. */
+/* Three healthy nodes; n1 leads. */
 static void setup(void)
 {
     report = (struct report){ .out = open_memstream(&text, &size) };
     ck_assert_ptr_nonnull(report.out);
-    cluster = (struct seen_cluster){ .n_nodes = 3, .n_members = 3, .from_leader = true };
+    cluster = (struct observed_cluster){ .n_nodes = 3, .n_members = 3, .from_leader = true };
     for (unsigned i = 0; i < 3; i++) {
-        struct seen_node *node = &cluster.nodes[i];
-        struct seen_member *member = &cluster.members[i];
-        *node = (struct seen_node){ .answers = true, .term = 4, .commit = 90, .applied = 90,
-                                    .clock_known = true, .clock_off_ms = 2 };
+        struct observed_node *node = &cluster.nodes[i];
+        struct observed_member *member = &cluster.members[i];
+        *node = (struct observed_node){ .responds = true, .term = 4, .commit = 90, .applied = 90,
+                                    .clock_known = true, .clock_error_ms = 2 };
         snprintf(node->id, sizeof node->id, "%u", i + 1);
         snprintf(node->name, sizeof node->name, "n%u", i + 1);
         snprintf(node->url, sizeof node->url, "http://h:800%u", i + 1);
@@ -30,7 +30,7 @@ static void setup(void)
         strcpy(node->leader, "1");
         strcpy(node->digest, "d");
         strcpy(node->version, "0.1.0");
-        *member = (struct seen_member){ .match = 90, .silence_ms = 20 };
+        *member = (struct observed_member){ .match = 90, .silence_ms = 20 };
         snprintf(member->id, sizeof member->id, "%u", i + 1);
         snprintf(member->name, sizeof member->name, "n%u", i + 1);
         snprintf(member->http_addr, sizeof member->http_addr, "h:800%u", i + 1);
@@ -54,22 +54,22 @@ static void expect(unsigned problems, unsigned warnings, const char *line)
     ck_assert_msg(strstr(text, line) != NULL, "expected \"%s\" in\n%s", line, text);
 }
 
-static void goes(unsigned i)
+static void take_down(unsigned i)
 {
-    cluster.nodes[i].answers = false;
+    cluster.nodes[i].responds = false;
     cluster.members[i].silence_ms = 60000;
 }
 
-START_TEST(nothing_is_wrong_with_a_cluster_that_is_well)
+START_TEST(a_healthy_cluster_has_no_findings)
 {
     expect(0, 0, "ok       quorum: 3 of 3 voters are up: 1 may fail\n");
     ck_assert_int_eq(report_end(&report), COMMAND_OK);
 }
 END_TEST
 
-START_TEST(a_node_that_is_down_leaves_no_margin)
+START_TEST(one_node_down_leaves_no_fault_tolerance)
 {
-    goes(1);
+    take_down(1);
     expect(1, 1, "problem  n2: does not answer at h:8002, and the leader cannot reach it; start it "
                  "again");
     ck_assert_ptr_nonnull(strstr(text, "warning  quorum: 2 of 3 voters are up: one more failure "
@@ -78,19 +78,19 @@ START_TEST(a_node_that_is_down_leaves_no_margin)
 }
 END_TEST
 
-START_TEST(a_voter_that_cannot_catch_up_is_no_margin)
+START_TEST(a_voter_that_cannot_catch_up_adds_no_fault_tolerance)
 {
     cluster.nodes[1].fetching = true;
     strcpy(cluster.nodes[0].alarms, "no_snapshot_space");
     expect(1, 2, "warning  quorum: 3 of 3 voters are up, but only 2 have caught up: one more failure may stop");
-    ck_assert_ptr_nonnull(strstr(text, "problem  n1: alarm no_snapshot_space: the disk of its --data-dir has no room"));
+    ck_assert_ptr_nonnull(strstr(text, "problem  n1: alarm no_snapshot_space: the disk of its --data-dir has no space"));
 }
 END_TEST
 
 START_TEST(without_a_majority_there_is_no_leader)
 {
-    goes(0);
-    goes(1);
+    take_down(0);
+    take_down(1);
     cluster.from_leader = false;
     strcpy(cluster.nodes[2].leader, "");
     expect(4, 0, "problem  quorum: 1 of 3 voters are up, 2 are needed: the cluster is unavailable");
@@ -98,21 +98,21 @@ START_TEST(without_a_majority_there_is_no_leader)
 }
 END_TEST
 
-START_TEST(an_address_that_is_not_reached_from_here_is_no_node_that_is_down)
+START_TEST(a_node_that_only_the_doctor_cannot_reach_is_a_warning)
 {
-    cluster.nodes[1].answers = false;
+    cluster.nodes[1].responds = false;
     expect(0, 1, "warning  n2: the leader can reach it, but from here it does not answer at h:8002");
 }
 END_TEST
 
-START_TEST(a_node_that_the_leader_does_not_hear)
+START_TEST(a_node_that_the_leader_cannot_reach_is_a_problem)
 {
     cluster.members[2].silence_ms = UINT64_MAX;
     expect(1, 1, "problem  n3: answers here, but the leader cannot reach it at h:9003");
 }
 END_TEST
 
-START_TEST(two_leaders_of_different_terms)
+START_TEST(a_stale_leader_is_a_problem)
 {
     strcpy(cluster.nodes[2].state, "leader");
     cluster.nodes[2].term = 3;
@@ -121,7 +121,7 @@ START_TEST(two_leaders_of_different_terms)
 }
 END_TEST
 
-START_TEST(nodes_of_another_cluster_and_of_none)
+START_TEST(foreign_nodes_and_non_members_are_reported)
 {
     strcpy(cluster.nodes[2].cluster, "other");
     cluster.n_members = 2; /* two voters: even, and no margin */
@@ -131,27 +131,27 @@ START_TEST(nodes_of_another_cluster_and_of_none)
 }
 END_TEST
 
-START_TEST(an_endpoint_where_no_member_should_be_is_nothing_to_worry_about)
+START_TEST(an_unused_endpoint_is_not_a_problem)
 {
-    cluster.nodes[3] = (struct seen_node){ .url = "http://localhost:8003" };
+    cluster.nodes[3] = (struct observed_node){ .url = "http://localhost:8003" };
     cluster.n_nodes = 4;
     expect(0, 0, "ok       http://localhost:8003: no node here, and none is expected");
 }
 END_TEST
 
-START_TEST(nobody_knows_where_a_member_is_that_was_never_started)
+START_TEST(a_member_that_never_started_is_named_by_its_raft_address)
 {
-    goes(2);
+    take_down(2);
     cluster.members[2].http_addr[0] = cluster.members[2].name[0] = '\0';
     expect(1, 1, "problem  h:9003: does not answer");
     ck_assert_ptr_null(strstr(text, "no member should be"));
 }
 END_TEST
 
-START_TEST(silence_is_judged_by_the_heartbeat)
+START_TEST(the_silence_limit_scales_with_the_heartbeat)
 {
     ck_assert(doctor_views_agree(&cluster));
-    cluster.nodes[1].answers = false; /* killed a moment ago */
+    cluster.nodes[1].responds = false; /* killed a moment ago */
     ck_assert(!doctor_views_agree(&cluster));
     cluster.members[1].silence_ms = 720;
     ck_assert(doctor_views_agree(&cluster));
@@ -163,7 +163,7 @@ START_TEST(silence_is_judged_by_the_heartbeat)
 }
 END_TEST
 
-START_TEST(a_member_that_was_begun_with_an_empty_directory)
+START_TEST(a_member_restarted_with_an_empty_directory_is_reported)
 {
     strcpy(cluster.id, "c");
     strcpy(cluster.nodes[2].cluster, "fresh");
@@ -174,7 +174,7 @@ START_TEST(a_member_that_was_begun_with_an_empty_directory)
 }
 END_TEST
 
-START_TEST(a_node_of_the_cluster_before_a_recovery)
+START_TEST(a_node_left_in_the_old_cluster_after_recovery_is_reported)
 {
     strcpy(cluster.id, "c");
     cluster.n_members = 1;
@@ -189,9 +189,9 @@ START_TEST(a_node_of_the_cluster_before_a_recovery)
 END_TEST
 
 /* Whichever node answered first. */
-START_TEST(the_cluster_to_judge_is_the_one_that_people_mean)
+START_TEST(of_two_clusters_the_established_or_recovered_one_is_diagnosed)
 {
-    static struct seen_cluster lone;
+    static struct observed_cluster lone;
     strcpy(cluster.id, "c");
     strcpy(cluster.nodes[0].cluster, "lone");
     lone = cluster;
@@ -206,32 +206,32 @@ START_TEST(the_cluster_to_judge_is_the_one_that_people_mean)
 }
 END_TEST
 
-static void not_begun(void)
+static void set_bootstrapping(void)
 {
     cluster.from_leader = false;
     for (int i = 0; i < 3; i++) {
         strcpy(cluster.nodes[i].state, "follower");
         cluster.nodes[i].leader[0] = '\0';
-        cluster.nodes[i].waits = true;
+        cluster.nodes[i].bootstrapping = true;
         cluster.members[i].silence_ms = UINT64_MAX;
     }
 }
 
-START_TEST(a_new_cluster_needs_all_of_its_first_members)
+START_TEST(bootstrap_needs_all_initial_members)
 {
-    not_begun();
-    goes(2);
+    set_bootstrapping();
+    take_down(2);
     expect(2, 0, "problem  leader: no leader yet: a new cluster forms once all of its initial members have started");
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: does not answer at h:8003; start it\n"));
     ck_assert_ptr_null(strstr(text, "quorum"));
 }
 END_TEST
 
-START_TEST(a_backup_has_to_be_restored_on_all)
+START_TEST(a_backup_must_be_restored_on_every_node)
 {
     const raft_id ids[] = { 1, 2, 3 };
-    static struct seen_cluster other;
-    not_begun();
+    static struct observed_cluster other;
+    set_bootstrapping();
     strcpy(cluster.id, "c");
     for (int i = 1; i < 3; i++)
         snprintf(cluster.nodes[i].cluster, sizeof cluster.nodes[i].cluster, "%016llx",
@@ -244,15 +244,15 @@ START_TEST(a_backup_has_to_be_restored_on_all)
 }
 END_TEST
 
-START_TEST(who_stays_must_be_a_majority_of_its_own)
+START_TEST(a_joint_configuration_needs_a_majority_of_the_new_voters)
 {
     strcpy(cluster.members[1].role, "leaving");
-    goes(2);
+    take_down(2);
     expect(2, 1, "problem  quorum: 1 of 2 voters are up, 2 are needed");
 }
 END_TEST
 
-START_TEST(data_that_differs)
+START_TEST(different_digests_and_alarms_are_reported)
 {
     strcpy(cluster.nodes[2].digest, "e");
     strcpy(cluster.nodes[2].alarms, "state_differs,odd,quota");
@@ -272,7 +272,7 @@ START_TEST(digests_after_different_entries_are_not_compared)
 }
 END_TEST
 
-START_TEST(a_disk_that_is_slower_than_the_others)
+START_TEST(a_disk_much_slower_than_the_others_is_reported)
 {
     for (int i = 0; i < 3; i++)
         cluster.nodes[i].log_write_us = 45000;
@@ -285,17 +285,17 @@ START_TEST(a_disk_that_is_slower_than_the_others)
 }
 END_TEST
 
-START_TEST(clocks_apart_by_more_than_the_answers_took)
+START_TEST(clock_skew_beyond_the_measurement_error_is_reported)
 {
     cluster.nodes[1].clock_ms = -400;
     cluster.nodes[2].clock_ms = 1100;
     expect(0, 1, "warning  clocks: n3 is 1.5 s ahead of n2");
-    cluster.nodes[2].clock_off_ms = 600; /* its answer took 1.2 s */
+    cluster.nodes[2].clock_error_ms = 600; /* its answer took 1.2 s */
     expect(0, 1, "clocks");
 }
 END_TEST
 
-START_TEST(who_is_behind_and_who_is_stuck)
+START_TEST(lagging_and_stuck_members_are_reported)
 {
     cluster.members[1].lag = 20000;
     strcpy(cluster.members[2].role, "learner");
@@ -306,15 +306,15 @@ START_TEST(who_is_behind_and_who_is_stuck)
 }
 END_TEST
 
-START_TEST(a_learner_that_has_not_come_yet_is_no_problem)
+START_TEST(an_unreachable_learner_is_only_a_warning)
 {
-    goes(2);
+    take_down(2);
     strcpy(cluster.members[2].role, "learner");
     expect(0, 3, "warning  n3: is a learner that the leader cannot reach; start it, or remove it");
 }
 END_TEST
 
-START_TEST(versions_that_differ_and_a_single_voter)
+START_TEST(mixed_versions_and_a_single_voter_are_warnings)
 {
     strcpy(cluster.nodes[1].version, "0.2.0");
     strcpy(cluster.members[1].role, "learner");
@@ -324,16 +324,16 @@ START_TEST(versions_that_differ_and_a_single_voter)
 }
 END_TEST
 
-START_TEST(answers_are_read)
+START_TEST(status_and_info_responses_are_parsed)
 {
     const char status[] = "{\"id\":\"9\",\"name\":\"n9\",\"state\":\"leader\",\"term\":7,\"commit_index\":5,"
                           "\"time_ms\":10500,\"snapshot_fetch\":null,\"alarms\":[\"a\",\"b\"]}";
     const char info[] = "{\"from_leader\":true,\"members\":[{\"id\":\"9\",\"role\":\"voter\",\"lag\":3,"
                         "\"last_contact_ms\":null}]}";
-    struct seen_node node = { 0 };
+    struct observed_node node = { 0 };
     ck_assert(doctor_read_status(holdfast_text(status), 10000, 10100, &node));
     ck_assert_str_eq(node.alarms, "a,b");
-    ck_assert(node.clock_known && node.clock_ms == 450 && node.clock_off_ms == 51);
+    ck_assert(node.clock_known && node.clock_ms == 450 && node.clock_error_ms == 51);
     ck_assert(!node.fetching && node.term == 7 && node.applied == UINT64_MAX);
     doctor_read_info(holdfast_text(info), &cluster);
     ck_assert_uint_eq(cluster.n_members, 1);
@@ -345,11 +345,11 @@ START_TEST(answers_are_read)
 }
 END_TEST
 
-START_TEST(a_finding_is_a_json_object_with_every_byte)
+START_TEST(json_findings_preserve_every_byte)
 {
     report.json = true;
-    report_find(&report, FINDING_WARNING, "log", "do \"it\"", "line\nof %d", 7);
-    report_find(&report, FINDING_OK, "log", "", "\xff");
+    report_finding(&report, FINDING_WARNING, "log", "do \"it\"", "line\nof %d", 7);
+    report_finding(&report, FINDING_OK, "log", "", "\xff");
     fflush(report.out);
     ck_assert_str_eq(text, "{\"severity\":\"warning\",\"about\":\"log\",\"finding\":\"line\\nof 7\","
                            "\"todo\":\"do \\\"it\\\"\"}\n"
@@ -360,34 +360,34 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("doctor");
-    TCase *tcase = tcase_create("judgement");
+    TCase *tcase = tcase_create("diagnosis");
     tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_add_test(tcase, nothing_is_wrong_with_a_cluster_that_is_well);
-    tcase_add_test(tcase, a_node_that_is_down_leaves_no_margin);
-    tcase_add_test(tcase, a_voter_that_cannot_catch_up_is_no_margin);
+    tcase_add_test(tcase, a_healthy_cluster_has_no_findings);
+    tcase_add_test(tcase, one_node_down_leaves_no_fault_tolerance);
+    tcase_add_test(tcase, a_voter_that_cannot_catch_up_adds_no_fault_tolerance);
     tcase_add_test(tcase, without_a_majority_there_is_no_leader);
-    tcase_add_test(tcase, an_address_that_is_not_reached_from_here_is_no_node_that_is_down);
-    tcase_add_test(tcase, a_node_that_the_leader_does_not_hear);
-    tcase_add_test(tcase, two_leaders_of_different_terms);
-    tcase_add_test(tcase, nodes_of_another_cluster_and_of_none);
-    tcase_add_test(tcase, an_endpoint_where_no_member_should_be_is_nothing_to_worry_about);
-    tcase_add_test(tcase, nobody_knows_where_a_member_is_that_was_never_started);
-    tcase_add_test(tcase, silence_is_judged_by_the_heartbeat);
-    tcase_add_test(tcase, a_member_that_was_begun_with_an_empty_directory);
-    tcase_add_test(tcase, a_node_of_the_cluster_before_a_recovery);
-    tcase_add_test(tcase, the_cluster_to_judge_is_the_one_that_people_mean);
-    tcase_add_test(tcase, a_new_cluster_needs_all_of_its_first_members);
-    tcase_add_test(tcase, a_backup_has_to_be_restored_on_all);
-    tcase_add_test(tcase, who_stays_must_be_a_majority_of_its_own);
-    tcase_add_test(tcase, data_that_differs);
+    tcase_add_test(tcase, a_node_that_only_the_doctor_cannot_reach_is_a_warning);
+    tcase_add_test(tcase, a_node_that_the_leader_cannot_reach_is_a_problem);
+    tcase_add_test(tcase, a_stale_leader_is_a_problem);
+    tcase_add_test(tcase, foreign_nodes_and_non_members_are_reported);
+    tcase_add_test(tcase, an_unused_endpoint_is_not_a_problem);
+    tcase_add_test(tcase, a_member_that_never_started_is_named_by_its_raft_address);
+    tcase_add_test(tcase, the_silence_limit_scales_with_the_heartbeat);
+    tcase_add_test(tcase, a_member_restarted_with_an_empty_directory_is_reported);
+    tcase_add_test(tcase, a_node_left_in_the_old_cluster_after_recovery_is_reported);
+    tcase_add_test(tcase, of_two_clusters_the_established_or_recovered_one_is_diagnosed);
+    tcase_add_test(tcase, bootstrap_needs_all_initial_members);
+    tcase_add_test(tcase, a_backup_must_be_restored_on_every_node);
+    tcase_add_test(tcase, a_joint_configuration_needs_a_majority_of_the_new_voters);
+    tcase_add_test(tcase, different_digests_and_alarms_are_reported);
     tcase_add_test(tcase, digests_after_different_entries_are_not_compared);
-    tcase_add_test(tcase, a_disk_that_is_slower_than_the_others);
-    tcase_add_test(tcase, clocks_apart_by_more_than_the_answers_took);
-    tcase_add_test(tcase, who_is_behind_and_who_is_stuck);
-    tcase_add_test(tcase, a_learner_that_has_not_come_yet_is_no_problem);
-    tcase_add_test(tcase, versions_that_differ_and_a_single_voter);
-    tcase_add_test(tcase, answers_are_read);
-    tcase_add_test(tcase, a_finding_is_a_json_object_with_every_byte);
+    tcase_add_test(tcase, a_disk_much_slower_than_the_others_is_reported);
+    tcase_add_test(tcase, clock_skew_beyond_the_measurement_error_is_reported);
+    tcase_add_test(tcase, lagging_and_stuck_members_are_reported);
+    tcase_add_test(tcase, an_unreachable_learner_is_only_a_warning);
+    tcase_add_test(tcase, mixed_versions_and_a_single_voter_are_warnings);
+    tcase_add_test(tcase, status_and_info_responses_are_parsed);
+    tcase_add_test(tcase, json_findings_preserve_every_byte);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -21,15 +21,15 @@ static void teardown(void)
 }
 
 /* What was printed since the last time. */
-static void expect(const char *said)
+static void expect(const char *expected)
 {
     fflush(out);
-    ck_assert_str_eq(text, said);
+    ck_assert_str_eq(text, expected);
     rewind(out);
     memset(text, 0, size);
 }
 
-START_TEST(text_for_a_terminal_holds_nothing_that_it_obeys)
+START_TEST(control_characters_are_escaped)
 {
     text_quote(out, slice_text("plain \xc3\xa4 \"quoted\" \\ \n\t\x1b[2J"), 100);
     expect("\"plain \xc3\xa4 \\\"quoted\\\" \\\\ \\n\\t\\x1b[2J\"");
@@ -42,7 +42,7 @@ START_TEST(text_for_a_terminal_holds_nothing_that_it_obeys)
 }
 END_TEST
 
-START_TEST(times_and_sizes)
+START_TEST(times_and_sizes_are_formatted)
 {
     char time[TEXT_TIME_MAX], bytes[TEXT_SIZE_MAX];
     text_time(1795488714009, time);
@@ -74,7 +74,7 @@ static void write_entry(bool json, raft_index index, enum raft_kind kind, struct
     blob_unref(blob);
 }
 
-START_TEST(conditions_are_told)
+START_TEST(conditions_are_shown)
 {
     const struct kv_op ops[] = {
         { .type = KV_SET, .condition = CONDITION_REVISION, .revision = 0, .key = slice_text("new"), .value = slice_text("v") },
@@ -98,7 +98,7 @@ START_TEST(conditions_are_told)
 }
 END_TEST
 
-START_TEST(transactions_are_told_with_both_branches)
+START_TEST(transactions_are_shown_with_both_branches)
 {
     const struct kv_op ops[] = {
         { .type = KV_COMPARE, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ, .key = slice_text("lock") },
@@ -122,7 +122,7 @@ START_TEST(transactions_are_told_with_both_branches)
 }
 END_TEST
 
-START_TEST(members_are_told_with_what_is_to_become_of_them)
+START_TEST(configurations_are_shown_with_pending_changes)
 {
     struct configuration c = { .members = { .n = 3, .joint = true, .version = 1 } };
     const struct raft_member members[] = { { 1, true, true, false, 11 },
@@ -142,7 +142,7 @@ START_TEST(members_are_told_with_what_is_to_become_of_them)
 }
 END_TEST
 
-START_TEST(what_is_damaged_or_unknown_is_shown_as_such)
+START_TEST(damaged_and_unknown_records_are_marked)
 {
     write_entry(false, 13, RAFT_DATA, slice_text("?"));
     expect("13        term 7    unknown   2026-11-24T02:51:54.009Z       33 B  a command unknown to this "
@@ -153,7 +153,7 @@ START_TEST(what_is_damaged_or_unknown_is_shown_as_such)
     expect("{\"index\":13,\"kind\":\"noop\",\"size\":32,\"term\":7,\"time_ms\":1795488714009,"
            "\"time\":\"2026-11-24T02:51:54.009Z\"}\n"
            "{\"index\":13,\"kind\":\"damaged\",\"size\":32,\"damaged\":true}\n");
-    /* Sound by its checksum, and still no item of a key. */
+    /* The checksum matches, but the row is malformed. */
     const struct readonly_item item = { .table = TABLE_KV, .key = slice_text("k"),
                                     .content = slice_text("short") };
     inspect_write_item(out, true, &item);
@@ -203,12 +203,12 @@ int main(void)
     Suite *suite = suite_create("inspect");
     TCase *tcase = tcase_create("lines");
     tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_add_test(tcase, text_for_a_terminal_holds_nothing_that_it_obeys);
-    tcase_add_test(tcase, times_and_sizes);
-    tcase_add_test(tcase, conditions_are_told);
-    tcase_add_test(tcase, transactions_are_told_with_both_branches);
-    tcase_add_test(tcase, members_are_told_with_what_is_to_become_of_them);
-    tcase_add_test(tcase, what_is_damaged_or_unknown_is_shown_as_such);
+    tcase_add_test(tcase, control_characters_are_escaped);
+    tcase_add_test(tcase, times_and_sizes_are_formatted);
+    tcase_add_test(tcase, conditions_are_shown);
+    tcase_add_test(tcase, transactions_are_shown_with_both_branches);
+    tcase_add_test(tcase, configurations_are_shown_with_pending_changes);
+    tcase_add_test(tcase, damaged_and_unknown_records_are_marked);
     tcase_add_test(tcase, roles_and_tokens_are_shown_without_secrets);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

@@ -21,15 +21,15 @@ enum { SECONDS_DEFAULT = 10, SHOW_EVERY_US = 1000 * 1000, KEYS_TRIES = 5 };
 /* ---- interrupts */
 
 static atomic_bool interrupted;
-static char *farewell; /* signal handlers may call write(), not printf() */
-static size_t farewell_size;
+static char *abort_message; /* signal handlers may call write(), not printf() */
+static size_t abort_message_size;
 
 static void on_interrupt(int number)
 {
     /* A closed terminal may send SIGHUP twice. */
     if (!atomic_exchange(&interrupted, true) || number == SIGHUP)
         return;
-    ssize_t written = write(STDERR_FILENO, farewell, farewell_size);
+    ssize_t written = write(STDERR_FILENO, abort_message, abort_message_size);
     (void)written;
     interrupt_exit(number);
 }
@@ -38,29 +38,29 @@ static void on_interrupt(int number)
 
 struct progress {
     const struct bench *bench;
-    bool show, told;
+    bool show, stop_reported;
     uint64_t shown_us, shown;
 };
 
-static bool is_time(struct progress *progress)
+static bool progress_is_due(struct progress *progress)
 {
     uint64_t now_us = clock_monotonic_us();
-    if (atomic_load(&interrupted) && !progress->told && progress->show)
+    if (atomic_load(&interrupted) && !progress->stop_reported && progress->show)
         fprintf(stderr, "\nstopping; interrupt again to exit immediately%s\n",
                 progress->bench->plan.keep ? "" : ", leaving the keys in place");
-    progress->told = atomic_load(&interrupted);
+    progress->stop_reported = atomic_load(&interrupted);
     if (!progress->show || now_us < progress->shown_us + SHOW_EVERY_US)
         return false;
     progress->shown_us = now_us;
     return true;
 }
 
-static bool on_look(void *arg, const struct bench_result *result)
+static bool on_progress(void *arg, const struct bench_result *result)
 {
     struct progress *progress = arg;
     struct histogram all = result->reads;
     char until[32] = "", p50[TEXT_DURATION_MAX], p99[TEXT_DURATION_MAX];
-    if (is_time(progress)) {
+    if (progress_is_due(progress)) {
         histogram_merge(&all, &result->writes);
         if (progress->bench->plan.seconds != 0)
             snprintf(until, sizeof until, " of %" PRIu64, progress->bench->plan.seconds);
@@ -81,15 +81,15 @@ static bool on_look(void *arg, const struct bench_result *result)
 static int change_keys(struct bench *bench, struct session *session, struct progress *progress,
                        enum holdfast_op_type type)
 {
-    bool makes = type == HOLDFAST_OP_SET;
-    uint64_t most = makes ? bench_batch_max(bench) : BATCH_OPS_MAX, done = 0;
+    bool creates = type == HOLDFAST_OP_SET;
+    uint64_t max = creates ? bench_batch_max(bench) : BATCH_OPS_MAX, done = 0;
     uint32_t numbers[BATCH_OPS_MAX], next = 0;
     int status = COMMAND_OK;
     while (next < bench->plan.keys && status == COMMAND_OK &&
-           !(makes && atomic_load(&interrupted))) {
+           !(creates && atomic_load(&interrupted))) {
         size_t n = 0;
-        for (; next < bench->plan.keys && n < most; next++)
-            if (makes || atomic_load(&bench->written[next]))
+        for (; next < bench->plan.keys && n < max; next++)
+            if (creates || atomic_load(&bench->written[next]))
                 numbers[n++] = next;
         struct holdfast_result *result = NULL;
         for (int tries = 0; n > 0 && tries < KEYS_TRIES;
@@ -104,12 +104,12 @@ static int change_keys(struct bench *bench, struct session *session, struct prog
             fprintf(stderr, "holdfast: %s\n", result->message);
         }
         for (size_t i = 0; result != NULL && i < result->n_ops; i++)
-            bench->deleted += !makes && result->ops[i].ok;
+            bench->deleted += !creates && result->ops[i].ok;
         holdfast_result_free(result);
         done += n;
-        bench->made = makes ? done : bench->made;
-        if (is_time(progress))
-            fprintf(stderr, "\r%s keys: %" PRIu64 "\033[K", makes ? "making" : "deleting", done);
+        bench->made = creates ? done : bench->made;
+        if (progress_is_due(progress))
+            fprintf(stderr, "\r%s keys: %" PRIu64 "\033[K", creates ? "making" : "deleting", done);
     }
     return status;
 }
@@ -123,7 +123,7 @@ static int measure(struct bench *bench, struct session *session, struct progress
     bench->made_us = clock_monotonic_us() - began_us;
     if (status != COMMAND_OK)
         return status;
-    if (!atomic_load(&interrupted) && !bench_run(bench, session, on_look, progress, result))
+    if (!atomic_load(&interrupted) && !bench_run(bench, session, on_progress, progress, result))
         return COMMAND_USAGE;
     bench->interrupted = atomic_load(&interrupted);
     if (progress->show)
@@ -242,7 +242,7 @@ int client_bench(struct session *session, const struct client_flags *flags, int 
     memset(value, 'v', bench.plan.value_size);
     bench.value = holdfast_bytes(value, bench.plan.value_size);
     bench.written = memory_new_array(bench.plan.keys, 1);
-    FILE *out = open_memstream(&farewell, &farewell_size);
+    FILE *out = open_memstream(&abort_message, &abort_message_size);
     fputs("\nholdfast: aborted; ", out);
     bench_print_left(out, &bench);
     fclose(out);
@@ -250,7 +250,7 @@ int client_bench(struct session *session, const struct client_flags *flags, int 
     interrupt_catch(on_interrupt);
     status = run(&bench, session, flags);
     interrupt_restore();
-    free(farewell);
+    free(abort_message);
     free(bench.written);
     free(value);
     return status;

@@ -59,10 +59,10 @@ struct bench_result {
 };
 
 /* Called several times a second; false stops the load: no new requests start. */
-typedef bool bench_look_fn(void *arg, const struct bench_result *result);
+typedef bool bench_progress_fn(void *arg, const struct bench_result *result);
 /* False if the load could not begin, which was reported. */
-bool bench_run(struct bench *bench, struct session *session, bench_look_fn *look, void *arg,
-               struct bench_result *out);
+bool bench_run(struct bench *bench, struct session *session, bench_progress_fn *on_progress,
+               void *arg, struct bench_result *out);
 
 /* ---- bench_report.c */
 

@@ -15,7 +15,7 @@
 #include <time.h>
 
 enum {
-    LOOK_EVERY_US = 50 * 1000,
+    PROGRESS_EVERY_US = 50 * 1000,
     CLIENT_DESCRIPTORS = 6, /* connections to two nodes, and what libcurl needs to wait */
     JSON_OF_BATCH = 64,     /* bytes around the operations, and around one */
     JSON_OF_BYTE = 6,       /* of a key, if it needs an escape */
@@ -24,7 +24,7 @@ enum {
 /* ---- what the requests are */
 
 /* splitmix64 at the given position in the seed's sequence. */
-static uint64_t chance(const struct bench_plan *plan, uint64_t request, uint64_t i)
+static uint64_t random_at(const struct bench_plan *plan, uint64_t request, uint64_t i)
 {
     uint64_t x = plan->seed + (request * (BATCH_OPS_MAX + 1) + i + 1) * 0x9e3779b97f4a7c15u;
     x = (x ^ x >> 30) * 0xbf58476d1ce4e5b9u;
@@ -34,13 +34,13 @@ static uint64_t chance(const struct bench_plan *plan, uint64_t request, uint64_t
 
 bool bench_is_read(const struct bench_plan *plan, uint64_t request)
 {
-    return plan->kind == BENCH_GET ||
-           (plan->kind == BENCH_MIXED && chance(plan, request, BATCH_OPS_MAX) % 100 < plan->reads);
+    return plan->kind == BENCH_GET || (plan->kind == BENCH_MIXED &&
+                                       random_at(plan, request, BATCH_OPS_MAX) % 100 < plan->reads);
 }
 
 uint64_t bench_key_number(const struct bench_plan *plan, uint64_t request, uint64_t i)
 {
-    return chance(plan, request, i) % plan->keys;
+    return random_at(plan, request, i) % plan->keys;
 }
 
 /* No product overflows: a million requests a second for a week are 2^40. */
@@ -59,8 +59,8 @@ uint64_t bench_batch_max(const struct bench *bench)
 {
     uint64_t one = JSON_OF_BATCH + JSON_OF_BYTE * bench->prefix.size + BENCH_KEY_DIGITS +
                    bench->plan.value_size;
-    uint64_t most = (REQUEST_BODY_MAX - JSON_OF_BATCH) / one;
-    return most < BATCH_OPS_MAX ? most : BATCH_OPS_MAX;
+    uint64_t max = (REQUEST_BODY_MAX - JSON_OF_BATCH) / one;
+    return max < BATCH_OPS_MAX ? max : BATCH_OPS_MAX;
 }
 
 static struct holdfast_bytes make_key(struct bench *bench, uint64_t number, bool write,
@@ -89,7 +89,8 @@ struct holdfast_result *bench_send_batch(struct holdfast *db, struct bench *benc
     return holdfast_batch(db, ops, n, &bench->call);
 }
 
-static struct holdfast_result *send(struct holdfast *db, struct bench *bench, uint64_t request)
+static struct holdfast_result *send_request(struct holdfast *db, struct bench *bench,
+                                            uint64_t request)
 {
     const struct bench_plan *plan = &bench->plan;
     if (plan->kind == BENCH_BATCH) {
@@ -184,19 +185,19 @@ static bool next_request(struct load *load, uint64_t *request, uint64_t *due_us)
     *request = load->next++;
     uint64_t now_us = clock_monotonic_us();
     *due_us = plan->rate == 0 ? now_us : load->start_us + bench_due_us(plan, *request);
-    bool is_one = plan->requests == 0 || *request < plan->requests;
-    while (is_one && now_us < *due_us && now_us < load->end_us) {
+    bool has_request = plan->requests == 0 || *request < plan->requests;
+    while (has_request && now_us < *due_us && now_us < load->end_us) {
         wait_until(load, *due_us < load->end_us ? *due_us : load->end_us);
         now_us = clock_monotonic_us();
     }
-    is_one = is_one && now_us < load->end_us && *due_us < load->end_us;
+    has_request = has_request && now_us < load->end_us && *due_us < load->end_us;
     pthread_mutex_unlock(&load->mutex);
-    return is_one;
+    return has_request;
 }
 
 /* The load starts once every client has connected and found the leader, so that setup is not
  * measured.  False: the load was stopped first. */
-static bool get_ready(struct client *client)
+static bool warm_up(struct client *client)
 {
     struct load *load = client->load;
     holdfast_result_free(holdfast_info(client->db, &load->bench->call));
@@ -220,9 +221,9 @@ static void *run(void *arg)
     struct client *client = arg;
     struct load *load = client->load;
     uint64_t request, due_us;
-    bool begun = get_ready(client);
+    bool begun = warm_up(client);
     while (begun && next_request(load, &request, &due_us)) {
-        struct holdfast_result *result = send(client->db, load->bench, request);
+        struct holdfast_result *result = send_request(client->db, load->bench, request);
         count(load, request, clock_monotonic_us() - due_us, result);
     }
     pthread_mutex_lock(&load->mutex);
@@ -285,25 +286,25 @@ static void measure_time(struct load *load)
     result->unsent = due > sent ? due - sent : 0;
 }
 
-static void wait_for_end(struct load *load, bench_look_fn *look, void *arg)
+static void wait_for_end(struct load *load, bench_progress_fn *on_progress, void *arg)
 {
     pthread_mutex_lock(&load->mutex);
     while (load->running > 0) {
-        wait_until(load, clock_monotonic_us() + LOOK_EVERY_US);
+        wait_until(load, clock_monotonic_us() + PROGRESS_EVERY_US);
         measure_time(load);
         struct bench_result now = load->result;
         pthread_mutex_unlock(&load->mutex);
-        bool goes_on = look(arg, &now);
+        bool continues = on_progress(arg, &now);
         pthread_mutex_lock(&load->mutex);
-        if (!goes_on)
+        if (!continues)
             end_load(load, clock_monotonic_us());
     }
     measure_time(load);
     pthread_mutex_unlock(&load->mutex);
 }
 
-bool bench_run(struct bench *bench, struct session *session, bench_look_fn *look, void *arg,
-               struct bench_result *out)
+bool bench_run(struct bench *bench, struct session *session, bench_progress_fn *on_progress,
+               void *arg, struct bench_result *out)
 {
     uint64_t n = bench->plan.clients, needed = n * CLIENT_DESCRIPTORS + DESCRIPTORS_OWN;
     if (descriptors_limit() < needed) {
@@ -329,7 +330,7 @@ bool bench_run(struct bench *bench, struct session *session, bench_look_fn *look
         end_load(&load, 0);
         pthread_mutex_unlock(&load.mutex);
     }
-    wait_for_end(&load, look, arg);
+    wait_for_end(&load, on_progress, arg);
     for (uint64_t i = 0; i < n; i++) {
         if (i < started)
             pthread_join(clients[i].thread, NULL);

@@ -103,7 +103,7 @@ struct watch {
 
 static void on_signal(evutil_socket_t fd, short what, void *arg)
 {
-    const struct timeval missing = { .tv_sec = RESTART_AFTER_S };
+    const struct timeval downtime = { .tv_sec = RESTART_AFTER_S };
     struct watch *watch = arg;
     struct signalfd_siginfo signal;
     (void)what;
@@ -114,7 +114,7 @@ static void on_signal(evutil_socket_t fd, short what, void *arg)
     } else if (demo_reap(watch->demo) > 0) {
         printf("Killed nodes are restarted in %d seconds.\n", RESTART_AFTER_S);
         fflush(stdout);
-        event_add(watch->restart, &missing);
+        event_add(watch->restart, &downtime);
     }
 }
 
@@ -130,21 +130,21 @@ static void on_restart(evutil_socket_t fd, short what, void *arg)
     fflush(stdout);
 }
 
-static bool stay(struct demo *demo, struct event_base *base, const sigset_t *watched)
+static bool supervise(struct demo *demo, struct event_base *base, const sigset_t *watched)
 {
     struct watch watch = { .demo = demo, .base = base };
     int fd = signalfd(-1, watched, SFD_CLOEXEC);
     watch.signals = fd < 0 ? NULL : event_new(base, fd, EV_READ | EV_PERSIST, on_signal, &watch);
     watch.restart = event_new(base, -1, 0, on_restart, &watch);
-    bool fine = watch.signals != NULL && watch.restart != NULL &&
-                event_add(watch.signals, NULL) == 0 && event_base_dispatch(base) == 0;
+    bool ok = watch.signals != NULL && watch.restart != NULL &&
+              event_add(watch.signals, NULL) == 0 && event_base_dispatch(base) == 0;
     if (watch.signals != NULL)
         event_free(watch.signals);
     if (watch.restart != NULL)
         event_free(watch.restart);
     if (fd >= 0)
         close(fd);
-    return fine;
+    return ok;
 }
 
 static bool start(struct demo *demo, const struct demo_flags *flags, int *leader)
@@ -167,17 +167,17 @@ static bool run(struct demo *demo, const struct demo_flags *flags, const sigset_
     struct event_base *base = event_base_new();
     struct playground *playground = base != NULL ? playground_new(base, demo) : NULL;
     demo->page = playground != NULL ? playground_url(playground) : NULL;
-    bool fine = (playground == NULL || demo_add_network(demo)) && start(demo, flags, &leader);
-    if (fine) {
+    bool ok = (playground == NULL || demo_add_network(demo)) && start(demo, flags, &leader);
+    if (ok) {
         print_lines_to_try(demo, (unsigned)leader);
-        fine = base != NULL && stay(demo, base, watched);
+        ok = base != NULL && supervise(demo, base, watched);
         puts("\nStopping.");
     }
     playground_free(playground);
     if (base != NULL)
         event_base_free(base);
     demo->page = NULL;
-    return fine;
+    return ok;
 }
 
 int demo_command(int argc, char **argv)
@@ -194,7 +194,7 @@ int demo_command(int argc, char **argv)
     sigprocmask(SIG_BLOCK, &watched, NULL);
 
     static struct demo demo;
-    bool fine = run(&demo, &flags, &watched);
-    demo_close(&demo, fine);
-    return fine ? COMMAND_OK : COMMAND_NOT_FOUND;
+    bool ok = run(&demo, &flags, &watched);
+    demo_close(&demo, ok);
+    return ok ? COMMAND_OK : COMMAND_NOT_FOUND;
 }

@@ -54,8 +54,8 @@ bool demo_interrupted(void);
 /* Records and reports children that exited on their own.  Returns the count. */
 unsigned demo_reap(struct demo *demo);
 /* Stops all children in order, and frees. Prints what happens to the data: kept, or removed if it
- * is a fresh directory and `fine`. */
-void demo_close(struct demo *demo, bool fine);
+ * is a fresh directory and `ok`. */
+void demo_close(struct demo *demo, bool ok);
 
 /* The status of node `i`, or NULL after a one-second timeout.  The caller frees it. */
 struct holdfast_result *demo_status(struct demo *demo, unsigned i);

@@ -132,9 +132,9 @@ static bool choose_ports(struct demo *demo)
     snprintf(path, sizeof path, "%s/ports", demo->dir);
     FILE *file = fopen(path, "re");
     if (file != NULL) {
-        bool fine = recall_ports(demo, file, path);
+        bool ok = recall_ports(demo, file, path);
         fclose(file);
-        return fine;
+        return ok;
     }
     bool usual = usual_ports_are_free(demo);
     if (!usual && !find_ports(demo))
@@ -339,9 +339,9 @@ int demo_wait_leader(struct demo *demo, uint64_t within_ms)
         if (demo_reap(demo) > 0 || demo_interrupted())
             return -1;
         for (unsigned i = 0; i < demo->n_nodes; i++) {
-            struct holdfast_result *said = demo_status(demo, i);
-            bool leads = said != NULL && strcmp(said->status->state, "leader") == 0;
-            holdfast_result_free(said);
+            struct holdfast_result *reported = demo_status(demo, i);
+            bool leads = reported != NULL && strcmp(reported->status->state, "leader") == 0;
+            holdfast_result_free(reported);
             if (leads)
                 return (int)i;
         }
@@ -379,7 +379,7 @@ static int remove_one(const char *path, const struct stat *about, int kind, stru
     return remove(path);
 }
 
-void demo_close(struct demo *demo, bool fine)
+void demo_close(struct demo *demo, bool ok)
 {
     stop_all(demo);
     demo_network_free(demo->network);
@@ -388,7 +388,7 @@ void demo_close(struct demo *demo, bool fine)
         close(demo->held[--demo->n_held]);
     if (demo->dir[0] == '\0')
         return;
-    if (!demo->dir_is_ours || !fine)
+    if (!demo->dir_is_ours || !ok)
         printf("The data is kept in %s\n", demo->dir);
     else if (nftw(demo->dir, remove_one, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) == 0)
         printf("The data in %s was removed; use --dir DIR to keep it.\n", demo->dir);

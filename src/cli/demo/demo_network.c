@@ -1,4 +1,6 @@
-/* demo_network.c - see demo_network.h. */
+/* demo_network.c - a TCP proxy between the demo's nodes, on its own thread.  It identifies the
+ * sender of each connection by its Raft-Addr header, and drops the connections of a node that is
+ * cut off. */
 #include "demo_network.h"
 
 #include <holdfast/blob.h>
@@ -14,7 +16,7 @@
 #include <stdlib.h>
 #include <sys/queue.h>
 
-enum { RELAYS_MAX = 256, HEAD_MAX = 8192, BUFFER_MAX = 1024 * 1024, STOP_LOOK_US = 100 * 1000 };
+enum { RELAYS_MAX = 256, HEAD_MAX = 8192, BUFFER_MAX = 1024 * 1024, STOP_POLL_US = 100 * 1000 };
 
 struct relay {
     LIST_ENTRY(relay) link;
@@ -24,7 +26,7 @@ struct relay {
     bool closing;                      /* one end has closed; the other gets the rest */
 };
 
-struct entrance {
+struct port {
     struct demo_network *network;
     const struct demo_node *node;
     struct evconnlistener *listeners[2]; /* IPv4, IPv6 */
@@ -33,7 +35,7 @@ struct entrance {
 struct demo_network {
     const struct demo *demo;
     struct event_base *base;
-    struct entrance entrances[DEMO_NODES_MAX];
+    struct port ports[DEMO_NODES_MAX];
     LIST_HEAD(, relay) relays;
     unsigned n_relays;
     pthread_t thread;
@@ -132,12 +134,12 @@ static struct sockaddr_in loopback(uint16_t port)
 static void on_accept(struct evconnlistener *listener, int fd, struct sockaddr *caller, int size,
                       void *arg)
 {
-    const struct entrance *entrance = arg;
-    struct sockaddr_in to = loopback(entrance->node->listen_port);
+    const struct port *port = arg;
+    struct sockaddr_in to = loopback(port->node->listen_port);
     struct relay *relay = memory_new(sizeof *relay);
     (void)listener, (void)caller, (void)size;
-    relay->network = entrance->network;
-    relay->to = entrance->node;
+    relay->network = port->network;
+    relay->to = port->node;
     LIST_INSERT_HEAD(&relay->network->relays, relay, link);
     relay->ends[0] = open_end(relay, fd);
     relay->ends[1] =
@@ -148,26 +150,26 @@ static void on_accept(struct evconnlistener *listener, int fd, struct sockaddr *
         relay_free(relay);
 }
 
-static bool open_entrance(struct demo_network *network, unsigned i)
+static bool open_port(struct demo_network *network, unsigned i)
 {
-    struct entrance *entrance = &network->entrances[i];
+    struct port *port = &network->ports[i];
     unsigned options = LEV_OPT_CLOSE_ON_FREE | LEV_OPT_CLOSE_ON_EXEC | LEV_OPT_REUSEABLE;
-    *entrance = (struct entrance){ .network = network, .node = &network->demo->nodes[i] };
-    struct sockaddr_in v4 = loopback(entrance->node->raft_port);
+    *port = (struct port) { .network = network, .node = &network->demo->nodes[i] };
+    struct sockaddr_in v4 = loopback(port->node->raft_port);
     struct sockaddr_in6 v6 = { .sin6_family = AF_INET6, .sin6_port = v4.sin_port,
                                .sin6_addr = in6addr_loopback };
-    entrance->listeners[1] = evconnlistener_new_bind(network->base, on_accept, entrance, options,
-                                                     -1, (void *)&v6, sizeof v6);
-    entrance->listeners[0] = evconnlistener_new_bind(network->base, on_accept, entrance, options,
-                                                     -1, (void *)&v4, sizeof v4);
-    return entrance->listeners[0] != NULL; /* the machine may have no IPv6 */
+    port->listeners[1] = evconnlistener_new_bind(network->base, on_accept, port, options, -1,
+                                                 (void *)&v6, sizeof v6);
+    port->listeners[0] = evconnlistener_new_bind(network->base, on_accept, port, options, -1,
+                                                 (void *)&v4, sizeof v4);
+    return port->listeners[0] != NULL; /* the machine may have no IPv6 */
 }
 
 static void *run(void *arg)
 {
     struct demo_network *network = arg;
     while (network->running) {
-        event_base_loopexit(network->base, &(struct timeval){ .tv_usec = STOP_LOOK_US });
+        event_base_loopexit(network->base, &(struct timeval) { .tv_usec = STOP_POLL_US });
         event_base_dispatch(network->base);
     }
     return NULL;
@@ -178,11 +180,11 @@ struct demo_network *demo_network_new(const struct demo *demo)
     struct demo_network *network = memory_new(sizeof *network);
     network->demo = demo;
     network->base = event_base_new();
-    bool fine = network->base != NULL;
-    for (unsigned i = 0; fine && i < demo->n_nodes; i++)
-        fine = open_entrance(network, i);
+    bool ok = network->base != NULL;
+    for (unsigned i = 0; ok && i < demo->n_nodes; i++)
+        ok = open_port(network, i);
     network->running = true;
-    if (fine && thread_start(&network->thread, "network", run, network))
+    if (ok && thread_start(&network->thread, "network", run, network))
         return network;
     fprintf(stderr, "holdfast: demo: cannot listen on the raft ports in %s/ports: %s\n", demo->dir,
             strerror(errno));
@@ -203,8 +205,8 @@ void demo_network_free(struct demo_network *network)
     }
     for (unsigned i = 0; i < DEMO_NODES_MAX; i++)
         for (int j = 0; j < 2; j++)
-            if (network->entrances[i].listeners[j] != NULL)
-                evconnlistener_free(network->entrances[i].listeners[j]);
+            if (network->ports[i].listeners[j] != NULL)
+                evconnlistener_free(network->ports[i].listeners[j]);
     if (network->base != NULL) {
         event_base_loop(network->base, EVLOOP_NONBLOCK); /* deferred callbacks hold references */
         event_base_free(network->base);

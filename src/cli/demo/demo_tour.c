@@ -21,10 +21,11 @@ struct tour {
     unsigned written; /* keys 0 .. written - 1 were acknowledged */
 };
 
-static void tell(struct tour *tour, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static void print_step(struct tour *tour, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 static bool failed(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-static void tell(struct tour *tour, const char *format, ...)
+static void print_step(struct tour *tour, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
@@ -67,10 +68,10 @@ static bool write_keys(struct tour *tour, unsigned n)
         call.node = node->url;
         struct holdfast_result *r =
             holdfast_put(demo->db, holdfast_text(key), holdfast_text(value), &call);
-        bool fine =
+        bool ok =
             r->error == HOLDFAST_OK || failed("PUT %s at %s: %s", key, node->name, r->message);
         holdfast_result_free(r);
-        if (!fine || demo_interrupted())
+        if (!ok || demo_interrupted())
             return false;
         tour->written++;
     }
@@ -88,15 +89,15 @@ static bool read_keys(struct tour *tour, unsigned i, enum holdfast_consistency c
         call.node = demo->nodes[i].url;
         call.consistency = consistency;
         struct holdfast_result *r = holdfast_get(demo->db, holdfast_text(key), &call);
-        bool fine = true;
+        bool ok = true;
         if (r->error != HOLDFAST_OK)
-            fine = failed("GET %s at %s: %s", key, demo->nodes[i].name, r->message);
+            ok = failed("GET %s at %s: %s", key, demo->nodes[i].name, r->message);
         else if (r->n_kvs != 1 || r->kvs[0].value.size != strlen(value) ||
                  memcmp(r->kvs[0].value.data, value, strlen(value)) != 0)
-            fine = failed("GET %s at %s: the value differs from the one written",
-                          key, demo->nodes[i].name);
+            ok = failed("GET %s at %s: the value differs from the one written", key,
+                        demo->nodes[i].name);
         holdfast_result_free(r);
-        if (!fine || demo_interrupted())
+        if (!ok || demo_interrupted())
             return false;
     }
     printf("   %s: all %u values are there\n", demo->nodes[i].name, tour->written);
@@ -125,21 +126,21 @@ static bool wait_for_write(struct tour *tour, uint64_t since_ms)
             break;
         usleep(5000);
     } while (clock_monotonic_ms() - since_ms < ELECTION_WITHIN_MS && !demo_interrupted());
-    bool fine = r->error == HOLDFAST_OK;
-    if (fine)
+    bool ok = r->error == HOLDFAST_OK;
+    if (ok)
         printf("   the next write was accepted after %llu ms\n",
                (unsigned long long)(clock_monotonic_ms() - since_ms));
     else
         failed("no write was accepted within %d ms: %s", ELECTION_WITHIN_MS, r->message);
     holdfast_result_free(r);
-    return fine;
+    return ok;
 }
 
 static bool kill_leader(struct tour *tour, unsigned leader)
 {
     struct demo *demo = tour->demo;
-    tell(tour, "kill -9 %d: %s, the leader, dies without warning", (int)demo->nodes[leader].pid,
-         demo->nodes[leader].name);
+    print_step(tour, "kill -9 %d: %s, the leader, dies without warning",
+               (int)demo->nodes[leader].pid, demo->nodes[leader].name);
     uint64_t since = clock_monotonic_ms();
     demo_kill_node(demo, leader);
     if (!wait_for_write(tour, since))
@@ -147,10 +148,10 @@ static bool kill_leader(struct tour *tour, unsigned leader)
     int next = demo_wait_leader(demo, ELECTION_WITHIN_MS);
     if (next < 0)
         return failed("there is no new leader");
-    struct holdfast_result *said = demo_status(demo, (unsigned)next);
+    struct holdfast_result *reported = demo_status(demo, (unsigned)next);
     printf("   %s leads now, in term %llu\n", demo->nodes[next].name,
-           said != NULL ? (unsigned long long)said->status->term : 0ULL);
-    holdfast_result_free(said);
+           reported != NULL ? (unsigned long long)reported->status->term : 0ULL);
+    holdfast_result_free(reported);
     return true;
 }
 
@@ -163,15 +164,15 @@ static bool wait_caught_up(struct tour *tour, unsigned i)
         if (leader < 0)
             return failed("there is no leader");
         struct holdfast_result *leads = demo_status(demo, (unsigned)leader);
-        struct holdfast_result *said = demo_status(demo, i);
+        struct holdfast_result *reported = demo_status(demo, i);
         if (leads != NULL)
             target = leads->status->commit_index;
-        if (said != NULL)
-            applied = said->status->applied_index;
-        bool there = leads != NULL && said != NULL && applied >= target;
+        if (reported != NULL)
+            applied = reported->status->applied_index;
+        bool caught_up = leads != NULL && reported != NULL && applied >= target;
         holdfast_result_free(leads);
-        holdfast_result_free(said);
-        if (there) {
+        holdfast_result_free(reported);
+        if (caught_up) {
             printf("   it has applied entry %llu, as has the leader, %llu ms after its start\n",
                    (unsigned long long)applied, (unsigned long long)(clock_monotonic_ms() - began));
             return true;
@@ -188,15 +189,15 @@ bool demo_tour(struct demo *demo)
     int leader = demo_wait_leader(demo, ELECTION_WITHIN_MS);
     if (leader < 0)
         return false;
-    tell(&tour, "%u nodes are running, %s was elected leader",
-                demo->n_nodes, demo->nodes[leader].name);
+    print_step(&tour, "%u nodes are running, %s was elected leader", demo->n_nodes,
+               demo->nodes[leader].name);
 
-    tell(&tour, "writing %d keys, rotating through the nodes", KEYS);
+    print_step(&tour, "writing %d keys, rotating through the nodes", KEYS);
     if (!write_keys(&tour, KEYS))
         return false;
     printf("   %u writes were acknowledged\n", tour.written);
 
-    tell(&tour, "reading them from each node");
+    print_step(&tour, "reading them from each node");
     if (!read_everywhere(&tour))
         return false;
 
@@ -205,23 +206,24 @@ bool demo_tour(struct demo *demo)
     if (leader < 0 || !kill_leader(&tour, (unsigned)leader))
         return false;
 
-    tell(&tour, "nothing is lost: reading them again from each remaining node");
+    print_step(&tour, "nothing is lost: reading them again from each remaining node");
     if (!read_everywhere(&tour))
         return false;
 
-    tell(&tour, "writing %d more while %s is down", KEYS, demo->nodes[leader].name);
+    print_step(&tour, "writing %d more while %s is down", KEYS, demo->nodes[leader].name);
     if (!write_keys(&tour, KEYS))
         return false;
     printf("   %u writes were acknowledged so far\n", tour.written);
 
-    tell(&tour, "starting %s again", demo->nodes[leader].name);
+    print_step(&tour, "starting %s again", demo->nodes[leader].name);
     if (!demo_start_node(demo, (unsigned)leader) || !wait_caught_up(&tour, (unsigned)leader))
         return false;
 
-    tell(&tour, "reading everything from %s's own copy", demo->nodes[leader].name);
+    print_step(&tour, "reading everything from %s's own copy", demo->nodes[leader].name);
     if (!read_keys(&tour, (unsigned)leader, HOLDFAST_STALE))
         return false;
 
-    tell(&tour, "done: %u acknowledged writes, one killed leader, nothing lost", tour.written);
+    print_step(&tour, "done: %u acknowledged writes, one killed leader, nothing lost",
+               tour.written);
     return true;
 }

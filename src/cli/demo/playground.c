@@ -1,4 +1,4 @@
-/* playground.c - see playground.h.  GET /nodes lists the demo's processes, and
+/* playground.c - the web server of the demo's page.  GET /nodes lists the demo's processes, and
  * POST /nodes/{name}/kill|start|pause|resume|cut|connect acts on one.  The page asks each node for
  * its own view; the demo starts the nodes with --allow-origin for this page. */
 #include "playground.h"

@@ -23,8 +23,8 @@
 
 enum {
     REVOKED_MS = 1000, /* time for the command to exit after the lock is revoked */
-    LOOK_MS = 250,     /* timers stop while the machine is suspended */
-    REST_MS = 10,      /* polling interval for leftover processes */
+    CHECK_MS = 250,    /* timers stop while the machine is suspended */
+    POLL_MS = 10,      /* polling interval for leftover processes */
     NOT_RUN = 127,
 };
 
@@ -84,8 +84,8 @@ static int fail_held(struct session *session, const struct client_flags *flags,
 
 /* COMMAND_OK, or the exit status after a message.  Blocks the signals that hold() waits for; an
  * interrupt before that ends the process. */
-static int take(struct lock *lock, struct session *session, const struct client_flags *flags,
-                const char *name)
+static int acquire(struct lock *lock, struct session *session, const struct client_flags *flags,
+                   const char *name)
 {
     struct holdfast_lease_options options = HOLDFAST_LEASE_OPTIONS_INIT;
     char host[100] = "", own[128];
@@ -170,13 +170,13 @@ static void end_descendants(struct lock *lock)
         lock->kill_ms = clock_boot_ms() + (left_ms < REVOKED_MS ? left_ms : REVOKED_MS);
         descendants_signal(SIGTERM, 0);
     }
-    for (int kills = 0; kills < REVOKED_MS / REST_MS;) {
-        bool late = clock_boot_ms() + REST_MS >= lock->kill_ms;
+    for (int kills = 0; kills < REVOKED_MS / POLL_MS;) {
+        bool late = clock_boot_ms() + POLL_MS >= lock->kill_ms;
         has_ended(lock, &status);
         if (descendants_signal(late ? SIGKILL : 0, 0) == 0)
             return;
         kills += late;
-        nanosleep(&(struct timespec){ 0, REST_MS * 1000000L }, NULL);
+        nanosleep(&(struct timespec) { 0, POLL_MS * 1000000L }, NULL);
     }
 }
 
@@ -184,7 +184,7 @@ static void end_descendants(struct lock *lock)
 static uint64_t enforce(struct lock *lock)
 {
     if (!lock->lost)
-        return LOOK_MS;
+        return CHECK_MS;
     uint64_t now = clock_boot_ms();
     if (lock->kill_ms == 0) {
         lock->kill_ms = now + (lock->revoked ? REVOKED_MS : holdfast_lease_left_ms(lock->lease));
@@ -212,9 +212,9 @@ static int hold(struct lock *lock)
             fputs("holdfast: the lock is lost\n", stderr);
             return COMMAND_NO_CLUSTER;
         }
-        struct timespec rest = { 0, (long)(left_ms < LOOK_MS ? left_ms : LOOK_MS) * 1000000 };
+        struct timespec timeout = { 0, (long)(left_ms < CHECK_MS ? left_ms : CHECK_MS) * 1000000 };
         siginfo_t info;
-        int signal = sigtimedwait(&lock->signals, &info, &rest);
+        int signal = sigtimedwait(&lock->signals, &info, &timeout);
         if (signal <= 0 || signal == SIGCHLD)
             continue;
         if (lock->child == 0)
@@ -243,7 +243,7 @@ int client_lock(struct session *session, const struct client_flags *flags, int a
     for (size_t i = 0; i < sizeof passed / sizeof passed[0]; i++)
         sigaddset(&lock.signals, passed[i]);
     interrupt_add_signals(&lock.signals);
-    int status = take(&lock, session, flags, argv[0]);
+    int status = acquire(&lock, session, flags, argv[0]);
     if (status != COMMAND_OK)
         return status;
     if (argc == 1) {

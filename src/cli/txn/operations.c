@@ -57,7 +57,7 @@ int operation_read(int n, char **words, const char *where, bool percent, struct 
     return 0;
 }
 
-/* ---- the answer */
+/* ---- the response */
 
 static void print_kv(const struct holdfast_kv *kv, bool percent)
 {

@@ -141,7 +141,7 @@ static bool add(void *arg, int n, char **words, bool is_line)
     return true;
 }
 
-/* ---- the answer */
+/* ---- the response */
 
 static void print(const struct client_flags *flags, const struct holdfast_result *result)
 {

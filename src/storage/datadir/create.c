@@ -1,8 +1,8 @@
-/* create.c - makes a data directory so that a crash at any point leaves nothing or all of it.
+/* create.c - creates a data directory so that a crash at any point leaves all of it or nothing.
  *
- * Everything is built in `creating/`, flushed, and then moved up: `state` first, `log` last.
- * The name `log` is the commit point: a directory without it holds no node.  What an
- * unfinished creation leaves is recognised by `creating/`, which goes last of all. */
+ * Both environments are built in `creating/`, flushed, and then moved up: `state` first, `log`
+ * last.  The name `log` is the commit point: a directory without it holds no node.  `creating/` is
+ * removed last, so it marks an unfinished creation. */
 #include "create.h"
 #include "../files.h"
 #include "../lmdb/lmdb_txn.h"
@@ -21,7 +21,7 @@
 static void move_up(int *code, const char *path, const char *name)
 {
     char inner[32];
-    snprintf(inner, sizeof inner, BIRTH_DIRECTORY "/%s", name);
+    snprintf(inner, sizeof inner, CREATING_DIRECTORY "/%s", name);
     files_move(code, path, inner, name);
 }
 
@@ -31,51 +31,52 @@ static void put_rows(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *r
         lmdb_txn_put_meta(txn, dbi, &rows[i]);
 }
 
-static void write_log(struct lmdb_txn *txn, const struct birth *birth)
+static void write_log(struct lmdb_txn *txn, const struct creation *creation)
 {
     struct meta_put rows[IDENTITY_ROWS + VOTE_ROWS], base[BASE_ROWS];
-    meta_of_identity(birth->identity, rows);
-    meta_of_vote(birth->info.term, 0, rows + IDENTITY_ROWS);
-    meta_of_base(birth->info.index, birth->info.term, base);
+    meta_of_identity(creation->identity, rows);
+    meta_of_vote(creation->info.term, 0, rows + IDENTITY_ROWS);
+    meta_of_base(creation->info.index, creation->info.term, base);
     lmdb_txn_database(txn, "log", MDB_CREATE | MDB_INTEGERKEY);
     MDB_dbi meta = lmdb_txn_database(txn, "meta", MDB_CREATE);
     put_rows(txn, meta, rows, IDENTITY_ROWS + VOTE_ROWS);
-    if (birth->info.index > 0)
+    if (creation->info.index > 0)
         put_rows(txn, meta, base, BASE_ROWS);
-    if (birth->adopt) {
+    if (creation->adopt) {
         struct meta_put origin;
         char text[META_TEXT_MAX];
-        snprintf(text, sizeof text, "restored from %016" PRIx64, birth->info.checksum);
+        snprintf(text, sizeof text, "restored from %016" PRIx64, creation->info.checksum);
         meta_put_text(&origin, META_ORIGIN, text);
         lmdb_txn_put_meta(txn, meta, &origin);
     }
 }
 
-/* Rows of the state that tell of its cluster's members. */
-static const char *const of_members[] = { "configuration", "initial_configuration", "removed",
-                                          "divergence" };
+/* Rows of the state that describe the members of its cluster. */
+static const char *const membership_rows[] = { "configuration", "initial_configuration", "removed",
+                                               "divergence" };
 
-static void write_state(struct lmdb_txn *txn, const struct birth *birth)
+static void write_state(struct lmdb_txn *txn, const struct creation *creation)
 {
     struct meta_put rows[3];
     char incarnation[INCARNATION_TEXT];
-    meta_incarnation_text(birth->identity->incarnation, incarnation);
+    meta_incarnation_text(creation->identity->incarnation, incarnation);
     meta_put_text(&rows[0], "format", STATE_FORMAT);
-    meta_put_text(&rows[1], "incarnation", incarnation); /* ties it to its log */
-    meta_of_cluster(birth->identity->cluster, &rows[2]);
+    meta_put_text(&rows[1], "incarnation", incarnation); /* pairs it with its log */
+    meta_of_cluster(creation->identity->cluster, &rows[2]);
     MDB_dbi meta = lmdb_txn_database(txn, "meta", MDB_CREATE);
     put_rows(txn, meta, rows, 3);
-    for (unsigned i = 0; birth->adopt && i < sizeof of_members / sizeof *of_members; i++)
-        lmdb_txn_delete(txn, meta, slice_text(of_members[i]));
+    for (unsigned i = 0; creation->adopt && i < sizeof membership_rows / sizeof *membership_rows;
+         i++)
+        lmdb_txn_delete(txn, meta, slice_text(membership_rows[i]));
     for (unsigned i = 0; i < STATE_TABLES; i++)
         lmdb_txn_database(txn, state_table_names[i], MDB_CREATE);
 }
 
-typedef void fill_fn(struct lmdb_txn *txn, const struct birth *birth);
+typedef void fill_fn(struct lmdb_txn *txn, const struct creation *creation);
 
-/* An environment, committed; LMDB flushes the data file, but not the names that lead to it. */
-static enum err make_environment(const char *path, fill_fn *fill, const struct birth *birth,
-                                 char *message)
+/* Creates and commits an environment.  LMDB flushes the data file, but not its directory. */
+static enum err create_one(const char *path, fill_fn *fill, const struct creation *creation,
+                           char *message)
 {
     MDB_env *env;
     struct lmdb_txn txn;
@@ -84,7 +85,7 @@ static enum err make_environment(const char *path, fill_fn *fill, const struct b
         return err;
     crash_point("create: environment opened");
     lmdb_txn_begin(&txn, env);
-    fill(&txn, birth);
+    fill(&txn, creation);
     crash_point("create: before commit");
     int code = lmdb_txn_commit(&txn);
     crash_point("create: after commit");
@@ -114,57 +115,57 @@ static enum err copy_snapshot(const char *state, const char *snapshot, char *mes
     return code == 0 ? OK : storage_fail_code(message, code, "write", state);
 }
 
-static enum err build(const char *path, const struct birth *birth, char *message)
+static enum err build(const char *path, const struct creation *creation, char *message)
 {
     char log[ENV_PATH_MAX], state[ENV_PATH_MAX];
     int code = 0;
-    files_make_directory(&code, path, BIRTH_DIRECTORY);
-    files_make_directory(&code, path, BIRTH_DIRECTORY "/log");
-    files_make_directory(&code, path, BIRTH_DIRECTORY "/state");
+    files_make_directory(&code, path, CREATING_DIRECTORY);
+    files_make_directory(&code, path, CREATING_DIRECTORY "/log");
+    files_make_directory(&code, path, CREATING_DIRECTORY "/state");
     if (code == 0)
-        code = files_join(log, path, BIRTH_DIRECTORY "/log");
+        code = files_join(log, path, CREATING_DIRECTORY "/log");
     if (code == 0)
-        code = files_join(state, path, BIRTH_DIRECTORY "/state");
+        code = files_join(state, path, CREATING_DIRECTORY "/state");
     if (code != 0)
         return storage_fail_code(message, code, "create a node in", path);
-    enum err err = make_environment(log, write_log, birth, message);
-    if (err == OK && birth->snapshot != NULL)
-        err = copy_snapshot(state, birth->snapshot, message);
+    enum err err = create_one(log, write_log, creation, message);
+    if (err == OK && creation->snapshot != NULL)
+        err = copy_snapshot(state, creation->snapshot, message);
     if (err == OK)
-        err = make_environment(state, write_state, birth, message);
+        err = create_one(state, write_state, creation, message);
     return err;
 }
 
-enum err birth_create(const char *path, const struct birth *birth, char *message)
+enum err create_environments(const char *path, const struct creation *creation, char *message)
 {
-    enum err err = build(path, birth, message);
+    enum err err = build(path, creation, message);
     if (err != OK)
         return err;
     int code = 0;
-    files_sync(&code, path, BIRTH_DIRECTORY);
-    files_sync(&code, path, "."); /* the scaffold's name before anything leaves it */
+    files_sync(&code, path, CREATING_DIRECTORY);
+    files_sync(&code, path, "."); /* `creating/` must be durable before the moves */
     move_up(&code, path, "state");
     files_sync(&code, path, ".");
     move_up(&code, path, "log");
     files_sync(&code, path, ".");
-    files_remove_directory(&code, path, BIRTH_DIRECTORY);
+    files_remove_directory(&code, path, CREATING_DIRECTORY);
     files_sync(&code, path, ".");
     return code == 0 ? OK : storage_fail_code(message, code, "create a node in", path);
 }
 
-/* ---- clearing away */
+/* ---- cleaning up */
 
-enum err birth_clean(const char *path, bool whole, char *message)
+enum err create_clean_up(const char *path, bool committed, char *message)
 {
     int code = 0;
-    if (!whole)
+    if (!committed)
         files_remove_environment(&code, path, "state");
-    files_remove_environment(&code, path, BIRTH_DIRECTORY "/log");
-    files_remove_environment(&code, path, BIRTH_DIRECTORY "/state");
-    files_remove_directory(&code, path, BIRTH_DIRECTORY);
+    files_remove_environment(&code, path, CREATING_DIRECTORY "/log");
+    files_remove_environment(&code, path, CREATING_DIRECTORY "/state");
+    files_remove_directory(&code, path, CREATING_DIRECTORY);
     if (code == ENOTEMPTY || code == EEXIST)
         return storage_fail(message, ERR_FOREIGN,
-                            "the folder " BIRTH_DIRECTORY " in %.300s holds files that are not "
+                            "the folder " CREATING_DIRECTORY " in %.300s holds files that are not "
                             "Holdfast's; move them away, or choose another --data-dir",
                             path);
     return code == 0
@@ -172,14 +173,14 @@ enum err birth_clean(const char *path, bool whole, char *message)
                : storage_fail_code(message, code, "clean up an interrupted creation in", path);
 }
 
-enum err birth_undo(const char *path, char *message)
+enum err create_undo(const char *path, char *message)
 {
     int code = 0;
-    files_make_directory(&code, path, BIRTH_DIRECTORY);
+    files_make_directory(&code, path, CREATING_DIRECTORY);
     files_sync(&code, path, ".");
-    files_move(&code, path, "log", BIRTH_DIRECTORY "/log");
+    files_move(&code, path, "log", CREATING_DIRECTORY "/log");
     files_sync(&code, path, ".");
     files_remove_directory(&code, path, OUTGOING_DIRECTORY);
-    return code == 0 ? birth_clean(path, false, message)
+    return code == 0 ? create_clean_up(path, false, message)
                      : storage_fail_code(message, code, "clear the data directory", path);
 }

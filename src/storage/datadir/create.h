@@ -1,26 +1,27 @@
-/* create.h - the making of a data directory's two environments, whole or not at all. */
+/* create.h - creates the two LMDB environments of a data directory, atomically. */
 #ifndef STORAGE_DATADIR_CREATE_H
 #define STORAGE_DATADIR_CREATE_H
 
 #include <holdfast/storage.h>
 
-#define BIRTH_DIRECTORY "creating"
+#define CREATING_DIRECTORY "creating"
 
-struct birth {
+struct creation {
     const struct identity *identity;
-    const char *snapshot;      /* a verified file that the state begins with; NULL: empty */
+    const char *snapshot;      /* a verified file with the initial state; NULL: empty */
     struct snapshot_info info; /* of that file; the log begins after it */
-    bool adopt;                /* another cluster begins with it: with members of its own */
+    bool adopt;                /* for a new cluster: drop the file's members */
 };
 
-/* Makes `log` and `state` in the locked directory `path`, where neither is. */
-MUST_CHECK enum err birth_create(const char *path, const struct birth *birth, char *message);
+/* Creates `log` and `state` in the locked directory `path`, which must have neither. */
+MUST_CHECK enum err create_environments(const char *path, const struct creation *creation,
+                                        char *message);
 
-/* Removes what a creation that was cut short has left.  `whole`: `log` is there, so it was
- * finished but for its scaffold. */
-MUST_CHECK enum err birth_clean(const char *path, bool whole, char *message);
+/* Removes the leftovers of an interrupted creation.  `committed`: `log` exists, so only `creating/`
+ * remains. */
+MUST_CHECK enum err create_clean_up(const char *path, bool committed, char *message);
 
-/* Takes apart what birth_create made; a crash in between leaves a creation that was cut short. */
-MUST_CHECK enum err birth_undo(const char *path, char *message);
+/* Reverses create_environments.  A crash leaves what looks like an interrupted creation. */
+MUST_CHECK enum err create_undo(const char *path, char *message);
 
 #endif

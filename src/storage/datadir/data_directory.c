@@ -1,4 +1,6 @@
-/* data_directory.c - the data directory: found or made, checked to be ours, locked for life. */
+/* data_directory.c - opens a data directory: creates it if necessary, checks its contents and
+ * permissions, and locks it until it is closed.  Under the lock it cleans up after an interrupted
+ * creation or snapshot installation.  A directory with foreign contents is refused untouched. */
 #include "create.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
@@ -24,16 +26,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* ---- the way there */
+/* ---- the path */
 
 /* Makes one directory, durably; one that exists is fine. */
-static int make_one(const char *path)
+static int make_directory(const char *path)
 {
     char copy[ENV_PATH_MAX];
     if (mkdir(path, 0700) != 0) {
         int code = errno;
         struct stat found;
-        /* mkdir may say EROFS or EACCES of what is there already */
+        /* mkdir may return EROFS or EACCES for a directory that exists */
         if (stat(path, &found) == 0)
             return S_ISDIR(found.st_mode) ? 0 : ENOTDIR;
         return code;
@@ -45,7 +47,7 @@ static int make_one(const char *path)
     return code;
 }
 
-static int make_all(const char *path)
+static int make_path(const char *path)
 {
     char part[ENV_PATH_MAX];
     size_t size = strlen(path);
@@ -58,21 +60,21 @@ static int make_all(const char *path)
             continue;
         memcpy(part, path, i);
         part[i] = '\0';
-        int code = make_one(part);
+        int code = make_directory(part);
         if (code != 0)
             return code;
     }
     return 0;
 }
 
-/* ---- what is in it */
+/* ---- the contents */
 
 struct contents {
     bool lock, log, state, creating, old_state, incoming;
     char other[NAME_MAX + 1]; /* one name that is none of these; "": there is none */
 };
 
-static int look(const char *path, struct contents *out)
+static int list_contents(const char *path, struct contents *out)
 {
     memset(out, 0, sizeof *out);
     DIR *dir = opendir(path);
@@ -88,7 +90,7 @@ static int look(const char *path, struct contents *out)
             out->log = true;
         else if (strcmp(name, "state") == 0)
             out->state = true;
-        else if (strcmp(name, BIRTH_DIRECTORY) == 0)
+        else if (strcmp(name, CREATING_DIRECTORY) == 0)
             out->creating = true;
         else if (strcmp(name, OLD_STATE_DIRECTORY) == 0)
             out->old_state = true;
@@ -103,7 +105,7 @@ static int look(const char *path, struct contents *out)
     return code;
 }
 
-static enum err foreign(const char *path, const char *name, char *message)
+static enum err fail_foreign(const char *path, const char *name, char *message)
 {
     return storage_fail(message, ERR_FOREIGN,
                         "the directory %.200s is not empty and not Holdfast's (it "
@@ -111,27 +113,30 @@ static enum err foreign(const char *path, const char *name, char *message)
                         path, name);
 }
 
-/* Before anything is touched: could this be a directory of ours, or become one? */
+/* Changes nothing.  Accepts a data directory, or a directory that can become one. */
 static enum err check_contents(const char *path, const struct contents *found, char *message)
 {
     bool swapping = found->old_state && found->incoming; /* between the two renames */
     bool ours = found->log && (found->state || swapping) && files_has_environment(path, "log");
     if (ours)
-        return OK; /* more files than ours do no harm */
+        return OK; /* additional files are harmless */
     if (found->lock && found->log != found->state && !found->creating)
         return storage_fail(message, ERR_CORRUPT,
                             "the data directory %.300s has lost its folder %s; restore it from a "
                             "backup, or replace this member with a new one on an empty --data-dir",
                             path, found->log ? "state" : "log");
     if (found->other[0] != '\0')
-        return foreign(path, found->other, message);
+        return fail_foreign(path, found->other, message);
     if (!found->lock && (found->log || found->state || found->creating))
-        return foreign(path, found->log ? "log" : found->state ? "state" : BIRTH_DIRECTORY,
-                       message);
+        return fail_foreign(path,
+                            found->log     ? "log"
+                            : found->state ? "state"
+                                           : CREATING_DIRECTORY,
+                            message);
     return OK;
 }
 
-/* ---- whose it is */
+/* ---- ownership and permissions */
 
 static const char *user_name(uid_t user, char number[16])
 {
@@ -140,8 +145,8 @@ static const char *user_name(uid_t user, char number[16])
     return known != NULL ? known->pw_name : number;
 }
 
-/* What others could have written must not be trusted; what they could only read is closed to them
- * from now on.  What the group may do is up to the operator. */
+/* Refuses a world-writable directory, and removes other users' read access.  Group permissions are
+ * up to the operator. */
 static enum err check_access(const char *path, char *message)
 {
     struct stat found;
@@ -195,7 +200,7 @@ static enum err lock(const char *path, int *out, char *message)
         close(fd);
         return err;
     }
-    /* For people, and for the message above.  In place: a full disk has no other block for it. */
+    /* For operators and report_locked.  Overwritten in place, so it works on a full disk. */
     int size = snprintf(pid, sizeof pid, "%ld\n", (long)getpid());
     if (pwrite(fd, pid, (size_t)size, 0) != size || ftruncate(fd, size) != 0) {
         int code = errno;
@@ -207,34 +212,35 @@ static enum err lock(const char *path, int *out, char *message)
     return OK;
 }
 
-/* ---- all of it */
+/* ---- opening */
 
-/* Under the lock: clears what a crash left, makes what is missing. */
-static enum err settle(const char *path, struct identity *identity, bool *created, char *message)
+/* The caller holds the lock. */
+static enum err recover_or_create(const char *path, struct identity *identity, bool *created,
+                                  char *message)
 {
     struct contents found;
-    int code = look(path, &found);
+    int code = list_contents(path, &found);
     if (code != 0)
         return storage_fail_code(message, code, "read", path);
     enum err err = check_contents(path, &found, message);
     if (err == OK && found.creating)
-        err = birth_clean(path, found.log, message);
+        err = create_clean_up(path, found.log, message);
     if (err != OK)
         return err;
     if (found.log) {
-        err = owner_compare_log(path, identity, message);
-        return err == OK ? swap_settle(path, found.state, identity, message) : err;
+        err = identity_check_log(path, identity, message);
+        return err == OK ? swap_recover(path, found.state, identity, message) : err;
     }
     random_bytes(identity->incarnation, INCARNATION_SIZE);
     *created = true;
-    return birth_create(path, &(struct birth){ .identity = identity }, message);
+    return create_environments(path, &(struct creation) { .identity = identity }, message);
 }
 
-/* Makes the way to `path` and looks what is there. */
-static enum err reach(const char *path, struct contents *found, char *message)
+/* Creates `path` and its parents if necessary, and lists its contents. */
+static enum err ensure_directory(const char *path, struct contents *found, char *message)
 {
     message[0] = '\0';
-    int code = make_all(path);
+    int code = make_path(path);
     if (code == ENOTDIR)
         return storage_fail(message, ERR_FOREIGN,
                             "%.300s is not a directory: it or a parent is a file; choose another "
@@ -242,7 +248,7 @@ static enum err reach(const char *path, struct contents *found, char *message)
                             path);
     if (code != 0)
         return storage_fail_code(message, code, "create the data directory", path);
-    code = look(path, found);
+    code = list_contents(path, found);
     return code == 0 ? OK : storage_fail_code(message, code, "read", path);
 }
 
@@ -250,7 +256,7 @@ enum err data_directory_open(const char *path, struct identity *identity,
                              struct data_directory **out, char *message)
 {
     struct contents found;
-    enum err err = reach(path, &found, message);
+    enum err err = ensure_directory(path, &found, message);
     if (err != OK)
         return err;
 
@@ -263,11 +269,11 @@ enum err data_directory_open(const char *path, struct identity *identity,
     if (err == OK)
         err = lock(path, &dir->lock_fd, message);
     if (err == OK)
-        err = settle(path, identity, &dir->created, message);
+        err = recover_or_create(path, identity, &dir->created, message);
     if (err == OK)
-        err = owner_compare_log(path, identity, message);
+        err = identity_check_log(path, identity, message);
     if (err == OK)
-        err = owner_compare_state(path, identity, message);
+        err = identity_check_state(path, identity, message);
     if (err != OK) {
         data_directory_close(dir);
         return err;
@@ -295,9 +301,9 @@ enum err data_directory_clear_unused(const char *path, char *message)
     enum err err = lock(path, &fd, message);
     meta_put_text(&term, "term", "0");
     if (err == OK)
-        err = rows_read(path, "log", &term, 1, message);
+        err = meta_read(path, "log", &term, 1, message);
     if (err == OK)
-        err = strcmp(term.text, "0") == 0 ? birth_undo(path, message) : ERR_NOT_FOUND;
+        err = strcmp(term.text, "0") == 0 ? create_undo(path, message) : ERR_NOT_FOUND;
     if (fd >= 0)
         close(fd);
     return err;
@@ -305,11 +311,11 @@ enum err data_directory_clear_unused(const char *path, char *message)
 
 /* ---- from a snapshot */
 
-static enum err settle_restore(const char *path, struct identity *identity, struct birth *birth,
-                               char *message)
+static enum err create_from_snapshot(const char *path, struct identity *identity,
+                                     struct creation *creation, char *message)
 {
     struct contents found;
-    int code = look(path, &found);
+    int code = list_contents(path, &found);
     if (code != 0)
         return storage_fail_code(message, code, "read", path);
     enum err err = check_contents(path, &found, message);
@@ -319,11 +325,11 @@ static enum err settle_restore(const char *path, struct identity *identity, stru
                            "--data-dir, or move that one away",
                            path);
     if (err == OK && found.creating)
-        err = birth_clean(path, false, message);
+        err = create_clean_up(path, false, message);
     if (err != OK)
         return err;
     random_bytes(identity->incarnation, INCARNATION_SIZE);
-    return birth_create(path, birth, message);
+    return create_environments(path, creation, message);
 }
 
 enum err data_directory_restore(const char *path, struct identity *identity, const char *file,
@@ -331,7 +337,7 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
 {
     struct contents found;
     struct verifier verifier;
-    struct birth birth = { .identity = identity, .snapshot = file, .adopt = adopt };
+    struct creation creation = { .identity = identity, .snapshot = file, .adopt = adopt };
     struct identity other;
     int fd = -1;
     verifier_init(&verifier, NULL);
@@ -342,7 +348,7 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
     if (err != OK)
         verify_explain(&verifier, file, message);
     if (err == OK)
-        err = reach(path, &found, message);
+        err = ensure_directory(path, &found, message);
     if (err == OK)
         err = check_contents(path, &found, message);
     if (err == OK && found.log && data_directory_identity(path, &other, message) == ERR_FOREIGN)
@@ -351,9 +357,9 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
         err = check_access(path, message);
     if (err == OK)
         err = lock(path, &fd, message);
-    birth.info = *info;
+    creation.info = *info;
     if (err == OK)
-        err = settle_restore(path, identity, &birth, message);
+        err = create_from_snapshot(path, identity, &creation, message);
     if (fd >= 0)
         close(fd);
     return err;

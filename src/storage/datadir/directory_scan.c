@@ -1,4 +1,5 @@
-/* directory_scan.c - a data directory's contents and lock holder; see readonly.h. */
+/* directory_scan.c - lists the contents of a data directory, and finds the process that holds its
+ * lock, without opening or locking anything. */
 #include "create.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
@@ -29,7 +30,7 @@ static bool has_files(const char *path, const char *name)
     return any;
 }
 
-static void note(struct directory_scan *out, const char *path, const char *name)
+static void classify_entry(struct directory_scan *out, const char *path, const char *name)
 {
     if (strcmp(name, "LOCK") == 0)
         out->lock = true;
@@ -37,7 +38,7 @@ static void note(struct directory_scan *out, const char *path, const char *name)
         out->log = files_has_environment(path, name);
     else if (strcmp(name, STATE_DIRECTORY) == 0)
         out->state = files_has_environment(path, name);
-    else if (strcmp(name, BIRTH_DIRECTORY) == 0)
+    else if (strcmp(name, CREATING_DIRECTORY) == 0)
         out->creating = true;
     else if (strcmp(name, OLD_STATE_DIRECTORY) == 0)
         out->old_state = true;
@@ -49,8 +50,7 @@ static void note(struct directory_scan *out, const char *path, const char *name)
         snprintf(out->other, sizeof out->other, "%s", name);
 }
 
-/* Trying the lock would hold it for a moment, in which a node could not start; the kernel's list
- * of locks tells without that. */
+/* Reads /proc/locks, because even a brief attempt to lock could keep a node from starting. */
 static void find_holder(const char *path, struct directory_scan *out)
 {
     char file[ENV_PATH_MAX], line[256], pid[16] = "";
@@ -68,7 +68,7 @@ static void find_holder(const char *path, struct directory_scan *out)
         long holder;
         unsigned major, minor;
         unsigned long inode;
-        /* On some file systems the device differs from what stat tells; then the process counts. */
+        /* Some file systems report another device than stat does; then compare the pid. */
         if (sscanf(line, "%*s FLOCK %*s WRITE %ld %x:%x:%lu", &holder, &major, &minor, &inode) ==
                 4 &&
             inode == (unsigned long)lock.st_ino &&
@@ -106,7 +106,7 @@ enum err directory_scan(const char *path, struct directory_scan *out, char *mess
     }
     out->exists = true;
     while ((entry = readdir(dir)) != NULL)
-        note(out, path, entry->d_name);
+        classify_entry(out, path, entry->d_name);
     closedir(dir);
     find_holder(path, out);
     find_incoming(path, out);

@@ -1,5 +1,6 @@
-/* identity_check.c - a node's files are its memory of votes given: another node, or the same node
- * in another cluster, must never speak from them. */
+/* identity_check.c - compares the identity stored in a data directory with the node's flags.  The
+ * directory holds the node's votes, so another node, or the same node in another cluster, must
+ * never use it. */
 #include "identity_check.h"
 #include "../format_version.h"
 #include "../lmdb/lmdb_env.h"
@@ -12,8 +13,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-static enum err differs(const char *path, const char *found, const char *ours, const char *what,
-                        const char *advice, char *message)
+static enum err fail_mismatch(const char *path, const char *found, const char *ours,
+                              const char *what, const char *advice, char *message)
 {
     return storage_fail(message, ERR_FOREIGN,
                         "the data directory %.100s belongs to %s %.120s, not to %.120s; %s", path,
@@ -28,7 +29,8 @@ static enum err compare(const char *path, const struct meta_put *found,
     static const struct {
         unsigned row;
         const char *what, *advice;
-    } checks[] = { /* what a person would recognise first comes first */
+    } checks[] = {
+        /* the most recognisable difference first */
         { NAME, "the node named", "give each node its own --data-dir" },
         { RAFT_ADDR, "a node with the raft address",
           "start it with its old --raft-addr, or choose another --data-dir" },
@@ -40,14 +42,14 @@ static enum err compare(const char *path, const struct meta_put *found,
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         const char *theirs = found[checks[i].row].text, *mine = ours[checks[i].row].text;
         if (strcmp(theirs, mine) != 0)
-            return differs(path, theirs, mine, checks[i].what, checks[i].advice, message);
+            return fail_mismatch(path, theirs, mine, checks[i].what, checks[i].advice, message);
     }
     return OK;
 }
 
 static void copy_row(char *out, size_t size, const struct meta_put *row)
 {
-    snprintf(out, size, "%.*s", (int)size - 1, row->text); /* cut, if need be */
+    snprintf(out, size, "%.*s", (int)size - 1, row->text); /* may truncate */
 }
 
 enum err data_directory_identity(const char *path, struct identity *out, char *message)
@@ -63,9 +65,9 @@ enum err data_directory_identity(const char *path, struct identity *out, char *m
     for (unsigned i = 0; i < IDENTITY_ROWS; i++)
         rows[i].text[0] = '\0';
     meta_put_text(&rows[IDENTITY_ROWS], META_ORIGIN, "");
-    enum err err = rows_read(path, "log", rows, IDENTITY_ROWS + 1, message);
+    enum err err = meta_read(path, "log", rows, IDENTITY_ROWS + 1, message);
     if (err == OK && rows[FORMAT].text[0] == '\0')
-        err = rows_foreign(path, message);
+        err = meta_fail_foreign(path, message);
     if (err == OK)
         err = format_check(path, LOG_FORMAT, rows[FORMAT].text, "", message);
     if (err != OK)
@@ -84,16 +86,16 @@ enum err data_directory_identity(const char *path, struct identity *out, char *m
     return OK;
 }
 
-enum err owner_compare_log(const char *path, struct identity *identity, char *message)
+enum err identity_check_log(const char *path, struct identity *identity, char *message)
 {
     struct meta_put ours[IDENTITY_ROWS], found[IDENTITY_ROWS + 1];
     meta_of_identity(identity, ours);
     for (unsigned i = 0; i < IDENTITY_ROWS; i++)
         meta_put_text(&found[i], ours[i].key, "");
     meta_put_text(&found[IDENTITY_ROWS], META_ORIGIN, "");
-    enum err err = rows_read(path, "log", found, IDENTITY_ROWS + 1, message);
+    enum err err = meta_read(path, "log", found, IDENTITY_ROWS + 1, message);
     if (err == OK && found[FORMAT].text[0] == '\0')
-        err = rows_foreign(path, message);
+        err = meta_fail_foreign(path, message);
     if (err == OK)
         err = format_check(path, LOG_FORMAT, found[FORMAT].text, "", message);
     /* Restored or recovered: only the directory knows the cluster. */
@@ -110,7 +112,7 @@ enum err owner_compare_log(const char *path, struct identity *identity, char *me
     return err;
 }
 
-enum err owner_compare_state(const char *path, const struct identity *identity, char *message)
+enum err identity_check_state(const char *path, const struct identity *identity, char *message)
 {
     struct meta_put state[4], cluster;
     char incarnation[INCARNATION_TEXT];
@@ -120,9 +122,9 @@ enum err owner_compare_state(const char *path, const struct identity *identity, 
     meta_put_text(&state[1], "incarnation", "");
     meta_put_text(&state[2], "cluster", cluster.text); /* absent after a recovery */
     meta_put_text(&state[3], META_CLUSTER_VERSION, "");
-    enum err err = rows_read(path, "state", state, 4, message);
+    enum err err = meta_read(path, "state", state, 4, message);
     if (err == OK && state[0].text[0] == '\0')
-        err = rows_foreign(path, message);
+        err = meta_fail_foreign(path, message);
     if (err == OK)
         err = format_check(path, STATE_FORMAT, state[0].text, state[3].text, message);
     if (err == OK && (strcmp(state[1].text, incarnation) != 0 ||

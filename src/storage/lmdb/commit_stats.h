@@ -1,5 +1,5 @@
-/* commit_stats.h - what a writer thread counts and the loop reads: relaxed atomics, since the
- * counters are independent. */
+/* commit_stats.h - counters that a writer thread updates and the loop reads.  They are independent,
+ * so relaxed atomics suffice. */
 #ifndef STORAGE_LMDB_COMMIT_STATS_H
 #define STORAGE_LMDB_COMMIT_STATS_H
 

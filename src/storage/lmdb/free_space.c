@@ -1,4 +1,6 @@
-/* free_space.c - see free_space.h. */
+/* free_space.c - measures the space left in an environment's map and on its disk, counts the pages
+ * that readers pin, and allocates blocks before a commit.  A full disk is thus detected before
+ * anything is written; src/node/health/disk_full.c decides what the node does about it. */
 #include "free_space.h"
 
 #include <holdfast/log.h>
@@ -12,22 +14,22 @@
 
 enum { GROW_BYTES = 1024 * 1024 }; /* a growing file gets its blocks in steps */
 
-void room_init(struct room *room, MDB_env *env)
+void free_space_init(struct free_space *space, MDB_env *env)
 {
-    *room = (struct room){ .reader.env = env };
+    *space = (struct free_space) { .reader.env = env };
 }
 
-void room_fini(struct room *room)
+void free_space_fini(struct free_space *space)
 {
-    lmdb_reader_fini(&room->reader);
+    lmdb_reader_fini(&space->reader);
 }
 
 /* ---- readers */
 
 struct readers {
     bool others;      /* other processes hold reader slots */
-    bool dead;        /* some had, and were dead */
-    size_t oldest;    /* as in struct room */
+    bool dead;        /* slots of dead readers were cleared */
+    size_t oldest;    /* as in struct free_space */
     long oldest_pid;
 };
 
@@ -62,7 +64,7 @@ static struct readers find_readers(MDB_env *env)
     return readers;
 }
 
-bool room_is_pinned(MDB_env *env)
+bool free_space_is_pinned(MDB_env *env)
 {
     MDB_envinfo info;
     struct readers readers = find_readers(env);
@@ -70,77 +72,79 @@ bool room_is_pinned(MDB_env *env)
                             readers.oldest < info.me_last_txnid);
 }
 
-/* Database 0 holds what each transaction has freed: the number of pages, then the pages.  What is
- * pinned stays as it is, so each record is looked at once. */
-static void count_pinned(struct room *room)
+/* Database 0 holds what each transaction has freed: the number of pages, then the pages.  Pinned
+ * records do not change, so each is counted only once. */
+static void count_pinned(struct free_space *space)
 {
     MDB_cursor *cursor;
-    if (lmdb_reader_begin(&room->reader) != OK)
+    if (lmdb_reader_begin(&space->reader) != OK)
         return;
-    if (mdb_cursor_open(room->reader.txn, 0, &cursor) == 0) {
-        size_t from = room->counted + 1;
+    if (mdb_cursor_open(space->reader.txn, 0, &cursor) == 0) {
+        size_t from = space->counted + 1;
         MDB_val key = { sizeof from, &from }, value;
         int code = mdb_cursor_get(cursor, &key, &value, MDB_SET_RANGE);
         for (; code == 0; code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) {
-            room->pinned_pages += *(const size_t *)value.mv_data;
-            room->counted = *(const size_t *)key.mv_data;
+            space->pinned_pages += *(const size_t *)value.mv_data;
+            space->counted = *(const size_t *)key.mv_data;
         }
         mdb_cursor_close(cursor);
     }
-    lmdb_reader_end(&room->reader);
+    lmdb_reader_end(&space->reader);
 }
 
-/* ---- room */
+/* ---- free space */
 
-static uint64_t less(uint64_t a, uint64_t b)
+static uint64_t remaining(uint64_t a, uint64_t b)
 {
     return a > b ? a - b : 0;
 }
 
-static uint64_t least(uint64_t a, uint64_t b)
+static uint64_t smaller(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
 
-/* Pages that are free within the file count as room on the disk: the file never shrinks. */
+/* Pages that are free within the file count as space on the disk: the file never shrinks. */
 static uint64_t disk_bytes(MDB_env *env, uint64_t used)
 {
     struct statvfs disk;
     struct stat file;
     int fd;
     if (mdb_env_get_fd(env, &fd) != 0 || fstat(fd, &file) != 0 || fstatvfs(fd, &disk) != 0)
-        return UINT64_MAX; /* the disk itself will say */
-    return (uint64_t)disk.f_bavail * disk.f_frsize + less((uint64_t)file.st_size, used);
+        return UINT64_MAX; /* unknown: let the write fail */
+    return (uint64_t)disk.f_bavail * disk.f_frsize + remaining((uint64_t)file.st_size, used);
 }
 
-void room_look(struct room *room, uint64_t used, struct store_space *out)
+void free_space_measure(struct free_space *space, uint64_t used, struct store_space *out)
 {
-    MDB_env *env = room->reader.env;
+    MDB_env *env = space->reader.env;
     MDB_envinfo info;
     MDB_stat stat;
     struct readers readers = find_readers(env);
     mdb_env_info(env, &info);
     mdb_env_stat(env, &stat);
-    if (readers.oldest != room->oldest) {
-        room->oldest = readers.oldest;
-        room->counted = readers.oldest - 1;
-        room->pinned_pages = 0;
+    if (readers.oldest != space->oldest) {
+        space->oldest = readers.oldest;
+        space->counted = readers.oldest - 1;
+        space->pinned_pages = 0;
     }
     if (readers.oldest != 0)
-        count_pinned(room);
-    uint64_t pinned = room->pinned_pages * stat.ms_psize;
-    atomic_store_explicit(&room->pinned_bytes, pinned, memory_order_relaxed);
+        count_pinned(space);
+    uint64_t pinned = space->pinned_pages * stat.ms_psize;
+    atomic_store_explicit(&space->pinned_bytes, pinned, memory_order_relaxed);
     used += pinned;
     uint64_t map = info.me_mapsize, disk = disk_bytes(env, used);
-    *out = (struct store_space){
-        .bytes = least(less(map / 10 * 9, used), less(disk, DISK_RESERVE_BYTES)),
-        .emergency_bytes = least(less(map / 20 * 19, used), less(disk, DISK_RESERVE_BYTES / 2)),
+    *out = (struct store_space) {
+        .bytes = smaller(remaining(map / 10 * 9, used), remaining(disk, DISK_RESERVE_BYTES)),
+        .emergency_bytes =
+            smaller(remaining(map / 20 * 19, used), remaining(disk, DISK_RESERVE_BYTES / 2)),
         .pinned_bytes = pinned,
         .pinned_by = pinned > 0 && readers.oldest_pid != (long)getpid() ? readers.oldest_pid : 0,
     };
 }
 
-int room_take(const struct room *room, MDB_env *env, uint64_t used, uint64_t bytes)
+int free_space_preallocate(const struct free_space *space, MDB_env *env, uint64_t used,
+                           uint64_t bytes)
 {
     MDB_envinfo info;
     MDB_stat stat;
@@ -148,13 +152,13 @@ int room_take(const struct room *room, MDB_env *env, uint64_t used, uint64_t byt
     int fd;
     if (mdb_env_info(env, &info) != 0 || mdb_env_stat(env, &stat) != 0 ||
         mdb_env_get_fd(env, &fd) != 0 || fstat(fd, &file) != 0)
-        return 0; /* the commit will say */
+        return 0; /* let the commit fail */
     uint64_t end = (info.me_last_pgno + 1) * (uint64_t)stat.ms_psize;
-    used += atomic_load_explicit(&room->pinned_bytes, memory_order_relaxed);
-    /* Of the free pages half may lie so that they are of no use now. */
-    end = least(end + less(bytes, less(end, used) / 2), info.me_mapsize);
+    used += atomic_load_explicit(&space->pinned_bytes, memory_order_relaxed);
+    /* Assume that half of the free pages are unusable now, because of fragmentation. */
+    end = smaller(end + remaining(bytes, remaining(end, used) / 2), info.me_mapsize);
     uint64_t size = (uint64_t)file.st_size;
-    uint64_t step = least(end + GROW_BYTES, info.me_mapsize);
+    uint64_t step = smaller(end + GROW_BYTES, info.me_mapsize);
     if (end <= size || fallocate(fd, 0, (off_t)size, (off_t)(step - size)) == 0)
         return 0;
     if ((errno == ENOSPC || errno == EDQUOT) &&

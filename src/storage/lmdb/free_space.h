@@ -1,9 +1,13 @@
-/* free_space.h - how much more an environment can take, and whose reads keep pages from being used
- * again.
+/* free_space.h - how much more an environment can store, and which readers pin its pages.
  *
- * LMDB uses a page again only when no transaction reads the state that it belonged to.  One that is
- * stopped, or slow, keeps all pages that were freed since; one that has died as well, until its
- * place in the reader table is cleared. */
+ * LMDB reuses a freed page only when no transaction reads a version that contains it.  A slow or
+ * stopped reader therefore pins every page freed since it began.  So does a dead one, until its
+ * slot in the reader table is cleared.  For example:
+ *
+ *     map 1000 MiB, of which 90 % are usable    900 MiB
+ *     pages in use                             -600 MiB
+ *     pages pinned by a stopped mdb_dump       -250 MiB
+ *     free, if the disk has as much              50 MiB */
 #ifndef STORAGE_LMDB_FREE_SPACE_H
 #define STORAGE_LMDB_FREE_SPACE_H
 
@@ -11,26 +15,27 @@
 
 #include <stdatomic.h>
 
-struct room {
+struct free_space {
     struct lmdb_reader reader;
     size_t oldest;         /* the oldest transaction with a reader; 0: no readers */
-    size_t counted;        /* what this one freed, and all from `oldest` on, is in `pinned_pages` */
+    size_t counted;        /* the last transaction included in `pinned_pages` */
     uint64_t pinned_pages;
     atomic_uint_fast64_t pinned_bytes; /* the same, for the writer's thread */
 };
 
-void room_init(struct room *room, MDB_env *env);
-void room_fini(struct room *room);
+void free_space_init(struct free_space *space, MDB_env *env);
+void free_space_fini(struct free_space *space);
 
-/* Clears the places of dead readers, and looks.  `used`: bytes of pages in use.  Loop thread. */
-void room_look(struct room *room, uint64_t used, struct store_space *out);
+/* Clears dead readers' slots and measures the space.  `used`: bytes of pages in use.  Loop
+ * thread. */
+void free_space_measure(struct free_space *space, uint64_t used, struct store_space *out);
 
-/* Of a full map: a reader has kept pages from being used again.  It may be gone now. */
-bool room_is_pinned(MDB_env *env);
+/* Whether a reader, possibly dead by now, is the cause of a full map. */
+bool free_space_is_pinned(MDB_env *env);
 
-/* On the writer's thread, before a commit that may need `bytes` of new pages: gives the file its
- * blocks, so that the commit does not meet a full disk in its middle.  0, or ENOSPC and nothing was
- * written. */
-int room_take(const struct room *room, MDB_env *env, uint64_t used, uint64_t bytes);
+/* Allocates disk blocks for a commit that may need `bytes` of new pages, so that the disk cannot
+ * fill up in the middle of it.  0 or ENOSPC.  Writer thread. */
+int free_space_preallocate(const struct free_space *space, MDB_env *env, uint64_t used,
+                           uint64_t bytes);
 
 #endif

@@ -1,4 +1,5 @@
-/* lmdb_env.c - opening, and what LMDB's answers mean to us. */
+/* lmdb_env.c - opens LMDB environments with fully synchronous commits, detects truncated files, and
+ * translates LMDB's error codes into ours, with advice for the operator. */
 #include "lmdb_env.h"
 
 #include <holdfast/log.h>
@@ -17,7 +18,7 @@
 /* Address space, not memory and not disk.  Sanitizers and `ulimit -v` may give less (ENOMEM), and
  * so does valgrind (EINVAL). */
 static const uint64_t map_default = (uint64_t)64 << 30;
-static const uint64_t map_least = (uint64_t)64 << 20;
+static const uint64_t map_min = (uint64_t)64 << 20;
 
 enum err lmdb_err(int code)
 {
@@ -31,7 +32,7 @@ enum err lmdb_err(int code)
     case MDB_MAP_FULL:
     case MDB_TXN_FULL:
         return ERR_NO_SPACE;
-    case LMDB_CUT_OFF:
+    case LMDB_TRUNCATED:
     case MDB_CORRUPTED:
     case MDB_PAGE_NOTFOUND:
     case MDB_INVALID:
@@ -65,7 +66,7 @@ static const char *advice(int code)
         return "; free some space and start again";
     case ENOTDIR:
         return "; a part of the path is a file, choose another --data-dir";
-    case LMDB_CUT_OFF:
+    case LMDB_TRUNCATED:
     case MDB_INVALID:
     case MDB_CORRUPTED:
     case MDB_PAGE_NOTFOUND:
@@ -82,10 +83,9 @@ enum err storage_fail_code(char *message, int code, const char *what, const char
 {
     enum err err = lmdb_err(code);
     if (err == ERR_NOT_FOUND)
-        err = ERR_CORRUPT; /* something that must be there */
+        err = ERR_CORRUPT; /* a required item is missing */
     return storage_fail(message, err, "cannot %s %.300s: %s%s", what, path,
-                        code == LMDB_CUT_OFF ? "data.mdb is truncated"
-                                             : mdb_strerror(code),
+                        code == LMDB_TRUNCATED ? "data.mdb is truncated" : mdb_strerror(code),
                         advice(code));
 }
 
@@ -119,8 +119,8 @@ static int close_on_exec(MDB_env *env)
         return errno;
     DIR *all = opendir("/proc/self/fd");
     if (all == NULL)
-        return 0; /* a program that this one starts would inherit it, no more */
-    /* Looked at by name: the others belong to threads that open and close them meanwhile. */
+        return 0; /* harmless: a child process would inherit it */
+    /* By path, because other threads may open and close descriptors meanwhile. */
     while (code == 0 && (entry = readdir(all)) != NULL)
         if (fstatat(dirfd(all), entry->d_name, &other, 0) == 0 && other.st_ino == ours.st_ino &&
             other.st_dev == ours.st_dev && fcntl(atoi(entry->d_name), F_SETFD, FD_CLOEXEC) != 0)
@@ -148,7 +148,7 @@ static int try_open(const char *path, uint64_t map_bytes, MDB_env **out)
         code = lmdb_check_length(env);
     if (code == 0) {
         int dead = 0;
-        code = mdb_reader_check(env, &dead); /* places of readers that were killed */
+        code = mdb_reader_check(env, &dead); /* frees the slots of killed readers */
         if (dead > 0)
             log_info("cleared stale reader slots", "path=%s readers=%d", path, dead);
     }
@@ -209,7 +209,7 @@ enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_en
     }
     uint64_t want = map_bytes > 0 ? map_bytes : map_default;
     int code = try_open(path, want, out);
-    while ((code == ENOMEM || code == EINVAL) && map_bytes == 0 && want / 2 >= map_least) {
+    while ((code == ENOMEM || code == EINVAL) && map_bytes == 0 && want / 2 >= map_min) {
         want /= 2;
         code = try_open(path, want, out);
     }
@@ -221,7 +221,7 @@ enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_en
     return OK;
 }
 
-/* ---- a file that was cut off */
+/* ---- truncated files */
 
 struct missing {
     MDB_env *env;
@@ -249,8 +249,8 @@ static void count_free(void *arg)
     missing->code = code == MDB_NOTFOUND ? 0 : code;
 }
 
-/* LMDB does not write a page that a transaction took and gave back: such pages may be missing at
- * the end.  Any other one beyond the end was cut off. */
+/* LMDB does not write a page that a transaction allocated and freed again, so free pages may be
+ * missing at the end of the file.  Any other missing page means truncation. */
 int lmdb_check_length(MDB_env *env)
 {
     MDB_envinfo info;
@@ -264,17 +264,17 @@ int lmdb_check_length(MDB_env *env)
         code = mdb_env_get_fd(env, &fd);
     if (code == 0 && fstat(fd, &file) != 0)
         code = errno;
-    size_t there = code == 0 ? (size_t)file.st_size / stat.ms_psize : 0;
-    if (code != 0 || info.me_last_pgno < there)
+    size_t file_pages = code == 0 ? (size_t)file.st_size / stat.ms_psize : 0;
+    if (code != 0 || info.me_last_pgno < file_pages)
         return code;
-    struct missing missing = { .env = env, .first = there };
+    struct missing missing = { .env = env, .first = file_pages };
     bool read = mapped_files_try(count_free, &missing);
     if (missing.cursor != NULL)
         mdb_cursor_close(missing.cursor);
     if (missing.txn != NULL)
         mdb_txn_abort(missing.txn);
-    if (!read || missing.free != info.me_last_pgno + 1 - there)
-        return LMDB_CUT_OFF;
+    if (!read || missing.free != info.me_last_pgno + 1 - file_pages)
+        return LMDB_TRUNCATED;
     return missing.code;
 }
 

@@ -1,4 +1,4 @@
-/* lmdb_env.h - an LMDB environment, opened the one way in which we use it. */
+/* lmdb_env.h - opens, copies and measures LMDB environments, always with the same options. */
 #ifndef STORAGE_LMDB_LMDB_ENV_H
 #define STORAGE_LMDB_LMDB_ENV_H
 
@@ -12,7 +12,7 @@ enum { DISK_RESERVE_BYTES = 16 * 1024 * 1024 };
 enum { ENV_DBS_MAX = 8, ENV_READERS_MAX = 64, ENV_PATH_MAX = 4096 };
 
 /* In addition to LMDB's own codes and errno. */
-enum { LMDB_CUT_OFF = -30700 };
+enum { LMDB_TRUNCATED = -30700 };
 
 /* The only place where LMDB's codes (and errno's, which LMDB returns too) become ours. */
 enum err lmdb_err(int code);
@@ -46,7 +46,7 @@ int lmdb_check_length(MDB_env *env);
 uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n);
 uint64_t lmdb_map_bytes(MDB_env *env);
 
-/* A read transaction that is renewed for each use and keeps its place in the lock table. */
+/* A read transaction that is renewed for each use and keeps its slot in the reader table. */
 struct lmdb_reader {
     MDB_env *env;
     MDB_txn *txn; /* NULL before the first use */

@@ -1,11 +1,13 @@
-/* lmdb_txn.c - the sticky transaction. */
+/* lmdb_txn.c - a write transaction with a sticky error.  The first failure aborts the transaction
+ * and turns later calls into no-ops.  This file also decides whether a failed commit can be retried
+ * or must end the process. */
 #include "lmdb_txn.h"
 
 #include <holdfast/panic.h>
 
 #include <errno.h>
 
-/* Keeps the first failure and gives the transaction up. */
+/* Records the first failure and aborts the transaction. */
 static void check(struct lmdb_txn *txn, int code)
 {
     if (code == 0)
@@ -59,19 +61,19 @@ void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key)
     check(txn, code == MDB_NOTFOUND ? 0 : code);
 }
 
-size_t lmdb_txn_trim(struct lmdb_txn *txn, MDB_dbi dbi, struct slice below, size_t most)
+size_t lmdb_txn_trim(struct lmdb_txn *txn, MDB_dbi dbi, struct slice below, size_t max_rows)
 {
     MDB_cursor *cursor;
     MDB_val key, value;
     size_t n = 0;
-    if (txn->code != 0 || most == 0)
+    if (txn->code != 0 || max_rows == 0)
         return 0;
     int code = mdb_cursor_open(txn->txn, dbi, &cursor);
     if (code != 0) {
         check(txn, code);
         return 0;
     }
-    while (n < most && (code = mdb_cursor_get(cursor, &key, &value, MDB_FIRST)) == 0 &&
+    while (n < max_rows && (code = mdb_cursor_get(cursor, &key, &value, MDB_FIRST)) == 0 &&
            slice_compare(slice_of_val(key), below) < 0 && (code = mdb_cursor_del(cursor, 0)) == 0)
         n++;
     mdb_cursor_close(cursor);
@@ -79,7 +81,7 @@ size_t lmdb_txn_trim(struct lmdb_txn *txn, MDB_dbi dbi, struct slice below, size
     return n;
 }
 
-void lmdb_txn_empty(struct lmdb_txn *txn, MDB_dbi dbi)
+void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi)
 {
     if (txn->code == 0)
         check(txn, mdb_drop(txn->txn, dbi, 0));
@@ -95,11 +97,11 @@ uint64_t lmdb_txn_used_bytes(struct lmdb_txn *txn, const MDB_dbi *dbis, size_t n
     return txn->code == 0 ? lmdb_used_bytes(txn->txn, dbis, n) : 0;
 }
 
-void lmdb_txn_take_room(struct lmdb_txn *txn, const struct room *room, uint64_t used,
-                        uint64_t bytes)
+void lmdb_txn_preallocate(struct lmdb_txn *txn, const struct free_space *space, uint64_t used,
+                          uint64_t bytes)
 {
     if (txn->code == 0)
-        check(txn, room_take(room, mdb_txn_env(txn->txn), used, bytes));
+        check(txn, free_space_preallocate(space, mdb_txn_env(txn->txn), used, bytes));
 }
 
 int lmdb_txn_commit(struct lmdb_txn *txn)
@@ -107,18 +109,18 @@ int lmdb_txn_commit(struct lmdb_txn *txn)
     if (txn->code != 0)
         return txn->code;
     MDB_txn *ending = txn->txn;
-    txn->txn = NULL; /* mdb_txn_commit frees it whatever it answers */
+    txn->txn = NULL; /* mdb_txn_commit frees it whatever it returns */
     int code = mdb_txn_commit(ending);
     txn->written = code != MDB_MAP_FULL; /* LMDB finds all its pages before it writes the first */
     check(txn, code);
     return txn->code;
 }
 
-bool lmdb_txn_may_wait(const struct lmdb_txn *txn, MDB_env *env)
+bool lmdb_txn_can_retry(const struct lmdb_txn *txn, MDB_env *env)
 {
     if (txn->written)
         return false;
-    return txn->code == ENOSPC || (txn->code == MDB_MAP_FULL && room_is_pinned(env));
+    return txn->code == ENOSPC || (txn->code == MDB_MAP_FULL && free_space_is_pinned(env));
 }
 
 _Noreturn void lmdb_txn_panic(MDB_env *env, int code, const char *what)

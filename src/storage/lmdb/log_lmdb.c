@@ -1,8 +1,8 @@
-/* log_lmdb.c - the log in an LMDB environment: database `log` (index -> record) and `meta`.
+/* log_lmdb.c - the log in an LMDB environment: the databases `log` (index -> record) and `meta`.
  *
- * The writer's thread owns the write transaction; the loop's thread reads, each call in a
- * fresh view of what is durable.  A commit returns after two flushes of the disk, and only
- * then does a job come back. */
+ * The writer thread owns the write transaction, and commits all queued jobs together.  A job
+ * completes only after its commit is on the disk.  The loop thread reads durable data, in a fresh
+ * read transaction for each call. */
 #include "commit_stats.h"
 #include "lmdb_txn.h"
 #include "../meta_rows.h"
@@ -21,8 +21,8 @@
 
 _Static_assert(sizeof(size_t) == sizeof(raft_index), "MDB_INTEGERKEY wants a size_t");
 
-/* Where one transaction ends though more jobs wait: far below the 131,071 pages from which on
- * LMDB would write pages out before the commit. */
+/* The limit of one group commit: far below the 131,071 dirty pages at which LMDB starts to
+ * spill. */
 enum { TRANSACTION_BYTES_MAX = 64 * 1024 * 1024 };
 /* What a commit writes in addition to the entries. */
 enum { COMMIT_BYTES = 64 * 1024 };
@@ -41,9 +41,9 @@ struct log_lmdb {
     struct commit_stats stats;
 
     struct bounds bounds;   /* the writer's, like the next */
-    bool waits;             /* for room */
+    bool blocked;           /* waiting for free space */
 
-    struct room room;
+    struct free_space space;
     struct lmdb_reader reader; /* the loop's, like all below */
     MDB_cursor *cursor;        /* on `log`; renewed for each read */
 };
@@ -58,7 +58,7 @@ static struct log_lmdb *self(struct log_store *store)
 static void erase_all(struct log_lmdb *log, struct lmdb_txn *txn)
 {
     if (log->bounds.first <= log->bounds.last)
-        lmdb_txn_empty(txn, log->log);
+        lmdb_txn_clear(txn, log->log);
     log->bounds.first = log->bounds.compacted + 1;
     log->bounds.last = log->bounds.compacted;
 }
@@ -73,7 +73,7 @@ static void erase_from(struct log_lmdb *log, struct lmdb_txn *txn, raft_index fi
         lmdb_txn_delete(txn, log->log, slice_of(&log->bounds.last, sizeof log->bounds.last));
 }
 
-/* The log's head goes; the pages are free for the next entries. */
+/* Compacts the log.  New entries reuse the freed pages. */
 static void move_base(struct log_lmdb *log, struct lmdb_txn *txn, const struct log_job *job)
 {
     if (job->base <= log->bounds.compacted)
@@ -127,20 +127,20 @@ static size_t write_job(struct log_lmdb *log, struct lmdb_txn *txn, const struct
     return bytes;
 }
 
-/* Nothing was written: the jobs wait, and the log is as it was. */
-static void put_back(struct log_lmdb *log, const struct bounds *before, struct storage_queue *jobs,
-                     struct storage_queue *done)
+/* Nothing was written: restores the bounds and queues the jobs again. */
+static void requeue(struct log_lmdb *log, const struct bounds *before, struct storage_queue *jobs,
+                    struct storage_queue *done)
 {
     log->bounds = *before;
     STAILQ_CONCAT(done, jobs);
     STAILQ_CONCAT(jobs, done);
-    if (!log->waits)
+    if (!log->blocked)
         log_error("no space for the log; writes are blocked until space is freed", "path=%s",
                   log->path);
-    log->waits = true;
+    log->blocked = true;
 }
 
-/* One transaction for as many jobs as are there (group commit). */
+/* Writes the queued jobs in one transaction (group commit). */
 static void write_jobs(void *arg, struct storage_queue *jobs, struct storage_queue *done)
 {
     struct log_lmdb *log = arg;
@@ -154,22 +154,22 @@ static void write_jobs(void *arg, struct storage_queue *jobs, struct storage_que
         bytes += write_job(log, &txn, job);
         entries += job->n;
         STAILQ_INSERT_TAIL(done, link, next);
-        /* Those that have waited go one by one: together they may be too much. */
-    } while (!STAILQ_EMPTY(jobs) && !log->waits && bytes < TRANSACTION_BYTES_MAX);
+        /* Blocked jobs are retried one by one: together they may not fit. */
+    } while (!STAILQ_EMPTY(jobs) && !log->blocked && bytes < TRANSACTION_BYTES_MAX);
     uint64_t used = lmdb_txn_used_bytes(&txn, (MDB_dbi[]){ log->log, log->meta }, 2);
-    lmdb_txn_take_room(&txn, &log->room, used, 2 * bytes + COMMIT_BYTES);
+    lmdb_txn_preallocate(&txn, &log->space, used, 2 * bytes + COMMIT_BYTES);
     crash_point("log: before commit");
     uint64_t began_us = clock_monotonic_us();
     int code = lmdb_txn_commit(&txn);
     bool several = STAILQ_NEXT(STAILQ_FIRST(done), next) != NULL;
-    if (code != 0 && (lmdb_txn_may_wait(&txn, log->env) || (code == MDB_MAP_FULL && several))) {
-        put_back(log, &before, jobs, done);
+    if (code != 0 && (lmdb_txn_can_retry(&txn, log->env) || (code == MDB_MAP_FULL && several))) {
+        requeue(log, &before, jobs, done);
         return;
     }
     if (code != 0)
         lmdb_txn_panic(log->env, code, "log");
     crash_point("log: after commit");
-    log->waits = log->waits && !STAILQ_EMPTY(jobs);
+    log->blocked = log->blocked && !STAILQ_EMPTY(jobs);
     commit_stats_add(&log->stats, entries, bytes, clock_monotonic_us() - began_us, used);
 }
 
@@ -316,8 +316,8 @@ static enum err find_bounds(struct log_lmdb *log, raft_index base, raft_index *f
         code = mdb_stat(log->reader.txn, log->log, &stat);
     if (code != 0)
         return lmdb_err(code);
-    bool whole = *first == base + 1 && *last >= base && stat.ms_entries == *last - base;
-    return whole ? OK : ERR_CORRUPT;
+    bool contiguous = *first == base + 1 && *last >= base && stat.ms_entries == *last - base;
+    return contiguous ? OK : ERR_CORRUPT;
 }
 
 static enum err boot_within(struct log_lmdb *log, struct log_boot *out)
@@ -335,7 +335,7 @@ static enum err boot_within(struct log_lmdb *log, struct log_boot *out)
     if (err == OK)
         err = find_bounds(log, out->base, &out->first, &out->last);
     if (err == OK)
-        err = runs_find(out, term_at, log);
+        err = term_runs_find(out, term_at, log);
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
@@ -372,7 +372,7 @@ static void log_stats_get(struct log_store *store, struct log_stats *out)
     out->commit_us_max = commit_stats_get(&log->stats.commit_us_max);
     out->map_bytes = lmdb_map_bytes(log->env);
     out->used_bytes = commit_stats_get(&log->stats.used_bytes);
-    room_look(&log->room, out->used_bytes, &out->space);
+    free_space_measure(&log->space, out->used_bytes, &out->space);
 }
 
 /* ---- opening and closing */
@@ -391,7 +391,7 @@ static void log_close(struct log_store *store)
     if (log->cursor != NULL)
         mdb_cursor_close(log->cursor);
     lmdb_reader_fini(&log->reader);
-    room_fini(&log->room);
+    free_space_fini(&log->space);
     if (log->env != NULL)
         mdb_env_close(log->env);
     free(log);
@@ -407,8 +407,8 @@ static const struct log_store_ops ops = {
     .close = log_close,
 };
 
-/* Database handles, bounds, and the bytes in use at the start. */
-static enum err look(struct log_lmdb *log, char *message)
+/* Opens the databases, and reads the bounds and the bytes in use. */
+static enum err load(struct log_lmdb *log, char *message)
 {
     struct lmdb_txn txn;
     lmdb_txn_begin(&txn, log->env);
@@ -445,9 +445,9 @@ enum err log_lmdb_open(struct data_directory *dir, const struct storage_options 
     snprintf(log->path, sizeof log->path, "%s/log", dir->path);
     enum err err = lmdb_env_open(log->path, options->log_map_bytes, false, &log->env, message);
     log->reader.env = log->env;
-    room_init(&log->room, log->env);
+    free_space_init(&log->space, log->env);
     if (err == OK)
-        err = look(log, message);
+        err = load(log, message);
     if (err == OK) {
         log->writer = writer_new("log-writer", write_jobs, log, options);
         if (log->writer == NULL)

@@ -1,10 +1,11 @@
-/* meta_read.c - see meta_read.h. */
+/* meta_read.c - opens an environment briefly to read rows of its `meta`.  The checks at startup use
+ * this before the stores are open. */
 #include "meta_read.h"
 #include "lmdb_env.h"
 
 #include <stdio.h>
 
-enum err rows_foreign(const char *path, char *message)
+enum err meta_fail_foreign(const char *path, char *message)
 {
     return storage_fail(message, ERR_FOREIGN,
                         "%.300s is an LMDB environment, but not Holdfast's; choose another "
@@ -12,7 +13,7 @@ enum err rows_foreign(const char *path, char *message)
                         path);
 }
 
-enum err rows_read(const char *path, const char *name, struct meta_put *rows, size_t n,
+enum err meta_read(const char *path, const char *name, struct meta_put *rows, size_t n,
                    char *message)
 {
     char full[ENV_PATH_MAX];
@@ -43,7 +44,7 @@ enum err rows_read(const char *path, const char *name, struct meta_put *rows, si
     if (txn != NULL)
         mdb_txn_abort(txn);
     mdb_env_close(env);
-    if (code == MDB_NOTFOUND) /* a sound file, but not one of ours */
-        return rows_foreign(full, message);
+    if (code == MDB_NOTFOUND) /* a valid file, but not one of ours */
+        return meta_fail_foreign(full, message);
     return code == 0 ? OK : storage_fail_code(message, code, "read", full);
 }

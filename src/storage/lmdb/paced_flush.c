@@ -1,6 +1,8 @@
-/* paced_flush.c - LMDB has no hook between writing a transaction's pages and flushing them, so
- * this file defines fdatasync.  It always ends in the system's: durability does not depend on the
- * steps before. */
+/* paced_flush.c - flushes a large file in small steps, so that log writes can run in between.
+ *
+ * LMDB has no hook between writing a transaction's pages and flushing them, so this file overrides
+ * fdatasync.  It always ends with the system's fdatasync: durability does not depend on the
+ * steps. */
 #include "paced_flush.h"
 
 #include <holdfast/clock.h>
@@ -20,12 +22,12 @@ enum {
     PAUSES_US_MAX = 300 * 1000, /* of one flush, so that flushes keep up with heavy writes */
 };
 
-static _Thread_local bool gentle;
+static _Thread_local bool paced;
 static int (*system_fdatasync)(int);
 
 void paced_flush_enable(bool enabled)
 {
-    gentle = enabled;
+    paced = enabled;
 }
 
 /* A disk with a cache accepts steps faster than it stores them, and the log's next flush would have
@@ -68,7 +70,7 @@ __attribute__((weak, visibility("default"))) int fdatasync(int fd)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, find_system_fdatasync);
-    if (gentle && write_in_steps(fd) != 0)
+    if (paced && write_in_steps(fd) != 0)
         return -1;
     return system_fdatasync(fd);
 }

@@ -1,5 +1,5 @@
-/* state_env.h - a state environment, shared by the loop, the state's writer and the copier: each
- * holds a reference, and the last one to let go closes it. */
+/* state_env.h - a reference-counted state environment, shared by the loop, the state's writer
+ * thread and the snapshot thread.  Dropping the last reference closes it. */
 #ifndef STORAGE_LMDB_STATE_ENV_H
 #define STORAGE_LMDB_STATE_ENV_H
 
@@ -23,10 +23,10 @@ MUST_CHECK enum err state_env_open(const char *path, uint64_t map_bytes, uint64_
 struct state_env *state_env_ref(struct state_env *env); /* returns its argument */
 void state_env_unref(struct state_env *env);            /* NULL is fine */
 
-/* Of the store's environment, as the loop sees it; the caller owns the reference. Loop thread. */
+/* A new reference to the environment that the loop currently reads.  Loop thread. */
 struct state_env *state_lmdb_env(struct state_store *store);
 
 /* Presents `env` to `load` as a read-only store, and returns its result.  Any thread. */
-MUST_CHECK enum err state_lmdb_try(MDB_env *env, enum err (*load)(struct state_store *));
+MUST_CHECK enum err state_lmdb_trial_load(MDB_env *env, enum err (*load)(struct state_store *));
 
 #endif

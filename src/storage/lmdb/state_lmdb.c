@@ -1,8 +1,9 @@
-/* state_lmdb.c - the applied state in an LMDB environment: databases `meta`, `kv`, `members`,
- * `auth`, `history`.
+/* state_lmdb.c - the applied state in an LMDB environment: the databases `meta`, `kv`, `members`,
+ * `auth` and `history`.
  *
- * A batch is one transaction, with the applied index in it: what it says was applied is what is
- * there.  All values but those of `meta` carry a checksum (value_checksum.h). */
+ * A batch is one transaction that includes the applied index, so the index always matches the data.
+ * All values except those of `meta` carry a checksum (value_checksum.h).  Installing a snapshot
+ * replaces the whole environment; the loop reads the old one until it receives the completion. */
 #include "commit_stats.h"
 #include "paced_flush.h"
 #include "lmdb_txn.h"
@@ -34,16 +35,16 @@ struct state_lmdb {
     char directory[ENV_PATH_MAX], path[ENV_PATH_MAX];
     uint64_t map_bytes, cluster;
     struct writer *writer;
-    struct state_env *writing; /* the writer's; `env` but while an installation is under way */
+    struct state_env *writing; /* the writer's; differs from `env` during an installation */
     struct commit_stats stats;
     atomic_uint_fast64_t history_bytes;
-    bool waits;                /* the writer, for room */
+    bool blocked; /* the writer waits for free space */
 
-    struct room room;          /* of `env` */
+    struct free_space space;   /* of `env` */
     struct state_env *env;     /* the loop's, like all below */
     struct install install;
     bool installing;
-    struct storage_link retire; /* the environment that was replaced, on its way out */
+    struct storage_link retire; /* the job that closes the replaced environment */
     struct state_env *retired;
 
     struct lmdb_reader reader;
@@ -55,7 +56,7 @@ struct state_cursor {
     struct state_lmdb *store;
     enum state_table table;
     MDB_cursor *at;
-    bool placed;
+    bool positioned;
 };
 
 static struct state_lmdb *self(struct state_store *store)
@@ -74,10 +75,10 @@ static void write_change(struct state_lmdb *state, struct lmdb_txn *txn,
         return;
     }
     size_t size = change->value.size + value_overhead(change->table);
-    unsigned char *room =
+    unsigned char *buf =
         lmdb_txn_reserve(txn, dbi, change->key, size, change->table == TABLE_HISTORY);
-    if (room != NULL)
-        value_store(change->table, change->key, change->value, room);
+    if (buf != NULL)
+        value_store(change->table, change->key, change->value, buf);
 }
 
 /* Pages that a flush rewrites: one for each row, or all that there are; and the values. */
@@ -87,7 +88,7 @@ static uint64_t pages_of(const struct state_job *job, uint64_t bytes, uint64_t u
     return (pages < used ? pages : used) + 2 * bytes + COMMIT_BYTES;
 }
 
-/* False: there is no room now, and nothing was written. */
+/* False: there is no space now, and nothing was written. */
 static bool write_job(struct state_lmdb *state, struct state_job *job)
 {
     uint64_t bytes = 0;
@@ -103,15 +104,15 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
     uint64_t used = lmdb_txn_used_bytes(&txn, state->writing->dbis, STATE_TABLES);
     uint64_t data = lmdb_txn_used_bytes(&txn, state->writing->dbis, TABLE_HISTORY);
     uint64_t rewritten = pages_of(job, bytes, data);
-    lmdb_txn_take_room(&txn, &state->room, used, rewritten);
+    lmdb_txn_preallocate(&txn, &state->space, used, rewritten);
     paced_flush_enable(rewritten >= LARGE_FLUSH_BYTES);
     crash_point("state: before commit");
     uint64_t began_us = clock_monotonic_us();
     int code = lmdb_txn_commit(&txn);
-    if (code != 0 && lmdb_txn_may_wait(&txn, state->writing->env)) {
-        if (!state->waits)
+    if (code != 0 && lmdb_txn_can_retry(&txn, state->writing->env)) {
+        if (!state->blocked)
             log_error("no space for the state; its write is blocked", "path=%s", state->path);
-        state->waits = true;
+        state->blocked = true;
         return false;
     }
     if (code != 0)
@@ -119,7 +120,7 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
     crash_point("state: after commit");
     commit_stats_add(&state->stats, job->n, bytes, clock_monotonic_us() - began_us, used);
     atomic_store(&state->history_bytes, used - data);
-    state->waits = false;
+    state->blocked = false;
     return true;
 }
 
@@ -183,8 +184,8 @@ static void finish_install(struct state_lmdb *state)
     state->retired = state->env;
     state->env = state->writing;
     state->reader.env = state->env->env;
-    room_fini(&state->room);
-    room_init(&state->room, state->env->env);
+    free_space_fini(&state->space);
+    free_space_init(&state->space, state->env->env);
     state->installing = false;
     writer_submit(state->writer, &state->retire);
     state->install.done(state->install.arg);
@@ -235,15 +236,15 @@ static void state_read_end(struct state_store *store)
     lmdb_reader_end(&state->reader);
 }
 
-/* As in a URL's path: a key may hold anything. */
-static void print_key(struct slice key, char *out, size_t room)
+/* Percent-encodes the key, which may contain any byte. */
+static void print_key(struct slice key, char *out, size_t size)
 {
     const unsigned char *bytes = key.data;
     size_t used = 0;
     out[0] = '\0';
-    for (size_t i = 0; i < key.size && used + 4 < room; i++) {
+    for (size_t i = 0; i < key.size && used + 4 < size; i++) {
         bool plain = bytes[i] > ' ' && bytes[i] < 0x7f && bytes[i] != '%';
-        used += (size_t)snprintf(out + used, room - used, plain ? "%c" : "%%%02X", bytes[i]);
+        used += (size_t)snprintf(out + used, size - used, plain ? "%c" : "%%%02X", bytes[i]);
     }
 }
 
@@ -285,7 +286,7 @@ static struct state_cursor *state_cursor_open(struct state_store *store, enum st
     struct state_cursor *cursor = memory_new(sizeof *cursor);
     cursor->store = state;
     cursor->table = table;
-    /* Can fail for want of memory only. */
+    /* Fails only if memory runs out. */
     int code = mdb_cursor_open(state->reader.txn, state->env->dbis[table], &cursor->at);
     if (code != 0)
         panic(EXIT_STATUS_IO, "cannot read %s: %s", state->path, mdb_strerror(code));
@@ -305,7 +306,7 @@ static void state_cursor_close(struct state_cursor *cursor)
 static enum err finish(struct state_cursor *cursor, int code, MDB_val key, MDB_val found,
                        struct slice *found_key, struct slice *value)
 {
-    cursor->placed = code == 0;
+    cursor->positioned = code == 0;
     if (code != 0)
         return lmdb_err(code);
     *found_key = slice_of_val(key);
@@ -334,7 +335,7 @@ static enum err state_seek(struct state_cursor *cursor, struct slice key, bool b
 static enum err state_step(struct state_cursor *cursor, bool backward, struct slice *found_key,
                            struct slice *value)
 {
-    if (!cursor->placed)
+    if (!cursor->positioned)
         return ERR_NOT_FOUND;
     MDB_val k = { 0 }, v = { 0 };
     int code = mdb_cursor_get(cursor->at, &k, &v, backward ? MDB_PREV : MDB_NEXT);
@@ -351,12 +352,12 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
     out->map_bytes = lmdb_map_bytes(state->env->env);
     out->used_bytes = commit_stats_get(&state->stats.used_bytes);
     out->history_bytes = atomic_load(&state->history_bytes);
-    room_look(&state->room, out->used_bytes, &out->space);
+    free_space_measure(&state->space, out->used_bytes, &out->space);
 }
 
 /* ---- opening and closing */
 
-static void forget(void *arg, struct storage_link *link)
+static void ignore_job(void *arg, struct storage_link *link)
 {
     (void)arg; /* the job is the submitter's */
     (void)link;
@@ -367,9 +368,9 @@ static void state_close(struct state_store *store)
     struct state_lmdb *state = self(store);
     ASSERT(!state->reading);
     if (state->writer != NULL)
-        writer_close(state->writer, forget, NULL);
+        writer_close(state->writer, ignore_job, NULL);
     lmdb_reader_fini(&state->reader);
-    room_fini(&state->room);
+    free_space_fini(&state->space);
     if (state->writing != state->env) /* installed, but the completion was not delivered */
         state_env_unref(state->writing);
     state_env_unref(state->env);
@@ -405,7 +406,7 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
     if (err == OK) {
         state->writing = state->env;
         state->reader.env = state->env->env;
-        room_init(&state->room, state->env->env);
+        free_space_init(&state->space, state->env->env);
         atomic_store(&state->stats.used_bytes, state->env->used_bytes);
         state->writer = writer_new("state-writer", write_jobs, state, options);
         if (state->writer == NULL)
@@ -420,7 +421,7 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
     return OK;
 }
 
-enum err state_lmdb_try(MDB_env *lmdb, enum err (*load_state)(struct state_store *))
+enum err state_lmdb_trial_load(MDB_env *lmdb, enum err (*load_state)(struct state_store *))
 {
     struct state_env env = { .env = lmdb };
     struct state_lmdb state = { .base.ops = &ops, .env = &env, .reader.env = lmdb };

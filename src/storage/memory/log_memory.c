@@ -1,4 +1,5 @@
-/* log_memory.c - the log store on a memory disk: one thread, the same contract. */
+/* log_memory.c - the log store on a simulated disk.  It has the contract of log_lmdb.c but no
+ * thread: a job is written at submit or, while the disk is held, when the test says so. */
 #include "memory_disk.h"
 #include "../meta_rows.h"
 #include "../term_runs.h"
@@ -145,7 +146,7 @@ static enum err log_boot(struct log_store *store, struct log_boot *out)
         .base = disk->log.base, .base_term = disk->log.base_term,
         .first = disk->log.first, .last = disk->log.last,
     };
-    return runs_find(out, term_at, &disk->log);
+    return term_runs_find(out, term_at, &disk->log);
 }
 
 static enum err log_meta_get(struct log_store *store, const char *key, char *out)

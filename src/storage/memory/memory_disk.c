@@ -1,6 +1,6 @@
-/* memory_disk.c - a disk that is memory: it holds what was written, in the form in which it
- * would be stored, so that a flipped bit is noticed by the same checksums.  What is written
- * when, and what a crash loses, is for its owner to say. */
+/* memory_disk.c - the contents of a simulated disk: the log, its `meta` and the state's tables.
+ * Data has the same form as in LMDB, so the same checksums detect a flipped bit.  memory_faults.c
+ * controls when jobs are written and what a crash loses. */
 #include "memory_disk.h"
 #include "../meta_rows.h"
 #include "../value_checksum.h"
@@ -14,9 +14,9 @@
 
 struct store_space memory_space(uint64_t map_bytes, uint64_t used_bytes)
 {
-    uint64_t most = map_bytes / 10 * 9, last = map_bytes / 20 * 19;
-    return (struct store_space){ .bytes = most > used_bytes ? most - used_bytes : 0,
-                                .emergency_bytes = last > used_bytes ? last - used_bytes : 0 };
+    uint64_t usable = map_bytes / 10 * 9, last = map_bytes / 20 * 19;
+    return (struct store_space) { .bytes = usable > used_bytes ? usable - used_bytes : 0,
+                                  .emergency_bytes = last > used_bytes ? last - used_bytes : 0 };
 }
 
 struct blob *memory_log_at(const struct memory_log *log, raft_index index)

@@ -30,8 +30,8 @@ RB_HEAD(memory_table, memory_row);
 struct memory_incoming {
     bool begun, verified;
     struct snapshot_info info;
-    unsigned char *bytes;  /* room for info.size */
-    size_t size, synced;   /* what is here; what survives a crash */
+    unsigned char *bytes; /* info.size bytes */
+    size_t size, synced;  /* bytes received; bytes that survive a crash */
 };
 
 struct log_memory;
@@ -57,7 +57,7 @@ struct memory_disk {
     struct snapshot_memory *snapshot_store;
 };
 
-/* What happens to an open store from outside it. */
+/* Used by memory_faults.c to drive an open store. */
 bool log_memory_write_one(struct log_memory *store);
 size_t log_memory_unwritten(const struct log_memory *store);
 void log_memory_crash(struct log_memory *store, size_t kept);
@@ -68,15 +68,15 @@ void state_memory_crash(struct state_memory *store, size_t kept);
 bool snapshot_memory_write_one(struct snapshot_memory *store);
 size_t snapshot_memory_unwritten(const struct snapshot_memory *store);
 void snapshot_memory_crash(struct snapshot_memory *store);
-struct slice snapshot_memory_newest(struct snapshot_memory *store); /* size 0: no copy is there */
+struct slice snapshot_memory_newest(struct snapshot_memory *store); /* size 0: there is none */
 
 /* The incoming, verified snapshot becomes the state; the one before moves to `old`. */
 void memory_install(struct memory_disk *disk, struct memory_table old[STATE_TABLES]);
-/* At opening: finishes what the log's row `install` asks for; state and log must meet. */
-void memory_settle(struct memory_disk *disk);
+/* At opening: finishes the installation that the log's row `install` requests. */
+void memory_finish_install(struct memory_disk *disk);
 void memory_incoming_drop(struct memory_disk *disk);
 
-/* The platters. */
+/* The stored data. */
 struct store_space memory_space(uint64_t map_bytes, uint64_t used_bytes);
 void memory_log_erase_from(struct memory_log *log, raft_index first);
 void memory_log_move_base(struct memory_log *log, raft_index base, raft_term base_term);

@@ -1,5 +1,5 @@
-/* memory_faults.c - what a test does to a memory disk: it decides when its stores write, lets them
- * crash, fills the disk and flips bits on it. */
+/* memory_faults.c - fault injection for the simulated disk: delayed writes, crashes, a full disk
+ * and flipped bits. */
 #include "memory_disk.h"
 
 void memory_disk_hold(struct memory_disk *disk, bool held)

@@ -1,9 +1,9 @@
-/* snapshot_memory.c - the snapshot store on a memory disk: one thread, the same contract.
+/* snapshot_memory.c - the snapshot store on a simulated disk.  It has the contract of
+ * snapshot_lmdb.c but no thread.
  *
- * A copy is the rows of all tables one after another, each as it is stored, so that the same
- * tables always give the same bytes:
+ * A snapshot is the rows of all tables in order, as stored, so equal tables give equal bytes:
  *
- *     table (1), size of key (4), size of what is stored (4), key, what is stored */
+ *     table (1), size of key (4), size of stored value (4), key, stored value */
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_info.h"
 #include "memory_disk.h"
@@ -15,8 +15,8 @@
 
 enum { ROW_HEAD = 9, SYNC_EVERY = 4096 };
 
-struct memory_copy {
-    uint64_t number; /* 0: a free place */
+struct memory_outgoing {
+    uint64_t number; /* 0: a free slot */
     struct blob *bytes;
 };
 
@@ -27,7 +27,7 @@ struct snapshot_memory {
     struct storage_queue unwritten, done;
     size_t n_unwritten;
     uint64_t last_number;
-    struct memory_copy copies[SNAPSHOT_FILES_MAX];
+    struct memory_outgoing outgoing[SNAPSHOT_FILES_MAX];
 };
 
 static struct snapshot_memory *self(struct snapshot_store *store)
@@ -59,7 +59,7 @@ static struct blob *encode(struct memory_table tables[STATE_TABLES])
     return bytes;
 }
 
-/* Into empty tables. False: these are no tables. */
+/* Decodes into empty tables.  False: the bytes are malformed. */
 static bool decode(struct slice bytes, struct memory_table tables[STATE_TABLES])
 {
     const unsigned char *at = bytes.data;
@@ -100,11 +100,11 @@ static struct snapshot_info describe(struct memory_disk *disk)
 
 /* ---- outgoing */
 
-static struct memory_copy *find_copy(struct snapshot_memory *store, uint64_t number)
+static struct memory_outgoing *find_outgoing(struct snapshot_memory *store, uint64_t number)
 {
     for (unsigned i = 0; i < SNAPSHOT_FILES_MAX; i++)
-        if (store->copies[i].number == number)
-            return &store->copies[i];
+        if (store->outgoing[i].number == number)
+            return &store->outgoing[i];
     return NULL;
 }
 
@@ -112,48 +112,48 @@ struct slice snapshot_memory_newest(struct snapshot_memory *store)
 {
     struct slice newest = { NULL, 0 };
     for (uint64_t number = store->last_number; number > 0 && newest.size == 0; number--) {
-        struct memory_copy *copy = find_copy(store, number);
-        if (copy != NULL)
-            newest = blob_slice(copy->bytes);
+        struct memory_outgoing *file = find_outgoing(store, number);
+        if (file != NULL)
+            newest = blob_slice(file->bytes);
     }
     return newest;
 }
 
-static enum err make_copy(struct snapshot_memory *store, struct snapshot_job *job)
+static enum err create_snapshot(struct snapshot_memory *store, struct snapshot_job *job)
 {
-    struct memory_copy *copy = find_copy(store, 0);
-    if (copy == NULL)
+    struct memory_outgoing *file = find_outgoing(store, 0);
+    if (file == NULL)
         return ERR_OVERLOADED;
     if (store->disk->full)
         return ERR_NO_SPACE;
-    copy->number = ++store->last_number;
-    copy->bytes = encode(store->disk->tables);
+    file->number = ++store->last_number;
+    file->bytes = encode(store->disk->tables);
     job->info = describe(store->disk);
-    job->info.size = copy->bytes->size;
-    job->info.checksum = checksum(0, blob_slice(copy->bytes));
-    job->file = copy->number;
+    job->info.size = file->bytes->size;
+    job->info.checksum = checksum(0, blob_slice(file->bytes));
+    job->file = file->number;
     return OK;
 }
 
 static enum err read_part(struct snapshot_memory *store, struct snapshot_job *job)
 {
-    struct memory_copy *copy = job->file > 0 ? find_copy(store, job->file) : NULL;
-    if (copy == NULL)
+    struct memory_outgoing *file = job->file > 0 ? find_outgoing(store, job->file) : NULL;
+    if (file == NULL)
         return ERR_NOT_FOUND;
-    size_t size = copy->bytes->size;
+    size_t size = file->bytes->size;
     size_t from = job->offset < size ? (size_t)job->offset : size;
     size_t part = size - from < job->size ? size - from : job->size;
-    job->bytes = blob_copy(slice_of(copy->bytes->data + from, part));
+    job->bytes = blob_copy(slice_of(file->bytes->data + from, part));
     return OK;
 }
 
-static enum err drop_copy(struct snapshot_memory *store, uint64_t number)
+static enum err drop_outgoing(struct snapshot_memory *store, uint64_t number)
 {
-    struct memory_copy *copy = number > 0 ? find_copy(store, number) : NULL;
-    if (copy == NULL)
+    struct memory_outgoing *file = number > 0 ? find_outgoing(store, number) : NULL;
+    if (file == NULL)
         return ERR_NOT_FOUND;
-    blob_unref(copy->bytes);
-    *copy = (struct memory_copy){ 0 };
+    blob_unref(file->bytes);
+    *file = (struct memory_outgoing) { 0 };
     return OK;
 }
 
@@ -250,7 +250,7 @@ void memory_install(struct memory_disk *disk, struct memory_table old[STATE_TABL
     memory_incoming_drop(disk);
 }
 
-void memory_settle(struct memory_disk *disk)
+void memory_finish_install(struct memory_disk *disk)
 {
     const struct meta_put *row = memory_meta_get(disk, "install");
     raft_index install = row != NULL ? strtoull(row->text, NULL, 10) : 0;
@@ -260,8 +260,7 @@ void memory_settle(struct memory_disk *disk)
         memory_install(disk, old);
         memory_tables_free(old);
     }
-    /* B53: no entry is missing between them; what LMDB's stores refuse, only a bug can bring
-     * here. */
+    /* No entry may be missing between state and log.  In memory only a bug can cause that. */
     ASSERT(disk->log.base <= describe(disk).index);
 }
 
@@ -271,11 +270,11 @@ static enum err work(struct snapshot_memory *store, struct snapshot_job *job)
 {
     switch (job->type) {
     case SNAPSHOT_COPY:
-        return make_copy(store, job);
+        return create_snapshot(store, job);
     case SNAPSHOT_READ:
         return read_part(store, job);
     case SNAPSHOT_DROP:
-        return drop_copy(store, job->file);
+        return drop_outgoing(store, job->file);
     case SNAPSHOT_BEGIN:
         return begin(store, job);
     case SNAPSHOT_WRITE:
@@ -334,7 +333,7 @@ static void snapshot_drain(struct snapshot_store *base, snapshot_done_fn *done, 
     }
 }
 
-/* The jobs are the submitter's, but for the bytes that they gave, or were not given any more. */
+/* The submitter owns the jobs, except for the bytes of undelivered reads and writes. */
 static void free_bytes(struct storage_queue *jobs)
 {
     struct storage_link *link;
@@ -350,7 +349,7 @@ static void free_bytes(struct storage_queue *jobs)
 void snapshot_memory_crash(struct snapshot_memory *store)
 {
     for (unsigned i = 0; i < SNAPSHOT_FILES_MAX; i++)
-        blob_unref(store->copies[i].bytes);
+        blob_unref(store->outgoing[i].bytes);
     free_bytes(&store->unwritten);
     free_bytes(&store->done);
     free(store);

@@ -1,4 +1,5 @@
-/* state_memory.c - the state store on a memory disk: one thread, the same contract. */
+/* state_memory.c - the state store on a simulated disk.  It has the contract of state_lmdb.c but no
+ * thread.  Writes are deferred while a read is open, so that the read sees one version. */
 #include "memory_disk.h"
 #include "../value_checksum.h"
 
@@ -28,7 +29,7 @@ struct state_memory {
 struct state_cursor {
     struct state_memory *store;
     enum state_table table;
-    struct memory_row *at; /* NULL: not placed */
+    struct memory_row *at; /* NULL: not positioned */
 };
 
 static struct state_memory *self(struct state_store *store)
@@ -66,7 +67,7 @@ static struct memory_table *table_of(struct state_memory *state, enum state_tabl
     return state->installed ? &state->old[table] : &state->disk->tables[table];
 }
 
-static bool install_waits(const struct state_memory *state)
+static bool install_pending(const struct state_memory *state)
 {
     return state->installing && !state->installed;
 }
@@ -85,7 +86,7 @@ bool state_memory_write_one(struct state_memory *state)
         state->n_unwritten--;
         write_job(state, (struct state_job *)link);
         STAILQ_INSERT_TAIL(&state->done, link, next);
-    } else if (!state->reading && install_waits(state)) {
+    } else if (!state->reading && install_pending(state)) {
         install(state);
     } else {
         return false;
@@ -97,7 +98,7 @@ bool state_memory_write_one(struct state_memory *state)
 
 size_t state_memory_unwritten(const struct state_memory *state)
 {
-    return state->n_unwritten + install_waits(state);
+    return state->n_unwritten + install_pending(state);
 }
 
 static void free_store(struct state_memory *state)
@@ -112,7 +113,7 @@ void state_memory_crash(struct state_memory *state, size_t kept)
     struct storage_link *link = STAILQ_FIRST(&state->unwritten);
     for (; link != NULL && kept > 0; kept--, link = STAILQ_NEXT(link, next))
         write_job(state, (struct state_job *)link);
-    if (kept > 0 && install_waits(state))
+    if (kept > 0 && install_pending(state))
         install(state);
     free_store(state);
 }
@@ -268,7 +269,7 @@ static void state_close(struct state_store *store)
     struct storage_link *link;
     while ((link = queue_pop(&state->unwritten)) != NULL)
         write_job(state, (struct state_job *)link);
-    if (install_waits(state))
+    if (install_pending(state))
         install(state);
     state->disk->state_store = NULL;
     free_store(state);
@@ -293,7 +294,7 @@ struct state_store *state_memory_open(struct memory_disk *disk,
                                       const struct storage_options *options)
 {
     ASSERT(disk->state_store == NULL);
-    memory_settle(disk);
+    memory_finish_install(disk);
     struct state_memory *state = memory_new(sizeof *state);
     state->base.ops = &ops;
     state->disk = disk;

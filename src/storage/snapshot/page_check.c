@@ -26,7 +26,7 @@ enum {
     NODE_HEADER_SIZE = 8,
     KEY_MAX = 511,
     VALUE_MAX = 256 << 20, /* far above any row; bounds what a forged file can make us allocate */
-    DEPTH_MAX = 30,        /* LMDB has room for 32 */
+    DEPTH_MAX = 30,        /* LMDB supports 32 */
     NOSUBDIR = 0x4000,     /* may have been on when the file was made */
 };
 
@@ -36,8 +36,9 @@ struct page {
     uint64_t number;
     uint16_t pad, flags;
     union {
-        struct { uint16_t lower, upper; }; /* the free space between the places of nodes and the
-                                            * nodes */
+        struct {
+            uint16_t lower, upper;
+        };          /* bounds of the page's free space */
         uint32_t n; /* of an overflow: the number of pages */
     };
     unsigned char rest[PAGE_SIZE_MAX - PAGE_HEADER_SIZE]; /* starts with uint16_t node offsets */
@@ -75,13 +76,13 @@ struct check {
     unsigned char *seen; /* a bit for each page */
 };
 
-/* One tree on its way. */
+/* The traversal of one tree. */
 struct walk {
     struct check *check;
-    struct tree said, found;
+    struct tree recorded, found;
     bool is_free, is_names;
-    struct key last; /* keys rise; size 0: there is none yet */
-    bool branched;   /* that was a branch's: the next may be equal */
+    struct key last; /* keys must ascend; size 0: none yet */
+    bool branched;   /* `last` is a branch key: the next may be equal */
 };
 
 /* ---- pages */
@@ -94,8 +95,8 @@ static bool read_at(struct check *check, uint64_t page, size_t offset, void *out
     return !check->io_failed && got == size;
 }
 
-/* Each page has one place. */
-static bool take(struct check *check, uint64_t page)
+/* False if the page is out of range, or was referenced before. */
+static bool claim_page(struct check *check, uint64_t page)
 {
     if (page < 2 || page > check->meta.last_page)
         return false;
@@ -215,7 +216,7 @@ static void *read_big(struct walk *walk, uint64_t first, size_t size)
         return NULL;
     walk->found.overflows += head.n;
     for (uint64_t i = 0; i < head.n; i++)
-        if (!take(check, first + i))
+        if (!claim_page(check, first + i))
             return NULL;
     void *value = memory_new(size + 1);
     if (read_at(check, first, PAGE_HEADER_SIZE, value, size))
@@ -238,7 +239,7 @@ static bool check_free(struct check *check, struct slice list)
     bool good =
         capacity > 0 && list.size % sizeof(uint64_t) == 0 && number_at(list.data, 0) < capacity;
     for (uint64_t i = 1; good && i <= number_at(list.data, 0); i++)
-        good = take(check, number_at(list.data, i)) &&
+        good = claim_page(check, number_at(list.data, i)) &&
                (i == 1 || number_at(list.data, i) < number_at(list.data, i - 1));
     return good;
 }
@@ -283,7 +284,7 @@ static bool check_nodes(struct walk *walk, const struct page *page, uint32_t n, 
         bool leaf = page->flags == PAGE_LEAF;
         if (!node_at(walk->check, page, i, &node, &key, &left))
             return false;
-        /* The first key of a branch is not looked at: everything before the second is there. */
+        /* The first key of a branch is ignored: everything before the second is there. */
         if ((leaf || i > 0) && !next_key(walk, key, node.key_size, !leaf))
             return false;
         uint64_t child = value_size(&node) | (uint64_t)node.flags << 32;
@@ -297,10 +298,10 @@ static bool check_nodes(struct walk *walk, const struct page *page, uint32_t n, 
 static bool check_page(struct walk *walk, uint64_t number, uint32_t depth)
 {
     struct check *check = walk->check;
-    if (depth > walk->said.depth || !take(check, number))
+    if (depth > walk->recorded.depth || !claim_page(check, number))
         return false;
     struct page *page = memory_new(sizeof *page);
-    bool leaf = depth == walk->said.depth;
+    bool leaf = depth == walk->recorded.depth;
     bool good = read_at(check, number, 0, page, check->page_size) && page->number == number &&
                 page->flags == (leaf ? PAGE_LEAF : PAGE_BRANCH) && page->lower % 2 == 0 &&
                 page->lower > PAGE_HEADER_SIZE && page->lower <= page->upper &&
@@ -319,8 +320,9 @@ static bool check_tree(struct check *check, const struct tree *tree, bool is_fre
         return tree->depth == 0 && tree->entries == 0 && tree->branches == 0 && tree->leaves == 0 &&
                tree->overflows == 0;
     struct walk *walk = memory_new(sizeof *walk);
-    *walk =
-        (struct walk) { .check = check, .said = *tree, .is_free = is_free, .is_names = is_names };
+    *walk = (struct walk) {
+        .check = check, .recorded = *tree, .is_free = is_free, .is_names = is_names
+    };
     bool good = tree->depth > 0 && tree->depth <= DEPTH_MAX && check_page(walk, tree->root, 1) &&
                 walk->found.branches == tree->branches && walk->found.leaves == tree->leaves &&
                 walk->found.overflows == tree->overflows && walk->found.entries == tree->entries;
@@ -357,12 +359,12 @@ static bool check_metas(struct check *check)
            (meta->free.flags & ~NOSUBDIR) == MDB_INTEGERKEY && meta->names.flags == 0;
 }
 
-/* LMDB does not write a page that a transaction took and gave back, so free pages may be missing at
- * the end of the file.  All others must be there. */
+/* LMDB does not write a page that a transaction allocated and freed again, so free pages may be
+ * missing at the end of the file.  All others must be there. */
 static bool is_complete(struct check *check)
 {
     for (uint64_t page = check->file_pages; page <= check->meta.last_page; page++)
-        if (take(check, page))
+        if (claim_page(check, page))
             return false;
     return true;
 }

@@ -1,5 +1,6 @@
-/* snapshot_incoming.c - written part by part, flushed now and then so that a restart resumes near
- * where it stopped, and trusted only after every byte is verified. */
+/* snapshot_incoming.c - receives a snapshot part by part.  Progress is flushed periodically, so
+ * that a transfer resumes after a restart.  The file is adopted, by writing this node's incarnation
+ * and cluster id into it, only after all of it has been verified. */
 #include "snapshot_incoming.h"
 #include "../files.h"
 #include "../lmdb/lmdb_txn.h"
@@ -24,7 +25,7 @@ static const uint64_t sync_every_bytes = (uint64_t)32 << 20;
 static const uint64_t step_bytes = (uint64_t)1 << 20;
 
 static const uint64_t map_default_bytes = (uint64_t)64 << 30; /* as lmdb_env.c */
-static const uint64_t commit_room_bytes = (uint64_t)16 << 20; /* for the rows that make it ours */
+static const uint64_t commit_reserve_bytes = (uint64_t)16 << 20; /* for write_identity */
 
 static int incoming_path(const struct incoming *in, char out[ENV_PATH_MAX])
 {
@@ -44,13 +45,13 @@ enum err incoming_abort(struct incoming *in)
 {
     int code = 0;
     incoming_close(in);
-    /* The text first: without it the bytes mean nothing. */
+    /* `info` first: without it the data is ignored. */
     files_remove(&code, in->directory->path, INCOMING_DIRECTORY "/info");
     files_remove_environment(&code, in->directory->path, INCOMING_DIRECTORY);
     return lmdb_err(code);
 }
 
-static enum err give_up(struct incoming *in, enum err err, const char *why)
+static enum err discard(struct incoming *in, enum err err, const char *why)
 {
     log_warn("an incoming snapshot was dropped", "path=%s index=%" PRIu64 " why=\"%s\" err=%s",
              in->directory->path, in->progress.info.index, why, err_name(err));
@@ -71,7 +72,7 @@ static enum err open_data(struct incoming *in, int flags)
     return in->fd >= 0 ? OK : lmdb_err(errno);
 }
 
-/* What a process before this one has left. ERR_NOT_FOUND: nothing that can be used. */
+/* Resumes the transfer of an earlier process.  ERR_NOT_FOUND: nothing usable is left. */
 static enum err resume(struct incoming *in, const struct snapshot_info *info)
 {
     char path[ENV_PATH_MAX];
@@ -89,7 +90,7 @@ static enum err resume(struct incoming *in, const struct snapshot_info *info)
         return ERR_NOT_FOUND;
     in->size = in->progress.synced;
     if (in->progress.verified)
-        in->size = info->size; /* by now an environment of ours, whose file may have grown */
+        in->size = info->size; /* adopted, so its file may have grown */
     else if ((uint64_t)file.st_size < in->size)
         in->size = (uint64_t)file.st_size;
     if (!in->progress.verified && ftruncate(in->fd, (off_t)in->size) != 0)
@@ -97,13 +98,14 @@ static enum err resume(struct incoming *in, const struct snapshot_info *info)
     return OK;
 }
 
-static enum err check_room(const struct incoming *in, const struct snapshot_info *info)
+static enum err check_space(const struct incoming *in, const struct snapshot_info *info)
 {
     uint64_t map = in->map_bytes > 0 ? in->map_bytes : map_default_bytes;
     if (info->size == 0)
         return ERR_CORRUPT;
-    return info->size > map / 10 * 9 || info->size > files_room_bytes(in->directory->path)
-               ? ERR_NO_SPACE : OK;
+    return info->size > map / 10 * 9 || info->size > files_free_bytes(in->directory->path)
+               ? ERR_NO_SPACE
+               : OK;
 }
 
 static enum err start(struct incoming *in, const struct snapshot_info *info)
@@ -131,9 +133,9 @@ enum err incoming_begin(struct incoming *in, const struct snapshot_info *info, u
         if (err != OK) {
             err = incoming_abort(in);
             if (err == OK)
-                err = check_room(in, info);
+                err = check_space(in, info);
             if (err == OK && (err = start(in, info)) != OK)
-                err = give_up(in, err, "it cannot be created");
+                err = discard(in, err, "it cannot be created");
         }
     }
     *offset = in->size;
@@ -167,7 +169,7 @@ enum err incoming_write(struct incoming *in, uint64_t offset, struct slice bytes
     else if (code == 0 && offset / step_bytes != in->size / step_bytes && fdatasync(in->fd) != 0)
         code = errno;
     crash_point("snapshot: part written");
-    return code == 0 ? OK : give_up(in, lmdb_err(code), "it cannot be written");
+    return code == 0 ? OK : discard(in, lmdb_err(code), "it cannot be written");
 }
 
 /* ---- verifying */
@@ -180,7 +182,7 @@ static enum err check(const struct incoming *in, struct verifier *verifier)
         err = verify_snapshot(verifier, file);
     if (err != OK)
         return err;
-    if (in->progress.verified) { /* make_ours may have changed its bytes before a restart */
+    if (in->progress.verified) { /* write_identity may have changed its bytes before a restart */
         verifier->info.size = in->progress.info.size;
         verifier->info.checksum = in->progress.info.checksum;
     }
@@ -188,7 +190,7 @@ static enum err check(const struct incoming *in, struct verifier *verifier)
 }
 
 /* From here on the state belongs to our log. */
-static enum err make_ours(const struct incoming *in, MDB_env *env)
+static enum err write_identity(const struct incoming *in, MDB_env *env)
 {
     struct meta_put rows[2];
     struct lmdb_txn txn;
@@ -201,7 +203,7 @@ static enum err make_ours(const struct incoming *in, MDB_env *env)
     lmdb_txn_put_meta(&txn, meta, &rows[0]);
     lmdb_txn_put_meta(&txn, meta, &rows[1]);
     int code = lmdb_txn_commit(&txn);
-    crash_point("snapshot: made ours");
+    crash_point("snapshot: identity written");
     return lmdb_err(code);
 }
 
@@ -211,18 +213,18 @@ static enum err adopt(struct incoming *in)
     MDB_env *env;
     int code = incoming_path(in, path);
     if (code == 0)
-        code = lmdb_open_existing(path, 0, in->progress.info.size + commit_room_bytes, &env);
+        code = lmdb_open_existing(path, 0, in->progress.info.size + commit_reserve_bytes, &env);
     if (code != 0)
         return lmdb_err(code);
     enum err err = OK;
-    /* Remembered before the bytes become others than those that were sent. */
+    /* Record the verification first: write_identity changes the file's checksum. */
     if (!in->progress.verified) {
         in->progress.verified = true;
         err = lmdb_err(flush(in));
-        crash_point("snapshot: found good");
+        crash_point("snapshot: verified");
     }
     if (err == OK)
-        err = make_ours(in, env);
+        err = write_identity(in, env);
     mdb_env_close(env);
     files_sync(&code, path, "data.mdb");
     files_sync(&code, path, ".");
@@ -239,10 +241,10 @@ enum err incoming_verify(struct incoming *in, const struct state_checks *checks)
     if (err != OK) {
         char why[sizeof verifier.fault + 32];
         snprintf(why, sizeof why, "it failed verification: it %s", verifier.fault);
-        return give_up(in, err, why);
+        return discard(in, err, why);
     }
     if ((err = adopt(in)) != OK)
-        return give_up(in, err, "it cannot be written");
-    incoming_close(in); /* what comes next is the state's writer's */
+        return discard(in, err, "it cannot be written");
+    incoming_close(in); /* the state's writer takes over */
     return OK;
 }

@@ -1,5 +1,5 @@
-/* snapshot_incoming.h - the one snapshot that comes from elsewhere, at `snapshot.incoming`.  All
- * of it on the copier's thread. */
+/* snapshot_incoming.h - the snapshot that is being received, in `snapshot.incoming`.  Snapshot
+ * thread only. */
 #ifndef STORAGE_SNAPSHOT_SNAPSHOT_INCOMING_H
 #define STORAGE_SNAPSHOT_SNAPSHOT_INCOMING_H
 
@@ -8,8 +8,8 @@
 struct incoming {
     const struct data_directory *directory; /* borrowed */
     uint64_t map_bytes;                     /* of the state that it may become; 0: the default */
-    int fd;                                 /* of its data; -1: none is begun */
-    uint64_t size;                          /* bytes that are here */
+    int fd;                                 /* of its data; -1: no transfer */
+    uint64_t size;                          /* bytes received */
     struct snapshot_progress progress;
 };
 
@@ -19,7 +19,7 @@ MUST_CHECK enum err incoming_begin(struct incoming *in, const struct snapshot_in
 MUST_CHECK enum err incoming_write(struct incoming *in, uint64_t offset, struct slice bytes);
 MUST_CHECK enum err incoming_verify(struct incoming *in, const struct state_checks *checks);
 MUST_CHECK enum err incoming_abort(struct incoming *in);
-/* Lets go of the file; what is on the disk stays, for a later BEGIN. */
+/* Closes the file.  Its data stays on the disk, so that a later BEGIN can resume. */
 void incoming_close(struct incoming *in);
 
 #endif

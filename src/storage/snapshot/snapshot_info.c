@@ -1,4 +1,5 @@
-/* snapshot_info.c - see snapshot_info.h. */
+/* snapshot_info.c - writes and parses `info`, the text file with an incoming snapshot's description
+ * and progress.  The file is replaced atomically, by a rename. */
 #include "snapshot_info.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
@@ -25,7 +26,7 @@ static size_t print(const struct snapshot_progress *progress, char out[INFO_TEXT
                             progress->synced, progress->verified);
 }
 
-/* True if the text is, to the byte, what `print` makes of it. */
+/* Accepts only the exact output of `print`. */
 static bool parse(const char *text, struct snapshot_progress *out)
 {
     char again[INFO_TEXT_MAX];

@@ -9,12 +9,12 @@
 struct snapshot_progress {
     struct snapshot_info info;
     uint64_t synced;   /* bytes that were flushed */
-    bool verified;     /* size, checksum, records and counts were found right */
+    bool verified;     /* it has passed the verifier */
 };
 
 /* Replaces `<path>/info`, durably. 0 or errno. */
 int snapshot_info_write(const char *path, const struct snapshot_progress *progress);
-/* ERR_NOT_FOUND, ERR_CORRUPT (it is not what the function above writes), ERR_IO. */
+/* ERR_NOT_FOUND, ERR_CORRUPT (malformed), ERR_IO. */
 MUST_CHECK enum err snapshot_info_read(const char *path, struct snapshot_progress *out);
 
 bool snapshot_info_equal(const struct snapshot_info *a, const struct snapshot_info *b);

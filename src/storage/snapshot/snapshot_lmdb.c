@@ -1,8 +1,8 @@
-/* snapshot_lmdb.c - copies of the state as files, and the incoming snapshot, on a thread of
- * their own: the copier.
+/* snapshot_lmdb.c - the snapshot store on LMDB.  The snapshot thread creates and reads outgoing
+ * snapshot files, and runs the jobs of the incoming snapshot (snapshot_incoming.c).
  *
- * It reads the state only through a read transaction of LMDB, in an environment that it holds a
- * reference on; it shares nothing else with the other threads (B61). */
+ * It reads the state only in its own LMDB read transaction, in an environment to which it holds a
+ * reference.  It shares nothing else with the other threads. */
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 #include "snapshot_incoming.h"
@@ -25,12 +25,12 @@
 #include <unistd.h>
 
 struct outgoing {
-    uint64_t number; /* 0: a free place */
+    uint64_t number; /* 0: a free slot */
     int fd;
     uint64_t size;
 };
 
-/* A job on its way, with what it must hold. */
+/* A submitted job, with the reference that it needs. */
 struct task {
     struct storage_link link;
     struct snapshot_job *job;
@@ -42,9 +42,9 @@ struct snapshot_lmdb {
     struct state_store *state; /* borrowed; the loop's */
     char path[ENV_PATH_MAX];   /* of the outgoing files */
     struct writer *writer;
-    atomic_bool closing;       /* what is queued is not begun any more */
+    atomic_bool closing; /* queued jobs are no longer started */
 
-    uint64_t last_number;      /* the copier's, like all below */
+    uint64_t last_number; /* the snapshot thread's, like all below */
     struct outgoing files[SNAPSHOT_FILES_MAX];
     struct incoming incoming;
 };
@@ -54,7 +54,7 @@ static struct snapshot_lmdb *self(struct snapshot_store *store)
     return (struct snapshot_lmdb *)store;
 }
 
-/* ---- outgoing, on the copier's thread */
+/* ---- outgoing, on the snapshot thread */
 
 static void file_name(char out[64], uint64_t number)
 {
@@ -83,7 +83,7 @@ static enum err drop_file(struct snapshot_lmdb *store, uint64_t number)
     return lmdb_err(code);
 }
 
-/* What the copy itself says, not the state, which has gone on. */
+/* Reads the description from the file, because the state has moved on. */
 static enum err describe(const char *path, struct snapshot_info *out)
 {
     struct verifier verifier;
@@ -94,12 +94,12 @@ static enum err describe(const char *path, struct snapshot_info *out)
     return err;
 }
 
-/* The size of a copy, which omits free pages. */
-static uint64_t copy_bytes(struct state_env *state)
+/* The size of a snapshot, which omits free pages. */
+static uint64_t snapshot_bytes(struct state_env *state)
 {
     MDB_txn *txn;
     if (mdb_txn_begin(state->env, NULL, MDB_RDONLY, &txn) != 0)
-        return 0; /* the copy will say */
+        return 0; /* let the copy fail */
     uint64_t bytes = lmdb_used_bytes(txn, state->dbis, STATE_TABLES);
     mdb_txn_abort(txn);
     return bytes;
@@ -109,8 +109,8 @@ static enum err copy_into(struct snapshot_lmdb *store, struct state_env *state,
                           struct outgoing *file, struct snapshot_info *out)
 {
     char path[ENV_PATH_MAX], name[64];
-    if (copy_bytes(state) > files_room_bytes(store->path))
-        return ERR_NO_SPACE; /* the disk is the log's, too */
+    if (snapshot_bytes(state) > files_free_bytes(store->path))
+        return ERR_NO_SPACE; /* the log needs the disk, too */
     file_name(name, file->number);
     int code = files_join(path, store->path, name);
     if (code == 0) {
@@ -127,7 +127,7 @@ static enum err copy_into(struct snapshot_lmdb *store, struct state_env *state,
     return err;
 }
 
-static enum err make_copy(struct snapshot_lmdb *store, struct task *task)
+static enum err create_snapshot(struct snapshot_lmdb *store, struct task *task)
 {
     struct outgoing *file = find_file(store, 0);
     if (file == NULL)
@@ -178,7 +178,7 @@ static enum err work(struct snapshot_lmdb *store, struct task *task)
         return ERR_SHUTTING_DOWN;
     switch (job->type) {
     case SNAPSHOT_COPY:
-        return make_copy(store, task);
+        return create_snapshot(store, task);
     case SNAPSHOT_READ:
         return read_part(store, job);
     case SNAPSHOT_DROP:
@@ -242,7 +242,7 @@ static void snapshot_drain(struct snapshot_store *base, snapshot_done_fn *done, 
 
 /* ---- opening and closing */
 
-/* Copies do not outlive the process that made them. */
+/* Removes the outgoing snapshots of an earlier process. */
 static int clear_outgoing(const char *path)
 {
     int code = 0;
@@ -262,7 +262,7 @@ static int clear_outgoing(const char *path)
 static void free_task(void *arg, struct storage_link *link)
 {
     struct task *task = (struct task *)link;
-    (void)arg; /* the job is the submitter's, but for what it gave away */
+    (void)arg; /* the submitter owns the job, except for its bytes */
     if (task->job->type == SNAPSHOT_WRITE || task->job->type == SNAPSHOT_READ) {
         blob_unref(task->job->bytes);
         task->job->bytes = NULL;
@@ -313,11 +313,11 @@ enum err snapshot_lmdb_open(struct data_directory *dir, struct state_store *stat
     enum err err = OK;
     int code = prepare(store, dir->path);
     if (code != 0)
-        err = storage_fail_code(message, code, "make room for snapshots in", dir->path);
+        err = storage_fail_code(message, code, "create the snapshot directory in", dir->path);
     if (err == OK) {
         store->writer = writer_new("snapshot", work_jobs, store, options);
         if (store->writer == NULL)
-            err = storage_fail(message, ERR_IO, "cannot create the snapshot copier thread");
+            err = storage_fail(message, ERR_IO, "cannot create the snapshot thread");
     }
     if (err != OK) {
         snapshot_close(&store->base);

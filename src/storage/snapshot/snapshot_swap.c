@@ -1,9 +1,9 @@
-/* snapshot_swap.c - replaces the state by a verified snapshot so that a crash at any point leaves
- * one of the two, and the log says which.
+/* snapshot_swap.c - replaces the state by a verified snapshot.  A crash at any point leaves the old
+ * state or the new one, and the log says which.
  *
- * Before the swap the log's row `install` is durable: "<index> <term>" of the snapshot.  As long
- * as the state's applied index is below that, the swap is to be done, or finished: the log has
- * lost, in the same transaction, entries that the old state would need. */
+ * Before the swap, the log's row `install` ("<index> <term>" of the snapshot) is durable.  While
+ * the state's applied index is below that index, the swap must be completed: the same transaction
+ * removed entries that the old state would need. */
 #include "snapshot_swap.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
@@ -20,7 +20,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-static bool there(const char *path, const char *name)
+static bool exists(const char *path, const char *name)
 {
     char full[ENV_PATH_MAX];
     return files_join(full, path, name) == 0 && access(full, F_OK) == 0;
@@ -29,8 +29,8 @@ static bool there(const char *path, const char *name)
 int swap_in(const char *path)
 {
     int code = 0;
-    if (there(path, STATE_DIRECTORY)) {
-        files_remove_environment(&code, path, OLD_STATE_DIRECTORY); /* of a swap before */
+    if (exists(path, STATE_DIRECTORY)) {
+        files_remove_environment(&code, path, OLD_STATE_DIRECTORY); /* left by an earlier swap */
         files_move(&code, path, STATE_DIRECTORY, OLD_STATE_DIRECTORY);
         files_sync(&code, path, ".");
         crash_point("swap: the old state is aside");
@@ -65,7 +65,7 @@ static enum err read_state(const char *path, const char *name, raft_index *appli
     struct meta_put rows[2];
     meta_put_text(&rows[0], "applied_index", "");
     meta_put_text(&rows[1], "incarnation", "");
-    enum err err = rows_read(path, name, rows, 2, message);
+    enum err err = meta_read(path, name, rows, 2, message);
     *applied = 0;
     if (err == OK && rows[0].text[0] != '\0' &&
         !text_read_number(slice_text(rows[0].text), applied))
@@ -77,7 +77,7 @@ static enum err read_state(const char *path, const char *name, raft_index *appli
     return err;
 }
 
-/* Is the incoming snapshot the one that the log waits for, verified and made ours? */
+/* Is the incoming snapshot the one that the log waits for, verified and adopted? */
 static enum err check_incoming(const char *path, raft_index install, const char *incarnation,
                                char *message)
 {
@@ -121,7 +121,7 @@ static enum err read_log(const char *path, raft_index *install, raft_index *base
     meta_put_text(&rows[0], "install", "");
     meta_put_text(&rows[1], "base_index", "");
     *base = 0;
-    enum err err = rows_read(path, "log", rows, 2, message);
+    enum err err = meta_read(path, "log", rows, 2, message);
     if (err != OK)
         return err;
     if (!parse_install(rows[0].text, install) ||
@@ -133,8 +133,8 @@ static enum err read_log(const char *path, raft_index *install, raft_index *base
     return OK;
 }
 
-enum err swap_settle(const char *path, bool has_state, const struct identity *identity,
-                     char *message)
+enum err swap_recover(const char *path, bool has_state, const struct identity *identity,
+                      char *message)
 {
     raft_index install, base, applied = 0;
     char ours[INCARNATION_TEXT], found[META_TEXT_MAX];
@@ -151,7 +151,7 @@ enum err swap_settle(const char *path, bool has_state, const struct identity *id
     int code = swap_clear(path);
     if (code != 0)
         return storage_fail_code(message, code, "clear an installed snapshot in", path);
-    if (base > applied) /* B53 */
+    if (base > applied) /* the entries in between are gone */
         return storage_fail(message, ERR_CORRUPT,
                             "the log in %.200s begins after entry %" PRIu64 ", but the state "
                             "ends at %" PRIu64 "; restore the matching pair, or replace this "

@@ -1,4 +1,4 @@
-/* snapshot_swap.h - the verified snapshot takes the state's place, by renames. */
+/* snapshot_swap.h - installs a verified snapshot as the state, by renaming directories. */
 #ifndef STORAGE_SNAPSHOT_SNAPSHOT_SWAP_H
 #define STORAGE_SNAPSHOT_SNAPSHOT_SWAP_H
 
@@ -7,18 +7,18 @@
 #define STATE_DIRECTORY "state"
 #define OLD_STATE_DIRECTORY "state.old"
 #define INCOMING_DIRECTORY "snapshot.incoming"
-#define OUTGOING_DIRECTORY "snapshot" /* copies that are being sent */
+#define OUTGOING_DIRECTORY "snapshot" /* outgoing snapshots */
 
 /* In the data directory `path`: `state` becomes `state.old`, then the incoming one `state`; both
- * flushed.  Resumes an interrupted swap.0 or errno. */
+ * flushed.  Resumes an interrupted swap.  0 or errno. */
 int swap_in(const char *path);
 /* Removes what the swap has left. */
 int swap_clear(const char *path);
 
-/* At opening, under the lock: finishes a swap that the log's row `install` asks for, or that
- * was cut in its middle; then state and log must meet: no entry is missing between them.
- * `has_state`: there is a directory `state`. */
-MUST_CHECK enum err swap_settle(const char *path, bool has_state, const struct identity *identity,
-                                char *message);
+/* At startup, under the lock: finishes a swap that was interrupted or that the log's row `install`
+ * requests.  Then checks that no entry is missing between state and log.  `has_state`: the
+ * directory `state` exists. */
+MUST_CHECK enum err swap_recover(const char *path, bool has_state, const struct identity *identity,
+                                 char *message);
 
 #endif

@@ -158,7 +158,8 @@ enum err verify_pages(struct verifier *verifier, int fd)
 
 enum err verify_load(struct verifier *verifier, MDB_env *env)
 {
-    enum err err = verifier->checks != NULL ? state_lmdb_try(env, verifier->checks->load) : OK;
+    enum err err =
+        verifier->checks != NULL ? state_lmdb_trial_load(env, verifier->checks->load) : OK;
     return err == OK ? OK : FAULT(verifier, err, "cannot be loaded: %s", err_text(err));
 }
 

@@ -9,7 +9,7 @@
 
 enum { CERT_PATH_MAX = 4096, CERT_NAMES_MAX = 32, CERT_FILE_MAX = 1024 * 1024 };
 
-struct cert_asked {
+struct cert_options {
     const char *dir;
     uint64_t valid_ms; /* 0: the default of the subcommand */
     bool renew;
@@ -29,10 +29,10 @@ bool cert_names_add(struct cert_names *names, const char *host, char *why);
 void cert_names_of(X509 *certificate, struct cert_names *names);
 
 /* Each returns the exit status of the program, and reports its errors. */
-int cert_init(const struct cert_asked *asked, const char *dir);
-int cert_issue(const struct cert_asked *asked, int argc, char **argv);
+int cert_init(const struct cert_options *options, const char *dir);
+int cert_issue(const struct cert_options *options, int argc, char **argv);
 int cert_show(const char *what);
-int cert_revoke(const struct cert_asked *asked, const char *name);
+int cert_revoke(const struct cert_options *options, const char *name);
 
 /* ---- files in the authority's directory */
 

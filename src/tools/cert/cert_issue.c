@@ -68,10 +68,10 @@ static bool write_bio(const char *path, BIO *bio, unsigned mode, bool replace, c
 {
     char *text;
     long size = BIO_get_mem_data(bio, &text);
-    bool fine = size > 0 ? file_write_whole(path, text, (size_t)size, mode, replace, why)
-                         : reject(why, "cannot encode %s: %s", path, cert_reason());
+    bool ok = size > 0 ? file_write_whole(path, text, (size_t)size, mode, replace, why)
+                       : reject(why, "cannot encode %s: %s", path, cert_reason());
     BIO_free(bio);
-    return fine;
+    return ok;
 }
 
 static bool write_key(const char *path, EVP_PKEY *key, char *why)
@@ -89,7 +89,7 @@ static bool write_certificate(const char *path, X509 *certificate, bool replace,
 }
 
 /* The key in the file, or a new one, which is written there. */
-static EVP_PKEY *take_key(const char *path, bool existing, char *why)
+static EVP_PKEY *load_or_create_key(const char *path, bool existing, char *why)
 {
     if (existing && access(path, F_OK) == 0)
         return read_key(path, why);
@@ -110,9 +110,9 @@ static bool add_extension(X509 *certificate, X509 *issuer, int kind, const char 
     X509V3_CTX context;
     X509V3_set_ctx(&context, issuer, certificate, NULL, NULL, 0);
     X509_EXTENSION *extension = X509V3_EXT_nconf_nid(NULL, &context, kind, value);
-    bool fine = extension != NULL && X509_add_ext(certificate, extension, -1) == 1;
+    bool ok = extension != NULL && X509_add_ext(certificate, extension, -1) == 1;
     X509_EXTENSION_free(extension);
-    return fine;
+    return ok;
 }
 
 static bool set_serial(X509 *certificate)
@@ -121,9 +121,9 @@ static bool set_serial(X509 *certificate)
     random_bytes(bytes, sizeof bytes);
     bytes[0] = (unsigned char)((bytes[0] & 0x7f) | 0x40); /* positive, and of fixed length */
     BIGNUM *number = BN_bin2bn(bytes, sizeof bytes, NULL);
-    bool fine = number != NULL && BN_to_ASN1_INTEGER(number, X509_get_serialNumber(certificate));
+    bool ok = number != NULL && BN_to_ASN1_INTEGER(number, X509_get_serialNumber(certificate));
     BN_free(number);
-    return fine;
+    return ok;
 }
 
 /* Sets everything but names and extensions.  Backdated an hour to allow for clock skew. */
@@ -184,42 +184,43 @@ static bool fill_member(X509 *certificate, EVP_PKEY *key, X509 *ca, EVP_PKEY *ca
 
 /* ---- holdfast cert init */
 
-static bool make_authority(const struct cert_asked *asked, const char *crt, const char *key_path,
-                           char *why)
+static bool make_authority(const struct cert_options *options, const char *crt,
+                           const char *key_path, char *why)
 {
-    X509 *before = asked->renew ? cert_read(crt) : NULL;
-    if (asked->renew && before == NULL)
+    X509 *before = options->renew ? cert_read(crt) : NULL;
+    if (options->renew && before == NULL)
         return reject(
             why, "there is no authority in %s to renew; create one with: holdfast cert init", crt);
-    EVP_PKEY *key = take_key(key_path, asked->renew, why);
+    EVP_PKEY *key = load_or_create_key(key_path, options->renew, why);
     X509 *ca = X509_new();
-    bool fine = key != NULL;
-    if (fine &&
-        !fill_authority(ca, before, key, asked->valid_ms != 0 ? asked->valid_ms : CA_DAYS * DAY_MS))
-        fine = reject(why, "cannot create the certificate: %s", cert_reason());
-    fine = fine && write_certificate(crt, ca, asked->renew, why);
+    bool ok = key != NULL;
+    if (ok && !fill_authority(ca, before, key,
+                              options->valid_ms != 0 ? options->valid_ms : CA_DAYS * DAY_MS))
+        ok = reject(why, "cannot create the certificate: %s", cert_reason());
+    ok = ok && write_certificate(crt, ca, options->renew, why);
     X509_free(before);
     X509_free(ca);
     EVP_PKEY_free(key);
-    return fine;
+    return ok;
 }
 
-int cert_init(const struct cert_asked *asked, const char *dir)
+int cert_init(const struct cert_options *options, const char *dir)
 {
     char crt[CERT_PATH_MAX], key[CERT_PATH_MAX], why[WHY_MAX], where[CERT_PATH_MAX + 16] = "";
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
         return usage_error("cannot create the directory %s: %s", dir, strerror(errno));
     cert_path(crt, dir, "ca", "crt");
     cert_path(key, dir, "ca", "key");
-    if (!asked->renew && (access(crt, F_OK) == 0 || access(key, F_OK) == 0))
-        return usage_error("there is an authority in %s already; issue certificates with: holdfast "
-                           "cert issue NAME HOST, extend its life with: holdfast cert init --renew",
-                           dir);
-    if (!make_authority(asked, crt, key, why))
+    if (!options->renew && (access(crt, F_OK) == 0 || access(key, F_OK) == 0))
+        return usage_error(
+            "there is an authority in %s already; issue certificates with: holdfast "
+            "cert issue NAME HOST, extend its validity with: holdfast cert init --renew",
+            dir);
+    if (!make_authority(options, crt, key, why))
         return usage_error("%s", why);
     if (strcmp(dir, ".") != 0)
         snprintf(where, sizeof where, " --dir=%s", dir);
-    if (asked->renew) {
+    if (options->renew) {
         printf("%s: the same authority with a new expiry date; copy it to every node and client\n",
                crt);
         return COMMAND_OK;
@@ -235,10 +236,10 @@ int cert_init(const struct cert_asked *asked, const char *dir)
 /* ---- holdfast cert issue */
 
 /* The hosts follow the name; a renewed certificate keeps its own, too. */
-static bool read_names(const struct cert_asked *asked, int argc, char **argv, const char *crt,
+static bool read_names(const struct cert_options *options, int argc, char **argv, const char *crt,
                        struct cert_names *names, char *why)
 {
-    if (asked->renew) {
+    if (options->renew) {
         X509 *before = cert_read(crt);
         if (before == NULL)
             return reject(why, "there is no certificate %s to renew; leave out --renew", crt);
@@ -266,11 +267,11 @@ bool cert_open_authority(const char *dir, struct cert_authority *out, char *why)
                       "its directory with --dir",
                       dir);
     out->key = read_key(key, why);
-    bool fine = out->key != NULL && (X509_check_private_key(out->certificate, out->key) == 1 ||
-                                     reject(why, "%s is not the key of %s", key, crt));
-    if (!fine)
+    bool ok = out->key != NULL && (X509_check_private_key(out->certificate, out->key) == 1 ||
+                                   reject(why, "%s is not the key of %s", key, crt));
+    if (!ok)
         cert_close_authority(out);
-    return fine;
+    return ok;
 }
 
 void cert_close_authority(struct cert_authority *authority)
@@ -279,26 +280,26 @@ void cert_close_authority(struct cert_authority *authority)
     EVP_PKEY_free(authority->key);
 }
 
-static bool issue(const struct cert_asked *asked, const struct cert_names *names, const char *crt,
-                  const char *key_path, char *why)
+static bool issue(const struct cert_options *options, const struct cert_names *names,
+                  const char *crt, const char *key_path, char *why)
 {
     struct cert_authority ca;
-    if (!cert_open_authority(asked->dir, &ca, why))
+    if (!cert_open_authority(options->dir, &ca, why))
         return false;
     X509 *certificate = X509_new();
-    EVP_PKEY *key = take_key(key_path, asked->renew, why);
-    bool fine = key != NULL;
-    if (fine && !fill_member(certificate, key, ca.certificate, ca.key, names,
-                             asked->valid_ms != 0 ? asked->valid_ms : DAYS * DAY_MS))
-        fine = reject(why, "cannot create the certificate: %s", cert_reason());
-    fine = fine && write_certificate(crt, certificate, asked->renew, why);
+    EVP_PKEY *key = load_or_create_key(key_path, options->renew, why);
+    bool ok = key != NULL;
+    if (ok && !fill_member(certificate, key, ca.certificate, ca.key, names,
+                           options->valid_ms != 0 ? options->valid_ms : DAYS * DAY_MS))
+        ok = reject(why, "cannot create the certificate: %s", cert_reason());
+    ok = ok && write_certificate(crt, certificate, options->renew, why);
     X509_free(certificate);
     EVP_PKEY_free(key);
     cert_close_authority(&ca);
-    return fine;
+    return ok;
 }
 
-int cert_issue(const struct cert_asked *asked, int argc, char **argv)
+int cert_issue(const struct cert_options *options, int argc, char **argv)
 {
     char crt[CERT_PATH_MAX], key[CERT_PATH_MAX], ca[CERT_PATH_MAX], why[WHY_MAX];
     struct cert_names names = { .n = 0 };
@@ -306,19 +307,20 @@ int cert_issue(const struct cert_asked *asked, int argc, char **argv)
         return usage_error("%s; the hosts and addresses go after the name", why);
     if (strcmp(names.name, "ca") == 0)
         return usage_error("ca is the authority's own name: choose another");
-    cert_path(crt, asked->dir, names.name, "crt");
-    cert_path(key, asked->dir, names.name, "key");
-    cert_path(ca, asked->dir, "ca", "crt");
-    if (!asked->renew && (access(crt, F_OK) == 0 || access(key, F_OK) == 0))
+    cert_path(crt, options->dir, names.name, "crt");
+    cert_path(key, options->dir, names.name, "key");
+    cert_path(ca, options->dir, "ca", "crt");
+    if (!options->renew && (access(crt, F_OK) == 0 || access(key, F_OK) == 0))
         return usage_error("%s already has a certificate; to renew it, keeping its names and "
                            "adding any you give: holdfast cert issue --renew %s%s",
                            names.name, names.name, argc > 1 ? " HOST..." : "");
-    if (!read_names(asked, argc, argv, crt, &names, why) || !issue(asked, &names, crt, key, why))
+    if (!read_names(options, argc, argv, crt, &names, why) ||
+        !issue(options, &names, crt, key, why))
         return usage_error("%s", why);
     printf("%s and %s: for", crt, key);
     for (unsigned i = 0; i < names.n; i++)
         printf(" %s", strchr(names.hosts[i], ':') + 1);
-    if (asked->renew)
+    if (options->renew)
         printf("\nCopy %s over the old certificate; nodes reload it automatically.\n", crt);
     else if (names.serves)
         printf("\nFor a node: holdfast server --tls-cert=%s --tls-key=%s ...\n", crt, key);

@@ -1,11 +1,12 @@
-/* cert_main.c - flags of `holdfast cert`. */
+/* cert_main.c - parses the flags of `holdfast cert`, and runs its subcommand: init, issue, show or
+ * revoke. */
 #include "cert.h"
 
 #include <holdfast/tools.h>
 
 #include <string.h>
 
-#define AT(member) .at = offsetof(struct cert_asked, member)
+#define AT(member) .at = offsetof(struct cert_options, member)
 #define YEAR_MS (365ULL * 24 * 60 * 60 * 1000)
 
 static const struct flag flags[] = {
@@ -36,17 +37,17 @@ static const struct usage usage = {
 
 int cert_command(int argc, char **argv)
 {
-    struct cert_asked asked = { .dir = NULL };
-    int status = command_read(&usage, &argc, argv, &asked);
+    struct cert_options options = { .dir = NULL };
+    int status = command_read(&usage, &argc, argv, &options);
     if (status != COMMAND_CONTINUE)
         return status;
     if (strcmp(argv[0], "init") == 0 && argc <= 2)
-        return cert_init(&asked, argc == 2 ? argv[1] : asked.dir);
+        return cert_init(&options, argc == 2 ? argv[1] : options.dir);
     if (strcmp(argv[0], "issue") == 0 && argc >= 2)
-        return cert_issue(&asked, argc - 1, argv + 1);
+        return cert_issue(&options, argc - 1, argv + 1);
     if (strcmp(argv[0], "show") == 0 && argc == 2)
         return cert_show(argv[1]);
     if (strcmp(argv[0], "revoke") == 0 && argc == 2)
-        return cert_revoke(&asked, argv[1]);
+        return cert_revoke(&options, argv[1]);
     return usage_error("cert takes: %s", usage.arguments);
 }

@@ -36,14 +36,14 @@ static bool add(X509_CRL *list, X509 *certificate, ASN1_TIME *now)
 static bool sign(X509_CRL *list, X509 *ca, EVP_PKEY *key, ASN1_TIME *now)
 {
     ASN1_TIME *next = X509_gmtime_adj(NULL, 0);
-    bool fine = next != NULL && X509_time_adj_ex(next, LIST_DAYS, 0, NULL) != NULL &&
-                X509_CRL_set_version(list, X509_CRL_VERSION_2) == 1 &&
-                X509_CRL_set_issuer_name(list, X509_get_subject_name(ca)) == 1 &&
-                X509_CRL_set1_lastUpdate(list, now) == 1 &&
-                X509_CRL_set1_nextUpdate(list, next) == 1 && X509_CRL_sort(list) == 1 &&
-                X509_CRL_sign(list, key, EVP_sha256()) > 0;
+    bool ok = next != NULL && X509_time_adj_ex(next, LIST_DAYS, 0, NULL) != NULL &&
+              X509_CRL_set_version(list, X509_CRL_VERSION_2) == 1 &&
+              X509_CRL_set_issuer_name(list, X509_get_subject_name(ca)) == 1 &&
+              X509_CRL_set1_lastUpdate(list, now) == 1 &&
+              X509_CRL_set1_nextUpdate(list, next) == 1 && X509_CRL_sort(list) == 1 &&
+              X509_CRL_sign(list, key, EVP_sha256()) > 0;
     ASN1_TIME_free(next);
-    return fine;
+    return ok;
 }
 
 static bool write_list(const char *path, X509_CRL *list, char *why)
@@ -52,22 +52,22 @@ static bool write_list(const char *path, X509_CRL *list, char *why)
     char *text;
     PEM_write_bio_X509_CRL(bio, list);
     long size = BIO_get_mem_data(bio, &text);
-    bool fine = size > 0 && file_write_whole(path, text, (size_t)size, 0644, true, why);
+    bool ok = size > 0 && file_write_whole(path, text, (size_t)size, 0644, true, why);
     BIO_free(bio);
-    return fine;
+    return ok;
 }
 
-int cert_revoke(const struct cert_asked *asked, const char *name)
+int cert_revoke(const struct cert_options *options, const char *name)
 {
     char crt[CERT_PATH_MAX], crl[CERT_PATH_MAX], why[WHY_MAX];
     struct cert_authority authority;
-    cert_path(crt, asked->dir, name, "crt");
-    cert_path(crl, asked->dir, "ca", "crl");
+    cert_path(crt, options->dir, name, "crt");
+    cert_path(crl, options->dir, "ca", "crl");
     X509 *certificate = cert_read(crt);
     if (certificate == NULL)
         return usage_error(
             "there is no certificate %s; revoke takes the name that it was issued to", crt);
-    if (!cert_open_authority(asked->dir, &authority, why)) {
+    if (!cert_open_authority(options->dir, &authority, why)) {
         X509_free(certificate);
         return usage_error("%s", why);
     }
@@ -82,16 +82,15 @@ int cert_revoke(const struct cert_asked *asked, const char *name)
     X509_CRL *list = read_list(crl);
     if (list == NULL)
         list = X509_CRL_new();
-    bool fine =
-        add(list, certificate, now) && sign(list, authority.certificate, authority.key, now);
-    if (!fine)
+    bool ok = add(list, certificate, now) && sign(list, authority.certificate, authority.key, now);
+    if (!ok)
         reject(why, "cannot create the revocation list: %s", cert_reason());
-    fine = fine && write_list(crl, list, why);
+    ok = ok && write_list(crl, list, why);
     ASN1_TIME_free(now);
     X509_CRL_free(list);
     X509_free(certificate);
     cert_close_authority(&authority);
-    if (!fine)
+    if (!ok)
         return usage_error("%s", why);
     printf("%s: %s is revoked.  Copy this list to the nodes and set:\n"
            "  --tls-client-crl=%s for clients, --peer-crl=%s for nodes\n"

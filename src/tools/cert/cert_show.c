@@ -15,7 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { PATIENCE_SECONDS = 5, NAME_TEXT_MAX = 256 };
+enum { TIMEOUT_SECONDS = 5, NAME_TEXT_MAX = 256 };
 
 /* ---- one certificate */
 
@@ -124,14 +124,14 @@ static int show_file(const char *path)
 
 static int connect_any(const struct addrinfo *found)
 {
-    struct timeval patience = { .tv_sec = PATIENCE_SECONDS };
+    struct timeval timeout = { .tv_sec = TIMEOUT_SECONDS };
     int fd = -1;
     for (; found != NULL && fd < 0; found = found->ai_next) {
         fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
         if (fd < 0)
             continue;
-        setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
-        setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
+        setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+        setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
         if (connect(fd, found->ai_addr, found->ai_addrlen) != 0) {
             int error = errno;
             close(fd);
@@ -154,7 +154,7 @@ static int show_chain(SSL *tls, const char *address)
 }
 
 /* The server sends its certificate before it verifies ours, so later errors do not matter. */
-static int shake_hands(int fd, const char *host, const char *address)
+static int handshake(int fd, const char *host, const char *address)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
     SSL *tls = SSL_new(context);
@@ -175,7 +175,7 @@ static int shake_hands(int fd, const char *host, const char *address)
                              address, cert_reason());
     else
         status = usage_error("%s closed the connection, or did not answer within %d s", address,
-                             PATIENCE_SECONDS);
+                             TIMEOUT_SECONDS);
     SSL_free(tls);
     SSL_CTX_free(context);
     return status;
@@ -196,7 +196,7 @@ static int show_server(const char *address)
     freeaddrinfo(found);
     if (fd < 0)
         return usage_error("cannot connect to %s: %s", address, strerror(errno));
-    int status = shake_hands(fd, host, address);
+    int status = handshake(fd, host, address);
     close(fd);
     return status;
 }

@@ -25,13 +25,14 @@ struct report {
 };
 
 /* One line.  `todo`: what to do, "" if nothing. */
-void report_find(struct report *report, enum severity severity, const char *about, const char *todo,
-                 const char *format, ...) __attribute__((format(printf, 5, 6)));
+void report_finding(struct report *report, enum severity severity, const char *about,
+                    const char *todo, const char *format, ...)
+    __attribute__((format(printf, 5, 6)));
 #define problem(report, about, todo, ...)                                                          \
-    report_find(report, FINDING_PROBLEM, about, todo, __VA_ARGS__)
+    report_finding(report, FINDING_PROBLEM, about, todo, __VA_ARGS__)
 #define warning(report, about, todo, ...)                                                          \
-    report_find(report, FINDING_WARNING, about, todo, __VA_ARGS__)
-#define fine(report, about, ...) report_find(report, FINDING_OK, about, "", __VA_ARGS__)
+    report_finding(report, FINDING_WARNING, about, todo, __VA_ARGS__)
+#define passed(report, about, ...) report_finding(report, FINDING_OK, about, "", __VA_ARGS__)
 void report_progress(struct report *report, const char *what, uint64_t done, uint64_t all);
 /* Prints the summary; returns the exit status. */
 int report_end(struct report *report);
@@ -50,11 +51,11 @@ bool bundle_close(struct bundle *bundle);
 
 /* ---- offline */
 
-struct patient {
+struct directory_check {
     struct report *report;
     char path[OPTION_PATH_MAX];
     struct directory_scan directory;
-    struct look *log, *state; /* NULL: cannot be read */
+    struct readonly *log, *state; /* NULL: cannot be read */
     uint64_t base, base_term; /* before the state was read */
     uint64_t applied;         /* of the state */
     bool applied_known;
@@ -62,21 +63,21 @@ struct patient {
 };
 
 int doctor_offline(struct report *report, const char *path);
-void doctor_check_meta(struct patient *patient); /* identities, marks, space, readers */
-void doctor_check_log(struct patient *patient);
-void doctor_check_state(struct patient *patient);
+void doctor_check_meta(struct directory_check *check); /* identities, fault flags, space, readers */
+void doctor_check_log(struct directory_check *check);
+void doctor_check_state(struct directory_check *check);
 
-/* Reports a page that cannot be read (tool_guard).  In doctor_report.c. */
-void doctor_guard(const struct patient *patient, enum readonly_env which);
+/* Reports a page that cannot be read (offline_guard).  In doctor_report.c. */
+void doctor_guard(const struct directory_check *check, enum readonly_env which);
 
 extern const char doctor_replace[]; /* what to do about a node whose data is damaged */
 
 /* ---- online: observations of a cluster, and their diagnosis */
 
-struct seen_node {
+struct observed_node {
     char url[HOLDFAST_URL_MAX];
-    bool answers;
-    char why[HOLDFAST_MESSAGE_MAX]; /* it does not */
+    bool responds;
+    char why[HOLDFAST_MESSAGE_MAX]; /* if it does not respond */
     char id[20], name[NODE_NAME_MAX + 1], cluster[20], recovered_from[20], state[16], leader[20],
         digest[20], version[32], alarms[128];
     uint64_t term, commit, applied;
@@ -84,48 +85,48 @@ struct seen_node {
     uint64_t log_write_us; /* 0, UINT64_MAX: not known */
     double round_trip_us, clock_ahead_ms; /* compared with a majority, as it has measured */
     bool stopping, fetching;
-    bool waits; /* for the other first members of a new cluster */
+    bool bootstrapping; /* waits for the other initial members */
     bool clock_known;
     int64_t clock_ms;     /* ahead of ours, */
-    int64_t clock_off_ms; /* possible error */
+    int64_t clock_error_ms; /* possible error */
 };
 
-struct seen_member { /* as the leader sees it */
+struct observed_member { /* as the leader sees it */
     char id[20], name[NODE_NAME_MAX + 1], role[16], http_addr[ADDRESS_MAX + 1],
         raft_addr[ADDRESS_MAX + 1];
     uint64_t match, lag, silence_ms; /* UINT64_MAX: not known */
     bool stuck;                      /* lag did not shrink between two samples */
 };
 
-struct seen_cluster {
+struct observed_cluster {
     uint32_t n_nodes, n_members;
-    struct seen_node nodes[HOLDFAST_NODES_MAX];
-    struct seen_member members[MEMBERS_MAX];
+    struct observed_node nodes[HOLDFAST_NODES_MAX];
+    struct observed_member members[MEMBERS_MAX];
     bool from_leader; /* the leader's view is available */
     char id[20];      /* of the members' cluster; "": unknown */
     char refused[512], hint[512]; /* why access was denied; "": it was not */
 };
 
 /* Ends the findings, and adds what each node reports. */
-void bundle_add_nodes(struct json *bundle, struct holdfast *db, const struct seen_cluster *cluster,
-                      uint32_t timeout_ms);
+void bundle_add_nodes(struct json *bundle, struct holdfast *db,
+                      const struct observed_cluster *cluster, uint32_t timeout_ms);
 
 int doctor_online(struct report *report, struct connect *connect, uint32_t timeout_ms);
 /* Parses a /status response; false if it is invalid. */
 bool doctor_read_status(struct holdfast_bytes json, uint64_t before_ms, uint64_t after_ms,
-                        struct seen_node *out);
+                        struct observed_node *out);
 /* Parses a /cluster/info response. */
-void doctor_read_info(struct holdfast_bytes json, struct seen_cluster *out);
+void doctor_read_info(struct holdfast_bytes json, struct observed_cluster *out);
 /* Nodes of two clusters respond: true if the first cluster is the one to diagnose.  Both have the
  * same list of nodes. */
-bool doctor_prefers(const struct seen_cluster *one, const struct seen_cluster *other);
+bool doctor_prefers(const struct observed_cluster *one, const struct observed_cluster *other);
 /* The node responds and belongs to the cluster being diagnosed. */
-bool doctor_takes_part(const struct seen_cluster *cluster, const struct seen_node *node);
+bool doctor_in_cluster(const struct observed_cluster *cluster, const struct observed_node *node);
 /* A member silent for longer counts as unreachable. */
-uint64_t doctor_heard_ms(const struct seen_cluster *cluster);
+uint64_t doctor_silence_limit_ms(const struct observed_cluster *cluster);
 /* The leader reaches exactly the members that we reach.  If not, a member may just have
  * started or stopped. */
-bool doctor_views_agree(const struct seen_cluster *cluster);
-void doctor_diagnose(struct report *report, const struct seen_cluster *cluster);
+bool doctor_views_agree(const struct observed_cluster *cluster);
+void doctor_diagnose(struct report *report, const struct observed_cluster *cluster);
 
 #endif

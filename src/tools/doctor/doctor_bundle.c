@@ -52,23 +52,23 @@ static void add_document(struct json *out, struct holdfast *db, const char *path
     holdfast_result_free(result);
 }
 
-void bundle_add_nodes(struct json *bundle, struct holdfast *db, const struct seen_cluster *cluster,
-                      uint32_t timeout_ms)
+void bundle_add_nodes(struct json *bundle, struct holdfast *db,
+                      const struct observed_cluster *cluster, uint32_t timeout_ms)
 {
     static const char *const paths[] = { "/version", "/status",       "/health",
                                          "/stats",   "/cluster/info", "/cluster/members" };
     json_close(bundle, ']');
     json_open(bundle, "nodes", '[');
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
-        const struct seen_node *node = &cluster->nodes[i];
+        const struct observed_node *node = &cluster->nodes[i];
         struct holdfast_call call = HOLDFAST_CALL_INIT;
         call.node = node->url;
         call.timeout_ms = timeout_ms;
         json_open(bundle, NULL, '{');
         json_text(bundle, "url", node->url);
-        if (!node->answers)
+        if (!node->responds)
             json_text(bundle, "error", node->why);
-        for (size_t j = 0; node->answers && j < sizeof paths / sizeof paths[0]; j++)
+        for (size_t j = 0; node->responds && j < sizeof paths / sizeof paths[0]; j++)
             add_document(bundle, db, paths[j], &call);
         json_close(bundle, '}');
     }

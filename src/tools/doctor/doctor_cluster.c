@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { LOOKS_MAX = 3, LOOK_AGAIN_MS = 700, LOOK_AGAIN_MAX_MS = 5000 };
+enum { SAMPLES_MAX = 3, RESAMPLE_MS = 700, RESAMPLE_MAX_MS = 5000 };
 
-/* ---- answers */
+/* ---- parsing responses */
 
 static void copy_text(const cJSON *json, const char *name, char *out, size_t size)
 {
@@ -38,7 +38,7 @@ static void join_alarms(const cJSON *list, char *out, size_t size)
 }
 
 bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_t after_ms,
-                        struct seen_node *out)
+                        struct observed_node *out)
 {
     cJSON *json = cJSON_ParseWithLength(bytes.data, bytes.size);
     copy_text(json, "id", out->id, sizeof out->id);
@@ -58,20 +58,20 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     out->commit = number(json, "commit_index");
     out->applied = number(json, "applied_index");
     out->stopping = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "stopping"));
-    out->waits = cJSON_IsArray(cJSON_GetObjectItemCaseSensitive(json, "waiting_for"));
+    out->bootstrapping = cJSON_IsArray(cJSON_GetObjectItemCaseSensitive(json, "waiting_for"));
     out->fetching = cJSON_IsObject(cJSON_GetObjectItemCaseSensitive(json, "snapshot_fetch"));
     uint64_t time_ms = number(json, "time_ms");
     out->clock_known = time_ms != UINT64_MAX;
     if (out->clock_known) {
         out->clock_ms = (int64_t)(time_ms - (before_ms + (after_ms - before_ms) / 2));
-        out->clock_off_ms = (int64_t)((after_ms - before_ms) / 2 + 1);
+        out->clock_error_ms = (int64_t)((after_ms - before_ms) / 2 + 1);
     }
-    out->answers = out->id[0] != '\0';
+    out->responds = out->id[0] != '\0';
     cJSON_Delete(json);
-    return out->answers;
+    return out->responds;
 }
 
-void doctor_read_info(struct holdfast_bytes bytes, struct seen_cluster *out)
+void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
 {
     cJSON *json = cJSON_ParseWithLength(bytes.data, bytes.size);
     const cJSON *item;
@@ -82,8 +82,8 @@ void doctor_read_info(struct holdfast_bytes bytes, struct seen_cluster *out)
     {
         if (out->n_members == MEMBERS_MAX)
             break;
-        struct seen_member *member = &out->members[out->n_members++];
-        *member = (struct seen_member) { 0 };
+        struct observed_member *member = &out->members[out->n_members++];
+        *member = (struct observed_member) { 0 };
         copy_text(item, "id", member->id, sizeof member->id);
         copy_text(item, "name", member->name, sizeof member->name);
         copy_text(item, "role", member->role, sizeof member->role);
@@ -96,47 +96,47 @@ void doctor_read_info(struct holdfast_bytes bytes, struct seen_cluster *out)
     cJSON_Delete(json);
 }
 
-/* ---- asking */
+/* ---- querying the nodes */
 
-struct asking {
+struct client {
     struct holdfast *db;
     uint32_t timeout_ms;
 };
 
-static bool seen_already(const struct seen_cluster *cluster, const char *id)
+static bool seen_already(const struct observed_cluster *cluster, const char *id)
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++)
-        if (cluster->nodes[i].answers && strcmp(cluster->nodes[i].id, id) == 0)
+        if (cluster->nodes[i].responds && strcmp(cluster->nodes[i].id, id) == 0)
             return true;
     return false;
 }
 
-static void ask_node(struct asking *asking, const char *url, struct seen_cluster *out)
+static void query_node(struct client *client, const char *url, struct observed_cluster *out)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
-    struct seen_node node = { .answers = false };
+    struct observed_node node = { .responds = false };
     snprintf(node.url, sizeof node.url, "%s", url);
     call.node = url;
-    call.timeout_ms = asking->timeout_ms;
+    call.timeout_ms = client->timeout_ms;
     uint64_t before_ms = clock_wall_ms();
-    struct holdfast_result *result = holdfast_status(asking->db, &call);
+    struct holdfast_result *result = holdfast_status(client->db, &call);
     if (result->error != HOLDFAST_OK)
         snprintf(node.why, sizeof node.why, "%s", result->message);
     else if (!doctor_read_status(result->json, before_ms, clock_wall_ms(), &node))
         snprintf(node.why, sizeof node.why, "the response is not from Holdfast");
     holdfast_result_free(result);
     /* A node may have two names: localhost and 127.0.0.1. */
-    if (!node.answers || !seen_already(out, node.id))
+    if (!node.responds || !seen_already(out, node.id))
         out->nodes[out->n_nodes++] = node;
 }
 
 /* Asks any node if `node` is NULL; the leader's own view comes with it if there is a leader. */
-static void ask_members(struct asking *asking, const char *node, struct seen_cluster *out)
+static void query_members(struct client *client, const char *node, struct observed_cluster *out)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
     call.node = node;
-    call.timeout_ms = asking->timeout_ms;
-    struct holdfast_result *result = holdfast_info(asking->db, &call);
+    call.timeout_ms = client->timeout_ms;
+    struct holdfast_result *result = holdfast_info(client->db, &call);
     if (result->error == HOLDFAST_OK)
         doctor_read_info(result->json, out);
     if (result->error == HOLDFAST_UNTRUSTED || result->error == HOLDFAST_UNAUTHENTICATED ||
@@ -152,48 +152,48 @@ static void ask_members(struct asking *asking, const char *node, struct seen_clu
 
 /* A node that lost its disk, or an old one, may have answered first: each cluster is asked for its
  * members. */
-static void choose_cluster(struct asking *asking, struct seen_cluster *out)
+static void choose_cluster(struct client *client, struct observed_cluster *out)
 {
-    struct seen_cluster *other = memory_new(sizeof *other);
+    struct observed_cluster *other = memory_new(sizeof *other);
     for (uint32_t i = 0; i < out->n_nodes; i++) {
-        const struct seen_node *node = &out->nodes[i];
-        bool asked = !node->answers || doctor_takes_part(out, node);
+        const struct observed_node *node = &out->nodes[i];
+        bool queried = !node->responds || doctor_in_cluster(out, node);
         for (uint32_t j = 0; j < i; j++)
-            asked = asked || strcmp(out->nodes[j].cluster, node->cluster) == 0;
-        if (asked)
+            queried = queried || strcmp(out->nodes[j].cluster, node->cluster) == 0;
+        if (queried)
             continue;
         *other = *out;
-        ask_members(asking, node->url, other);
+        query_members(client, node->url, other);
         if (doctor_prefers(other, out))
             *out = *other;
     }
     free(other);
 }
 
-static void look(struct asking *asking, struct seen_cluster *out)
+static void sample(struct client *client, struct observed_cluster *out)
 {
     char(*urls)[HOLDFAST_URL_MAX] = memory_new_array(HOLDFAST_NODES_MAX, HOLDFAST_URL_MAX);
     memset(out, 0, sizeof *out);
-    ask_members(asking, NULL, out);
-    size_t n = holdfast_nodes(asking->db, urls, HOLDFAST_NODES_MAX);
+    query_members(client, NULL, out);
+    size_t n = holdfast_nodes(client->db, urls, HOLDFAST_NODES_MAX);
     for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++)
-        ask_node(asking, urls[i], out);
-    choose_cluster(asking, out);
+        query_node(client, urls[i], out);
+    choose_cluster(client, out);
     for (uint32_t i = 0; i < out->n_nodes && !out->from_leader; i++)
-        if (strcmp(out->nodes[i].state, "leader") == 0 && doctor_takes_part(out, &out->nodes[i]))
-            ask_members(asking, out->nodes[i].url, out);
+        if (strcmp(out->nodes[i].state, "leader") == 0 && doctor_in_cluster(out, &out->nodes[i]))
+            query_members(client, out->nodes[i].url, out);
     free(urls);
 }
 
 /* Whether there is one leader that all responding nodes follow and that hears from them.  If not,
  * an election or a restart may be in progress, so check again. */
-static bool settled(const struct seen_cluster *cluster)
+static bool is_stable(const struct observed_cluster *cluster)
 {
     unsigned leaders = 0;
-    const struct seen_node *first = NULL;
+    const struct observed_node *first = NULL;
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
-        const struct seen_node *node = &cluster->nodes[i];
-        if (!doctor_takes_part(cluster, node))
+        const struct observed_node *node = &cluster->nodes[i];
+        if (!doctor_in_cluster(cluster, node))
             continue;
         leaders += strcmp(node->state, "leader") == 0;
         if (first == NULL)
@@ -205,13 +205,13 @@ static bool settled(const struct seen_cluster *cluster)
 }
 
 /* Long enough for the leader to notice a member that was killed just now. */
-static int look_again_ms(const struct seen_cluster *cluster)
+static int resample_ms(const struct observed_cluster *cluster)
 {
-    uint64_t heard_ms = doctor_heard_ms(cluster);
-    return (heard_ms < LOOK_AGAIN_MAX_MS ? (int)heard_ms : LOOK_AGAIN_MAX_MS) + 200;
+    uint64_t limit_ms = doctor_silence_limit_ms(cluster);
+    return (limit_ms < RESAMPLE_MAX_MS ? (int)limit_ms : RESAMPLE_MAX_MS) + 200;
 }
 
-static bool any_behind(const struct seen_cluster *cluster)
+static bool any_behind(const struct observed_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->n_members; i++)
         if (cluster->members[i].lag != UINT64_MAX && cluster->members[i].lag > 0)
@@ -220,13 +220,13 @@ static bool any_behind(const struct seen_cluster *cluster)
 }
 
 /* Finds members that lag behind and do not catch up. */
-static void find_stuck(struct asking *asking, struct seen_cluster *cluster)
+static void find_stuck(struct client *client, struct observed_cluster *cluster)
 {
-    struct seen_cluster *later = memory_new(sizeof *later);
-    poll(NULL, 0, LOOK_AGAIN_MS);
-    ask_members(asking, NULL, later);
+    struct observed_cluster *later = memory_new(sizeof *later);
+    poll(NULL, 0, RESAMPLE_MS);
+    query_members(client, NULL, later);
     for (uint32_t i = 0; later->from_leader && i < cluster->n_members; i++) {
-        struct seen_member *member = &cluster->members[i];
+        struct observed_member *member = &cluster->members[i];
         for (uint32_t j = 0; j < later->n_members; j++)
             if (strcmp(later->members[j].id, member->id) == 0 && member->lag != UINT64_MAX &&
                 member->lag > 0 && later->members[j].lag > 0)
@@ -235,10 +235,10 @@ static void find_stuck(struct asking *asking, struct seen_cluster *cluster)
     free(later);
 }
 
-static bool any_answer(const struct seen_cluster *cluster)
+static bool any_responds(const struct observed_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++)
-        if (cluster->nodes[i].answers)
+        if (cluster->nodes[i].responds)
             return true;
     return false;
 }
@@ -246,19 +246,19 @@ static bool any_answer(const struct seen_cluster *cluster)
 int doctor_online(struct report *report, struct connect *connect, uint32_t timeout_ms)
 {
     struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
-    struct asking asking = { .timeout_ms = timeout_ms };
-    int opened = connect_open(connect, &options, &asking.db);
+    struct client client = { .timeout_ms = timeout_ms };
+    int opened = connect_open(connect, &options, &client.db);
     if (opened != COMMAND_OK)
         return opened;
-    struct seen_cluster *cluster = memory_new(sizeof *cluster);
-    look(&asking, cluster);
-    bool any = any_answer(cluster);
-    for (int looks = 1; any && !settled(cluster) && looks < LOOKS_MAX; looks++) {
-        poll(NULL, 0, look_again_ms(cluster));
-        look(&asking, cluster);
+    struct observed_cluster *cluster = memory_new(sizeof *cluster);
+    sample(&client, cluster);
+    bool any = any_responds(cluster);
+    for (int samples = 1; any && !is_stable(cluster) && samples < SAMPLES_MAX; samples++) {
+        poll(NULL, 0, resample_ms(cluster));
+        sample(&client, cluster);
     }
     if (any && any_behind(cluster))
-        find_stuck(&asking, cluster);
+        find_stuck(&client, cluster);
     if (any)
         doctor_diagnose(report, cluster);
     else if (cluster->refused[0] != '\0')
@@ -268,8 +268,8 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
                 "start the nodes, or name others with --endpoints or HOLDFAST_ENDPOINTS",
                 "no node answers at %s", connect->endpoints);
     if (report->bundle != NULL)
-        bundle_add_nodes(report->bundle, asking.db, cluster, timeout_ms);
-    holdfast_close(asking.db);
+        bundle_add_nodes(report->bundle, client.db, cluster, timeout_ms);
+    holdfast_close(client.db);
     free(cluster);
     int status = report_end(report);
     return any ? status : COMMAND_NO_CLUSTER;

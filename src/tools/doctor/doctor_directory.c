@@ -11,36 +11,37 @@
 
 /* ---- layout */
 
-static void check_leftovers(struct patient *patient)
+static void check_leftovers(struct directory_check *check)
 {
-    struct report *report = patient->report;
-    const struct directory_scan *found = &patient->directory;
+    struct report *report = check->report;
+    const struct directory_scan *found = &check->directory;
     const struct snapshot_info *info = &found->incoming_info;
     if (found->running)
-        fine(report, "directory", "a node is running here, process %ld", found->holder);
+        passed(report, "directory", "a node is running here, process %ld", found->holder);
     else
-        fine(report, "directory", "no node is running here");
+        passed(report, "directory", "no node is running here");
     if (found->incoming && !found->incoming_known)
         warning(report, "directory", "the node will restart the download",
                 "cannot read the progress of a snapshot download (snapshot.incoming/info)");
     else if (found->incoming)
-        fine(report, "directory", "a snapshot at entry %" PRIu64 " %s", info->index,
-             found->incoming_verified ? "was received and verified"
-                                      : "was partly received; the node will resume the download");
+        passed(report, "directory", "a snapshot at entry %" PRIu64 " %s", info->index,
+               found->incoming_verified ? "was received and verified"
+                                        : "was partly received; the node will resume the download");
     if (!found->running && (found->creating || found->old_state || found->copies))
-        fine(report, "directory", "an interrupted operation left%s%s%s",
-             found->creating ? " creating/" : "", found->old_state ? " state.old/" : "",
-             found->copies ? " snapshot/" : "");
+        passed(report, "directory", "an interrupted operation left%s%s%s",
+               found->creating ? " creating/" : "", found->old_state ? " state.old/" : "",
+               found->copies ? " snapshot/" : "");
     if (found->other[0] != '\0')
-        fine(report, "directory", "%s does not belong to Holdfast, but is harmless", found->other);
+        passed(report, "directory", "%s does not belong to Holdfast, but is harmless",
+               found->other);
 }
 
-static void check_layout(struct patient *patient)
+static void check_layout(struct directory_check *check)
 {
-    struct report *report = patient->report;
-    const struct directory_scan *found = &patient->directory;
+    struct report *report = check->report;
+    const struct directory_scan *found = &check->directory;
     bool swapping = found->old_state && found->incoming;
-    check_leftovers(patient);
+    check_leftovers(check);
     if (!found->log)
         problem(report, "directory", doctor_replace,
                 "log/data.mdb is missing: the node's votes and entries are gone");
@@ -51,123 +52,123 @@ static void check_layout(struct patient *patient)
         problem(report, "directory", doctor_replace, "state/data.mdb is missing");
 }
 
-static void check_disk(struct patient *patient)
+static void check_disk(struct directory_check *check)
 {
-    const struct directory_scan *found = &patient->directory;
-    const uint64_t least = (uint64_t)64 << 20, little = (uint64_t)1 << 30;
-    char room[TEXT_SIZE_MAX], all[TEXT_SIZE_MAX];
+    const struct directory_scan *found = &check->directory;
+    const uint64_t critical = (uint64_t)64 << 20, low = (uint64_t)1 << 30;
+    char available[TEXT_SIZE_MAX], all[TEXT_SIZE_MAX];
     if (found->disk_bytes == 0)
         return;
-    text_size(found->disk_free_bytes, room);
+    text_size(found->disk_free_bytes, available);
     text_size(found->disk_bytes, all);
-    if (found->disk_free_bytes < least)
-        problem(patient->report, "disk", "free some disk space",
-                "%s of %s are free: writes are refused, or will be soon", room, all);
-    else if (found->disk_free_bytes < little && found->disk_free_bytes < found->disk_bytes / 4)
-        warning(patient->report, "disk", "free some disk space", "only %s of %s are free", room,
+    if (found->disk_free_bytes < critical)
+        problem(check->report, "disk", "free some disk space",
+                "%s of %s are free: writes are refused, or will be soon", available, all);
+    else if (found->disk_free_bytes < low && found->disk_free_bytes < found->disk_bytes / 4)
+        warning(check->report, "disk", "free some disk space", "only %s of %s are free", available,
                 all);
     else
-        fine(patient->report, "disk", "%s of %s are free", room, all);
+        passed(check->report, "disk", "%s of %s are free", available, all);
 }
 
 /* ---- the environments */
 
-static struct look *open_one(struct patient *patient, enum readonly_env which)
+static struct readonly *open_one(struct directory_check *check, enum readonly_env which)
 {
     char message[STORAGE_MESSAGE_MAX];
-    struct look *look;
-    if (which == READONLY_LOG ? !patient->directory.log : !patient->directory.state)
+    struct readonly *readonly;
+    if (which == READONLY_LOG ? !check->directory.log : !check->directory.state)
         return NULL;
-    doctor_guard(patient, which);
-    if (readonly_open(patient->path, which, &look, message) == OK)
-        return look;
-    problem(patient->report, which == READONLY_LOG ? "log" : "state", "", "%s", message);
+    doctor_guard(check, which);
+    if (readonly_open(check->path, which, &readonly, message) == OK)
+        return readonly;
+    problem(check->report, which == READONLY_LOG ? "log" : "state", "", "%s", message);
     return NULL;
 }
 
-static bool begin(struct patient *patient, struct look *look, const char *name)
+static bool begin(struct directory_check *check, struct readonly *readonly, const char *name)
 {
-    if (look == NULL)
+    if (readonly == NULL)
         return false;
-    enum err err = readonly_begin(look);
+    enum err err = readonly_begin(readonly);
     if (err != OK)
-        problem(patient->report, name, "", "cannot be read: %s", err_text(err));
+        problem(check->report, name, "", "cannot be read: %s", err_text(err));
     return err == OK;
 }
 
-static void read_log_rows(struct patient *patient)
+static void read_log_rows(struct directory_check *check)
 {
     char install[META_TEXT_MAX];
-    if (!begin(patient, patient->log, "log"))
+    if (!begin(check, check->log, "log"))
         return;
-    readonly_number(patient->log, "base_index", &patient->base);
-    readonly_number(patient->log, "base_term", &patient->base_term);
-    if (readonly_row(patient->log, "install", install, sizeof install))
-        patient->install = strtoull(install, NULL, 10);
-    readonly_end(patient->log);
+    readonly_number(check->log, "base_index", &check->base);
+    readonly_number(check->log, "base_term", &check->base_term);
+    if (readonly_row(check->log, "install", install, sizeof install))
+        check->install = strtoull(install, NULL, 10);
+    readonly_end(check->log);
 }
 
-static void read_state_rows(struct patient *patient)
+static void read_state_rows(struct directory_check *check)
 {
-    if (!begin(patient, patient->state, "state"))
+    if (!begin(check, check->state, "state"))
         return;
-    patient->applied_known = true;
-    readonly_number(patient->state, "applied_index", &patient->applied); /* absent: 0 */
-    readonly_end(patient->state);
+    check->applied_known = true;
+    readonly_number(check->state, "applied_index", &check->applied); /* absent: 0 */
+    readonly_end(check->state);
 }
 
-static void check_install(struct patient *patient)
+static void check_install(struct directory_check *check)
 {
-    const struct directory_scan *found = &patient->directory;
+    const struct directory_scan *found = &check->directory;
     bool here = found->incoming_known && found->incoming_verified &&
-                found->incoming_info.index == patient->install;
-    if (patient->install == 0 || (patient->applied_known && patient->applied >= patient->install))
+                found->incoming_info.index == check->install;
+    if (check->install == 0 || (check->applied_known && check->applied >= check->install))
         return;
     if (here)
-        fine(patient->report, "state",
-             "the snapshot at entry %" PRIu64 " is waiting to be installed; %s finishes it",
-             patient->install, found->running ? "the node" : "the next start");
+        passed(check->report, "state",
+               "the snapshot at entry %" PRIu64 " is waiting to be installed; %s finishes it",
+               check->install, found->running ? "the node" : "the next start");
     else if (!found->running)
-        problem(patient->report, "state", doctor_replace,
+        problem(check->report, "state", doctor_replace,
                 "the log continues after a snapshot at entry %" PRIu64
                 " that is not in snapshot.incoming",
-                patient->install);
-    patient->applied = patient->install;
+                check->install);
+    check->applied = check->install;
 }
 
 /* The base was read first, so on a running node it can only be older than what was applied. */
-static void check_meeting(struct patient *patient)
+static void check_no_gap(struct directory_check *check)
 {
-    if (patient->log != NULL && patient->applied_known && patient->base > patient->applied)
-        problem(patient->report, "log",
+    if (check->log != NULL && check->applied_known && check->base > check->applied)
+        problem(check->report, "log",
                 "restore a matching log and state, or replace this member with a new one that has "
                 "an empty --data-dir",
                 "begins after entry %" PRIu64 ", but the state has only reached %" PRIu64 ": "
                 "entries are missing between them",
-                patient->base, patient->applied);
+                check->base, check->applied);
 }
 
 int doctor_offline(struct report *report, const char *path)
 {
     char message[STORAGE_MESSAGE_MAX];
-    struct patient patient = { .report = report };
-    snprintf(patient.path, sizeof patient.path, "%s", path);
-    enum err err = directory_scan(path, &patient.directory, message);
+    struct directory_check check = { .report = report };
+    snprintf(check.path, sizeof check.path, "%s", path);
+    enum err err = directory_scan(path, &check.directory, message);
     if (err != OK)
         return usage_error("%s", message);
-    check_layout(&patient);
-    check_disk(&patient);
-    patient.log = open_one(&patient, READONLY_LOG);
-    read_log_rows(&patient);
-    patient.state = open_one(&patient, READONLY_STATE);
-    read_state_rows(&patient);
-    check_install(&patient);
-    check_meeting(&patient);
-    doctor_check_meta(&patient);
-    doctor_check_state(&patient);
-    doctor_check_log(&patient);
-    readonly_close(patient.log);
-    readonly_close(patient.state);
-    tool_guard(NULL);
+    check_layout(&check);
+    check_disk(&check);
+    check.log = open_one(&check, READONLY_LOG);
+    read_log_rows(&check);
+    check.state = open_one(&check, READONLY_STATE);
+    read_state_rows(&check);
+    check_install(&check);
+    check_no_gap(&check);
+    doctor_check_meta(&check);
+    doctor_check_state(&check);
+    doctor_check_log(&check);
+    readonly_close(check.log);
+    readonly_close(check.state);
+    offline_guard(NULL);
     return report_end(report);
 }

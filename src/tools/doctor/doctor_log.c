@@ -7,20 +7,21 @@
 enum { DAMAGE_SHOWN_MAX = 10 };
 
 struct log_check {
-    struct patient *patient;
+    struct directory_check *directory;
     struct kv_op *ops;
     raft_index first, last;
     raft_term term_max; /* from `meta`; 0: not recorded */
-    uint64_t looked_at, all, damaged;
+    uint64_t checked, all, damaged;
 };
 
 static const char whole_log_todo[] =
     "do not start it: replace this member with a new one that has an empty --data-dir";
 
-static void find_damage(struct log_check *check, raft_index index, const char *what)
+static void report_damage(struct log_check *check, raft_index index, const char *what)
 {
     if (++check->damaged <= DAMAGE_SHOWN_MAX)
-        problem(check->patient->report, "log", whole_log_todo, "entry %" PRIu64 " %s", index, what);
+        problem(check->directory->report, "log", whole_log_todo, "entry %" PRIu64 " %s", index,
+                what);
 }
 
 static void check_payload(struct log_check *check, const struct readonly_entry *entry)
@@ -29,11 +30,11 @@ static void check_payload(struct log_check *check, const struct readonly_entry *
     struct configuration configuration;
     const struct record *record = &entry->record;
     if (record->kind == RAFT_DATA && command_decode(record->payload, check->ops, &command) != OK)
-        warning(check->patient->report, "log", "",
+        warning(check->directory->report, "log", "",
                 "entry %" PRIu64 " has a command unknown to this version; it changes nothing",
                 entry->index);
     if (record->kind == RAFT_MEMBERS && configuration_decode(record->payload, &configuration) != OK)
-        find_damage(check, entry->index, "contains an invalid member list");
+        report_damage(check, entry->index, "contains an invalid member list");
 }
 
 static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index expected,
@@ -44,65 +45,65 @@ static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index e
         char what[128];
         snprintf(what, sizeof what, "is missing%s; %" PRIu64 " comes next",
                  entry->index > expected + 1 ? ", and others" : "", entry->index);
-        find_damage(check, expected, what);
+        report_damage(check, expected, what);
     }
     if (entry->err != OK) {
-        find_damage(check, entry->index, "does not match its checksum");
+        report_damage(check, entry->index, "does not match its checksum");
     } else {
         check_payload(check, entry);
         if (entry->record.term < term)
-            find_damage(check, entry->index, "has a lower term than the entry before it");
+            report_damage(check, entry->index, "has a lower term than the entry before it");
         if (check->term_max > 0 && entry->record.term > check->term_max)
-            find_damage(check, entry->index, "has a higher term than the node has ever seen");
+            report_damage(check, entry->index, "has a higher term than the node has ever seen");
     }
     check->first = check->first == 0 ? entry->index : check->first;
     check->last = entry->index;
-    report_progress(check->patient->report, "log", ++check->looked_at, check->all);
+    report_progress(check->directory->report, "log", ++check->checked, check->all);
     return true;
 }
 
-static void on_view(void *arg, struct look *look)
+static void on_view(void *arg, struct readonly *readonly)
 {
     struct log_check *check = arg;
     struct readonly_stats stats;
-    readonly_number(look, "term", &check->term_max);
-    if (readonly_stats(look, &stats) == OK)
+    readonly_number(readonly, "term", &check->term_max);
+    if (readonly_stats(readonly, &stats) == OK)
         check->all = stats.entries[1];
 }
 
 static void conclude(struct log_check *check)
 {
-    struct patient *patient = check->patient;
-    raft_index last = check->last > 0 ? check->last : patient->base;
+    struct directory_check *directory = check->directory;
+    raft_index last = check->last > 0 ? check->last : directory->base;
     if (check->damaged > DAMAGE_SHOWN_MAX)
-        problem(patient->report, "log", "", "%" PRIu64 " more are damaged",
+        problem(directory->report, "log", "", "%" PRIu64 " more are damaged",
                 check->damaged - DAMAGE_SHOWN_MAX);
-    if (patient->applied_known && patient->applied > last)
-        problem(patient->report, "log", doctor_replace,
+    if (directory->applied_known && directory->applied > last)
+        problem(directory->report, "log", doctor_replace,
                 "ends at entry %" PRIu64 ", but the state has reached %" PRIu64
                 ": the log has lost its tail",
-                last, patient->applied);
+                last, directory->applied);
     if (check->damaged > 0)
         return;
-    if (check->looked_at == 0)
-        fine(patient->report, "log", "holds no entries after %" PRIu64, patient->base);
+    if (check->checked == 0)
+        passed(directory->report, "log", "holds no entries after %" PRIu64, directory->base);
     else
-        fine(patient->report, "log",
-             "%" PRIu64 " entries, %" PRIu64 " to %" PRIu64 ", all match their checksums",
-             check->looked_at, check->first, last);
+        passed(directory->report, "log",
+               "%" PRIu64 " entries, %" PRIu64 " to %" PRIu64 ", all match their checksums",
+               check->checked, check->first, last);
 }
 
-void doctor_check_log(struct patient *patient)
+void doctor_check_log(struct directory_check *directory)
 {
-    struct log_check check = { .patient = patient };
-    struct walk walk = { patient->log, 50 * 1000, &check, on_view, NULL };
-    if (patient->log == NULL)
+    struct log_check check = { .directory = directory };
+    struct walk walk = { directory->log, 50 * 1000, &check, on_view, NULL };
+    if (directory->log == NULL)
         return;
-    doctor_guard(patient, READONLY_LOG);
+    doctor_guard(directory, READONLY_LOG);
     check.ops = memory_new_array(BATCH_OPS_MAX, sizeof *check.ops);
     enum err err = walk_log(&walk, 0, on_entry);
     if (err != OK)
-        problem(patient->report, "log", whole_log_todo,
+        problem(directory->report, "log", whole_log_todo,
                 "cannot be read after entry %" PRIu64 ": %s", check.last, err_text(err));
     else
         conclude(&check);

@@ -1,4 +1,5 @@
-/* doctor_main.c - flags of `holdfast doctor`. */
+/* doctor_main.c - parses the flags of `holdfast doctor`, and chooses between checking a data
+ * directory and checking a cluster. */
 #include "doctor.h"
 
 #include <holdfast/tools.h>
@@ -6,19 +7,19 @@
 #include <stddef.h>
 #include <unistd.h>
 
-struct asked {
+struct command_options {
     const char *data_dir, *id, *bundle;
     struct connect connect;
     uint64_t timeout_ms;
     bool json;
 };
 
-#define AT(member) .at = offsetof(struct asked, member)
+#define AT(member) .at = offsetof(struct command_options, member)
 
 static const struct flag flags[] = {
     { "data-dir", "DIR", "data directory of one or more nodes", flag_text, AT(data_dir) },
     { "id", "NAME", "the node's name, if the directory holds several", flag_text, AT(id) },
-    CONNECT_FLAGS(struct asked, connect, 0),
+    CONNECT_FLAGS(struct command_options, connect, 0),
     { "timeout", "DURATION", "timeout for each node's response", flag_duration, AT(timeout_ms),
       .fallback = "2s", .min = 1, .max = 3600 * 1000 },
     { "bundle", "FILE", "also write diagnostics for a bug report to this new file", flag_text,
@@ -36,37 +37,40 @@ static const struct usage usage = {
     .flags = flags,
 };
 
-static int make_bundle(struct report *report, struct asked *asked)
+static int make_bundle(struct report *report, struct command_options *options)
 {
     struct bundle bundle;
-    if (!bundle_open(&bundle, asked->bundle))
+    if (!bundle_open(&bundle, options->bundle))
         return COMMAND_USAGE;
     report->bundle = &bundle.json;
-    int status = doctor_online(report, &asked->connect, (uint32_t)asked->timeout_ms);
+    int status = doctor_online(report, &options->connect, (uint32_t)options->timeout_ms);
     report->bundle = NULL;
     return bundle_close(&bundle) ? status : COMMAND_USAGE;
 }
 
 int doctor_command(int argc, char **argv)
 {
-    struct asked asked = { 0 };
+    struct command_options options = { 0 };
     char path[OPTION_PATH_MAX];
-    int status = command_read(&usage, &argc, argv, &asked);
+    int status = command_read(&usage, &argc, argv, &options);
     if (status != COMMAND_CONTINUE)
         return status;
-    struct report report = { .out = stdout, .json = asked.json, .progress = isatty(STDERR_FILENO) };
-    bool offline = asked.data_dir != NULL || asked.id != NULL;
-    if (asked.connect.endpoints != NULL && offline)
+    struct report report = { .out = stdout,
+                             .json = options.json,
+                             .progress = isatty(STDERR_FILENO) };
+    bool offline = options.data_dir != NULL || options.id != NULL;
+    if (options.connect.endpoints != NULL && offline)
         return usage_error("doctor checks a data directory or a cluster: give --data-dir or "
                            "--endpoints, not both");
-    if (asked.bundle != NULL && offline)
+    if (options.bundle != NULL && offline)
         return usage_error("--bundle is for a cluster: findings about a data directory may name "
                            "keys; use --output=json and review them");
-    if (asked.bundle != NULL)
-        return make_bundle(&report, &asked);
+    if (options.bundle != NULL)
+        return make_bundle(&report, &options);
     if (!offline)
-        return doctor_online(&report, &asked.connect, (uint32_t)asked.timeout_ms);
-    if (!tool_directory(asked.data_dir != NULL ? asked.data_dir : "./data", asked.id, path))
+        return doctor_online(&report, &options.connect, (uint32_t)options.timeout_ms);
+    if (!offline_find_directory(options.data_dir != NULL ? options.data_dir : "./data", options.id,
+                                path))
         return COMMAND_USAGE;
     return doctor_offline(&report, path);
 }

@@ -1,4 +1,5 @@
-/* doctor_report.c - findings as lines. */
+/* doctor_report.c - prints findings as text or JSON lines, counts them for the summary and the exit
+ * status, and shows the progress of long scans. */
 #include "doctor.h"
 
 #include <holdfast/clock.h>
@@ -32,8 +33,8 @@ static void write_finding(struct json *json, enum severity severity, const char 
     json_close(json, '}');
 }
 
-void report_find(struct report *report, enum severity severity, const char *about, const char *todo,
-                 const char *format, ...)
+void report_finding(struct report *report, enum severity severity, const char *about,
+                    const char *todo, const char *format, ...)
 {
     char what[FINDING_TEXT_MAX];
     struct json json;
@@ -56,20 +57,20 @@ void report_find(struct report *report, enum severity severity, const char *abou
     json_fini(&json);
 }
 
-void doctor_guard(const struct patient *patient, enum readonly_env which)
+void doctor_guard(const struct directory_check *check, enum readonly_env which)
 {
-    struct report said = { .json = patient->report->json };
+    struct report buffered = { .json = check->report->json };
     const char *name = which == READONLY_LOG ? "log" : "state";
     char *line = NULL;
     size_t size;
-    said.out = open_memstream(&line, &size);
-    if (said.out == NULL)
+    buffered.out = open_memstream(&line, &size);
+    if (buffered.out == NULL)
         abort();
-    problem(&said, name, doctor_replace,
-            "a page of %.200s/%s cannot be read: the file is damaged or truncated", patient->path,
+    problem(&buffered, name, doctor_replace,
+            "a page of %.200s/%s cannot be read: the file is damaged or truncated", check->path,
             name);
-    fclose(said.out);
-    tool_guard(line);
+    fclose(buffered.out);
+    offline_guard(line);
     free(line);
 }
 

@@ -39,25 +39,25 @@ static void on_row(void *arg, enum state_table table, struct slice key, const ch
     free(quoted);
 }
 
-void doctor_check_state(struct patient *patient)
+void doctor_check_state(struct directory_check *directory)
 {
-    struct state_check check = { .report = patient->report };
+    struct state_check check = { .report = directory->report };
     struct verifier *verifier = &check.verifier;
-    if (patient->state == NULL)
+    if (directory->state == NULL)
         return;
-    doctor_guard(patient, READONLY_STATE);
-    if (readonly_begin(patient->state) == OK)
-        readonly_number(patient->state, "keys", &check.expected_keys);
-    readonly_end(patient->state);
+    doctor_guard(directory, READONLY_STATE);
+    if (readonly_begin(directory->state) == OK)
+        readonly_number(directory->state, "keys", &check.expected_keys);
+    readonly_end(directory->state);
     verifier_init(verifier, &node_state_checks);
     verifier->on_row = on_row;
     verifier->arg = &check;
-    if (readonly_verify(patient->state, verifier) != OK)
+    if (readonly_verify(directory->state, verifier) != OK)
         problem(check.report, "state", doctor_replace, "%s", verifier->fault);
     else
-        fine(check.report, "state",
-             "%" PRIu64 " keys at entry %" PRIu64 ", all match their checksums; %s %016" PRIx64,
-             verifier->keys, verifier->info.index,
-             verifier->has_digest ? "the digest matches:" : "no digest is recorded; it would be",
-             verifier->digest);
+        passed(check.report, "state",
+               "%" PRIu64 " keys at entry %" PRIu64 ", all match their checksums; %s %016" PRIx64,
+               verifier->keys, verifier->info.index,
+               verifier->has_digest ? "the digest matches:" : "no digest is recorded; it would be",
+               verifier->digest);
 }

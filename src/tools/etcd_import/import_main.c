@@ -1,4 +1,5 @@
-/* import_main.c - the command line of holdfast etcd-import. */
+/* import_main.c - holdfast etcd-import: parses the flags, connects to both sides, and runs the
+ * phases: read etcd, check the limits, write. */
 #include "import.h"
 
 #include <holdfast/secret_file.h>

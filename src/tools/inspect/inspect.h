@@ -29,12 +29,12 @@ int inspect_state(struct inspect *inspect);
 int inspect_meta(struct inspect *inspect);
 
 /* On failure, prints an error and sets *status to the exit status. */
-struct look *inspect_open(struct inspect *inspect, enum readonly_env which, int *status);
+struct readonly *inspect_open(struct inspect *inspect, enum readonly_env which, int *status);
 /* Prints what was written to inspect->out. */
 void inspect_print(struct inspect *inspect);
 /* The same, and closes.  Returns `status`, or says what failed. */
-int inspect_close(struct inspect *inspect, struct look *look, const char *what, enum err err,
-                  int status);
+int inspect_close(struct inspect *inspect, struct readonly *readonly, const char *what,
+                  enum err err, int status);
 
 /* inspect_auth.c: roles and tokens, without the digests of secrets.  `bytes`: a command that sets
  * one. */
@@ -48,9 +48,10 @@ void inspect_write_lease(FILE *out, const struct lease_info *lease);
 void inspect_write_lease_json(struct json *json, const struct lease_info *lease);
 
 /* inspect_idempotency.c; with `json` nothing is written to `out`. */
-void inspect_write_once(FILE *out, struct json *json, const struct idempotency *idempotency);
-bool inspect_is_answer(const struct readonly_item *item);
-void inspect_write_answer(FILE *out, struct json *json, const struct readonly_item *item);
+void inspect_write_idempotency_key(FILE *out, struct json *json,
+                                   const struct idempotency *idempotency);
+bool inspect_is_idempotency_row(const struct readonly_item *item);
+void inspect_write_idempotency_row(FILE *out, struct json *json, const struct readonly_item *item);
 
 /* inspect_history.c: a part of a revision's changes (changes.h). */
 void inspect_write_changes(FILE *out, struct slice part);

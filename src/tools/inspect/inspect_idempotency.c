@@ -1,9 +1,11 @@
-/* inspect_idempotency.c - idempotency keys: in the log, and with their answers in the state. */
+/* inspect_idempotency.c - idempotency keys: in the log, and with their stored results in the
+ * state. */
 #include "inspect.h"
 
 #include <inttypes.h>
 
-void inspect_write_once(FILE *out, struct json *json, const struct idempotency *idempotency)
+void inspect_write_idempotency_key(FILE *out, struct json *json,
+                                   const struct idempotency *idempotency)
 {
     if (json != NULL && idempotency->done.size > 0)
         json_string(json, "idempotency_done", idempotency->done);
@@ -16,7 +18,7 @@ void inspect_write_once(FILE *out, struct json *json, const struct idempotency *
                 (const char *)idempotency->key.data);
 }
 
-bool inspect_is_answer(const struct readonly_item *item)
+bool inspect_is_idempotency_row(const struct readonly_item *item)
 {
     if (item->table != TABLE_AUTH || item->key.size == 0 ||
         *(const char *)item->key.data != IDEMPOTENCY_ROW)
@@ -36,7 +38,7 @@ static void write_clock(FILE *out, struct json *json, struct slice value)
         fprintf(out, "idempotency clock at %" PRIu64 " ms", clock.elapsed_ms);
 }
 
-void inspect_write_answer(FILE *out, struct json *json, const struct readonly_item *item)
+void inspect_write_idempotency_row(FILE *out, struct json *json, const struct readonly_item *item)
 {
     static struct kv_result results[BATCH_OPS_MAX];
     struct command_result result;

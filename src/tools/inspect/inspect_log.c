@@ -275,13 +275,13 @@ static void write_ops(FILE *out, const struct command *command, uint32_t first, 
 
 static void write_txn(FILE *out, const struct command *command)
 {
-    uint32_t behind_then = command->n_if + command->n_then;
+    uint32_t first_else = command->n_if + command->n_then;
     fputs("if ", out);
     write_ops(out, command, 0, command->n_if);
     fputs(" then ", out);
-    write_ops(out, command, command->n_if, behind_then);
+    write_ops(out, command, command->n_if, first_else);
     fputs(" else ", out);
-    write_ops(out, command, behind_then, command->n);
+    write_ops(out, command, first_else, command->n);
 }
 
 static void write_ops_json(struct json *json, const char *name, const struct command *command,
@@ -330,7 +330,7 @@ static void write_what(FILE *out, const struct decoded *decoded)
         break;
     }
     if (decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH)
-        inspect_write_once(out, NULL, &command->idempotency);
+        inspect_write_idempotency_key(out, NULL, &command->idempotency);
 }
 
 static void write_json(FILE *out, const struct readonly_entry *entry, const struct decoded *decoded)
@@ -354,7 +354,7 @@ static void write_json(FILE *out, const struct readonly_entry *entry, const stru
         command->as != 0)
         json_id(&json, "by_token", command->as);
     if (decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH)
-        inspect_write_once(out, &json, &command->idempotency);
+        inspect_write_idempotency_key(out, &json, &command->idempotency);
     if (decoded->kind == BATCH) {
         write_ops_json(&json, "ops", command, 0, command->n);
     } else if (decoded->kind == TXN) {
@@ -439,22 +439,22 @@ static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index e
     return ++walk->shown < inspect->limit && entry->index < walk->last;
 }
 
-static void rest(void *arg)
+static void print_view(void *arg)
 {
     const struct log_walk *walk = arg;
     inspect_print(walk->inspect);
 }
 
 /* False with the exit status: there is nothing to be shown. */
-static bool find_range(const struct inspect *inspect, struct look *look, raft_index *last,
+static bool find_range(const struct inspect *inspect, struct readonly *readonly, raft_index *last,
                        int *status)
 {
     raft_index first;
     uint64_t count, base = 0;
     char holds[80] = "is empty";
-    if (readonly_bounds(look, &first, last, &count) != OK)
+    if (readonly_bounds(readonly, &first, last, &count) != OK)
         return true; /* the walk will hit the same error */
-    readonly_number(look, "base_index", &base);
+    readonly_number(readonly, "base_index", &base);
     *status = COMMAND_OK;
     if (count == 0 && inspect->from == 0 && inspect->to == UINT64_MAX)
         return false; /* nothing was ever written, or all is in the state */
@@ -472,17 +472,17 @@ static bool find_range(const struct inspect *inspect, struct look *look, raft_in
 int inspect_log(struct inspect *inspect)
 {
     int status = COMMAND_OK;
-    struct look *look = inspect_open(inspect, READONLY_LOG, &status);
-    if (look == NULL)
+    struct readonly *readonly = inspect_open(inspect, READONLY_LOG, &status);
+    if (readonly == NULL)
         return status;
     struct log_walk log = { .inspect = inspect, .last = UINT64_MAX };
-    struct walk walk = { look, INSPECT_VIEW_US, &log, NULL, rest };
-    enum err err = readonly_begin(look);
-    bool any = err != OK || find_range(inspect, look, &log.last, &status);
-    readonly_end(look);
+    struct walk walk = { readonly, INSPECT_VIEW_US, &log, NULL, print_view };
+    enum err err = readonly_begin(readonly);
+    bool any = err != OK || find_range(inspect, readonly, &log.last, &status);
+    readonly_end(readonly);
     log.ops = memory_new_array(BATCH_OPS_MAX, sizeof *log.ops);
     if (err == OK && any)
         err = walk_log(&walk, inspect->from, on_entry);
     free(log.ops);
-    return inspect_close(inspect, look, "log", err, status);
+    return inspect_close(inspect, readonly, "log", err, status);
 }

@@ -1,4 +1,5 @@
-/* inspect_main.c - flags of `holdfast inspect`. */
+/* inspect_main.c - parses the flags of `holdfast inspect`, and runs its subcommand: log, state or
+ * meta. */
 #include "inspect.h"
 
 #include <holdfast/percent.h>
@@ -8,14 +9,14 @@
 #include <stddef.h>
 #include <string.h>
 
-struct asked {
+struct command_options {
     const char *data_dir, *id;
     char *prefix;
     bool percent;
     struct inspect inspect;
 };
 
-#define AT(member) .at = offsetof(struct asked, member)
+#define AT(member) .at = offsetof(struct command_options, member)
 #define WORDS(...) ((const char *const[]) { __VA_ARGS__, NULL })
 
 static const struct flag flags[] = {
@@ -51,14 +52,14 @@ static const struct usage usage = {
     .arguments_max = 1,
 };
 
-static bool check(struct asked *asked, const char *what)
+static bool check(struct command_options *options, const char *what)
 {
-    struct inspect *inspect = &asked->inspect;
+    struct inspect *inspect = &options->inspect;
     if (inspect->from > inspect->to) {
         usage_error("--from=%" PRIu64 " is after --to=%" PRIu64, inspect->from, inspect->to);
         return false;
     }
-    if ((asked->prefix != NULL || inspect->table != TABLE_KV) && strcmp(what, "state") != 0) {
+    if ((options->prefix != NULL || inspect->table != TABLE_KV) && strcmp(what, "state") != 0) {
         usage_error("--prefix and --table are for inspect state");
         return false;
     }
@@ -66,17 +67,17 @@ static bool check(struct asked *asked, const char *what)
         usage_error("--from and --to are for inspect log");
         return false;
     }
-    if (asked->prefix != NULL) {
-        inspect->prefix = slice_text(asked->prefix);
-        if (asked->percent &&
-            !percent_decode(inspect->prefix, false, (unsigned char *)asked->prefix,
+    if (options->prefix != NULL) {
+        inspect->prefix = slice_text(options->prefix);
+        if (options->percent &&
+            !percent_decode(inspect->prefix, false, (unsigned char *)options->prefix,
                             &inspect->prefix.size)) {
             usage_error("with --percent a %% in --prefix must be followed by two hexadecimal "
                         "digits; %%25 is the percent sign itself");
             return false;
         }
     }
-    return tool_directory(asked->data_dir, asked->id, inspect->path);
+    return offline_find_directory(options->data_dir, options->id, inspect->path);
 }
 
 static int run(struct inspect *inspect, const char *what)
@@ -92,12 +93,12 @@ static int run(struct inspect *inspect, const char *what)
 
 int inspect_command(int argc, char **argv)
 {
-    struct asked asked = { .inspect = { .to = UINT64_MAX, .limit = UINT64_MAX } };
-    struct inspect *inspect = &asked.inspect;
-    int status = command_read(&usage, &argc, argv, &asked);
+    struct command_options options = { .inspect = { .to = UINT64_MAX, .limit = UINT64_MAX } };
+    struct inspect *inspect = &options.inspect;
+    int status = command_read(&usage, &argc, argv, &options);
     if (status != COMMAND_CONTINUE)
         return status;
-    if (!check(&asked, argv[0]))
+    if (!check(&options, argv[0]))
         return COMMAND_USAGE;
     status = run(inspect, argv[0]);
     fflush(stdout);

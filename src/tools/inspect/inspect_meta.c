@@ -52,13 +52,13 @@ struct facts {
     uint64_t count;
 };
 
-static enum err write_text(struct look *look, enum readonly_env which, struct meta_print *print,
-                           const struct facts *facts)
+static enum err write_text(struct readonly *readonly, enum readonly_env which,
+                           struct meta_print *print, const struct facts *facts)
 {
     FILE *out = print->inspect->out;
     const struct readonly_stats *stats = &facts->stats;
     fprintf(out, "%s: %s/%s\n", name_of(which), print->inspect->path, name_of(which));
-    enum err err = readonly_rows(look, on_row, print);
+    enum err err = readonly_rows(readonly, on_row, print);
     if (which == READONLY_STATE)
         fprintf(out, "  %-22s %" PRIu64 " keys, %" PRIu64 " members\n", "(entries)",
                 stats->entries[TABLE_KV], stats->entries[TABLE_MEMBERS]);
@@ -74,8 +74,8 @@ static enum err write_text(struct look *look, enum readonly_env which, struct me
     return err;
 }
 
-static enum err write_json(struct look *look, enum readonly_env which, struct meta_print *print,
-                           const struct facts *facts)
+static enum err write_json(struct readonly *readonly, enum readonly_env which,
+                           struct meta_print *print, const struct facts *facts)
 {
     struct json *json = &print->json;
     const struct readonly_stats *stats = &facts->stats;
@@ -83,7 +83,7 @@ static enum err write_json(struct look *look, enum readonly_env which, struct me
     json_text(json, "environment", name_of(which));
     json_text(json, "path", print->inspect->path);
     json_open(json, "rows", '{');
-    enum err err = readonly_rows(look, on_row, print);
+    enum err err = readonly_rows(readonly, on_row, print);
     json_close(json, '}');
     if (which == READONLY_LOG) {
         json_u64(json, "first_index", facts->first);
@@ -109,17 +109,17 @@ static int show(struct inspect *inspect, enum readonly_env which)
     int status = COMMAND_OK;
     struct facts facts = { .count = 0 };
     struct meta_print print = { .inspect = inspect };
-    struct look *look = inspect_open(inspect, which, &status);
-    if (look == NULL)
+    struct readonly *readonly = inspect_open(inspect, which, &status);
+    if (readonly == NULL)
         return status;
-    enum err err = readonly_begin(look);
+    enum err err = readonly_begin(readonly);
     if (err == OK)
-        err = readonly_stats(look, &facts.stats);
+        err = readonly_stats(readonly, &facts.stats);
     if (err == OK && which == READONLY_LOG)
-        err = readonly_bounds(look, &facts.first, &facts.last, &facts.count);
+        err = readonly_bounds(readonly, &facts.first, &facts.last, &facts.count);
     if (err == OK)
-        err = (inspect->json ? write_json : write_text)(look, which, &print, &facts);
-    return inspect_close(inspect, look, name_of(which), err, status);
+        err = (inspect->json ? write_json : write_text)(readonly, which, &print, &facts);
+    return inspect_close(inspect, readonly, name_of(which), err, status);
 }
 
 int inspect_meta(struct inspect *inspect)

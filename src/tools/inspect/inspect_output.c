@@ -4,16 +4,16 @@
 
 #include <stdlib.h>
 
-struct look *inspect_open(struct inspect *inspect, enum readonly_env which, int *status)
+struct readonly *inspect_open(struct inspect *inspect, enum readonly_env which, int *status)
 {
     char message[STORAGE_MESSAGE_MAX], line[512];
-    struct look *look;
+    struct readonly *readonly;
     snprintf(line, sizeof line,
              inspect->json ? "{\"damaged\":true,\"environment\":\"%s\"}\n"
                            : "damaged: a page of the %s cannot be read\n",
              which == READONLY_LOG ? "log" : "state");
-    tool_guard(line);
-    enum err err = readonly_open(inspect->path, which, &look, message);
+    offline_guard(line);
+    enum err err = readonly_open(inspect->path, which, &readonly, message);
     if (err != OK) {
         usage_error("%s", message);
         *status = err == ERR_CORRUPT ? COMMAND_NOT_FOUND : COMMAND_USAGE;
@@ -22,7 +22,7 @@ struct look *inspect_open(struct inspect *inspect, enum readonly_env which, int 
     inspect->out = open_memstream(&inspect->text, &inspect->text_size);
     if (inspect->out == NULL)
         abort();
-    return look;
+    return readonly;
 }
 
 void inspect_print(struct inspect *inspect)
@@ -32,10 +32,10 @@ void inspect_print(struct inspect *inspect)
     rewind(inspect->out);
 }
 
-int inspect_close(struct inspect *inspect, struct look *look, const char *what, enum err err,
-                  int status)
+int inspect_close(struct inspect *inspect, struct readonly *readonly, const char *what,
+                  enum err err, int status)
 {
-    readonly_close(look);
+    readonly_close(readonly);
     inspect_print(inspect);
     fclose(inspect->out);
     free(inspect->text);

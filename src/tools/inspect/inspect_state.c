@@ -16,7 +16,7 @@ static bool is_clock(const struct readonly_item *item)
     return item->table == TABLE_AUTH && item->key.size == 1;
 }
 
-/* The row that ties a key to its lease: l, the lease's id in 8 bytes, the key. */
+/* The row that attaches a key to its lease: l, the lease's id in 8 bytes, the key. */
 enum { LEASE_KEY_SIZE = 9 };
 static bool is_bound_key(const struct readonly_item *item)
 {
@@ -140,7 +140,7 @@ static bool decode(const struct readonly_item *item, struct kv_item *kv, struct 
     if (item->table == TABLE_HISTORY)
         return changes_read_head(item->content, &(struct changes_head){ 0 });
     const unsigned char *type = item->content.data;
-    if (inspect_is_answer(item))
+    if (inspect_is_idempotency_row(item))
         return true;
     if (is_clock(item))
         return item->content.size == 8;
@@ -178,8 +178,8 @@ void inspect_write_item(FILE *out, bool as_json, const struct readonly_item *ite
         inspect_write_changes_json(&json, item->content);
     } else if (item->table == TABLE_HISTORY) {
         inspect_write_changes(out, item->content);
-    } else if (inspect_is_answer(item)) {
-        inspect_write_answer(out, as_json ? &json : NULL, item);
+    } else if (inspect_is_idempotency_row(item)) {
+        inspect_write_idempotency_row(out, as_json ? &json : NULL, item);
     } else if (item->table == TABLE_AUTH) {
         write_auth(out, as_json ? &json : NULL, item, &command);
     } else if (as_json) {
@@ -213,7 +213,7 @@ static bool on_item(void *arg, const struct readonly_item *item)
     return ++walk->shown < walk->inspect->limit;
 }
 
-static void rest(void *arg)
+static void print_view(void *arg)
 {
     const struct state_walk *walk = arg;
     inspect_print(walk->inspect);
@@ -223,10 +223,10 @@ int inspect_state(struct inspect *inspect)
 {
     int status = COMMAND_OK;
     struct state_walk state = { .inspect = inspect };
-    struct look *look = inspect_open(inspect, READONLY_STATE, &status);
-    if (look == NULL)
+    struct readonly *readonly = inspect_open(inspect, READONLY_STATE, &status);
+    if (readonly == NULL)
         return status;
-    struct walk walk = { look, INSPECT_VIEW_US, &state, NULL, rest };
+    struct walk walk = { readonly, INSPECT_VIEW_US, &state, NULL, print_view };
     enum err err = walk_state(&walk, (enum state_table)inspect->table, inspect->prefix, on_item);
-    return inspect_close(inspect, look, "state", err, status);
+    return inspect_close(inspect, readonly, "state", err, status);
 }

@@ -1,8 +1,8 @@
-/* recover.c - makes the node of a data directory a cluster of itself, when the others are lost.
+/* force_new_cluster.c - turns a node into a new single-node cluster, after the majority is lost.
  *
- * One transaction of the log does it: the entry with the new configuration, the term and vote that
- * go with it, the new cluster's id.  The state's row `cluster` is taken out before: a state without
- * one belongs to its log, so a crash in between leaves the old cluster or the new one. */
+ * One log transaction writes the new configuration entry, its term and vote, and the new cluster
+ * id.  Before that, the state's row `cluster` is deleted.  A state without this row takes the id
+ * from its log, so a crash in between leaves either the old cluster or the new one. */
 #include "../lmdb/lmdb_txn.h"
 #include "../meta_rows.h"
 #include "../lmdb/meta_read.h"
@@ -27,9 +27,9 @@ static enum err read_rows(const char *path, struct recovery *out, char *message)
     meta_put_text(&log, META_ORIGIN, "");
     for (unsigned i = 0; i < 3; i++)
         meta_put_text(&state[i], names[i], i == 1 ? "1" : "0");
-    enum err err = rows_read(path, "log", &log, 1, message);
+    enum err err = meta_read(path, "log", &log, 1, message);
     if (err == OK)
-        err = rows_read(path, "state", state, 3, message);
+        err = meta_read(path, "state", state, 3, message);
     for (unsigned i = 0; err == OK && i < 3; i++)
         if (!text_read_number(slice_text(state[i].text), numbers[i]))
             err = storage_fail(message, ERR_CORRUPT, "the row %s in %.300s/state is not a number",
@@ -62,7 +62,7 @@ static struct blob *make_record(const struct recovery *recovery)
     return blob;
 }
 
-static enum err untie_state(const char *path, char *message)
+static enum err clear_state_cluster(const char *path, char *message)
 {
     char full[ENV_PATH_MAX];
     struct lmdb_txn txn;
@@ -76,7 +76,7 @@ static enum err untie_state(const char *path, char *message)
     lmdb_txn_delete(&txn, meta, slice_text("cluster"));
     int code = lmdb_txn_commit(&txn);
     mdb_env_close(env);
-    crash_point("recover: the state is untied");
+    crash_point("recover: state's cluster id cleared");
     return code == 0 ? OK : storage_fail_code(message, code, "write", full);
 }
 
@@ -103,7 +103,8 @@ static void ignore_wake(void *arg)
     (void)arg;
 }
 
-static enum err look(const char *path, struct log_store *log, struct recovery *out, char *message)
+static enum err plan_recovery(const char *path, struct log_store *log, struct recovery *out,
+                              char *message)
 {
     struct log_boot boot = { 0 };
     enum err err = log->ops->boot(log, &boot);
@@ -136,9 +137,9 @@ enum err data_directory_recover(const char *path, bool write, struct recovery *o
     if (err == OK)
         err = log_lmdb_open(dir, &options, &log, message);
     if (err == OK)
-        err = look(path, log, out, message);
+        err = plan_recovery(path, log, out, message);
     if (err == OK && write && !out->done) {
-        err = untie_state(path, message);
+        err = clear_state_cluster(path, message);
         if (err == OK)
             write_log(log, out);
     }
