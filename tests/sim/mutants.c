@@ -77,7 +77,7 @@ int mutants_table(uint32_t jobs, bool slow_too, char **names, uint32_t n)
             continue;
         tried++;
         missed += !found[i].found;
-        printf("%-26s tier %d  %s %6" PRIu64 " seeds  %s\n%28s%s\n", p->name, (int)p->tier,
+        printf("%-34s tier %d  %s %6" PRIu64 " seeds  %s\n%36s%s\n", p->name, (int)p->tier,
                found[i].found ? "found after" : "NOT FOUND in", found[i].seeds, p->what, "",
                found[i].why);
     }

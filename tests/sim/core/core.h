@@ -211,7 +211,7 @@ static inline uint32_t core_slot(raft_id id)
     return (uint32_t)id - 1;
 }
 
-/* ---- core_net.c: what becomes of a message that has left */
+/* ---- core_run.c: delivers, delays, duplicates or drops a sent message */
 void core_post(struct core_world *w, uint32_t packet);
 
 /* ---- core_snapshot.c */
