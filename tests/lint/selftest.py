@@ -228,8 +228,8 @@ class FileNames(unittest.TestCase):
         self.assertIn("gate.c is in gate and http", found[0])
 
     def test_a_concept_may_repeat_only_in_its_listed_layers(self):
-        self.assertEqual(self.complaints("api/rest/leases.c", "node/leases.c"), [])
-        self.assertEqual(len(self.complaints("raft/leases.c", "node/leases.c")), 1)
+        self.assertEqual(self.complaints("api/rest/leases.c", "statemachine/leases.c"), [])
+        self.assertEqual(len(self.complaints("raft/leases.c", "statemachine/leases.c")), 1)
 
 
 class DocPaths(unittest.TestCase):
