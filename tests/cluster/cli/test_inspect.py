@@ -28,7 +28,7 @@ def lines(*arguments, expect=0):
     return [json.loads(line) for line in out.splitlines() if line.startswith("{")]
 
 
-class Inspect(unittest.TestCase):
+class NodeWithKeys(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster(1, "--flush-interval=100ms", environment=STABLE_LEADER).start()
@@ -48,6 +48,34 @@ class Inspect(unittest.TestCase):
     def tearDownClass(cls):
         cls.cluster.close_and_check_logs()
 
+
+class StoppedNode(NodeWithKeys):
+    """Has its own node, because a restart appends entries."""
+
+    def test_a_stopped_node_is_shown_and_corruption_is_marked(self):
+        before = lines("inspect", "log", self.where)
+        copy = os.path.join(self.cluster.directory, "copy")
+        self.assertEqual(self.node.stop(), 0)
+        try:
+            self.assertEqual(lines("inspect", "log", self.where)[:len(before)], before)
+            shutil.copytree(self.node.data, copy)
+        finally:
+            self.node.start()
+            self.cluster.wait_ready()
+        flip(os.path.join(copy, "log", "data.mdb"), b"value-0002")
+        flip(os.path.join(copy, "state", "data.mdb"), b"value-0003")
+        entries = lines("inspect", "log", f"--data-dir={copy}", expect=1)
+        damaged, = [entry for entry in entries if entry.get("damaged")]
+        index, = [entry["index"] for entry in before if any(op.get("key") == "key2" for op in entry.get("ops", ()))]
+        self.assertEqual((damaged["index"], damaged["kind"]), (index, "damaged"))
+        self.assertGreaterEqual(len(entries), len(before), "it goes on behind it")
+        shown = holdfast("inspect", "state", f"--data-dir={copy}", expect=1)
+        self.assertIn('"key3"  damaged', shown)
+        self.assertIn('"key4"  revision', shown)
+        self.assertIn("1 damaged", shown)
+
+
+class Inspect(NodeWithKeys):
     def test_every_entry_of_a_running_node_is_shown(self):
         entries = lines("inspect", "log", self.where)
         self.assertEqual([entry["index"] for entry in entries],
@@ -99,28 +127,6 @@ class Inspect(unittest.TestCase):
         self.assertEqual(state["keys"], self.status["keys"])
         self.assertLess(log["used_bytes"], log["map_bytes"])
         self.assertIn(self.status["id"], holdfast("inspect", "meta", self.where))
-
-    def test_a_stopped_node_is_shown_and_corruption_is_marked(self):
-        before = lines("inspect", "log", self.where)
-        copy = os.path.join(self.cluster.directory, "copy")
-        self.assertEqual(self.node.stop(), 0)
-        try:
-            self.assertEqual(lines("inspect", "log", self.where)[:len(before)], before)
-            shutil.copytree(self.node.data, copy)
-        finally:
-            self.node.start()
-            self.cluster.wait_ready()
-        flip(os.path.join(copy, "log", "data.mdb"), b"value-0002")
-        flip(os.path.join(copy, "state", "data.mdb"), b"value-0003")
-        entries = lines("inspect", "log", f"--data-dir={copy}", expect=1)
-        damaged, = [entry for entry in entries if entry.get("damaged")]
-        index, = [entry["index"] for entry in before if any(op.get("key") == "key2" for op in entry.get("ops", ()))]
-        self.assertEqual((damaged["index"], damaged["kind"]), (index, "damaged"))
-        self.assertGreaterEqual(len(entries), len(before), "it goes on behind it")
-        shown = holdfast("inspect", "state", f"--data-dir={copy}", expect=1)
-        self.assertIn('"key3"  damaged', shown)
-        self.assertIn('"key4"  revision', shown)
-        self.assertIn("1 damaged", shown)
 
     def test_a_path_that_is_not_a_data_directory_is_rejected(self):
         with tempfile.TemporaryDirectory() as empty:
