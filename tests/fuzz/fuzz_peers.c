@@ -141,7 +141,7 @@ static void fill_message(struct fuzz_input *in, struct raft_msg *msg)
         msg->heartbeat.commit = near(in, s.last);
         msg->heartbeat.commit_term = near(in, s.terms[s.last]);
         msg->heartbeat.round = near(in, flags);
-        msg->heartbeat.pong = flags % 4 == 0 ? near(in, s.raft->question) : 0;
+        msg->heartbeat.pong = flags % 4 == 0 ? near(in, s.raft->ping) : 0;
         msg->heartbeat.behind_ms = flags;
         return;
     case RAFT_HEARTBEAT_REPLY:
