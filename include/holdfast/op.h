@@ -373,7 +373,7 @@ void op_clear_result(struct op *op);
 /* Turns an OP_LIST that has `more` into the request for the next page; clears the result. */
 void op_next_page(struct op *op);
 
-/* For the node: both copy their argument into the op.  `why` may be NULL. */
+/* Both copy their argument into the op.  `why` may be NULL. */
 void op_set_write_result(struct op *op, const struct command_result *result);
 void op_set_why(struct op *op, const char *why);
 

@@ -223,6 +223,11 @@ static int save(struct session *session, const struct client_flags *flags, struc
         report(target, flags, sha256);
     else if (target->file != NULL)
         (void)unlink(target->part);
+    if (status == COMMAND_OK && client_call(flags).consistency == HOLDFAST_STALE)
+        fputs("holdfast: a stale backup may lack acknowledged writes, even some that are in the "
+              "node's log. If the majority is lost, keep the node's data directory: "
+              "`holdfast recover` applies its whole log\n",
+              stderr);
     if (target->file != NULL)
         close(target->fd);
     sums_free(target->sums);

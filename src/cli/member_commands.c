@@ -167,8 +167,7 @@ int client_leader(struct session *session, const struct client_flags *flags, int
         return usage_error("leader takes: transfer [MEMBER]");
     char *body = argc == 2 ? body_of("to", argv[1], false) : NULL;
     int status = request(session, flags, "POST", "/cluster/leader", body,
-                         argc == 2 ? "leadership was transferred to that member"
-                                   : "leadership was transferred");
+                         "leadership was transferred");
     free(body);
     return status;
 }

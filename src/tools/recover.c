@@ -32,10 +32,9 @@ static void explain(const char *path, const struct recovery *r)
            path, r->identity.name, r->identity.id, r->identity.cluster, r->keys, r->revision,
            r->applied, r->last, r->last_term, r->term);
     if (r->last > r->applied)
-        printf("The %" PRIu64
-               " entries after the last applied one will count as committed, whether the\n"
-               "cluster had acknowledged them or not.\n",
-               r->last - r->applied);
+        printf("The log after entry %" PRIu64 " will count as committed, whether the cluster\n"
+               "had acknowledged it or not.\n",
+               r->applied);
     printf("Anything the other nodes acknowledged after entry %" PRIu64 " that this one never "
            "received IS LOST.\n"
            "If several nodes survive, recover the one whose log ends at the highest term, and of\n"

@@ -34,6 +34,7 @@ struct lock_request {
     struct slice name, value;
     struct slice waiters_prefix;
     uint64_t token;
+    void (*refused)(struct call *call); /* the handler that on_refused has replaced */
     bool is_last_attempt;                                         /* leave the queue if it fails */
     char key[PREFIX_SIZE + LOCK_NAME_MAX + 1 + LEASE_DIGITS + 1]; /* the waiter's, and a NUL */
     unsigned char upper[KEY_SIZE_MAX];
@@ -302,6 +303,20 @@ static void grant_lease_if_free(struct call *call)
         reply_locked(call);
 }
 
+/* Names the one permission that covers all steps, instead of the one that this step lacked. */
+static void on_refused(struct call *call)
+{
+    const struct lock_request *lock = call->ctx;
+    char needed[AUTH_WHY_MAX + 1];
+    if (call->op.err == ERR_FORBIDDEN) {
+        auth_describe_prefix(ACCESS_WRITE, lock->waiter.holder_key, needed);
+        op_set_why(&call->op, needed);
+        if (lock->waiter.lease != 0)
+            lock_queue_abandon(call, command_encode_end_unused_lease(lock->waiter.lease));
+    }
+    lock->refused(call);
+}
+
 void lock_take(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
@@ -326,6 +341,8 @@ void lock_take(struct call *call)
         lock->waiter.deadline_ms = call_now_ms(call) + parameters->wait_ms;
         lock->waiter.timeout_ms = parameters->timeout_ms;
         lock->waiter.done = on_waited;
+        lock->refused = call->refused;
+        call->refused = call->refused != NULL ? on_refused : NULL;
         lock->is_last_attempt = parameters->wait_ms == 0;
         if (lock->is_last_attempt && !idempotency_is_given(&call->idempotency))
             read_holder(call, grant_lease_if_free);

@@ -487,7 +487,9 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
 static void check_digests(struct report *report, const struct observed_cluster *cluster)
 {
     unsigned equal = 0;
+    bool is_hidden = false;
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        is_hidden |= cluster->nodes[i].responds && cluster->nodes[i].digest[0] == '\0';
         for (uint32_t j = 0; j < i; j++) {
             const struct observed_node *a = &cluster->nodes[j], *b = &cluster->nodes[i];
             if (!a->responds || !b->responds || a->applied != b->applied || a->digest[0] == '\0' ||
@@ -503,6 +505,8 @@ static void check_digests(struct report *report, const struct observed_cluster *
     }
     if (equal > 0 && report->n[FINDING_PROBLEM] == 0)
         passed(report, "data", "nodes with the same applied index have the same digest");
+    else if (is_hidden)
+        passed(report, "data", "digests were not compared: that needs the permission admin:backup");
 }
 
 /* Reports a disk much slower than the others.  If all are slow, the nodes' alarms cover it. */

@@ -183,13 +183,23 @@ static void write_configuration_json(struct json *json, const struct configurati
 /* ---- entries */
 
 struct decoded {
-    enum { NOOP, BATCH, TXN, ANNOUNCE, AUTH, CONFIGURATION, NO_COMMAND, DAMAGED } kind;
+    enum { NOOP, BATCH, TXN, ANNOUNCE, OTHER, CONFIGURATION, NO_COMMAND, DAMAGED } kind;
     struct command command;
     struct configuration configuration;
 };
 
 static const char *const kinds[] = { "noop", "batch",   "txn",     "announce",
                                      "auth", "members", "unknown", "damaged" };
+
+static const char *kind_name(const struct decoded *decoded)
+{
+    unsigned type = decoded->kind == OTHER ? decoded->command.type : 0;
+    if (type == COMMAND_SET_LEASE || type == COMMAND_END_LEASE)
+        return "lease";
+    if (type == COMMAND_COMPACT || type == COMMAND_TIME)
+        return type == COMMAND_TIME ? "time" : "compact";
+    return kinds[decoded->kind];
+}
 
 static void decode(const struct readonly_entry *entry, struct kv_op *ops, struct decoded *out)
 {
@@ -208,7 +218,7 @@ static void decode(const struct readonly_entry *entry, struct kv_op *ops, struct
                     : out->command.type == COMMAND_PROGRAM  ? BATCH
                     : out->command.type == COMMAND_TXN      ? TXN
                     : out->command.type == COMMAND_ANNOUNCE ? ANNOUNCE
-                                                            : AUTH;
+                                                            : OTHER;
     }
 }
 
@@ -296,7 +306,7 @@ static void write_ops_json(struct json *json, const char *name, const struct com
 static void write_what(FILE *out, const struct decoded *decoded)
 {
     const struct command *command = &decoded->command;
-    if ((decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH) &&
+    if ((decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == OTHER) &&
         command->as != 0)
         fprintf(out, "by token %016" PRIx64 ": ", command->as);
     switch (decoded->kind) {
@@ -316,7 +326,7 @@ static void write_what(FILE *out, const struct decoded *decoded)
                 (const char *)command->member.raft_addr.data, (int)command->member.http_addr.size,
                 (const char *)command->member.http_addr.data);
         break;
-    case AUTH:
+    case OTHER:
         write_auth(out, command);
         break;
     case CONFIGURATION:
@@ -329,7 +339,7 @@ static void write_what(FILE *out, const struct decoded *decoded)
         fputs("does not match its checksum", out);
         break;
     }
-    if (decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH)
+    if (decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == OTHER)
         inspect_write_idempotency_key(out, NULL, &command->idempotency);
 }
 
@@ -339,7 +349,7 @@ static void write_json(FILE *out, const struct readonly_entry *entry, const stru
     char time[TEXT_TIME_MAX];
     json_init_object(&json);
     json_u64(&json, "index", entry->index);
-    json_text(&json, "kind", kinds[decoded->kind]);
+    json_text(&json, "kind", kind_name(decoded));
     json_u64(&json, "size", entry->bytes.size);
     if (decoded->kind == DAMAGED) {
         json_bool(&json, "damaged", true);
@@ -350,10 +360,10 @@ static void write_json(FILE *out, const struct readonly_entry *entry, const stru
         json_text(&json, "time", time);
     }
     const struct command *command = &decoded->command;
-    if ((decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH) &&
+    if ((decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == OTHER) &&
         command->as != 0)
         json_id(&json, "by_token", command->as);
-    if (decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == AUTH)
+    if (decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == OTHER)
         inspect_write_idempotency_key(out, &json, &command->idempotency);
     if (decoded->kind == BATCH) {
         write_ops_json(&json, "ops", command, 0, command->n);
@@ -366,7 +376,7 @@ static void write_json(FILE *out, const struct readonly_entry *entry, const stru
         json_bytes(&json, "name", decoded->command.member.name);
         json_bytes(&json, "raft_addr", decoded->command.member.raft_addr);
         json_bytes(&json, "http_addr", decoded->command.member.http_addr);
-    } else if (decoded->kind == AUTH) {
+    } else if (decoded->kind == OTHER) {
         write_auth_json(&json, &decoded->command);
     } else if (decoded->kind == CONFIGURATION) {
         write_configuration_json(&json, &decoded->configuration);
@@ -391,7 +401,7 @@ void inspect_write_entry(FILE *out, bool json, const struct readonly_entry *entr
             snprintf(term, sizeof term, "%" PRIu64, entry->record.term);
         }
         fprintf(out, "%-8" PRIu64 "  term %-4s %-8s  %-24s  %9s  ", entry->index, term,
-                kinds[decoded.kind], time, size);
+                kind_name(&decoded), time, size);
         write_what(out, &decoded);
         fputc('\n', out);
     }

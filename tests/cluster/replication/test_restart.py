@@ -1,10 +1,12 @@
 """A restarted node does not show an older state than it has shown, and a lagging node does not report progress that
 lies behind a watcher."""
 import contextlib
+import os
 import unittest
 
 from support import grpc_client
 from support.cluster import STABLE_LEADER, Cluster, main, wait_for
+from support.commands import backup, run
 from support.grpc_client import RANGE, WATCH, Channel
 from support.watcher import Watch
 
@@ -54,7 +56,12 @@ class Restart(unittest.TestCase):
                 self.assertEqual(watch.status, 503)
             self.assertEqual(node.request("GET", "/watch?from_revision=2&wait=10m").status, 503)
 
+            self.assertIn("no leader", run("role", "list", f"--endpoints={node.http_addr}", "--timeout=2s").stderr)
+
             self.assertEqual(node.request("GET", "/kv?consistency=stale").status, 200)
+            saved = backup(node, os.path.join(cluster.directory, "backup"), "--consistency=stale")
+            self.assertEqual(saved.returncode, 0, saved.stderr)
+            self.assertIn("`holdfast recover` applies its whole log", saved.stderr)
             with Watch(node, key="key", consistency="stale") as watch:
                 self.assertEqual(watch.status, 200)
 

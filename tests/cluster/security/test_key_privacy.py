@@ -9,7 +9,8 @@ import struct
 from etcd_permission_table import CASES
 from rest_permission_table import ALLOWED
 from support.auth import JSON, ROOT, expect_status, make_token, root_file, set_role
-from support.cluster import SharedCluster, main
+from support.cluster import SharedCluster, main, wait_for
+from support.commands import run
 from support.etcd_auth import DENIED, OK, gateway
 from support.grpc_client import TXN, Channel
 
@@ -95,6 +96,18 @@ class KeyPrivacy(SharedCluster):
                 output, digest = str(request[0](*request[1:])), self.leader.status()["digest"]
                 for secret in *secrets, digest, str(int(digest, 16)), f"'hash': {int(digest[8:], 16)}":
                     self.assertNotIn(secret, output)
+
+    def test_a_refused_lock_names_the_permission_that_is_enough(self):
+        for query in "", "?wait=1s":
+            refusal = self.leader.request("POST", "/locks/job" + query, headers={"Authorization": "Bearer " + self.tokens["guest"]})
+            self.assertIn('write on prefix "locks/job"', expect_status(refusal, 403)["error"]["message"])
+        wait_for("its lease has ended", lambda: not self.leader.request("GET", "/leases").json()["leases"])
+
+    def test_doctor_says_when_it_may_not_compare_digests(self):
+        for name, finding in ("guest", "needs the permission admin:backup"), ("backup", "have the same digest"):
+            self.cluster.wait_applied()
+            ran = run("doctor", f"--endpoints={self.leader.http_addr}", env={"HOLDFAST_TOKEN": self.tokens[name]})
+            self.assertIn(finding, ran.stdout)
 
 
 if __name__ == "__main__":
