@@ -296,6 +296,13 @@ uint64_t call_now_ms(const struct call *call)
     return config->now_ms(config->arg);
 }
 
+struct slice call_path_rest(const struct call *call)
+{
+    struct slice path = http_request_path(call->http);
+    size_t skip = strlen(call->route->path);
+    return slice_of((const char *)path.data + skip, path.size - skip);
+}
+
 void call_limit_timeout(struct call *call)
 {
     if (call->parameters.timeout_ms > 1000)

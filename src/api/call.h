@@ -148,6 +148,7 @@ struct blob *call_command(const struct call *call);
 /* Caps the timeout at one second, for probes and for queries that can do without the leader. */
 void call_limit_timeout(struct call *call);
 uint64_t call_now_ms(const struct call *call);
+struct slice call_path_rest(const struct call *call); /* what follows the route's prefix */
 /* Run `next` on the node's thread when called on `worker`'s, and vice versa. */
 void call_to_main(struct call *call, struct worker *worker, void (*next)(struct call *));
 void call_from_main(struct call *call, struct worker *worker, void (*next)(struct call *));
@@ -195,6 +196,9 @@ struct failure {
 
 void call_fail_with(struct call *call, const struct failure *failure);
 void call_fail(struct call *call, const struct problem *problem); /* nothing was applied */
+/* call_fail with the arguments of problem_set. */
+void call_reject(struct call *call, enum err err, const char *hint, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
 void call_fail_err(struct call *call, enum err err, const char *message);
 /* Responds to a failed op with an error, or with a redirect to the leader if requested. */
 void call_fail_op(struct call *call);
@@ -230,6 +234,12 @@ bool call_parse_token(const struct call *call, const char *token, struct credent
 void call_explain_denial(const struct call *call, struct problem *problem);
 /* Calls the handler of the call's route, if the client may use it. */
 void call_dispatch(struct call *call);
+
+/* ---- idempotency.c: the headers Idempotency-Key and Idempotency-Done */
+
+/* Fills call->idempotency if the route takes these headers; the parameters have been read.  False:
+ * a header is malformed. */
+bool idempotency_read(struct call *call, struct problem *problem);
 
 /* ---- etcd/ */
 

@@ -1,7 +1,7 @@
 /* idempotency.c - reads a write's idempotency key, and takes the fingerprint of the request.
  *
  * The fingerprint is of the request and not of its command, which may hold random ids. */
-#include "idempotency.h"
+#include "call.h"
 
 static struct slice header(const struct call *call, const char *name)
 {

@@ -10,6 +10,7 @@
 #include <holdfast/panic.h>
 
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -395,11 +396,20 @@ void call_write_problem(struct json *out, const struct problem *problem, uint64_
                 &failure);
 }
 
+void call_reject(struct call *call, enum err err, const char *hint, const char *format, ...)
+{
+    struct problem problem = { .err = err };
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(problem.message, sizeof problem.message, format, arguments);
+    va_end(arguments);
+    snprintf(problem.hint, sizeof problem.hint, "%s", hint);
+    call_fail(call, &problem);
+}
+
 void call_fail_err(struct call *call, enum err err, const char *message)
 {
-    struct problem problem;
-    problem_set(&problem, err, "", "%s", message);
-    call_fail(call, &problem);
+    call_reject(call, err, "", "%s", message);
 }
 
 /* Locates an operation in the request: `"then", operation 2: `.  A comparison has no number: a

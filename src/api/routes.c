@@ -1,7 +1,6 @@
 /* routes.c - the table of REST routes, and the dispatch of a request to its handler.  To add a
  * route, add a row here and the handler to handlers.h, and describe it in holdfast-api(7). */
 #include "handlers.h"
-#include "idempotency.h"
 
 #include <holdfast/grpc.h>
 #include <holdfast/text.h>

@@ -24,7 +24,6 @@ static const struct {
 void console_get(struct call *call)
 {
     struct slice path = http_request_path(call->http);
-    struct problem problem;
 
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
         if (!slice_equal(path, slice_text(files[i].path)))
@@ -36,7 +35,6 @@ void console_get(struct call *call)
         call_reply(call, 200, files[i].type, slice_of(files[i].data, *files[i].size));
         return;
     }
-    problem_set(&problem, ERR_NO_ROUTE, "the console is at /ui", "there is nothing at %s",
+    call_reject(call, ERR_NO_ROUTE, "the console is at /ui", "there is nothing at %s",
                 problem_quote(path).text);
-    call_fail(call, &problem);
 }

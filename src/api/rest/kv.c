@@ -13,32 +13,26 @@
 /* The key of /kv/{key} or ?key=, into call->key.  False: the call has been answered. */
 static bool read_key(struct call *call)
 {
-    struct problem problem;
-
     if (call->parameters.given & PARAM_KEY) {
         call->key = call->parameters.key;
         return true;
     }
     if (!call->route->prefix) {
-        problem_set(&problem, ERR_BAD_REQUEST,
+        call_reject(call, ERR_BAD_REQUEST,
                     "put the key in the path, as in /kv/hello, or in the query, as in "
                     "/kv?key=hello",
                     "the request does not specify a key");
-        call_fail(call, &problem);
         return false;
     }
-    struct slice path = http_request_path(call->http);
-    size_t skip = strlen(call->route->path);
-    call->key = slice_of((const char *)path.data + skip, path.size - skip);
+    call->key = call_path_rest(call);
     if (call->key.size >= 1 && call->key.size <= KEY_SIZE_MAX)
         return true;
     if (call->key.size == 0)
-        problem_set(&problem, ERR_BAD_REQUEST, "to list keys, omit the trailing slash: GET /kv",
+        call_reject(call, ERR_BAD_REQUEST, "to list keys, omit the trailing slash: GET /kv",
                     "the key is empty; a key must have 1 to %d bytes", KEY_SIZE_MAX);
     else
-        problem_set(&problem, ERR_TOO_LARGE, "", "the key has %zu bytes; at most %d are allowed",
+        call_reject(call, ERR_TOO_LARGE, "", "the key has %zu bytes; at most %d are allowed",
                     call->key.size, KEY_SIZE_MAX);
-    call_fail(call, &problem);
     return false;
 }
 
@@ -60,10 +54,7 @@ bool kv_accepts(const struct http_request *request, const char *type)
 
 static void fail_not_found(struct call *call)
 {
-    struct problem problem;
-    problem_set(&problem, ERR_KEY_NOT_FOUND, "", "there is no key %s",
-                problem_quote(call->key).text);
-    call_fail(call, &problem);
+    call_reject(call, ERR_KEY_NOT_FOUND, "", "there is no key %s", problem_quote(call->key).text);
 }
 
 void kv_fail_read(struct call *call)
@@ -277,9 +268,8 @@ static void delete_prefix(struct call *call)
     if (!parameters_condition(call->http, &call->parameters, &condition, &problem)) {
         call_fail(call, &problem);
     } else if (condition.condition != CONDITION_NONE) {
-        problem_set(&problem, ERR_BAD_REQUEST, "",
+        call_reject(call, ERR_BAD_REQUEST, "",
                     "conditions apply to a single key, not to a delete by prefix");
-        call_fail(call, &problem);
     } else {
         kv_submit_write(call, &op, 1, delete_done);
     }
@@ -287,7 +277,6 @@ static void delete_prefix(struct call *call)
 
 void kv_collection_delete(struct call *call)
 {
-    struct problem problem;
     uint32_t given = call->parameters.given & (PARAM_KEY | PARAM_PREFIX);
 
     if (given == PARAM_KEY) {
@@ -295,11 +284,10 @@ void kv_collection_delete(struct call *call)
     } else if (given == PARAM_PREFIX) {
         delete_prefix(call);
     } else {
-        problem_set(&problem, ERR_BAD_REQUEST,
+        call_reject(call, ERR_BAD_REQUEST,
                     "DELETE /kv/hello deletes one key, DELETE /kv?prefix=app/ all keys with that "
                     "prefix, DELETE /kv?prefix= all keys",
                     given == 0 ? "DELETE needs a key or a prefix"
                                : "parameters \"key\" and \"prefix\" cannot be combined");
-        call_fail(call, &problem);
     }
 }

@@ -15,19 +15,16 @@
  * answered. */
 static bool read_id(struct call *call, const char *suffix, uint64_t *id)
 {
-    struct slice path = http_request_path(call->http);
-    size_t skip = strlen(call->route->path), end = strlen(suffix);
-    struct slice rest = slice_of((const char *)path.data + skip, path.size - skip);
+    size_t end = strlen(suffix);
+    struct slice rest = call_path_rest(call);
     if (rest.size >= end && memcmp((const char *)rest.data + rest.size - end, suffix, end) == 0) {
         if (text_read_id(slice_of(rest.data, rest.size - end), id) && *id != 0)
             return true;
         call_fail_err(call, ERR_NO_LEASE, err_text(ERR_NO_LEASE));
         return false;
     }
-    struct problem problem;
-    problem_set(&problem, ERR_NO_ROUTE, "POST /leases/{lease}/keepalive renews a lease",
+    call_reject(call, ERR_NO_ROUTE, "POST /leases/{lease}/keepalive renews a lease",
                 "there is nothing at this path");
-    call_fail(call, &problem);
     return false;
 }
 

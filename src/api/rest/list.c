@@ -99,19 +99,15 @@ static void get_page(struct call *call)
 
 void list_get(struct call *call)
 {
-    struct problem problem;
-
     if ((call->parameters.given & (PARAM_KEY | PARAM_RAW)) == 0) {
         get_page(call);
     } else if ((call->parameters.given & PARAM_KEY) == 0) {
-        problem_set(&problem, ERR_BAD_REQUEST, "",
+        call_reject(call, ERR_BAD_REQUEST, "",
                     "parameter \"raw\" is for a single key, not for a list");
-        call_fail(call, &problem);
     } else if (call->parameters.given & PARAMS_LIST & ~(uint32_t)PARAM_REVISION) {
-        problem_set(
-            &problem, ERR_BAD_REQUEST, "",
+        call_reject(
+            call, ERR_BAD_REQUEST, "",
             "parameter \"key\" selects one key; it cannot be combined with list parameters");
-        call_fail(call, &problem);
     } else {
         kv_get(call);
     }

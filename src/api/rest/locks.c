@@ -43,19 +43,16 @@ struct lock_request {
 /* NULL: the call has failed. */
 static struct lock_request *lock_request_new(struct call *call)
 {
-    struct slice path = http_request_path(call->http);
-    size_t skip = strlen(call->route->path), size = path.size - skip;
-    const char *name = (const char *)path.data + skip;
-    struct problem problem;
-    if (size == 0 || size > LOCK_NAME_MAX || memchr(name, '\0', size) != NULL) {
-        problem_set(&problem, ERR_BAD_REQUEST, "",
+    struct slice name = call_path_rest(call);
+    size_t size = name.size;
+    if (size == 0 || size > LOCK_NAME_MAX || memchr(name.data, '\0', size) != NULL) {
+        call_reject(call, ERR_BAD_REQUEST, "",
                     "a lock name must have 1 to %d bytes and must not contain NUL", LOCK_NAME_MAX);
-        call_fail(call, &problem);
         return NULL;
     }
     /* The holder key and the waiters' prefix are both prefixes of the waiter's key. */
     struct lock_request *lock = call->ctx = memory_new(sizeof *lock);
-    memcpy(mempcpy(lock->key, KEY_PREFIX, PREFIX_SIZE), name, size);
+    memcpy(mempcpy(lock->key, KEY_PREFIX, PREFIX_SIZE), name.data, size);
     lock->name = slice_of(lock->key + PREFIX_SIZE, size);
     lock->waiters_prefix = slice_of(lock->key, PREFIX_SIZE + size + 1);
     lock->waiter.key = slice_of(lock->key, lock->waiters_prefix.size + LEASE_DIGITS);
@@ -329,10 +326,9 @@ void lock_take(struct call *call)
     if (body.size > 0 && !json_read_value(body, &tree, &value, &problem)) {
         call_fail(call, &problem);
     } else if (value.size > LOCK_VALUE_MAX) {
-        problem_set(&problem, ERR_TOO_LARGE, "store it in a key of its own",
+        call_reject(call, ERR_TOO_LARGE, "store it in a key of its own",
                     "the value has %zu bytes; at most %d are allowed for a lock", value.size,
                     LOCK_VALUE_MAX);
-        call_fail(call, &problem);
     } else {
         call->ctx_data = memory_new(value.size + 1);
         slice_copy(call->ctx_data, value);

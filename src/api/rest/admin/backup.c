@@ -135,10 +135,8 @@ static void on_snapshot_created(struct call *call)
         call_fail_err(call, ERR_OVERLOADED,
                       "the memory limit for large requests and responses has been reached");
     } else if (err == ERR_OVERLOADED) {
-        struct problem problem;
-        problem_set(&problem, err, "try again in a few seconds, or ask another node",
+        call_reject(call, err, "try again in a few seconds, or ask another node",
                     "too many snapshot downloads; this node serves %d at a time", BACKUPS_MAX);
-        call_fail(call, &problem);
     } else if (err == ERR_NO_SPACE) {
         call_fail_err(call, err, "this node's disk has no space for a snapshot");
     } else {

@@ -58,13 +58,13 @@ static bool find_member(const struct node_cluster *cluster, struct slice text, r
 /* /cluster/members/{member}[/action]: the part between, if the action follows. */
 static bool path_member(struct call *call, const char *action, struct problem *problem)
 {
-    struct slice path = http_request_path(call->http);
-    size_t skip = strlen(call->route->path), tail = strlen(action);
-    struct slice name = slice_of((const char *)path.data + skip, path.size - skip);
+    size_t tail = strlen(action);
+    struct slice name = call_path_rest(call);
     if (tail > 0 && (name.size <= tail ||
                      memcmp((const char *)name.data + name.size - tail, action, tail) != 0))
         return problem_set(problem, ERR_NO_ROUTE, "POST /cluster/members/{id}/promote or /replace",
-                           "there is nothing at %s", problem_quote(path).text);
+                           "there is nothing at %s",
+                           problem_quote(http_request_path(call->http)).text);
     name.size -= tail;
     return find_member(call->op.cluster, name, &change_of(call)->id, problem);
 }

@@ -26,12 +26,10 @@ static void write_names(struct json *out, const char *name, const char *names)
 static void reply(struct call *call)
 {
     const struct reload *reload = call->ctx;
-    struct problem problem;
     struct json out;
     if (!reload->good) {
-        problem_set(&problem, ERR_BAD_REQUEST, "fix it and try again; nothing has changed", "%s",
+        call_reject(call, ERR_BAD_REQUEST, "fix it and try again; nothing has changed", "%s",
                     reload->why);
-        call_fail(call, &problem);
         return;
     }
     json_init_object(&out);

@@ -7,18 +7,14 @@
 /* The name after /auth/roles/.  False: the call has been answered. */
 static bool path_name(struct call *call, struct slice *name)
 {
-    struct slice path = http_request_path(call->http);
-    size_t skip = strlen(call->route->path);
-    struct problem problem;
-    *name = slice_of((const char *)path.data + skip, path.size - skip);
+    *name = call_path_rest(call);
     if (auth_name_valid(*name))
         return true;
     bool root = slice_equal(*name, slice_text(AUTH_ROOT));
-    problem_set(&problem, ERR_BAD_REQUEST, "",
+    call_reject(call, ERR_BAD_REQUEST, "",
                 root ? "the role root always exists, has all permissions and cannot be changed"
                      : "a role name must have 1 to %d letters, digits or characters from -_.@+:/",
                 IDENTITY_NAME_MAX);
-    call_fail(call, &problem);
     return false;
 }
 

@@ -105,9 +105,7 @@ void tokens_post(struct call *call)
 
 void tokens_delete(struct call *call)
 {
-    struct slice path = http_request_path(call->http);
-    size_t skip = strlen(call->route->path);
-    struct slice name = slice_of((const char *)path.data + skip, path.size - skip);
+    struct slice name = call_path_rest(call);
     if (name.size == 0 || name.size > IDENTITY_NAME_MAX) {
         call_fail_err(call, ERR_NO_TOKEN, err_text(ERR_NO_TOKEN));
         return;
