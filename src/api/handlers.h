@@ -66,15 +66,9 @@ void kv_reply_item(struct call *call);
 bool kv_accepts(const struct http_request *request, const char *type);
 /* A GET or a list did not succeed. */
 void kv_fail_read(struct call *call);
-/* Submits these operations as one command of at most COMMAND_SIZE_MAX bytes. */
-void kv_submit_write(struct call *call, const struct kv_op *ops, uint32_t n,
-                     void (*finish)(struct call *));
 bool kv_body_is_plain(const struct call *call, struct problem *problem); /* not compressed */
-/* The result of one operation of a batch or a transaction; `revision` is the store's. */
-void batch_write_result(struct json *out, const struct kv_op *op, const struct kv_result *result,
-                        uint64_t revision);
-/* The command was applied, but its result cannot be decoded. */
-void batch_fail_corrupt(struct call *call);
+/* Responds with the results of a batch or, with call->is_txn, of a transaction. */
+void batch_reply(struct call *call);
 /* Answers a DELETE of a role or token. */
 void auth_deleted(struct call *call);
 

@@ -24,8 +24,8 @@ static void write_listed(struct json *out, const struct kv_result *result)
     json_bool(out, "more", result->more);
 }
 
-void batch_write_result(struct json *out, const struct kv_op *op, const struct kv_result *result,
-                        uint64_t revision)
+static void write_result(struct json *out, const struct kv_op *op, const struct kv_result *result,
+                         uint64_t revision)
 {
     json_open(out, NULL, '{');
     json_text(out, "type", batch_type_name(op->type));
@@ -63,33 +63,35 @@ void batch_write_result(struct json *out, const struct kv_op *op, const struct k
     json_close(out, '}');
 }
 
-void batch_fail_corrupt(struct call *call)
-{
-    struct problem problem;
-    problem_set(&problem, ERR_INTERNAL, "",
-                "the operations were applied, but their results are damaged");
-    call_fail_with(call, &(struct failure) { .problem = &problem, .outcome = OUTCOME_APPLIED });
-}
-
-static void batch_done(struct call *call)
+void batch_reply(struct call *call)
 {
     const struct command_result *result = call->op.write.result;
     struct command command;
+    struct problem problem;
     struct json out;
 
     if (call_op_failed(call))
         return;
     /* Decode the operations from the command, since the JSON tree has been freed. */
-    if (command_decode(blob_slice(call->op.write.command), call->worker->ops, &command) != OK ||
-        command.n != result->n) {
-        batch_fail_corrupt(call);
+    enum err err = command_decode(blob_slice(call->op.write.command), call->worker->ops, &command);
+    uint32_t first = 0, n = err == OK ? command.n : 0;
+    if (err == OK && call->is_txn) {
+        first = result->otherwise ? command.n_if + command.n_then : command.n_if;
+        n = result->otherwise ? command.n - first : command.n_then;
+    }
+    if (err != OK || n != result->n) {
+        problem_set(&problem, ERR_INTERNAL, "",
+                    "the operations were applied, but their results are damaged");
+        call_fail_with(call, &(struct failure) { .problem = &problem, .outcome = OUTCOME_APPLIED });
         return;
     }
     json_init_object(&out);
+    if (call->is_txn)
+        json_bool(&out, "succeeded", !result->otherwise);
     json_u64(&out, "revision", result->revision);
     json_open(&out, "results", '[');
-    for (uint32_t i = 0; i < result->n; i++)
-        batch_write_result(&out, &command.ops[i], &result->results[i], result->revision);
+    for (uint32_t i = 0; i < n; i++)
+        write_result(&out, &command.ops[first + i], &result->results[i], result->revision);
     json_close(&out, ']');
     call_reply_object(call, 200, &out);
 }
@@ -118,7 +120,7 @@ void batch_post(struct call *call)
     if (!good && problem.hint[0] == '\0' && problem.err == ERR_BAD_REQUEST)
         snprintf(problem.hint, sizeof problem.hint, "%s", example);
     if (good)
-        kv_submit_write(call, call->worker->ops, n, batch_done);
+        call_write(call, command_new_batch(call->worker->ops, n), batch_reply);
     else
         call_fail(call, &problem);
     json_free(tree);

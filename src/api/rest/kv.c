@@ -92,12 +92,6 @@ void kv_get(struct call *call)
 
 /* ---- PUT */
 
-void kv_submit_write(struct call *call, const struct kv_op *ops, uint32_t n,
-                     void (*finish)(struct call *))
-{
-    call_write(call, command_new_batch(ops, n), finish);
-}
-
 static void put_done(struct call *call)
 {
     struct json out;
@@ -220,7 +214,7 @@ void kv_put(struct call *call)
         !lease_fits(&op, &problem) || !read_value(call, &tree, &op.value, &problem))
         call_fail(call, &problem);
     else
-        kv_submit_write(call, &op, 1, put_done);
+        call_write(call, command_new_batch(&op, 1), put_done);
     json_free(tree);
 }
 
@@ -256,7 +250,7 @@ void kv_delete(struct call *call)
     if (!parameters_condition(call->http, &call->parameters, &op, &problem))
         call_fail(call, &problem);
     else
-        kv_submit_write(call, &op, 1, delete_done);
+        call_write(call, command_new_batch(&op, 1), delete_done);
 }
 
 static void delete_prefix(struct call *call)
@@ -271,7 +265,7 @@ static void delete_prefix(struct call *call)
         call_reject(call, ERR_BAD_REQUEST, "",
                     "conditions apply to a single key, not to a delete by prefix");
     } else {
-        kv_submit_write(call, &op, 1, delete_done);
+        call_write(call, command_new_batch(&op, 1), delete_done);
     }
 }
 

@@ -7,34 +7,6 @@
 
 #include <stdio.h>
 
-static void txn_done(struct call *call)
-{
-    const struct command_result *result = call->op.write.result;
-    struct command command;
-    struct json out;
-
-    if (call_op_failed(call))
-        return;
-    /* Decode the operations from the command, since the JSON tree has been freed. */
-    enum err err = command_decode(blob_slice(call->op.write.command), call->worker->ops, &command);
-    uint32_t first = err != OK           ? 0
-                     : result->otherwise ? command.n_if + command.n_then
-                                         : command.n_if;
-    uint32_t n = err != OK ? 0 : result->otherwise ? command.n - first : command.n_then;
-    if (err != OK || n != result->n) {
-        batch_fail_corrupt(call);
-        return;
-    }
-    json_init_object(&out);
-    json_bool(&out, "succeeded", !result->otherwise);
-    json_u64(&out, "revision", result->revision);
-    json_open(&out, "results", '[');
-    for (uint32_t i = 0; i < n; i++)
-        batch_write_result(&out, &command.ops[first + i], &result->results[i], result->revision);
-    json_close(&out, ']');
-    call_reply_object(call, 200, &out);
-}
-
 void txn_post(struct call *call)
 {
     static const char example[] =
@@ -58,7 +30,7 @@ void txn_post(struct call *call)
         snprintf(problem.hint, sizeof problem.hint, "%s", example);
     if (good) {
         call->is_txn = true;
-        call_write(call, command_new_txn(txn.ops, txn.n_if, txn.n_then, txn.n_else), txn_done);
+        call_write(call, command_new_txn(txn.ops, txn.n_if, txn.n_then, txn.n_else), batch_reply);
     } else {
         call_fail(call, &problem);
     }
