@@ -10,16 +10,7 @@ enum { WAITING_SILENCE_MS = 2000 };
 
 const char *info_state_name(enum raft_role role)
 {
-    switch (role) {
-    case RAFT_LEADER:
-        return "leader";
-    case RAFT_PRECANDIDATE: /* reported as a candidate */
-    case RAFT_CANDIDATE:
-        return "candidate";
-    case RAFT_FOLLOWER:
-        break;
-    }
-    return "follower";
+    return raft_role_name(role == RAFT_PRECANDIDATE ? RAFT_CANDIDATE : role);
 }
 
 void info_member_id(struct json *out, const char *name, raft_id id)

@@ -178,18 +178,14 @@ static void put_status(FILE *out, const struct api *api, const struct collected 
         fprintf(out, "holdfast_alarm{alarm=\"%s\"} %d\n", alarm_name((enum alarm)i), raised[i]);
 }
 
-/* How far a member is behind the leader; false: not known. */
-static bool member_lag(const struct collected *collected, raft_id id, uint64_t *out)
+/* How far a member is behind the leader; 0 if that is not known. */
+static uint64_t member_lag(const struct collected *collected, raft_id id)
 {
     const struct leader_view *info = &collected->view;
-    for (uint32_t i = 0; collected->has_progress && i < info->n; i++) {
-        const struct info_member *member = &info->members[i];
-        if (member->id == id) {
-            *out = info->last > member->match ? info->last - member->match : 0;
-            return true;
-        }
-    }
-    return false;
+    for (uint32_t i = 0; collected->has_progress && i < info->n; i++)
+        if (info->members[i].id == id && info->last > info->members[i].match)
+            return info->last - info->members[i].match;
+    return 0;
 }
 
 static void put_member(FILE *out, const char *metric, const struct node_member *member,
@@ -203,7 +199,6 @@ static void put_member(FILE *out, const char *metric, const struct node_member *
 static void put_members(FILE *out, const struct collected *collected)
 {
     const struct node_cluster *cluster = &collected->cluster;
-    uint64_t lag;
     begin(out, "members", "gauge", "Members of the cluster by kind.");
     uint32_t voters = 0;
     for (uint32_t i = 0; i < cluster->n; i++)
@@ -226,7 +221,7 @@ static void put_members(FILE *out, const struct collected *collected)
           "Entries of the leader's log that a member has not acknowledged; only on the leader.");
     for (uint32_t i = 0; i < cluster->n; i++)
         put_member(out, "member_lag_entries", &cluster->at[i],
-                   member_lag(collected, cluster->at[i].id, &lag) ? (double)lag : 0);
+                   (double)member_lag(collected, cluster->at[i].id));
 }
 
 static void put_member_health(FILE *out, const struct node_cluster *cluster)

@@ -115,10 +115,7 @@ static void write_node(struct json *out, const struct collected *collected)
     json_open(out, "state", '{');
     write_section(out, "state", collected);
     json_u64(out, "commit_us_mean", mean(stats->state.commit_us_total, stats->state.commits));
-    if (collected->status.quota > 0)
-        json_u64(out, "quota_bytes", collected->status.quota);
-    else
-        json_null(out, "quota_bytes");
+    json_u64_or_null(out, "quota_bytes", collected->status.quota > 0, collected->status.quota);
     json_close(out, '}');
     json_open(out, "snapshots", '{');
     write_section(out, "snapshots", collected);
