@@ -11,28 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { PATH_TEXT_MAX = 1024, PERMISSION_TEXT_MAX = KEY_SIZE_MAX + 64 };
-
-static void write_path(char out[PATH_TEXT_MAX], const char *folder, const char *name)
-{
-    size_t used = (size_t)snprintf(out, PATH_TEXT_MAX, "%s", folder);
-    for (const unsigned char *c = (const unsigned char *)name;
-         *c != '\0' && used + 4 < PATH_TEXT_MAX; c++)
-        used += (size_t)snprintf(out + used, PATH_TEXT_MAX - used, "%%%02X", *c);
-}
-
-/* Takes the object, which is sent as the body. */
-static struct holdfast_result *request(struct session *session, const struct client_flags *flags,
-                                       const char *method, const char *path, cJSON *object)
-{
-    struct holdfast_call call = client_call(flags);
-    char *body = object != NULL ? cJSON_PrintUnformatted(object) : NULL;
-    struct holdfast_result *result = holdfast_request(
-        session->db, method, path, holdfast_bytes(body, body != NULL ? strlen(body) : 0), &call);
-    cJSON_free(body);
-    cJSON_Delete(object);
-    return result;
-}
+enum { PERMISSION_TEXT_MAX = KEY_SIZE_MAX + 64 };
 
 /* Splits comma-separated names into an array. */
 static cJSON *names_of(const char *list)
@@ -128,17 +107,15 @@ static void print_role(const cJSON *role)
     print_permissions(role);
 }
 
-static void print_roles(const struct client_flags *flags, const struct holdfast_result *result)
+static void print_roles(cJSON *json)
 {
-    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size), *role;
+    cJSON *role;
     cJSON *roles = cJSON_GetObjectItemCaseSensitive(json, "roles");
-    (void)flags;
     cJSON_ArrayForEach(role, roles) print_role(role);
     if (cJSON_IsArray(roles) && cJSON_GetArraySize(roles) == 0)
         puts("there are no roles but root; create one with: holdfast role set app read:app/");
     if (roles == NULL)
         print_role(json);
-    cJSON_Delete(json);
 }
 
 static int set_role(struct session *session, const struct client_flags *flags, const char *path,
@@ -154,7 +131,7 @@ static int set_role(struct session *session, const struct client_flags *flags, c
         cJSON_AddItemToArray(permissions, permission);
     }
     int status =
-        client_show(session, flags, request(session, flags, "PUT", path, role), print_roles);
+        client_show_parsed(session, flags, client_request(session, "PUT", path, role), print_roles);
     if (status == COMMAND_OK && !flags->json)
         printf("Give it to an identity with: holdfast token create NAME --role='%s' > NAME.token\n",
                argv[0]);
@@ -163,19 +140,18 @@ static int set_role(struct session *session, const struct client_flags *flags, c
 
 int client_role(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
-    struct holdfast_call call = client_call(flags);
     char path[PATH_TEXT_MAX] = "/auth/roles";
     const char *what = argc > 0 ? argv[0] : "list";
     if (argc > 1)
-        write_path(path, "/auth/roles/", argv[1]);
+        client_path(path, "/auth/roles/", argv[1], "");
     if ((strcmp(what, "list") == 0 && argc <= 1) || (strcmp(what, "show") == 0 && argc == 2))
-        return client_show(session, flags, holdfast_document(session->db, path, &call),
-                           print_roles);
+        return client_show_parsed(
+            session, flags, holdfast_document(session->db, path, &session->call), print_roles);
     if (strcmp(what, "set") == 0 && argc >= 3)
         return set_role(session, flags, path, argc - 1, argv + 1);
     if (strcmp(what, "delete") == 0 && argc == 2) {
         int status =
-            client_show(session, flags, request(session, flags, "DELETE", path, NULL), NULL);
+            client_show(session, flags, client_request(session, "DELETE", path, NULL), NULL);
         if (status == COMMAND_OK && !flags->json)
             printf("%s is deleted; identities that had it lose its permissions\n",
                    argv[1]);
@@ -188,13 +164,12 @@ int client_role(struct session *session, const struct client_flags *flags, int a
 
 /* ---- token */
 
-static void print_tokens(const struct client_flags *flags, const struct holdfast_result *result)
+static void print_tokens(cJSON *json)
 {
     static const char *const headings[] = { "NAME", "ID", "ROLES", "EXPIRES", "BY" };
     static const char *const names[] = { "name", "id", "roles", "expires", "by" };
-    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size), *token;
+    cJSON *token;
     cJSON *tokens = cJSON_GetObjectItemCaseSensitive(json, "tokens");
-    (void)flags;
     cJSON_ArrayForEach(token, tokens)
     {
         const char *secret = cJSON_HasObjectItem(token, "password") ? "password" : "token";
@@ -202,7 +177,6 @@ static void print_tokens(const struct client_flags *flags, const struct holdfast
         cJSON_AddStringToObject(token, "by", certificate ? "certificate" : secret);
     }
     client_print_rows(tokens, sizeof names / sizeof names[0], headings, names);
-    cJSON_Delete(json);
 }
 
 /* The secret alone goes to standard output, so that it can be redirected to a file. */
@@ -244,7 +218,7 @@ static int create_token(struct session *session, const struct client_flags *flag
         snprintf(ttl, sizeof ttl, "%llums", (unsigned long long)flags->ttl_ms);
         cJSON_AddStringToObject(token, "ttl", ttl);
     }
-    struct holdfast_result *result = request(session, flags, "POST", "/auth/tokens", token);
+    struct holdfast_result *result = client_request(session, "POST", "/auth/tokens", token);
     if (result->error != HOLDFAST_OK && result->outcome == HOLDFAST_UNKNOWN)
         return client_fail_with(session, flags, result,
                                 "the token may exist, but its secret was not received: see "
@@ -260,18 +234,18 @@ static int create_token(struct session *session, const struct client_flags *flag
 
 int client_token(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
-    struct holdfast_call call = client_call(flags);
     char path[PATH_TEXT_MAX];
     const char *what = argc > 0 ? argv[0] : "list";
     if (strcmp(what, "list") == 0 && argc <= 1)
-        return client_show(session, flags, holdfast_document(session->db, "/auth/tokens", &call),
-                           print_tokens);
+        return client_show_parsed(session, flags,
+                                  holdfast_document(session->db, "/auth/tokens", &session->call),
+                                  print_tokens);
     if (strcmp(what, "create") == 0 && argc == 2)
         return create_token(session, flags, argv[1]);
     if (strcmp(what, "delete") == 0 && argc == 2) {
-        write_path(path, "/auth/tokens/", argv[1]);
+        client_path(path, "/auth/tokens/", argv[1], "");
         int status =
-            client_show(session, flags, request(session, flags, "DELETE", path, NULL), NULL);
+            client_show(session, flags, client_request(session, "DELETE", path, NULL), NULL);
         if (status == COMMAND_OK && !flags->json)
             printf("%s is no longer accepted\n", argv[1]);
         return status;
@@ -282,12 +256,10 @@ int client_token(struct session *session, const struct client_flags *flags, int 
 
 /* ---- whoami */
 
-static void print_identity(const struct client_flags *flags, const struct holdfast_result *result)
+static void print_identity(cJSON *json)
 {
-    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
     char identity[TABLE_CELL_MAX], kind[TABLE_CELL_MAX], cell[TABLE_CELL_MAX];
     const cJSON *auth = cJSON_GetObjectItemCaseSensitive(json, "auth");
-    (void)flags;
     client_cell(json, "identity", identity);
     client_cell(json, "kind", kind);
     if (cJSON_IsFalse(auth)) {
@@ -308,13 +280,12 @@ static void print_identity(const struct client_flags *flags, const struct holdfa
         if (cell[0] != '\0')
             printf("  until   %s\n", cell);
     }
-    cJSON_Delete(json);
 }
 
 int client_whoami(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
-    struct holdfast_call call = client_call(flags);
     (void)argc, (void)argv;
-    return client_show(session, flags, holdfast_document(session->db, "/auth/whoami", &call),
-                       print_identity);
+    return client_show_parsed(session, flags,
+                              holdfast_document(session->db, "/auth/whoami", &session->call),
+                              print_identity);
 }

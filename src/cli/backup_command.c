@@ -187,9 +187,8 @@ static void report(const struct target *target, const struct client_flags *flags
 
 static int fetch(struct session *session, const struct client_flags *flags, struct target *target)
 {
-    struct holdfast_call call = client_call(flags);
     const struct holdfast_sink sink = { sizeof sink, on_begin, on_data, target };
-    struct holdfast_result *result = holdfast_get_snapshot(session->db, &sink, &call);
+    struct holdfast_result *result = holdfast_get_snapshot(session->db, &sink, &session->call);
     if (result->error == HOLDFAST_OK) {
         client_note(session, result);
         holdfast_result_free(result);

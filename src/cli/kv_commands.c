@@ -15,12 +15,11 @@ static void print_value(const struct client_flags *flags, const struct holdfast_
 
 int client_get(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
-    struct holdfast_call call = client_call(flags);
     struct holdfast_bytes key;
     (void)argc;
     if (!client_key(argv[0], flags->percent, &key))
         return COMMAND_USAGE;
-    return client_show(session, flags, holdfast_get(session->db, key, &call), print_value);
+    return client_show(session, flags, holdfast_get(session->db, key, &session->call), print_value);
 }
 
 static void print_put(const struct client_flags *flags, const struct holdfast_result *result)
@@ -31,7 +30,6 @@ static void print_put(const struct client_flags *flags, const struct holdfast_re
 
 int client_put(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
-    struct holdfast_call call = client_call(flags);
     struct holdfast_bytes key, value;
     char *input = NULL;
     (void)argc;
@@ -46,7 +44,7 @@ int client_put(struct session *session, const struct client_flags *flags, int ar
             return COMMAND_USAGE;
         value.data = input;
     }
-    struct holdfast_result *result = holdfast_put(session->db, key, value, &call);
+    struct holdfast_result *result = holdfast_put(session->db, key, value, &session->call);
     free(input);
     return client_show(session, flags, result, print_put);
 }
@@ -59,7 +57,6 @@ static void print_deleted(const struct client_flags *flags, const struct holdfas
 
 int client_delete(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
-    struct holdfast_call call = client_call(flags);
     struct holdfast_bytes key;
     bool many = flags->prefix != NULL;
     if ((argc == 1) == many)
@@ -71,8 +68,8 @@ int client_delete(struct session *session, const struct client_flags *flags, int
     if (many && key.size == 0)
         return usage_error("an empty prefix would delete every key; use at least one byte");
     return client_show(session, flags,
-                       many ? holdfast_delete_prefix(session->db, key, &call)
-                            : holdfast_delete(session->db, key, &call),
+                       many ? holdfast_delete_prefix(session->db, key, &session->call)
+                            : holdfast_delete(session->db, key, &session->call),
                        print_deleted);
 }
 
@@ -162,16 +159,8 @@ static void print_count(const struct client_flags *flags, const struct holdfast_
     printf("%" PRIu64 "\n", result->count);
 }
 
-static int count(struct session *session, const struct client_flags *flags,
-                 const struct holdfast_range *range)
-{
-    struct holdfast_call call = client_call(flags);
-    return client_show(session, flags, holdfast_list(session->db, range, &call), print_count);
-}
-
 int client_list(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
-    struct holdfast_call call = client_call(flags);
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
     struct holdfast_result *page = NULL, *next;
     struct client_flags plain = *flags;
@@ -182,10 +171,11 @@ int client_list(struct session *session, const struct client_flags *flags, int a
     if (!make_range(flags, argc, argv, &range))
         return COMMAND_USAGE;
     if (flags->count)
-        return count(session, flags, &range);
+        return client_show(session, flags, holdfast_list(session->db, &range, &session->call),
+                           print_count);
     while (more) {
         range.limit = flags->limit == 0 || left > 1000 ? 0 : left;
-        next = holdfast_list(session->db, &range, &call);
+        next = holdfast_list(session->db, &range, &session->call);
         if (next->error != HOLDFAST_OK) {
             plain.json =
                 flags->json && !listing.begun; /* otherwise the document is closed, with `more` */

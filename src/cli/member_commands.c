@@ -18,34 +18,23 @@ static void explain_role(cJSON *member)
     cJSON_ReplaceItemInObjectCaseSensitive(member, "role", cJSON_CreateString(text));
 }
 
-static void print_members(const struct client_flags *flags, const struct holdfast_result *result)
+static void print_members(cJSON *json)
 {
     static const char *const headings[] = { "NAME", "ID",  "ROLE",        "RAFT",
                                             "HTTP", "LAG", "LAST CONTACT" };
     static const char *const names[] = { "name",      "id",  "role",           "raft_addr",
                                          "http_addr", "lag", "last_contact_ms" };
-    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size), *member;
+    cJSON *member;
     cJSON *members = cJSON_GetObjectItemCaseSensitive(json, "members");
-    (void)flags;
     cJSON_ArrayForEach(member, members) explain_role(member);
     client_print_rows(members, sizeof names / sizeof names[0], headings, names);
-    cJSON_Delete(json);
-}
-
-static int list(struct session *session, const struct client_flags *flags)
-{
-    struct holdfast_call call = client_call(flags);
-    struct holdfast_result *result = holdfast_document(session->db, "/cluster/members", &call);
-    return client_show(session, flags, result, print_members);
 }
 
 /* Sends a request, and prints `done` if it succeeds. */
 static int request(struct session *session, const struct client_flags *flags, const char *method,
-                   const char *path, const char *json, const char *done)
+                   const char *path, cJSON *body, const char *done)
 {
-    struct holdfast_call call = client_call(flags);
-    struct holdfast_result *result = holdfast_request(
-        session->db, method, path, holdfast_bytes(json, json != NULL ? strlen(json) : 0), &call);
+    struct holdfast_result *result = client_request(session, method, path, body);
     if (result->error != HOLDFAST_OK && result->outcome == HOLDFAST_UNKNOWN)
         return client_fail_with(session, flags, result,
                                 "the change may have been made: see holdfast member list");
@@ -55,24 +44,14 @@ static int request(struct session *session, const struct client_flags *flags, co
     return status;
 }
 
-/* {"name": "value"} and perhaps {"learner": true} with it; malloced. */
-static char *body_of(const char *name, const char *value, bool learner)
+/* {"name": "value"} and perhaps {"learner": true} with it. */
+static cJSON *body_of(const char *name, const char *value, bool learner)
 {
     cJSON *json = cJSON_CreateObject();
     cJSON_AddStringToObject(json, name, value);
     if (learner)
         cJSON_AddBoolToObject(json, "learner", true);
-    char *text = cJSON_PrintUnformatted(json);
-    cJSON_Delete(json);
-    return text;
-}
-
-static void path_of(char *out, size_t size, const char *member, const char *rest, bool force)
-{
-    size_t used = (size_t)snprintf(out, size, "/cluster/members/");
-    for (const unsigned char *c = (const unsigned char *)member; *c != '\0' && used + 4 < size; c++)
-        used += (size_t)snprintf(out + used, size - used, "%%%02X", *c);
-    snprintf(out + used, size - used, "%s%s", rest, force ? "?force" : "");
+    return json;
 }
 
 static bool is_address(const char *text)
@@ -82,11 +61,9 @@ static bool is_address(const char *text)
 
 /* The command that starts a new member.  Where clients need TLS or a token, the node needs the
  * other members' settings, or it would serve all data to everybody. */
-static void write_start(struct session *session, const struct client_flags *flags,
-                        const char *raft_addr, char *out, size_t size)
+static void write_start(struct session *session, const char *raft_addr, char *out, size_t size)
 {
-    struct holdfast_call call = client_call(flags);
-    struct holdfast_result *info = holdfast_info(session->db, &call);
+    struct holdfast_result *info = holdfast_info(session->db, &session->call);
     const char *join = "ANY_MEMBER";
     for (size_t i = 0; i < info->n_members; i++)
         if (info->members[i].raft_addr != NULL &&
@@ -104,25 +81,23 @@ static void write_start(struct session *session, const struct client_flags *flag
 static int add(struct session *session, const struct client_flags *flags, const char *raft_addr)
 {
     char start[800], done[1200];
-    char *body = body_of("raft_addr", raft_addr, flags->learner);
-    write_start(session, flags, raft_addr, start, sizeof start);
+    cJSON *body = body_of("raft_addr", raft_addr, flags->learner);
+    write_start(session, raft_addr, start, sizeof start);
     snprintf(done, sizeof done,
              "A member is expected at %.270s; start it within ten minutes, with an empty "
              "--data-dir:\n%s",
              raft_addr, start);
-    int status = request(session, flags, "POST", "/cluster/members", body, done);
-    free(body);
-    return status;
+    return request(session, flags, "POST", "/cluster/members", body, done);
 }
 
 static int replace(struct session *session, const struct client_flags *flags, const char *old,
                    const char *new)
 {
-    char path[1024], start[800], done[1600];
-    path_of(path, sizeof path, old, "/replace", flags->force);
-    char *body = body_of(is_address(new) ? "raft_addr" : "to", new, false);
+    char path[PATH_TEXT_MAX], start[800], done[1600];
+    client_path(path, "/cluster/members/", old, flags->force ? "/replace?force" : "/replace");
+    cJSON *body = body_of(is_address(new) ? "raft_addr" : "to", new, false);
     if (is_address(new)) {
-        write_start(session, flags, new, start, sizeof start);
+        write_start(session, new, start, sizeof start);
         snprintf(done, sizeof done,
                  "%.270s leaves when the member at %.270s has caught up; start it with an empty "
                  "--data-dir:\n%s",
@@ -130,16 +105,15 @@ static int replace(struct session *session, const struct client_flags *flags, co
     } else {
         snprintf(done, sizeof done, "%.270s has replaced %.270s", new, old);
     }
-    int status = request(session, flags, "POST", path, body, done);
-    free(body);
-    return status;
+    return request(session, flags, "POST", path, body, done);
 }
 
 static int promote_or_remove(struct session *session, const struct client_flags *flags,
                              const char *member, bool promote)
 {
-    char path[1024], done[300];
-    path_of(path, sizeof path, member, promote ? "/promote" : "", flags->force);
+    char path[PATH_TEXT_MAX], done[300];
+    const char *rest = flags->force ? "/promote?force" : "/promote";
+    client_path(path, "/cluster/members/", member, promote ? rest : flags->force ? "?force" : "");
     snprintf(done, sizeof done, promote ? "%.200s is a voter" : "%.200s was removed", member);
     return request(session, flags, promote ? "POST" : "DELETE", path, NULL, done);
 }
@@ -148,7 +122,9 @@ int client_member(struct session *session, const struct client_flags *flags, int
 {
     const char *what = argc > 0 ? argv[0] : "list";
     if (strcmp(what, "list") == 0 && argc <= 1)
-        return list(session, flags);
+        return client_show_parsed(
+            session, flags, holdfast_document(session->db, "/cluster/members", &session->call),
+            print_members);
     if (strcmp(what, "add") == 0 && argc == 2)
         return add(session, flags, argv[1]);
     if (strcmp(what, "remove") == 0 && argc == 2)
@@ -165,9 +141,6 @@ int client_leader(struct session *session, const struct client_flags *flags, int
 {
     if (strcmp(argv[0], "transfer") != 0)
         return usage_error("leader takes: transfer [MEMBER]");
-    char *body = argc == 2 ? body_of("to", argv[1], false) : NULL;
-    int status = request(session, flags, "POST", "/cluster/leader", body,
-                         "leadership was transferred");
-    free(body);
-    return status;
+    cJSON *body = argc == 2 ? body_of("to", argv[1], false) : NULL;
+    return request(session, flags, "POST", "/cluster/leader", body, "leadership was transferred");
 }

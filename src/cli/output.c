@@ -28,6 +28,27 @@ struct holdfast_call client_call(const struct client_flags *flags)
     return call;
 }
 
+struct holdfast_result *client_request(struct session *session, const char *method,
+                                       const char *path, cJSON *object)
+{
+    char *body = object != NULL ? cJSON_PrintUnformatted(object) : NULL;
+    struct holdfast_result *result =
+        holdfast_request(session->db, method, path,
+                         holdfast_bytes(body, body != NULL ? strlen(body) : 0), &session->call);
+    cJSON_free(body);
+    cJSON_Delete(object);
+    return result;
+}
+
+void client_path(char out[PATH_TEXT_MAX], const char *folder, const char *name, const char *rest)
+{
+    size_t used = (size_t)snprintf(out, PATH_TEXT_MAX, "%s", folder);
+    for (const unsigned char *c = (const unsigned char *)name;
+         *c != '\0' && used + 4 < PATH_TEXT_MAX; c++)
+        used += (size_t)snprintf(out + used, PATH_TEXT_MAX - used, "%%%02X", *c);
+    snprintf(out + used, PATH_TEXT_MAX - used, "%s", rest);
+}
+
 /* ---- failure */
 
 bool client_is_refused(const struct holdfast_result *result)
@@ -170,6 +191,17 @@ int client_show(struct session *session, const struct client_flags *flags,
         print(flags, result);
     holdfast_result_free(result);
     return COMMAND_OK;
+}
+
+int client_show_parsed(struct session *session, const struct client_flags *flags,
+                       struct holdfast_result *result, void (*print)(cJSON *json))
+{
+    if (result->error == HOLDFAST_OK && !flags->json) {
+        cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
+        print(json);
+        cJSON_Delete(json);
+    }
+    return client_show(session, flags, result, NULL);
 }
 
 static void print_percent(const unsigned char *p, size_t size)

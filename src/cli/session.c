@@ -82,6 +82,7 @@ int client_command_run(struct session *session, const struct client_command *com
     int status = command_read(&usage, &argc, argv, &flags);
     if (status != COMMAND_CONTINUE)
         return status;
+    session->call = client_call(&flags);
     return session->in_shell ? command->run(session, &flags, argc, argv)
                              : run_in_own_session(session, command, &flags, argc, argv);
 }

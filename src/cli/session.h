@@ -80,6 +80,7 @@ extern const struct flag client_flags[]; /* into struct client_flags */
 
 /* ---- session.c */
 
+struct cJSON;
 struct client_command;
 
 struct session {
@@ -87,6 +88,7 @@ struct session {
     const struct client_command *commands; /* for the shell; a nameless entry ends it */
     struct connect connect;                /* how `db` was opened */
     struct client_flags base;              /* what each command of the shell begins with */
+    struct holdfast_call call;             /* from the flags of the running command */
     bool in_shell, interactive;
     char *(*next_line)(struct session *session, const char *prompt); /* shell: malloced, or NULL */
     char at[HOLDFAST_URL_MAX]; /* for the prompt: the leader, else the node that answered */
@@ -137,6 +139,12 @@ int client_shell(struct session *session, const struct client_flags *flags, int 
 /* ---- output.c */
 
 struct holdfast_call client_call(const struct client_flags *flags);
+/* Takes `object`, which is sent as the body; it may be NULL. */
+struct holdfast_result *client_request(struct session *session, const char *method,
+                                       const char *path, struct cJSON *object);
+/* `folder`, the percent-encoded `name`, and `rest`. */
+enum { PATH_TEXT_MAX = 1024 };
+void client_path(char out[PATH_TEXT_MAX], const char *folder, const char *name, const char *rest);
 
 /* An authentication, permission or TLS error: other nodes would return the same. */
 bool client_is_refused(const struct holdfast_result *result);
@@ -157,6 +165,9 @@ typedef void client_print_fn(const struct client_flags *flags,
  * goes to client_fail.  Frees the result.  Returns the exit status. */
 int client_show(struct session *session, const struct client_flags *flags,
                 struct holdfast_result *result, client_print_fn *print);
+/* The same with a `print` that gets the parsed response. */
+int client_show_parsed(struct session *session, const struct client_flags *flags,
+                       struct holdfast_result *result, void (*print)(struct cJSON *json));
 
 /* Prints the raw response and a newline. */
 void client_print_json(const struct holdfast_result *result);

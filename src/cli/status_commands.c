@@ -160,7 +160,7 @@ int client_status(struct session *session, const struct client_flags *flags, int
 
 /* ---- info: the cluster, and one line for each member */
 
-static void print_info(const struct client_flags *flags, const struct holdfast_result *result)
+static void print_info(cJSON *json)
 {
     static const char *const headings[] = { "NAME", "ID",    "ROLE", "HTTP",
                                             "RAFT", "MATCH", "LAG",  "LAST CONTACT" };
@@ -170,8 +170,6 @@ static void print_info(const struct client_flags *flags, const struct holdfast_r
         { "cluster", "cluster_id" }, { "leader", "leader_name" },  { "leader at", "leader_url" },
         { "term", "term" },          { "commit", "commit_index" }, { "revision", "revision" }
     };
-    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
-    (void)flags;
     for (size_t i = 0; i < sizeof shown / sizeof shown[0]; i++) {
         char cell[TABLE_CELL_MAX];
         client_cell(json, shown[i][1], cell);
@@ -181,15 +179,13 @@ static void print_info(const struct client_flags *flags, const struct holdfast_r
     putchar('\n');
     client_print_rows(cJSON_GetObjectItemCaseSensitive(json, "members"),
                       sizeof names / sizeof names[0], headings, names);
-    cJSON_Delete(json);
 }
 
 int client_info(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
-    struct holdfast_call call = client_call(flags);
     (void)argc, (void)argv;
-    struct holdfast_result *result = holdfast_info(session->db, &call);
-    return client_show(session, flags, result, print_info);
+    struct holdfast_result *result = holdfast_info(session->db, &session->call);
+    return client_show_parsed(session, flags, result, print_info);
 }
 
 /* ---- documents */
@@ -198,8 +194,7 @@ int client_info(struct session *session, const struct client_flags *flags, int a
 static int print_document(struct session *session, const struct client_flags *flags,
                           const char *path)
 {
-    struct holdfast_call call = client_call(flags);
-    struct holdfast_result *result = holdfast_document(session->db, path, &call);
+    struct holdfast_result *result = holdfast_document(session->db, path, &session->call);
     if (result->http_status == 0 || result->code[0] != '\0')
         return client_fail(session, flags, result);
     int status = result->error == HOLDFAST_OK ? COMMAND_OK : COMMAND_NO_CLUSTER;

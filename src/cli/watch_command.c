@@ -69,7 +69,6 @@ static struct holdfast_result *watch_on(struct session *session, struct holdfast
 
 int client_watch(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
-    struct holdfast_call call = client_call(flags);
     bool json = flags->output_given ? flags->json : !isatty(STDOUT_FILENO);
     struct printing printing = { .json = json, .percent = flags->percent,
                                  .previous = flags->previous };
@@ -87,7 +86,7 @@ int client_watch(struct session *session, const struct client_flags *flags, int 
     if (argc == 1 &&
         !client_key(argv[0], flags->percent, flags->exact ? &watch.key : &watch.prefix))
         return COMMAND_USAGE;
-    struct holdfast_result *result = watch_on(session, &watch, &call);
+    struct holdfast_result *result = watch_on(session, &watch, &session->call);
     if (result->error != HOLDFAST_OK)
         return client_fail(session, flags, result);
     holdfast_result_free(result);

@@ -35,18 +35,17 @@ static bool add(void *arg, int n, char **words, bool is_line)
 static int send_ops(struct session *session, const struct client_flags *flags, void *arg)
 {
     const struct batch *batch = arg;
-    struct holdfast_call call = client_call(flags);
     if (batch->n == 0)
         return usage_error("the batch is empty; write it like: holdfast batch set a 1 get b");
-    return client_show(session, flags, holdfast_batch(session->db, batch->ops, batch->n, &call),
+    return client_show(session, flags,
+                       holdfast_batch(session->db, batch->ops, batch->n, &session->call),
                        operations_print);
 }
 
 static int send_json(struct session *session, const struct client_flags *flags,
                      struct holdfast_bytes json)
 {
-    struct holdfast_call call = client_call(flags);
-    return client_show(session, flags, holdfast_batch_json(session->db, json, &call),
+    return client_show(session, flags, holdfast_batch_json(session->db, json, &session->call),
                        operations_print);
 }
 

@@ -161,7 +161,6 @@ static int show(struct session *session, const struct client_flags *flags,
 static int send_txn(struct session *session, const struct client_flags *flags, void *arg)
 {
     const struct txn *txn = arg;
-    struct holdfast_call call = client_call(flags);
     struct holdfast_txn request = HOLDFAST_TXN_INIT;
     if (txn->section == NONE)
         return usage_error("the transaction is empty; write it like: holdfast txn if lock absent "
@@ -172,14 +171,13 @@ static int send_txn(struct session *session, const struct client_flags *flags, v
     request.n_then = txn->n[THEN];
     request.else_ops = txn->ops + txn->n[THEN];
     request.n_else = txn->n[ELSE];
-    return show(session, flags, holdfast_txn(session->db, &request, &call));
+    return show(session, flags, holdfast_txn(session->db, &request, &session->call));
 }
 
 static int send_json(struct session *session, const struct client_flags *flags,
                      struct holdfast_bytes json)
 {
-    struct holdfast_call call = client_call(flags);
-    return show(session, flags, holdfast_txn_json(session->db, json, &call));
+    return show(session, flags, holdfast_txn_json(session->db, json, &session->call));
 }
 
 int client_txn(struct session *session, const struct client_flags *flags, int argc, char **argv)
