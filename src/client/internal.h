@@ -78,6 +78,8 @@ void result_prefer_response(struct result *result, struct result *before);
 struct holdfast_result *result_finish(struct result *result);
 /* The same, when a write may have been sent. */
 struct holdfast_result *result_no_memory(enum holdfast_outcome outcome);
+/* A finished result with this error. */
+struct holdfast_result *result_failure(enum holdfast_error error, const char *message);
 
 /* ---- nodes.c: the known nodes and the leader.  Callers hold the handle's lock. */
 

@@ -38,15 +38,6 @@ static uint64_t min_u64(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-static struct holdfast_result *fail(enum holdfast_error error, const char *message)
-{
-    struct result *result = result_new();
-    if (result == NULL)
-        return result_no_memory(HOLDFAST_NOT_APPLIED);
-    result_error(result, error, "%s", message);
-    return result_finish(result);
-}
-
 /* ---- renewing */
 
 static struct holdfast_result *renew(struct holdfast_lease *lease, uint64_t timeout_ms)
@@ -163,12 +154,14 @@ static struct holdfast_result *start(struct holdfast_lease *lease)
         return renewed;
     holdfast_result_free(renewed);
     if (holdfast_lease_left_ms(lease) <= lease->options.ttl_ms / PARTS)
-        return fail(HOLDFAST_TIMEOUT, "the first renewal took most of the time to live");
+        return result_failure(HOLDFAST_TIMEOUT, "the first renewal took most of the time to live");
     sigfillset(&all); /* leave signals to the application's threads */
     pthread_sigmask(SIG_SETMASK, &all, &before);
     int error = pthread_create(&lease->thread, NULL, renew_loop, lease);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return error == 0 ? NULL : fail(HOLDFAST_NO_MEMORY, "cannot start a thread to renew the lease");
+    return error == 0
+               ? NULL
+               : result_failure(HOLDFAST_NO_MEMORY, "cannot start a thread to renew the lease");
 }
 
 /* Takes the lease and the response to its request.  After a failure the lease expires by itself. */
@@ -180,7 +173,7 @@ static struct holdfast_result *start_renewing(struct holdfast_lease *lease,
     if (granted->error == HOLDFAST_OK) {
         failure = read_grant(lease, granted)
                       ? start(lease)
-                      : fail(HOLDFAST_BROKEN_ANSWER, "the response has no lease");
+                      : result_failure(HOLDFAST_BROKEN_ANSWER, "the response has no lease");
         if (failure == NULL) {
             *out = lease;
             return granted;
@@ -263,7 +256,7 @@ static struct holdfast_result *cancel_lock(struct holdfast_lease *lease,
     else
         lease_free(lease);
     holdfast_result_free(response);
-    return fail(HOLDFAST_CANCELLED, "the request for the lock was cancelled");
+    return result_failure(HOLDFAST_CANCELLED, "the request for the lock was cancelled");
 }
 
 struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes name,
@@ -290,9 +283,10 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
 struct holdfast_result *holdfast_lease_close(struct holdfast_lease *lease)
 {
     if (lease == NULL)
-        return fail(HOLDFAST_BAD_ARGUMENT, "there is no lease to close");
+        return result_failure(HOLDFAST_BAD_ARGUMENT, "there is no lease to close");
     if (pthread_equal(pthread_self(), lease->thread))
-        return fail(HOLDFAST_BAD_ARGUMENT, "a lease cannot be closed by its own callback");
+        return result_failure(HOLDFAST_BAD_ARGUMENT,
+                              "a lease cannot be closed by its own callback");
     pthread_mutex_lock(&lease->lock);
     lease->closing = true;
     pthread_cond_signal(&lease->closed);

@@ -84,15 +84,6 @@ static void add_consistency(struct buffer *target, const struct holdfast_call *c
         add_number(target, "min_revision", call->min_revision, "");
 }
 
-static struct holdfast_result *refuse(struct result *result, enum holdfast_error error,
-                                      const char *text)
-{
-    if (result == NULL)
-        return result_no_memory(HOLDFAST_NOT_APPLIED);
-    result_error(result, error, "%s", text);
-    return result_finish(result);
-}
-
 static bool key_is_valid(struct holdfast_bytes key)
 {
     return key.size > 0 && key.size <= HOLDFAST_KEY_MAX && key.data != NULL;
@@ -102,9 +93,9 @@ static bool key_is_valid(struct holdfast_bytes key)
 static struct holdfast_result *refuse_key(struct holdfast_bytes key)
 {
     if (key.size <= HOLDFAST_KEY_MAX)
-        return refuse(result_new(), HOLDFAST_BAD_ARGUMENT,
-                      "the key is empty, it must have 1 to 511 bytes");
-    return refuse(result_new(), HOLDFAST_TOO_LARGE, "the key is longer than 511 bytes");
+        return result_failure(HOLDFAST_BAD_ARGUMENT,
+                              "the key is empty, it must have 1 to 511 bytes");
+    return result_failure(HOLDFAST_TOO_LARGE, "the key is longer than 511 bytes");
 }
 
 /* Runs the request whose target (and body) were written; frees both. */
@@ -154,9 +145,9 @@ struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes 
     if (!key_is_valid(key))
         return refuse_key(key);
     if (value.data == NULL && value.size > 0)
-        return refuse(result_new(), HOLDFAST_BAD_ARGUMENT, "the value has a size but no bytes");
+        return result_failure(HOLDFAST_BAD_ARGUMENT, "the value has a size but no bytes");
     if (value.size > HOLDFAST_VALUE_MAX)
-        return refuse(result_new(), HOLDFAST_TOO_LARGE, "the value is larger than 1 MiB");
+        return result_failure(HOLDFAST_TOO_LARGE, "the value is larger than 1 MiB");
     add_key(&target, key);
     add_param(&target, "raw");
     add_condition(&target, &c);
@@ -262,7 +253,7 @@ struct holdfast_result *holdfast_batch_json(struct holdfast *db, struct holdfast
 {
     struct holdfast_call c = read_call(call);
     if (json.size == 0 || json.data == NULL)
-        return refuse(result_new(), HOLDFAST_BAD_ARGUMENT, "the batch is empty");
+        return result_failure(HOLDFAST_BAD_ARGUMENT, "the batch is empty");
     return post_operations(db, "/batch", NULL, json, true, &c);
 }
 
@@ -271,7 +262,7 @@ struct holdfast_result *holdfast_txn_json(struct holdfast *db, struct holdfast_b
 {
     struct holdfast_call c = read_call(call);
     if (json.size == 0 || json.data == NULL)
-        return refuse(result_new(), HOLDFAST_BAD_ARGUMENT, "the transaction is empty");
+        return result_failure(HOLDFAST_BAD_ARGUMENT, "the transaction is empty");
     return post_operations(db, "/txn", NULL, json, true, &c);
 }
 
@@ -343,7 +334,7 @@ struct holdfast_result *holdfast_batch(struct holdfast *db, const struct holdfas
     buffer_text(&body, "{\"operations\":[");
     if (!add_ops(&body, ops, n_ops, "the batch", &is_write, why)) {
         buffer_free(&body);
-        return refuse(result_new(), HOLDFAST_BAD_ARGUMENT, why);
+        return result_failure(HOLDFAST_BAD_ARGUMENT, why);
     }
     buffer_text(&body, "]}");
     struct holdfast_bytes json = holdfast_bytes(body.data, body.size);
@@ -413,7 +404,7 @@ struct holdfast_result *holdfast_txn(struct holdfast *db, const struct holdfast_
     buffer_text(&body, "]}");
     if (!good) {
         buffer_free(&body);
-        return refuse(result_new(), HOLDFAST_BAD_ARGUMENT, why);
+        return result_failure(HOLDFAST_BAD_ARGUMENT, why);
     }
     struct holdfast_bytes json = holdfast_bytes(body.data, body.size);
     return post_operations(db, "/txn", &body, json, is_write, &c);
@@ -457,8 +448,8 @@ struct holdfast_result *holdfast_document(struct holdfast *db, const char *path,
     for (const char *p = path; valid && *p != '\0'; p++)
         valid = *p > ' ' && *p < 0x7f && *p != '#';
     if (!valid)
-        return refuse(result_new(), HOLDFAST_BAD_ARGUMENT,
-                      "the path of a document must begin with / and be percent-encoded");
+        return result_failure(HOLDFAST_BAD_ARGUMENT,
+                              "the path of a document must begin with / and be percent-encoded");
     return get_document(db, path, call, true, RESPONSE_DOCUMENT);
 }
 
@@ -473,9 +464,10 @@ struct holdfast_result *holdfast_request(struct holdfast *db, const char *method
         valid = *p > ' ' && *p < 0x7f && *p != '#';
     if (!valid || (strcmp(method, "POST") != 0 && strcmp(method, "PUT") != 0 &&
                    strcmp(method, "DELETE") != 0))
-        return refuse(result_new(), HOLDFAST_BAD_ARGUMENT,
-                      "the method must be POST, PUT or DELETE; the path must begin with / and be "
-                      "percent-encoded");
+        return result_failure(
+            HOLDFAST_BAD_ARGUMENT,
+            "the method must be POST, PUT or DELETE; the path must begin with / and be "
+            "percent-encoded");
     struct request request = { .method = method,
                                .content_type = json.data != NULL ? "application/json" : NULL,
                                .body = json,
@@ -498,7 +490,7 @@ struct holdfast_result *holdfast_get_snapshot(struct holdfast *db, const struct 
                                .any_node = c.consistency == HOLDFAST_STALE,
                                .sink = sink };
     if (sink == NULL || sink->begin == NULL || sink->data == NULL)
-        return refuse(result_new(), HOLDFAST_BAD_ARGUMENT, "a snapshot needs a sink");
+        return result_failure(HOLDFAST_BAD_ARGUMENT, "a snapshot needs a sink");
     buffer_text(&target, "/snapshot");
     add_consistency(&target, &c);
     return finish(db, &request, &target, NULL, &c, RESPONSE_DOCUMENT);

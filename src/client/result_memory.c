@@ -205,3 +205,12 @@ const char *holdfast_outcome_name(enum holdfast_outcome outcome)
     }
     return "unheard_of";
 }
+
+struct holdfast_result *result_failure(enum holdfast_error error, const char *message)
+{
+    struct result *result = result_new();
+    if (result == NULL)
+        return result_no_memory(HOLDFAST_NOT_APPLIED);
+    result_error(result, error, "%s", message);
+    return result_finish(result);
+}
