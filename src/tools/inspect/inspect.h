@@ -36,16 +36,9 @@ void inspect_print(struct inspect *inspect);
 int inspect_close(struct inspect *inspect, struct readonly *readonly, const char *what,
                   enum err err, int status);
 
-/* inspect_auth.c: roles and tokens, without the digests of secrets.  `bytes`: a command that sets
- * one. */
-void inspect_write_role(FILE *out, struct slice bytes);
-void inspect_write_role_json(struct json *json, struct slice bytes);
-void inspect_write_edit(FILE *out, struct slice bytes);
-void inspect_write_edit_json(struct json *json, struct slice bytes);
-void inspect_write_token(FILE *out, struct slice bytes);
-void inspect_write_token_json(struct json *json, struct slice bytes);
-void inspect_write_lease(FILE *out, const struct lease_info *lease);
-void inspect_write_lease_json(struct json *json, const struct lease_info *lease);
+/* inspect_auth.c: the role, token, edit or lease of a command, without the digests of secrets;
+ * nothing for other commands.  With `json` nothing is written to `out`. */
+void inspect_write_auth(FILE *out, struct json *json, const struct command *command);
 
 /* inspect_idempotency.c; with `json` nothing is written to `out`. */
 void inspect_write_idempotency_key(FILE *out, struct json *json,

@@ -51,28 +51,22 @@ static void write_permission_json(struct json *json, const struct auth_permissio
     json_text(json, "access", auth_access_name(permission->access));
 }
 
-void inspect_write_role(FILE *out, struct slice bytes)
+static void write_role(FILE *out, const struct auth_role *role)
 {
-    struct auth_role role;
-    if (!role_decode(bytes, &role))
-        return;
-    fprintf(out, "role %.*s:", (int)role.name.size, (const char *)role.name.data);
-    for (uint32_t i = 0; i < role.n; i++) {
+    fprintf(out, "role %.*s:", (int)role->name.size, (const char *)role->name.data);
+    for (uint32_t i = 0; i < role->n; i++) {
         fputs(i > 0 ? "; " : " ", out);
-        write_permission(out, &role.permissions[i]);
+        write_permission(out, &role->permissions[i]);
     }
 }
 
-void inspect_write_role_json(struct json *json, struct slice bytes)
+static void write_role_json(struct json *json, const struct auth_role *role)
 {
-    struct auth_role role;
-    if (!role_decode(bytes, &role))
-        return;
-    json_string(json, "role", role.name);
+    json_string(json, "role", role->name);
     json_open(json, "permissions", '[');
-    for (uint32_t i = 0; i < role.n; i++) {
+    for (uint32_t i = 0; i < role->n; i++) {
         json_open(json, NULL, '{');
-        write_permission_json(json, &role.permissions[i]);
+        write_permission_json(json, &role->permissions[i]);
         json_close(json, '}');
     }
     json_close(json, ']');
@@ -80,39 +74,33 @@ void inspect_write_role_json(struct json *json, struct slice bytes)
 
 /* ---- tokens */
 
-void inspect_write_token(FILE *out, struct slice bytes)
+static void write_token(FILE *out, const struct auth_token *token)
 {
-    struct auth_token token;
     char time[TEXT_TIME_MAX];
-    if (!token_decode(bytes, &token))
+    fprintf(out, "%s %016" PRIx64 " %.*s:", token->certificate ? "certificate" : "token", token->id,
+            (int)token->name.size, (const char *)token->name.data);
+    for (uint32_t i = 0; i < token->n_roles; i++)
+        fprintf(out, "%s%.*s", i > 0 ? "," : " ", (int)token->roles[i].size,
+                (const char *)token->roles[i].data);
+    if (token->expires_ms == 0)
         return;
-    fprintf(out, "%s %016" PRIx64 " %.*s:", token.certificate ? "certificate" : "token", token.id,
-            (int)token.name.size, (const char *)token.name.data);
-    for (uint32_t i = 0; i < token.n_roles; i++)
-        fprintf(out, "%s%.*s", i > 0 ? "," : " ", (int)token.roles[i].size,
-                (const char *)token.roles[i].data);
-    if (token.expires_ms == 0)
-        return;
-    text_time(token.expires_ms, time);
+    text_time(token->expires_ms, time);
     fprintf(out, "  expires %s", time);
 }
 
-void inspect_write_token_json(struct json *json, struct slice bytes)
+static void write_token_json(struct json *json, const struct auth_token *token)
 {
-    struct auth_token token;
     char time[TEXT_TIME_MAX];
-    if (!token_decode(bytes, &token))
-        return;
-    json_id(json, "id", token.id);
-    json_string(json, "name", token.name);
-    json_bool(json, "certificate", token.certificate);
+    json_id(json, "id", token->id);
+    json_string(json, "name", token->name);
+    json_bool(json, "certificate", token->certificate);
     json_open(json, "roles", '[');
-    for (uint32_t i = 0; i < token.n_roles; i++)
-        json_string(json, NULL, token.roles[i]);
+    for (uint32_t i = 0; i < token->n_roles; i++)
+        json_string(json, NULL, token->roles[i]);
     json_close(json, ']');
-    if (token.expires_ms == 0)
+    if (token->expires_ms == 0)
         return;
-    text_time(token.expires_ms, time);
+    text_time(token->expires_ms, time);
     json_text(json, "expires", time);
 }
 
@@ -125,39 +113,33 @@ static const char *const edit_names[] = {
     [EDIT_GRANT_PERMISSION] = "grant permission", [EDIT_REVOKE_PERMISSION] = "revoke permission",
 };
 
-void inspect_write_edit(FILE *out, struct slice bytes)
+static void write_edit(FILE *out, const struct auth_edit *edit)
 {
-    struct auth_edit edit;
-    if (!edit_decode(bytes, &edit))
-        return;
-    fputs(edit_names[edit.kind], out);
-    if (edit.user.size > 0)
-        fprintf(out, ", user %.*s", (int)edit.user.size, (const char *)edit.user.data);
-    if (edit.role.size > 0)
-        fprintf(out, ", role %.*s", (int)edit.role.size, (const char *)edit.role.data);
-    if (auth_edit_has_permission(edit.kind)) {
+    fputs(edit_names[edit->kind], out);
+    if (edit->user.size > 0)
+        fprintf(out, ", user %.*s", (int)edit->user.size, (const char *)edit->user.data);
+    if (edit->role.size > 0)
+        fprintf(out, ", role %.*s", (int)edit->role.size, (const char *)edit->role.data);
+    if (auth_edit_has_permission(edit->kind)) {
         fputs(": ", out);
-        write_permission(out, &edit.permission);
+        write_permission(out, &edit->permission);
     }
 }
 
-void inspect_write_edit_json(struct json *json, struct slice bytes)
+static void write_edit_json(struct json *json, const struct auth_edit *edit)
 {
-    struct auth_edit edit;
-    if (!edit_decode(bytes, &edit))
-        return;
-    json_text(json, "edit", edit_names[edit.kind]);
-    if (edit.user.size > 0)
-        json_string(json, "user", edit.user);
-    if (edit.role.size > 0)
-        json_string(json, "role", edit.role);
-    if (auth_edit_has_permission(edit.kind))
-        write_permission_json(json, &edit.permission);
+    json_text(json, "edit", edit_names[edit->kind]);
+    if (edit->user.size > 0)
+        json_string(json, "user", edit->user);
+    if (edit->role.size > 0)
+        json_string(json, "role", edit->role);
+    if (auth_edit_has_permission(edit->kind))
+        write_permission_json(json, &edit->permission);
 }
 
 /* ---- leases; an ending lease has only its id */
 
-void inspect_write_lease(FILE *out, const struct lease_info *lease)
+static void write_lease(FILE *out, const struct lease_info *lease)
 {
     fprintf(out, "lease %016" PRIx64, lease->id);
     if (lease->ttl_ms != 0)
@@ -166,7 +148,7 @@ void inspect_write_lease(FILE *out, const struct lease_info *lease)
         fprintf(out, ", token %016" PRIx64, lease->owner);
 }
 
-void inspect_write_lease_json(struct json *json, const struct lease_info *lease)
+static void write_lease_json(struct json *json, const struct lease_info *lease)
 {
     json_id(json, "lease", lease->id);
     if (lease->ttl_ms == 0) {
@@ -177,4 +159,22 @@ void inspect_write_lease_json(struct json *json, const struct lease_info *lease)
     json_bool(json, "single", lease->single);
     if (lease->owner != 0)
         json_id(json, "token", lease->owner);
+}
+
+/* ---- any of them */
+
+void inspect_write_auth(FILE *out, struct json *json, const struct command *command)
+{
+    struct auth_role role;
+    struct auth_token token;
+    struct auth_edit edit;
+
+    if (command->type == COMMAND_SET_ROLE && role_decode(command->subject, &role))
+        json != NULL ? write_role_json(json, &role) : write_role(out, &role);
+    else if (command->type == COMMAND_SET_TOKEN && token_decode(command->subject, &token))
+        json != NULL ? write_token_json(json, &token) : write_token(out, &token);
+    else if (command->type == COMMAND_EDIT_AUTH && edit_decode(command->subject, &edit))
+        json != NULL ? write_edit_json(json, &edit) : write_edit(out, &edit);
+    else if (command->type == COMMAND_SET_LEASE || command->type == COMMAND_END_LEASE)
+        json != NULL ? write_lease_json(json, &command->lease) : write_lease(out, &command->lease);
 }

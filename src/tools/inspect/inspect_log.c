@@ -226,25 +226,18 @@ static void write_auth(FILE *out, const struct command *command)
 {
     switch (command->type) {
     case COMMAND_SET_ROLE:
-        fputs("set ", out);
-        inspect_write_role(out, command->subject);
-        break;
     case COMMAND_SET_TOKEN:
-        fputs("set ", out);
-        inspect_write_token(out, command->subject);
-        break;
+    case COMMAND_SET_LEASE:
+    case COMMAND_END_LEASE:
+        fputs(command->type == COMMAND_END_LEASE ? "end " : "set ", out);
+        /* fall through */
     case COMMAND_EDIT_AUTH:
-        inspect_write_edit(out, command->subject);
+        inspect_write_auth(out, NULL, command);
         break;
     case COMMAND_DELETE_ROLE:
     case COMMAND_DELETE_TOKEN:
         fprintf(out, "delete %s %.*s", command->type == COMMAND_DELETE_ROLE ? "role" : "token",
                 (int)command->subject.size, (const char *)command->subject.data);
-        break;
-    case COMMAND_SET_LEASE:
-    case COMMAND_END_LEASE:
-        fputs(command->type == COMMAND_END_LEASE ? "end " : "set ", out);
-        inspect_write_lease(out, &command->lease);
         break;
     case COMMAND_COMPACT:
         fprintf(out, "compact at revision %" PRIu64, command->revision);
@@ -256,19 +249,13 @@ static void write_auth(FILE *out, const struct command *command)
 
 static void write_auth_json(struct json *json, const struct command *command)
 {
-    if (command->type == COMMAND_SET_ROLE)
-        inspect_write_role_json(json, command->subject);
-    else if (command->type == COMMAND_EDIT_AUTH)
-        inspect_write_edit_json(json, command->subject);
-    else if (command->type == COMMAND_SET_TOKEN)
-        inspect_write_token_json(json, command->subject);
-    else if (command->type == COMMAND_SET_LEASE || command->type == COMMAND_END_LEASE)
-        inspect_write_lease_json(json, &command->lease);
-    else if (command->type == COMMAND_COMPACT)
+    if (command->type == COMMAND_COMPACT)
         json_u64(json, "compact", command->revision);
-    else if (command->type != COMMAND_TIME)
+    else if (command->type == COMMAND_DELETE_ROLE || command->type == COMMAND_DELETE_TOKEN)
         json_bytes(json, command->type == COMMAND_DELETE_ROLE ? "delete_role" : "delete_token",
                    command->subject);
+    else
+        inspect_write_auth(NULL, json, command);
 }
 
 /* Prints as many operations from `first` to `end` as fit. */

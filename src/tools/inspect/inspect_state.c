@@ -97,22 +97,8 @@ static void write_auth(FILE *out, struct json *json, const struct readonly_item 
         write_clock(out, json, item->content);
     else if (is_bound_key(item))
         write_bound_key(out, json, item->key);
-    else if (command->type == COMMAND_SET_LEASE && json != NULL)
-        inspect_write_lease_json(json, &command->lease);
-    else if (command->type == COMMAND_SET_LEASE)
-        inspect_write_lease(out, &command->lease);
-    else if (command->type == COMMAND_EDIT_AUTH && json != NULL)
-        inspect_write_edit_json(json, item->content);
-    else if (command->type == COMMAND_EDIT_AUTH)
-        inspect_write_edit(out, item->content);
-    else if (command->type == COMMAND_SET_ROLE && json != NULL)
-        inspect_write_role_json(json, item->content);
-    else if (command->type == COMMAND_SET_ROLE)
-        inspect_write_role(out, item->content);
-    else if (json != NULL)
-        inspect_write_token_json(json, item->content);
-    else
-        inspect_write_token(out, item->content);
+    else if (command->type != COMMAND_END_LEASE) /* which is never a row */
+        inspect_write_auth(out, json, command);
 }
 
 static void write_damaged(FILE *out, struct json *json, const struct readonly_item *item)
