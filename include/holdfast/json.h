@@ -22,6 +22,8 @@ void json_fini(struct json *json);
 struct slice json_slice(const struct json *json);
 /* Writes the buffer and a line feed to `out`, then empties the buffer. */
 void json_print_line(struct json *json, FILE *out);
+/* Closes the outermost object, prints it as a line, and calls json_fini. */
+void json_print_object(struct json *json, FILE *out);
 
 void json_open(struct json *json, const char *name, char bracket); /* '{' or '[' */
 void json_close(struct json *json, char bracket);                  /* '}' or ']' */

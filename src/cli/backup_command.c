@@ -170,9 +170,7 @@ static void report(const struct target *target, const struct client_flags *flags
         json_id(&json, "digest", snapshot->digest);
         json_id(&json, "checksum", snapshot->checksum);
         json_text(&json, "sha256", sha256);
-        json_close(&json, '}');
-        json_print_line(&json, out);
-        json_fini(&json);
+        json_print_object(&json, out);
         return;
     }
     char size[TEXT_SIZE_MAX];

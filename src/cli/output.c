@@ -131,9 +131,7 @@ static void print_own_error(const struct holdfast_result *result, const char *hi
     json_bool(&json, "retryable", false);
     json_text(&json, "outcome", holdfast_outcome_name(result->outcome));
     json_close(&json, '}');
-    json_close(&json, '}');
-    json_print_line(&json, stdout);
-    json_fini(&json);
+    json_print_object(&json, stdout);
 }
 
 int client_fail(struct session *session, const struct client_flags *flags,

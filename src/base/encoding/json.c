@@ -106,6 +106,13 @@ void json_print_line(struct json *json, FILE *out)
     json->size = 0;
 }
 
+void json_print_object(struct json *json, FILE *out)
+{
+    json_close(json, '}');
+    json_print_line(json, out);
+    json_fini(json);
+}
+
 void json_u64_or_null(struct json *json, const char *name, bool known, uint64_t number)
 {
     if (known)

@@ -247,7 +247,5 @@ void bench_print_json(const struct bench *bench, const struct bench_result *resu
     json_u64(&json, "keys_made", bench->made);
     json_u64(&json, "keys_deleted", bench->deleted);
     json_bool(&json, "keys_kept", bench->plan.keep);
-    json_close(&json, '}');
-    json_print_line(&json, stdout);
-    json_fini(&json);
+    json_print_object(&json, stdout);
 }

@@ -77,9 +77,7 @@ void bundle_add_nodes(struct json *bundle, struct holdfast *db,
 bool bundle_close(struct bundle *bundle)
 {
     json_close(&bundle->json, ']');
-    json_close(&bundle->json, '}');
-    json_print_line(&bundle->json, bundle->file);
-    json_fini(&bundle->json);
+    json_print_object(&bundle->json, bundle->file);
     bool written = !ferror(bundle->file);
     return (fclose(bundle->file) == 0 && written) || complain(bundle);
 }

@@ -5,11 +5,6 @@
 
 enum { PAGE_KEYS = 500 }; /* this many of etcd's largest values fit in one message */
 
-static void begin(struct json *request)
-{
-    json_init_object(request);
-}
-
 static cJSON *post(struct gateway *etcd, const char *path, struct json *request)
 {
     json_close(request, '}');
@@ -21,7 +16,7 @@ static cJSON *post(struct gateway *etcd, const char *path, struct json *request)
 bool import_log_in(struct gateway *etcd, const char *user, const char *password)
 {
     struct json request;
-    begin(&request);
+    json_init_object(&request);
     json_text(&request, "name", user);
     json_text(&request, "password", password);
     cJSON *response = post(etcd, "auth/authenticate", &request);
@@ -45,7 +40,7 @@ static cJSON *next_page(struct gateway *etcd, const struct import_data *data)
     struct slice last = last_key(data);
     void *next = memcpy(memory_new(last.size + 1), last.data, last.size);
     struct json request;
-    begin(&request);
+    json_init_object(&request);
     gateway_write_bytes(&request, "key", slice_of(next, last.size + 1));
     gateway_write_bytes(&request, "range_end", slice_of("", 1));
     gateway_write_number(&request, "limit", PAGE_KEYS);
@@ -100,7 +95,7 @@ static bool read_keys(struct gateway *etcd, struct import_data *data)
 static bool read_lease(struct gateway *etcd, struct import_data *data, int64_t id)
 {
     struct json request;
-    begin(&request);
+    json_init_object(&request);
     gateway_write_number(&request, "ID", id);
     cJSON *response = post(etcd, "lease/timetolive", &request);
     if (response == NULL)

@@ -368,9 +368,7 @@ static void write_json(FILE *out, const struct readonly_entry *entry, const stru
     } else if (decoded->kind == CONFIGURATION) {
         write_configuration_json(&json, &decoded->configuration);
     }
-    json_close(&json, '}');
-    json_print_line(&json, out);
-    json_fini(&json);
+    json_print_object(&json, out);
 }
 
 void inspect_write_entry(FILE *out, bool json, const struct readonly_entry *entry,
@@ -416,9 +414,7 @@ static void write_missing(struct inspect *inspect, raft_index from, raft_index t
     json_text(&json, "kind", "missing");
     json_u64(&json, "up_to", to);
     json_bool(&json, "damaged", true);
-    json_close(&json, '}');
-    json_print_line(&json, inspect->out);
-    json_fini(&json);
+    json_print_object(&json, inspect->out);
 }
 
 static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index expected,

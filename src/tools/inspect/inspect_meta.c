@@ -98,9 +98,7 @@ static enum err write_json(struct readonly *readonly, enum readonly_env which,
     json_u64(json, "file_bytes", stats->file_bytes);
     json_u64(json, "map_bytes", stats->map_bytes);
     json_u64(json, "transaction", stats->transaction);
-    json_close(json, '}');
-    json_print_line(json, print->inspect->out);
-    json_fini(json);
+    json_print_object(json, print->inspect->out);
     return err;
 }
 

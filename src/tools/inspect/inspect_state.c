@@ -177,9 +177,7 @@ void inspect_write_item(FILE *out, bool as_json, const struct readonly_item *ite
         fputc('\n', out);
         return;
     }
-    json_close(&json, '}');
-    json_print_line(&json, out);
-    json_fini(&json);
+    json_print_object(&json, out);
 }
 
 /* ---- the walk */
