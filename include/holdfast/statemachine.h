@@ -49,7 +49,6 @@ MUST_CHECK enum err statemachine_apply_part(struct statemachine *sm, const struc
 const struct change_list *statemachine_changes(const struct statemachine *sm);
 
 raft_index statemachine_applied(const struct statemachine *sm);
-raft_term statemachine_applied_term(const struct statemachine *sm);
 uint64_t statemachine_revision(const struct statemachine *sm); /* 1 when empty */
 uint64_t statemachine_keys(const struct statemachine *sm);
 uint64_t statemachine_idempotency_keys(const struct statemachine *sm); /* stored idempotency keys */

@@ -185,7 +185,7 @@ struct member_info {
 
 /* Commands are made of client input, so their encoders do not assert: given something that the
  * decoder would reject, they return NULL, or size 0.  node_submit refuses a write without a
- * command. The exceptions take no client input: command_encode_announce and command_encode_as*. */
+ * command.  Two take no client input: command_encode_announce, command_encode_as_user. */
 
 /* Exact size of the encoded batch. */
 size_t command_batch_size(const struct kv_op *ops, uint32_t n);
@@ -216,10 +216,9 @@ struct blob *command_encode_token(const struct auth_token *token);
 struct blob *command_encode_delete_token(struct slice name_or_id);
 struct blob *command_encode_time(void);
 struct blob *command_encode_edit(const struct auth_edit *edit);
-/* Wraps a command so that it is checked against this token's permissions at apply time. */
-struct blob *command_encode_as(uint64_t token, struct slice command);
-/* The same, but refused once the user's password is of another generation.  Token 0: a node vouches
- * for the command, which is then applied even if auth is enabled. */
+/* Wraps a command so that it is checked against this token's permissions at apply time, and refused
+ * once the user's password is of another generation.  Token 0: a node vouches for the command,
+ * which is then applied even if auth is enabled. */
 struct blob *command_encode_as_user(uint64_t token, uint32_t generation, struct slice command);
 enum { COMMAND_AS_SIZE = 16 }; /* bytes that the wrapper adds */
 /* Strips the COMMAND_AS wrapper, if there is one. */

@@ -183,11 +183,6 @@ raft_index statemachine_applied(const struct statemachine *sm)
     return sm->applied;
 }
 
-raft_term statemachine_applied_term(const struct statemachine *sm)
-{
-    return sm->applied_term;
-}
-
 uint64_t statemachine_revision(const struct statemachine *sm)
 {
     return sm->revision;

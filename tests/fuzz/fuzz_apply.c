@@ -174,7 +174,8 @@ static struct blob *take_token(struct fuzz_input *in, uint64_t id, struct slice 
 /* What an identity may do, the model does too; what it may not, changes nothing. */
 static void apply_as(struct fuzz_input *in, uint64_t token)
 {
-    struct blob *batch = take_batch(in), *payload = command_encode_as(token, blob_slice(batch));
+    struct blob *batch = take_batch(in),
+                *payload = command_encode_as_user(token, 0, blob_slice(batch));
     struct slice inner = slice_of(payload->data + COMMAND_AS_SIZE, batch->size); /* lives as long as the logs */
     blob_unref(batch);
     struct command_result a = *machine_apply(&busy, blob_ref(payload));

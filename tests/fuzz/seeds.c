@@ -91,9 +91,12 @@ static void write_auth_commands(void)
     struct blob *batch = blob_new(command_batch_size(&op, 1));
     command_encode_batch(&op, 1, batch->data);
     struct idempotency idempotency = { slice_text("key"), slice_text("one two"), 7, 1000 };
-    struct blob *all[] = { command_encode_role(&role), command_encode_token(&token),
-                           command_encode_delete_role(role.name), command_encode_delete_token(token.name),
-                           command_encode_time(), command_encode_as(token.id, blob_slice(batch)),
+    struct blob *all[] = { command_encode_role(&role),
+                           command_encode_token(&token),
+                           command_encode_delete_role(role.name),
+                           command_encode_delete_token(token.name),
+                           command_encode_time(),
+                           command_encode_as_user(token.id, 0, blob_slice(batch)),
                            command_encode_idempotent(&idempotency, blob_slice(batch)) };
     static const char *const names[] = { "seed-role", "seed-token", "seed-no-role", "seed-no-token",
                                          "seed-time", "seed-as", "seed-once" };

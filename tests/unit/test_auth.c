@@ -127,7 +127,7 @@ static struct blob *sample(int which)
         return command_encode_time();
     default:
         inner = which == 5 ? batch_of(&op, 1) : command_encode_role(&role);
-        as = command_encode_as(7, blob_slice(inner));
+        as = command_encode_as_user(7, 0, blob_slice(inner));
         blob_unref(inner);
         return as;
     }
@@ -159,7 +159,7 @@ START_TEST(an_identity_cannot_impersonate_another_or_a_member)
     struct member_info member = { 1, slice_text("n1"), slice_text("a:1"), slice_text("a:2") };
     struct blob *inner[] = { sample(5), sample(4), command_encode_announce(&member) };
     for (int i = 0; i < 3; i++) {
-        struct blob *as = command_encode_as(8, blob_slice(inner[i]));
+        struct blob *as = command_encode_as_user(8, 0, blob_slice(inner[i]));
         ck_assert_int_eq(command_decode(blob_slice(as), ops, &command), ERR_CORRUPT);
         blob_unref(as);
         blob_unref(inner[i]);

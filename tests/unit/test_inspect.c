@@ -172,7 +172,7 @@ START_TEST(roles_and_tokens_are_shown_without_secrets)
                                                 { SCOPE_ADMIN, 0, AREA_MEMBERS | AREA_BACKUP, { NULL, 0 } } } };
     memset(token.digest, 'S', sizeof token.digest);
     struct blob *made[] = { command_encode_role(&role), command_encode_token(&token) };
-    struct blob *as = command_encode_as(7, blob_slice(made[1]));
+    struct blob *as = command_encode_as_user(7, 0, blob_slice(made[1]));
     write_entry(false, 1, RAFT_DATA, blob_slice(as));
     expect("1         term 7    auth      2026-11-24T02:51:54.009Z      115 B  by token 0000000000000007: set "
            "token 00000000000000ab billing: app  expires 2026-11-24T02:51:54.009Z\n");

@@ -22,7 +22,7 @@ static struct blob *token_of(uint64_t id, const char *name, const char *role, ui
 
 static const struct command_result *apply_as(struct machine *m, uint64_t token, struct blob *command)
 {
-    struct blob *as = command_encode_as(token, blob_slice(command));
+    struct blob *as = command_encode_as_user(token, 0, blob_slice(command));
     blob_unref(command);
     return machine_apply(m, as);
 }

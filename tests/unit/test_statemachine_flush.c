@@ -1,5 +1,6 @@
 /* test_statemachine_flush.c - the way of changes into the store: whole or not at all, once, and
  * never without the applied index that goes with them; and what is done when the store fails. */
+#include "src/statemachine/statemachine_private.h"
 #include "test_statemachine_support.h"
 
 #include <inttypes.h>
@@ -70,7 +71,7 @@ START_TEST(an_empty_entry_is_flushed_too)
     machine_flush(&m);
     machine_crash(&m, 0);
     ck_assert_uint_eq(statemachine_applied(m.sm), 1);
-    ck_assert_uint_eq(statemachine_applied_term(m.sm), 1);
+    ck_assert_uint_eq(m.sm->applied_term, 1);
     machine_fini(&m);
 }
 END_TEST

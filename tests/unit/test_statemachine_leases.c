@@ -245,7 +245,7 @@ static void make_token(struct machine *m, uint64_t id, const char *name, const c
 
 static enum err as(struct machine *m, uint64_t token, struct blob *command)
 {
-    struct blob *as_token = command_encode_as(token, blob_slice(command));
+    struct blob *as_token = command_encode_as_user(token, 0, blob_slice(command));
     blob_unref(command);
     return machine_apply(m, as_token)->err;
 }

@@ -411,7 +411,8 @@ END_TEST
 static const struct command_result *txn_as(struct machine *m, uint64_t token, const struct kv_op *ops, uint32_t n_if,
                                            uint32_t n_then, uint32_t n_else)
 {
-    struct blob *txn = txn_of(ops, n_if, n_then, n_else), *as = command_encode_as(token, blob_slice(txn));
+    struct blob *txn = txn_of(ops, n_if, n_then, n_else),
+                *as = command_encode_as_user(token, 0, blob_slice(txn));
     blob_unref(txn);
     return machine_apply(m, as);
 }

@@ -30,10 +30,8 @@ static uint64_t head_word(struct slice key, size_t from)
 {
     const unsigned char *bytes = key.data;
     uint64_t word = 0;
-    if (key.size >= from + sizeof word) {
-        memcpy(&word, bytes + from, sizeof word);
-        return be64toh(word);
-    }
+    if (key.size >= from + sizeof word)
+        return big_endian_get(bytes + from, sizeof word);
     for (size_t i = from; i < key.size; i++)
         word |= (uint64_t)bytes[i] << (56 - 8 * (i - from));
     return word;

@@ -224,12 +224,6 @@ struct blob *command_encode_time(void)
     return blob;
 }
 
-struct blob *command_encode_as(uint64_t token, struct slice command)
-{
-    ASSERT(token != 0);
-    return command_encode_as_user(token, 0, command);
-}
-
 struct blob *command_encode_as_user(uint64_t token, uint32_t generation, struct slice command)
 {
     ASSERT(command.size > 0 && command.size <= COMMAND_SIZE_MAX - COMMAND_AS_SIZE);
