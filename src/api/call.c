@@ -7,7 +7,6 @@
 #include "monitoring/trace_spans.h"
 
 #include <holdfast/admission.h>
-#include <holdfast/panic.h>
 
 #include <stdlib.h>
 

@@ -8,7 +8,6 @@
 
 #include <holdfast/hex.h>
 #include <holdfast/json.h>
-#include <holdfast/panic.h>
 
 #include <cjson/cJSON.h>
 #include <stdlib.h>

@@ -12,7 +12,6 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 const int reply_statuses[STATUS_SLOTS] = {
     200, 201, 204, 304, 307, 400, 401, 403, 404, 405, 409, 410, 411, 412, 413, 414, 415, 422,

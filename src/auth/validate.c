@@ -1,6 +1,5 @@
 /* validate.c - validation of roles and tokens, and the names of the areas. */
 #include <holdfast/auth.h>
-#include <holdfast/panic.h>
 
 static const struct {
     const char *name;

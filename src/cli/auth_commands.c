@@ -5,7 +5,6 @@
 #include "session.h"
 
 #include <holdfast/secret_file.h>
-#include <holdfast/values.h>
 
 #include <cjson/cJSON.h>
 #include <stdlib.h>

@@ -5,11 +5,10 @@
 #include "interrupt.h"
 #include "session.h"
 
+#include <holdfast/backup_checksums.h>
 #include <holdfast/clock.h>
 #include <holdfast/descriptors.h>
 #include <holdfast/json.h>
-#include <holdfast/panic.h>
-#include <holdfast/backup_checksums.h>
 #include <holdfast/text.h>
 
 #include <errno.h>

@@ -2,8 +2,6 @@
 #include "session.h"
 
 #include <cjson/cJSON.h>
-#include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 /* The role also shows any pending change to the member. */

@@ -5,7 +5,6 @@
 #include <holdfast/values.h>
 
 #include <editline/readline.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>

@@ -3,7 +3,6 @@
 #include "session.h"
 
 #include <cjson/cJSON.h>
-#include <inttypes.h>
 #include <string.h>
 
 enum { NODE_TIMEOUT_MS = 1500 }; /* timeout for one unresponsive node */

@@ -3,8 +3,6 @@
 #include "session.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 struct printing {

@@ -5,7 +5,6 @@
 #include <holdfast/log.h>
 
 #include <netdb.h>
-#include <string.h>
 #include <sys/socket.h>
 
 enum { LOG_AGAIN_MS = 10 * 1000, SWEEPS_PER_CHECK = 4 /* when a certificate expires */ };

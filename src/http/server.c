@@ -12,7 +12,6 @@
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 
-#include <errno.h>
 #include <event2/listener.h>
 #include <stdlib.h>
 #include <unistd.h>

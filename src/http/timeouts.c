@@ -15,7 +15,6 @@
 #include <holdfast/clock.h>
 
 #include <poll.h>
-#include <stdio.h>
 
 enum {
     INTERVAL_MIN_MS = 5,

@@ -4,7 +4,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 enum {
     FORGET_MS = 60 * 1000,   /* a non-member is dropped after this long without contact */

@@ -3,7 +3,6 @@
  * joining. */
 #include "process.h"
 
-#include <holdfast/address.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 

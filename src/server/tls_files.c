@@ -6,7 +6,6 @@
 #include <holdfast/clock.h>
 #include <holdfast/tls.h>
 
-#include <stdlib.h>
 #include <time.h>
 
 enum { CHECK_MS = 5000, WARN_AGAIN_MS = 24 * 60 * 60 * 1000, DAY_S = 24 * 60 * 60 };

@@ -4,7 +4,6 @@
  * the applied index that they record: never one without the other. */
 #include "statemachine_private.h"
 
-#include <holdfast/log.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

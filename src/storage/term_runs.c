@@ -2,8 +2,6 @@
  * so two entries of one term have only that term between them. */
 #include "term_runs.h"
 
-#include <holdfast/panic.h>
-
 #include <stdlib.h>
 
 static void push(struct log_boot *out, raft_index first, raft_term term)

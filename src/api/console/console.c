@@ -4,10 +4,6 @@
 #include "console.h"
 #include "../handlers.h"
 
-#include <holdfast/panic.h>
-
-#include <stdio.h>
-
 static const struct {
     const char *path, *type;
     const unsigned char *data;

@@ -3,8 +3,6 @@
 #include "metrics.h"
 #include "tls_status.h"
 
-#include <holdfast/panic.h>
-
 static void add_http(struct http_stats *sum, const struct http_stats *more)
 {
     sum->connections_open += more->connections_open;

@@ -14,7 +14,6 @@
 #include "json_reader.h"
 
 #include <holdfast/admission.h>
-#include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdio.h>

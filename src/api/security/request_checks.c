@@ -13,7 +13,6 @@
 #include <holdfast/values.h>
 
 #include <inttypes.h>
-#include <stdio.h>
 
 static uint32_t areas_of(enum route_needs needs)
 {

@@ -5,7 +5,6 @@
 
 #include <holdfast/http.h>
 #include <holdfast/json.h>
-#include <holdfast/panic.h>
 
 #include <signal.h>
 #include <stdio.h>

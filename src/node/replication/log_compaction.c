@@ -11,8 +11,6 @@
 #include "log_writer.h"
 #include "raft_core.h"
 
-#include <stdlib.h>
-
 enum {
     STEP_ENTRIES = 512, /* dropped in one write of the log */
     KEEP_PART = 4,      /* what is kept takes at most this part of the log's capacity */

@@ -4,7 +4,6 @@
  * sent and applied meanwhile, and of the durable ones as many as the bounds allow. */
 #include "log_writer.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -16,8 +16,6 @@
  * its old deadline, so that a change of the leader costs nothing. */
 #include "requests.h"
 
-#include <stdlib.h>
-
 enum { DRIFT = 1000 }; /* clocks may differ by one part in this many */
 
 struct lease_times {

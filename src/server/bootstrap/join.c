@@ -5,7 +5,6 @@
  * again from the same raft address with a new id, and replaces the member that never started. */
 #include "../process.h"
 
-#include <holdfast/address.h>
 #include <holdfast/clock.h>
 #include <holdfast/http_client.h>
 #include <holdfast/json.h>

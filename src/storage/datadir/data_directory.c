@@ -12,7 +12,6 @@
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
-#include <holdfast/panic.h>
 #include <holdfast/verify.h>
 
 #include <dirent.h>

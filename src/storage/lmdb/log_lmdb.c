@@ -15,7 +15,6 @@
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 

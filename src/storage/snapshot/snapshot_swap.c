@@ -15,9 +15,7 @@
 #include <holdfast/log.h>
 #include <holdfast/text.h>
 
-#include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <unistd.h>
 
 static bool exists(const char *path, const char *name)

@@ -1,7 +1,6 @@
 /* doctor_directory.c - checks a data directory's files and its two environments. */
 #include "doctor.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <signal.h>

@@ -5,7 +5,6 @@
 #include <holdfast/statemachine.h>
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 enum { PREVIEW_MAX = 64, KEY_SHOWN_MAX = 128 };
 

@@ -5,8 +5,6 @@
 #include "../../monitoring/tls_status.h"
 #include "services.h"
 
-#include <holdfast/address.h>
-
 #include <stdlib.h>
 
 #define NO_MEMBER ETCD_ERROR(NOT_FOUND, "member not found")

@@ -2,8 +2,6 @@
  */
 #include "../../handlers.h"
 
-#include <holdfast/panic.h>
-
 #include <string.h>
 
 struct reload {

@@ -8,8 +8,6 @@
 
 #include <holdfast/admission.h>
 
-#include <stdio.h>
-
 /* ---- GET /auth/tokens */
 
 static void on_listed(struct call *call)
