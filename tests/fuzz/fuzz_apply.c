@@ -3,6 +3,7 @@
  * responses, lists and digests must be the same. */
 #include "tests/fuzz/fuzz.h"
 #include "tests/support/kv_model.h"
+#include "tests/support/memory_faults.h"
 #include "tests/unit/test_statemachine_support.h"
 
 enum { OPS_MAX = 12, ENTRIES_MAX = 400 };

@@ -1,6 +1,7 @@
 /* test_corrupt.c - reads detect corrupt data.  It is never served, and the log is never truncated
  * because of it. */
 #include "harness.h"
+#include "tests/support/memory_faults.h"
 
 #include <lmdb.h>
 

@@ -1,5 +1,6 @@
 /* one_node.c - the runner of a single node: clock, stores, no peers. */
 #include "one_node.h"
+#include "memory_faults.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>

@@ -5,6 +5,7 @@
  * seed. */
 #include "tests/support/cluster.h"
 #include "tests/support/hostile_peer.h"
+#include "tests/support/memory_faults.h"
 
 #include <holdfast/log.h>
 

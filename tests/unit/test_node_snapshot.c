@@ -1,7 +1,8 @@
 /* test_node_snapshot.c - log compaction and snapshot transfer, on several real nodes with memory
  * disks and a simulated network and clock. */
-#include "tests/support/cluster.h"
 #include "src/storage/memory/memory_disk.h"
+#include "tests/support/cluster.h"
+#include "tests/support/memory_faults.h"
 
 #include <holdfast/log.h>
 

@@ -1,6 +1,7 @@
 /* test_statemachine_digest.c - the digest: the same for the same state however it came about,
  * another for another state, and never apart from the state that it belongs to. */
 #include "test_statemachine_support.h"
+#include "tests/support/memory_faults.h"
 
 #include <inttypes.h>
 

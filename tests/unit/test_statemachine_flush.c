@@ -2,6 +2,7 @@
  * never without the applied index that goes with them; and what is done when the store fails. */
 #include "src/statemachine/statemachine_private.h"
 #include "test_statemachine_support.h"
+#include "tests/support/memory_faults.h"
 
 #include <inttypes.h>
 

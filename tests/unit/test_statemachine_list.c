@@ -1,5 +1,6 @@
 /* test_statemachine_list.c - pages of keys out of the open table, the sealed one and the store. */
 #include "test_statemachine_support.h"
+#include "tests/support/memory_faults.h"
 
 /* Collects keys as text, "a b c", with values in the form "a=1" unless keys_only. */
 struct page {

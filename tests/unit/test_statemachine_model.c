@@ -6,6 +6,7 @@
  * small parts, and counts keys while they are applied. */
 #include "test_statemachine_support.h"
 #include "tests/support/kv_model.h"
+#include "tests/support/memory_faults.h"
 
 /* ---- node-local timing */
 

@@ -1,6 +1,6 @@
 /* memory_disk.c - the contents of a simulated disk: the log, its `meta` and the state's tables.
- * Data has the same form as in LMDB, so the same checksums detect a flipped bit.  memory_faults.c
- * controls when jobs are written and what a crash loses. */
+ * Data has the same form as in LMDB, so the same checksums detect a flipped bit.  In tests,
+ * tests/support/memory_faults.c controls when jobs are written and what a crash loses. */
 #include "memory_disk.h"
 #include "../meta_rows.h"
 #include "../value_checksum.h"
@@ -242,9 +242,4 @@ void memory_disk_free(struct memory_disk *disk)
     memory_tables_free(disk->tables);
     memory_incoming_drop(disk);
     free(disk);
-}
-
-void memory_disk_identity(const struct memory_disk *disk, struct identity *out)
-{
-    *out = disk->identity;
 }

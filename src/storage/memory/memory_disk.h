@@ -57,7 +57,7 @@ struct memory_disk {
     struct snapshot_memory *snapshot_store;
 };
 
-/* Used by memory_faults.c to drive an open store. */
+/* Used by tests/support/memory_faults.c to drive an open store. */
 bool log_memory_write_one(struct log_memory *store);
 size_t log_memory_unwritten(const struct log_memory *store);
 void log_memory_crash(struct log_memory *store, size_t kept);

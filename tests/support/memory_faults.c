@@ -1,6 +1,12 @@
 /* memory_faults.c - fault injection for the simulated disk: delayed writes, crashes, a full disk
  * and flipped bits. */
-#include "memory_disk.h"
+#include "memory_faults.h"
+#include "src/storage/memory/memory_disk.h"
+
+void memory_disk_identity(const struct memory_disk *disk, struct identity *out)
+{
+    *out = disk->identity;
+}
 
 void memory_disk_hold(struct memory_disk *disk, bool held)
 {
