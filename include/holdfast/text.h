@@ -37,6 +37,9 @@ bool text_read_id(struct slice text, uint64_t *out);
  * bytes. */
 size_t text_distance(struct slice a, struct slice b);
 
+/* Appends to the string in `list`, after a separator unless it is empty; truncates to `size`. */
+void text_append(char *list, size_t size, const char *separator, const char *text);
+
 /* strcmp for qsort, where each element is an array of char. */
 int text_compare(const void *a, const void *b);
 

@@ -4,6 +4,7 @@
 #include "systemd_notify.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/text.h>
 
 #include <event2/event.h>
 #include <inttypes.h>
@@ -126,15 +127,13 @@ static void count_voters(const struct process *process, struct voter_count *out)
     uint32_t n = node_members(process->node, members);
     *out = (struct voter_count) { 0 };
     for (uint32_t i = 0; i < n; i++) {
-        size_t used = strlen(out->silent);
         if (!members[i].voter)
             continue;
         out->voters++;
         if (members[i].silence_ms < heard_window_ms(process))
             out->seen++;
         else
-            snprintf(out->silent + used, sizeof out->silent - used, "%s%s", used > 0 ? "," : "",
-                     members[i].raft_addr);
+            text_append(out->silent, sizeof out->silent, ",", members[i].raft_addr);
     }
     node_status(process->node, &status);
     out->bootstrapping = status.bootstrapping;

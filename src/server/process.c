@@ -212,7 +212,7 @@ static bool share_descriptors(struct process *process)
     return true;
 }
 
-static bool open_transport(struct process *process)
+static int open_transport(struct process *process)
 {
     const struct identity *identity = &process->config.identity;
     struct transport_config config = {
@@ -226,11 +226,9 @@ static bool open_transport(struct process *process)
     };
     memcpy(config.incarnation, identity->incarnation, sizeof config.incarnation);
     char message[HTTP_MESSAGE_MAX];
-    if (transport_new(process->loop.base, &config, identity->raft_addr, &process->transport,
-                      message) == OK)
-        return true;
-    refuse_start(message);
-    return false;
+    enum err err = transport_new(process->loop.base, &config, identity->raft_addr,
+                                 &process->transport, message);
+    return err == OK ? EXIT_STATUS_OK : refuse_start(message);
 }
 
 static struct process *process_of(void *arg)
@@ -315,7 +313,7 @@ static void network_statistics(void *arg, struct network_stats *out)
     transport_stats(process->transport, out);
 }
 
-static bool open_gate(struct process *process)
+static int open_gate(struct process *process)
 {
     const struct options *options = &process->options;
     const struct admission_config config = {
@@ -328,13 +326,10 @@ static bool open_gate(struct process *process)
         .identity_bytes = options->identity_bytes,
     };
     char why[WHY_MAX];
-    if (admission_open(&config, &process->admission, why))
-        return true;
-    refuse_start(why);
-    return false;
+    return admission_open(&config, &process->admission, why) ? EXIT_STATUS_OK : refuse_start(why);
 }
 
-static bool open_server(struct process *process)
+static int open_server(struct process *process)
 {
     const struct options *options = &process->options;
     if (options->trace_url[0] != '\0')
@@ -369,12 +364,10 @@ static bool open_server(struct process *process)
         .storage = options->storage == STORAGE_MEMORY ? "memory" : "lmdb",
     };
     char message[HTTP_MESSAGE_MAX];
-    if (api_new(process->loop.base, &config, process->node, &process->api, message) == OK) {
-        transport_set_handler(process->transport, api_handle, process->api);
-        return true;
-    }
-    refuse_start(message);
-    return false;
+    if (api_new(process->loop.base, &config, process->node, &process->api, message) != OK)
+        return refuse_start(message);
+    transport_set_handler(process->transport, api_handle, process->api);
+    return EXIT_STATUS_OK;
 }
 
 static int find_cluster(struct process *process)
@@ -403,16 +396,15 @@ static int open_all(struct process *process)
         return status;
     if (status == EXIT_STATUS_OK)
         status = check_address(process);
-    if (status != EXIT_STATUS_OK)
-        return status;
-    if (!open_transport(process))
-        return EXIT_STATUS_USAGE;
-    status = open_node(process);
+    if (status == EXIT_STATUS_OK)
+        status = open_transport(process);
+    if (status == EXIT_STATUS_OK)
+        status = open_node(process);
     if (status == EXIT_STATUS_OK)
         status = check_removed(process);
-    if (status == EXIT_STATUS_OK && (!open_gate(process) || !open_server(process)))
-        status = EXIT_STATUS_USAGE;
-    return status;
+    if (status == EXIT_STATUS_OK)
+        status = open_gate(process);
+    return status == EXIT_STATUS_OK ? open_server(process) : status;
 }
 
 /* ---- running and closing, top down; also what was opened only in part */
@@ -491,8 +483,7 @@ static void close_all(struct process *process)
         transport_free(process->transport);
     if (process->disk != NULL)
         memory_disk_free(process->disk);
-    if (process->directory != NULL)
-        data_directory_close(process->directory);
+    data_directory_close(process->directory);
     free_event(process->sigterm);
     free_event(process->sigint);
     free_event(process->sighup);

@@ -2,6 +2,8 @@
  * as at its start, with the same precedence.  Those marked OPTION_LIVE take effect at once. */
 #include "process.h"
 
+#include <holdfast/text.h>
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -29,12 +31,6 @@ static void apply(struct process *process)
     admission_set_limits(process->admission, &admission);
 }
 
-static void add_name(char *list, size_t size, const char *name)
-{
-    size_t used = strlen(list);
-    snprintf(list + used, size - used, "%s%s", used > 0 ? "," : "", name);
-}
-
 /* Takes over what may change; lists the names.  Bootstrap options are ignored. */
 static void copy_live_options(struct process *process, const struct options *fresh,
                               struct reloaded *out)
@@ -43,7 +39,7 @@ static void copy_live_options(struct process *process, const struct options *fre
         bool live = (flag->groups & OPTION_LIVE) != 0;
         if ((flag->groups & OPTION_BOOTSTRAP) != 0 || is_same(flag, &process->options, fresh))
             continue;
-        add_name(live ? out->changed : out->needs_restart, sizeof out->changed, flag->name);
+        text_append(live ? out->changed : out->needs_restart, sizeof out->changed, ",", flag->name);
         if (live)
             memcpy((char *)&process->options + flag->at, (const char *)fresh + flag->at,
                    option_size(flag));

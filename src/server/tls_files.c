@@ -4,6 +4,7 @@
 
 #include <holdfast/address.h>
 #include <holdfast/clock.h>
+#include <holdfast/text.h>
 #include <holdfast/tls.h>
 
 #include <time.h>
@@ -125,12 +126,6 @@ void server_close_tls(struct process *process)
 
 /* ---- while the node runs */
 
-static void add_text(char *list, size_t size, const char *separator, const char *text)
-{
-    size_t used = strlen(list);
-    snprintf(list + used, size - used, "%s%s", used > 0 ? separator : "", text);
-}
-
 /* `option` names the files; `out`: receives the outcome, or NULL. */
 static bool reload(struct tls *tls, const char *option, bool now, struct reloaded *out)
 {
@@ -139,13 +134,13 @@ static bool reload(struct tls *tls, const char *option, bool now, struct reloade
     if (end == TLS_RELOADED) {
         log_info("reloaded certificates and keys", "for=%s", option);
         if (out != NULL)
-            add_text(out->files, sizeof out->files, ",", option);
+            text_append(out->files, sizeof out->files, ",", option);
     } else if (end == TLS_KEPT) {
         log_error("the new certificates or keys cannot be used; the old ones stay in use",
                   "for=%s why=\"%s\"", option, why);
         snprintf(text, sizeof text, "%s: %s", option, why);
         if (out != NULL)
-            add_text(out->refused, sizeof out->refused, "; ", text);
+            text_append(out->refused, sizeof out->refused, "; ", text);
     }
     return end == TLS_RELOADED;
 }

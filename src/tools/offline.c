@@ -2,6 +2,8 @@
  * caused by a damaged file, into a message.  For inspect and doctor. */
 #include "offline.h"
 
+#include <holdfast/text.h>
+
 #include <dirent.h>
 #include <errno.h>
 #include <signal.h>
@@ -43,8 +45,7 @@ static bool find_only(const char *data_dir, char out[OPTION_PATH_MAX])
     while ((entry = readdir(dir)) != NULL) {
         if (entry->d_name[0] == '.' || !join(path, data_dir, entry->d_name) || !is_node(path))
             continue;
-        size_t used = strlen(names);
-        snprintf(names + used, sizeof names - used, "%s%s", n > 0 ? ", " : "", entry->d_name);
+        text_append(names, sizeof names, ", ", entry->d_name);
         memcpy(out, path, sizeof path);
         n++;
     }

@@ -118,3 +118,9 @@ int text_compare(const void *a, const void *b)
 {
     return strcmp(a, b);
 }
+
+void text_append(char *list, size_t size, const char *separator, const char *text)
+{
+    size_t used = strlen(list);
+    snprintf(list + used, size - used, "%s%s", used > 0 ? separator : "", text);
+}

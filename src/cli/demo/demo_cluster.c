@@ -3,6 +3,7 @@
 #include "demo_network.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/text.h>
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -184,8 +185,7 @@ bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes)
         snprintf(node->name, sizeof node->name, "node%u", i + 1);
         snprintf(node->url, sizeof node->url, "http://localhost:%u", node->http_port);
         snprintf(node->log_path, sizeof node->log_path, "%s/%s.log", demo->dir, node->name);
-        size_t used = strlen(endpoints);
-        snprintf(endpoints + used, sizeof endpoints - used, "%s%s", i > 0 ? "," : "", node->url);
+        text_append(endpoints, sizeof endpoints, ",", node->url);
     }
     if (holdfast_open(endpoints, NULL, &demo->db, message) == HOLDFAST_OK)
         return true;
@@ -319,11 +319,6 @@ struct holdfast_result *demo_status(struct demo *demo, unsigned i)
     return NULL;
 }
 
-static void sleep_ms(unsigned ms)
-{
-    usleep(ms * 1000);
-}
-
 bool demo_interrupted(void)
 {
     sigset_t pending;
@@ -345,7 +340,7 @@ int demo_wait_leader(struct demo *demo, uint64_t within_ms)
             if (leads)
                 return (int)i;
         }
-        sleep_ms(POLL_MS);
+        usleep(POLL_MS * 1000);
     }
     fprintf(stderr, "holdfast: demo: no leader within %llu ms\n", (unsigned long long)within_ms);
     return -1;
@@ -367,7 +362,7 @@ static void stop_all(struct demo *demo)
             if (waitpid(node->pid, NULL, WNOHANG) == node->pid)
                 node->pid = 0;
             else
-                sleep_ms(POLL_MS);
+                usleep(POLL_MS * 1000);
         }
         demo_kill_node(demo, i);
     }

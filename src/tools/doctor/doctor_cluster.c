@@ -2,6 +2,7 @@
 #include "doctor.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/text.h>
 
 #include <cjson/cJSON.h>
 #include <poll.h>
@@ -31,9 +32,8 @@ static void join_alarms(const cJSON *list, char *out, size_t size)
     out[0] = '\0';
     cJSON_ArrayForEach(item, list)
     {
-        size_t used = strlen(out);
         if (cJSON_IsString(item))
-            snprintf(out + used, size - used, "%s%s", used > 0 ? "," : "", item->valuestring);
+            text_append(out, size, ",", item->valuestring);
     }
 }
 
