@@ -135,6 +135,13 @@ static enum err check_contents(const char *path, const struct contents *found, c
     return OK;
 }
 
+static enum err read_contents(const char *path, struct contents *found, char *message)
+{
+    int code = list_contents(path, found);
+    return code == 0 ? check_contents(path, found, message)
+                     : storage_fail_code(message, code, "read", path);
+}
+
 /* ---- ownership and permissions */
 
 static const char *user_name(uid_t user, char number[16])
@@ -218,10 +225,7 @@ static enum err recover_or_create(const char *path, struct identity *identity, b
                                   char *message)
 {
     struct contents found;
-    int code = list_contents(path, &found);
-    if (code != 0)
-        return storage_fail_code(message, code, "read", path);
-    enum err err = check_contents(path, &found, message);
+    enum err err = read_contents(path, &found, message);
     if (err == OK && found.creating)
         err = create_clean_up(path, found.log, message);
     if (err != OK)
@@ -235,7 +239,7 @@ static enum err recover_or_create(const char *path, struct identity *identity, b
     return create_environments(path, &(struct creation) { .identity = identity }, message);
 }
 
-/* Creates `path` and its parents if necessary, and lists its contents. */
+/* Creates `path` and its parents if necessary, and lists and checks its contents. */
 static enum err ensure_directory(const char *path, struct contents *found, char *message)
 {
     message[0] = '\0';
@@ -247,8 +251,7 @@ static enum err ensure_directory(const char *path, struct contents *found, char 
                             path);
     if (code != 0)
         return storage_fail_code(message, code, "create the data directory", path);
-    code = list_contents(path, found);
-    return code == 0 ? OK : storage_fail_code(message, code, "read", path);
+    return read_contents(path, found, message);
 }
 
 enum err data_directory_open(const char *path, struct identity *identity,
@@ -262,9 +265,7 @@ enum err data_directory_open(const char *path, struct identity *identity,
     struct data_directory *dir = memory_new(sizeof *dir);
     dir->lock_fd = -1;
     dir->path = memory_strdup(path);
-    err = check_contents(path, &found, message);
-    if (err == OK)
-        err = check_access(path, message);
+    err = check_access(path, message);
     if (err == OK)
         err = lock(path, &dir->lock_fd, message);
     if (err == OK)
@@ -314,10 +315,7 @@ static enum err create_from_snapshot(const char *path, struct identity *identity
                                      struct creation *creation, char *message)
 {
     struct contents found;
-    int code = list_contents(path, &found);
-    if (code != 0)
-        return storage_fail_code(message, code, "read", path);
-    enum err err = check_contents(path, &found, message);
+    enum err err = read_contents(path, &found, message);
     if (err == OK && found.log)
         err = storage_fail(message, ERR_FOREIGN,
                            "the directory %.300s already holds a node; choose another "
@@ -348,8 +346,6 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
         verify_explain(&verifier, file, message);
     if (err == OK)
         err = ensure_directory(path, &found, message);
-    if (err == OK)
-        err = check_contents(path, &found, message);
     if (err == OK && found.log && data_directory_identity(path, &other, message) == ERR_FOREIGN)
         err = ERR_FOREIGN; /* another format: not even its lock is touched */
     if (err == OK)

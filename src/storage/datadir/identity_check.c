@@ -47,6 +47,20 @@ static enum err compare(const char *path, const struct meta_put *found,
     return OK;
 }
 
+/* Reads the log's identity and then its origin, "" where absent, and checks the format. */
+static enum err read_identity(const char *path, struct meta_put rows[IDENTITY_ROWS + 1],
+                              char *message)
+{
+    meta_of_identity(&(struct identity) { 0 }, rows);
+    for (unsigned i = 0; i < IDENTITY_ROWS; i++)
+        rows[i].text[0] = '\0';
+    meta_put_text(&rows[IDENTITY_ROWS], META_ORIGIN, "");
+    enum err err = meta_read(path, "log", rows, IDENTITY_ROWS + 1, message);
+    if (err == OK && rows[FORMAT].text[0] == '\0')
+        return meta_fail_foreign(path, message);
+    return err == OK ? format_check(path, LOG_FORMAT, rows[FORMAT].text, "", message) : err;
+}
+
 static void copy_row(char *out, size_t size, const struct meta_put *row)
 {
     snprintf(out, size, "%.*s", (int)size - 1, row->text); /* may truncate */
@@ -61,15 +75,7 @@ enum err data_directory_identity(const char *path, struct identity *out, char *m
     if (snprintf(file, sizeof file, "%s/log/data.mdb", path) >= (int)sizeof file ||
         stat(file, &found) != 0)
         return ERR_NOT_FOUND;
-    meta_of_identity(out, rows);
-    for (unsigned i = 0; i < IDENTITY_ROWS; i++)
-        rows[i].text[0] = '\0';
-    meta_put_text(&rows[IDENTITY_ROWS], META_ORIGIN, "");
-    enum err err = meta_read(path, "log", rows, IDENTITY_ROWS + 1, message);
-    if (err == OK && rows[FORMAT].text[0] == '\0')
-        err = meta_fail_foreign(path, message);
-    if (err == OK)
-        err = format_check(path, LOG_FORMAT, rows[FORMAT].text, "", message);
+    enum err err = read_identity(path, rows, message);
     if (err != OK)
         return err;
     if (!text_read_id(slice_text(rows[CLUSTER].text), &out->cluster) ||
@@ -90,14 +96,7 @@ enum err identity_check_log(const char *path, struct identity *identity, char *m
 {
     struct meta_put ours[IDENTITY_ROWS], found[IDENTITY_ROWS + 1];
     meta_of_identity(identity, ours);
-    for (unsigned i = 0; i < IDENTITY_ROWS; i++)
-        meta_put_text(&found[i], ours[i].key, "");
-    meta_put_text(&found[IDENTITY_ROWS], META_ORIGIN, "");
-    enum err err = meta_read(path, "log", found, IDENTITY_ROWS + 1, message);
-    if (err == OK && found[FORMAT].text[0] == '\0')
-        err = meta_fail_foreign(path, message);
-    if (err == OK)
-        err = format_check(path, LOG_FORMAT, found[FORMAT].text, "", message);
+    enum err err = read_identity(path, found, message);
     /* Restored or recovered: only the directory knows the cluster. */
     if (err == OK && found[IDENTITY_ROWS].text[0] != '\0' &&
         text_read_id(slice_text(found[CLUSTER].text), &identity->cluster))
