@@ -34,10 +34,9 @@ void statemachine_free(struct statemachine *sm);
  * MEMBERS_MAX has the result ERR_TOO_LARGE.
  *
  * Returns ERR_CORRUPT or ERR_IO if the store failed: the node must stop, and no further batch is
- * sealed. */
-MUST_CHECK enum err statemachine_apply(struct statemachine *sm, const struct record *entry,
-                                       struct command_result *result);
-/* The same, incrementally: changes about *work keys and leaves the unused budget in *work.  Call
+ * sealed.
+ *
+ * It works in increments: changes about *work keys and leaves the unused budget in *work.  Call
  * again with the same entry until *done.  Until then, reads and flushes see the state before the
  * entry. */
 MUST_CHECK enum err statemachine_apply_part(struct statemachine *sm, const struct record *entry,

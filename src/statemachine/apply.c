@@ -496,14 +496,6 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
     return OK;
 }
 
-enum err statemachine_apply(struct statemachine *sm, const struct record *entry,
-                            struct command_result *result)
-{
-    uint64_t work = UINT64_MAX;
-    bool done;
-    return statemachine_apply_part(sm, entry, &work, result, &done);
-}
-
 const struct change_list *statemachine_changes(const struct statemachine *sm)
 {
     return &sm->changes;

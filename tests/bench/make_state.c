@@ -2,6 +2,8 @@
  * them.  `holdfast restore` accepts the resulting DIRECTORY/state/data.mdb.
  *
  * usage: make_state DIRECTORY KEYS VALUE-SIZE */
+#include "tests/support/apply.h"
+
 #include <holdfast/panic.h>
 #include <holdfast/statemachine.h>
 

@@ -2,6 +2,7 @@
  * batches are in flight while entries are applied and read, and the store is closed and opened
  * again at random moments. */
 #include "tests/storage/harness.h"
+#include "tests/support/apply.h"
 #include "tests/support/kv_model.h"
 
 #include <stdlib.h>

@@ -5,6 +5,7 @@
 #ifndef HOLDFAST_TESTS_STATEMACHINE_SUPPORT_H
 #define HOLDFAST_TESTS_STATEMACHINE_SUPPORT_H
 
+#include "tests/support/apply.h"
 #include "tests/support/memory_faults.h"
 
 #include <holdfast/statemachine.h>
