@@ -84,6 +84,7 @@ struct call {
     void *ctx_data;                    /* the same, for data that can be freed earlier */
     void (*stop)(struct call *);       /* see call_on_stop */
     void (*refused)(struct call *);    /* replaces `finish` if the node denies access; or NULL */
+    void (*on_denied)(struct call *);  /* the handler's, before that response is sent; or NULL */
     bool is_probe;                     /* arrived on the probe port, which needs no credential */
     uint64_t client_key;               /* the rate-limit key, if `is_metered` */
     bool is_metered;

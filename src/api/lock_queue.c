@@ -153,7 +153,7 @@ void lock_queue_abandon(struct call *call, struct blob *command)
         return;
     }
     struct call *cleanup = call_new(call->worker, NULL);
-    cleanup->op.credential = call->op.credential;
+    cleanup->op.credential.kind = CREDENTIAL_NODE; /* the client's may have been revoked */
     cleanup->parameters.timeout_ms = call->worker->stopping ? STOPPING_CLEANUP_MS : CLEANUP_MS;
     call_prepare(cleanup, OP_WRITE)->write =
         (struct write_op) { .command = command, .is_cleanup = true };

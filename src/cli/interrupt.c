@@ -1,13 +1,13 @@
-/* interrupt.c - installs and restores the handlers of SIGINT, SIGTERM and SIGHUP, and ends the
- * process by such a signal once a command has cleaned up. */
+/* interrupt.c - installs and restores the handlers of SIGINT, SIGTERM, SIGHUP and SIGQUIT, and ends
+ * the process by such a signal once a command has cleaned up. */
 #include "interrupt.h"
 
 #include <stdbool.h>
 #include <unistd.h>
 
-enum { SIGNALS = 3 };
+enum { SIGNALS = 4 };
 
-static const int numbers[SIGNALS] = { SIGINT, SIGTERM, SIGHUP };
+static const int numbers[SIGNALS] = { SIGINT, SIGTERM, SIGHUP, SIGQUIT };
 static struct sigaction before[SIGNALS];
 
 static bool interrupts(int number)

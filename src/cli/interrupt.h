@@ -1,5 +1,5 @@
-/* interrupt.h - the signals that ask a command to end: SIGINT, SIGTERM and SIGHUP.  A command that
- * holds something catches them, and gives it up first.  Under nohup(1), SIGHUP stays ignored. */
+/* interrupt.h - the signals that ask a command to end: SIGINT, SIGTERM, SIGHUP and SIGQUIT.  A
+ * command that holds something gives it up first.  Under nohup(1), SIGHUP stays ignored. */
 #ifndef CLI_INTERRUPT_H
 #define CLI_INTERRUPT_H
 

@@ -33,7 +33,6 @@ struct lock_request {
     struct slice name, value;
     struct slice waiters_prefix;
     uint64_t token;
-    void (*refused)(struct call *call); /* the handler that on_refused has replaced */
     bool is_last_attempt;                                         /* leave the queue if it fails */
     char key[PREFIX_SIZE + LOCK_NAME_MAX + 1 + LEASE_DIGITS + 1]; /* the waiter's, and a NUL */
     unsigned char upper[KEY_SIZE_MAX];
@@ -167,8 +166,8 @@ static void dequeue_unless_retried(struct call *call)
         await_retry(call);
         return;
     }
-    call->parameters.timeout_ms = (uint32_t)waiter->ttl_ms;
-    call_write(call, lock_queue_encode_dequeue(waiter), reply_cancelled);
+    lock_queue_abandon(call, lock_queue_encode_dequeue(waiter));
+    reply_cancelled(call);
 }
 
 /* A client with an idempotency key may come back: its retry writes the waiter's key again. */
@@ -246,6 +245,13 @@ static void attempt_unless_settled(struct call *call)
         attempt(call);
 }
 
+static void cancel(struct call *call)
+{
+    const struct lock_waiter *waiter = call->ctx;
+    lock_queue_abandon(call, command_encode_end_lease(waiter->lease));
+    read_holder(call, reply_locked);
+}
+
 static void on_waited(struct call *call, enum lock_wait_result result)
 {
     struct lock_request *lock = call->ctx;
@@ -257,7 +263,7 @@ static void on_waited(struct call *call, enum lock_wait_result result)
     else if (result == LOCK_FAILED)
         request_failed(call);
     else if (call->idempotency.key.size == 0) /* cancelled, and no retry can follow */
-        call_write(call, command_encode_end_lease(lock->waiter.lease), on_given_up);
+        cancel(call);
     else if (call->hung_up)
         await_retry(call);
     else
@@ -299,18 +305,23 @@ static void grant_lease_if_free(struct call *call)
         reply_locked(call);
 }
 
-/* Names the one permission that covers all steps, instead of the one that this step lacked. */
-static void on_refused(struct call *call)
+/* The client cannot withdraw its request any more.  A 403 names the one permission that covers all
+ * steps, instead of the one that this step lacked. */
+static void on_denied(struct call *call)
 {
-    const struct lock_request *lock = call->ctx;
+    const struct lock_waiter *waiter = call->ctx;
     char needed[AUTH_WHY_MAX + 1];
-    if (call->op.err == ERR_FORBIDDEN) {
-        auth_describe_prefix(ACCESS_WRITE, lock->waiter.holder_key, needed);
+    auth_describe_prefix(ACCESS_WRITE, waiter->holder_key, needed);
+    if (call->op.err == ERR_FORBIDDEN)
         op_set_why(&call->op, needed);
-        if (lock->waiter.lease != 0)
-            lock_queue_abandon(call, command_encode_end_unused_lease(lock->waiter.lease));
-    }
-    lock->refused(call);
+    if (waiter->lease == 0)
+        return;
+    if (!idempotency_is_given(&call->idempotency))
+        lock_queue_abandon(call, command_encode_end_lease(waiter->lease));
+    else if (waiter->position != 0) /* another copy may hold the lock with the lease */
+        lock_queue_abandon(call, lock_queue_encode_dequeue(waiter));
+    else
+        lock_queue_abandon(call, command_encode_end_unused_lease(waiter->lease));
 }
 
 void lock_take(struct call *call)
@@ -336,8 +347,7 @@ void lock_take(struct call *call)
         lock->waiter.deadline_ms = call_now_ms(call) + parameters->wait_ms;
         lock->waiter.timeout_ms = parameters->timeout_ms;
         lock->waiter.done = on_waited;
-        lock->refused = call->refused;
-        call->refused = call->refused != NULL ? on_refused : NULL;
+        call->on_denied = on_denied;
         lock->is_last_attempt = parameters->wait_ms == 0;
         if (lock->is_last_attempt && !idempotency_is_given(&call->idempotency))
             read_holder(call, grant_lease_if_free);

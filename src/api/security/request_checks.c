@@ -129,6 +129,8 @@ static void refused(struct call *call)
     }
     if (retry_with_credential(call))
         return;
+    if (call->on_denied != NULL)
+        call->on_denied(call);
     if (call->op.err == ERR_FORBIDDEN || is_anonymous(call))
         call_explain_denial(call, &problem);
     else

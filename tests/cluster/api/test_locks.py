@@ -10,6 +10,7 @@ import time
 import unittest
 import urllib.parse
 
+from support.auth import ROOT, make_token, root_file, set_role
 from support.cluster import STABLE_LEADER, PATIENCE, PROGRAM, Cluster, SharedCluster, main, wait_for
 
 
@@ -152,7 +153,7 @@ class Locks(SharedCluster):
         release(self.cluster.nodes[0], "run", response)
 
     def test_an_interrupted_command_leaves_the_queue_or_unlocks(self):
-        for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
+        for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT:
             holder = self.start_command("lock", "interrupt", "--ttl=5m")
             holder.stdout.readline()
             waiter = self.start_command("lock", "interrupt", "--ttl=5m", "--", "echo", "ran")
@@ -265,6 +266,36 @@ class Failures(unittest.TestCase):
                 self.assertEqual([waiter.http.getresponse().status for waiter in waiters], [503, 503])
                 cluster.wait_ready()
                 self.assertEqual(self.queue(other), 2)
+
+    def test_a_waiter_that_disconnects_while_there_is_no_leader_is_removed_later(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
+            node, others = cluster.wait_ready(), cluster.followers()
+            take(node, "job", "holder", ttl="1h")
+            waiter = self.begin(node, "/locks/job?wait=1s&timeout=1s&ttl=1h", {"value": ""}, 2)
+            for other in others:
+                other.kill()
+            waiter.close()
+            wait_for("the request has ended", lambda: b"\nholdfast_http_open_requests 1\n" in node.request("GET", "/metrics").body)
+            others[0].start()
+            cluster.wait_ready()
+            wait_for("only the holder is left", lambda: self.queue(node) == 1)
+
+    def test_a_waiter_whose_token_is_deleted_leaves_the_queue(self):
+        cluster = Cluster(1, environment=STABLE_LEADER)
+        cluster.extra, cluster.token = ("--auth", f"--root-token-file={root_file(cluster)}"), ROOT
+        with cluster:
+            node = cluster.wait_ready()
+            set_role(node, "all", {"prefix": "", "access": "write"})
+            token = {"Authorization": "Bearer " + make_token(node, "waiter", "all")["token"]}
+            take(node, "job", "holder", ttl="1h")
+            first, second = (etcd(node, "lease/grant", TTL=3600)["ID"] for _ in range(2))
+            etcd(node, "lock/lock", name="am9i", lease=first)
+            rest = "/locks/job?wait=10m&ttl=1h", {"value": ""}
+            waiters = [self.begin(node, *rest, 3, token), self.begin(node, *rest, 4, {**token, "Idempotency-Key": "k"}),
+                       self.begin(node, "/v3/lock/lock", {"name": "am9i", "lease": second}, 5, token)]
+            node.request("DELETE", "/auth/tokens/waiter")
+            self.assertEqual([waiter.http.getresponse().status for waiter in waiters], [401] * 3)
+            wait_for("only the holders are left", lambda: self.queue(node) == 2)
 
     def test_a_retried_etcd_lock_that_is_cancelled_leaves_the_queue(self):
         with Cluster(1, environment=STABLE_LEADER) as cluster:
