@@ -74,7 +74,8 @@ bool api_idle(const struct api *api); /* no request is waiting for its response 
  * the node and its stores.  Delivers the tasks that the threads had queued for the node. */
 void api_detach(struct api *api);
 /* Open requests fail with shutting_down; writes report an unknown outcome.  After api_detach the
- * node may be freed before this call (its pending ops then answer those requests) or after it. */
+ * node may be freed before this call (its pending ops then answer those requests) or after it; it
+ * must not run in between. */
 void api_free(struct api *api); /* NULL is fine */
 
 #endif

@@ -73,6 +73,8 @@ void call_end(struct call *call)
     if (call->dialect != NULL)
         call->dialect->free(call);
     free(call->location);
+    if (call->clear_ctx != NULL)
+        call->clear_ctx(call->ctx);
     free(call->ctx);
     free(call->ctx_data);
     free(call);
@@ -226,6 +228,7 @@ void call_write(struct call *call, struct blob *command, void (*finish)(struct c
         call->once_sent = true;
         blob_unref(plain);
     }
+    call->is_write = true;
     call_prepare(call, OP_WRITE)->write.command = command;
     call_submit_op(call, finish);
 }
@@ -329,7 +332,8 @@ const struct node_status *worker_node_status(struct worker *worker)
 
 const struct node_status *call_node(struct call *call)
 {
-    return call->has_node_status ? &call->node : worker_node_status(call->worker);
+    bool is_valid = call->has_node_status && !call->submitted; /* else the node may be writing it */
+    return is_valid ? &call->node : worker_node_status(call->worker);
 }
 
 bool call_needs_identity(const struct call *call)

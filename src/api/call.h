@@ -69,6 +69,7 @@ struct call {
     struct slice key; /* borrowed from the request */
     struct idempotency idempotency; /* the same; goes with the first write of the call */
     bool once_sent;
+    bool is_write;    /* it has submitted a command; reading a lease's TTL does not count */
     bool replayed;    /* that write was a retry */
 
     struct op op;
@@ -81,6 +82,7 @@ struct call {
     struct node_status node;           /* when the last op was completed */
     bool has_node_status;              /* `node` is valid */
     void *ctx;                         /* the handler's state; freed with the call */
+    void (*clear_ctx)(void *ctx);      /* frees what `ctx` owns, on any thread; or NULL */
     void *ctx_data;                    /* the same, for data that can be freed earlier */
     void (*stop)(struct call *);       /* see call_on_stop */
     void (*refused)(struct call *);    /* replaces `finish` if the node denies access; or NULL */

@@ -162,7 +162,7 @@ static void fail_memory_limit(struct call *call)
 {
     struct problem problem;
     struct failure failure = { .problem = &problem, .outcome = OUTCOME_NOT_APPLIED };
-    bool applied = call_command(call) != NULL;
+    bool applied = call->is_write;
 
     if (applied)
         failure.outcome = OUTCOME_APPLIED;
@@ -538,7 +538,7 @@ void call_fail_op(struct call *call)
     struct problem problem;
     struct failure failure = { .problem = &problem, .outcome = OUTCOME_NOT_APPLIED };
 
-    if (op_is_write(op))
+    if (op_is_write(op) || op->type == OP_CHANGE)
         failure.outcome = op->outcome;
     problem_set(&problem, op->err, "", "%s", err_text(public_err(op->err)));
     if (op->err == ERR_CORRUPT || op->err == ERR_IO)

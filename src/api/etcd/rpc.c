@@ -135,7 +135,7 @@ void rpc_reply(struct call *call, void *response)
     }
     size_t size = protobuf_c_message_get_packed_size(response);
     unsigned char *bytes = grpc_send(call->rpc->grpc, size);
-    enum err unsent = call_command(call) != NULL ? ERR_TIMEOUT : ERR_OVERLOADED;
+    enum err unsent = call->is_write ? ERR_TIMEOUT : ERR_OVERLOADED;
     if (bytes != NULL)
         protobuf_c_message_pack(response, bytes);
     finish_grpc(call, bytes != NULL || call->hung_up ? ETCD_OK : error_of(unsent, NULL), size);

@@ -205,6 +205,11 @@ static void begin(struct call *call)
 
 /* ---- the long poll: one response, with the first changes there are */
 
+static void clear_polled(void *watching)
+{
+    watch_parts_clear(&((struct watching *)watching)->polled);
+}
+
 static void reply_polled(struct call *call)
 {
     const struct api_config *config = &call->worker->api->config;
@@ -216,7 +221,6 @@ static void reply_polled(struct call *call)
     watch_format_add(&out, &watching->text, &watching->watch, &watching->polled);
     json_close(&out, ']');
     json_close(&out, '}');
-    watch_parts_clear(&watching->polled);
     call->started_us = config->now_us(config->arg); /* waiting does not count as a slow request */
     call_reply_json(call, 200, &out);
 }
@@ -243,12 +247,10 @@ static void polled(struct call *call)
     struct problem problem;
     if (call->op.err != OK) {
         explain(call, &problem);
-        watch_parts_clear(&watching->polled);
         call_fail_compacted(call, &problem, oldest_revision(call));
     } else if (buffer_parts(watching, &call->op.watch.parts)) {
         reply_polled(call);
     } else if (watching->polled_bytes > POLLED_BYTES_MAX) {
-        watch_parts_clear(&watching->polled);
         call_fail_err(call, ERR_TOO_LARGE,
                       "a revision is too large for a single response; watch without wait");
     } else {
@@ -265,6 +267,7 @@ static void start_watch(struct call *call)
     const struct parameters *parameters = &call->parameters;
     if (parameters->given & PARAM_WAIT) {
         call->parameters.timeout_ms = parameters->wait_ms;
+        call->clear_ctx = clear_polled;
         call_watch(call, &watching->watch, polled);
         return;
     }

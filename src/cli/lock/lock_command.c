@@ -233,7 +233,7 @@ static int hold(struct lock *lock)
 
 int client_lock(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
-    static const int passed[] = { SIGCHLD, SIGQUIT, SIGUSR1, SIGUSR2 };
+    static const int passed[] = { SIGCHLD, SIGUSR1, SIGUSR2 };
     struct lock lock = { 0 };
     if (session->in_shell)
         return usage_error("lock is not available in the shell");
