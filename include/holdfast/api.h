@@ -54,7 +54,7 @@ struct api_config {
 
 struct api;
 
-/* Listens at once; requests go to the node once `base` is run.  What `config` points at and the
+/* Listens immediately; requests go to the node once `base` is run.  What `config` points at and the
  * node are borrowed.  ERR_IO with a sentence in `message` (HTTP_MESSAGE_MAX). */
 MUST_CHECK enum err api_new(struct event_base *base, const struct api_config *config,
                                struct node *node, struct api **out, char *message);

@@ -13,7 +13,7 @@
  *
  * Compile and link with `pkg-config --cflags --libs libholdfast`.  See libholdfast(3).
  *
- * THREADS.  A handle may be used by any number of threads at once; calls run concurrently, each on
+ * THREADS.  A handle may be used by any number of threads; calls run concurrently, each on
  * a connection of its own.  Call holdfast_close after all other calls have returned.  A result
  * belongs to the caller that got it.  After fork(2) the child opens a handle of its own.
  *
@@ -309,7 +309,7 @@ struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes 
 struct holdfast_result *holdfast_delete(struct holdfast *db, struct holdfast_bytes key,
                                         const struct holdfast_call *call);
 
-/* Deletes all keys that begin with `prefix` (1 to 511 bytes), at once. */
+/* Deletes all keys that begin with `prefix` (1 to 511 bytes), atomically. */
 struct holdfast_result *holdfast_delete_prefix(struct holdfast *db, struct holdfast_bytes prefix,
                                                const struct holdfast_call *call);
 
@@ -397,7 +397,7 @@ struct holdfast_txn {
     }
 
 /* If all comparisons hold, the operations of `then_ops` are applied, else those of `else_ops`,
- * atomically and as one entry of the log.  `succeeded` in the result tells which; a failed
+ * atomically and as one entry of the log.  `succeeded` in the result says which; a failed
  * comparison is not an error. */
 struct holdfast_result *holdfast_txn(struct holdfast *db, const struct holdfast_txn *txn,
                                      const struct holdfast_call *call);

@@ -42,7 +42,7 @@ bool grpc_receive(struct grpc_stream *stream, struct slice *message);
 bool grpc_input_ended(const struct grpc_stream *stream); /* no more will arrive */
 
 /* Queues a message of this size, which the caller writes to the returned buffer right away.  NULL:
- * it does not fit into held_max. */
+ * it does not fit into buffered_max. */
 unsigned char *grpc_send(struct grpc_stream *stream, size_t size);
 /* The send queue is full: wait for `ready` before sending more. */
 bool grpc_is_behind(const struct grpc_stream *stream);

@@ -38,8 +38,8 @@ struct http_config {
     size_t headers_max, body_max;     /* bytes */
     uint32_t connections_max; /* at this limit idle connections are closed, or accepting pauses */
     uint32_t evict_after_ms;  /* a connection idle for this long may be closed at a limit */
-    size_t held_max;          /* total bytes of large bodies and unsent large responses */
-    size_t held_max_all;      /* of all threads; a huge response needs only to fit into this */
+    size_t buffered_max;          /* total bytes of large bodies and unsent large responses */
+    size_t buffered_max_all;      /* of all threads; a huge response needs only to fit into this */
     uint32_t headers_timeout_ms; /* from the first byte of a request to the end of its headers */
     uint32_t body_timeout_ms;    /* from there to the end of its body */
     uint32_t idle_timeout_ms;    /* between the requests of a connection */
@@ -54,7 +54,7 @@ struct http_config {
 struct http_request;
 struct http_server;
 
-/* Writes a connection's output to its socket immediately, instead of in the next loop turn.
+/* Writes a connection's output to its socket immediately, instead of in the next loop iteration.
  * EV_WRITE must be disabled; it is enabled if something is left.  No other function writes to a
  * socket directly. */
 void http_write_now(struct bufferevent *bev);
@@ -88,7 +88,7 @@ struct http_stats {
     uint64_t connections_open, connections_total;
     uint64_t connections_refused; /* how often accepting paused */
     uint64_t connections_evicted; /* closed at a limit, for others */
-    uint64_t bytes_held;          /* of held_max */
+    uint64_t bytes_buffered;          /* of buffered_max */
     uint64_t requests, rejected_requests, timeouts, bytes_in, bytes_out;
 };
 void http_server_stats(const struct http_server *server, struct http_stats *out);
@@ -133,14 +133,14 @@ void http_reply(struct http_request *request, int status, const char *content_ty
 struct http_stream;
 struct http_stream_events {
     void (*ready)(void *arg); /* a lagging client has caught up */
-    void (*lost)(void *arg);  /* the connection has ended, and the stream is invalid */
+    void (*on_close)(void *arg);  /* the connection has ended, and the stream is invalid */
     void *arg;
 };
 enum {
     HTTP_STREAM_LIVE = 0, /* as a size: unknown.  Chunked; for HTTP/1.0, ended by closing */
     HTTP_STREAM_PART = 256 * 1024, /* the best part size if the size is known; two are in memory */
 };
-/* Sends the head.  NULL: the connection has ended; `lost` is not called.  Not for HEAD. */
+/* Sends the head.  NULL: the connection has ended; `on_close` is not called.  Not for HEAD. */
 struct http_stream *http_reply_stream(struct http_request *request, const char *content_type,
                                       const struct http_header *headers, size_t n_headers,
                                       uint64_t size, const struct http_stream_events *events);
@@ -160,21 +160,21 @@ struct http_tunnel_events {
      * connection. */
     bool (*input)(void *arg, struct evbuffer *input);
     /* The connection has ended, and the tunnel is invalid. */
-    void (*lost)(void *arg);
+    void (*on_close)(void *arg);
     void *arg;
 };
-/* NULL: the connection has ended already; `lost` is not called. */
+/* NULL: the connection has ended already; `on_close` is not called. */
 struct http_tunnel *http_reply_tunnel(struct http_request *request,
                                       const struct http_header *headers, size_t n_headers,
                                       struct slice first, size_t input_max,
                                       const struct http_tunnel_events *events);
 void http_tunnel_write(struct http_tunnel *tunnel, struct slice bytes);
-/* Closes the connection; `lost` is called. */
+/* Closes the connection; `on_close` is called. */
 void http_tunnel_close(struct http_tunnel *tunnel);
 
-/* Whether a response body of this size fits into held_max; idle connections that hold large bodies
- * are closed if necessary.  False: the connection will be closed after its response.  http_reply
- * does not check this itself. */
+/* Whether a response body of this size fits into buffered_max; idle connections that hold large
+ * bodies are closed if necessary.  False: the connection will be closed after its response.
+ * http_reply does not check this itself. */
 bool http_reply_fits(struct http_request *request, size_t size);
 /* Marks the connection as a cluster member's: limits of memory do not apply, and it is the last to
  * be closed for others. */

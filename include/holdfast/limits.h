@@ -19,10 +19,10 @@ enum {
     RANGE_BYTES_MAX = 64 * 1024 * 1024, /* one response to etcd's Range */
     COMMAND_SIZE_MAX = 2 * 1024 * 1024, /* one encoded command; a full batch body fits */
     HTTP_THREADS_MAX = 16,              /* in addition to the main loop */
-    HTTP_HELD_MAX = 128 * 1024 * 1024,  /* total of bodies and responses above 16 KiB */
+    HTTP_BUFFERED_MAX = 128 * 1024 * 1024,  /* total of bodies and responses above 16 KiB */
     GRPC_STREAMS_MAX = 4096,            /* calls at a time on one connection */
     PEER_STREAMS_MAX = 4,               /* from one node; each may hold most of a body */
-    PEER_HELD_MAX = 64 * 1024 * 1024,   /* HTTP_HELD_MAX for non-members on the raft port */
+    PEER_BUFFERED_MAX = 64 * 1024 * 1024,   /* HTTP_BUFFERED_MAX for non-members on the raft port */
     PEER_BODY_MAX = 8 * 1024 * 1024,    /* one exchange between nodes */
     MEMBERS_MAX = 16,                   /* voters and learners */
     VOTERS_MAX = 7,
@@ -54,7 +54,7 @@ enum {
     EXPENSIVE_WRITES_MAX = 1024,            /* of these, expensive ones of each kind */
     EXPENSIVE_WRITES_BYTES_MAX = 16 * 1024 * 1024,
     LOG_KEEP_BYTES_MAX = 256 * 1024 * 1024, /* of entries kept for slow followers */
-    SNAPSHOT_PART_MAX = 1024 * 1024,        /* of a snapshot, in one frame */
+    SNAPSHOT_CHUNK_MAX = 1024 * 1024,        /* of a snapshot, in one frame */
     SNAPSHOT_RETRY_MS = 500,                /* a follower's retry delay */
     SNAPSHOT_NO_SPACE_MS = 1000,            /* the same if the sender has no space for a snapshot */
     BACKUPS_MAX = 2,                        /* concurrent snapshots for clients */

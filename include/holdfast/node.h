@@ -4,7 +4,7 @@
  * simulator runs the same code.  Loop thread only.
  *
  * The runner's duties: call node_run when node_deadline is reached and at the end of every loop
- * turn in which wake was called; call node_on_storage when a store woke the loop; pass the
+ * iteration in which wake was called; call node_on_storage when a store woke the loop; pass the
  * network's events (node_network_events). */
 #ifndef HOLDFAST_NODE_H
 #define HOLDFAST_NODE_H
@@ -44,7 +44,7 @@ struct node_config {
     uint64_t log_keep;          /* applied and flushed entries kept for lagging followers */
     uint64_t log_keep_bytes;    /* approximate size limit of those entries */
     uint64_t snapshot_rate;     /* snapshot bytes sent per second; 0: unlimited */
-    uint32_t snapshot_part;     /* bytes per request, <= SNAPSHOT_PART_MAX; 0: the default */
+    uint32_t snapshot_chunk;     /* bytes per request, <= SNAPSHOT_CHUNK_MAX; 0: the default */
     uint64_t cache_bytes;      /* memory for applied state that the state store does not have yet */
     uint64_t history_bytes, history_age_ms; /* history retention; 0 bytes: only the latest changes,
                                              * in memory */
@@ -60,7 +60,7 @@ struct node_host {
     uint64_t (*now_ms)(void *arg);      /* monotonic */
     uint64_t (*now_us)(void *arg);      /* the same clock */
     uint64_t (*wall_ms)(void *arg);     /* for time stamps only: of entries, of the status */
-    void (*wake)(void *arg);            /* call node_run at the end of this loop turn */
+    void (*wake)(void *arg);            /* call node_run at the end of this loop iteration */
     void (*read_later)(void *arg);      /* call node_read_large once, after the next poll's socket
                                          * events; NULL: node_run does that work */
     /* The cluster refuses this node permanently (wrong cluster, replaced data directory). */
@@ -105,7 +105,7 @@ void node_read_large(struct node *node);
 uint64_t node_deadline(const struct node *node); /* on the host's monotonic clock, ms */
 void node_on_storage(struct node *node);         /* a store has completions */
 
-/* Stop: hand leadership over, refuse new ops, flush the state.  node_stopped turns true when
+/* Stop: transfer leadership, refuse new ops, flush the state.  node_stopped turns true when
  * nothing is left to wait for or `timeout_ms` has passed. */
 void node_stop(struct node *node, uint32_t timeout_ms);
 bool node_stopped(const struct node *node);
@@ -167,9 +167,9 @@ struct node_stats {
     uint64_t proposals, proposal_batches, reads, read_rounds, forwarded_out, forwarded_in;
     uint64_t applied_entries, flushes, digests_agreed;
     uint64_t compactions; /* writes that dropped entries */
-    uint64_t snapshot_copies, snapshots_sent, snapshot_parts_out, snapshot_bytes_out;
+    uint64_t snapshot_copies, snapshots_sent, snapshot_chunks_out, snapshot_bytes_out;
     uint64_t snapshots_installed, snapshots_resumed, snapshots_damaged;
-    uint64_t snapshot_parts_in, snapshot_parts_repeated, snapshot_bytes_in;
+    uint64_t snapshot_chunks_in, snapshot_chunks_repeated, snapshot_bytes_in;
     uint64_t snapshot_ms;        /* total time from requesting snapshots to having installed them */
     uint64_t backups, backup_bytes; /* snapshots made for clients, and bytes read */
     /* Write latency on the leader, in microseconds: until proposed, then until committed, then

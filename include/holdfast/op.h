@@ -43,13 +43,13 @@ enum op_type {
     OP_LEASE_LIST, /* (leases) a page of leases */
 
     OP_WATCH,         /* (watch) waits for changes; at its deadline it ends with OK and none */
-    OP_SWEEP_WATCHES, /* completes at once; cancelled watches then end within milliseconds */
-    OP_STATUS,        /* completes at once: for `status`, `cluster` and `stats` */
+    OP_SWEEP_WATCHES, /* completes immediately; cancelled watches then end within milliseconds */
+    OP_STATUS,        /* completes immediately: for `status`, `cluster` and `stats` */
     OP_INFO,          /* (info) the cluster as the leader sees it */
     OP_CHANGE,        /* (change) changes the members, or transfers leadership */
     OP_BACKUP_OPEN,   /* (backup_open) writes a snapshot of all applied state to a file */
     OP_BACKUP_READ,   /* (backup_read) a part of that file */
-    OP_BACKUP_CLOSE,  /* (backup_close) releases it; completes at once */
+    OP_BACKUP_CLOSE,  /* (backup_close) releases it; completes immediately */
 };
 
 /* ---- writes */
@@ -108,7 +108,7 @@ enum consistency {
 
 enum read_stage {
     READ_STATE,
-    READ_LARGE,        /* the same, in a turn of its own */
+    READ_LARGE,        /* the same, in a loop iteration of its own */
     READ_INDEX_ONLY,   /* for a follower: completes once the index is known */
     READ_ADMISSION,    /* an op of any type waits for the latest state, then starts */
     READ_AUTH_RECHECK, /* the same, after the local state has denied it */
@@ -248,7 +248,7 @@ struct info_op {
 };
 
 enum change_stage {
-    CHANGE_WAITING,      /* for a leader, or for its turn */
+    CHANGE_WAITING,      /* for a leader, or for earlier changes */
     CHANGE_ASKING,       /* for members to respond, since `asked_ms` */
     CHANGE_PROPOSED,     /* as entry `index` */
     CHANGE_FORWARDED,    /* see `forwarded` */
@@ -280,7 +280,7 @@ struct backup_open_op { /* result */
 struct backup_read_op {
     /* request */
     uint64_t id, offset;
-    size_t size; /* within the file; at most SNAPSHOT_PART_MAX */
+    size_t size; /* within the file; at most SNAPSHOT_CHUNK_MAX */
 
     struct blob *bytes; /* result */
 };
@@ -357,7 +357,7 @@ struct op {
  *
  * An op is checked on submission, before it waits, and again against the state it reads.  If the
  * local state denies it, it is rechecked against the latest state before the denial is reported.
- * That takes at most a few election timeouts, for up to AUTH_RECHECKS_MAX ops at once.
+ * That takes at most a few election timeouts, for up to AUTH_RECHECKS_MAX concurrent ops.
  *
  * A linearizable read, a write and a CHANGE see every change to roles and tokens that was
  * acknowledged before their submission.  Backups, INFO and STATUS are checked immediately

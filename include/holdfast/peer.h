@@ -2,7 +2,7 @@
  *
  * A table of functions with two implementations: connections, and a memory twin for tests and the
  * simulator.  Frames may be lost or repeated silently; Raft is built for it.  Loop thread only.
- * Frames queued during one loop turn leave together, in order. */
+ * Frames queued during one loop iteration leave together, in order. */
 #ifndef HOLDFAST_PEER_H
 #define HOLDFAST_PEER_H
 
@@ -24,7 +24,7 @@ struct network_ops {
     /* Queues one encoded frame (takes the reference).  A full queue drops its oldest frame.
      * An `urgent` frame does not linger. */
     void (*send)(struct network *, raft_id to, enum lane, bool urgent, struct blob *frame);
-    /* Sends what is queued now instead of at the end of the turn. */
+    /* Sends what is queued now instead of at the end of the loop iteration. */
     void (*flush)(struct network *);
     /* From now on a few frames on this peer's bulk lane may be delayed this long for batching. 0:
      * send immediately, including frames already waiting. */

@@ -1,6 +1,6 @@
 /* raft.h - one Raft server as a pure state machine.
  *
- * The caller feeds events; each returns what must be written, sent and applied.  The machine does
+ * The caller feeds events; each returns what must be written, sent and applied.  The core does
  * no I/O, reads no clock, allocates nothing, and never sees a payload: it keeps only the term of
  * each entry.  What an event points at is borrowed for the call; an update owns nothing and is
  * overwritten whole by the next step.
@@ -82,7 +82,7 @@ enum raft_kind {
     RAFT_MEMBERS, /* a configuration; a server uses the latest in its log, committed or not, §6 */
 };
 
-/* An entry as the machine sees it: without payload, unless it is a configuration. */
+/* An entry as the core sees it: without payload, unless it is a configuration. */
 struct raft_entry {
     raft_term term;
     enum raft_kind kind;
@@ -351,7 +351,7 @@ struct raft; /* complete in src/raft/raft_state.h, for src/raft and the tests on
 size_t raft_size(void); /* bytes that the caller provides for a struct raft, aligned as by malloc */
 
 /* Starts as a follower (§5.2).  A configuration or boot record that contradicts itself is a
- * programmer's error (ASSERT).  The first RAFT_TICK is due at once: its update holds the next
+ * programmer's error (ASSERT).  The first RAFT_TICK is due immediately: its update holds the next
  * deadline. */
 void raft_init(struct raft *r, const struct raft_config *config, const struct raft_boot *boot,
                raft_msec now);

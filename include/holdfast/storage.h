@@ -198,7 +198,7 @@ struct state_store {
  *
  * Outgoing: SNAPSHOT_COPY makes a consistent copy of the state, a standalone LMDB file (`mdb_stat
  * -n`).  It stays until dropped; at most SNAPSHOT_FILES_MAX at a time, and none outlives the
- * process.  Incoming: one at a time, written part by part at `snapshot.incoming`, verified, then
+ * process.  Incoming: one at a time, written chunk by chunk at `snapshot.incoming`, verified, then
  * installed (state_store_ops.install).  One that was begun with the same info resumes where it
  * stopped, also after a restart.  From the log job with the row `install` on, until the
  * installation is complete, no BEGIN and no ABORT. */

@@ -84,8 +84,8 @@ void tls_write_now(struct bufferevent *bev);
 /* The same for bytes that are not in its output yet; what does not fit moves there.  Cheaper: with
  * bytes in the output libevent begins to wait for the socket. */
 void tls_write(struct bufferevent *bev, struct evbuffer *bytes);
-/* Input that OpenSSL holds back is read in the next loop turn.  To be called when input was removed
- * or reading enabled: libevent alone would wait for the socket. */
+/* Input that OpenSSL holds back is read in the next loop iteration.  To be called when input was
+ * removed or reading enabled: libevent alone would wait for the socket. */
 void tls_resume_reading(struct bufferevent *bev);
 /* Bytes written to the socket so far. */
 uint64_t tls_written(struct bufferevent *bev);

@@ -419,8 +419,8 @@ enum frame_type {
                               * digest that a majority agreed on */
     FRAME_SNAPSHOT_OPEN = 9,        /* a follower asks the leader for a snapshot to fetch */
     FRAME_SNAPSHOT_OPEN_REPLY = 10,
-    FRAME_SNAPSHOT_READ = 11,       /* one part of it */
-    FRAME_SNAPSHOT_PART = 12,
+    FRAME_SNAPSHOT_READ = 11,       /* one chunk of it */
+    FRAME_SNAPSHOT_CHUNK = 12,
     FRAME_CHANGE = 13,              /* a change of the members, handed to the leader */
     FRAME_CHANGE_REPLY = 14,
     FRAME_DIGEST_REPLY = 15,
@@ -543,10 +543,10 @@ struct frame {
         struct leader_view info_reply;
         struct {
             raft_index applied; /* the sender's; it cannot use an older snapshot */
-            uint64_t damaged;   /* checksum of one that arrived damaged; 0: none */
+            uint64_t damaged_checksum; /* of a snapshot that arrived damaged; 0: none */
         } snapshot_open;
         struct {
-            uint64_t file;     /* the sender's number for it; 0: later, see wait_ms */
+            uint64_t file;     /* the sender's number for it; 0: retry later, see wait_ms */
             uint32_t wait_ms;  /* file 0: retry after this delay; if SNAPSHOT_NO_SPACE_MS or more,
                                 * ask another node */
             struct snapshot_info info;
@@ -555,12 +555,12 @@ struct frame {
         } snapshot_open_reply;
         struct {
             uint64_t file, offset;
-            uint32_t size; /* 1..SNAPSHOT_PART_MAX */
+            uint32_t size; /* 1..SNAPSHOT_CHUNK_MAX */
         } snapshot_read;
         struct {
             uint64_t file, offset, total;
-            struct slice bytes; /* at most SNAPSHOT_PART_MAX; none, and total 0: the file is gone */
-        } snapshot_part;
+            struct slice bytes; /* at most SNAPSHOT_CHUNK_MAX; empty, total 0: the file is gone */
+        } snapshot_chunk;
         struct {
             raft_term term;          /* in which the sender leads */
             raft_index index;        /* asked for, not 0 */

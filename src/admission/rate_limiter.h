@@ -1,6 +1,6 @@
 /* rate_limiter.h - per-client rate limits in a table of fixed size.
  *
- * With 10 units per 1000 ms, an idle client may use 10 at once.  The 11th is admitted once the
+ * With 10 units per 1000 ms, an idle client may use 10 in a burst.  The 11th is admitted once the
  * bucket has begun to drain, and from then on one every 100 ms. */
 #ifndef ADMISSION_RATE_LIMITER_H
 #define ADMISSION_RATE_LIMITER_H

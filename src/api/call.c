@@ -130,7 +130,7 @@ static void on_returned(struct call *call)
         return;
     }
     call->has_node_status = true;
-    if (call->once_sent && op_write_result(&call->op) != NULL)
+    if (call->idempotency_sent && op_write_result(&call->op) != NULL)
         call->replayed = call->replayed || call->op.write.result->replayed;
     if (call->worker->has_thread && call->op.status != NULL)
         call->worker->node = call->node;
@@ -201,7 +201,7 @@ void call_submit_op(struct call *call, void (*finish)(struct call *))
     submit_with(call, &call->parameters, finish);
 }
 
-void call_submit_check(struct call *call, void (*finish)(struct call *))
+void call_submit_linearizable(struct call *call, void (*finish)(struct call *))
 {
     const struct parameters latest = { .timeout_ms = call->parameters.timeout_ms,
                                        .consistency = CONSISTENCY_LINEARIZABLE };
@@ -222,10 +222,10 @@ void call_submit(struct call *call, enum op_type type, void (*finish)(struct cal
 
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *))
 {
-    if (command != NULL && idempotency_is_given(&call->idempotency) && !call->once_sent) {
+    if (command != NULL && idempotency_is_given(&call->idempotency) && !call->idempotency_sent) {
         struct blob *plain = command;
         command = command_encode_idempotent(&call->idempotency, blob_slice(plain));
-        call->once_sent = true;
+        call->idempotency_sent = true;
         blob_unref(plain);
     }
     call->is_write = true;

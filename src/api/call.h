@@ -1,6 +1,6 @@
 /* call.h - one request on its way through the server, and what all handlers share.
  *
- * A handler reads the request, then either answers at once (call_reply*, call_fail*) or submits
+ * A handler reads the request, then either answers immediately (call_reply*, call_fail*) or submits
  * `op` to the node; `finish` is called when the op is completed, and answers or submits the next
  * one.  The response ends the call: after call_reply*, call_fail* or call_submit it must not be
  * touched.  Handlers see the node only through what comes back in `op`, `node` and the buffers that
@@ -68,7 +68,7 @@ struct call {
     struct parameters parameters;
     struct slice key; /* borrowed from the request */
     struct idempotency idempotency; /* the same; goes with the first write of the call */
-    bool once_sent;
+    bool idempotency_sent;
     bool is_write;    /* it has submitted a command; reading a lease's TTL does not count */
     bool replayed;    /* that write was a retry */
 
@@ -122,10 +122,10 @@ void call_end(struct call *call);
 struct op *call_prepare(struct call *call, enum op_type type);
 /* Submits call->op, new or once more, with the deadline and the consistency that the request's
  * parameters ask for.  On a worker thread the op and its completion cross threads, batched per
- * loop turn. */
+ * loop iteration. */
 void call_submit_op(struct call *call, void (*finish)(struct call *));
 /* The same, but linearizable and by this node, whatever the parameters ask for. */
-void call_submit_check(struct call *call, void (*finish)(struct call *));
+void call_submit_linearizable(struct call *call, void (*finish)(struct call *));
 /* Resubmits the operation that was just refused, with the same deadline and `finish`. */
 void call_submit_again(struct call *call);
 

@@ -1,4 +1,4 @@
-/* handlers.h - the handlers that routes.c names.  Each ends its call, at once or later. */
+/* handlers.h - the handlers that routes.c names.  Each ends its call, immediately or later. */
 #ifndef HOLDFAST_API_HANDLERS_H
 #define HOLDFAST_API_HANDLERS_H
 

@@ -78,8 +78,8 @@ static struct http_config listen_config(const struct worker *worker)
         .body_max = REQUEST_BODY_MAX,
         .connections_max = (config->connections_max + parts - 1) / parts,
         .evict_after_ms = EVICT_AFTER_MS,
-        .held_max = HTTP_HELD_MAX / parts,
-        .held_max_all = HTTP_HELD_MAX,
+        .buffered_max = HTTP_BUFFERED_MAX / parts,
+        .buffered_max_all = HTTP_BUFFERED_MAX,
         .headers_timeout_ms = HEADERS_TIMEOUT_MS,
         .body_timeout_ms = BODY_TIMEOUT_MS,
         .idle_timeout_ms = IDLE_TIMEOUT_MS,
@@ -242,7 +242,7 @@ bool worker_init(struct worker *worker, struct api *api, struct event_base *base
     TAILQ_INIT(&worker->calls);
     TAILQ_INIT(&worker->streams);
     worker->ops = memory_new_array(BATCH_OPS_MAX, sizeof *worker->ops);
-    worker_node_status(worker); /* at once: there is no other thread yet */
+    worker_node_status(worker); /* immediately: there is no other thread yet */
     return base != NULL || init_worker(worker);
 }
 

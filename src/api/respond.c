@@ -170,7 +170,7 @@ static void fail_memory_limit(struct call *call)
                 "%slarge requests and responses in flight have reached the memory limit of %d "
                 "bytes",
                 applied ? "the operations were applied, but their results cannot be sent: " : "",
-                HTTP_HELD_MAX);
+                HTTP_BUFFERED_MAX);
     call->etag = 0;
     call->nosniff = false;
     call_fail_with(call, &failure);

@@ -12,7 +12,7 @@
 
 static void check_eventfd(int result)
 {
-    /* EAGAIN: read before its event was handled, or 2^64 - 2 wake-ups wait already. */
+    /* EAGAIN: read before its event was handled, or 2^64 - 2 wake-ups are already pending. */
     if (result != 0 && errno != EAGAIN)
         panic(EXIT_STATUS_IO, "the eventfd of an inbox failed: %s", strerror(errno));
 }
@@ -39,7 +39,7 @@ static void on_inbox(int fd, short what, void *inbox)
 }
 
 /* An event that runs after the socket events of the same poll. */
-static struct event *last_event(struct event_base *base, int fd, short what,
+static struct event *low_priority_event(struct event_base *base, int fd, short what,
                                 event_callback_fn callback, void *arg)
 {
     struct event *event = event_new(base, fd, what, callback, arg);
@@ -55,7 +55,7 @@ bool task_inbox_init(struct task_inbox *inbox, struct event_base *base)
     inbox->fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (inbox->fd < 0)
         return false;
-    inbox->event = last_event(base, inbox->fd, EV_READ | EV_PERSIST, on_inbox, inbox);
+    inbox->event = low_priority_event(base, inbox->fd, EV_READ | EV_PERSIST, on_inbox, inbox);
     return event_add(inbox->event, NULL) == 0;
 }
 
@@ -78,7 +78,7 @@ void task_outbox_init(struct task_outbox *outbox, struct event_base *base, struc
 {
     outbox->to = to;
     STAILQ_INIT(&outbox->tasks);
-    outbox->flush = last_event(base, -1, 0, on_flush, outbox);
+    outbox->flush = low_priority_event(base, -1, 0, on_flush, outbox);
 }
 
 void task_outbox_fini(struct task_outbox *outbox)

@@ -1,8 +1,8 @@
 /* task_queue.h - tasks passed between threads.
  *
- * The receiver's event loop is woken by its inbox.  A sender collects the tasks of one loop turn in
- * an outbox, and hands them over together when the turn ends: one lock, and at most one wake-up,
- * per batch. */
+ * The receiver's event loop is woken by its inbox.  A sender collects the tasks of one loop
+ * iteration in an outbox, and hands them over together when the iteration ends: one lock, and at
+ * most one wake-up, per batch. */
 #ifndef API_TASK_QUEUE_H
 #define API_TASK_QUEUE_H
 
@@ -29,7 +29,7 @@ struct task_inbox {
 struct task_outbox {
     struct task_inbox *to;
     struct task_queue tasks;
-    struct event *flush; /* activated by hand: the end of the turn */
+    struct event *flush; /* activated by hand: the end of the loop iteration */
 };
 
 /* On the thread that runs `base`, or before it runs.  False: eventfd failed. */
@@ -44,7 +44,7 @@ void task_inbox_fini(struct task_inbox *inbox);
 void task_outbox_init(struct task_outbox *outbox, struct event_base *base, struct task_inbox *to);
 void task_outbox_fini(struct task_outbox *outbox);
 void task_outbox_put(struct task_outbox *outbox, struct task *task);
-/* Hands the tasks over without waiting for the end of the turn. */
+/* Hands the tasks over without waiting for the end of the loop iteration. */
 void task_outbox_flush(struct task_outbox *outbox);
 
 #endif

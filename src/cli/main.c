@@ -1,4 +1,4 @@
-/* main.c - finds the subcommand and hands over to it. */
+/* main.c - finds the subcommand and runs it. */
 #include "commands.h"
 
 #include <holdfast/command_line.h>

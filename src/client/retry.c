@@ -229,7 +229,7 @@ static void report_unready(struct call *call, const char *node, const struct exc
     }
 }
 
-/* Many clients that connect at once keep a node busy with handshakes. */
+/* Many clients that connect concurrently keep a node busy with handshakes. */
 static uint32_t time_to_connect(const char *node, uint32_t ms, uint32_t remaining)
 {
     uint32_t min_ms = strncmp(node, "https:", 6) == 0 ? HANDSHAKE_MS : 0;

@@ -1,5 +1,5 @@
 /* connection.c - a connection's lifecycle: adopts the sockets that evhttp accepts, accounts for
- * their buffered bytes, and closes them, at once or after the last response has been read. */
+ * their buffered bytes, and closes them, immediately or after the last response has been read. */
 #include "connection.h"
 
 #include "accept.h"
@@ -42,31 +42,32 @@ void connection_drain(struct connection *connection)
     connection->editing = false;
 }
 
-static atomic_size_t held_by_all; /* servers of this process */
+static atomic_size_t buffered_by_all; /* servers of this process */
 
-size_t connection_held_by_all(void)
+size_t connection_buffered_by_all(void)
 {
-    return held_by_all;
+    return buffered_by_all;
 }
 
-void connection_hold(struct connection *connection, size_t bytes)
+void connection_reserve(struct connection *connection, size_t bytes)
 {
     struct http_server *server = connection->server;
-    connection->held += bytes;
-    held_by_all += bytes;
-    server->held += bytes;
-    server->held_peak = server->held > server->held_peak ? server->held : server->held_peak;
-    server->stats.bytes_held = server->held;
+    connection->buffered += bytes;
+    buffered_by_all += bytes;
+    server->buffered += bytes;
+    if (server->buffered > server->buffered_peak)
+        server->buffered_peak = server->buffered;
+    server->stats.bytes_buffered = server->buffered;
 }
 
 void connection_release(struct connection *connection)
 {
-    if (connection->held == 0)
+    if (connection->buffered == 0)
         return;
-    held_by_all -= connection->held;
-    connection->server->held -= connection->held;
-    connection->server->stats.bytes_held = connection->server->held;
-    connection->held = 0;
+    buffered_by_all -= connection->buffered;
+    connection->server->buffered -= connection->buffered;
+    connection->server->stats.bytes_buffered = connection->server->buffered;
+    connection->buffered = 0;
 }
 
 /* ---- setup */
@@ -112,8 +113,8 @@ static void on_gone(struct evhttp_connection *evcon, void *arg)
 {
     struct connection *connection = arg;
     struct http_server *server = connection->server;
-    void (*lost)(void *) = connection->lost;
-    void *lost_arg = connection->lost_arg;
+    void (*on_close)(void *) = connection->on_close;
+    void *on_close_arg = connection->on_close_arg;
     (void)evcon;
     if (connection->secure)
         connection_tls_close(connection);
@@ -130,8 +131,8 @@ static void on_gone(struct evhttp_connection *evcon, void *arg)
     accept_resume(server);
     free(connection->partial);
     free(connection);
-    if (lost != NULL)
-        lost(lost_arg);
+    if (on_close != NULL)
+        on_close(on_close_arg);
 }
 
 /* Not in connection_new: evhttp then sets the descriptor, which resets the priority.  So does the

@@ -4,9 +4,9 @@
 
 #include "server_state.h"
 
-enum { HELD_SMALL = 16 * 1024 }; /* bodies and responses up to this size are not counted */
+enum { SMALL_BODY_MAX = 16 * 1024 }; /* bodies and responses up to this size are not counted */
 
-/* For a socket that evhttp has accepted.  Its evhttp half is adopted in the same loop turn. */
+/* For a socket that evhttp has accepted.  Its evhttp half is adopted in the same loop iteration. */
 struct connection *connection_new(struct http_server *server);
 /* Adopts new connections, and detaches closing ones from evhttp. */
 void connection_handle_deferred(struct http_server *server);
@@ -18,9 +18,9 @@ void connection_limit_input(struct connection *connection, uint64_t body_size);
 /* Discards all input. */
 void connection_drain(struct connection *connection);
 /* Counts bytes of a large body or response until connection_release. */
-void connection_hold(struct connection *connection, size_t bytes);
+void connection_reserve(struct connection *connection, size_t bytes);
 void connection_release(struct connection *connection);
-size_t connection_held_by_all(void); /* on all threads */
+size_t connection_buffered_by_all(void); /* on all threads */
 /* Closes it once its output is sent and the client had time to read it. */
 void connection_close_gracefully(struct connection *connection);
 /* Ends it now: evhttp frees everything. */

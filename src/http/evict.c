@@ -34,7 +34,7 @@ struct wanted {
 static uint64_t evictable_idle_ms(const struct connection *c, const struct wanted *wanted)
 {
     if (c == wanted->except || c->is_deferred || c->in_use || c->phase == PHASE_HANDLING ||
-        c->trusted != wanted->trusted || (wanted->bytes && c->held == 0) ||
+        c->trusted != wanted->trusted || (wanted->bytes && c->buffered == 0) ||
         idle_ms(c) < c->server->config.evict_after_ms)
         return 0;
     return idle_ms(c);
@@ -89,13 +89,13 @@ static void cancel_oldest_requests(struct http_server *server, uint32_t n)
 
 /* Endless responses would lock out other clients, so close them, oldest first.  Their clients can
  * resume on this node or another. */
-static bool close_endless(struct http_server *server, uint32_t n)
+static bool close_streaming(struct http_server *server, uint32_t n)
 {
     struct connection *c, *next;
     uint32_t ended = 0;
     for (c = TAILQ_FIRST(&server->connections); c != NULL && ended < n; c = next) {
         next = TAILQ_NEXT(c, entry);
-        if (!c->endless || c->is_deferred)
+        if (!c->streaming || c->is_deferred)
             continue;
         server->stats.connections_evicted++;
         ended++;
@@ -107,7 +107,7 @@ static bool close_endless(struct http_server *server, uint32_t n)
 void evict_for_connections(struct http_server *server)
 {
     uint32_t n = server->config.connections_max / EVICT_FRACTION + 1;
-    if (!evict_idle(server, &(struct wanted) { 0 }, n) && !close_endless(server, n) &&
+    if (!evict_idle(server, &(struct wanted) { 0 }, n) && !close_streaming(server, n) &&
         !evict_idle(server, &(struct wanted) { .trusted = true }, n) && server->cancel != NULL)
         cancel_oldest_requests(server, n);
 }
@@ -117,9 +117,10 @@ bool evict_for_bytes(struct connection *connection, size_t bytes)
     struct http_server *server = connection->server;
     struct wanted wanted = { .bytes = true, .except = connection };
     /* A thread's share may be too small for the largest responses: they borrow from the others. */
-    if (bytes > BATCH_RESULT_MAX && connection_held_by_all() + bytes <= server->config.held_max_all)
+    if (bytes > BATCH_RESULT_MAX &&
+        connection_buffered_by_all() + bytes <= server->config.buffered_max_all)
         return true;
-    while (server->held + bytes > server->config.held_max && !connection->trusted)
+    while (server->buffered + bytes > server->config.buffered_max && !connection->trusted)
         if (!evict_idle(server, &wanted, 1))
             return false;
     return true;
@@ -137,17 +138,17 @@ static bool was_quiet(struct http_server *server)
     return requests > 0 && requests < QUIET_REQUESTS;
 }
 
-/* The C library keeps freed memory: after a burst, up to held_max.  Connections count, too: the
+/* The C library keeps freed memory: after a burst, up to buffered_max.  Connections count, too: the
  * buffers of thousands may be freed long after the last large response. */
 void evict_trim(struct http_server *server)
 {
-    size_t used = server->held + (size_t)server->stats.connections_open * HELD_SMALL;
-    if (used > server->held_peak)
-        server->held_peak = used;
-    bool after_burst = server->held_peak >= TRIM_BYTES && used <= server->held_peak / 4;
+    size_t used = server->buffered + (size_t)server->stats.connections_open * SMALL_BODY_MAX;
+    if (used > server->buffered_peak)
+        server->buffered_peak = used;
+    bool after_burst = server->buffered_peak >= TRIM_BYTES && used <= server->buffered_peak / 4;
     if (!after_burst && !was_quiet(server))
         return;
-    server->held_peak = used;
+    server->buffered_peak = used;
 #ifdef __GLIBC__
     malloc_trim(0);
 #endif

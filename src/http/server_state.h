@@ -28,7 +28,7 @@ enum phase {
     PHASE_IDLE, /* nothing of a request has arrived; or the TLS handshake is under way */
     PHASE_HEAD, /* part of a head has arrived */
     PHASE_BODY,
-    PHASE_HANDLING, /* the handler has the request, or gets it in this loop turn */
+    PHASE_HANDLING, /* the handler has the request, or gets it in this loop iteration */
     PHASE_WRITING,  /* the response is being sent */
     PHASE_TUNNEL,   /* no longer HTTP */
     PHASE_H2,       /* HTTP/2 */
@@ -54,8 +54,8 @@ struct connection {
     uint64_t since_ms;            /* when the phase began, or its last progress */
     struct http_request *request; /* the one that the handler has */
     struct evhttp_request *answered; /* WRITING: evhttp's half, until all is written */
-    void (*lost)(void *arg);      /* a stream's or tunnel's: called when the connection is gone */
-    void *lost_arg;
+    void (*on_close)(void *arg);  /* of a stream or tunnel */
+    void *on_close_arg;
     struct h2 *h2;    /* H2 */
     bool in_use;      /* H2: its handlers are running, so it must not be closed for others */
     bool editing;     /* we change the input ourselves */
@@ -70,9 +70,9 @@ struct connection {
     uint64_t body_left;          /* BODY, with a length */
     struct chunk_scanner chunks; /* BODY, chunked */
     uint64_t body_size;          /* received so far */
-    size_t held;                 /* its bytes in server->held */
+    size_t buffered;                 /* its bytes in server->buffered */
     bool trusted;                /* http_request_trust */
-    bool endless;                /* it carries a live stream, or gRPC calls */
+    bool streaming;                /* it carries a live stream, or gRPC calls */
     bool cancelled;              /* HANDLING: the handler was asked to answer soon, and will */
 };
 
@@ -110,8 +110,8 @@ struct http_server {
     uint64_t handshake_logged_ms; /* when a failed one was logged last, and how many failed since */
     uint32_t handshakes_failed;
     uint32_t pending;
-    size_t held;      /* by connections: large bodies and unsent responses */
-    size_t held_peak; /* since memory was last given back */
+    size_t buffered;      /* by connections: large bodies and unsent responses */
+    size_t buffered_peak; /* since memory was last given back */
     uint64_t period_ms, period_requests; /* when the current period of evict.c began */
     struct http_stats stats;
 };

@@ -67,7 +67,7 @@ static void check_output(struct connection *connection)
 {
     struct http_server *server = connection->server;
     size_t left = evbuffer_get_length(bufferevent_get_output(connection->bev));
-    bool waits_for_us = connection->lost != NULL && left == 0;
+    bool waits_for_us = connection->on_close != NULL && left == 0;
     /* TLS removes a large piece from the output when all of it is written. */
     uint64_t progress = connection->secure ? tls_written(connection->bev) : left;
     if (waits_for_us && (server->sweeps + (unsigned)connection->fd) % SWEEPS_PER_CHECK == 0 &&

@@ -122,7 +122,7 @@ static void (*const handlers[])(struct node *node, raft_id from, const struct fr
     [FRAME_SNAPSHOT_OPEN] = sender_on_open,
     [FRAME_SNAPSHOT_OPEN_REPLY] = fetch_on_open_reply,
     [FRAME_SNAPSHOT_READ] = sender_on_read,
-    [FRAME_SNAPSHOT_PART] = fetch_on_part,
+    [FRAME_SNAPSHOT_CHUNK] = fetch_on_chunk,
     [FRAME_CHANGE] = remote_on_change,
     [FRAME_CHANGE_REPLY] = change_on_reply,
     [FRAME_DIGEST] = digest_on_request,

@@ -1,5 +1,5 @@
-/* node.c - the node's lifecycle: startup from the stores, loop turns and shutdown.  Also passes
- * events between the modules. */
+/* node.c - the node's lifecycle: startup from the stores, loop iterations and shutdown.  Also
+ * passes events between the modules. */
 #include "requests/authorization.h"
 #include "replication/apply_log.h"
 #include "requests/requests.h"
@@ -33,7 +33,7 @@ enum {
     GREET_MS = 1000, /* how often a non-voter searches for the leader */
 };
 
-struct turns {
+struct timers {
     uint64_t sweep_ms, announce_ms, greet_ms;
     uint64_t clock_ms; /* no attempt to move the state's clock before this */
     uint64_t stop_ms;  /* the shutdown deadline */
@@ -226,7 +226,7 @@ static void start_raft(struct node *node, const struct log_boot *log)
 
 static void start_modules(struct node *node, const struct log_boot *log)
 {
-    node->turns = memory_new(sizeof *node->turns);
+    node->timers = memory_new(sizeof *node->timers);
     log_writer_start(node, log);
     outbox_start(node);
     stamp_start(node);
@@ -386,11 +386,11 @@ static bool announced(struct node *node)
 
 static void announce(struct node *node, uint64_t now_ms)
 {
-    if (now_ms < node->turns->announce_ms || node->leader == 0 || node->stopping)
+    if (now_ms < node->timers->announce_ms || node->leader == 0 || node->stopping)
         return;
-    node->turns->announce_ms = now_ms + ANNOUNCE_RETRY_MS;
+    node->timers->announce_ms = now_ms + ANNOUNCE_RETRY_MS;
     if (announced(node)) {
-        node->turns->announce_ms = UINT64_MAX;
+        node->timers->announce_ms = UINT64_MAX;
         return;
     }
     const struct identity *own = &node->config.identity;
@@ -417,14 +417,14 @@ static uint64_t clock_deadline(const struct node *node)
     uint64_t stamp_ms = stamp_now(node);
     if (stamp_ms < expiry_ms) /* the clock may be set meanwhile */
         return node_now(node) + min_u64(expiry_ms - stamp_ms, CLOCK_CHECK_MS);
-    return node->turns->clock_ms;
+    return node->timers->clock_ms;
 }
 
 static void move_clock(struct node *node, uint64_t now_ms)
 {
     if (now_ms < clock_deadline(node))
         return;
-    node->turns->clock_ms = now_ms + CLOCK_RETRY_MS;
+    node->timers->clock_ms = now_ms + CLOCK_RETRY_MS;
     struct op *op = memory_new(sizeof *op);
     *op = (struct op) { .type = OP_WRITE,
                         .deadline_ms = now_ms + CLOCK_RETRY_MS,
@@ -438,14 +438,14 @@ static void move_clock(struct node *node, uint64_t now_ms)
  * removed. */
 static void find_leader(struct node *node, uint64_t now_ms)
 {
-    if (node->leader != 0 || now_ms < node->turns->greet_ms || node->stopping ||
+    if (node->leader != 0 || now_ms < node->timers->greet_ms || node->stopping ||
         configs_is_voter(node, node->config.identity.id))
         return;
-    node->turns->greet_ms = now_ms + GREET_MS;
+    node->timers->greet_ms = now_ms + GREET_MS;
     peers_greet_all(node);
 }
 
-/* ---- turns */
+/* ---- work per loop iteration */
 
 /* Completes expired requests (UINT64_MAX: all) with their outcome, which may be "unknown". */
 static void end_requests(struct node *node, uint64_t now_ms)
@@ -458,7 +458,7 @@ static void end_requests(struct node *node, uint64_t now_ms)
 
 static void sweep(struct node *node, uint64_t now_ms)
 {
-    node->turns->sweep_ms = now_ms + SWEEP_MS;
+    node->timers->sweep_ms = now_ms + SWEEP_MS;
     end_requests(node, now_ms);
     peers_sweep(node, now_ms);
     promise_sweep(node, now_ms);
@@ -466,15 +466,15 @@ static void sweep(struct node *node, uint64_t now_ms)
 
 static void stop(struct node *node, uint64_t now_ms)
 {
-    if (!node->stopping || node->turns->out_of_time)
+    if (!node->stopping || node->timers->out_of_time)
         return;
-    if (now_ms >= node->turns->stop_ms) {
-        node->turns->out_of_time = true;
+    if (now_ms >= node->timers->stop_ms) {
+        node->timers->out_of_time = true;
         end_requests(node, UINT64_MAX);
         sender_refuse_waiting(node);
-    } else if (!node->turns->transfer_started && node->role == RAFT_LEADER &&
+    } else if (!node->timers->transfer_started && node->role == RAFT_LEADER &&
                !configs_single(node) && writes_are_proposed(node)) {
-        node->turns->transfer_started = true;
+        node->timers->transfer_started = true;
         core_transfer_leadership(node, 0);
     }
 }
@@ -496,7 +496,7 @@ void node_reconfigure(struct node *node, const struct node_config *config)
 void node_run(struct node *node)
 {
     uint64_t now_ms = node_now(node);
-    core_turn(node);
+    core_run(node);
     if (apply_run(node, on_applied)) {
         reads_applied(node);
         info_applied(node);
@@ -505,7 +505,7 @@ void node_run(struct node *node)
     reads_count(node);
     if (node->host.read_later == NULL)
         node_read_large(node);
-    if (now_ms >= node->turns->sweep_ms)
+    if (now_ms >= node->timers->sweep_ms)
         sweep(node, now_ms);
     watches_sweep(node, now_ms);
     space_run(node);
@@ -548,13 +548,13 @@ uint64_t node_deadline(const struct node *node)
     due = min_u64(due, min_u64(watches_deadline(node), leases_deadline(node)));
     due = min_u64(due, min_u64(probes_deadline(node), writes_deadline(node)));
     if (has_requests(node))
-        due = min_u64(due, node->turns->sweep_ms);
+        due = min_u64(due, node->timers->sweep_ms);
     if (node->stopping) /* it does not announce itself any more */
-        return node->turns->out_of_time ? due : min_u64(due, node->turns->stop_ms);
+        return node->timers->out_of_time ? due : min_u64(due, node->timers->stop_ms);
     if (node->leader != 0)
-        return min_u64(due, node->turns->announce_ms);
+        return min_u64(due, node->timers->announce_ms);
     return configs_is_voter(node, node->config.identity.id) ? due
-                                                            : min_u64(due, node->turns->greet_ms);
+                                                            : min_u64(due, node->timers->greet_ms);
 }
 
 /* ---- completions */
@@ -603,7 +603,7 @@ void node_on_storage(struct node *node)
 void node_stop(struct node *node, uint32_t timeout_ms)
 {
     node->stopping = true;
-    node->turns->stop_ms = node_now(node) + timeout_ms;
+    node->timers->stop_ms = node_now(node) + timeout_ms;
     node_wake(node);
 }
 
@@ -611,7 +611,7 @@ bool node_stopped(const struct node *node)
 {
     if (!node->stopping)
         return false;
-    if (node_now(node) >= node->turns->stop_ms)
+    if (node_now(node) >= node->timers->stop_ms)
         return true;
     bool leads = node->role == RAFT_LEADER && !configs_single(node);
     return !leads && !has_requests(node) &&
@@ -634,7 +634,7 @@ void node_free(struct node *node)
     void *rest[] = { node->peers,   node->raft,       node->core,     node->outbox,  node->space,
                      node->probes,  node->compaction, node->applying, node->digests, node->writes,
                      node->reads,   node->leases,     node->stamp,    node->promise, node->receipts,
-                     node->promotion, node->turns };
+                     node->promotion, node->timers };
     for (size_t i = 0; i < sizeof rest / sizeof rest[0]; i++)
         free(rest[i]);
     free(node);

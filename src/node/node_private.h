@@ -3,7 +3,7 @@
  * Each module has a header with its contract and private state, to which struct node holds a
  * pointer.  Dependencies go downwards:
  *
- *   node.c        startup, loop turns and shutdown; passes events between the modules
+ *   node.c        startup, loop iterations and shutdown; passes events between the modules
  *   inbox.c       dispatches frames from peers
  *   requests/     client requests: authorization, writes, reads, leases, watches
  *   membership/   configurations, learner promotion, peer identity
@@ -99,7 +99,7 @@ struct node {
     struct promise *promise;
     struct receipts *receipts;
     struct promotion *promotion;
-    struct turns *turns;
+    struct timers *timers;
 
     struct node_stats stats;
 };
@@ -125,7 +125,7 @@ static inline uint64_t node_ms_ago(const struct node *node, uint64_t ms)
     return now_ms > ms ? now_ms - ms : 0;
 }
 
-/* Another turn is needed (node_run). */
+/* Another loop iteration is needed (node_run). */
 static inline void node_wake(const struct node *node)
 {
     node->host.wake(node->host.arg);

@@ -14,7 +14,7 @@ enum { LOG_INTERVAL_MS = 10 * 1000 };
 
 void endpoint_wake(struct endpoint *endpoint)
 {
-    event_active(endpoint->turn_end, EV_TIMEOUT, 0);
+    event_active(endpoint->iteration_end, EV_TIMEOUT, 0);
 }
 
 bool log_due(uint64_t *last_ms)

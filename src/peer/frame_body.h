@@ -26,13 +26,13 @@ struct endpoint {
     struct evdns_base *dns;
     struct network_events events;
     bool started;           /* events is valid; frames may leave */
-    struct event *turn_end; /* activated by hand */
+    struct event *iteration_end; /* activated by hand */
     uint64_t refusal_logged_ms;
     struct streams streams; /* from other nodes (inbound.c) */
     struct network_stats stats;
 };
 
-/* Runs the end of the turn, which sends queued frames and reports losses. */
+/* Runs the end of the loop iteration, which sends queued frames and reports losses. */
 void endpoint_wake(struct endpoint *endpoint);
 /* Limits a log line to one in ten seconds. */
 bool log_due(uint64_t *last_ms);

@@ -119,7 +119,7 @@ static bool on_input(void *arg, struct evbuffer *input)
     while ((body = next_body(stream, input, &invalid)) != NULL)
         if (body_deliver(stream->endpoint, body, &stream->sender, &from, why) != VERDICT_ACCEPTED)
             return false; /* the peer's next greeting gets the reason */
-    /* One answer for all pings of this turn: any byte tells the peer that this node is alive. */
+    /* One reply to all pings of this iteration: any byte shows that this node is alive. */
     if (stream->pinged && !invalid)
         http_tunnel_write(stream->tunnel, slice_of("", 1));
     stream->pinged = false;
@@ -127,7 +127,7 @@ static bool on_input(void *arg, struct evbuffer *input)
     return !invalid;
 }
 
-static void on_lost(void *arg)
+static void on_close(void *arg)
 {
     struct stream *stream = arg;
     TAILQ_REMOVE(&stream->endpoint->streams, stream, link);
@@ -178,7 +178,7 @@ static void open_stream(struct endpoint *endpoint, struct http_request *request,
                                                   { "Upgrade", STREAM_PROTOCOL } };
     limit_streams(endpoint, sender->expected);
     struct stream *stream = memory_new(sizeof *stream);
-    struct http_tunnel_events events = { on_input, on_lost, stream };
+    struct http_tunnel_events events = { on_input, on_close, stream };
     stream->endpoint = endpoint;
     stream->sender = *sender;
     stream->tunnel = http_reply_tunnel(request, headers, 2, envelope,

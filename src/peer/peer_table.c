@@ -1,5 +1,5 @@
 /* peer_table.c - maps peer ids to their addresses and outbound links.  A removed peer is freed
- * only at the end of the loop turn, since one of its links may be running. */
+ * only at the end of the loop iteration, since one of its links may be running. */
 #include "peer_table.h"
 
 #include <holdfast/address.h>

@@ -16,7 +16,7 @@ enum { PEER_TABLE_MAX = 2 * MEMBERS_MAX };
 struct peer_table {
     uint32_t n;
     struct peer_links *at[PEER_TABLE_MAX];
-    struct peer_links *gone; /* forgotten, to be freed at the end of the turn */
+    struct peer_links *gone; /* forgotten, to be freed at the end of the loop iteration */
 };
 
 struct peer_links *peer_table_find(const struct peer_table *peers, raft_id id); /* NULL: unknown */

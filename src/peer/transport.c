@@ -1,5 +1,5 @@
 /* transport.c - the peer links as a network (peer.h): a server for what peers send, a link to each
- * peer, and the end of the loop turn, at which queued frames leave. */
+ * peer, and the end of the loop iteration, at which queued frames leave. */
 #include "transport.h"
 
 #include "inbound.h"
@@ -31,7 +31,7 @@ static void on_request(void *arg, struct http_request *request)
         inbound_refuse(request);
 }
 
-static void on_turn_end(evutil_socket_t fd, short what, void *arg)
+static void on_iteration_end(evutil_socket_t fd, short what, void *arg)
 {
     struct transport *transport = arg;
     const struct network_events *events = &transport->endpoint.events;
@@ -128,7 +128,7 @@ enum err transport_new(struct event_base *base, const struct transport_config *c
         .connections_max =
             config->connections_max > 0 ? config->connections_max : SERVER_CONNECTIONS_MAX,
         .evict_after_ms = SERVER_EVICT_AFTER_MS,
-        .held_max = PEER_HELD_MAX,
+        .buffered_max = PEER_BUFFERED_MAX,
         .headers_timeout_ms = SERVER_HEADERS_TIMEOUT_MS,
         .body_timeout_ms = config->response_timeout_ms,
         .idle_timeout_ms = SERVER_IDLE_TIMEOUT_MS,
@@ -150,9 +150,9 @@ enum err transport_new(struct event_base *base, const struct transport_config *c
     }
     http_server_pause(transport->server);
     endpoint->dns = new_resolver(base);
-    endpoint->turn_end = event_new(base, -1, 0, on_turn_end, transport);
-    require_memory(endpoint->turn_end != NULL);
-    event_priority_set(endpoint->turn_end, 0);
+    endpoint->iteration_end = event_new(base, -1, 0, on_iteration_end, transport);
+    require_memory(endpoint->iteration_end != NULL);
+    event_priority_set(endpoint->iteration_end, 0);
     *out = transport;
     return OK;
 }
@@ -194,6 +194,6 @@ void transport_free(struct transport *transport)
     peer_table_fini(&transport->peers);
     http_server_free(transport->server);
     evdns_base_free(transport->endpoint.dns, 1);
-    event_free(transport->endpoint.turn_end);
+    event_free(transport->endpoint.iteration_end);
     free(transport);
 }

@@ -2,7 +2,7 @@
  *
  * To change the voters a leader appends "C_old,new", the joint configuration; once that is
  * committed it appends C_new.  Each step begins only when the one before is committed.  The latest
- * configuration in the log tells which step comes next, so any leader can continue the change. */
+ * configuration in the log determines the next step, so any leader can continue the change. */
 #include "raft_state.h"
 
 /* ---- the configuration that each step leads to */

@@ -19,7 +19,7 @@ uint32_t transfer_most_advanced(const struct raft *r)
 }
 
 /* "The prior leader stops accepting new client requests ... fully updates the target server's log
- * to match its own", thesis 3.10; then it asks the target to campaign at once. */
+ * to match its own", thesis 3.10; then it asks the target to campaign immediately. */
 void transfer_advance(struct raft *r)
 {
     if (r->transfer_to == 0 || r->transfer_sent)
@@ -62,8 +62,8 @@ void transfer_end(struct raft *r)
     r->transfer_sent = false;
 }
 
-/* The leader asks this server to campaign at once.  A candidate of this very term cannot have been
- * asked: it would have become a follower. */
+/* The leader asks this server to campaign immediately.  A candidate of this very term cannot have
+ * been asked: it would have become a follower. */
 void on_timeout_now(struct raft *r, const struct raft_msg *msg)
 {
     if (!may_campaign(r) || r->role == RAFT_CANDIDATE || r->role == RAFT_LEADER) {

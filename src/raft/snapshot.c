@@ -1,8 +1,8 @@
 /* snapshot.c - log compaction, and snapshots for followers whose next entry is compacted (§7;
  * thesis chapter 5).
  *
- * The machine never sees a snapshot.  A leader offers one; the follower's driver fetches it and
- * reports when it is complete.  So lost, repeated or late parts do not matter here, and appends,
+ * The core never sees a snapshot.  A leader offers one; the follower's driver fetches it and
+ * reports when it is complete.  So lost, repeated or late chunks do not matter here, and appends,
  * votes and elections continue meanwhile (B57). */
 #include "raft_state.h"
 

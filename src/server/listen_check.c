@@ -20,7 +20,7 @@ static bool try_listen(struct process *process, const char *kind, const char *ad
         .headers_max = 1024,
         .body_max = 1,
         .connections_max = 1,
-        .held_max = 1,
+        .buffered_max = 1,
         .headers_timeout_ms = 1000,
         .body_timeout_ms = 1000,
         .idle_timeout_ms = 1000,

@@ -1,20 +1,21 @@
 /* loop.c - runs the node on a libevent loop.
  *
- * A turn of the loop is: wait, then serve what became active, the highest priority first.  Peer
- * sockets, the stores' eventfd and the timers have priority 0, client sockets 1, so that a burst of
- * clients cannot hold up heartbeats: after CLIENTS_WITHIN_MS the rest of them waits for another
- * poll.
+ * An iteration of the loop is: wait, then serve what became active, the highest priority first.
+ * Peer sockets, the stores' eventfd and the timers have priority 0, client sockets 1, so that a
+ * burst of clients cannot hold up heartbeats: after CLIENTS_WITHIN_MS the rest of them waits for
+ * another poll.
  *
- * What one turn brings the node is handled together at its end, by node_run: this is what gathers
- * many writes into one entry batch and many reads into one round.  The end of a turn is an event of
- * the clients' priority: activated by the first handler that calls wake, it is queued after all
- * client sockets that this turn found ready, and what becomes ready later is found only by the next
- * turn's poll; so it runs after them, and it does run: the queue in front of it is finite.
+ * What one iteration brings the node is handled together at its end, by node_run: this is what
+ * gathers many writes into one entry batch and many reads into one round.  The end of an iteration
+ * is an event of the clients' priority: activated by the first handler that calls wake, it is
+ * queued after all client sockets that this iteration found ready, and what becomes ready later is
+ * found only by the next iteration's poll; so it runs after them, and it does run: the queue in
+ * front of it is finite.
  *
  * Priority 0 could hold it up: as long as every poll finds a peer socket ready, libevent never
  * comes to priority 1.  Therefore a wake also arms the priority-0 timer for a millisecond ahead;
- * peers can delay the end of a turn by no more than that.  Nor can they hold up clients for long: a
- * peer sends only what its window allows until it is answered, and the answers leave in
+ * peers can delay the end of an iteration by no more than that.  Nor can they hold up clients for
+ * long: a peer sends only what its window allows until it is answered, and the answers leave in
  * node_run. */
 #include "loop.h"
 
@@ -28,7 +29,7 @@
 #include <unistd.h>
 
 enum {
-    TURN_END_WITHIN_MS = 1,
+    ITERATION_END_WITHIN_MS = 1,
     CLIENTS_WITHIN_MS =
         10, /* time spent on clients before timers and peers are polled again */
 };
@@ -57,20 +58,20 @@ static uint64_t by_timers_clock(uint64_t ms)
 }
 
 /* The timer is lazy: when the deadline moves away it stays, fires early, and is rearmed; most
- * deadlines move away long before they come.  But not the one that bounds a turn: it moves away
- * with each, and would wake the process once more for every request. */
+ * deadlines move away long before they come.  But not the one that bounds an iteration: it moves
+ * away with each, and would wake the process once more for every request. */
 static void arm(struct loop *loop)
 {
     uint64_t now = clock_boot_ms(), deadline = node_deadline(loop->node);
-    bool bounds = loop->woken && deadline > now + TURN_END_WITHIN_MS;
+    bool bounds = loop->woken && deadline > now + ITERATION_END_WITHIN_MS;
     if (bounds)
-        deadline = now + TURN_END_WITHIN_MS;
+        deadline = now + ITERATION_END_WITHIN_MS;
     if (deadline < now)
         deadline = now;
     uint64_t due = by_timers_clock(deadline);
     if (due >= loop->armed_ms)
         return;
-    loop->bounds_turn = bounds;
+    loop->bounds_iteration = bounds;
     loop->armed_ms = due;
     loop_event_add_ms(loop->timer, deadline - now);
 }
@@ -81,13 +82,13 @@ static void run(struct loop *loop)
     loop->running = true;
     node_run(loop->node);
     loop->running = false;
-    event_base_update_cache_time(loop->base); /* or after a long slice the timer is due at once */
-    if (loop->bounds_turn)
+    event_base_update_cache_time(loop->base); /* or a long slice makes the timer fire early */
+    if (loop->bounds_iteration)
         loop->armed_ms = UINT64_MAX;
     arm(loop);
 }
 
-static void on_turn_end(int fd, short what, void *arg)
+static void on_iteration_end(int fd, short what, void *arg)
 {
     (void)fd, (void)what;
     struct loop *loop = arg;
@@ -100,7 +101,7 @@ static void on_timer(int fd, short what, void *arg)
     (void)fd, (void)what;
     struct loop *loop = arg;
     loop->armed_ms = UINT64_MAX;
-    loop->bounds_turn = false;
+    loop->bounds_iteration = false;
     if (loop->node == NULL)
         return;
     if (loop->woken || clock_boot_ms() >= node_deadline(loop->node))
@@ -146,9 +147,9 @@ static void wake(void *arg)
     if (loop->node == NULL)
         return; /* loop_start will run it */
     if (loop->running) /* the next slice of long work: poll the sockets before it */
-        loop_event_add_ms(loop->turn_end, 0);
+        loop_event_add_ms(loop->iteration_end, 0);
     else
-        event_active(loop->turn_end, EV_TIMEOUT, 0);
+        event_active(loop->iteration_end, EV_TIMEOUT, 0);
     arm(loop);
 }
 
@@ -193,7 +194,8 @@ bool loop_init(struct loop *loop)
     if (loop->base == NULL || event_base_priority_init(loop->base, LOOP_PRIORITIES) != 0)
         return false;
     loop->timer = loop_event_new(loop, -1, 0, LOOP_PRIORITY_PEERS, on_timer, loop);
-    loop->turn_end = loop_event_new(loop, -1, 0, LOOP_PRIORITY_CLIENTS, on_turn_end, loop);
+    loop->iteration_end =
+        loop_event_new(loop, -1, 0, LOOP_PRIORITY_CLIENTS, on_iteration_end, loop);
     loop->large_read = loop_event_new(loop, -1, 0, LOOP_PRIORITY_CLIENTS, on_large_read, loop);
     loop->storage = loop_event_new(loop, loop->storage_fd, EV_READ | EV_PERSIST,
                                    LOOP_PRIORITY_PEERS, on_storage, loop);
@@ -202,7 +204,7 @@ bool loop_init(struct loop *loop)
 
 void loop_fini(struct loop *loop)
 {
-    struct event *events[] = { loop->storage, loop->large_read, loop->turn_end, loop->timer };
+    struct event *events[] = { loop->storage, loop->large_read, loop->iteration_end, loop->timer };
     for (size_t i = 0; i < sizeof events / sizeof events[0]; i++)
         if (events[i] != NULL) /* loop_init may have stopped half-way */
             event_free(events[i]);

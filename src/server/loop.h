@@ -1,5 +1,5 @@
 /* loop.h - joins the node to libevent: its clock, its deadline, the stores' wake-ups and the end
- * of each turn.  Loop thread only, but for loop_storage_wake. */
+ * of each loop iteration.  Loop thread only, but for loop_storage_wake. */
 #ifndef SERVER_LOOP_H
 #define SERVER_LOOP_H
 
@@ -14,15 +14,15 @@ enum loop_priority { LOOP_PRIORITY_PEERS, LOOP_PRIORITY_CLIENTS, LOOP_PRIORITIES
 struct loop {
     struct event_base *base;
     struct node *node;   /* NULL before loop_start and after loop_stop */
-    struct event *timer; /* the node's deadline; also bounds the wait for `turn_end` */
-    struct event *turn_end, *large_read;
+    struct event *timer; /* the node's deadline; also bounds the wait for `iteration_end` */
+    struct event *iteration_end, *large_read;
     struct event *storage; /* readable: a store has completions */
     int storage_fd;        /* an eventfd, written by the writer threads */
     bool running;          /* within node_run */
-    bool woken;            /* the node asked for a run at the end of this turn */
+    bool woken;            /* the node asked for a run at the end of this loop iteration */
     uint64_t
         armed_ms;     /* when the timer fires, by clock_monotonic_ms; UINT64_MAX: it is not armed */
-    bool bounds_turn; /* it is armed for the end of this turn */
+    bool bounds_iteration; /* it is armed for the end of this loop iteration */
 };
 
 /* False with errno set if the operating system refuses. */

@@ -1,5 +1,5 @@
 /* reload.c - reads the options of a running node again, from the same flags, environment and file
- * as at its start, with the same precedence.  Those marked OPTION_LIVE take effect at once. */
+ * as at its start, with the same precedence.  Those marked OPTION_LIVE take effect immediately. */
 #include "process.h"
 
 #include <holdfast/text.h>

@@ -2,7 +2,7 @@
  *
  * A batch changes the stage alone; when all of it has succeeded the stage moves into the open
  * table, else it is dropped.  What cannot fail after it has changed something changes the open
- * table at once.  A batch that needs a lot of work takes several calls: the stage keeps what is
+ * table immediately.  A batch that needs a lot of work takes several calls: the stage keeps what is
  * done so far.
  *
  * Which table a row is in must never show in an answer: nodes flush at different times, but every

@@ -1,6 +1,6 @@
 /* auth_store.c - roles and tokens: authentication and permissions.
  *
- * All are kept in memory besides their rows in TABLE_AUTH, whose values are the commands that made
+ * All are kept in memory and as rows in TABLE_AUTH, whose values are the commands that made
  * them:
  *
  *     r<name of the role>             COMMAND_SET_ROLE
@@ -11,7 +11,7 @@
  *     l...                            leases (leases.c)
  *
  * The clock changes with every entry, so its row is written with each batch only; in the digest it
- * counts at once. */
+ * counts immediately. */
 #include "statemachine_private.h"
 
 #include <holdfast/text.h>

@@ -1,6 +1,6 @@
 /* leases.c - leases, and which keys are bound to them.
  *
- * All are kept in memory besides their rows in TABLE_AUTH:
+ * All are kept in memory and as rows in TABLE_AUTH:
  *
  *     l<id, 8 bytes, big-endian>          COMMAND_SET_LEASE, with its owner
  *     l<id, 8 bytes, big-endian><key>     nothing: this key is bound to it

@@ -1,6 +1,6 @@
 /* members.c - the members' announced names and addresses.
  *
- * Few and small, so all are kept in memory besides their rows in TABLE_MEMBERS, whose value is the
+ * Few and small, so all are kept in memory and as rows in TABLE_MEMBERS, whose value is the
  * announcing command from the log. */
 #include "statemachine_private.h"
 

@@ -77,7 +77,7 @@ struct statemachine {
     bool divergence_unsaved;
     bool failed;        /* the store failed, perhaps mid-entry: no more batches are sealed */
     bool reading;       /* between read_begin and read_end */
-    bool urgent;        /* the open table is to be flushed at once */
+    bool urgent;        /* the open table is to be flushed immediately */
     bool applying;      /* within a call of apply: the stage is seen */
     struct kv_count *followed; /* or NULL */
     struct past *past;  /* is read, or NULL */
@@ -180,8 +180,8 @@ void walk_close(struct walk *walk);
  * has paused. */
 void walk_close_part(struct walk *walk);
 
-/* What the query asks for; all its work at once.  `buf` (KEY_SIZE_MAX bytes) is borrowed like the
- * query. */
+/* What the query asks for; all its work in one call.  `buf` (KEY_SIZE_MAX bytes) is borrowed like
+ * the query. */
 struct range range_of(const struct list_query *query, unsigned char *buf);
 
 /* ---- count.c */

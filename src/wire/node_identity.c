@@ -25,7 +25,7 @@ uint64_t cluster_id_of(const raft_id *ids, uint32_t n)
 {
     ASSERT(n > 0 && n <= MEMBERS_MAX);
     raft_id sorted[MEMBERS_MAX];
-    for (uint32_t i = 0; i < n; i++) { /* by insertion: there are few */
+    for (uint32_t i = 0; i < n; i++) { /* insertion sort: n is small */
         uint32_t at = i;
         for (; at > 0 && sorted[at - 1] > ids[i]; at--)
             sorted[at] = sorted[at - 1];
@@ -48,7 +48,7 @@ bool node_name_valid(struct slice name)
     for (size_t i = 0; i < name.size; i++) {
         if (bytes[i] < ' ' || bytes[i] == 0x7f)
             return false;
-        /* U+0080 to U+009F are controls too; the check above saw to it that one more follows */
+        /* U+0080 to U+009F are control characters too; valid UTF-8 has a byte after 0xc2 */
         if (bytes[i] == 0xc2 && bytes[i + 1] < 0xa0)
             return false;
     }

@@ -96,7 +96,7 @@ static void set_up(void)
                                   .idle_timeout_ms = FOREVER_MS,
                                   .write_timeout_ms = FOREVER_MS,
                                   .evict_after_ms = FOREVER_MS,
-                                  .held_max = 8 * BODY_MAX,
+                                  .buffered_max = 8 * BODY_MAX,
                                   .priority = 1 };
     char message[HTTP_MESSAGE_MAX];
     signal(SIGPIPE, SIG_IGN);

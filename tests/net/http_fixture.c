@@ -79,14 +79,14 @@ void fixture_handle(void *arg, struct http_request *request)
     }
 }
 
-static void open_server(size_t held_max, uint32_t patience)
+static void open_server(size_t buffered_max, uint32_t patience)
 {
     struct http_config config = { .address = "127.0.0.1:0",
                                   .headers_max = HEADERS_MAX,
                                   .body_max = BODY_MAX,
                                   .connections_max = CONNECTIONS,
                                   .evict_after_ms = STILL_MS,
-                                  .held_max = held_max,
+                                  .buffered_max = buffered_max,
                                   .headers_timeout_ms = HEADERS_MS,
                                   .body_timeout_ms = BODY_MS * patience,
                                   .idle_timeout_ms = IDLE_MS * patience,
@@ -109,10 +109,10 @@ void fixture_setup(void)
     open_server(HELD, 1);
 }
 
-void fixture_restart(size_t held_max)
+void fixture_restart(size_t buffered_max)
 {
     http_server_free(server);
-    open_server(held_max, 20);
+    open_server(buffered_max, 20);
 }
 
 void fixture_teardown(void)

@@ -242,7 +242,7 @@ START_TEST(the_socket_buffer_stays_small_for_a_client_that_does_not_read)
     ck_assert_int_eq(setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &small, sizeof small), 0);
     ck_assert(tool_send_text(base, fd, GET("/big")));
     tool_turn(base, 300);
-    ck_assert_uint_ge(stats().bytes_held, BIG / 2);
+    ck_assert_uint_ge(stats().bytes_buffered, BIG / 2);
     for (int i = 0; i < 100 && waiting == 0; i++) {
         tool_turn(base, 50);
         ck_assert_int_eq(ioctl(TAILQ_FIRST(&server->connections)->fd, SIOCOUTQ, &waiting), 0);
@@ -407,13 +407,13 @@ START_TEST(large_bodies_are_refused_at_the_memory_limit)
     fixture_restart(2 * 1024 * 1024);
     fds[0] = send_part_of_body(1024 * 1024);
     fds[1] = send_part_of_body(900 * 1024);
-    ck_assert_uint_ge(stats().bytes_held, 1900 * 1024);
+    ck_assert_uint_ge(stats().bytes_buffered, 1900 * 1024);
     fds[2] = send_part_of_body(1024 * 1024);
     tool_read(base, fds[2], got, sizeof got, NULL, WAIT_MS, &closed);
     check_status("one too many", 429);
     ck_assert_ptr_nonnull(strstr(got, "\r\nRetry-After: 1\r\n"));
     ck_assert_ptr_nonnull(strstr(got, "2097152"));
-    ck_assert_uint_le(stats().bytes_held, 2 * 1024 * 1024);
+    ck_assert_uint_le(stats().bytes_buffered, 2 * 1024 * 1024);
     ck_assert_uint_eq(stats().connections_evicted, 0);
     /* Small ones are not concerned. */
     small = tool_connect(port);
@@ -423,13 +423,13 @@ START_TEST(large_bodies_are_refused_at_the_memory_limit)
     tool_turn(base, STILL_MS + 50);
     int fd = send_part_of_body(1024 * 1024);
     ck_assert_uint_ge(stats().connections_evicted, 1);
-    ck_assert_uint_le(stats().bytes_held, 2 * 1024 * 1024);
+    ck_assert_uint_le(stats().bytes_buffered, 2 * 1024 * 1024);
     for (int i = 0; i < 3; i++)
         close(fds[i]);
     close(fd);
     close(small);
     wait_open(0);
-    ck_assert_uint_eq(stats().bytes_held, 0);
+    ck_assert_uint_eq(stats().bytes_buffered, 0);
 }
 END_TEST
 
@@ -443,7 +443,7 @@ START_TEST(an_unread_response_counts_against_the_memory_limit)
     ck_assert(http_reply_fits(held[0], HELD));
     ck_assert(tool_send_text(base, fd, GET("/big")));
     tool_read(base, fd, path, 16, NULL, WAIT_MS, NULL);
-    ck_assert_uint_ge(stats().bytes_held, BIG / 2);
+    ck_assert_uint_ge(stats().bytes_buffered, BIG / 2);
     ck_assert(!http_reply_fits(held[0], HELD));
     ck_assert(http_reply_fits(held[0], 16 * 1024));
     /* It is evicted when memory is needed and it has been idle for long. */
@@ -451,7 +451,7 @@ START_TEST(an_unread_response_counts_against_the_memory_limit)
         tool_turn(base, 10);
         (void)http_reply_fits(held[0], HELD);
     }
-    ck_assert_uint_eq(stats().bytes_held, 0);
+    ck_assert_uint_eq(stats().bytes_buffered, 0);
     reply(held[0], 200, slice_text("done"));
     tool_read(base, other, got, sizeof got, "done", WAIT_MS, NULL);
     check_status("held", 200);

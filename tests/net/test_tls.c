@@ -68,7 +68,7 @@ static void open_server(const struct tls_files *files)
                                   .body_max = 4096,
                                   .connections_max = 50,
                                   .evict_after_ms = 1000,
-                                  .held_max = 1024 * 1024,
+                                  .buffered_max = 1024 * 1024,
                                   .headers_timeout_ms = HANDSHAKE_MS,
                                   .body_timeout_ms = WAIT_MS,
                                   .idle_timeout_ms = WAIT_MS * 10,

@@ -264,7 +264,7 @@ static void make_snapshot(void)
     ck_assert_int_eq(snapshot_do(&h, &copy), OK);
     info = copy.info;
     struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file,
-                                 .size = SNAPSHOT_PART_MAX };
+                                 .size = SNAPSHOT_CHUNK_MAX };
     ck_assert_int_eq(snapshot_do(&h, &read), OK);
     bytes = read.bytes;
     ck_assert_uint_eq(bytes->size, info.size);

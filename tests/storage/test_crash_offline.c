@@ -32,7 +32,7 @@ static void set_up(void)
     struct snapshot_job copy = { .type = SNAPSHOT_COPY };
     ck_assert_int_eq(snapshot_do(&node, &copy), OK);
     struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file,
-                                 .size = SNAPSHOT_PART_MAX };
+                                 .size = SNAPSHOT_CHUNK_MAX };
     ck_assert_int_eq(snapshot_do(&node, &read), OK);
     FILE *out = fopen(file, "w");
     ck_assert_ptr_nonnull(out);

@@ -125,7 +125,7 @@ START_TEST(a_snapshot_is_unaffected_by_later_writes)
     snapshot_transfer(&a, &b, 5000, &info); /* the third is of 28 */
     ck_assert_uint_eq(info.index, 28);
     struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file,
-                                 .size = SNAPSHOT_PART_MAX };
+                                 .size = SNAPSHOT_CHUNK_MAX };
     ck_assert_int_eq(snapshot_do(&a, &read), OK);
     ck_assert_uint_eq(read.bytes->size, copy.info.size);
     ck_assert(checksum(0, blob_slice(read.bytes)) == copy.info.checksum);
@@ -214,13 +214,13 @@ START_TEST(repeated_installations_leave_outgoing_snapshots_intact)
     for (unsigned i = 1; i <= 10; i++) {
         struct snapshot_info info;
         fill(&a, i * 10, 50 + i, 300);
-        snapshot_transfer(&a, &b, SNAPSHOT_PART_MAX, &info);
+        snapshot_transfer(&a, &b, SNAPSHOT_CHUNK_MAX, &info);
         ck_assert_int_eq(snapshot_verify(&b), OK);
         struct snapshot_job copy = take_snapshot(&b); /* of the old state, still there afterwards */
         snapshot_install(&b, &info, i);
         ck_assert_uint_eq(copy.info.index, 10 * (i - 1));
         struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file,
-                                     .size = SNAPSHOT_PART_MAX };
+                                     .size = SNAPSHOT_CHUNK_MAX };
         ck_assert_int_eq(snapshot_do(&b, &read), OK);
         ck_assert(checksum(0, blob_slice(read.bytes)) == copy.info.checksum);
         blob_unref(read.bytes);
@@ -255,7 +255,7 @@ static struct blob *snapshot_bytes(struct snapshot_info *info)
     struct blob *all = blob_new((size_t)copy.info.size);
     for (uint64_t at = 0; at < copy.info.size;) {
         struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file, .offset = at,
-                                     .size = SNAPSHOT_PART_MAX };
+                                     .size = SNAPSHOT_CHUNK_MAX };
         ck_assert_int_eq(snapshot_do(&a, &read), OK);
         memcpy(all->data + at, read.bytes->data, read.bytes->size);
         at += read.bytes->size;
@@ -325,7 +325,7 @@ END_TEST
 /* Brings `all` as announced by `info`, and expects VERIFY to refuse it and to drop it. */
 static void expect_refused(const struct snapshot_info *info, struct blob *all, enum err expected)
 {
-    begin_and_write(info, blob_slice(all), info->size, SNAPSHOT_PART_MAX);
+    begin_and_write(info, blob_slice(all), info->size, SNAPSHOT_CHUNK_MAX);
     enum err err = snapshot_verify(&b);
     ck_assert_msg(err == expected, "expected %s, got %s", err_name(expected), err_name(err));
     struct snapshot_job begin = { .type = SNAPSHOT_BEGIN, .info = *info };
@@ -351,7 +351,7 @@ START_TEST(damaged_bytes_are_refused)
     other.checksum = checksum(0, slice_of(all->data, (size_t)other.size));
     expect_refused(&other, all, ERR_CORRUPT);
     other = info; /* one part less than announced */
-    begin_and_write(&other, blob_slice(all), other.size - 1, SNAPSHOT_PART_MAX);
+    begin_and_write(&other, blob_slice(all), other.size - 1, SNAPSHOT_CHUNK_MAX);
     ck_assert_int_eq(snapshot_verify(&b), ERR_CORRUPT);
     /* The bytes are intact, but the announcement is wrong. */
     other = info, other.index++;
@@ -364,7 +364,7 @@ START_TEST(damaged_bytes_are_refused)
     expect_refused(&other, all, ERR_CORRUPT);
     expect_value(&b, TABLE_META, "applied_index", "3");
     expect_first_byte(&b, "key000004", 'd');
-    begin_and_write(&info, blob_slice(all), info.size, SNAPSHOT_PART_MAX);
+    begin_and_write(&info, blob_slice(all), info.size, SNAPSHOT_CHUNK_MAX);
     ck_assert_int_eq(snapshot_verify(&b), OK);
     blob_unref(all);
     teardown();
@@ -402,7 +402,7 @@ START_TEST(forged_pages_are_refused)
             unsigned char before = all->data[page + at];
             all->data[page + at] = 0x77;
             info.checksum = checksum(0, blob_slice(all));
-            begin_and_write(&info, blob_slice(all), info.size, SNAPSHOT_PART_MAX);
+            begin_and_write(&info, blob_slice(all), info.size, SNAPSHOT_CHUNK_MAX);
             enum err err = snapshot_verify(&b); /* this may be a place that nobody reads */
             ck_assert_msg(err == ERR_CORRUPT || (err == OK && page < 8192), "%zu: %s", page + at, err_name(err));
             all->data[page + at] = before;
@@ -442,7 +442,7 @@ START_TEST(the_state_machine_checks_can_refuse_a_snapshot)
     for (int i = 0; i < 3; i++) {
         load_result = i == 0 ? ERR_CORRUPT : OK;
         rows_decode = i != 1;
-        snapshot_transfer(&a, &b, SNAPSHOT_PART_MAX, &info);
+        snapshot_transfer(&a, &b, SNAPSHOT_CHUNK_MAX, &info);
         struct snapshot_job verify = { .type = SNAPSHOT_VERIFY, .checks = &checks };
         ck_assert_int_eq(snapshot_do(&b, &verify), i < 2 ? ERR_CORRUPT : OK);
     }
@@ -459,12 +459,12 @@ START_TEST(a_count_or_digest_that_does_not_match_is_refused)
     fill(&a, 26, 40, 700);
     struct state_change wrong = set_text(TABLE_META, "keys", "41");
     flush(&a, &wrong, 1);
-    snapshot_transfer(&a, &b, SNAPSHOT_PART_MAX, &info);
+    snapshot_transfer(&a, &b, SNAPSHOT_CHUNK_MAX, &info);
     ck_assert_int_eq(snapshot_verify(&b), ERR_CORRUPT);
     fill(&a, 27, 40, 700);
     wrong = set_text(TABLE_META, "digest", "0123456789abcdef");
     flush(&a, &wrong, 1);
-    snapshot_transfer(&a, &b, SNAPSHOT_PART_MAX, &info);
+    snapshot_transfer(&a, &b, SNAPSHOT_CHUNK_MAX, &info);
     ck_assert(info.digest == 0x0123456789abcdef);
     ck_assert_int_eq(snapshot_verify(&b), ERR_CORRUPT);
     teardown();
@@ -478,11 +478,11 @@ START_TEST(another_clusters_snapshot_is_refused)
     fill(&a, 26, 40, 700);
     struct state_change change = set_text(TABLE_META, "cluster", "00000000000000cc");
     flush(&a, &change, 1);
-    snapshot_transfer(&a, &b, SNAPSHOT_PART_MAX, &info);
+    snapshot_transfer(&a, &b, SNAPSHOT_CHUNK_MAX, &info);
     ck_assert_int_eq(snapshot_verify(&b), ERR_FOREIGN);
     change = unset_text(TABLE_META, "cluster"); /* one that was made before it was written */
     flush(&a, &change, 1);
-    snapshot_transfer(&a, &b, SNAPSHOT_PART_MAX, &info);
+    snapshot_transfer(&a, &b, SNAPSHOT_CHUNK_MAX, &info);
     ck_assert_int_eq(snapshot_verify(&b), OK);
     snapshot_install(&b, &info, 1);
     expect_value(&b, TABLE_META, "cluster", "1122334455667788");

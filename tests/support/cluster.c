@@ -320,7 +320,7 @@ static void start(struct cluster *cluster, uint32_t i)
                                   .log_keep = cluster->options.log_keep > 0
                                                   ? cluster->options.log_keep : UINT64_MAX,
                                   .log_keep_bytes = UINT64_MAX,
-                                  .snapshot_part = cluster->options.snapshot_part,
+                                  .snapshot_chunk = cluster->options.snapshot_chunk,
                                   .snapshot_rate = cluster->options.snapshot_rate,
                                   .cache_bytes = 8 * 1024 * 1024,
                                   .history_bytes = cluster->options.history_bytes,

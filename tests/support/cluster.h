@@ -19,7 +19,7 @@ struct cluster_options {
     uint32_t slow_turns;                 /* a millisecond passes per this many clock reads; 0: none */
     uint32_t linger_ms;                  /* the nodes' */
     uint64_t log_keep;                   /* entries; 0: all */
-    uint32_t snapshot_part;              /* bytes; 0: the node's default */
+    uint32_t snapshot_chunk;              /* bytes; 0: the node's default */
     uint64_t snapshot_rate;              /* bytes a second; 0: unlimited */
     uint64_t history_bytes;              /* 0: the latest changes, in memory */
     uint64_t log_map_bytes;              /* 0: the default */

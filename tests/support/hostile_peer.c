@@ -406,12 +406,12 @@ static struct blob *an_opened_snapshot(struct hostile *h, struct frame *frame)
 
 static struct blob *a_part(struct hostile *h, struct frame *frame)
 {
-    struct blob *bytes = noise(h, one_in(h, 10) ? SNAPSHOT_PART_MAX : 200);
-    frame->snapshot_part.file = h->file + (h->file == 0);
+    struct blob *bytes = noise(h, one_in(h, 10) ? SNAPSHOT_CHUNK_MAX : 200);
+    frame->snapshot_chunk.file = h->file + (h->file == 0);
     if (!one_in(h, 5)) {
-        frame->snapshot_part.offset = one_in(h, 2) ? 0 : about(h, 100) >> 2;
-        frame->snapshot_part.total = frame->snapshot_part.offset + bytes->size + hostile_random(h, 3);
-        frame->snapshot_part.bytes = blob_slice(bytes);
+        frame->snapshot_chunk.offset = one_in(h, 2) ? 0 : about(h, 100) >> 2;
+        frame->snapshot_chunk.total = frame->snapshot_chunk.offset + bytes->size + hostile_random(h, 3);
+        frame->snapshot_chunk.bytes = blob_slice(bytes);
     }
     struct blob *blob = frame_encode(frame);
     blob_unref(bytes);
@@ -449,11 +449,11 @@ static void fill_other_small(struct hostile *h, struct frame *frame)
 {
     if (frame->type == FRAME_SNAPSHOT_OPEN) {
         frame->snapshot_open.applied = about(h, h->commit);
-        frame->snapshot_open.damaged = about(h, 0);
+        frame->snapshot_open.damaged_checksum = about(h, 0);
     } else if (frame->type == FRAME_SNAPSHOT_READ) {
         frame->snapshot_read.file = one_in(h, 4) ? 1 + about(h, 2) / 2 : h->file + (h->file == 0);
         frame->snapshot_read.offset = one_in(h, 2) ? 0 : about(h, 10000);
-        frame->snapshot_read.size = 1 + (uint32_t)hostile_random(h, SNAPSHOT_PART_MAX);
+        frame->snapshot_read.size = 1 + (uint32_t)hostile_random(h, SNAPSHOT_CHUNK_MAX);
     } else if (frame->type == FRAME_ACKNOWLEDGED) {
         frame->acknowledged.term = a_term(h);
         frame->acknowledged.index = 1 + about(h, h->last) / 2;
@@ -484,7 +484,7 @@ static struct blob *invented_frame(struct hostile *h, raft_id to)
         return a_change_reply(h, &frame);
     case FRAME_SNAPSHOT_OPEN_REPLY:
         return an_opened_snapshot(h, &frame);
-    case FRAME_SNAPSHOT_PART:
+    case FRAME_SNAPSHOT_CHUNK:
         return a_part(h, &frame);
     default:
         fill_small(h, &frame);

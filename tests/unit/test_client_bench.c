@@ -86,7 +86,7 @@ static char *cleanup_hint(const char *prefix, size_t size, bool force)
     bench.prefix = holdfast_bytes(prefix, size);
     FILE *out = open_memstream(&text, &length);
     bench.forced = force;
-    bench_print_left(out, &bench);
+    bench_print_leftover_keys(out, &bench);
     fclose(out);
     return text;
 }

@@ -170,7 +170,7 @@ START_TEST(commits_do_not_rely_on_a_follower_that_fetches_a_snapshot)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){
         .n = 3, .seed = 14, .delay_min_ms = 1, .delay_max_ms = 2, .disk_min_ms = 1, .disk_max_ms = 2,
-        .linger_ms = LINGER_MS, .log_keep = 10, .snapshot_part = 64 });
+        .linger_ms = LINGER_MS, .log_keep = 10, .snapshot_chunk = 64 });
     uint32_t leader = must_lead(cluster);
     put_some(cluster, leader, 30);
     uint32_t away = follower(cluster, leader, false);

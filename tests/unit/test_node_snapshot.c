@@ -16,7 +16,7 @@ static struct cluster *new_cluster(uint32_t n, uint64_t seed, uint64_t keep)
 {
     struct cluster_options options = { .n = n, .seed = seed, .delay_min_ms = 1, .delay_max_ms = 2,
                                        .disk_min_ms = 1, .disk_max_ms = 3, .log_keep = keep,
-                                       .snapshot_part = 512 };
+                                       .snapshot_chunk = 512 };
     return cluster_new(&options);
 }
 
@@ -219,7 +219,7 @@ START_TEST(a_follower_whose_entries_were_compacted_gets_a_snapshot)
     ck_assert_uint_eq(of_lame.keys, of_leader.keys);
     struct node_stats stats = stats_of(cluster, lagging);
     ck_assert_uint_eq(stats.snapshots_installed, 1);
-    ck_assert_uint_gt(stats.snapshot_parts_in, 1);
+    ck_assert_uint_gt(stats.snapshot_chunks_in, 1);
     ck_assert_uint_eq(stats_of(cluster, leader).snapshots_sent, 1);
     ck_assert_uint_eq(stats.elections_started, 0);
     must_write(cluster, lagging, 550, 30);
@@ -436,7 +436,7 @@ START_TEST(an_interrupted_snapshot_transfer_resumes) /* B55 */
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct cluster_options options = { .n = 3, .seed = seed, .delay_min_ms = 1,
                                            .delay_max_ms = 2, .disk_min_ms = 1, .disk_max_ms = 3,
-                                           .log_keep = KEEP, .snapshot_part = 2048 };
+                                           .log_keep = KEEP, .snapshot_chunk = 2048 };
         struct cluster *cluster = cluster_new(&options);
         uint32_t leader = must_lead(cluster), lagging = (leader + 1) % 3;
         cluster_crash(cluster, lagging, 0);
@@ -551,7 +551,7 @@ START_TEST(repeated_snapshot_transfers_keep_the_state_correct)
         struct cluster_options options = { .n = 3, .seed = seed, .delay_min_ms = 1,
                                            .delay_max_ms = 20, .disk_min_ms = 1, .disk_max_ms = 10,
                                            .loss_percent = 10, .duplicate_percent = 10,
-                                           .log_keep = 1, .snapshot_part = 200 };
+                                           .log_keep = 1, .snapshot_chunk = 200 };
         struct cluster *cluster = cluster_new(&options);
         uint32_t written = 0, installed = 0;
         for (uint32_t round = 0; round < 8; round++) {
@@ -627,7 +627,7 @@ START_TEST(snapshot_transfers_obey_the_rate_limit)
 {
     struct cluster_options options = { .n = 3, .seed = 37, .delay_min_ms = 1, .delay_max_ms = 2,
                                        .disk_min_ms = 1, .disk_max_ms = 3, .log_keep = KEEP,
-                                       .snapshot_part = 512, .snapshot_rate = 4096 };
+                                       .snapshot_chunk = 512, .snapshot_rate = 4096 };
     struct cluster *cluster = cluster_new(&options);
     uint32_t lagging, leader = leave_behind(cluster, &lagging, 0, 300);
     cluster_restart(cluster, lagging);

@@ -13,7 +13,7 @@ static void fill(struct frame frames[FRAMES])
         frames[i].request = 77 + (uint64_t)i;
     frames[0].type = FRAME_SNAPSHOT_OPEN;
     frames[0].snapshot_open.applied = 41;
-    frames[0].snapshot_open.damaged = 42;
+    frames[0].snapshot_open.damaged_checksum = 42;
     frames[1].type = FRAME_SNAPSHOT_OPEN_REPLY;
     frames[1].snapshot_open_reply.file = 3;
     frames[1].snapshot_open_reply.info.index = 100;
@@ -30,13 +30,13 @@ static void fill(struct frame frames[FRAMES])
     frames[3].snapshot_read.file = 3;
     frames[3].snapshot_read.offset = 40956;
     frames[3].snapshot_read.size = 4;
-    frames[4].type = FRAME_SNAPSHOT_PART;
-    frames[4].snapshot_part.file = 3;
-    frames[4].snapshot_part.offset = 40956;
-    frames[4].snapshot_part.total = 40960;
-    frames[4].snapshot_part.bytes = slice_of("\1\2\3\4", 4);
-    frames[5].type = FRAME_SNAPSHOT_PART; /* the file is gone */
-    frames[5].snapshot_part.file = 3;
+    frames[4].type = FRAME_SNAPSHOT_CHUNK;
+    frames[4].snapshot_chunk.file = 3;
+    frames[4].snapshot_chunk.offset = 40956;
+    frames[4].snapshot_chunk.total = 40960;
+    frames[4].snapshot_chunk.bytes = slice_of("\1\2\3\4", 4);
+    frames[5].type = FRAME_SNAPSHOT_CHUNK; /* the file is gone */
+    frames[5].snapshot_chunk.file = 3;
 }
 
 static enum err decode(const struct blob *blob, struct frame *out)
@@ -68,7 +68,7 @@ START_TEST(the_frames_of_snapshots_keep_their_fields)
         ck_assert_uint_eq(back[i].request, frames[i].request);
     }
     ck_assert_uint_eq(back[0].snapshot_open.applied, 41);
-    ck_assert_uint_eq(back[0].snapshot_open.damaged, 42);
+    ck_assert_uint_eq(back[0].snapshot_open.damaged_checksum, 42);
     ck_assert_uint_eq(back[1].snapshot_open_reply.file, 3);
     ck_assert_uint_eq(back[1].snapshot_open_reply.info.index, 100);
     ck_assert_uint_eq(back[1].snapshot_open_reply.info.term, 7);
@@ -83,11 +83,11 @@ START_TEST(the_frames_of_snapshots_keep_their_fields)
     ck_assert_uint_eq(back[3].snapshot_read.file, 3);
     ck_assert_uint_eq(back[3].snapshot_read.offset, 40956);
     ck_assert_uint_eq(back[3].snapshot_read.size, 4);
-    ck_assert_uint_eq(back[4].snapshot_part.file, 3);
-    ck_assert_uint_eq(back[4].snapshot_part.offset, 40956);
-    ck_assert_uint_eq(back[4].snapshot_part.total, 40960);
-    expect_slice(back[4].snapshot_part.bytes, slice_of("\1\2\3\4", 4));
-    ck_assert_uint_eq(back[5].snapshot_part.bytes.size, 0);
+    ck_assert_uint_eq(back[4].snapshot_chunk.file, 3);
+    ck_assert_uint_eq(back[4].snapshot_chunk.offset, 40956);
+    ck_assert_uint_eq(back[4].snapshot_chunk.total, 40960);
+    expect_slice(back[4].snapshot_chunk.bytes, slice_of("\1\2\3\4", 4));
+    ck_assert_uint_eq(back[5].snapshot_chunk.bytes.size, 0);
     for (int i = 0; i < FRAMES; i++)
         blob_unref(blobs[i]);
 }
@@ -95,15 +95,15 @@ END_TEST
 
 START_TEST(a_part_of_the_largest_size_fits_a_frame)
 {
-    static unsigned char large[SNAPSHOT_PART_MAX];
-    struct frame frame = { .type = FRAME_SNAPSHOT_PART }, back;
-    frame.snapshot_part.file = UINT64_MAX;
-    frame.snapshot_part.offset = UINT64_MAX - SNAPSHOT_PART_MAX;
-    frame.snapshot_part.total = UINT64_MAX;
-    frame.snapshot_part.bytes = slice_of(large, sizeof large);
+    static unsigned char large[SNAPSHOT_CHUNK_MAX];
+    struct frame frame = { .type = FRAME_SNAPSHOT_CHUNK }, back;
+    frame.snapshot_chunk.file = UINT64_MAX;
+    frame.snapshot_chunk.offset = UINT64_MAX - SNAPSHOT_CHUNK_MAX;
+    frame.snapshot_chunk.total = UINT64_MAX;
+    frame.snapshot_chunk.bytes = slice_of(large, sizeof large);
     struct blob *blob = frame_encode(&frame);
     ck_assert_int_eq(decode(blob, &back), OK);
-    ck_assert_uint_eq(back.snapshot_part.bytes.size, SNAPSHOT_PART_MAX);
+    ck_assert_uint_eq(back.snapshot_chunk.bytes.size, SNAPSHOT_CHUNK_MAX);
     blob_unref(blob);
 }
 END_TEST
@@ -126,17 +126,17 @@ START_TEST(invalid_snapshot_frames_are_refused)
     ck_assert_int_eq(again(&bad), ERR_CORRUPT);
     bad = frames[3], bad.snapshot_read.size = 0;
     ck_assert_int_eq(again(&bad), ERR_CORRUPT);
-    bad = frames[3], bad.snapshot_read.size = SNAPSHOT_PART_MAX + 1;
+    bad = frames[3], bad.snapshot_read.size = SNAPSHOT_CHUNK_MAX + 1;
     ck_assert_int_eq(again(&bad), ERR_CORRUPT);
     bad = frames[3], bad.snapshot_read.offset = UINT64_MAX - 3; /* would wrap */
     ck_assert_int_eq(again(&bad), ERR_CORRUPT);
-    bad = frames[4], bad.snapshot_part.file = 0;
+    bad = frames[4], bad.snapshot_chunk.file = 0;
     ck_assert_int_eq(again(&bad), ERR_CORRUPT);
-    bad = frames[4], bad.snapshot_part.total = 40959; /* ends behind the end */
+    bad = frames[4], bad.snapshot_chunk.total = 40959; /* ends behind the end */
     ck_assert_int_eq(again(&bad), ERR_CORRUPT);
-    bad = frames[4], bad.snapshot_part.offset = 40961;
+    bad = frames[4], bad.snapshot_chunk.offset = 40961;
     ck_assert_int_eq(again(&bad), ERR_CORRUPT);
-    bad = frames[5], bad.snapshot_part.total = 1; /* neither bytes nor gone */
+    bad = frames[5], bad.snapshot_chunk.total = 1; /* neither bytes nor gone */
     ck_assert_int_eq(again(&bad), ERR_CORRUPT);
 }
 END_TEST

@@ -1,4 +1,4 @@
-/* arena.h - memory for the many small parts of a message, freed all at once. */
+/* arena.h - memory for the many small parts of a message, freed together. */
 #ifndef API_ETCD_ARENA_H
 #define API_ETCD_ARENA_H
 

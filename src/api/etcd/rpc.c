@@ -18,7 +18,8 @@ bool rpc_reserve(struct call *call, size_t bytes)
     enum { ALWAYS = 4 * 1024 }; /* large reads must not shut out small ones */
     atomic_size_t *all = &call->worker->api->reserved;
     call->rpc->reserved += bytes;
-    return atomic_fetch_add(all, bytes) + bytes <= HTTP_HELD_MAX || call->rpc->reserved <= ALWAYS;
+    return atomic_fetch_add(all, bytes) + bytes <= HTTP_BUFFERED_MAX ||
+           call->rpc->reserved <= ALWAYS;
 }
 
 void rpc_release(struct call *call, size_t bytes)

@@ -8,30 +8,30 @@
 
 enum {
     LEADERLESS_MAX_MS = 2000, /* longer than an ordinary election */
-    MESSAGES_PER_TURN = 64,
+    MESSAGES_PER_ITERATION = 64,
     BODY_MAX = 16 * 1024, /* in the gateway; it stays in memory as long as the stream */
 };
 
 struct rpc_stream {
     const struct stream_events *events;
-    struct event *turn;
+    struct event *run_event;
     bool woken; /* the timer is set to zero */
     struct http_stream *http; /* the gateway's; NULL once it is lost */
     bool http_is_behind;
     struct call_list children;
     struct arena input;  /* the latest message */
     bool first_taken, input_ended;
-    unsigned received;   /* in this turn */
+    unsigned received;   /* in this iteration */
     uint64_t leader_ms;  /* when a leader was last known */
     bool closing;
     struct rpc_error error;
 };
 
-/* By a timer, so that sockets are polled between two turns. */
+/* By a timer, so that sockets are polled between two iterations. */
 void stream_wake(struct call *call)
 {
     if (!call->rpc->stream->woken)
-        evtimer_add(call->rpc->stream->turn, &(struct timeval){ 0 });
+        evtimer_add(call->rpc->stream->run_event, &(struct timeval){ 0 });
     call->rpc->stream->woken = true;
 }
 
@@ -129,7 +129,7 @@ void *stream_receive(struct call *call)
         stream->first_taken = true;
         return rpc->request;
     }
-    if (++stream->received > MESSAGES_PER_TURN) {
+    if (++stream->received > MESSAGES_PER_ITERATION) {
         stream_wake(call);
         return NULL;
     }
@@ -181,7 +181,7 @@ static void close_now(struct call *call)
         http_stream_end(stream->http);
     rpc_release(call, call->rpc->reserved);
     arena_clear(&stream->input);
-    event_free(stream->turn);
+    event_free(stream->run_event);
     call_on_stop(call, NULL);
     cancel(call);
 }
@@ -197,14 +197,14 @@ static void stop(struct call *call)
 static void check_leader(struct call *call)
 {
     struct rpc_stream *stream = call->rpc->stream;
-    evtimer_add(stream->turn, &(struct timeval){ .tv_sec = 1 });
+    evtimer_add(stream->run_event, &(struct timeval){ .tv_sec = 1 });
     if (worker_node_status(call->worker)->leader != 0)
         stream->leader_ms = call_now_ms(call);
     else if (call_now_ms(call) - stream->leader_ms > LEADERLESS_MAX_MS)
         close_soon(call, error_of(ERR_NO_LEADER, NULL));
 }
 
-static void on_turn(evutil_socket_t fd, short what, void *arg)
+static void run_pending(evutil_socket_t fd, short what, void *arg)
 {
     struct call *call = arg;
     struct rpc_stream *stream = call->rpc->stream;
@@ -226,7 +226,7 @@ static void on_ready(void *arg)
     stream_wake(call);
 }
 
-static void on_lost(void *arg)
+static void on_close(void *arg)
 {
     struct call *call = arg;
     call->rpc->stream->http = NULL;
@@ -236,7 +236,7 @@ static void on_lost(void *arg)
 /* False: the client is gone. */
 static bool respond(struct call *call)
 {
-    const struct http_stream_events events = { on_ready, on_lost, call };
+    const struct http_stream_events events = { on_ready, on_close, call };
     struct rpc *rpc = call->rpc;
     if (rpc->grpc == NULL) {
         rpc->json.data = arena_copy(&rpc->arena, rpc->json);
@@ -256,9 +256,9 @@ void stream_open(struct call *call, const struct stream_events *events)
     struct rpc_stream *stream = rpc->stream = arena_take(&rpc->arena, sizeof *stream);
     *stream = (struct rpc_stream) { .events = events,
                                     .leader_ms = call_now_ms(call),
-                                    .turn = evtimer_new(worker->base, on_turn, call) };
-    require_memory(stream->turn != NULL);
-    event_priority_set(stream->turn, event_base_get_npriorities(worker->base) - 1);
+                                    .run_event = evtimer_new(worker->base, run_pending, call) };
+    require_memory(stream->run_event != NULL);
+    event_priority_set(stream->run_event, event_base_get_npriorities(worker->base) - 1);
     TAILQ_INIT(&stream->children);
     rpc->on_failure = close_soon;
     bool too_large = rpc->grpc == NULL && http_request_body(call->http).size > BODY_MAX;

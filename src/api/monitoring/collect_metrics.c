@@ -9,7 +9,7 @@ static void add_http(struct http_stats *sum, const struct http_stats *more)
     sum->connections_total += more->connections_total;
     sum->connections_refused += more->connections_refused;
     sum->connections_evicted += more->connections_evicted;
-    sum->bytes_held += more->bytes_held;
+    sum->bytes_buffered += more->bytes_buffered;
     sum->requests += more->requests;
     sum->rejected_requests += more->rejected_requests;
     sum->timeouts += more->timeouts;

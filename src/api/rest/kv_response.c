@@ -7,16 +7,16 @@
 /* Whether If-None-Match names this revision, alone or in a list. */
 static bool etag_matches(const struct http_request *request, uint64_t revision)
 {
-    const char *known = http_request_header(request, "If-None-Match");
+    const char *if_none_match = http_request_header(request, "If-None-Match");
     char etag[24];
 
-    if (known == NULL)
+    if (if_none_match == NULL)
         return false;
     snprintf(etag, sizeof etag, "\"%llu\"", (unsigned long long)revision);
-    return strcmp(known, "*") == 0 || strstr(known, etag) != NULL;
+    return strcmp(if_none_match, "*") == 0 || strstr(if_none_match, etag) != NULL;
 }
 
-static void write_members(struct json *out, const struct kv_item *item, bool with_value)
+static void write_fields(struct json *out, const struct kv_item *item, bool with_value)
 {
     json_bytes(out, "key", item->key);
     if (with_value)
@@ -29,7 +29,7 @@ static void write_members(struct json *out, const struct kv_item *item, bool wit
 void kv_write_item(struct json *out, const struct kv_item *item, bool with_value)
 {
     json_open(out, NULL, '{');
-    write_members(out, item, with_value);
+    write_fields(out, item, with_value);
     json_close(out, '}');
 }
 
@@ -50,7 +50,7 @@ static void reply_item(struct call *call, struct kv_item *item, const uint64_t *
         return;
     }
     json_init_object(&out);
-    write_members(&out, item, true);
+    write_fields(&out, item, true);
     if (ttl_ms != NULL)
         json_u64(&out, "ttl_ms", *ttl_ms);
     call_reply_object(call, 200, &out);
@@ -68,7 +68,7 @@ struct saved {
 static void on_ttl_read(struct call *call)
 {
     struct saved *saved = call->ctx;
-    bool known = call->op.err == OK || call->op.err == ERR_NO_LEASE; /* it has just ended */
+    bool known = call->op.err == OK || call->op.err == ERR_NO_LEASE; /* it just expired */
     call->op.credential = saved->credential;
     call->op.identity = saved->identity;
     reply_item(call, &saved->item, known ? &call->op.keepalive.remaining_ms : NULL);
@@ -87,7 +87,7 @@ static void query_ttl(struct call *call)
     call_prepare(call, OP_KEEPALIVE)->keepalive =
         (struct keepalive_op) { .lease = saved->item.lease, .query_only = true };
     call_limit_timeout(call);
-    call_submit_check(call, on_ttl_read);
+    call_submit_linearizable(call, on_ttl_read);
 }
 
 void kv_reply_item(struct call *call)

@@ -11,7 +11,7 @@
 
 /* ---- one lease */
 
-/* The id of /leases/{lease}, followed by the suffix `behind`.  False: the call has been
+/* The id of /leases/{lease}, followed by `suffix`.  False: the call has been
  * answered. */
 static bool read_id(struct call *call, const char *suffix, uint64_t *id)
 {

@@ -92,7 +92,7 @@ static void send_text(struct call *call, struct blob *text)
         problem_set(&problem, ERR_OVERLOADED,
                     "use from_revision to resume after the last revision received",
                     "large requests and responses in flight have reached the memory limit of %d "
-                    "bytes", HTTP_HELD_MAX);
+                    "bytes", HTTP_BUFFERED_MAX);
         end_with(call, &problem);
         return;
     }
@@ -173,7 +173,7 @@ static void on_ready(void *call)
     next(call);
 }
 
-static void on_lost(void *call)
+static void on_close(void *call)
 {
     end(call);
 }
@@ -181,7 +181,7 @@ static void on_lost(void *call)
 static void begin(struct call *call)
 {
     struct watching *watching = call->ctx;
-    const struct http_stream_events events = { on_ready, on_lost, call };
+    const struct http_stream_events events = { on_ready, on_close, call };
     const char *type = watching->text.server_sent ? "text/event-stream" : "application/x-ndjson";
     if (call->op.err != OK) {
         struct problem problem;

@@ -227,5 +227,5 @@ void call_dispatch(struct call *call)
     }
     call->op.need.areas = areas_of(needs);
     call_prepare(call, call->op.need.areas != 0 ? OP_BARRIER : OP_STATUS);
-    call_submit_check(call, on_authorized);
+    call_submit_linearizable(call, on_authorized);
 }

@@ -1,6 +1,6 @@
-/* bench.c - holdfast bench: a load against a cluster, from its flags to its result.
+/* bench.c - holdfast bench: runs a workload against a cluster, from its flags to its result.
  *
- * It creates the keys if the load reads them, runs the load, and deletes the keys it wrote.  An
+ * It creates the keys if the workload reads them, runs it, and deletes the keys it wrote.  An
  * interrupt stops only the current phase: the result is printed and the keys are
  * deleted.  A second interrupt ends the process. */
 #include "bench.h"
@@ -107,7 +107,7 @@ static int change_keys(struct bench *bench, struct session *session, struct prog
             bench->deleted += !creates && result->ops[i].ok;
         holdfast_result_free(result);
         done += n;
-        bench->made = creates ? done : bench->made;
+        bench->keys_created = creates ? done : bench->keys_created;
         if (progress_is_due(progress))
             fprintf(stderr, "\r%s keys: %" PRIu64 "\033[K", creates ? "making" : "deleting", done);
     }
@@ -120,7 +120,7 @@ static int measure(struct bench *bench, struct session *session, struct progress
     bool reads = bench->plan.kind == BENCH_GET || bench->plan.kind == BENCH_MIXED;
     uint64_t began_us = clock_monotonic_us();
     int status = reads ? change_keys(bench, session, progress, HOLDFAST_OP_SET) : COMMAND_OK;
-    bench->made_us = clock_monotonic_us() - began_us;
+    bench->preload_us = clock_monotonic_us() - began_us;
     if (status != COMMAND_OK)
         return status;
     if (!atomic_load(&interrupted) && !bench_run(bench, session, on_progress, progress, result))
@@ -159,7 +159,7 @@ static int run(struct bench *bench, struct session *session, const struct client
     if (progress.show)
         fputs("\r\033[K", stderr);
     if (left != COMMAND_OK)
-        bench_print_left(stderr, bench);
+        bench_print_leftover_keys(stderr, bench);
     if (measured && flags->json)
         bench_print_json(bench, &result);
     else if (measured)
@@ -244,7 +244,7 @@ int client_bench(struct session *session, const struct client_flags *flags, int 
     bench.written = memory_new_array(bench.plan.keys, 1);
     FILE *out = open_memstream(&abort_message, &abort_message_size);
     fputs("\nholdfast: aborted; ", out);
-    bench_print_left(out, &bench);
+    bench_print_leftover_keys(out, &bench);
     fclose(out);
     atomic_store(&interrupted, false);
     interrupt_catch(on_interrupt);

@@ -1,4 +1,4 @@
-/* bench.h - `holdfast bench`: a load of requests, and how long they took. */
+/* bench.h - `holdfast bench`: sends a workload and measures its latencies. */
 #ifndef CLI_BENCH_BENCH_H
 #define CLI_BENCH_BENCH_H
 
@@ -25,7 +25,7 @@ struct bench {
     struct holdfast_call call;
     bool forced; /* others may have keys under the prefix */
     bool interrupted;
-    uint64_t made, made_us; /* keys before the load */
+    uint64_t keys_created, preload_us; /* before the measurement */
     uint64_t deleted;
 };
 
@@ -72,8 +72,8 @@ struct bench_bucket {
 /* Covers the first to the last non-empty bucket.  If there are too many, the lowest are merged.
  * Returns the count. */
 size_t bench_buckets(const struct histogram *histogram, struct bench_bucket out[BENCH_BUCKETS_MAX]);
-/* How to delete what a load may have left. */
-void bench_print_left(FILE *out, const struct bench *bench);
+/* How to delete the keys that a run may have left. */
+void bench_print_leftover_keys(FILE *out, const struct bench *bench);
 void bench_print_text(const struct bench *bench, const struct bench_result *result);
 void bench_print_json(const struct bench *bench, const struct bench_result *result);
 

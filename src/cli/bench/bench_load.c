@@ -1,4 +1,4 @@
-/* bench_load.c - the clients of a load: threads that send request after request.
+/* bench_load.c - the clients of a workload: threads that send request after request.
  *
  * They take the numbers of the requests from one counter.  Without a rate each client sends its
  * next request when the last was answered.  With a rate each request is due at a time of its own,
@@ -236,7 +236,7 @@ static void *run(void *arg)
 /* ---- beginning and end */
 
 /* Each client starts at a different node, so that stale reads are spread over all of them. */
-static bool open_handle(struct client *client, struct session *session, uint64_t turn)
+static bool open_handle(struct client *client, struct session *session, uint64_t first_url)
 {
     char urls[HOLDFAST_ENDPOINTS_MAX][HOLDFAST_URL_MAX];
     char endpoints[HOLDFAST_ENDPOINTS_MAX * (HOLDFAST_URL_MAX + 1)];
@@ -245,7 +245,7 @@ static bool open_handle(struct client *client, struct session *session, uint64_t
     n = n < HOLDFAST_ENDPOINTS_MAX ? n : HOLDFAST_ENDPOINTS_MAX;
     for (size_t i = 0; i < n; i++)
         used += (size_t)snprintf(endpoints + used, sizeof endpoints - used, "%s,",
-                                 urls[(i + turn) % n]);
+                                 urls[(i + first_url) % n]);
     struct connect connect = session->connect;
     connect.endpoints = endpoints;
     return connect_open(&connect, &options, &client->db) == COMMAND_OK;

@@ -49,7 +49,7 @@ size_t bench_buckets(const struct histogram *histogram, struct bench_bucket out[
     return n;
 }
 
-void bench_print_left(FILE *out, const struct bench *bench)
+void bench_print_leftover_keys(FILE *out, const struct bench *bench)
 {
     const unsigned char *p = bench->prefix.data;
     char text[3 * HOLDFAST_KEY_MAX + 1] = "";
@@ -72,20 +72,20 @@ void bench_print_left(FILE *out, const struct bench *bench)
 
 /* ---- text output */
 
-static void print_sums(const struct bench *bench, const struct bench_result *result,
+static void print_summary(const struct bench *bench, const struct bench_result *result,
                        uint64_t succeeded)
 {
     const struct bench_plan *plan = &bench->plan;
     double seconds = (double)result->elapsed_us / 1e6;
-    char size[TEXT_SIZE_MAX], span[TEXT_DURATION_MAX];
+    char size[TEXT_SIZE_MAX], duration[TEXT_DURATION_MAX];
     text_size(plan->value_size, size);
     printf("%s, %" PRIu64 " clients, %" PRIu64 " keys, values of %s, seed %" PRIu64 "\n",
            kinds[plan->kind], plan->clients, plan->keys, size, plan->seed);
-    text_duration(bench->made_us, span);
-    if (bench->made > 0)
-        printf("created %" PRIu64 " keys in %s\n", bench->made, span);
-    text_duration(result->elapsed_us, span);
-    printf("\n%" PRIu64 " requests succeeded in %s%s, %.1f/s", succeeded, span,
+    text_duration(bench->preload_us, duration);
+    if (bench->keys_created > 0)
+        printf("created %" PRIu64 " keys in %s\n", bench->keys_created, duration);
+    text_duration(result->elapsed_us, duration);
+    printf("\n%" PRIu64 " requests succeeded in %s%s, %.1f/s", succeeded, duration,
            bench->interrupted ? ", until it was interrupted" : "", (double)succeeded / seconds);
     if (plan->kind == BENCH_BATCH)
         printf(", %.1f sets/s", (double)result->sets / seconds);
@@ -103,13 +103,13 @@ static void print_sums(const struct bench *bench, const struct bench_result *res
 
 static void add_latencies(struct table *table, const char *name, const struct histogram *histogram)
 {
-    char count[24], mean[TEXT_DURATION_MAX], spans[QUANTILES][TEXT_DURATION_MAX];
+    char count[24], mean[TEXT_DURATION_MAX], durations[QUANTILES][TEXT_DURATION_MAX];
     const char *row[3 + QUANTILES] = { name, count, mean };
     snprintf(count, sizeof count, "%" PRIu64, histogram->count);
     text_duration(mean_of(histogram), mean);
     for (size_t i = 0; i < QUANTILES; i++) {
-        text_duration(histogram_quantile(histogram, quantiles[i].per_mille), spans[i]);
-        row[3 + i] = spans[i];
+        text_duration(histogram_quantile(histogram, quantiles[i].per_mille), durations[i]);
+        row[3 + i] = durations[i];
     }
     if (histogram->count > 0)
         table_add(table, row);
@@ -145,7 +145,7 @@ void bench_print_text(const struct bench *bench, const struct bench_result *resu
     struct table table = { .columns = 3 + QUANTILES };
     struct histogram all = result->reads;
     histogram_merge(&all, &result->writes);
-    print_sums(bench, result, all.count);
+    print_summary(bench, result, all.count);
     if (all.count == 0)
         return;
     for (size_t i = 0; i < QUANTILES; i++)
@@ -244,7 +244,7 @@ void bench_print_json(const struct bench *bench, const struct bench_result *resu
     json_latencies(&json, "read_latency", &result->reads);
     json_latencies(&json, "write_latency", &result->writes);
     json_lists(&json, result, &all);
-    json_u64(&json, "keys_made", bench->made);
+    json_u64(&json, "keys_made", bench->keys_created);
     json_u64(&json, "keys_deleted", bench->deleted);
     json_bool(&json, "keys_kept", bench->plan.keep);
     json_print_object(&json, stdout);

@@ -153,7 +153,7 @@ struct playground *playground_new(struct event_base *base, struct demo *demo)
     struct playground *playground = memory_new(sizeof *playground);
     struct http_config config = {
         .headers_max = 8192,       .body_max = 1024,         .connections_max = 64,
-        .evict_after_ms = 1000,          .held_max = 1024 * 1024,  .headers_timeout_ms = 5000,
+        .evict_after_ms = 1000,          .buffered_max = 1024 * 1024,  .headers_timeout_ms = 5000,
         .body_timeout_ms = 5000,   .idle_timeout_ms = 60000, .write_timeout_ms = 10000,
     };
     char address[32], message[HTTP_MESSAGE_MAX];

@@ -58,7 +58,7 @@ static bool is_cancelled(void *arg)
 }
 
 /* On the library's thread. */
-static void on_lost(void *arg, bool revoked)
+static void on_lock_lost(void *arg, bool revoked)
 {
     struct lock *lock = arg;
     lock->revoked = revoked;
@@ -94,7 +94,7 @@ static int acquire(struct lock *lock, struct session *session, const struct clie
     options.ttl_ms = flags->lock_ttl_ms;
     options.wait_ms = flags->wait.given ? flags->wait.ms : HOLDFAST_WAIT_FOREVER;
     options.value = holdfast_text(flags->value != NULL ? flags->value : own);
-    options.lost = on_lost;
+    options.lost = on_lock_lost;
     options.arg = lock;
     options.cancelled = is_cancelled;
     interrupt_catch(on_interrupt);

@@ -1,4 +1,4 @@
-/* batch_command.c - `holdfast batch`: several operations at once. */
+/* batch_command.c - `holdfast batch`: several operations in one atomic request. */
 #include "operations.h"
 
 #include <stdlib.h>

@@ -17,7 +17,7 @@
 enum {
     PREFIX_SIZE = 5,            /* a flag for compression, and the length */
     STREAM_COST = 6 * 1024,     /* about what a call takes, here and in its handler */
-    UNCOUNTED = 2 * HELD_SMALL, /* for each connection, so that small calls always get through */
+    UNCOUNTED = 2 * SMALL_BODY_MAX, /* per connection, so that small calls always get through */
     BEHIND = 128 * 1024,
 };
 
@@ -31,16 +31,16 @@ static struct http_server *server_of(const struct grpc_stream *stream)
 
 static void wake(struct h2 *h2)
 {
-    if (!h2->turn_is_due)
-        event_active(h2->turn, EV_TIMEOUT, 0);
-    h2->turn_is_due = true;
+    if (!h2->is_scheduled)
+        event_active(h2->run_event, EV_TIMEOUT, 0);
+    h2->is_scheduled = true;
 }
 
-void grpc_set_due(struct grpc_stream *stream)
+void grpc_set_pending(struct grpc_stream *stream)
 {
-    if (!stream->is_due)
-        TAILQ_INSERT_TAIL(&stream->h2->due, stream, due_link);
-    stream->is_due = true;
+    if (!stream->is_pending)
+        TAILQ_INSERT_TAIL(&stream->h2->pending, stream, pending_link);
+    stream->is_pending = true;
     wake(stream->h2);
 }
 
@@ -54,11 +54,11 @@ static void count_as(struct grpc_stream *stream, size_t bytes)
     h2->bytes += bytes - stream->counted;
     stream->counted = bytes;
     connection_release(h2->connection);
-    connection_hold(h2->connection, h2->bytes > UNCOUNTED ? h2->bytes - UNCOUNTED : 0);
+    connection_reserve(h2->connection, h2->bytes > UNCOUNTED ? h2->bytes - UNCOUNTED : 0);
 }
 
 /* A message is one allocation, held until its last byte is read. */
-static size_t held_by(struct evbuffer *buffer, size_t *peak)
+static size_t buffered_in(struct evbuffer *buffer, size_t *peak)
 {
     size_t length = evbuffer_get_length(buffer);
     return *peak = length == 0 || length > *peak ? length : *peak;
@@ -67,8 +67,8 @@ static size_t held_by(struct evbuffer *buffer, size_t *peak)
 static void recount(struct grpc_stream *stream)
 {
     count_as(stream, STREAM_COST + stream->headers_size +
-                         held_by(stream->input, &stream->input_peak) +
-                         held_by(stream->output, &stream->output_peak));
+                         buffered_in(stream->input, &stream->input_peak) +
+                         buffered_in(stream->output, &stream->output_peak));
 }
 
 static bool fits(struct grpc_stream *stream, size_t more)
@@ -92,8 +92,8 @@ struct grpc_stream *grpc_stream_new(struct h2 *h2, int32_t id)
 static void free_stream(struct grpc_stream *stream)
 {
     count_as(stream, 0);
-    if (stream->h2 != NULL && stream->is_due)
-        TAILQ_REMOVE(&stream->h2->due, stream, due_link);
+    if (stream->h2 != NULL && stream->is_pending)
+        TAILQ_REMOVE(&stream->h2->pending, stream, pending_link);
     if (stream->h2 != NULL)
         TAILQ_REMOVE(&stream->h2->streams, stream, link);
     evbuffer_free(stream->input);
@@ -140,7 +140,7 @@ static ssize_t read_output(nghttp2_session *session, int32_t id, uint8_t *out, s
     recount(stream);
     if (stream->behind && left <= BEHIND / 2) {
         stream->behind = false;
-        grpc_set_due(stream);
+        grpc_set_pending(stream);
     }
     if (left > 0 || !stream->ended)
         return n > 0 ? n : NGHTTP2_ERR_DEFERRED;
@@ -206,7 +206,7 @@ void grpc_refuse(struct grpc_stream *stream, enum grpc_code code, const char *me
 {
     server_of(stream)->stats.rejected_requests += !stream->ended;
     end(stream, code, message);
-    grpc_set_due(stream);
+    grpc_set_pending(stream);
 }
 
 void grpc_finish(struct grpc_stream *stream, enum grpc_code code, const char *message)
@@ -256,7 +256,7 @@ void grpc_on_data(struct grpc_stream *stream, struct slice bytes)
     if (waiting == 0)
         stream->input_ms = server_of(stream)->now_ms;
     require_memory(evbuffer_add(stream->input, bytes.data, bytes.size) == 0);
-    grpc_set_due(stream);
+    grpc_set_pending(stream);
 }
 
 /* The message at the front of the input, if it is complete. */
@@ -299,7 +299,7 @@ bool grpc_input_ended(const struct grpc_stream *stream)
 bool grpc_listen(struct grpc_stream *stream, const struct http_stream_events *events)
 {
     stream->events = *events;
-    return !stream->loss_reported;
+    return !stream->close_reported;
 }
 
 struct grpc_stream *grpc_stream_of(const struct http_request *request)
@@ -331,16 +331,16 @@ static void dispatch(struct grpc_stream *stream)
 static void report_loss(struct grpc_stream *stream)
 {
     struct http_server *server = stream->request->server;
-    if (stream->loss_reported)
+    if (stream->close_reported)
         return;
-    stream->loss_reported = true;
-    if (stream->events.lost != NULL)
-        stream->events.lost(stream->events.arg);
+    stream->close_reported = true;
+    if (stream->events.on_close != NULL)
+        stream->events.on_close(stream->events.arg);
     else if (server->cancel != NULL)
         server->cancel(server->arg, stream->request, HTTP_HUNG_UP);
 }
 
-void grpc_report(struct grpc_stream *stream)
+void grpc_dispatch(struct grpc_stream *stream)
 {
     size_t before = stream->counted;
     recount(stream);

@@ -1,7 +1,7 @@
 /* h2.c - HTTP/2 connections: drives an nghttp2 session from a bufferevent.
  *
- * nghttp2 must not be re-entered from its callbacks, so they only mark streams as due.  Handlers
- * run afterwards, and all responses of one loop turn are sent in one write. */
+ * nghttp2 must not be re-entered from its callbacks, so they only mark streams as pending.
+ * Handlers run afterwards, and all responses of one loop iteration are sent in one write. */
 #include "h2.h"
 
 #include "../connection.h"
@@ -68,7 +68,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
         return 0;
     stream->has_head = true;
     stream->input_ended = ends_stream(frame);
-    grpc_set_due(stream);
+    grpc_set_pending(stream);
     return 0;
 }
 
@@ -88,21 +88,21 @@ static int on_stream_closed(nghttp2_session *session, int32_t id, uint32_t error
     (void)error, (void)h2;
     if (stream != NULL) {
         stream->closed = true;
-        grpc_set_due(stream);
+        grpc_set_pending(stream);
     }
     return 0;
 }
 
-/* ---- a turn */
+/* ---- dispatch and output */
 
-static void report(struct h2 *h2)
+static void dispatch_pending(struct h2 *h2)
 {
     struct grpc_stream *stream;
     h2->connection->in_use = true;
-    while ((stream = TAILQ_FIRST(&h2->due)) != NULL) {
-        TAILQ_REMOVE(&h2->due, stream, due_link);
-        stream->is_due = false;
-        grpc_report(stream);
+    while ((stream = TAILQ_FIRST(&h2->pending)) != NULL) {
+        TAILQ_REMOVE(&h2->pending, stream, pending_link);
+        stream->is_pending = false;
+        grpc_dispatch(stream);
     }
     h2->connection->in_use = false;
 }
@@ -128,28 +128,28 @@ void h2_flush(struct connection *connection)
         http_write_now(connection->bev);
 }
 
-static void on_turn(evutil_socket_t fd, short what, void *arg)
+static void run_pending(evutil_socket_t fd, short what, void *arg)
 {
     struct h2 *h2 = arg;
     (void)fd, (void)what;
     if (h2->connection->phase != PHASE_H2)
         return;
-    h2->turn_is_due = true;
-    report(h2);
-    h2->turn_is_due = false;
+    h2->is_scheduled = true;
+    dispatch_pending(h2);
+    h2->is_scheduled = false;
     h2_flush(h2->connection);
     if (!nghttp2_session_want_read(h2->session) && !nghttp2_session_want_write(h2->session))
         connection_close_gracefully(h2->connection);
 }
 
-/* A client that is refused for lack of memory and does not read the refusals would add to it. */
+/* When memory is short, a client that does not read its refusals would use even more. */
 static bool is_flooding(const struct h2 *h2)
 {
     const struct http_server *server = h2->connection->server;
     size_t queued = nghttp2_session_get_outbound_queue_size(h2->session);
     bool blocked = evbuffer_get_length(bufferevent_get_output(h2->connection->bev)) > 0;
-    return queued > FRAMES_QUEUED_MAX ||
-           (blocked && queued > REFUSALS_QUEUED_MAX && server->held > server->config.held_max);
+    return queued > FRAMES_QUEUED_MAX || (blocked && queued > REFUSALS_QUEUED_MAX &&
+                                          server->buffered > server->config.buffered_max);
 }
 
 static void on_read(struct bufferevent *bev, void *arg)
@@ -161,14 +161,14 @@ static void on_read(struct bufferevent *bev, void *arg)
         return;
     ssize_t used = nghttp2_session_mem_recv(h2->session, evbuffer_pullup(input, -1), size);
     evbuffer_drain(input, size);
-    if (!TAILQ_EMPTY(&h2->due))
-        h2->used_ms = h2->connection->server->now_ms;
+    if (!TAILQ_EMPTY(&h2->pending))
+        h2->last_active_ms = h2->connection->server->now_ms;
     if (used < 0 || is_flooding(h2)) {
         h2->connection->server->stats.rejected_requests++;
         connection_abort(h2->connection);
         return;
     }
-    on_turn(-1, 0, h2);
+    run_pending(-1, 0, h2);
 }
 
 static void on_written(struct bufferevent *bev, void *h2)
@@ -176,7 +176,7 @@ static void on_written(struct bufferevent *bev, void *h2)
     if (evbuffer_get_length(bufferevent_get_output(bev)) > 0)
         return;
     bufferevent_disable(bev, EV_WRITE);
-    on_turn(-1, 0, h2);
+    run_pending(-1, 0, h2);
 }
 
 /* ---- shutdown */
@@ -188,12 +188,12 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
     connection_abort(h2->connection);
 }
 
-static void on_lost(void *arg)
+static void on_close(void *arg)
 {
     struct h2 *h2 = arg;
     struct grpc_stream *stream;
     nghttp2_session_del(h2->session);
-    event_free(h2->turn);
+    event_free(h2->run_event);
     TAILQ_FOREACH (stream, &h2->streams, link) {
         stream->h2 = NULL;
         stream->closed = true;
@@ -202,7 +202,7 @@ static void on_lost(void *arg)
     }
     while ((stream = TAILQ_FIRST(&h2->streams)) != NULL) {
         TAILQ_REMOVE(&h2->streams, stream, link);
-        grpc_report(stream);
+        grpc_dispatch(stream);
     }
     free(h2);
 }
@@ -212,7 +212,7 @@ void h2_stop(struct connection *connection)
     nghttp2_session *session = connection->h2->session;
     nghttp2_submit_goaway(session, 0, nghttp2_session_get_last_proc_stream_id(session),
                           NGHTTP2_NO_ERROR, NULL, 0);
-    event_active(connection->h2->turn, EV_TIMEOUT, 0);
+    event_active(connection->h2->run_event, EV_TIMEOUT, 0);
 }
 
 void h2_sweep(struct connection *connection)
@@ -220,11 +220,11 @@ void h2_sweep(struct connection *connection)
     struct http_server *server = connection->server;
     struct h2 *h2 = connection->h2;
     struct grpc_stream *stream;
-    connection->endless = !TAILQ_EMPTY(&h2->streams);
-    if (connection->endless)
-        h2->used_ms = server->now_ms;
-    /* At a limit, it counts as idle for as long as its client has kept any stream waiting. */
-    connection->since_ms = h2->used_ms;
+    connection->streaming = !TAILQ_EMPTY(&h2->streams);
+    if (connection->streaming)
+        h2->last_active_ms = server->now_ms;
+    /* For eviction, its idle time is that of its longest-stalled stream. */
+    connection->since_ms = h2->last_active_ms;
     TAILQ_FOREACH (stream, &h2->streams, link) {
         uint64_t since_ms = grpc_sweep(stream);
         if (since_ms < connection->since_ms)
@@ -234,7 +234,7 @@ void h2_sweep(struct connection *connection)
         server->now_ms - h2->written_ms > server->config.write_timeout_ms) {
         server->stats.timeouts++;
         connection_abort(connection);
-    } else if (server->now_ms - h2->used_ms > server->config.idle_timeout_ms) {
+    } else if (server->now_ms - h2->last_active_ms > server->config.idle_timeout_ms) {
         h2_stop(connection);
     }
 }
@@ -269,7 +269,7 @@ static void open_session(struct h2 *h2)
     nghttp2_option_del(option);
 }
 
-bool h2_begins(const struct connection *connection, struct slice head)
+bool h2_is_preface(const struct connection *connection, struct slice head)
 {
     bool is_first = connection->head.method == 0;
     return is_first && connection->server->config.grpc_too_large != NULL &&
@@ -281,15 +281,15 @@ void h2_start(struct connection *connection)
     struct http_server *server = connection->server;
     struct h2 *h2 = connection->h2 = memory_new(sizeof *h2);
     h2->connection = connection;
-    h2->used_ms = server->now_ms;
+    h2->last_active_ms = server->now_ms;
     TAILQ_INIT(&h2->streams);
-    TAILQ_INIT(&h2->due);
-    h2->turn = event_new(server->base, -1, 0, on_turn, h2);
-    require_memory(h2->turn != NULL);
-    event_priority_set(h2->turn, server->priority);
+    TAILQ_INIT(&h2->pending);
+    h2->run_event = event_new(server->base, -1, 0, run_pending, h2);
+    require_memory(h2->run_event != NULL);
+    event_priority_set(h2->run_event, server->priority);
     open_session(h2);
-    connection->lost = on_lost;
-    connection->lost_arg = h2;
+    connection->on_close = on_close;
+    connection->on_close_arg = h2;
     connection_set_phase(connection, PHASE_H2);
     bufferevent_setcb(connection->bev, on_read, on_written, on_event, h2);
     bufferevent_set_timeouts(connection->bev, NULL, NULL);

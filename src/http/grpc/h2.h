@@ -5,7 +5,7 @@
 #include "../server_state.h"
 
 /* This complete head is the beginning of HTTP/2's preface, on a connection that may speak it. */
-bool h2_begins(const struct connection *connection, struct slice head);
+bool h2_is_preface(const struct connection *connection, struct slice head);
 /* Takes the connection away from evhttp.  Its input begins with the preface. */
 void h2_start(struct connection *connection);
 /* Enforces the deadlines; may end the connection. */

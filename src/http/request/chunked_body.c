@@ -1,7 +1,7 @@
 /* chunked_body.c - the framing of chunked bodies.
  *
  * evhttp buffers a chunk-size line without bound, takes "0x5" and "+5" as sizes, does not require
- * the line end after a chunk, and lets trailers join the headers.  It sees only the part of a
+ * the CRLF after a chunk, and merges trailers into the headers.  It sees only the part of a
  * chunked body that was validated here. */
 #include "head_parser.h"
 #include <holdfast/hex.h>

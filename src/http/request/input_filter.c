@@ -47,16 +47,16 @@ static bool count_body(struct connection *connection, size_t added)
 {
     struct refusal refusal;
     connection->body_size += added;
-    if (connection->body_size <= HELD_SMALL)
+    if (connection->body_size <= SMALL_BODY_MAX)
         return true;
-    size_t more = (size_t)connection->body_size - connection->held;
+    size_t more = (size_t)connection->body_size - connection->buffered;
     if (evict_for_bytes(connection, more)) {
-        connection_hold(connection, more);
+        connection_reserve(connection, more);
         return true;
     }
     refusal_set(&refusal, 429, "overloaded",
                 "large requests and responses in flight have reached the memory limit of %zu bytes",
-                connection->server->config.held_max);
+                connection->server->config.buffered_max);
     refuse(connection, &refusal);
     return false;
 }
@@ -160,7 +160,7 @@ static void filter_head(struct connection *connection)
     case SCAN_END:
         break;
     }
-    bool is_h2 = h2_begins(connection, slice_of(data, end));
+    bool is_h2 = h2_is_preface(connection, slice_of(data, end));
     if (!is_h2 && !head_parse(data, end, config->body_max, &connection->head, &refusal)) {
         refuse(connection, &refusal);
         return;

@@ -110,14 +110,14 @@ void http_reply(struct http_request *request, int status, const char *content_ty
     }
     http_write_now(connection->bev);
     size_t left = evbuffer_get_length(bufferevent_get_output(connection->bev));
-    if (left > HELD_SMALL)
-        connection_hold(connection, left);
+    if (left > SMALL_BODY_MAX)
+        connection_reserve(connection, left);
     reply_end(request);
 }
 
 bool http_reply_fits(struct http_request *request, size_t size)
 {
-    if (size <= HELD_SMALL || request->server == NULL || request->connection == NULL ||
+    if (size <= SMALL_BODY_MAX || request->server == NULL || request->connection == NULL ||
         evict_for_bytes(request->connection, size))
         return true;
     /* The client may have pipelined more such requests. */

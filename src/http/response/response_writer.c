@@ -15,7 +15,7 @@
 
 enum {
     FIXED_SIZE_MAX = 256, /* status line, Date, Content-Length, Connection, empty line */
-    WRITE_AT_ONCE_MAX = 64 * 1024,
+    DIRECT_WRITE_MAX = 64 * 1024,
     COPY_MAX = 4 * 1024, /* a larger blob is referenced */
 };
 
@@ -117,15 +117,15 @@ void response_write(struct evbuffer *out, const char *date, const struct respons
     require_memory(evbuffer_commit_space(out, &space, 1) == 0);
 }
 
-/* Most responses fit into the socket's buffer.  Writing them here saves a loop turn and two changes
- * to the epoll set, a fifth of a small request's CPU time.  An error will be seen by libevent's
- * next write or read. */
+/* Most responses fit into the socket's buffer.  Writing them here saves a loop iteration and two
+ * changes to the epoll set, a fifth of a small request's CPU time.  An error will be seen by
+ * libevent's next write or read. */
 void http_write_now(struct bufferevent *bev)
 {
     struct evbuffer *out = bufferevent_get_output(bev);
     if (tls_is_secure(bev)) {
         tls_write_now(bev);
-    } else if (evbuffer_get_length(out) <= WRITE_AT_ONCE_MAX) {
+    } else if (evbuffer_get_length(out) <= DIRECT_WRITE_MAX) {
         evbuffer_unfreeze(out, 1);
         (void)evbuffer_write(out, bufferevent_getfd(bev));
         evbuffer_freeze(out, 1);

@@ -1,9 +1,9 @@
 /* stream.c - responses whose body is sent in parts: downloads of a known size, and live events.
  *
- * A part goes to the socket at once, so an idle stream has no event and an empty buffer.  Output
- * accumulates only if the client lags; the sender must then wait until it has drained below the
- * stream's window.  Meanwhile the connection has our callbacks: evhttp would take empty output for
- * the end of the response. */
+ * A part goes to the socket immediately, so an idle stream has no event and an empty buffer.
+ * Output accumulates only if the client lags; the sender must then wait until it has drained below
+ * the stream's window.  Meanwhile the connection has our callbacks: evhttp would take empty output
+ * for the end of the response. */
 #include "../connection.h"
 #include "../evict.h"
 #include "reply.h"
@@ -45,10 +45,10 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
     connection_abort(stream->request->connection);
 }
 
-static void on_lost(void *arg)
+static void on_close(void *arg)
 {
     struct http_stream *stream = arg;
-    stream->events.lost(stream->events.arg);
+    stream->events.on_close(stream->events.arg);
     reply_drop(stream->request);
     free(stream);
 }
@@ -70,13 +70,13 @@ struct http_stream *http_reply_stream(struct http_request *request, const char *
     /* Thousands of streams may stay open for a long time, and the query is no longer needed. */
     request = memory_grow(request, 1, offsetof(struct http_request, query));
     connection->request = stream->request = request;
-    connection->lost = on_lost;
-    connection->lost_arg = stream;
-    connection->endless = size == HTTP_STREAM_LIVE;
+    connection->on_close = on_close;
+    connection->on_close_arg = stream;
+    connection->streaming = size == HTTP_STREAM_LIVE;
     stream->events = *events;
     stream->missing = size;
-    stream->window = connection->endless ? LIVE_WINDOW : HTTP_STREAM_PART;
-    if (connection->endless) {
+    stream->window = connection->streaming ? LIVE_WINDOW : HTTP_STREAM_PART;
+    if (connection->streaming) {
         stream->chunked = !connection->head.http10;
         connection->head.close = connection->head.close || !stream->chunked;
         response.body_size = stream->chunked ? BODY_CHUNKED : BODY_TO_CLOSE;
@@ -91,7 +91,7 @@ struct http_stream *http_reply_stream(struct http_request *request, const char *
 
 bool http_stream_fits(struct http_stream *stream, size_t size)
 {
-    return size <= HELD_SMALL || evict_for_bytes(stream->request->connection, size);
+    return size <= SMALL_BODY_MAX || evict_for_bytes(stream->request->connection, size);
 }
 
 static void add(struct evbuffer *out, const char *bytes, size_t size)
@@ -106,8 +106,8 @@ bool http_stream_send(struct http_stream *stream, struct blob *bytes)
     bool writing = evbuffer_get_length(out) > 0;
     size_t size = bytes->size;
     char line[24];
-    ASSERT(size > 0 && (connection->endless || size <= stream->missing));
-    if (!connection->endless)
+    ASSERT(size > 0 && (connection->streaming || size <= stream->missing));
+    if (!connection->streaming)
         stream->missing -= size;
     connection->server->stats.bytes_out += size;
     if (stream->chunked)
@@ -119,15 +119,15 @@ bool http_stream_send(struct http_stream *stream, struct blob *bytes)
         http_write_now(connection->bev);
     stream->lagging = stream->lagging || evbuffer_get_length(out) > stream->window;
     if (stream->lagging)
-        connection_hold(connection, size);
+        connection_reserve(connection, size);
     return !stream->lagging;
 }
 
 void http_stream_end(struct http_stream *stream)
 {
     struct connection *connection = stream->request->connection;
-    connection->lost = NULL;
-    connection->endless = false;
+    connection->on_close = NULL;
+    connection->streaming = false;
     if (stream->missing > 0) {
         connection_abort(connection);
         reply_drop(stream->request);

@@ -36,10 +36,10 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
     connection_abort(tunnel->request->connection);
 }
 
-static void on_lost(void *arg)
+static void on_close(void *arg)
 {
     struct http_tunnel *tunnel = arg;
-    tunnel->events.lost(tunnel->events.arg);
+    tunnel->events.on_close(tunnel->events.arg);
     reply_drop(tunnel->request);
     free(tunnel);
 }
@@ -56,8 +56,8 @@ struct http_tunnel *http_reply_tunnel(struct http_request *request,
     struct http_tunnel *tunnel = memory_new(sizeof *tunnel);
     tunnel->request = request;
     tunnel->events = *events;
-    connection->lost = on_lost;
-    connection->lost_arg = tunnel;
+    connection->on_close = on_close;
+    connection->on_close_arg = tunnel;
     reply_write(connection, &response, slice_of(NULL, 0));
     connection_set_phase(connection, PHASE_TUNNEL);
     bufferevent_setcb(connection->bev, on_read, on_written, on_event, tunnel);

@@ -45,10 +45,10 @@ struct digests {
     raft_term round_term;
     raft_index index;
     raft_id wanted_by;         /* the leader waits until this node has applied it; 0: no */
-    uint64_t round_ms, due_ms; /* as leader: begun; next turn */
+    uint64_t round_ms, due_ms; /* as leader: begun; next periodic send */
     bool decided, undecided;   /* as leader: there is a majority; all differ */
     bool missed;               /* as leader: a node could not supply a digest */
-    bool changed;              /* for the next turn: divergence changed, or our digest is ready */
+    bool changed;              /* for the next run: divergence changed, or our digest is ready */
 };
 
 /* ---- this node's past digests */
@@ -189,9 +189,9 @@ static void log_diverged_peer(struct peer *peer, raft_index index)
     peer->digest.logged = true;
 }
 
-/* Each turn asks those that have not answered, or differ.  All learn once how the round has ended,
- * as soon as it has. */
-static void send_requests(struct node *node, bool turn)
+/* Each periodic send asks those that have not answered, or differ.  All learn once how the round
+ * has ended, as soon as it has. */
+static void send_requests(struct node *node, bool is_periodic)
 {
     const struct digests *d = node->digests;
     bool ended = d->decided || d->undecided;
@@ -203,7 +203,7 @@ static void send_requests(struct node *node, bool turn)
         if (knows || (d->decided && votes(peer) && !agrees))
             log_diverged_peer(peer, d->index);
         if (knows || (agrees && peer->digest.notified) ||
-            (!turn && (!ended || peer->digest.notified)))
+            (!is_periodic && (!ended || peer->digest.notified)))
             continue;
         peer->digest.notified = ended;
         send_request(node, peer);
@@ -378,7 +378,7 @@ void digest_applied(struct node *node)
     d->wanted_by = 0;
 }
 
-/* ---- turns */
+/* ---- work per loop iteration */
 
 uint64_t digest_deadline(const struct node *node)
 {

@@ -32,7 +32,7 @@ struct space {
     bool members_full;        /* on the leader: too few members could store a client's write */
     bool at_quota;
     raft_id transfer_to;  /* a member with free space to transfer leadership to; 0: none */
-    uint64_t handover_ms; /* a full leader does not transfer before this */
+    uint64_t next_transfer_ms; /* a full leader does not transfer before this */
     bool alarm;           /* shown to operators; does not flap with each flush */
     uint64_t alarm_until_ms;
     bool pinned;              /* a process reads a state whose pages would be free otherwise */
@@ -139,9 +139,9 @@ static void check_members(struct node *node)
     uint32_t majority = voters / 2 + 1;
     space->members_full = responsive + 1 >= majority && with_space + 1 < majority;
     uint64_t now_ms = node_now(node);
-    if (!space->full || with_space < majority || now_ms < space->handover_ms || node->stopping)
+    if (!space->full || with_space < majority || now_ms < space->next_transfer_ms || node->stopping)
         return;
-    space->handover_ms = now_ms + 10 * (uint64_t)node->config.election_max_ms;
+    space->next_transfer_ms = now_ms + 10 * (uint64_t)node->config.election_max_ms;
     log_warn("out of disk space, handing over leadership", "to=%016" PRIx64, best->id);
     space->transfer_to = best->id;
 }
@@ -296,7 +296,7 @@ bool space_wants_flush(const struct node *node)
 {
     uint64_t flush = flush_bytes(node), unsaved = statemachine_unsaved_bytes(node->sm);
     uint64_t history = unsaved - statemachine_pending_bytes(node->sm);
-    /* Differs between nodes, so that a majority is rarely flushing at once. */
+    /* Differs between nodes, so that a majority is rarely flushing concurrently. */
     uint64_t jitter = node->config.identity.id % HISTORY_FLUSH_BYTES;
     return flush >= node->space->flush_bytes || unsaved >= node->config.cache_bytes / 2 ||
            (history >= HISTORY_FLUSH_BYTES + jitter && history >= flush / 2 + jitter / 2);

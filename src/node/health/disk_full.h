@@ -13,7 +13,7 @@ struct space_sample {
     uint64_t needed_bytes; /* for writes in flight */
     uint64_t free_bytes;   /* for client writes; 0: they are refused */
     raft_index last;       /* of the log */
-    uint32_t changes;      /* counts the checks whose result the leader needs at once */
+    uint32_t changes;      /* counts the checks whose result the leader needs immediately */
 };
 
 void space_start(struct node *node);

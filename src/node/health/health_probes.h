@@ -2,8 +2,8 @@
  *
  * A report has the sender's free space (disk_full.h) and its measurements of disk and links.  The
  * reply measures the round trip and the clocks.  So every node knows the state of all links, and
- * diagnoses itself (diagnosis.h).  A degraded leader hands over to a healthy voter.  Safety depends
- * on none of this. */
+ * diagnoses itself (diagnosis.h).  A degraded leader transfers leadership to a healthy voter.
+ * Safety depends on none of this. */
 #ifndef NODE_HEALTH_HEALTH_PROBES_H
 #define NODE_HEALTH_HEALTH_PROBES_H
 

@@ -18,7 +18,7 @@ enum {
 };
 
 struct promotion {
-    uint64_t next_ms, handover_ms;
+    uint64_t next_ms, next_transfer_ms;
 };
 
 void promotion_start(struct node *node)
@@ -98,9 +98,9 @@ static bool transfers_first(struct node *node, const struct plan *plan, uint64_t
 {
     if (!plan_removes_self(node, plan))
         return false;
-    if (now_ms < node->promotion->handover_ms)
+    if (now_ms < node->promotion->next_transfer_ms)
         return true;
-    node->promotion->handover_ms = now_ms + 2 * (uint64_t)node->config.election_max_ms;
+    node->promotion->next_transfer_ms = now_ms + 2 * (uint64_t)node->config.election_max_ms;
     return core_transfer_leadership(node, 0);
 }
 

@@ -200,7 +200,7 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
     enum err err = frame->change_reply.err;
     enum outcome outcome = frame->change_reply.outcome;
     if (err == ERR_NO_LEADER && outcome == OUTCOME_NOT_APPLIED) {
-        op->change.stage = CHANGE_WAITING; /* retried in a later turn, to avoid ping-pong */
+        op->change.stage = CHANGE_WAITING; /* retried in a later iteration, to avoid ping-pong */
         return;
     }
     if (err == OK && configuration_decode(frame->change_reply.configuration, &configuration) != OK)
@@ -212,7 +212,7 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
     finish(node, op, err, outcome, why);
 }
 
-/* ---- turns */
+/* ---- work per loop iteration */
 
 /* Requests sent to the old leader are resent. */
 void change_new_leader(struct node *node)

@@ -1,5 +1,5 @@
 /* apply_log.c - applies committed entries to the state machine and schedules its flushes.  The work
- * of one turn is bounded, so that peers and clients are served in between. */
+ * of one iteration is bounded, so that peers and clients are served in between. */
 #include "apply_log.h"
 
 #include "../health/disk_full.h"
@@ -8,7 +8,7 @@
 #include "log_writer.h"
 
 enum {
-    TURN_WORK = 8 * 1024, /* keys changed or passed in one turn, see statemachine_apply_part */
+    WORK_PER_ITERATION = 8 * 1024, /* keys changed or visited, see statemachine_apply_part */
     IDLE_FLUSH_PART = 10, /* nothing applied for a tenth of the flush interval, */
     IDLE_FLUSH_MS = 500,  /* or for this long: flush what there is */
     /* After a crash, the entries since the last flush are applied again: about a second of work. */
@@ -18,7 +18,7 @@ enum {
 
 struct applying {
     apply_fn *fn;
-    uint64_t work;          /* left for this turn */
+    uint64_t work;          /* left for this iteration */
     uint64_t applied_ms;    /* when something was last applied */
     uint64_t unsaved_ms;    /* since when applied state waits for the state store */
     struct state_job *job;  /* sealed, waits for the log to be durable up to job_applied */
@@ -42,7 +42,7 @@ void apply_start(struct node *node)
     publish_auth(node);
     if (node->applying == NULL)
         node->applying = memory_new(sizeof *node->applying);
-    *node->applying = (struct applying){ .work = TURN_WORK,
+    *node->applying = (struct applying){ .work = WORK_PER_ITERATION,
                                           .unsaved_ms = node_now(node),
                                           .applied_ms = node_now(node) };
 }
@@ -84,10 +84,10 @@ bool apply_run(struct node *node, apply_fn *fn)
     raft_index applied = statemachine_applied(node->sm);
     if (applied >= node->commit || node->installing)
         return false;
-    if (applying->work > 0) /* else this continues an earlier turn's work */
+    if (applying->work > 0) /* else this continues an earlier iteration's work */
         node->committed_us = node_now_us(node);
     bool saved = !statemachine_unsaved(node->sm);
-    applying->work = TURN_WORK;
+    applying->work = WORK_PER_ITERATION;
     applying->fn = fn;
     log_writer_read(node, applied + 1, apply_one, node);
     if (applying->work == 0)

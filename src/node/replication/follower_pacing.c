@@ -1,4 +1,4 @@
-/* follower_pacing.c - which followers get new entries at once.
+/* follower_pacing.c - which followers get new entries immediately.
  *
  * An entry is committed once a majority has it.  As many followers as that takes, the quickest
  * ones, are sent it first and without delay; entries for the others are batched briefly

@@ -1,4 +1,4 @@
-/* follower_pacing.h - which followers get new entries at once, and which a little later. */
+/* follower_pacing.h - which followers get new entries immediately, and which a little later. */
 #ifndef NODE_REPLICATION_FOLLOWER_PACING_H
 #define NODE_REPLICATION_FOLLOWER_PACING_H
 

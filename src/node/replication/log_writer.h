@@ -1,7 +1,7 @@
 /* log_writer.h - writes the log in order, one transaction per job, and reads it.
  *
- * Submitted entries are readable at once, from an in-memory tail.  node->durable is the last one
- * that would survive a crash:
+ * Submitted entries are readable immediately, from an in-memory tail.  node->durable is the last
+ * one that would survive a crash:
  *
  *   index   1 ... 90 | 91 ... 97 | 98 99
  *   store   yes      | yes       | being written     durable = 97
@@ -32,7 +32,7 @@ uint64_t log_writer_stalls_at(const struct node *node);
 /* Schedules dropping the entries up to `base` with the next write. */
 void log_writer_drop(struct node *node, raft_index base, raft_term base_term);
 bool log_writer_is_dropping(const struct node *node); /* scheduled, but not submitted yet */
-/* Submits a scheduled drop on its own if the log is idle at the end of a turn. */
+/* Submits a scheduled drop on its own if the log is idle at the end of a loop iteration. */
 void log_writer_flush(struct node *node);
 
 /* Calls `fn` with consecutive records from `first` until it returns false or nothing is left.  A

@@ -245,7 +245,7 @@ bool core_progress(const struct node *node, raft_id id, struct raft_progress *ou
     return false;
 }
 
-/* ---- turns */
+/* ---- work per loop iteration */
 
 uint64_t core_deadline(const struct node *node)
 {
@@ -276,7 +276,7 @@ static void check_fitness(struct node *node)
     step(node, (struct raft_event){ .type = RAFT_DISK, .disk.stalled = unfit });
 }
 
-void core_turn(struct node *node)
+void core_run(struct node *node)
 {
     struct raft_msg own;
     if (node_now(node) >= node->core->update.deadline)

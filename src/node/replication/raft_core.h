@@ -15,12 +15,12 @@ struct source {
 
 void core_start(struct node *node, const struct raft_config *config, const struct raft_boot *boot);
 
-/* Sets the event's time itself: a turn has many steps and may be slow.  `source` may be NULL. */
+/* Sets the event's time itself: a loop iteration may be slow.  `source` may be NULL. */
 enum raft_status core_step(struct node *node, struct raft_event *event,
                            const struct source *source);
 bool core_is_stepping(const struct node *node);
 /* Runs the core's timer, and steps it with this node's messages to itself. */
-void core_turn(struct node *node);
+void core_run(struct node *node);
 uint64_t core_deadline(const struct node *node);
 /* Of the write that the last step asked for; 0: none. */
 raft_ticket core_last_ticket(const struct node *node);

@@ -2,8 +2,8 @@
 #include "requests.h"
 
 enum {
-    EXPIRED_PER_TURN = 256,
-    CHECKED_PER_TURN = 4096,
+    EXPIRED_PER_ITERATION = 256,
+    CHECKED_PER_ITERATION = 4096,
     RETRY_MS = 1000, /* the proposal may have failed */
 };
 
@@ -33,7 +33,7 @@ void leases_run(struct node *node, uint64_t now_ms)
     for (int checked = 0, expired = 0; lease != NULL && lease->due_ms <= now_ms;
          lease = statemachine_first_due(node->sm)) {
         uint64_t due = leases_due_ms(node, lease, now_ms);
-        if (checked++ == CHECKED_PER_TURN || expired == EXPIRED_PER_TURN) {
+        if (checked++ == CHECKED_PER_ITERATION || expired == EXPIRED_PER_ITERATION) {
             node_wake(node);
             return;
         }

@@ -1,7 +1,7 @@
 /* queries.c - reads the state for a client and copies the result into its op.
  *
  * Copying and sending a value of 1 MiB, or a page of a list, takes about as long as a hundred small
- * requests.  So each loop turn does one such read: many of them delay each other, not small
+ * requests.  So each loop iteration does one such read: many of them delay each other, not small
  * requests. */
 #include "requests.h"
 

@@ -1,6 +1,6 @@
 /* reads.c - serves client reads.  A linearizable read needs an index that was committed when it
  * arrived (ReadIndex, thesis 6.4), and is served once that index is applied.  The reads of one loop
- * turn share one request to the Raft core, or to the leader. */
+ * iteration share one request to the Raft core, or to the leader. */
 #include "requests.h"
 
 #include "../health/disk_full.h"
@@ -12,7 +12,7 @@ enum {
     ROUNDS_MAX = 2,           /* in flight; reads that come meanwhile share the next */
     RECHECK_ELECTIONS = 2,    /* election timeouts that a locally denied op may wait */
     RETRY_MS = 20,            /* after a leader that cannot be reached, or does not lead */
-    COUNT_WORK = 4 * 1024,    /* keys counted in one turn */
+    COUNT_WORK = 4 * 1024,    /* keys counted in one iteration */
     EVICTIONS_PER_SWEEP = 16, /* in each sweep, while more than WAITS_MAX wait */
 };
 
@@ -102,7 +102,7 @@ static uint64_t staleness_of(struct node *node)
     return now > node->reads->fresh_ms ? now - node->reads->fresh_ms : 0;
 }
 
-/* ---- counts: small ones at once, others one after the other, a part in each turn */
+/* ---- counts: small ones immediately, others one after the other, a part in each iteration */
 
 /* False: the op is done with an error. */
 static bool continue_count(struct node *node, struct op *op)
@@ -371,7 +371,7 @@ void reads_run(struct node *node)
     }
     struct raft_event event = { .type = RAFT_READ, .read.tag = round->tag };
     if (core_step(node, &event, NULL) != RAFT_OK)
-        requeue_round(node, round); /* for the next turn */
+        requeue_round(node, round); /* for the next iteration */
 }
 
 static void set_read_index(struct node *node, struct op *op, raft_index index)

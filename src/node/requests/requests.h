@@ -36,7 +36,7 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
 /* ---- lease_keepalive.c: keepalives, and lease deadlines */
 
 void leases_start(struct node *node);
-/* This node leads; to be called in its first turn as leader. */
+/* This node leads; to be called in its first loop iteration as leader. */
 void leases_on_leadership(struct node *node, uint64_t now_ms);
 /* When the lease ends, as far as is known now. */
 uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint64_t now_ms);
@@ -67,7 +67,7 @@ void reads_submit_admission(struct node *node, struct op *op);
 /* The same for a locally denied op, with a short deadline and at most AUTH_RECHECKS_MAX. */
 void reads_submit_auth_recheck(struct node *node, struct op *op);
 void reads_run(struct node *node);
-void reads_count(struct node *node); /* this turn's part of the counts */
+void reads_count(struct node *node); /* this loop iteration's part of the counts */
 void reads_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
 void reads_refuse_all(struct node *node, enum err err);
 

@@ -2,8 +2,8 @@
  *
  * Watches on the same range share a *topic*.  When a key in the range changes, the topic leaves the
  * index as a whole and records the position of that change, so a change costs as much for one watch
- * as for ten thousand.  Its watches are answered one after the other, WORK_PER_TURN at a time; each
- * is submitted again for what follows. */
+ * as for ten thousand.  Its watches are answered one after the other, WORK_PER_ITERATION at a time;
+ * each is submitted again for what follows. */
 #include "watches.h"
 
 #include "authorization.h"
@@ -15,7 +15,7 @@ enum {
     SWEEP_MS = 200,            /* deadline resolution; a sweep scans all watches */
     SWEPT_PER_MS = 1000,       /* a sweep that is asked for waits 1 ms for this many watches */
     CUT_OFF_MS = 3000,         /* without a leader: longer than an election takes */
-    WORK_PER_TURN = 32 * 1024, /* changes looked at */
+    WORK_PER_ITERATION = 32 * 1024, /* changes looked at */
     SENT_PER_WORK = 32,        /* bytes that take as long to send as a change takes to look at */
     FIRST_CHANGE = 2,          /* revision 1 is the empty store */
     WORK_COMPLETE = 64,        /* cost of completing a watch, in changes examined */
@@ -136,7 +136,7 @@ struct reading {
     struct statemachine *sm;
     struct op *op;
     size_t bytes;
-    uint64_t work; /* left for this turn */
+    uint64_t work; /* left for this iteration */
 };
 
 static bool find_replaced(void *arg, const struct kv_change *change, struct slice *value)
@@ -146,7 +146,7 @@ static bool find_replaced(void *arg, const struct kv_change *change, struct slic
            statemachine_replaced_value(reading->sm, change, value, &reading->work);
 }
 
-/* Takes a part if it concerns the watch.  False: it has enough, or the turn's work is done. */
+/* Takes a part if it concerns the watch.  False: it has enough, or the iteration's work is done. */
 static bool take_part(void *arg, const struct changes_head *head, struct slice part,
                       struct blob *shared)
 {
@@ -213,7 +213,7 @@ static struct op *next_ready(struct watches *all)
 void watches_run(struct node *node)
 {
     struct watches *all = node->watches;
-    uint64_t work = WORK_PER_TURN;
+    uint64_t work = WORK_PER_ITERATION;
     struct op *op;
     while (work > 0 &&
            ((op = next_ready(all)) != NULL || (op = TAILQ_FIRST(&all->behind)) != NULL)) {

@@ -2,7 +2,7 @@
  *
  * A watch that has seen everything waits in an index of ranges, and costs nothing until a key in
  * its range changes.  One that is behind catches up from its position, with bounded work in each
- * turn.
+ * loop iteration.
  *
  * Example: at revision 7, three watches on [a,b) wait in one topic.  Revision 8 sets "ab", which
  * moves the topic from the index to the ready list.  watches_run completes each of the three with

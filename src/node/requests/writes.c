@@ -19,7 +19,7 @@
 
 enum {
     SMALL_BATCH_BYTES = 128 * 1024, /* up to here, a commit's time hardly grows with its size */
-    ADMISSIONS_PER_TURN = 64,       /* each may read from the state */
+    ADMISSIONS_PER_ITERATION = 64,       /* each may read from the state */
 };
 
 /* The queues of writes that are neither proposed nor forwarded.  The leader admits each write to
@@ -149,7 +149,7 @@ static void admit(struct node *node, struct op *op)
     }
 }
 
-/* For a later turn, which forwards or admits it. */
+/* For a later iteration, which forwards or admits it. */
 static void defer(struct node *node, struct op *op)
 {
     struct op_list *queue =
@@ -319,11 +319,11 @@ static void run_as_leader(struct node *node)
 {
     struct op_list *waiting = &node->writes->queues[NOT_ADMITTED];
     submit_keepalives(node);
-    for (int i = 0; i < ADMISSIONS_PER_TURN && !TAILQ_EMPTY(waiting); i++)
+    for (int i = 0; i < ADMISSIONS_PER_ITERATION && !TAILQ_EMPTY(waiting); i++)
         admit(node, op_list_pop(waiting));
     if (!TAILQ_EMPTY(waiting))
         node_wake(node);
-    for (int i = 0; i < NOT_EXPENSIVE && node->stopping; i++) /* they would delay the handover */
+    for (int i = 0; i < NOT_EXPENSIVE && node->stopping; i++) /* they would delay the transfer */
         refuse_queue(node, i, ERR_SHUTTING_DOWN);
     /* Group commit: while the log writes, proposals gather, and the next batch takes them all. */
     if (node->n_log_writes > 0 || statemachine_unsaved_bytes(node->sm) >= node->config.cache_bytes)
@@ -369,8 +369,8 @@ bool writes_are_proposed(const struct node *node)
 
 /* ---- completing writes */
 
-/* Retries in a later turn, so that two nodes that disagree about the leader do not bounce a write
- * back and forth. */
+/* Retries in a later iteration, so that two nodes that disagree about the leader do not bounce a
+ * write back and forth. */
 static void retry(struct node *node, struct op *op)
 {
     if (is_too_late(node, op) || op->write.local_only)

@@ -1,9 +1,9 @@
 /* snapshot_fetch.c - a follower whose next entries the leader no longer has fetches the leader's
  * state.
  *
- * It opens a snapshot, pulls it part by part into the snapshot store, has it verified, and reports
- * it to the Raft core.  One fetch at a time; after any failure it restarts a little later, and the
- * store keeps the parts already received of the same file (B54, B55).
+ * It opens a snapshot, pulls it chunk by chunk into the snapshot store, has it verified, and
+ * reports it to the Raft core.  One fetch at a time; after any failure it restarts a little later,
+ * and the store keeps the chunks already received of the same file (B54, B55).
  *
  * The order of the installation makes a crash harmless: the core agrees; one write of the log
  * erases what the snapshot covers and says that it is to be installed; when that is durable the
@@ -21,8 +21,8 @@
 #include <stdlib.h>
 
 enum {
-    PART_BYTES = 256 * 1024,  /* asked for at a time, unless configured */
-    WINDOW = 8,               /* parts asked for and not yet stored */
+    CHUNK_BYTES = 256 * 1024,  /* asked for at a time, unless configured */
+    WINDOW = 8,               /* chunks asked for and not yet stored */
     /* in election timeouts: */
     RETRY_TIMEOUTS = 4,       /* before a request is retried */
     LOST_TIMEOUTS = 10,       /* without progress before the fetch restarts */
@@ -43,7 +43,8 @@ struct fetch {
         INSTALLING, /* the state store swaps */
     } phase;
     raft_id from;
-    uint32_t turn; /* 0: ask the leader; if it lacks space for a snapshot, each member in turn */
+    uint32_t
+        source_index; /* 0: the leader; if it lacks space for a snapshot, each member in turn */
     uint64_t request, file;
     struct snapshot_info info;
     uint64_t asked_ms;            /* when the last request was sent */
@@ -55,7 +56,7 @@ struct fetch {
     struct configuration configuration;
     uint64_t stored;        /* bytes of the file written so far */
     uint64_t damaged;       /* checksum of the last that was found damaged; 0: none */
-    struct window_slot {    /* the parts that follow */
+    struct window_slot {    /* the chunks that follow */
         uint64_t asked_ms;  /* 0: not yet */
         struct blob *bytes; /* NULL: not here yet */
     } window[WINDOW];
@@ -74,9 +75,9 @@ static uint64_t timeouts(const struct node *node, uint32_t n)
     return n * (uint64_t)node->config.election_max_ms;
 }
 
-static uint32_t part_size(const struct node *node)
+static uint32_t chunk_size(const struct node *node)
 {
-    return node->config.snapshot_part > 0 ? node->config.snapshot_part : PART_BYTES;
+    return node->config.snapshot_chunk > 0 ? node->config.snapshot_chunk : CHUNK_BYTES;
 }
 
 /* ---- aborting and restarting */
@@ -104,13 +105,13 @@ static void back_off(struct node *node)
     fetch->next_ms = node_now(node) + fetch->backoff_ms;
 }
 
-/* Any member's snapshot will do if the leader's log continues from it.  The leader has a turn of
+/* Any member's snapshot will do if the leader's log continues from it.  The leader has a slot of
  * its own, because this node's configuration may be too old to list it. */
 static raft_id choose_sender(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;
-    uint32_t turn = node->fetch->turn % (members->n + 1);
-    raft_id id = turn > 0 ? members->at[turn - 1].id : node->leader;
+    uint32_t source_index = node->fetch->source_index % (members->n + 1);
+    raft_id id = source_index > 0 ? members->at[source_index - 1].id : node->leader;
     return id != node->config.identity.id ? id : node->leader;
 }
 
@@ -124,7 +125,7 @@ static void send_open(struct node *node)
     fetch->asked_ms = node_now(node);
     struct frame frame = { .type = FRAME_SNAPSHOT_OPEN, .request = fetch->request };
     frame.snapshot_open.applied = statemachine_applied(node->sm);
-    frame.snapshot_open.damaged = fetch->damaged;
+    frame.snapshot_open.damaged_checksum = fetch->damaged;
     peers_send(node, fetch->from, LANE_CONTROL, false, &frame);
 }
 
@@ -147,7 +148,7 @@ void fetch_wanted(struct node *node)
     if (fetch->phase != IDLE || fetch->job_in_flight || now < fetch->next_ms)
         return;
     fetch->from = node->leader;
-    fetch->turn = 0;
+    fetch->source_index = 0;
     fetch->begun_ms = now;
     log_info("needs a snapshot", "leader=%016" PRIx64 " applied=%" PRIu64, node->leader,
              statemachine_applied(node->sm));
@@ -189,7 +190,7 @@ static void store_next(struct node *node)
 
 /* ---- requests and replies */
 
-static void request_part(struct node *node, uint64_t offset, uint64_t size)
+static void request_chunk(struct node *node, uint64_t offset, uint64_t size)
 {
     struct fetch *fetch = node->fetch;
     struct frame frame = { .type = FRAME_SNAPSHOT_READ, .request = ++node->next_request };
@@ -200,18 +201,18 @@ static void request_part(struct node *node, uint64_t offset, uint64_t size)
     peers_send(node, fetch->from, LANE_BULK, true, &frame);
 }
 
-static void request_parts(struct node *node)
+static void request_chunks(struct node *node)
 {
     struct fetch *fetch = node->fetch;
     uint64_t now = node_now(node), offset = fetch->stored;
-    for (int i = 0; i < WINDOW && offset < fetch->info.size; i++, offset += part_size(node)) {
+    for (int i = 0; i < WINDOW && offset < fetch->info.size; i++, offset += chunk_size(node)) {
         struct window_slot *slot = &fetch->window[i];
         bool asked = slot->asked_ms != 0;
         if (slot->bytes != NULL || (asked && now < slot->asked_ms + timeouts(node, RETRY_TIMEOUTS)))
             continue;
-        node->stats.snapshot_parts_repeated += asked;
+        node->stats.snapshot_chunks_repeated += asked;
         slot->asked_ms = now;
-        request_part(node, offset, min_u64(part_size(node), fetch->info.size - offset));
+        request_chunk(node, offset, min_u64(chunk_size(node), fetch->info.size - offset));
     }
 }
 
@@ -226,7 +227,7 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
         /* Adjust asked_ms so that the retry is due after `wait`. */
         uint64_t late = timeouts(node, RETRY_TIMEOUTS);
         uint64_t wait = min_u64(frame->snapshot_open_reply.wait_ms, late);
-        fetch->turn += frame->snapshot_open_reply.wait_ms >= SNAPSHOT_NO_SPACE_MS;
+        fetch->source_index += frame->snapshot_open_reply.wait_ms >= SNAPSHOT_NO_SPACE_MS;
         fetch->progress_ms = now + wait; /* the next sender gets a full timeout */
         fetch->asked_ms = now - (late - wait);
         return;
@@ -248,26 +249,26 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
     submit(node, (struct snapshot_job){ .type = SNAPSHOT_BEGIN, .info = fetch->info });
 }
 
-void fetch_on_part(struct node *node, raft_id from, const struct frame *frame)
+void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
 {
     struct fetch *fetch = node->fetch;
     if (fetch->phase != READING || fetch->from != from ||
-        frame->snapshot_part.file != fetch->file)
+        frame->snapshot_chunk.file != fetch->file)
         return;
-    struct slice bytes = frame->snapshot_part.bytes;
+    struct slice bytes = frame->snapshot_chunk.bytes;
     if (bytes.size == 0) { /* the sender dropped the file or restarted */
         reopen(node);
         return;
     }
-    uint64_t ahead = frame->snapshot_part.offset - fetch->stored, slot = ahead / part_size(node);
-    if (frame->snapshot_part.offset < fetch->stored || ahead % part_size(node) != 0 ||
+    uint64_t ahead = frame->snapshot_chunk.offset - fetch->stored, slot = ahead / chunk_size(node);
+    if (frame->snapshot_chunk.offset < fetch->stored || ahead % chunk_size(node) != 0 ||
         slot >= WINDOW || fetch->window[slot].bytes != NULL ||
-        frame->snapshot_part.total != fetch->info.size ||
-        bytes.size != min_u64(part_size(node), fetch->info.size - frame->snapshot_part.offset))
+        frame->snapshot_chunk.total != fetch->info.size ||
+        bytes.size != min_u64(chunk_size(node), fetch->info.size - frame->snapshot_chunk.offset))
         return;
     fetch->window[slot].bytes = blob_copy(bytes);
     fetch->progress_ms = node_now(node);
-    node->stats.snapshot_parts_in++;
+    node->stats.snapshot_chunks_in++;
     node->stats.snapshot_bytes_in += bytes.size;
     store_next(node);
 }
@@ -289,7 +290,7 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
     fetch->phase = READING;
     fetch->stored = job->offset;
     fetch->progress_ms = node_now(node);
-    request_parts(node);
+    request_chunks(node);
     store_next(node);
 }
 
@@ -305,7 +306,7 @@ static void on_written(struct node *node, const struct snapshot_job *job)
     blob_unref(fetch->window[0].bytes);
     memmove(fetch->window, fetch->window + 1, sizeof fetch->window - sizeof fetch->window[0]);
     fetch->window[WINDOW - 1] = (struct window_slot){ 0 };
-    request_parts(node);
+    request_chunks(node);
     store_next(node);
 }
 
@@ -367,13 +368,13 @@ void fetch_done(struct node *node, struct snapshot_job *job)
         on_verified(node, job);
 }
 
-/* ---- turns */
+/* ---- work per loop iteration */
 
 /* Requests one byte periodically, so that the sender keeps the entries after the snapshot. */
 static void send_keepalive(struct node *node, uint64_t now)
 {
     if (now >= node->fetch->asked_ms + timeouts(node, RETRY_TIMEOUTS))
-        request_part(node, 0, 1);
+        request_chunk(node, 0, 1);
 }
 
 static bool is_obsolete(const struct node *node, uint64_t now)
@@ -405,10 +406,10 @@ void fetch_run(struct node *node)
         log_info("no longer needs a snapshot", "applied=%" PRIu64, statemachine_applied(node->sm));
         reset(node);
     } else if (now >= fetch->progress_ms + progress_timeout_ms(node)) {
-        fetch->turn += fetch->phase == OPENING && fetch->turn > 0;
+        fetch->source_index += fetch->phase == OPENING && fetch->source_index > 0;
         reopen(node);
     } else if (fetch->phase == READING) {
-        request_parts(node);
+        request_chunks(node);
     } else if (now >= fetch->asked_ms + timeouts(node, RETRY_TIMEOUTS)) {
         send_open(node);
     }

@@ -1,4 +1,4 @@
-/* snapshot_send.c - creates snapshots of the state and sends them in parts.
+/* snapshot_send.c - creates snapshots of the state and sends them in chunks.
  *
  * A snapshot has receivers: followers and backups.  A follower needs a state that the leader's log
  * continues from; a backup needs all that was applied when it was asked for.  One snapshot can
@@ -17,8 +17,8 @@
 enum {
     FOLLOWERS_MAX = SNAPSHOT_FILES_MAX - BACKUPS_MAX, /* at a time; others must retry later */
     RECEIVERS_MAX = FOLLOWERS_MAX + BACKUPS_MAX,      /* followers' slots come first */
-    FOLLOWER_PARTS_MAX = 16, /* outstanding per follower; more are ignored and must be retried */
-    PARTS_MAX = FOLLOWERS_MAX * FOLLOWER_PARTS_MAX + 2 * BACKUPS_MAX,
+    FOLLOWER_CHUNKS_MAX = 16, /* outstanding per follower; more are ignored and must be retried */
+    CHUNKS_MAX = FOLLOWERS_MAX * FOLLOWER_CHUNKS_MAX + 2 * BACKUPS_MAX,
     BURST_US = 125 * 1000,                  /* burst window of the rate limit */
     IDLE_TIMEOUTS = 20,              /* election timeouts without a request: the follower is gone */
     SLOW_BYTES_PER_MS = 1024 * 1024 / 1000, /* a backup that is read at a lower rate, on average, */
@@ -37,20 +37,20 @@ struct snapshot {
 };
 
 struct receiver {
-    uint64_t number; /* 0: free slot.  Never reused, so late parts cannot reach the next receiver */
+    uint64_t number; /* 0: free slot.  Never reused, so late chunks reach no other receiver */
     raft_id follower;          /* 0: it is a backup */
     struct op *op;             /* a backup's, until it is completed */
     struct snapshot *snapshot; /* NULL: a backup waiting for a flush or a snapshot slot */
     bool opening;              /* waits for its snapshot */
     raft_index applied;        /* by the follower; or that must be in the backup */
     uint64_t request, last_contact_ms, begun_ms;
-    bool complete; /* the last part was sent */
+    bool complete; /* the last chunk was sent */
     uint64_t read; /* by the backup's client, in bytes */
 };
 
-/* A part of a snapshot that a receiver has requested. */
-struct part {
-    enum { PART_NONE, PART_WAITING, PART_READING } state;
+/* A chunk of a snapshot that a receiver has requested. */
+struct chunk {
+    enum { CHUNK_NONE, CHUNK_WAITING, CHUNK_READING } state;
     struct receiver *receiver; /* if it still has... */
     uint64_t number;          /* ...this number */
     uint64_t request;
@@ -60,9 +60,9 @@ struct part {
 struct snapshot_sender {
     struct snapshot files[SNAPSHOT_FILES_MAX];
     struct receiver receivers[RECEIVERS_MAX];
-    struct part parts[PARTS_MAX];
-    uint32_t turn;            /* the part that is looked at first */
-    uint64_t next_us; /* earliest time to read a follower's next part; up to BURST_US in the past */
+    struct chunk chunks[CHUNKS_MAX];
+    uint32_t first_chunk;            /* the chunk that is looked at first */
+    uint64_t next_us; /* when a follower's next chunk may be read; up to BURST_US in the past */
     uint64_t sweep_ms;
     /* a follower that rejects every snapshot must not keep the disk busy */
     uint64_t next_snapshot_ms;
@@ -103,8 +103,8 @@ static void reply_opened(struct node *node, const struct receiver *receiver)
 
 static void reply_gone(struct node *node, raft_id to, uint64_t request, uint64_t file)
 {
-    struct frame frame = { .type = FRAME_SNAPSHOT_PART, .request = request };
-    frame.snapshot_part.file = file;
+    struct frame frame = { .type = FRAME_SNAPSHOT_CHUNK, .request = request };
+    frame.snapshot_chunk.file = file;
     peers_send(node, to, LANE_BULK, false, &frame);
 }
 
@@ -135,8 +135,8 @@ static bool is_used(const struct snapshot_sender *s, const struct snapshot *snap
     for (int i = 0; i < RECEIVERS_MAX; i++)
         if (s->receivers[i].number != 0 && s->receivers[i].snapshot == snapshot)
             return true;
-    for (int i = 0; i < PARTS_MAX; i++)
-        if (s->parts[i].state != PART_NONE && s->parts[i].job.file == snapshot->file)
+    for (int i = 0; i < CHUNKS_MAX; i++)
+        if (s->chunks[i].state != CHUNK_NONE && s->chunks[i].job.file == snapshot->file)
             return true;
     return false;
 }
@@ -157,7 +157,7 @@ static void drop_backup(struct node *node, struct receiver *receiver)
     *receiver = (struct receiver){ 0 };
     if (snapshot == NULL)
         return;
-    snapshot->used_ms = 0; /* if a part is still being read, the next sweep drops the snapshot */
+    snapshot->used_ms = 0; /* if a chunk is still being read, the next sweep drops the snapshot */
     drop_if_unused(node, snapshot);
 }
 
@@ -263,8 +263,8 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
         return;
     }
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++)
-        if (s->files[i].state == FILE_READY && frame->snapshot_open.damaged != 0 &&
-            s->files[i].info.checksum == frame->snapshot_open.damaged)
+        if (s->files[i].state == FILE_READY && frame->snapshot_open.damaged_checksum != 0 &&
+            s->files[i].info.checksum == frame->snapshot_open.damaged_checksum)
             s->files[i].damaged = true;
     if (receiver == NULL)
         receiver = find_follower(s, 0);
@@ -281,26 +281,26 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
     reply_retry_later(node, from, frame->request, SNAPSHOT_RETRY_MS);
 }
 
-static struct part *free_part(struct snapshot_sender *s)
+static struct chunk *free_chunk(struct snapshot_sender *s)
 {
-    for (int i = 0; i < PARTS_MAX; i++)
-        if (s->parts[i].state == PART_NONE)
-            return &s->parts[i];
+    for (int i = 0; i < CHUNKS_MAX; i++)
+        if (s->chunks[i].state == CHUNK_NONE)
+            return &s->chunks[i];
     return NULL;
 }
 
-static void queue_part(struct part *part, struct receiver *receiver, uint64_t request,
+static void queue_chunk(struct chunk *chunk, struct receiver *receiver, uint64_t request,
                        uint64_t offset, size_t size)
 {
     uint64_t left = receiver->snapshot->info.size - offset;
-    *part = (struct part){
-        .state = PART_WAITING, .receiver = receiver, .number = receiver->number, .request = request
+    *chunk = (struct chunk){
+        .state = CHUNK_WAITING, .receiver = receiver, .number = receiver->number, .request = request
     };
-    part->job = (struct snapshot_job){ .type = SNAPSHOT_READ,
+    chunk->job = (struct snapshot_job){ .type = SNAPSHOT_READ,
                                        .file = receiver->snapshot->file,
                                        .offset = offset,
                                        .size = min_u64(size, left),
-                                       .user = part };
+                                       .user = chunk };
 }
 
 void sender_on_read(struct node *node, raft_id from, const struct frame *frame)
@@ -316,18 +316,18 @@ void sender_on_read(struct node *node, raft_id from, const struct frame *frame)
     }
     receiver->last_contact_ms = receiver->snapshot->used_ms = node_now(node);
     uint32_t n = 0;
-    for (int i = 0; i < PARTS_MAX; i++) {
-        const struct part *part = &s->parts[i];
-        if (part->state == PART_NONE || part->number != receiver->number)
+    for (int i = 0; i < CHUNKS_MAX; i++) {
+        const struct chunk *chunk = &s->chunks[i];
+        if (chunk->state == CHUNK_NONE || chunk->number != receiver->number)
             continue;
-        if (part->state == PART_WAITING && part->job.offset == offset)
+        if (chunk->state == CHUNK_WAITING && chunk->job.offset == offset)
             return;
         n++;
     }
-    struct part *part = free_part(s);
-    if (n == FOLLOWER_PARTS_MAX || part == NULL)
+    struct chunk *chunk = free_chunk(s);
+    if (n == FOLLOWER_CHUNKS_MAX || chunk == NULL)
         return;
-    queue_part(part, receiver, frame->request, offset, frame->snapshot_read.size);
+    queue_chunk(chunk, receiver, frame->request, offset, frame->snapshot_read.size);
     node_wake(node);
 }
 
@@ -367,30 +367,30 @@ static void begin_backup(struct node *node, struct op *op)
     }
 }
 
-/* ---- parts */
+/* ---- chunks */
 
 /* Round-robin; a backup does not count against the rate. */
-static void read_parts(struct node *node)
+static void read_chunks(struct node *node)
 {
     struct snapshot_sender *s = node->sender;
     uint64_t rate = node->config.snapshot_rate, now_us = 1000 * node_now(node);
-    for (uint32_t i = 0, first = s->turn; i < PARTS_MAX; i++) {
-        struct part *part = &s->parts[(first + i) % PARTS_MAX];
-        bool limited = rate > 0 && part->state == PART_WAITING && part->receiver->follower != 0;
-        if (part->state != PART_WAITING || (limited && s->next_us > now_us))
+    for (uint32_t i = 0, first = s->first_chunk; i < CHUNKS_MAX; i++) {
+        struct chunk *chunk = &s->chunks[(first + i) % CHUNKS_MAX];
+        bool limited = rate > 0 && chunk->state == CHUNK_WAITING && chunk->receiver->follower != 0;
+        if (chunk->state != CHUNK_WAITING || (limited && s->next_us > now_us))
             continue;
-        if (part->receiver->number != part->number) { /* it is gone */
-            part->state = PART_NONE;
+        if (chunk->receiver->number != chunk->number) { /* it is gone */
+            chunk->state = CHUNK_NONE;
             continue;
         }
         if (limited) {
             uint64_t burst = now_us > BURST_US ? now_us - BURST_US : 0;
             s->next_us =
-                (s->next_us > burst ? s->next_us : burst) + part->job.size * 1000000 / rate;
-            s->turn = (first + i + 1) % PARTS_MAX;
+                (s->next_us > burst ? s->next_us : burst) + chunk->job.size * 1000000 / rate;
+            s->first_chunk = (first + i + 1) % CHUNKS_MAX;
         }
-        part->state = PART_READING;
-        node->snapshots->ops->submit(node->snapshots, &part->job);
+        chunk->state = CHUNK_READING;
+        node->snapshots->ops->submit(node->snapshots, &chunk->job);
     }
 }
 
@@ -403,22 +403,22 @@ void sender_submit_backup(struct node *node, struct op *op)
     uint64_t id = op->type == OP_BACKUP_READ ? op->backup_read.id : op->backup_close.id;
     ASSERT(id != 0);
     struct receiver *receiver = find_backup(node->sender, id);
-    struct part *part = free_part(node->sender);
+    struct chunk *chunk = free_chunk(node->sender);
     if (op->type == OP_BACKUP_CLOSE) {
         if (receiver != NULL) /* a read in flight ends with this error */
             end_backup(node, receiver, ERR_SHUTTING_DOWN);
         complete(node, op, OK);
-    } else if (receiver == NULL || part == NULL) {
+    } else if (receiver == NULL || chunk == NULL) {
         complete(node, op, node->stopping ? ERR_SHUTTING_DOWN : ERR_OVERLOADED);
     } else {
         ASSERT(receiver->op == NULL);
         receiver->op = op;
-        queue_part(part, receiver, 0, op->backup_read.offset, op->backup_read.size);
-        read_parts(node);
+        queue_chunk(chunk, receiver, 0, op->backup_read.offset, op->backup_read.size);
+        read_chunks(node);
     }
 }
 
-static void send_part(struct node *node, struct receiver *receiver, uint64_t request,
+static void send_chunk(struct node *node, struct receiver *receiver, uint64_t request,
                       const struct snapshot_job *job)
 {
     const struct snapshot_info *info = &receiver->snapshot->info;
@@ -428,13 +428,13 @@ static void send_part(struct node *node, struct receiver *receiver, uint64_t req
         reply_gone(node, receiver->follower, request, job->file);
         return;
     }
-    struct frame frame = { .type = FRAME_SNAPSHOT_PART, .request = request };
-    frame.snapshot_part.file = job->file;
-    frame.snapshot_part.offset = job->offset;
-    frame.snapshot_part.total = info->size;
-    frame.snapshot_part.bytes = blob_slice(job->bytes);
+    struct frame frame = { .type = FRAME_SNAPSHOT_CHUNK, .request = request };
+    frame.snapshot_chunk.file = job->file;
+    frame.snapshot_chunk.offset = job->offset;
+    frame.snapshot_chunk.total = info->size;
+    frame.snapshot_chunk.bytes = blob_slice(job->bytes);
     peers_send(node, receiver->follower, LANE_BULK, false, &frame);
-    node->stats.snapshot_parts_out++;
+    node->stats.snapshot_chunks_out++;
     node->stats.snapshot_bytes_out += job->size;
     if (job->offset + job->size < info->size || receiver->complete)
         return;
@@ -444,20 +444,20 @@ static void send_part(struct node *node, struct receiver *receiver, uint64_t req
              receiver->follower, info->index, info->size, node_now(node) - receiver->begun_ms);
 }
 
-static void on_read(struct node *node, struct part *part)
+static void on_read(struct node *node, struct chunk *chunk)
 {
-    struct receiver *receiver = part->receiver;
-    struct blob *bytes = part->job.bytes;
-    part->state = PART_NONE;
-    if (receiver->number != part->number) { /* it is gone */
+    struct receiver *receiver = chunk->receiver;
+    struct blob *bytes = chunk->job.bytes;
+    chunk->state = CHUNK_NONE;
+    if (receiver->number != chunk->number) { /* it is gone */
         blob_unref(bytes);
     } else if (receiver->follower == 0) {
         node->stats.backup_bytes += bytes != NULL ? bytes->size : 0;
         receiver->read += bytes != NULL ? bytes->size : 0;
         receiver->op->backup_read.bytes = bytes;
-        end_backup(node, receiver, part->job.err);
+        end_backup(node, receiver, chunk->job.err);
     } else {
-        send_part(node, receiver, part->request, &part->job);
+        send_chunk(node, receiver, chunk->request, &chunk->job);
         blob_unref(bytes);
     }
 }
@@ -537,7 +537,7 @@ void sender_job_done(struct node *node, struct snapshot_job *job)
     node_wake(node);
 }
 
-/* ---- turns */
+/* ---- work per loop iteration */
 
 /* It has caught up, was removed (then it must not keep a slot for the whole timeout), or is
  * silent. */
@@ -583,7 +583,7 @@ void sender_run(struct node *node)
         s->sweep_ms = now + idle_ms(node) / 8;
         sweep(node, now);
     }
-    read_parts(node);
+    read_chunks(node);
 }
 
 uint64_t sender_deadline(const struct node *node)
@@ -591,8 +591,8 @@ uint64_t sender_deadline(const struct node *node)
     struct snapshot_sender *s = node->sender;
     if (!has_snapshots(s))
         return UINT64_MAX;
-    for (int i = 0; i < PARTS_MAX; i++)
-        if (s->parts[i].state == PART_WAITING)
+    for (int i = 0; i < CHUNKS_MAX; i++)
+        if (s->chunks[i].state == CHUNK_WAITING)
             return min_u64(s->sweep_ms, s->next_us / 1000 + 1);
     return s->sweep_ms;
 }

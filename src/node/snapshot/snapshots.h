@@ -33,7 +33,7 @@ void fetch_run(struct node *node);
 uint64_t fetch_deadline(const struct node *node);
 void fetch_done(struct node *node, struct snapshot_job *job); /* BEGIN, WRITE, VERIFY, ABORT */
 void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *frame);
-void fetch_on_part(struct node *node, raft_id from, const struct frame *frame);
+void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame);
 
 /* True, once: the state store is to install what was fetched. */
 bool fetch_begins_install(struct node *node);

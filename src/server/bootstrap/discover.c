@@ -99,7 +99,7 @@ static bool open_port(struct discoverer *discoverer, char *why)
         .body_max = 64 * 1024,
         .connections_max = 64,
         .evict_after_ms = 1000,
-        .held_max = 1024 * 1024,
+        .buffered_max = 1024 * 1024,
         .headers_timeout_ms = 2000,
         .body_timeout_ms = 2000,
         .idle_timeout_ms = 2000,
@@ -252,7 +252,7 @@ static void run_round(struct discoverer *discoverer, const struct contacts *seen
         run_loop_for(discoverer, POLL_MS);
 }
 
-/* Logs a new reason at once, an old one every ten seconds.  Returns true if it is new. */
+/* Logs a new reason immediately, an old one every ten seconds.  Returns true if it is new. */
 static bool log_reason(struct discoverer *discoverer, const char *why)
 {
     uint64_t now_ms = clock_monotonic_ms();

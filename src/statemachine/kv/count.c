@@ -1,8 +1,8 @@
 /* count.c - the number of keys in a range, counted in parts between which entries may be applied.
  *
  * The count goes through the keys in order and remembers its position.  Creating or deleting a key
- * that it has passed corrects the number at once; what lies ahead is counted when its turn comes.
- * So at its end the count is the number of keys at that moment, though it never held a read
+ * that it has passed corrects the number immediately; what lies ahead is counted when its turn
+ * comes.  So at its end the count is the number of keys at that moment, though it never held a read
  * transaction for long. */
 #include "../statemachine_private.h"
 

@@ -5,9 +5,9 @@
  * becomes a row, and a key created since becomes a tombstone.  So a read of the past is a read like
  * any other.
  *
- * Gathering may take several turns.  The table is kept for the next page of the same list, which
- * then needs only what has changed meanwhile.  One that becomes too large gives up the far end of
- * its range: the page ends there, and the next one gathers again. */
+ * Gathering may take several iterations.  The table is kept for the next page of the same list,
+ * which then needs only what has changed meanwhile.  One that becomes too large gives up the far
+ * end of its range: the page ends there, and the next one gathers again. */
 #include "../statemachine_private.h"
 
 #include <holdfast/limits.h>

@@ -15,7 +15,7 @@
 #include <stdlib.h>
 
 enum {
-    PART_OVERHEAD = 64, /* a small part is small beside its own bookkeeping */
+    PART_OVERHEAD = 64, /* a small part is smaller than its own bookkeeping */
     SCANNED_PER_WORK = 256, /* bytes that take as long to search as one change takes to read */
     TRIM_ROWS = 10 * 1000,
     SEGMENTS = 16,                    /* of a full history */

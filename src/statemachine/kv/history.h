@@ -1,5 +1,5 @@
 /* history.h - the changes of the latest revisions: those that the store does not have yet, and the
- * last few besides, in memory; older ones in TABLE_HISTORY, as far as age and size allow.
+ * last few as well, in memory; older ones in TABLE_HISTORY, as far as age and size allow.
  *
  * A replaced value is not written twice: it is found in the revision that set it, if that is in the
  * same *segment*, a sixteenth of the history.  So only whole segments are forgotten.

@@ -70,7 +70,7 @@ static enum err deliver(struct walk *walk, const struct list_query *query, list_
     return err;
 }
 
-static enum err count_at_once(struct statemachine *sm, const struct list_query *query,
+static enum err count_in_one_pass(struct statemachine *sm, const struct list_query *query,
                               struct list_result *out)
 {
     struct kv_count count;
@@ -93,7 +93,7 @@ enum err statemachine_list(struct statemachine *sm, const struct list_query *que
     out->count = out->last_size = 0;
     out->more = false;
     if (query->count_only)
-        return count_at_once(sm, query, out);
+        return count_in_one_pass(sm, query, out);
     struct range range = range_of(query, buf);
     struct slice last;
     bool cut = sm->past != NULL && past_limit(sm->past, &range, &last);

@@ -29,7 +29,7 @@ unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice 
 void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key); /* need not exist */
 /* Deletes up to `max_rows` of the first rows with keys less than `below`; returns their number. */
 size_t lmdb_txn_trim(struct lmdb_txn *txn, MDB_dbi dbi, struct slice below, size_t max_rows);
-void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi); /* all its keys at once */
+void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi); /* deletes all its keys */
 void lmdb_txn_put_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row);
 uint64_t lmdb_txn_used_bytes(struct lmdb_txn *txn, const MDB_dbi *dbis, size_t n);
 /* Reserves disk blocks for a commit of about `bytes`; see free_space_preallocate. */

@@ -1,7 +1,7 @@
 /* paced_flush.h - flushes a file without holding up other users of the disk.
  *
- * fdatasync queues all changed pages of a file at once.  Behind the 100 MiB of a state flush, the
- * log's next write waits for longer than an election timeout.  A paced flush writes the pages a
+ * fdatasync queues all changed pages of a file in one burst.  Behind the 100 MiB of a state flush,
+ * the log's next write waits for longer than an election timeout.  A paced flush writes the pages a
  * few at a time first, so the log waits for one step at most. */
 #ifndef STORAGE_LMDB_PACED_FLUSH_H
 #define STORAGE_LMDB_PACED_FLUSH_H

@@ -135,15 +135,15 @@ static enum err create_snapshot(struct snapshot_memory *store, struct snapshot_j
     return OK;
 }
 
-static enum err read_part(struct snapshot_memory *store, struct snapshot_job *job)
+static enum err read_chunk(struct snapshot_memory *store, struct snapshot_job *job)
 {
     struct memory_outgoing *file = job->file > 0 ? find_outgoing(store, job->file) : NULL;
     if (file == NULL)
         return ERR_NOT_FOUND;
     size_t size = file->bytes->size;
     size_t from = job->offset < size ? (size_t)job->offset : size;
-    size_t part = size - from < job->size ? size - from : job->size;
-    job->bytes = blob_copy(slice_of(file->bytes->data + from, part));
+    size_t chunk = size - from < job->size ? size - from : job->size;
+    job->bytes = blob_copy(slice_of(file->bytes->data + from, chunk));
     return OK;
 }
 
@@ -178,7 +178,7 @@ static enum err begin(struct snapshot_memory *store, struct snapshot_job *job)
     return OK;
 }
 
-static enum err write_part(struct memory_disk *disk, const struct snapshot_job *job)
+static enum err write_chunk(struct memory_disk *disk, const struct snapshot_job *job)
 {
     struct memory_incoming *in = &disk->incoming;
     if (!in->begun)
@@ -272,13 +272,13 @@ static enum err work(struct snapshot_memory *store, struct snapshot_job *job)
     case SNAPSHOT_COPY:
         return create_snapshot(store, job);
     case SNAPSHOT_READ:
-        return read_part(store, job);
+        return read_chunk(store, job);
     case SNAPSHOT_DROP:
         return drop_outgoing(store, job->file);
     case SNAPSHOT_BEGIN:
         return begin(store, job);
     case SNAPSHOT_WRITE:
-        return write_part(store->disk, job);
+        return write_chunk(store->disk, job);
     case SNAPSHOT_VERIFY:
         return verify(store->disk, job->checks);
     case SNAPSHOT_ABORT:
@@ -310,7 +310,7 @@ size_t snapshot_memory_unwritten(const struct snapshot_memory *store)
 static void snapshot_submit(struct snapshot_store *base, struct snapshot_job *job)
 {
     struct snapshot_memory *store = self(base);
-    ASSERT(job->type != SNAPSHOT_READ || (job->size <= SNAPSHOT_PART_MAX && job->bytes == NULL));
+    ASSERT(job->type != SNAPSHOT_READ || (job->size <= SNAPSHOT_CHUNK_MAX && job->bytes == NULL));
     ASSERT(job->type != SNAPSHOT_WRITE || job->bytes != NULL);
     STAILQ_INSERT_TAIL(&store->unwritten, &job->link, next);
     store->n_unwritten++;

@@ -1,4 +1,4 @@
-/* snapshot_incoming.c - receives a snapshot part by part.  Progress is flushed periodically, so
+/* snapshot_incoming.c - receives a snapshot chunk by chunk.  Progress is flushed periodically, so
  * that a transfer resumes after a restart.  The file is adopted, by writing this node's incarnation
  * and cluster id into it, only after all of it has been verified. */
 #include "snapshot_incoming.h"

@@ -150,7 +150,7 @@ static enum err create_snapshot(struct snapshot_lmdb *store, struct task *task)
     return OK;
 }
 
-static enum err read_part(struct snapshot_lmdb *store, struct snapshot_job *job)
+static enum err read_chunk(struct snapshot_lmdb *store, struct snapshot_job *job)
 {
     const struct outgoing *file = job->file > 0 ? find_file(store, job->file) : NULL;
     if (file == NULL)
@@ -180,7 +180,7 @@ static enum err work(struct snapshot_lmdb *store, struct task *task)
     case SNAPSHOT_COPY:
         return create_snapshot(store, task);
     case SNAPSHOT_READ:
-        return read_part(store, job);
+        return read_chunk(store, job);
     case SNAPSHOT_DROP:
         return drop_file(store, job->file);
     case SNAPSHOT_BEGIN:
@@ -209,7 +209,7 @@ static void snapshot_submit(struct snapshot_store *base, struct snapshot_job *jo
 {
     struct snapshot_lmdb *store = self(base);
     struct task *task = memory_new(sizeof *task);
-    ASSERT(job->type != SNAPSHOT_READ || (job->size <= SNAPSHOT_PART_MAX && job->bytes == NULL));
+    ASSERT(job->type != SNAPSHOT_READ || (job->size <= SNAPSHOT_CHUNK_MAX && job->bytes == NULL));
     ASSERT(job->type != SNAPSHOT_WRITE || job->bytes != NULL);
     task->job = job;
     if (job->type == SNAPSHOT_COPY)

@@ -16,7 +16,7 @@ struct gateway {
     char *authorization; /* the whole header; or NULL */
     void *curl;
     long status;         /* of the last response; 0: there was none */
-    char why[WHY_MAX];   /* of the last failure */
+    char error[WHY_MAX]; /* of the last failure */
 };
 
 /* Posts to /v3/`path`.  The caller deletes the response.  NULL: it failed. */
@@ -26,7 +26,7 @@ void gateway_close(struct gateway *gateway);
 
 void gateway_write_bytes(struct json *out, const char *name, struct slice bytes);
 void gateway_write_number(struct json *out, const char *name, int64_t number);
-/* Absent members are 0 or empty.  NULL: it is not base64. */
+/* Absent fields are 0 or empty.  NULL: it is not base64. */
 int64_t gateway_number(const cJSON *object, const char *name);
 struct blob *gateway_bytes(const cJSON *object, const char *name);
 
@@ -61,12 +61,12 @@ void import_free(struct import_data *data);
 /* Prints a line every few seconds. */
 void import_progress(const char *what, size_t done, size_t total);
 
-/* ---- import_read.c: false with etcd->why */
+/* ---- import_read.c: false with etcd->error */
 
 bool import_log_in(struct gateway *etcd, const char *user, const char *password);
 bool import_read(struct gateway *etcd, struct import_data *out);
 
-/* ---- import_write.c: false with target->gateway.why */
+/* ---- import_write.c: false with target->gateway.error */
 
 struct import_target {
     struct holdfast *db; /* finds a node that works */

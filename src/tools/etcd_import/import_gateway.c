@@ -46,7 +46,7 @@ static bool exchange(struct gateway *gateway, const char *path, struct slice bod
     curl_slist_free_all(headers);
     gateway->status = 0;
     if (code != CURLE_OK)
-        return reject(gateway->why, "%s", error[0] != '\0' ? error : curl_easy_strerror(code));
+        return reject(gateway->error, "%s", error[0] != '\0' ? error : curl_easy_strerror(code));
     curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &gateway->status);
     return true;
 }
@@ -58,12 +58,13 @@ static cJSON *parse(struct gateway *gateway, const char *text)
     if (gateway->status == 200 && cJSON_HasObjectItem(response, "header"))
         return response;
     if (message != NULL)
-        reject(gateway->why, "%.300s", message);
+        reject(gateway->error, "%.300s", message);
     else if (gateway->status == 404)
-        reject(gateway->why, "it has no JSON gateway; use the client port, usually 2379, of etcd "
+        reject(gateway->error, "it has no JSON gateway; use the client port, usually 2379, of etcd "
                              "3.4 or later with --enable-grpc-gateway");
     else
-        reject(gateway->why, "unexpected response with status %ld: %.300s", gateway->status, text);
+        reject(gateway->error, "unexpected response with status %ld: %.300s", gateway->status,
+               text);
     cJSON_Delete(response);
     return NULL;
 }
@@ -91,7 +92,7 @@ void gateway_close(struct gateway *gateway)
     free(gateway->authorization);
 }
 
-/* ---- members of messages */
+/* ---- message fields */
 
 void gateway_write_bytes(struct json *out, const char *name, struct slice bytes)
 {

@@ -45,8 +45,8 @@ static const char *plural(size_t n)
 
 static int fail_source(const struct gateway *etcd)
 {
-    bool no_user = strstr(etcd->why, "user name is empty") != NULL;
-    fprintf(stderr, "holdfast: cannot read etcd at %s: %s%s\n", etcd->url, etcd->why,
+    bool no_user = strstr(etcd->error, "user name is empty") != NULL;
+    fprintf(stderr, "holdfast: cannot read etcd at %s: %s%s\n", etcd->url, etcd->error,
             no_user ? "; give --etcd-user and --etcd-password-file" : "");
     return COMMAND_NO_CLUSTER;
 }
@@ -72,8 +72,8 @@ static int open_source(struct import *import, const char *endpoint)
         return usage_error("give both --etcd-user and --etcd-password-file");
     if (import->user == NULL)
         return COMMAND_OK;
-    if (!secret_file_read(import->password_file, PASSWORD_FILE_MAX, password, &size, etcd->why))
-        return usage_error("%s", etcd->why);
+    if (!secret_file_read(import->password_file, PASSWORD_FILE_MAX, password, &size, etcd->error))
+        return usage_error("%s", etcd->error);
     password[strcspn(password, "\r\n")] = '\0';
     return import_log_in(etcd, import->user, password) ? COMMAND_OK : fail_source(etcd);
 }
@@ -93,7 +93,7 @@ static int open_target(struct import *import)
     if (connect->token != NULL)
         gateway_authorize(gateway, "Bearer ", connect->token);
     if (!import_is_empty(&import->target, &empty)) {
-        fprintf(stderr, "holdfast: %s\n", gateway->why);
+        fprintf(stderr, "holdfast: %s\n", gateway->error);
         return COMMAND_NO_CLUSTER;
     }
     if (!empty)
@@ -133,7 +133,7 @@ static int write_target(struct import *import)
     size_t expired = 0;
     if (!import_write(&import->target, data)) {
         fprintf(stderr, "holdfast: %s; the import is incomplete: repeat it with an empty cluster\n",
-                import->target.gateway.why);
+                import->target.gateway.error);
         return COMMAND_UNKNOWN;
     }
     for (size_t i = 0; i < data->n_keys; i++)

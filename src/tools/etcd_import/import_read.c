@@ -84,7 +84,7 @@ static bool read_keys(struct gateway *etcd, struct import_data *data)
         import_progress("keys read", data->n_keys, before + (size_t)gateway_number(page, "count"));
         cJSON_Delete(page);
         if (!valid || (more && data->n_keys == before))
-            return reject(etcd->why, "it sent an invalid page of keys");
+            return reject(etcd->error, "it sent an invalid page of keys");
     }
     return true;
 }

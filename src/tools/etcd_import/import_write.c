@@ -29,7 +29,7 @@ static bool find_node(struct import_target *target, bool *has_keys)
     if (found)
         snprintf(target->gateway.url, sizeof target->gateway.url, "%s", result->node);
     else
-        reject(target->gateway.why, "%s", result->message);
+        reject(target->gateway.error, "%s", result->message);
     *has_keys = result->count > 0;
     holdfast_result_free(result);
     return found;
@@ -37,7 +37,7 @@ static bool find_node(struct import_target *target, bool *has_keys)
 
 static bool failed_with(const struct import_target *target, const char *text)
 {
-    return strstr(target->gateway.why, text) != NULL;
+    return strstr(target->gateway.error, text) != NULL;
 }
 
 static cJSON *post(struct import_target *target, const char *path, struct slice body)

@@ -33,7 +33,7 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_SNAPSHOT_OPEN:
     case FRAME_SNAPSHOT_OPEN_REPLY:
     case FRAME_SNAPSHOT_READ:
-    case FRAME_SNAPSHOT_PART:
+    case FRAME_SNAPSHOT_CHUNK:
         return frame_snapshot_size(frame);
     case FRAME_CHANGE:
         return frame_change_size(frame);
@@ -127,7 +127,7 @@ static void write_body(struct writer *writer, const struct frame *frame)
     case FRAME_SNAPSHOT_OPEN:
     case FRAME_SNAPSHOT_OPEN_REPLY:
     case FRAME_SNAPSHOT_READ:
-    case FRAME_SNAPSHOT_PART:
+    case FRAME_SNAPSHOT_CHUNK:
         frame_snapshot_write(writer, frame);
         return;
     case FRAME_CHANGE:
@@ -291,7 +291,7 @@ static bool read_body(struct reader *reader, struct frame_scratch *scratch, stru
     case FRAME_SNAPSHOT_OPEN:
     case FRAME_SNAPSHOT_OPEN_REPLY:
     case FRAME_SNAPSHOT_READ:
-    case FRAME_SNAPSHOT_PART:
+    case FRAME_SNAPSHOT_CHUNK:
         return frame_snapshot_read(reader, out);
     case FRAME_CHANGE:
         return frame_change_read(reader, out);

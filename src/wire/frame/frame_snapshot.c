@@ -1,7 +1,7 @@
 /* frame_snapshot.c - the bodies of the frames with which a follower fetches a snapshot. */
 #include "frame.h"
 
-enum { OPEN_SIZE = 16, OPEN_REPLY_SIZE = 72, READ_SIZE = 24, PART_HEADER_SIZE = 24 };
+enum { OPEN_SIZE = 16, OPEN_REPLY_SIZE = 72, READ_SIZE = 24, CHUNK_HEADER_SIZE = 24 };
 
 size_t frame_snapshot_size(const struct frame *frame)
 {
@@ -14,7 +14,7 @@ size_t frame_snapshot_size(const struct frame *frame)
     case FRAME_SNAPSHOT_READ:
         return READ_SIZE;
     default:
-        return PART_HEADER_SIZE + frame->snapshot_part.bytes.size;
+        return CHUNK_HEADER_SIZE + frame->snapshot_chunk.bytes.size;
     }
 }
 
@@ -22,16 +22,16 @@ size_t frame_snapshot_size(const struct frame *frame)
 
 static void write_open_reply(struct writer *writer, const struct frame *frame)
 {
-    bool later = frame->snapshot_open_reply.file == 0;
+    bool retry_later = frame->snapshot_open_reply.file == 0;
     write_u64(writer, frame->snapshot_open_reply.file);
-    write_u32(writer, later ? frame->snapshot_open_reply.wait_ms : 0);
+    write_u32(writer, retry_later ? frame->snapshot_open_reply.wait_ms : 0);
     write_zeros(writer, 4);
     const struct snapshot_info *info = &frame->snapshot_open_reply.info;
     const uint64_t numbers[] = { info->index,  info->term, info->revision, info->keys,
                                  info->digest, info->size, info->checksum };
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-        write_u64(writer, later ? 0 : numbers[i]);
-    if (!later)
+        write_u64(writer, retry_later ? 0 : numbers[i]);
+    if (!retry_later)
         write_slice(writer, frame->snapshot_open_reply.configuration);
 }
 
@@ -40,7 +40,7 @@ void frame_snapshot_write(struct writer *writer, const struct frame *frame)
     switch (frame->type) {
     case FRAME_SNAPSHOT_OPEN:
         write_u64(writer, frame->snapshot_open.applied);
-        write_u64(writer, frame->snapshot_open.damaged);
+        write_u64(writer, frame->snapshot_open.damaged_checksum);
         return;
     case FRAME_SNAPSHOT_OPEN_REPLY:
         write_open_reply(writer, frame);
@@ -52,17 +52,17 @@ void frame_snapshot_write(struct writer *writer, const struct frame *frame)
         write_zeros(writer, 4);
         return;
     default:
-        ASSERT(frame->snapshot_part.bytes.size <= SNAPSHOT_PART_MAX);
-        write_u64(writer, frame->snapshot_part.file);
-        write_u64(writer, frame->snapshot_part.offset);
-        write_u64(writer, frame->snapshot_part.total);
-        write_slice(writer, frame->snapshot_part.bytes);
+        ASSERT(frame->snapshot_chunk.bytes.size <= SNAPSHOT_CHUNK_MAX);
+        write_u64(writer, frame->snapshot_chunk.file);
+        write_u64(writer, frame->snapshot_chunk.offset);
+        write_u64(writer, frame->snapshot_chunk.total);
+        write_slice(writer, frame->snapshot_chunk.bytes);
     }
 }
 
 /* ---- decoding */
 
-static bool read_open_reply(struct reader *reader, struct frame *out)
+static bool decode_open_reply(struct reader *reader, struct frame *out)
 {
     out->snapshot_open_reply.file = read_u64(reader);
     out->snapshot_open_reply.wait_ms = read_u32(reader);
@@ -81,28 +81,28 @@ static bool read_open_reply(struct reader *reader, struct frame *out)
            n[1] > 0 && n[2] > 0 && n[5] > 0 && size <= CONFIGURATION_SIZE_MAX;
 }
 
-static bool read_read(struct reader *reader, struct frame *out)
+static bool decode_read_request(struct reader *reader, struct frame *out)
 {
     out->snapshot_read.file = read_u64(reader);
     out->snapshot_read.offset = read_u64(reader);
     out->snapshot_read.size = read_u32(reader);
     read_zeros(reader, 4);
     uint32_t size = out->snapshot_read.size;
-    return out->snapshot_read.file > 0 && size > 0 && size <= SNAPSHOT_PART_MAX &&
+    return out->snapshot_read.file > 0 && size > 0 && size <= SNAPSHOT_CHUNK_MAX &&
            out->snapshot_read.offset <= UINT64_MAX - size;
 }
 
-static bool read_part(struct reader *reader, struct frame *out)
+static bool decode_chunk(struct reader *reader, struct frame *out)
 {
     uint64_t file = read_u64(reader), offset = read_u64(reader), total = read_u64(reader);
-    out->snapshot_part.file = file;
-    out->snapshot_part.offset = offset;
-    out->snapshot_part.total = total;
-    out->snapshot_part.bytes = read_slice(reader, reader->left);
-    size_t size = out->snapshot_part.bytes.size;
+    out->snapshot_chunk.file = file;
+    out->snapshot_chunk.offset = offset;
+    out->snapshot_chunk.total = total;
+    out->snapshot_chunk.bytes = read_slice(reader, reader->left);
+    size_t size = out->snapshot_chunk.bytes.size;
     if (size == 0)
         return file > 0 && total == 0;
-    return file > 0 && size <= SNAPSHOT_PART_MAX && offset < total && size <= total - offset;
+    return file > 0 && size <= SNAPSHOT_CHUNK_MAX && offset < total && size <= total - offset;
 }
 
 bool frame_snapshot_read(struct reader *reader, struct frame *out)
@@ -110,13 +110,13 @@ bool frame_snapshot_read(struct reader *reader, struct frame *out)
     switch (out->type) {
     case FRAME_SNAPSHOT_OPEN:
         out->snapshot_open.applied = read_u64(reader);
-        out->snapshot_open.damaged = read_u64(reader);
+        out->snapshot_open.damaged_checksum = read_u64(reader);
         return true;
     case FRAME_SNAPSHOT_OPEN_REPLY:
-        return read_open_reply(reader, out);
+        return decode_open_reply(reader, out);
     case FRAME_SNAPSHOT_READ:
-        return read_read(reader, out);
+        return decode_read_request(reader, out);
     default:
-        return read_part(reader, out);
+        return decode_chunk(reader, out);
     }
 }

@@ -301,7 +301,7 @@ static struct node_config config_of(struct real_world *w, uint32_t i)
                                   .linger_ms = o->linger_ms,
                                   .flush_ms = o->flush_ms,
                                   .log_keep = o->log_keep,
-                                  .snapshot_part = o->snapshot_part,
+                                  .snapshot_chunk = o->snapshot_chunk,
                                   .snapshot_rate = o->snapshot_rate,
                                   .log_keep_bytes = UINT64_MAX,
                                   .cache_bytes = o->cache_bytes,

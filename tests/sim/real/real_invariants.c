@@ -299,7 +299,7 @@ static void trace_frame(const struct real_world *w, uint32_t from, uint32_t to, 
                                          [FRAME_SNAPSHOT_OPEN] = "snapshot-open",
                                          [FRAME_SNAPSHOT_OPEN_REPLY] = "snapshot-open-reply",
                                          [FRAME_SNAPSHOT_READ] = "snapshot-read",
-                                         [FRAME_SNAPSHOT_PART] = "snapshot-part",
+                                         [FRAME_SNAPSHOT_CHUNK] = "snapshot-part",
                                          [FRAME_CHANGE] = "change", [FRAME_CHANGE_REPLY] = "change-reply" };
     const struct raft_msg *msg = &frame->raft.msg;
     (void)w;

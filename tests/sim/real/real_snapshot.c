@@ -14,7 +14,7 @@ void real_snapshot_options(struct real_world *w)
     struct real_options *o = &w->options;
     static const uint32_t parts[] = { 64, 200, 700, 4096 };
     o->log_keep = UINT64_MAX;
-    o->snapshot_part = parts[sim_below(&dice, 4)];
+    o->snapshot_chunk = parts[sim_below(&dice, 4)];
     o->snapshot_rate = sim_below(&dice, 3) == 0 ? sim_between(&dice, 5, 200) * 1000 : 0;
     o->snapshot_faults = sim_swarm(&dice, 200);
     if (sim_below(&dice, 3) == 0)
@@ -135,8 +135,8 @@ void real_snapshot_count(struct real_world *w, const struct node_stats *stats)
 {
     w->coverage[REAL_COMPACTIONS] += stats->compactions;
     w->coverage[REAL_COPIES] += stats->snapshot_copies;
-    w->coverage[REAL_PARTS] += stats->snapshot_parts_in;
-    w->coverage[REAL_PARTS_REPEATED] += stats->snapshot_parts_repeated;
+    w->coverage[REAL_PARTS] += stats->snapshot_chunks_in;
+    w->coverage[REAL_PARTS_REPEATED] += stats->snapshot_chunks_repeated;
     w->coverage[REAL_FETCHES_RESUMED] += stats->snapshots_resumed;
     w->coverage[REAL_SNAPSHOTS_SENT] += stats->snapshots_sent;
     w->coverage[REAL_INSTALLS] += stats->snapshots_installed;

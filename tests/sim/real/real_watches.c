@@ -120,7 +120,7 @@ static void done(struct op *op)
 uint64_t real_history_bytes(const struct real_world *w)
 {
     /* It is a part of snapshots, and they must arrive in time. */
-    return w->options.watches && w->seed % 2 == 0 ? HISTORY_PARTS * (uint64_t)w->options.snapshot_part : 0;
+    return w->options.watches && w->seed % 2 == 0 ? HISTORY_PARTS * (uint64_t)w->options.snapshot_chunk : 0;
 }
 
 void real_watches_begin(struct real_world *w)

@@ -114,7 +114,7 @@ static void find_user(struct call *call)
     call->op.credential.kind = CREDENTIAL_NODE;
     call_prepare(call, OP_AUTH_LIST)->auth =
         (struct auth_list_op) { .own = true, .user = slice_text(login->name) };
-    call_submit_check(call, on_user_found);
+    call_submit_linearizable(call, on_user_found);
 }
 
 void etcd_login(struct call *call)

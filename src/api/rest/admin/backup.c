@@ -79,7 +79,7 @@ static void read_part(void *arg)
     call_submit_op(call, send_part);
 }
 
-static void on_lost(void *arg)
+static void on_close(void *arg)
 {
     struct call *call = arg;
     struct backup *backup = call->ctx;
@@ -96,7 +96,7 @@ static void begin_stream(struct call *call)
 {
     struct backup *backup = call->ctx;
     const struct snapshot_info *info = &backup->file.info;
-    const struct http_stream_events events = { read_part, on_lost, call };
+    const struct http_stream_events events = { read_part, on_close, call };
     char index[NUMBER_TEXT], term[NUMBER_TEXT], revision[NUMBER_TEXT], keys[NUMBER_TEXT];
     char digest[NUMBER_TEXT], checksum[NUMBER_TEXT], name[96];
 
