@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""How fast Holdfast is beside etcd, on this machine and this disk.
+"""How fast Holdfast is compared with etcd, on this machine and this disk.
 
 Three nodes of each (Debian's etcd-server with its default settings, through its JSON gateway) are
 started in turn, A B A B, for each row of the table, and driven by the same wrk script.  Medians over the
@@ -26,7 +26,7 @@ def choose(names):
 def measure(args, rows, made):
     turns = {row.name: dict(made) for row in rows}
     for row in rows:
-        if row.beside_echo and args.limits:
+        if row.compare_with_echo and args.limits:
             turns[row.name]["echo"] = lambda _: Echo(args.directory, args.limits)
     results = {row.name: {name: [] for name in turns[row.name]} for row in rows}
     runs, done, began = args.rounds * sum(map(len, turns.values())), 0, time.monotonic()

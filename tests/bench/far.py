@@ -75,9 +75,9 @@ def show(results, markdown):
     lines = [["connections", "system", "followers", "per s", "p50 ms", "p99 ms", "of both near"]]
     for (connections, name, layout), runs in results.items():
         rate, p50, p99 = (median(runs, what) for what in ("rate", "p50_us", "p99_us"))
-        beside = median(results[connections, name, "both near"], "rate")
+        baseline = median(results[connections, name, "both near"], "rate")
         lines.append([str(connections), name, layout, f"{rate:,.0f}", f"{p50 / 1000:.1f}", f"{p99 / 1000:.1f}",
-                      f"{rate / beside:.2f}"])
+                      f"{rate / baseline:.2f}"])
     return render(lines, markdown)
 
 

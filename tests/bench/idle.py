@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What idle connections cost: memory of the leader for each, and PUT of 256 bytes beside them, in turn with none.
+"""What idle connections cost: leader memory for each, and 256-byte PUTs with and without them, alternately.
 
 The connections are kept alive: each has sent one request, and is idle.
 """

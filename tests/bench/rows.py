@@ -7,9 +7,9 @@ KEYS = 10000
 
 
 class Row:
-    def __init__(self, name, load, connections, size=256, at="leader", sets=1, beside_echo=False):
+    def __init__(self, name, load, connections, size=256, at="leader", sets=1, compare_with_echo=False):
         self.name, self.load, self.connections, self.size = name, load, connections, size
-        self.at, self.sets, self.beside_echo = at, sets, beside_echo
+        self.at, self.sets, self.compare_with_echo = at, sets, compare_with_echo
 
     def measure(self, cluster, seconds):
         """One run: numbers by name."""
@@ -62,7 +62,7 @@ BATCHES = {"holdfast": ("/batch", holdfast_batch), "etcd": ("/v3/kv/txn", etcd_b
 
 class FailOver:
     """The leader is killed: how long until a write is accepted again, by whichever node."""
-    name, at, beside_echo = "fail-over", "", False
+    name, at, compare_with_echo = "fail-over", "", False
 
     def measure(self, cluster, seconds):
         took = []
@@ -98,7 +98,7 @@ ROWS = [
     *(Row(f"put-{n}", "put", n) for n in (1, 10, 64, 256, 1000)),
     *(Row(f"get-leader-{n}", "get", n) for n in (1, 64, 256)),
     *(Row(f"get-follower-{n}", "get", n, at="follower") for n in (1, 64, 256)),
-    Row("get-stale-64", "stale", 64, beside_echo=True),
+    Row("get-stale-64", "stale", 64, compare_with_echo=True),
     Row("mix-64", "mix", 64),
     *(Row(f"batch-{n}", "batch", n, sets=100) for n in (1, 16)),
     *(Row(f"txn-{n}", "txn", n) for n in (1, 64)),

@@ -28,7 +28,7 @@ class Bench(unittest.TestCase):
         self.assertEqual(ran.returncode, 0, ran.stderr)
         return ran.stdout
 
-    def test_the_table_has_a_result_for_each_row(self):
+    def test_every_benchmark_workload_reports_a_result(self):
         file = os.path.join(self.directory, "all.json")
         table = self.check(run("bench.py", *self.flags, "--rows", "put-10,get-follower-1,mix-64,batch-1,fail-over",
                                "--json", file))
@@ -46,27 +46,27 @@ class Bench(unittest.TestCase):
         table = self.check(run("bench.py", *self.flags, "--rows", "put-1", "--against", HOLDFAST, "--markdown"))
         self.assertIn("| holdfast / against |", table)
 
-    def test_idle_connections_benchmark(self):
+    def test_the_idle_connections_benchmark_runs(self):
         table = self.check(run("idle.py", *self.flags, "--idle", "0,50"))
         self.assertRegex(table, r"(?m)^\s+50 .* 50$")
 
-    def test_watch_benchmark(self):
+    def test_the_watch_benchmark_runs(self):
         table = self.check(run("watches.py", *self.flags, "--watchers", "20+5", "--nodes", "1"))
         self.assertRegex(table, r"(?m)^20\+5 +holdfast +\d")
 
     @unittest.skipUnless(os.geteuid() == 0 and os.path.exists("/dev/net/tun"), "needs root and /dev/net/tun")
-    def test_distant_followers_benchmark(self):
+    def test_the_high_latency_followers_benchmark_runs(self):
         wire = os.path.join(BUILD, "tests/bench/wire")
         table = self.check(run("far.py", *self.flags, "--wire", wire, "--connections", "4"))
         self.assertIn("both far", table)
 
-    def test_many_keys_benchmark(self):
+    def test_the_many_keys_benchmark_runs(self):
         maker = os.path.join(BUILD, "tests/bench/make_state")
         table = self.check(run("scale.py", *self.flags, "--make-state", maker, "--keys", "20000", "--few", "100",
                                "--rest", "0"))
         self.assertIn("rate with 20,000 keys / with 100: ", table)
 
-    def test_a_missing_program_or_row_is_reported(self):
+    def test_a_missing_program_or_workload_is_reported(self):
         ran = run("bench.py", *self.flags, PATH="/nonexistent")
         self.assertNotEqual(ran.returncode, 0)
         self.assertIn("bench: wrk is missing", ran.stderr)

@@ -38,13 +38,13 @@ class Clients(unittest.TestCase):
         print(f"{total} tests, {skipped} skipped")
         self.assertGreaterEqual(int(total) - int(skipped), at_least)
 
-    def test_etcd3gw(self):
+    def test_the_etcd3gw_test_suite_passes(self):
         self.run_suite(["etcd3gw.tests.test_etcd3gw", "etcd3gw.tests.test_client"], 27)
 
-    def test_tooz(self):
+    def test_the_tooz_test_suite_passes(self):
         self.run_suite(["tooz.tests.test_coordination"], 40)
 
-    def test_etcd3_of_npm(self):
+    def test_the_npm_etcd3_test_suite_passes(self):
         package = npm.package("etcd3", "1.1.2")
         with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()

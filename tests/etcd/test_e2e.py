@@ -60,7 +60,7 @@ class EndToEnd(unittest.TestCase):
               flush=True)
         return good
 
-    def test_etcdctl_and_gateway(self):
+    def test_etcds_e2e_tests_for_etcdctl_and_the_gateway_pass(self):
         names = subprocess.check_output([*self.command, "-test.list=^Test(CtlV3|V3Curl)"],
                                         text=True).split()
         if "HOLDFAST_E2E" in os.environ:

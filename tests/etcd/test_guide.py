@@ -21,7 +21,7 @@ class Guide(unittest.TestCase):
         (commands,) = blocks(PAGE, "etcd compatibility")
         self.assertRegex(self.paste(commands), r'(?s)"value":"hello".*"value":"aGVsbG8="')
 
-    def test_add_a_member(self):
+    def test_adding_a_member_works_as_documented(self):
         (commands,) = blocks(PAGE, "Operating with etcdctl")
         add, start = commands.splitlines()
         self.paste(add)

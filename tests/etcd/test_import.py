@@ -46,7 +46,7 @@ class Import(unittest.TestCase):
         etcd("snapshot", "save", f"{folder}/etcd.db")
         self.check(holdfast("restore", f"{folder}/etcd.db", f"--data-dir={folder}/data"), 2, "etcd-import")
 
-    def test_keys_order_and_leases_arrive_although_the_leader_dies(self):
+    def test_keys_their_order_and_leases_are_imported_although_the_leader_dies(self):
         etcd, channel = self.start_etcd()
         for lease in -5, 7, (1 << 62) + 1:
             channel.call(GRANT, ID=lease, TTL=5000)
@@ -70,7 +70,7 @@ class Import(unittest.TestCase):
             self.assertIn("TTL(5000s)", ours("lease", "timetolive", "7"))
             self.check(holdfast(*command), 1, "the cluster has keys or leases")
 
-    def test_a_lease_that_ends_during_the_import_takes_its_keys_along(self):
+    def test_a_lease_that_expires_during_the_import_has_its_keys_deleted(self):
         etcd, channel = self.start_etcd()
         channel.call(GRANT, ID=7, TTL=5000)
         for i in range(301):
@@ -86,7 +86,7 @@ class Import(unittest.TestCase):
             etcd("lease", "revoke", "7")
             self.assertEqual(contents(ours), contents(etcd))
 
-    def test_nothing_is_written_if_something_does_not_fit(self):
+    def test_nothing_is_written_if_the_source_exceeds_a_limit(self):
         etcd, channel = self.start_etcd()
         self.check(holdfast("etcd-import", "--dry-run", etcd.url), 0, "has 0 keys")
         channel.call(GRANT, ID=7, TTL=2_000_000)
@@ -101,7 +101,7 @@ class Import(unittest.TestCase):
                        '"big" has 1048577 bytes', "has 1001 keys", "has 2000000 seconds")
             self.assertEqual(Etcdctl(node.url)("get", "", "--prefix"), "")
 
-    def test_tls_and_credentials(self):
+    def test_the_import_works_with_tls_and_credentials(self):
         folder = self.enterContext(tempfile.TemporaryDirectory())
         self.check(holdfast("cert", "init", folder), 0)
         self.check(holdfast("cert", "issue", f"--dir={folder}", "a", "127.0.0.1"), 0)

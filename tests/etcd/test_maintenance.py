@@ -58,7 +58,7 @@ class Maintenance(unittest.TestCase):
                    lambda _: cluster.leader() is new)
             repeat(f"member remove {member}", lambda _: not listed())
 
-    def test_a_snapshot_is_restored_unless_it_is_damaged(self):
+    def test_a_snapshot_is_restored_unless_it_is_corrupt(self):
         with single_node() as node, contextlib.closing(Cluster(1, "--timeout=60s")) as second:
             ctl, copy = Etcdctl(node.url), second.nodes[0]
             path = pathlib.Path(second.directory, "snapshot")
@@ -108,7 +108,7 @@ class Maintenance(unittest.TestCase):
             ctl("del", "", "--prefix")
             wait_for("the alarm ends", lambda: ctl("alarm", "list") == "", 60)
 
-    def test_open_discovery_opens_only_the_version_and_the_member_list(self):
+    def test_the_open_discovery_flag_exposes_only_the_version_and_the_member_list(self):
         with single_node("--open-discovery") as node:
             ctl = Etcdctl(node.url)
             ctl("user", "add", "root:secret")

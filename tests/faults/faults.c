@@ -199,7 +199,7 @@ static ssize_t before_write(int fd, int file, const struct iovec *parts, int n, 
         size += parts[i].iov_len;
     bool meta = is_dsync(fd);
     count(meta ? FAULT_META_WRITES : FAULT_PAGE_WRITES);
-    int64_t limit = setting(FAULT_ROOM_BYTES);
+    int64_t limit = setting(FAULT_SIZE_LIMIT);
     struct stat now;
     if (limit > 0 && offset + (off_t)size > limit && fstat(fd, &now) == 0 &&
         offset + (off_t)size > now.st_size) {
@@ -274,7 +274,7 @@ ssize_t pread(int fd, void *bytes, size_t size, off_t offset)
 /* A full disk has no blocks for a file that is to grow, either. */
 int fallocate(int fd, int mode, off_t offset, off_t size)
 {
-    int64_t limit = setting(FAULT_ROOM_BYTES);
+    int64_t limit = setting(FAULT_SIZE_LIMIT);
     if (limit > 0 && offset + size > limit && file_of(fd) != 0) {
         errno = ENOSPC; /* not counted: the node waits for space, and continues */
         return -1;

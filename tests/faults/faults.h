@@ -13,18 +13,18 @@ enum fault_slot {
     FAULT_FILES,         /* of which files: sum of enum fault_file */
     FAULT_ERRNO,         /* how */
     FAULT_SKIP,          /* number of such calls that succeed first */
-    FAULT_SHORT,         /* 1: a failing write writes the first half and says so, instead of errno */
-    FAULT_ROOM_BYTES,    /* not 0: a write that would make a file larger than this is ENOSPC */
-    FAULT_WALL_MS,       /* is added to CLOCK_REALTIME */
-    FAULT_UNDO,          /* 1: what is written and not flushed is kept in the undo files */
-    FAULT_LIE,           /* 1: a flush says that it is done and does nothing */
+    FAULT_SHORT,      /* 1: a failing write writes the first half and says so, instead of errno */
+    FAULT_SIZE_LIMIT, /* not 0: a write that would make a file larger than this is ENOSPC */
+    FAULT_WALL_MS,    /* is added to CLOCK_REALTIME */
+    FAULT_UNDO,       /* 1: what is written and not flushed is kept in the undo files */
+    FAULT_LIE,        /* 1: a flush says that it is done and does nothing */
     /* counters */
     FAULT_SYNCS,
     FAULT_PAGE_WRITES,
     FAULT_META_WRITES,
     FAULT_FAILED,
     FAULT_WALL_READS,
-    FAULT_CONNECTS, /* that were led to another port */
+    FAULT_CONNECTS,     /* that were led to another port */
     FAULT_SUSPENDED_MS, /* a setting: time spent suspended, which only CLOCK_BOOTTIME counts */
     FAULT_SLOTS = 32,
 };

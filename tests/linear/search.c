@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Beyond so much memory for (set, state) pairs the search gives up. */
+/* The search gives up at this memory limit for (set, state) pairs. */
 enum { MEMO_BYTES_MAX = 16 * 1024 * 1024 };
 
 /* ---- the model */

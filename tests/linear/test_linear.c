@@ -67,21 +67,21 @@ START_TEST(concurrent_operations_may_come_in_either_order)
 }
 END_TEST
 
-START_TEST(stale_read_is_found)
+START_TEST(the_checker_detects_a_stale_read)
 {
     bad(OP(1, SET(a, x), 1, 2, ok) OP(1, SET(a, y), 3, 4, ok) OP(2, GET(a, x), 5, 6, ok));
     bad(OP(1, SET(a, x), 1, 2, ok) OP(2, NONE(a), 3, 4, ok));
 }
 END_TEST
 
-START_TEST(two_reads_that_go_back_in_time_are_found)
+START_TEST(the_checker_detects_non_monotonic_reads)
 {
     bad(OP(1, SET(a, x), 1, 100, ok) OP(2, GET(a, x), 10, 20, ok) OP(3, NONE(a), 30, 40, ok));
     bad(OPEN(1, SET(a, x), 1) OP(2, GET(a, x), 10, 20, ok) OP(3, NONE(a), 30, 40, ok));
 }
 END_TEST
 
-START_TEST(lost_update_is_found)
+START_TEST(the_checker_detects_a_lost_update)
 {
     bad(OP(1, SET(a, x), 1, 2, ok) OP(2, NONE(a), 5, 6, ok) OP(2, NONE(a), 7, 8, ok));
     /* both saw revision 5 and both won */
@@ -103,7 +103,7 @@ START_TEST(a_failed_compare_and_set_is_linearizable)
 }
 END_TEST
 
-START_TEST(aborted_read_is_found)
+START_TEST(the_checker_detects_a_read_of_a_failed_write)
 {
     /* B48: answered "failed", and applied all the same */
     bad(OP(1, SET(a, x), 1, 2, failed) OP(2, GET(a, x), 3, 4, ok));
@@ -112,7 +112,7 @@ START_TEST(aborted_read_is_found)
 }
 END_TEST
 
-START_TEST(unknown_write_may_be_applied_late_or_never)
+START_TEST(a_write_with_unknown_outcome_may_be_applied_late_or_never)
 {
     good(OPEN(1, SET(a, x), 1) OP(2, NONE(a), 10, 20, ok));
     good(OPEN(1, SET(a, x), 1) OP(2, GET(a, x), 10, 20, ok));
@@ -125,7 +125,7 @@ START_TEST(unknown_write_may_be_applied_late_or_never)
 }
 END_TEST
 
-START_TEST(double_apply_shows_in_the_version)
+START_TEST(the_checker_detects_a_write_applied_twice_by_its_version)
 {
     /* B47: the same value, written twice */
     good(OP(1, SET(a, x), 1, 2, ok) OP(2, GET(a, x) AT(2, 1), 3, 4, ok));
@@ -135,7 +135,7 @@ START_TEST(double_apply_shows_in_the_version)
 }
 END_TEST
 
-START_TEST(revisions_must_agree)
+START_TEST(the_checker_detects_inconsistent_revisions)
 {
     bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(2, GET(a, x) AT(6, 1), 3, 4, ok));
     bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(2, SET(a, y) AT(4, 2), 3, 4, ok));
@@ -180,7 +180,7 @@ END_TEST
 #define IF(key, what) "{\"op\":\"compare\",\"key\":\"" #key "\"," what "}"
 #define VALUE(value) "\"value\":\"" #value "\""
 
-START_TEST(additions_are_checked_against_their_sums)
+START_TEST(the_checker_verifies_the_results_of_increments)
 {
     good(OP(1, ADD(n, 5, 5), 1, 2, ok) OP(1, ADD(n, -7, -2), 3, 4, ok) OP(2, GET(n, -2), 5, 6, ok));
     good(OP(1, ADD(n, 1, 2), 1, 9, ok) OP(2, ADD(n, 1, 1), 1, 9, ok));
@@ -305,16 +305,16 @@ int main(void)
     tcase_set_timeout(tc, 60);
     tcase_add_test(tc, empty_and_sequential_histories_are_linearizable);
     tcase_add_test(tc, concurrent_operations_may_come_in_either_order);
-    tcase_add_test(tc, stale_read_is_found);
-    tcase_add_test(tc, two_reads_that_go_back_in_time_are_found);
-    tcase_add_test(tc, lost_update_is_found);
+    tcase_add_test(tc, the_checker_detects_a_stale_read);
+    tcase_add_test(tc, the_checker_detects_non_monotonic_reads);
+    tcase_add_test(tc, the_checker_detects_a_lost_update);
     tcase_add_test(tc, a_failed_compare_and_set_is_linearizable);
-    tcase_add_test(tc, aborted_read_is_found);
-    tcase_add_test(tc, unknown_write_may_be_applied_late_or_never);
-    tcase_add_test(tc, double_apply_shows_in_the_version);
-    tcase_add_test(tc, revisions_must_agree);
+    tcase_add_test(tc, the_checker_detects_a_read_of_a_failed_write);
+    tcase_add_test(tc, a_write_with_unknown_outcome_may_be_applied_late_or_never);
+    tcase_add_test(tc, the_checker_detects_a_write_applied_twice_by_its_version);
+    tcase_add_test(tc, the_checker_detects_inconsistent_revisions);
     tcase_add_test(tc, batches_are_all_or_nothing_over_their_keys);
-    tcase_add_test(tc, additions_are_checked_against_their_sums);
+    tcase_add_test(tc, the_checker_verifies_the_results_of_increments);
     tcase_add_test(tc, transactions_apply_exactly_one_branch);
     tcase_add_test(tc, many_concurrent_writes_are_checked_quickly);
     tcase_add_test(tc, the_report_omits_irrelevant_operations);

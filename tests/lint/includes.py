@@ -63,9 +63,9 @@ def check_file(top, path, rules, owner):
         quote, header = match.groups()
         where = f"{path}:{number}"
         if quote == '"':
-            beside = os.path.normpath(os.path.join(top, os.path.dirname(path), header))
+            resolved = os.path.normpath(os.path.join(top, os.path.dirname(path), header))
             home = os.path.normpath(os.path.join(top, "src", rules.folder)) + os.sep
-            if not beside.startswith(home) or not os.path.exists(beside):
+            if not resolved.startswith(home) or not os.path.exists(resolved):
                 complaints.append(f"{where}: \"{header}\" is not a header in this folder: what others "
                                   "may use belongs in include/holdfast, in <>")
         elif not rules.allows(header):

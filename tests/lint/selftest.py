@@ -55,35 +55,35 @@ class Includes(unittest.TestCase):
         for word in words:
             self.assertIn(word, found[0])
 
-    def test_a_valid_tree_has_no_complaints(self):
+    def test_a_valid_source_tree_passes(self):
         self.assertEqual(self.complaints(layers()), [])
 
-    def test_an_include_of_a_higher_layer_is_found(self):
+    def test_an_include_of_a_higher_layer_is_reported(self):
         tree = layers()
         tree.write("src/base/b.c", "#include <holdfast/storage.h>\n")
         self.expect(tree, "src/base/b.c:1", "belongs to src/storage", "completion or a callback")
 
-    def test_a_library_in_the_wrong_layer_is_found(self):
+    def test_a_library_in_the_wrong_layer_is_reported(self):
         tree = layers()
         tree.write("src/base/b.c", "  # include <lmdb.h>\n")
         self.expect(tree, "src/base/b.c:1", "<lmdb.h>")
 
-    def test_the_core_gets_no_stdio(self):
+    def test_the_raft_core_may_not_include_stdio(self):
         tree = layers()
         tree.write("src/raft/r.c", "#include <stdio.h>\n")
         self.expect(tree, "src/raft may not include <stdio.h>")
 
-    def test_a_public_header_is_bound_by_its_owner(self):
+    def test_a_public_header_obeys_the_include_rules_of_its_module(self):
         tree = layers()
         tree.write("include/holdfast/raft.h", "#include <holdfast/storage.h>\n")
         self.expect(tree, "include/holdfast/raft.h:1", "src/raft may not include")
 
-    def test_another_folders_private_header_is_found(self):
+    def test_another_folders_private_header_is_reported(self):
         tree = layers()
         tree.write("src/raft/r.c", '#include "../storage/a.h"\n')
         self.expect(tree, "not a header in this folder")
 
-    def test_a_subfolder_sees_the_folder_above_alone(self):
+    def test_a_subfolder_may_include_its_parents_headers_only(self):
         tree = layers()
         tree.write("src/storage/memory/m.c", '#include "../a.h"\n')
         self.assertEqual(self.complaints(tree), [])
@@ -91,17 +91,17 @@ class Includes(unittest.TestCase):
         tree.write("src/raft/r.h", "")
         self.expect(tree, "not a header in this folder")
 
-    def test_a_header_without_owner_is_found(self):
+    def test_a_header_without_a_module_is_reported(self):
         tree = layers()
         tree.write("include/holdfast/new.h", "")
         self.expect(tree, "include/holdfast/new.h", "owns new.h")
 
-    def test_a_folder_without_rules_is_found(self):
+    def test_a_folder_without_include_rules_is_reported(self):
         tree = layers()
         tree.write("src/new/n.c", "")
         self.expect(tree, "src/new", ".may_include")
 
-    def test_a_cycle_of_rules_is_found(self):
+    def test_a_cycle_of_include_rules_is_reported(self):
         tree = layers()
         tree.write("src/base/.may_include", "owns err.h\nholdfast/storage.h libc\n")
         self.expect(tree, "base -> storage -> base")
@@ -119,30 +119,30 @@ class Size(unittest.TestCase):
     def test_a_function_of_70_lines_is_allowed(self):
         self.assertEqual(self.complaints(self.function(70) * 10), [])
 
-    def test_a_function_of_71_lines(self):
+    def test_a_function_of_71_lines_is_reported(self):
         found = self.complaints("int a;\n" + self.function(71))
         self.assertEqual(len(found), 1, found)
         self.assertIn("src/base/f.c:4: function long_one has 71 lines", found[0])
         self.assertIn("split it", found[0])
 
-    def test_a_brace_in_a_comment_or_string_ends_nothing(self):
+    def test_a_brace_in_a_comment_or_string_does_not_end_a_function(self):
         body = "/*\n}\n*/\n" + "    x(\"{\");\n" * 68
         self.assertIn("71 lines", self.complaints("int f(void)\n{\n" + body + "}\n")[0])
 
-    def test_tables_are_not_functions(self):
+    def test_array_initializers_are_not_functions(self):
         table = "static const int t[] = {\n" + "    1,\n" * 200 + "};\nstruct s {\n" + "    int a;\n" * 99
         self.assertEqual(self.complaints(table + "};\n"), [])
 
-    def test_a_function_that_cannot_be_measured(self):
+    def test_a_function_that_cannot_be_measured_is_reported(self):
         found = self.complaints("int f(void) {\n    return 1;\n}\n")
         self.assertEqual(len(found), 1, found)
         self.assertIn("opening brace", found[0])
 
-    def test_a_line_of_101_columns(self):
+    def test_a_line_of_101_columns_is_reported(self):
         self.assertEqual(self.complaints("a" * 100), [])
         self.assertIn("100 columns", self.complaints("a" * 101)[0])
 
-    def test_a_file_of_801_lines(self):
+    def test_a_file_of_801_lines_is_reported(self):
         self.assertEqual(self.complaints("int a;\n" * 800), [])
         self.assertIn("801 lines", self.complaints("int a;\n" * 801)[0])
 
@@ -159,11 +159,11 @@ class Circles(unittest.TestCase):
         subprocess.run(["ar", "cr", archive] + objects, check=True)
         return circles.check([archive])
 
-    def test_one_direction_is_fine(self):
+    def test_a_one_way_dependency_is_allowed(self):
         self.assertEqual(self.complaints(
             low="int low(void) { return 1; }\n", high="int low(void);\nint high(void) { return low(); }\n"), [])
 
-    def test_a_cycle_of_three_is_found(self):
+    def test_a_dependency_cycle_of_three_files_is_reported(self):
         found = self.complaints(
             a="int b(void);\nint a(void) { return b(); }\n", b="int c(void);\nint b(void) { return c(); }\n",
             c="int a(void);\nint c(void) { return a(); }\n")
@@ -182,17 +182,17 @@ class Purity(unittest.TestCase):
         subprocess.run(["ar", "cr", archive, os.path.join(tree.top, "f.o")], check=True)
         return purity.check(archive)
 
-    def test_memory_functions_and_the_panic_are_fine(self):
+    def test_the_raft_core_may_call_memory_functions_and_panic(self):
         self.assertEqual(self.complaints(
             "#include <string.h>\nvoid assert_failed(void);\nint n;\n"
             "void f(void *a, void *b) { memcpy(a, b, (size_t)n); assert_failed(); }\n"), [])
 
-    def test_a_clock_is_found(self):
+    def test_a_clock_call_in_the_raft_core_is_reported(self):
         found = self.complaints("#include <time.h>\nlong f(void) { return time(0); }\n")
         self.assertEqual(len(found), 1, found)
         self.assertIn("`time`", found[0])
 
-    def test_an_allocation_is_found(self):
+    def test_an_allocation_in_the_raft_core_is_reported(self):
         self.assertEqual(len(self.complaints(
             "#include <stdlib.h>\nvoid *f(void) { return malloc(9); }\n")), 1)
 
@@ -207,7 +207,7 @@ class Names(unittest.TestCase):
         subprocess.run(["ar", "cr", path + ".a", path + ".o"], check=True)
         return path + ".a"
 
-    def test_a_name_in_two_modules_is_found(self):
+    def test_a_symbol_defined_in_two_modules_is_reported(self):
         tree = Tree()
         one = self.archive(tree, "one", "int twice; static int once; int *f(void) { return &once; }")
         other = self.archive(tree, "other", "int twice; static int once; int *g(void) { return &once; }")
@@ -222,12 +222,12 @@ class FileNames(unittest.TestCase):
         tree = Tree(**{f"src/{path}": "" for path in paths})
         return file_names.check(tree.top)[0]
 
-    def test_a_repeated_name_is_found(self):
+    def test_a_duplicate_file_name_is_reported(self):
         found = self.complaints("gate/gate.c", "http/gate.c", "http/guard.c")
         self.assertEqual(len(found), 1, found)
         self.assertIn("gate.c is in gate and http", found[0])
 
-    def test_a_concept_may_repeat_only_in_its_listed_layers(self):
+    def test_a_file_name_may_repeat_only_in_its_listed_layers(self):
         self.assertEqual(self.complaints("api/rest/leases.c", "statemachine/leases.c"), [])
         self.assertEqual(len(self.complaints("raft/leases.c", "statemachine/leases.c")), 1)
 
@@ -252,7 +252,7 @@ class DocPaths(unittest.TestCase):
 
 
 class Listed(unittest.TestCase):
-    def test_a_test_in_no_list_or_in_two_is_found(self):
+    def test_a_test_listed_never_or_twice_is_reported(self):
         tree = Tree(**{f"tests/{path}": "" for path in ("unit/test_a.c", "cluster/deep/test_b.py", "cluster/helper.py")})
         both = ["tests/unit/test_a", "tests/cluster/deep/test_b.py"]
         self.assertEqual(listed.check(tree.top, both), ([], 2))

@@ -67,7 +67,7 @@ static enum verdict on_body(void *arg, const struct envelope *envelope, struct b
     ck_assert_ptr_eq(frames.data, body->data + ENVELOPE_SIZE);
     if (node->notifies != 0) {
         struct network *network = transport_network(node->transport);
-        network->ops->send(network, node->notifies, LANE_BULK, false, frame_of("told", 4));
+        network->ops->send(network, node->notifies, LANE_BULK, false, frame_of("note", 4));
         network->ops->flush(network);
     }
     if (node->verdict != VERDICT_ACCEPTED) {

@@ -31,7 +31,7 @@ struct node {
     char why[REFUSAL_MAX];
     enum verdict verdict;
     bool late;             /* answer from a timer, not from on_body */
-    raft_id notifies;         /* from within on_body, whatever its verdict: "told" to this one, at once */
+    raft_id notifies; /* from within on_body, whatever its verdict: "note" to this one, at once */
     raft_id asker;
     char question[64];
     struct event *timer;

@@ -180,7 +180,7 @@ START_TEST(list_returns_a_page_and_its_cursor)
 }
 END_TEST
 
-START_TEST(batch_is_written_and_read)
+START_TEST(a_batch_is_encoded_and_its_response_decoded)
 {
     struct holdfast_op ops[] = {
         { .type = HOLDFAST_OP_SET,
@@ -273,7 +273,7 @@ START_TEST(status_and_info_are_parsed)
 }
 END_TEST
 
-START_TEST(documents_are_returned_unchanged)
+START_TEST(raw_response_bodies_are_returned_unchanged)
 {
     fake_respond(a, 503, NULL, "[-]leader none\n");
     fake_respond(a, 200, NULL, "ok\n");
@@ -370,7 +370,7 @@ START_TEST(the_token_is_sent_and_can_be_replaced)
 END_TEST
 
 /* What a node says of the others must not make the token cross the network in plain text. */
-START_TEST(with_a_token_remote_plain_http_nodes_are_not_learned)
+START_TEST(with_a_token_remote_plain_http_nodes_are_not_discovered)
 {
     static const char leader[] = "Holdfast-Leader: http://192.0.2.1:8001\r\n";
     for (int with_token = 0; with_token < 2; with_token++) {
@@ -416,13 +416,13 @@ int main(void)
     tcase_add_loop_test(responses, any_key_reaches_the_server_unchanged, 0, COUNT(key_cases));
     tcase_add_test(responses, invalid_keys_are_rejected_before_sending);
     tcase_add_test(responses, list_returns_a_page_and_its_cursor);
-    tcase_add_test(responses, batch_is_written_and_read);
+    tcase_add_test(responses, a_batch_is_encoded_and_its_response_decoded);
     tcase_add_test(responses, errors_carry_code_hint_and_revision);
     tcase_add_test(responses, status_and_info_are_parsed);
-    tcase_add_test(responses, documents_are_returned_unchanged);
+    tcase_add_test(responses, raw_response_bodies_are_returned_unchanged);
     tcase_add_loop_test(endpoints, endpoints_are_parsed, 0, COUNT(endpoint_cases));
     tcase_add_test(tokens, the_token_is_sent_and_can_be_replaced);
-    tcase_add_test(tokens, with_a_token_remote_plain_http_nodes_are_not_learned);
+    tcase_add_test(tokens, with_a_token_remote_plain_http_nodes_are_not_discovered);
     tcase_add_test(tokens, auth_failures_have_their_own_error_codes);
     return run_suite(suite, cases, COUNT(cases));
 }

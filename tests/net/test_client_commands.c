@@ -220,7 +220,7 @@ START_TEST(an_interrupted_list_is_marked_in_its_json)
 }
 END_TEST
 
-START_TEST(list_counts)
+START_TEST(list_can_count_keys)
 {
     fake_respond(fake, 200, NULL, "{\"kvs\":[],\"count\":12345,\"more\":false,\"revision\":61}");
     ck_assert_int_eq(run("list", "--count", "--prefix=a"), 0);
@@ -228,7 +228,7 @@ START_TEST(list_counts)
 }
 END_TEST
 
-START_TEST(delete_by_prefix_is_never_implied)
+START_TEST(delete_by_prefix_must_be_explicit)
 {
     fake_respond(fake, 200, NULL, "{\"deleted\":12,\"revision\":62}");
     ck_assert_int_eq(run("delete", "--prefix=app/"), 0);
@@ -250,7 +250,7 @@ END_TEST
     "{\"operations\":[{\"type\":\"set\",\"key\":\"a b\",\"value\":\"1\"},"                         \
     "{\"type\":\"get\",\"key\":\"a b\"},{\"type\":\"delete\",\"key\":\"c\"}]}"
 
-START_TEST(batch_from_arguments_lines_and_json)
+START_TEST(batch_is_read_from_arguments_lines_or_json)
 {
     for (int i = 0; i < 3; i++)
         fake_respond(fake, 200, NULL, BATCH_DONE);
@@ -264,7 +264,7 @@ START_TEST(batch_from_arguments_lines_and_json)
 }
 END_TEST
 
-START_TEST(batch_deletes_by_prefix_in_two_spellings)
+START_TEST(batch_deletes_by_prefix_in_either_syntax)
 {
     static const char asked[] =
         "{\"operations\":[{\"type\":\"delete_prefix\",\"prefix\":\"app/\"}]}";
@@ -279,7 +279,7 @@ START_TEST(batch_deletes_by_prefix_in_two_spellings)
 }
 END_TEST
 
-START_TEST(batch_refuses_what_it_does_not_understand)
+START_TEST(batch_refuses_invalid_input)
 {
     ck_assert_int_eq(run("batch", "set", "a"), 2);
     ck_assert_int_eq(run("batch", "move", "a", "b"), 2);
@@ -292,7 +292,7 @@ START_TEST(batch_refuses_what_it_does_not_understand)
 }
 END_TEST
 
-START_TEST(batch_adds_and_lists)
+START_TEST(batch_supports_increments_and_lists)
 {
     fake_respond(fake, 200, NULL,
                 "{\"revision\":9,\"results\":[{\"type\":\"add\",\"key\":\"n\",\"ok\":true,\"value\":\"-4\",\"revision\":9},"
@@ -313,7 +313,7 @@ END_TEST
     "\"then\":[{\"type\":\"set\",\"key\":\"lock\",\"value\":\"me\"}],\"else\":[{\"type\":\"get\",\"key\":\"lock\"},"             \
     "{\"type\":\"get\",\"key\":\"b\"}]}"
 
-START_TEST(txn_from_arguments_lines_and_json)
+START_TEST(txn_is_read_from_arguments_lines_or_json)
 {
     for (int i = 0; i < 3; i++)
         fake_respond(fake, 200, NULL, "{\"succeeded\":true,\"revision\":64,\"results\":[{\"type\":\"set\",\"key\":\"lock\","
@@ -335,7 +335,7 @@ START_TEST(txn_from_arguments_lines_and_json)
 }
 END_TEST
 
-START_TEST(txn_refuses_what_it_does_not_understand)
+START_TEST(txn_refuses_invalid_input)
 {
     ck_assert_int_eq(run("txn", "set", "a", "1"), 2);
     ck_assert_int_eq(run("txn", "if", "a"), 2);
@@ -648,14 +648,14 @@ int main(void)
     tcase_add_test(all, list_stops_at_its_limit);
     tcase_add_test(all, list_prints_one_document_for_all_pages);
     tcase_add_test(all, an_interrupted_list_is_marked_in_its_json);
-    tcase_add_test(all, list_counts);
-    tcase_add_test(all, delete_by_prefix_is_never_implied);
-    tcase_add_test(all, batch_from_arguments_lines_and_json);
-    tcase_add_test(all, batch_deletes_by_prefix_in_two_spellings);
-    tcase_add_test(all, batch_refuses_what_it_does_not_understand);
-    tcase_add_test(all, batch_adds_and_lists);
-    tcase_add_test(all, txn_from_arguments_lines_and_json);
-    tcase_add_test(all, txn_refuses_what_it_does_not_understand);
+    tcase_add_test(all, list_can_count_keys);
+    tcase_add_test(all, delete_by_prefix_must_be_explicit);
+    tcase_add_test(all, batch_is_read_from_arguments_lines_or_json);
+    tcase_add_test(all, batch_deletes_by_prefix_in_either_syntax);
+    tcase_add_test(all, batch_refuses_invalid_input);
+    tcase_add_test(all, batch_supports_increments_and_lists);
+    tcase_add_test(all, txn_is_read_from_arguments_lines_or_json);
+    tcase_add_test(all, txn_refuses_invalid_input);
     tcase_add_test(all, status_is_a_table_of_all_nodes);
     tcase_add_test(all, status_lists_the_members_and_no_former_ones);
     tcase_add_test(all, info_is_a_table_of_members);

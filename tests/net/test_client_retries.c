@@ -161,7 +161,7 @@ END_TEST
 
 /* ---- what is not (the outcome must be reported truthfully) */
 
-START_TEST(a_write_whose_connection_broke_is_unknown_and_not_retried)
+START_TEST(a_write_whose_connection_broke_has_an_unknown_outcome_and_no_retry)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
@@ -233,7 +233,7 @@ static const char *const garbage[] = {
     "{\"error\":{\"code\":1}}",
 };
 
-START_TEST(a_write_answered_with_garbage_is_unknown)
+START_TEST(a_write_answered_with_garbage_has_an_unknown_outcome)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_respond(a, _i % 2 == 0 ? 200 : 502, NULL, garbage[_i / 2]);
@@ -291,7 +291,7 @@ END_TEST
 
 /* ---- nodes that cannot serve (a write that waits at one of them cannot be taken back) */
 
-START_TEST(a_node_without_a_leader_does_not_hold_up_a_request)
+START_TEST(a_node_without_a_leader_does_not_delay_a_request)
 {
     fake_set_ready(a, 503);
     fake_add(a, (struct fake_step) { .kind = FAKE_SILENT, .forever = true });
@@ -308,7 +308,7 @@ START_TEST(a_node_without_a_leader_does_not_hold_up_a_request)
 }
 END_TEST
 
-START_TEST(a_suspended_node_costs_a_write_a_fraction_of_its_time)
+START_TEST(a_suspended_node_uses_only_a_fraction_of_a_writes_timeout)
 {
     fake_set_ready(a, 0);
     fake_add(a, (struct fake_step) { .kind = FAKE_SILENT, .forever = true });
@@ -461,7 +461,7 @@ START_TEST(a_redirect_loop_ends)
 }
 END_TEST
 
-START_TEST(a_handle_outlives_its_only_endpoint)
+START_TEST(a_client_fails_over_when_its_only_configured_endpoint_dies)
 {
     char info[256];
     snprintf(info, sizeof(info),
@@ -544,7 +544,7 @@ static void *run_requests(void *arg)
 }
 
 /* For the build with -fsanitize=thread above all. */
-START_TEST(many_threads_share_a_handle)
+START_TEST(many_threads_share_a_client)
 {
     enum { THREADS = 6 };
     pthread_t threads[THREADS];
@@ -576,18 +576,19 @@ int main(void)
     tcase_add_test(retries, a_nodes_error_is_preferred_to_a_connection_error);
     tcase_add_test(retries, a_read_is_retried_when_the_connection_breaks);
     tcase_add_test(retries, an_unresponsive_node_does_not_use_up_a_reads_timeout);
-    tcase_add_test(retries, a_write_whose_connection_broke_is_unknown_and_not_retried);
+    tcase_add_test(retries, a_write_whose_connection_broke_has_an_unknown_outcome_and_no_retry);
     tcase_add_test(retries, a_write_on_a_reused_connection_that_breaks_is_sent_once);
     tcase_add_test(retries, a_write_that_times_out_has_an_unknown_outcome);
     tcase_add_test(retries, a_write_with_unknown_outcome_is_not_retried);
-    tcase_add_loop_test(retries, a_write_answered_with_garbage_is_unknown, 0, 2 * COUNT(garbage));
+    tcase_add_loop_test(retries, a_write_answered_with_garbage_has_an_unknown_outcome, 0,
+                        2 * COUNT(garbage));
     tcase_add_test(retries, an_idempotency_key_is_acknowledged_only_with_no_attempt_in_flight);
     tcase_add_test(retries, a_refused_idempotency_key_is_dropped_only_if_that_is_safe);
     tcase_add_test(retries, a_response_over_the_size_limit_is_aborted);
     tcase_add_test(retries, retries_stop_at_the_deadline);
     tcase_add_test(retries, retry_after_is_honoured);
-    tcase_add_test(nodes, a_node_without_a_leader_does_not_hold_up_a_request);
-    tcase_add_test(nodes, a_suspended_node_costs_a_write_a_fraction_of_its_time);
+    tcase_add_test(nodes, a_node_without_a_leader_does_not_delay_a_request);
+    tcase_add_test(nodes, a_suspended_node_uses_only_a_fraction_of_a_writes_timeout);
     tcase_add_test(nodes, a_write_that_no_node_accepted_is_not_applied);
     tcase_add_test(nodes, without_a_leader_the_caller_gets_a_nodes_error_message);
     tcase_add_test(nodes, the_member_list_comes_from_a_node_that_has_a_leader);
@@ -596,10 +597,10 @@ int main(void)
     tcase_add_test(nodes, a_redirect_is_followed_with_method_body_and_our_own_path);
     tcase_add_loop_test(nodes, unusable_redirects_end_the_call, 0, COUNT(bad_locations));
     tcase_add_test(nodes, a_redirect_loop_ends);
-    tcase_add_test(nodes, a_handle_outlives_its_only_endpoint);
+    tcase_add_test(nodes, a_client_fails_over_when_its_only_configured_endpoint_dies);
     tcase_add_test(nodes, only_endpoints_disables_member_discovery);
     tcase_add_test(nodes, a_call_for_one_node_goes_to_no_other);
     tcase_add_test(nodes, connections_are_reused);
-    tcase_add_test(nodes, many_threads_share_a_handle);
+    tcase_add_test(nodes, many_threads_share_a_client);
     return run_suite(suite, cases, COUNT(cases));
 }

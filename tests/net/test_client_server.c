@@ -82,7 +82,7 @@ static void expect_value(struct holdfast_bytes key, struct holdfast_bytes value)
     holdfast_result_free(r);
 }
 
-START_TEST(values_come_back_byte_for_byte)
+START_TEST(values_round_trip_byte_for_byte)
 {
     unsigned char all[256];
     char *large = malloc(HOLDFAST_VALUE_MAX);
@@ -219,7 +219,7 @@ START_TEST(batches_are_all_or_nothing)
 }
 END_TEST
 
-START_TEST(transactions_compare_and_count)
+START_TEST(transactions_compare_and_increment)
 {
     put("app/a", "1");
     const struct holdfast_comparison comparisons[] = {
@@ -322,7 +322,7 @@ START_TEST(lists_page_in_both_directions)
 }
 END_TEST
 
-START_TEST(reads_of_every_consistency)
+START_TEST(reads_work_at_every_consistency_level)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
     call.min_revision = put("k", "v");
@@ -336,7 +336,7 @@ START_TEST(reads_of_every_consistency)
 }
 END_TEST
 
-START_TEST(documents_have_the_shape_that_is_parsed)
+START_TEST(status_responses_of_a_real_server_are_parsed)
 {
     struct holdfast_result *r = holdfast_status(db, NULL);
     expect(r, HOLDFAST_OK);
@@ -410,14 +410,14 @@ int main(void)
     tcase_add_checked_fixture(all, setup, teardown);
     tcase_set_timeout(all, 60);
     suite_add_tcase(suite, all);
-    tcase_add_test(all, values_come_back_byte_for_byte);
+    tcase_add_test(all, values_round_trip_byte_for_byte);
     tcase_add_test(all, binary_keys_stay_distinct);
     tcase_add_test(all, a_failed_condition_reports_the_revision);
     tcase_add_test(all, batches_are_all_or_nothing);
-    tcase_add_test(all, transactions_compare_and_count);
+    tcase_add_test(all, transactions_compare_and_increment);
     tcase_add_test(all, lists_page_in_both_directions);
-    tcase_add_test(all, reads_of_every_consistency);
-    tcase_add_test(all, documents_have_the_shape_that_is_parsed);
+    tcase_add_test(all, reads_work_at_every_consistency_level);
+    tcase_add_test(all, status_responses_of_a_real_server_are_parsed);
     tcase_add_test(all, limit_errors_name_the_limit);
     tcase_add_test(all, the_example_runs);
     SRunner *runner = srunner_create(suite);

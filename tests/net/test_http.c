@@ -54,7 +54,7 @@ START_TEST(http_1_0_and_connection_close_are_honoured)
 }
 END_TEST
 
-START_TEST(bodies_up_to_the_limit_come_back_byte_for_byte)
+START_TEST(bodies_up_to_the_limit_round_trip_byte_for_byte)
 {
     static const size_t sizes[] = { 1, 100, 65536, 1024 * 1024, BODY_MAX };
     static char back[BODY_MAX + 1024];
@@ -116,7 +116,7 @@ START_TEST(a_client_that_waits_for_100_continue_gets_it)
 }
 END_TEST
 
-START_TEST(unknown_methods_reach_the_handler_as_other)
+START_TEST(unknown_methods_are_passed_to_the_handler)
 {
     static const char *const methods[] = { "PATCH", "OPTIONS", "TRACE", "BREW", "get" };
     for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
@@ -130,7 +130,7 @@ START_TEST(unknown_methods_reach_the_handler_as_other)
 }
 END_TEST
 
-START_TEST(queries_are_decoded_with_lengths)
+START_TEST(query_parameters_may_contain_any_bytes)
 {
     const char *text = GET("/query?flag&v=a%00b+c%2Bd");
     int fd = tool_connect(port);
@@ -387,7 +387,7 @@ END_TEST
 
 /* ---- clients that go, servers that stop */
 
-START_TEST(a_client_that_left_may_still_be_answered)
+START_TEST(replying_to_a_disconnected_client_is_safe)
 {
     for (uint32_t i = 0; i < 4; i++) {
         int fd = tool_connect(port);
@@ -486,11 +486,11 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, a_request_is_answered_and_the_connection_kept);
     tcase_add_test(tcase, http_1_0_and_connection_close_are_honoured);
-    tcase_add_test(tcase, bodies_up_to_the_limit_come_back_byte_for_byte);
+    tcase_add_test(tcase, bodies_up_to_the_limit_round_trip_byte_for_byte);
     tcase_add_test(tcase, chunked_bodies_are_read);
     tcase_add_test(tcase, a_client_that_waits_for_100_continue_gets_it);
-    tcase_add_test(tcase, unknown_methods_reach_the_handler_as_other);
-    tcase_add_test(tcase, queries_are_decoded_with_lengths);
+    tcase_add_test(tcase, unknown_methods_are_passed_to_the_handler);
+    tcase_add_test(tcase, query_parameters_may_contain_any_bytes);
     tcase_add_test(tcase, head_204_and_304_have_no_body);
     tcase_add_test(tcase, the_body_of_a_head_request_is_not_the_next_request);
     tcase_add_test(tcase, ambiguous_requests_are_refused_and_closed);
@@ -501,7 +501,7 @@ int main(void)
     tcase_add_test(tcase, pipelined_requests_are_answered_in_order_however_they_are_split);
     tcase_add_test(tcase, a_request_may_come_byte_by_byte);
     tcase_add_test(tcase, random_bytes_and_splits_do_no_harm);
-    tcase_add_test(tcase, a_client_that_left_may_still_be_answered);
+    tcase_add_test(tcase, replying_to_a_disconnected_client_is_safe);
     tcase_add_test(tcase, a_stopped_server_completes_pending_requests_and_closes);
     tcase_add_test(tcase, a_request_outlives_its_server);
     tcase_add_test(tcase, invalid_or_busy_listen_addresses_are_reported);

@@ -92,7 +92,7 @@ START_TEST(a_response_is_read_up_to_its_length)
 }
 END_TEST
 
-START_TEST(an_upgrade_hands_over_the_connection)
+START_TEST(an_http_upgrade_passes_the_connection_to_the_caller)
 {
     request.upgrade_size = 3;
     exchange("HTTP/1.1 101 Switching Protocols\r\n\r\nabc");
@@ -166,7 +166,7 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, a_response_is_read_up_to_its_length);
-    tcase_add_test(tcase, an_upgrade_hands_over_the_connection);
+    tcase_add_test(tcase, an_http_upgrade_passes_the_connection_to_the_caller);
     tcase_add_test(tcase, invalid_responses_fail);
     tcase_add_test(tcase, headers_have_a_limit);
     tcase_add_test(tcase, the_failed_step_is_named);

@@ -84,7 +84,7 @@ static uint64_t push(int fd, char filling, uint64_t limit)
     return stats().bytes_in - before;
 }
 
-START_TEST(an_endless_chunk_size_line_is_cut_short)
+START_TEST(an_unterminated_chunk_size_line_is_refused)
 {
     int fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST
@@ -534,7 +534,7 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, an_oversized_request_is_refused_with_the_limit);
     tcase_add_test(tcase, a_refused_body_is_drained_before_closing);
-    tcase_add_test(tcase, an_endless_chunk_size_line_is_cut_short);
+    tcase_add_test(tcase, an_unterminated_chunk_size_line_is_refused);
     tcase_add_test(tcase, pipelined_input_is_bounded_while_a_request_is_handled);
     tcase_add_test(tcase, pipelined_input_is_bounded_while_a_response_is_sent);
     tcase_add_test(tcase, a_flood_of_pipelined_requests_is_served_without_piling_up);

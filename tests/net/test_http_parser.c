@@ -19,7 +19,7 @@ static void check_percent(const char *in, bool plus, const char *out, size_t siz
                   got, (int)got, (const char *)space);
 }
 
-START_TEST(percent_decodes_with_lengths)
+START_TEST(percent_decoding_is_binary_safe)
 {
     check_percent("/kv/a%2Fb", false, "/kv/a/b", 7);
     check_percent("a%00b", false, "a\0b", 3);
@@ -59,7 +59,7 @@ static void check_value(const struct query *query, const char *name, const char 
                   (const char *)found->value.data);
 }
 
-START_TEST(a_query_is_decoded_with_lengths)
+START_TEST(query_decoding_is_binary_safe)
 {
     struct query query;
     unsigned char space[128];
@@ -385,10 +385,10 @@ int main(void)
     Suite *suite = suite_create("http_parser");
     TCase *tcase = tcase_create("pure");
     suite_add_tcase(suite, tcase);
-    tcase_add_test(tcase, percent_decodes_with_lengths);
+    tcase_add_test(tcase, percent_decoding_is_binary_safe);
     tcase_add_test(tcase, a_plus_is_a_space_in_queries_and_a_plus_in_paths);
     tcase_add_test(tcase, a_bad_percent_sequence_is_refused);
-    tcase_add_test(tcase, a_query_is_decoded_with_lengths);
+    tcase_add_test(tcase, query_decoding_is_binary_safe);
     tcase_add_test(tcase, query_decoding_stays_within_its_buffer);
     tcase_add_test(tcase, a_malformed_query_is_refused);
     tcase_add_test(tcase, a_plain_request_passes);

@@ -111,7 +111,7 @@ START_TEST(a_matching_etag_gets_304)
 }
 END_TEST
 
-START_TEST(values_come_back_byte_for_byte)
+START_TEST(values_round_trip_byte_for_byte)
 {
     static const char stream[] = "Content-Type: application/octet-stream\r\n";
     char all[256];
@@ -183,7 +183,7 @@ START_TEST(json_is_accepted_with_any_content_type)
 }
 END_TEST
 
-START_TEST(a_key_is_any_bytes)
+START_TEST(a_key_may_contain_any_bytes)
 {
     static const struct {
         const char *path, *query, *shown;
@@ -355,7 +355,7 @@ START_TEST(a_cursor_of_another_list_is_refused)
 }
 END_TEST
 
-START_TEST(delete_by_prefix_is_never_implied)
+START_TEST(delete_by_prefix_must_be_explicit)
 {
     put_many("app/", 12);
     rest_put(&rest, "/kv/b", "{\"value\":\"1\"}");
@@ -433,7 +433,7 @@ START_TEST(one_failed_condition_applies_nothing_and_is_named)
 }
 END_TEST
 
-START_TEST(a_batch_adds_and_lists)
+START_TEST(a_batch_supports_increments_and_lists)
 {
     const char *body = "{\"operations\":[{\"type\":\"put\",\"key\":\"a/1\",\"value\":\"x\"},"
                        "{\"type\":\"add\",\"key\":\"a/n\"},{\"type\":\"add\",\"key\":\"a/n\",\"by\":\"9223372036854775806\"},"
@@ -553,7 +553,7 @@ START_TEST(a_read_waits_for_its_revision)
 }
 END_TEST
 
-START_TEST(a_write_that_is_not_durable_in_time_ends_as_unknown)
+START_TEST(a_write_that_is_not_durable_in_time_has_an_unknown_outcome)
 {
     const struct rest_response *response;
     for (int tries = 0;; tries++) {
@@ -683,7 +683,7 @@ START_TEST(stats_count_requests)
 }
 END_TEST
 
-START_TEST(probes_are_answered)
+START_TEST(health_probes_are_answered)
 {
     const struct rest_response *response = rest_get(&rest, "/health");
     rest_expect_body(response, 200,
@@ -718,7 +718,7 @@ static bool damaged(void *arg)
     return one_node_corrupt(arg, "a");
 }
 
-START_TEST(a_damaged_value_is_an_error_and_never_served)
+START_TEST(a_corrupt_value_is_an_error_and_never_served)
 {
     static const char body[] =
         "{\"value\":\"a value that is long enough to hold the damaged bit\"}";
@@ -741,33 +741,33 @@ int main(void)
     tcase_add_test(tcase, a_write_that_changes_nothing_adds_no_revision);
     tcase_add_test(tcase, head_is_get_without_the_body);
     tcase_add_test(tcase, a_matching_etag_gets_304);
-    tcase_add_test(tcase, values_come_back_byte_for_byte);
+    tcase_add_test(tcase, values_round_trip_byte_for_byte);
     tcase_add_test(tcase, a_binary_value_is_returned_in_base64);
     tcase_add_test(tcase, raw_mode_is_selected_by_parameter_or_header);
     tcase_add_test(tcase, json_is_accepted_with_any_content_type);
-    tcase_add_test(tcase, a_key_is_any_bytes);
+    tcase_add_test(tcase, a_key_may_contain_any_bytes);
     tcase_add_test(tcase, the_longest_key_has_511_bytes);
     tcase_add_test(tcase, conditions_guard_put_and_delete);
     tcase_add_test(tcase, a_list_shows_keys_in_order);
     tcase_add_test(tcase, pages_follow_each_other_without_gap_or_repeat);
     tcase_add_test(tcase, a_cursor_of_another_list_is_refused);
-    tcase_add_test(tcase, delete_by_prefix_is_never_implied);
+    tcase_add_test(tcase, delete_by_prefix_must_be_explicit);
     tcase_add_test(tcase, a_batch_is_applied_in_order_and_atomically);
     tcase_add_test(tcase, one_failed_condition_applies_nothing_and_is_named);
-    tcase_add_test(tcase, a_batch_adds_and_lists);
+    tcase_add_test(tcase, a_batch_supports_increments_and_lists);
     tcase_add_test(tcase, the_documented_transaction_example_works);
     tcase_add_test(tcase, a_transaction_error_names_the_operation);
     tcase_add_test(tcase, a_batch_holds_1024_operations);
     tcase_add_test(tcase, reads_report_their_consistency);
     tcase_add_test(tcase, a_read_waits_for_its_revision);
-    tcase_add_test(tcase, a_write_that_is_not_durable_in_time_ends_as_unknown);
+    tcase_add_test(tcase, a_write_that_is_not_durable_in_time_has_an_unknown_outcome);
     tcase_add_test(tcase, every_response_has_the_common_headers);
     tcase_add_test(tcase, status_describes_this_node);
     tcase_add_test(tcase, cluster_info_lists_all_members);
     tcase_add_test(tcase, stats_count_requests);
-    tcase_add_test(tcase, probes_are_answered);
+    tcase_add_test(tcase, health_probes_are_answered);
     tcase_add_test(tcase, version_and_the_route_list_are_served);
-    tcase_add_test(tcase, a_damaged_value_is_an_error_and_never_served);
+    tcase_add_test(tcase, a_corrupt_value_is_an_error_and_never_served);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -63,7 +63,7 @@ static bool retryable(const struct rest_response *response)
 
 /* ---- outcomes */
 
-START_TEST(each_outcome_of_a_write_is_reported_truthfully)
+START_TEST(each_outcome_of_a_write_is_reported_correctly)
 {
     static const struct {
         enum err err;
@@ -200,7 +200,7 @@ START_TEST(every_request_has_a_deadline)
 }
 END_TEST
 
-START_TEST(options_reach_the_node)
+START_TEST(request_options_reach_the_node)
 {
     node->keep = true;
     rest_begin(&rest, "GET", "/kv/a?consistency=stale&max_stale=250ms&min_revision=12", NULL,
@@ -360,7 +360,7 @@ static const cJSON *member_of(const struct rest_response *response, int i, const
     return node_;
 }
 
-START_TEST(cluster_info_reports_the_leaders_view)
+START_TEST(cluster_info_comes_from_the_leader)
 {
     static struct leader_view info;
     info.term = 7;
@@ -442,7 +442,7 @@ START_TEST(health_reports_the_cause_of_failure)
 }
 END_TEST
 
-START_TEST(probes_see_a_node_that_cannot_serve)
+START_TEST(health_probes_detect_a_node_that_cannot_serve)
 {
     node->status.disk_stalled = true;
     rest_expect_body(rest_get(&rest, "/readyz"), 503,
@@ -457,7 +457,7 @@ START_TEST(probes_see_a_node_that_cannot_serve)
 }
 END_TEST
 
-START_TEST(stats_show_the_network)
+START_TEST(stats_include_network_counters)
 {
     const struct rest_response *response = rest_get(&rest, "/stats");
     rest_expect(response, 200);
@@ -504,7 +504,7 @@ START_TEST(shutdown_completes_pending_requests_and_refuses_new_ones)
 }
 END_TEST
 
-START_TEST(the_server_can_be_freed_with_ops_pending)
+START_TEST(the_server_can_be_freed_with_requests_pending)
 {
     node->keep = true;
     rest_begin(&rest, "PUT", "/kv/a", NULL, slice_text(put_body));
@@ -541,28 +541,28 @@ int main(void)
     Suite *suite = suite_create("answers");
     TCase *tcase = tcase_create("answers");
     tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_add_test(tcase, each_outcome_of_a_write_is_reported_truthfully);
+    tcase_add_test(tcase, each_outcome_of_a_write_is_reported_correctly);
     tcase_add_test(tcase, a_member_change_with_unknown_outcome_hints_at_the_member_list);
     tcase_add_test(tcase, each_error_of_a_read_is_reported);
     tcase_add_test(tcase, a_state_machine_error_names_the_operation);
     tcase_add_test(tcase, every_request_has_a_deadline);
-    tcase_add_test(tcase, options_reach_the_node);
+    tcase_add_test(tcase, request_options_reach_the_node);
     tcase_add_test(tcase, a_bad_request_never_reaches_the_node);
     tcase_add_test(tcase, a_follower_redirects_if_asked);
     tcase_add_test(tcase, there_is_no_redirect_on_the_leader_or_without_one);
     tcase_add_test(tcase, status_names_state_and_alarms);
-    tcase_add_test(tcase, cluster_info_reports_the_leaders_view);
+    tcase_add_test(tcase, cluster_info_comes_from_the_leader);
     tcase_add_test(tcase, cluster_info_without_a_leader_reports_the_local_view);
     tcase_add_test(tcase, health_reports_the_cause_of_failure);
-    tcase_add_test(tcase, probes_see_a_node_that_cannot_serve);
+    tcase_add_test(tcase, health_probes_detect_a_node_that_cannot_serve);
     tcase_add_test(tcase, shutdown_completes_pending_requests_and_refuses_new_ones);
-    tcase_add_test(tcase, the_server_can_be_freed_with_ops_pending);
+    tcase_add_test(tcase, the_server_can_be_freed_with_requests_pending);
     tcase_add_test(tcase, a_client_may_disconnect_while_its_request_is_pending);
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("redirecting");
     tcase_add_checked_fixture(tcase, set_up_redirecting, tear_down);
     tcase_add_test(tcase, redirect_mode_redirects_by_default);
-    tcase_add_test(tcase, stats_show_the_network);
+    tcase_add_test(tcase, stats_include_network_counters);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

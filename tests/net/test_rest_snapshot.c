@@ -95,7 +95,7 @@ START_TEST(a_snapshot_of_one_byte_is_sent)
 }
 END_TEST
 
-START_TEST(a_stalled_reader_holds_only_two_parts_in_memory)
+START_TEST(a_stalled_reader_holds_only_two_chunks_in_memory)
 {
     uint32_t parts;
     begin_huge();
@@ -215,7 +215,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, a_snapshot_arrives_complete_with_its_headers);
     tcase_add_test(tcase, a_snapshot_of_one_byte_is_sent);
-    tcase_add_test(tcase, a_stalled_reader_holds_only_two_parts_in_memory);
+    tcase_add_test(tcase, a_stalled_reader_holds_only_two_chunks_in_memory);
     tcase_add_test(tcase, a_snapshot_that_ends_early_aborts_the_response);
     tcase_add_test(tcase, a_failure_to_create_the_snapshot_is_reported);
     tcase_add_test(tcase, a_client_that_disconnects_releases_the_snapshot);

@@ -292,19 +292,19 @@ static void check_revoked_intermediate(bool peers)
     check_response(&bob, "bob");
 }
 
-START_TEST(clients_below_a_revoked_intermediate_are_refused)
+START_TEST(clients_signed_by_a_revoked_intermediate_are_refused)
 {
     check_revoked_intermediate(false);
 }
 END_TEST
 
-START_TEST(peers_below_a_revoked_intermediate_are_refused)
+START_TEST(peers_signed_by_a_revoked_intermediate_are_refused)
 {
     check_revoked_intermediate(true);
 }
 END_TEST
 
-START_TEST(a_node_does_not_dial_a_peer_below_a_revoked_intermediate)
+START_TEST(a_node_does_not_dial_a_peer_signed_by_a_revoked_intermediate)
 {
     certificate_make_intermediate(dir, "stolen", "ca");
     certificate_make(dir, "thief", "stolen", "127.0.0.1", 50);
@@ -317,7 +317,7 @@ START_TEST(a_node_does_not_dial_a_peer_below_a_revoked_intermediate)
 }
 END_TEST
 
-START_TEST(an_intermediate_revokes_by_its_own_list)
+START_TEST(an_intermediate_ca_revokes_by_its_own_crl)
 {
     certificate_make_intermediate(dir, "team", "ca");
     certificate_make(dir, "bob", "team", NULL, 50);
@@ -332,7 +332,7 @@ START_TEST(an_intermediate_revokes_by_its_own_list)
 }
 END_TEST
 
-START_TEST(bad_files_leave_the_old_ones_in_use)
+START_TEST(invalid_tls_files_leave_the_old_ones_in_use)
 {
     struct tls_files files = identity("node", "ca.crt"), alice = identity("alice", "ca.crt");
     open_server(&files);
@@ -376,7 +376,7 @@ END_TEST
 
 /* ---- cluster keys */
 
-START_TEST(both_sides_must_know_a_key)
+START_TEST(both_sides_must_share_a_pre_shared_key)
 {
     write_text("server", KEY_A KEY_B);
     write_text("first", KEY_A);
@@ -392,7 +392,7 @@ START_TEST(both_sides_must_know_a_key)
 }
 END_TEST
 
-START_TEST(a_client_can_use_its_second_key)
+START_TEST(a_client_can_use_its_second_pre_shared_key)
 {
     struct client client;
     write_text("server", KEY_B);
@@ -407,7 +407,7 @@ START_TEST(a_client_can_use_its_second_key)
 END_TEST
 
 /* A server that presents a certificate instead of knowing the key. */
-START_TEST(a_server_without_the_key_is_refused)
+START_TEST(a_server_without_the_pre_shared_key_is_refused)
 {
     write_text("client", KEY_A);
     struct tls_files files = { .certificate = path("node.crt"), .key = path("node.key") };
@@ -417,7 +417,7 @@ START_TEST(a_server_without_the_key_is_refused)
 }
 END_TEST
 
-START_TEST(a_key_that_is_removed_ends_its_connections)
+START_TEST(removing_a_pre_shared_key_closes_its_connections)
 {
     struct client old, new;
     write_text("server", KEY_B KEY_A);
@@ -493,16 +493,16 @@ int main(void)
         a_second_ca_needs_no_list_of_revoked_certificates,
         clients_refuse_a_server_with_another_name_or_ca,
         a_revoked_certificate_loses_its_open_connections,
-        clients_below_a_revoked_intermediate_are_refused,
-        peers_below_a_revoked_intermediate_are_refused,
-        a_node_does_not_dial_a_peer_below_a_revoked_intermediate,
-        an_intermediate_revokes_by_its_own_list,
-        bad_files_leave_the_old_ones_in_use,
+        clients_signed_by_a_revoked_intermediate_are_refused,
+        peers_signed_by_a_revoked_intermediate_are_refused,
+        a_node_does_not_dial_a_peer_signed_by_a_revoked_intermediate,
+        an_intermediate_ca_revokes_by_its_own_crl,
+        invalid_tls_files_leave_the_old_ones_in_use,
         unusable_tls_files_are_explained,
-        both_sides_must_know_a_key,
-        a_client_can_use_its_second_key,
-        a_server_without_the_key_is_refused,
-        a_key_that_is_removed_ends_its_connections,
+        both_sides_must_share_a_pre_shared_key,
+        a_client_can_use_its_second_pre_shared_key,
+        a_server_without_the_pre_shared_key_is_refused,
+        removing_a_pre_shared_key_closes_its_connections,
         plain_http_on_a_tls_port_gets_a_readable_error,
         a_handshake_has_a_deadline,
     };

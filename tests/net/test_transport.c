@@ -18,7 +18,7 @@ START_TEST(frames_travel_both_ways)
 }
 END_TEST
 
-START_TEST(frames_of_one_loop_turn_are_sent_in_one_body)
+START_TEST(frames_of_one_event_loop_iteration_are_sent_together)
 {
     char text[32];
     for (int i = 0; i < 100; i++) {
@@ -47,7 +47,7 @@ START_TEST(a_reply_may_be_immediate_or_delayed)
 END_TEST
 
 /* Otherwise thousands of clients could delay heartbeats. */
-START_TEST(both_ends_of_a_link_have_the_highest_priority)
+START_TEST(peer_connections_have_the_highest_event_priority_at_both_ends)
 {
     const struct connection *taken;
     uint32_t n = 0;
@@ -63,7 +63,7 @@ START_TEST(both_ends_of_a_link_have_the_highest_priority)
 }
 END_TEST
 
-START_TEST(lanes_do_not_wait_for_each_other)
+START_TEST(control_and_bulk_traffic_do_not_block_each_other)
 {
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "parked");
     WAIT(nodes[1].frames, 1);
@@ -158,7 +158,7 @@ START_TEST(a_peer_that_does_not_open_a_stream_gets_no_frames)
 }
 END_TEST
 
-START_TEST(frames_may_be_sent_as_a_plain_post)
+START_TEST(peer_messages_may_be_sent_in_a_plain_http_post)
 {
     char got[2048];
     int fd = send_raw_body("/raft/control", "?by post", &nodes[0], &nodes[1]);
@@ -181,7 +181,7 @@ START_TEST(a_refused_peer_receives_the_reason)
 }
 END_TEST
 
-START_TEST(frames_for_a_peer_that_refuses_the_greeting_count_as_unsent)
+START_TEST(frames_for_a_peer_that_refuses_the_handshake_count_as_unsent)
 {
     nodes[1].verdict = VERDICT_REFUSED;
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "never read");
@@ -373,7 +373,7 @@ START_TEST(an_unresolvable_name_is_an_unreachable_peer)
 }
 END_TEST
 
-START_TEST(large_frames_arrive_whole_in_bodies_within_the_limit)
+START_TEST(large_frames_arrive_intact_in_messages_within_the_size_limit)
 {
     struct network *network = transport_network(nodes[0].transport);
     for (int i = 0; i < 12; i++)
@@ -537,17 +537,17 @@ int main(void)
     tcase_add_checked_fixture(tcase, peers_setup, peers_teardown);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, frames_travel_both_ways);
-    tcase_add_test(tcase, frames_of_one_loop_turn_are_sent_in_one_body);
+    tcase_add_test(tcase, frames_of_one_event_loop_iteration_are_sent_together);
     tcase_add_test(tcase, a_reply_may_be_immediate_or_delayed);
-    tcase_add_test(tcase, both_ends_of_a_link_have_the_highest_priority);
-    tcase_add_test(tcase, lanes_do_not_wait_for_each_other);
+    tcase_add_test(tcase, peer_connections_have_the_highest_event_priority_at_both_ends);
+    tcase_add_test(tcase, control_and_bulk_traffic_do_not_block_each_other);
     tcase_add_test(tcase, replies_are_sent_immediately);
     tcase_add_test(tcase, a_full_queue_drops_its_oldest_frames_and_reports_it_once);
     tcase_add_test(tcase, a_queue_is_bounded_by_bytes_too);
     tcase_add_test(tcase, a_peer_that_does_not_open_a_stream_gets_no_frames);
-    tcase_add_test(tcase, frames_may_be_sent_as_a_plain_post);
+    tcase_add_test(tcase, peer_messages_may_be_sent_in_a_plain_http_post);
     tcase_add_test(tcase, a_refused_peer_receives_the_reason);
-    tcase_add_test(tcase, frames_for_a_peer_that_refuses_the_greeting_count_as_unsent);
+    tcase_add_test(tcase, frames_for_a_peer_that_refuses_the_handshake_count_as_unsent);
     tcase_add_test(tcase, a_peer_that_is_not_ready_is_retried);
     tcase_add_test(tcase, a_peer_that_restarts_is_found_again);
     tcase_add_test(tcase, hearing_from_a_peer_ends_the_backoff);
@@ -559,7 +559,7 @@ int main(void)
     tcase_add_test(tcase, a_peer_may_change_its_address);
     tcase_add_test(tcase, names_in_the_hosts_file_are_resolved);
     tcase_add_test(tcase, an_unresolvable_name_is_an_unreachable_peer);
-    tcase_add_test(tcase, large_frames_arrive_whole_in_bodies_within_the_limit);
+    tcase_add_test(tcase, large_frames_arrive_intact_in_messages_within_the_size_limit);
     tcase_add_test(tcase, no_round_trip_waits_for_a_delayed_tcp_ack);
     tcase_add_test(tcase, clients_on_the_raft_port_get_an_explanation);
     tcase_add_test(tcase, replayed_request_gets_no_reply);

@@ -44,14 +44,14 @@ static void connect_peers(void)
     WAIT(nodes[1].frames, 1);
 }
 
-START_TEST(bodies_are_pipelined_on_a_slow_link)
+START_TEST(peer_messages_are_pipelined_on_a_slow_link)
 {
     connect_peers();
     ck_assert_uint_eq(send_in_sequence(), FRAMES);
 }
 END_TEST
 
-START_TEST(lingering_frames_are_batched)
+START_TEST(frames_are_batched_during_the_send_delay)
 {
     connect_peers();
     struct network *network = transport_network(nodes[0].transport);
@@ -67,7 +67,7 @@ START_TEST(lingering_frames_are_batched)
 }
 END_TEST
 
-START_TEST(a_distant_peer_is_reconnected_after_a_restart)
+START_TEST(a_high_latency_peer_is_reconnected_after_a_restart)
 {
     connect_peers();
     send_in_sequence();
@@ -85,9 +85,9 @@ int main(void)
     TCase *far = tcase_create("far");
     tcase_add_checked_fixture(far, setup, teardown);
     tcase_set_timeout(far, 30);
-    tcase_add_test(far, bodies_are_pipelined_on_a_slow_link);
-    tcase_add_test(far, lingering_frames_are_batched);
-    tcase_add_test(far, a_distant_peer_is_reconnected_after_a_restart);
+    tcase_add_test(far, peer_messages_are_pipelined_on_a_slow_link);
+    tcase_add_test(far, frames_are_batched_during_the_send_delay);
+    tcase_add_test(far, a_high_latency_peer_is_reconnected_after_a_restart);
     suite_add_tcase(suite, far);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

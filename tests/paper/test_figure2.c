@@ -16,7 +16,7 @@ static void setup(raft_term term, raft_id vote, raft_index commit, struct terms 
 
 /* ---- State: persistent state on all servers
  * "(Updated on stable storage before responding to RPCs)" */
-START_TEST(state_is_stored_before_a_reply_leaves)
+START_TEST(state_is_persisted_before_a_reply_is_sent)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_vote(&f, 2, 2, 1, 1);
@@ -163,7 +163,7 @@ END_TEST
 
 /* ---- AppendEntries RPC, Receiver implementation
  * 1. "Reply false if term < currentTerm" */
-START_TEST(append_1_refuses_an_old_term)
+START_TEST(append_entries_rejects_a_stale_term)
 {
     setup(3, 0, 0, TERMS(1, 2));
     ck_assert_int_eq(fixture_append(&f, 2, 2, 2, 2, TERMS(2), 2), RAFT_OK);
@@ -179,7 +179,7 @@ END_TEST
 
 /* 2. "Reply false if log doesn't contain an entry at prevLogIndex whose term matches
  * prevLogTerm" */
-START_TEST(append_2_refuses_a_mismatched_previous_entry)
+START_TEST(append_entries_rejects_a_mismatched_previous_entry)
 {
     setup(3, 0, 0, TERMS(1, 1, 2));
     fixture_append(&f, 2, 3, 5, 3, TERMS(3), 5); /* no entry 5 */
@@ -203,7 +203,7 @@ END_TEST
 
 /* 3. "If an existing entry conflicts with a new one (same index but different terms), delete the
  * existing entry and all that follow it" */
-START_TEST(append_3_erases_a_conflict_and_all_after_it)
+START_TEST(append_entries_truncates_the_log_at_a_conflict)
 {
     setup(3, 0, 0, TERMS(1, 1, 2, 2, 2));
     fixture_append(&f, 2, 3, 1, 1, TERMS(1, 3), 0);
@@ -219,7 +219,7 @@ START_TEST(append_3_erases_a_conflict_and_all_after_it)
 END_TEST
 
 /* the same, the other way round: without a conflict nothing is erased */
-START_TEST(append_3_erases_nothing_that_matches)
+START_TEST(append_entries_keeps_matching_entries)
 {
     setup(2, 0, 0, TERMS(1, 1, 2, 2, 2));
     fixture_append(&f, 2, 2, 1, 1, TERMS(1, 2), 0); /* old or repeated, B19 */
@@ -236,7 +236,7 @@ END_TEST
 
 /* and below the commit index nothing is ever erased: a server that asks for that cannot be the
  * leader */
-START_TEST(append_3_never_reaches_below_the_commit_index)
+START_TEST(append_entries_never_truncates_committed_entries)
 {
     setup(2, 0, 4, TERMS(1, 1, 2, 2, 2));
     ck_assert_int_eq(fixture_append(&f, 2, 3, 2, 1, TERMS(3), 0), RAFT_OK);
@@ -255,7 +255,7 @@ START_TEST(append_3_never_reaches_below_the_commit_index)
 END_TEST
 
 /* 4. "Append any new entries not already in the log" */
-START_TEST(append_4_adds_only_new_entries)
+START_TEST(append_entries_adds_only_new_entries)
 {
     setup(2, 0, 0, TERMS(1, 1));
     fixture_append(&f, 2, 2, 1, 1, TERMS(1, 2, 2), 0);
@@ -272,7 +272,7 @@ END_TEST
 
 /* 5. "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new
  * entry)" */
-START_TEST(append_5_commits_up_to_the_last_new_entry)
+START_TEST(append_entries_commits_up_to_the_last_new_entry)
 {
     setup(2, 0, 0, TERMS(1, 1, 1, 1));
     fixture_append(&f, 2, 2, 1, 1, TERMS(1), 4); /* 3 and 4 may be another leader's, B22 */
@@ -285,7 +285,7 @@ END_TEST
 
 /* ---- RequestVote RPC, Receiver implementation
  * 1. "Reply false if term < currentTerm" */
-START_TEST(vote_1_refuses_an_old_term)
+START_TEST(request_vote_rejects_a_stale_term)
 {
     setup(3, 0, 0, TERMS(1));
     fixture_vote(&f, 2, 2, 9, 1);
@@ -299,7 +299,7 @@ END_TEST
 
 /* 2. "If votedFor is null or candidateId, and candidate's log is at least as up-to-date as
  * receiver's log, grant vote" */
-START_TEST(vote_2_is_given_to_one_candidate)
+START_TEST(request_vote_is_granted_to_one_candidate_per_term)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_vote(&f, 2, 2, 1, 1);
@@ -322,7 +322,7 @@ END_TEST
 /* the same; §5.4.1: "If the logs have last entries with different terms, then the log with the
  * later term is more up-to-date. If the logs end with the same term, then whichever log is longer
  * is more up-to-date." */
-START_TEST(vote_2_requires_an_up_to_date_log)
+START_TEST(request_vote_requires_an_up_to_date_log)
 {
     const struct {
         raft_index last;
@@ -379,7 +379,7 @@ END_TEST
 
 /* ---- Followers
  * "Respond to RPCs from candidates and leaders" */
-START_TEST(followers_respond)
+START_TEST(followers_respond_to_candidates_and_leaders)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_vote(&f, 2, 1, 0, 0);
@@ -667,26 +667,26 @@ END_TEST
 int main(void)
 {
     const TTest *tests[] = {
-        state_is_stored_before_a_reply_leaves,
+        state_is_persisted_before_a_reply_is_sent,
         the_term_begins_at_0_and_only_rises,
         a_new_term_clears_the_vote,
         a_candidate_that_steps_down_keeps_its_vote,
         the_log_begins_at_1_and_remembers_terms,
         the_commit_index_only_rises,
         a_new_leader_resets_follower_progress,
-        append_1_refuses_an_old_term,
-        append_2_refuses_a_mismatched_previous_entry,
-        append_3_erases_a_conflict_and_all_after_it,
-        append_3_erases_nothing_that_matches,
-        append_3_never_reaches_below_the_commit_index,
-        append_4_adds_only_new_entries,
-        append_5_commits_up_to_the_last_new_entry,
-        vote_1_refuses_an_old_term,
-        vote_2_is_given_to_one_candidate,
-        vote_2_requires_an_up_to_date_log,
+        append_entries_rejects_a_stale_term,
+        append_entries_rejects_a_mismatched_previous_entry,
+        append_entries_truncates_the_log_at_a_conflict,
+        append_entries_keeps_matching_entries,
+        append_entries_never_truncates_committed_entries,
+        append_entries_adds_only_new_entries,
+        append_entries_commits_up_to_the_last_new_entry,
+        request_vote_rejects_a_stale_term,
+        request_vote_is_granted_to_one_candidate_per_term,
+        request_vote_requires_an_up_to_date_log,
         all_servers_apply_committed_entries,
         all_servers_follow_a_higher_term,
-        followers_respond,
+        followers_respond_to_candidates_and_leaders,
         followers_campaign_when_the_leader_is_silent,
         granting_a_vote_resets_the_election_timer,
         candidates_start_an_election,

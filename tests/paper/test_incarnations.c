@@ -59,7 +59,7 @@ START_TEST(the_first_leader_needs_every_vote)
 }
 END_TEST
 
-START_TEST(the_first_entry_records_the_incarnations)
+START_TEST(the_first_entry_records_each_members_data_directory_id)
 {
     begin(3);
     fixture_become_candidate(&f);
@@ -76,7 +76,7 @@ START_TEST(the_first_entry_records_the_incarnations)
 }
 END_TEST
 
-START_TEST(replies_from_another_incarnation_are_ignored)
+START_TEST(replies_from_a_recreated_data_directory_are_ignored)
 {
     lead();
     accept(2, OTHER + 2, 1);
@@ -116,7 +116,7 @@ START_TEST(a_vote_is_not_repeated_during_bootstrap)
 }
 END_TEST
 
-START_TEST(a_vote_counts_only_for_the_incarnation_that_requested_it)
+START_TEST(a_vote_counts_only_for_the_data_directory_that_requested_it)
 {
     begin(2);
     struct raft_msg msg = { .type = RAFT_VOTE, .from = 2, .incarnation = INCARNATION + 2, .term = 1 };
@@ -194,14 +194,16 @@ END_TEST
 
 int main(void)
 {
-    const struct TTest *const tests[] = { the_first_leader_needs_every_vote,
-                                          the_first_entry_records_the_incarnations,
-                                          replies_from_another_incarnation_are_ignored,
-                                          a_server_that_lost_its_disk_never_campaigns,
-                                          a_vote_is_not_repeated_during_bootstrap,
-                                          a_vote_counts_only_for_the_incarnation_that_requested_it,
-                                          a_new_voter_must_have_replied_first,
-                                          the_cluster_version_rises_in_one_entry_and_never_falls,
-                                          progress_is_reset_for_a_learner_with_a_new_disk };
+    const struct TTest *const tests[] = {
+        the_first_leader_needs_every_vote,
+        the_first_entry_records_each_members_data_directory_id,
+        replies_from_a_recreated_data_directory_are_ignored,
+        a_server_that_lost_its_disk_never_campaigns,
+        a_vote_is_not_repeated_during_bootstrap,
+        a_vote_counts_only_for_the_data_directory_that_requested_it,
+        a_new_voter_must_have_replied_first,
+        the_cluster_version_rises_in_one_entry_and_never_falls,
+        progress_is_reset_for_a_learner_with_a_new_disk
+    };
     return fixture_main("raft, identity", tests, sizeof tests / sizeof tests[0]);
 }

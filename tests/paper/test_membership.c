@@ -13,7 +13,7 @@ static struct fixture f;
 
 /* "the cluster first switches to a transitional configuration we call joint consensus", §6; "once
  * a given server adds the new configuration entry to its log, it uses that configuration" */
-START_TEST(a_leader_uses_the_joint_configuration_at_once)
+START_TEST(a_leader_uses_the_joint_configuration_immediately)
 {
     fixture_lead(&f, "1v 2v 3v");
     ck_assert_int_eq(fixture_change(&f, "1v 2v 4v"), RAFT_OK);
@@ -183,7 +183,7 @@ START_TEST(a_membership_change_waits_for_the_previous_one)
 }
 END_TEST
 
-START_TEST(membership_changes_are_refused_during_a_transfer)
+START_TEST(membership_changes_are_refused_during_a_leadership_transfer)
 {
     fixture_lead(&f, "1v 2v 3v");
     ck_assert_int_eq(fixture_transfer(&f, 2), RAFT_OK);
@@ -219,7 +219,7 @@ END_TEST
 
 /* "a server always uses the latest configuration in its log, regardless of whether the entry is
  * committed"; B32: when it is erased, the one before */
-START_TEST(an_erased_configuration_is_rolled_back)
+START_TEST(a_truncated_configuration_entry_is_rolled_back)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 1, 0, 1, TERMS(1));
@@ -313,7 +313,7 @@ START_TEST(joint_elections_need_both_majorities)
 END_TEST
 
 /* "any server from either configuration may serve as leader" */
-START_TEST(a_leaving_server_may_lead_in_the_joint_configuration)
+START_TEST(a_server_being_removed_may_lead_in_the_joint_configuration)
 {
     fixture_init(&f, 3, 0);
     f.members = fixture_members("1ox 2vo 3vo");
@@ -428,7 +428,7 @@ END_TEST
 
 /* While the change that leaves it alone is not committed, the leader that makes it may lead and
  * serve reads under its lease. */
-START_TEST(the_last_voter_waits_until_the_change_is_committed)
+START_TEST(the_last_voter_does_not_campaign_until_the_change_is_committed)
 {
     fixture_init(&f, 3, 0);
     f.config.pre_vote = f.config.check_quorum = true;
@@ -445,7 +445,7 @@ START_TEST(the_last_voter_waits_until_the_change_is_committed)
 END_TEST
 
 /* A promise belongs to the server that made it, not to its slot in the configuration. */
-START_TEST(a_lease_does_not_count_former_members)
+START_TEST(a_leader_lease_does_not_count_former_members)
 {
     fixture_lead(&f, "1v 2v 3v");
     fixture_tick(&f, 10);
@@ -478,27 +478,27 @@ END_TEST
 int main(void)
 {
     const TTest *tests[] = {
-        a_leader_uses_the_joint_configuration_at_once,
+        a_leader_uses_the_joint_configuration_immediately,
         joint_commits_need_both_majorities,
         the_leader_leaves_the_joint_configuration_by_itself,
         another_leader_finishes_the_change,
         a_new_leader_finishes_a_committed_joint_configuration,
         a_restart_keeps_the_joint_configuration,
         a_membership_change_waits_for_the_previous_one,
-        membership_changes_are_refused_during_a_transfer,
+        membership_changes_are_refused_during_a_leadership_transfer,
         invalid_membership_changes_are_refused,
-        an_erased_configuration_is_rolled_back,
+        a_truncated_configuration_entry_is_rolled_back,
         a_configuration_may_replace_another_in_one_step,
         a_follower_accepts_many_configurations_in_a_row,
         invalid_configurations_are_refused,
         joint_elections_need_both_majorities,
-        a_leaving_server_may_lead_in_the_joint_configuration,
+        a_server_being_removed_may_lead_in_the_joint_configuration,
         terms_catch_up_in_the_joint_configuration,
         votes_are_granted_regardless_of_membership,
         only_voters_campaign,
         a_removed_server_does_not_disrupt_the_leader,
-        the_last_voter_waits_until_the_change_is_committed,
-        a_lease_does_not_count_former_members,
+        the_last_voter_does_not_campaign_until_the_change_is_committed,
+        a_leader_lease_does_not_count_former_members,
     };
     return fixture_main("raft, membership", tests, sizeof tests / sizeof tests[0]);
 }

@@ -63,7 +63,7 @@ END_TEST
 
 /* Thesis 4.2.2, figure 4.6: only the leader that leaves has the entry by which it does.  The others
  * cannot be elected, its log is longer; so it campaigns, and does not count its own vote. */
-START_TEST(a_leaving_server_campaigns_until_its_removal_is_committed)
+START_TEST(a_server_being_removed_campaigns_until_its_removal_is_committed)
 {
     const char *new[] = { "2v", "1 2v", "2v 3v" };
     for (size_t i = 0; i < 3; i++) {
@@ -107,7 +107,7 @@ START_TEST(a_demoted_leader_does_not_count_itself)
 }
 END_TEST
 
-START_TEST(a_removed_leader_alone_with_learners_hands_over)
+START_TEST(a_removed_leader_left_with_learners_transfers_leadership)
 {
     fixture_lead(&f, "1v 2 3");
     ck_assert_int_eq(fixture_change(&f, "2v 3"), RAFT_OK);
@@ -323,7 +323,7 @@ START_TEST(check_quorum_needs_both_majorities)
 }
 END_TEST
 
-START_TEST(the_last_contact_is_that_of_both_majorities)
+START_TEST(the_last_quorum_contact_needs_both_majorities)
 {
     fixture_lead(&f, "1v 2v 3v");
     fixture_tick(&f, 5);
@@ -346,7 +346,7 @@ END_TEST
 /* ---- reads */
 
 /* B34: rounds are counted under the configuration in use when they are. */
-START_TEST(reads_are_counted_under_the_configuration_in_use)
+START_TEST(read_index_quorums_use_the_current_configuration)
 {
     fixture_lead(&f, "1v 2v 3v");
     fixture_read(&f, 7);
@@ -410,9 +410,9 @@ int main(void)
 {
     const TTest *tests[] = {
         a_removed_leader_leads_until_its_removal_is_committed,
-        a_leaving_server_campaigns_until_its_removal_is_committed,
+        a_server_being_removed_campaigns_until_its_removal_is_committed,
         a_demoted_leader_does_not_count_itself,
-        a_removed_leader_alone_with_learners_hands_over,
+        a_removed_leader_left_with_learners_transfers_leadership,
         learners_are_added_and_removed_with_one_entry,
         a_promotion_goes_through_a_joint_configuration,
         follower_progress_survives_a_membership_change,
@@ -422,8 +422,8 @@ int main(void)
         a_new_member_follows_an_unknown_leader,
         replies_from_non_members_are_ignored,
         check_quorum_needs_both_majorities,
-        the_last_contact_is_that_of_both_majorities,
-        reads_are_counted_under_the_configuration_in_use,
+        the_last_quorum_contact_needs_both_majorities,
+        read_index_quorums_use_the_current_configuration,
         reads_fail_when_the_leader_is_removed,
         leadership_goes_to_voters_of_the_new_configuration,
     };

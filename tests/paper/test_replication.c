@@ -72,7 +72,7 @@ START_TEST(stale_rejections_are_ignored)
 }
 END_TEST
 
-START_TEST(the_window_limits_appends_in_flight)
+START_TEST(the_flow_control_window_limits_appends_in_flight)
 {
     fixture_init(&f, 3, 0);
     f.config.window = 2;
@@ -198,7 +198,7 @@ START_TEST(a_heartbeats_commit_index_applies_when_its_entry_arrives)
 END_TEST
 
 /* B16: a leader's acknowledgement to itself, from before its log was overwritten, is ignored */
-START_TEST(a_leaders_stale_self_acknowledgement_is_dropped)
+START_TEST(a_leader_ignores_its_own_log_write_from_an_earlier_term)
 {
     setup(3, 1, 0, TERMS(1));
     fixture_become_leader(&f); /* term 2, entry 2 */
@@ -293,13 +293,13 @@ int main(void)
     const TTest *tests[] = {
         conflict_hints_skip_whole_terms,
         stale_rejections_are_ignored,
-        the_window_limits_appends_in_flight,
+        the_flow_control_window_limits_appends_in_flight,
         a_lost_append_is_detected,
         an_unreachable_peer_is_probed_when_it_replies_again,
         a_partly_sent_append_resumes_where_it_ended,
         a_heartbeat_carries_the_commit_index,
         a_heartbeats_commit_index_applies_when_its_entry_arrives,
-        a_leaders_stale_self_acknowledgement_is_dropped,
+        a_leader_ignores_its_own_log_write_from_an_earlier_term,
         stale_rejections_cause_only_one_resend,
         received_entries_are_not_resent,
     };

@@ -204,7 +204,7 @@ START_TEST(a_conflict_at_the_last_compacted_entry_needs_a_snapshot)
 }
 END_TEST
 
-START_TEST(a_snapshot_is_offered_once_per_heartbeat_and_no_entries_are_sent)
+START_TEST(a_snapshot_is_announced_once_per_heartbeat_and_no_entries_are_sent)
 {
     lead();
     fixture_compacted(&f, 5);
@@ -229,7 +229,7 @@ START_TEST(a_snapshot_is_offered_once_per_heartbeat_and_no_entries_are_sent)
 END_TEST
 
 /* B54: whatever comes late or twice while it waits, and what comes when it is done. */
-START_TEST(replication_resumes_only_when_match_reaches_the_compacted_index)
+START_TEST(replication_resumes_only_when_the_match_index_reaches_the_compacted_index)
 {
     lead();
     fixture_compacted(&f, 5);
@@ -332,7 +332,7 @@ END_TEST
 
 /* ---- a follower is offered one */
 
-START_TEST(a_snapshot_offer_counts_as_leader_contact)
+START_TEST(a_snapshot_announcement_counts_as_leader_contact)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 4, 0, 0, TERMS(1, 1));
@@ -356,7 +356,7 @@ START_TEST(a_snapshot_offer_counts_as_leader_contact)
 }
 END_TEST
 
-START_TEST(a_follower_fetches_an_offered_snapshot_that_it_lacks)
+START_TEST(a_follower_fetches_an_announced_snapshot_that_it_lacks)
 {
     follow_2(3);
     fixture_snapshot(&f, 2, 4, 6, 4); /* not that long */
@@ -371,7 +371,7 @@ START_TEST(a_follower_fetches_an_offered_snapshot_that_it_lacks)
 }
 END_TEST
 
-START_TEST(a_follower_that_has_the_offered_entries_reports_its_match_index)
+START_TEST(a_follower_that_has_a_snapshots_entries_reports_its_match_index)
 {
     static const struct {
         raft_index base;
@@ -396,7 +396,7 @@ START_TEST(a_follower_that_has_the_offered_entries_reports_its_match_index)
 END_TEST
 
 /* What it acknowledges must be durable (the ticket rule). */
-START_TEST(the_reply_to_a_snapshot_offer_waits_for_the_disk)
+START_TEST(the_reply_to_a_snapshot_announcement_waits_for_the_disk)
 {
     follow_2(3);
     fixture_append(&f, 2, 4, 5, 3, TERMS(4), 3);
@@ -511,7 +511,7 @@ START_TEST(a_snapshot_of_a_future_term_is_refused)
 END_TEST
 
 /* B3, B4 */
-START_TEST(installing_changes_neither_term_nor_vote_nor_role)
+START_TEST(installing_a_snapshot_changes_neither_term_nor_vote_nor_role)
 {
     follow_2(2);
     fixture_installed(&f, 9, 2);
@@ -581,7 +581,7 @@ START_TEST(a_server_awaiting_a_snapshot_votes_campaigns_and_accepts_appends)
 END_TEST
 
 /* A term index that has dropped terms (RAFT_RUNS_MAX), too, begins behind its base. */
-START_TEST(a_follower_behind_the_term_index_gets_a_snapshot)
+START_TEST(a_follower_older_than_the_oldest_tracked_term_gets_a_snapshot)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 0, 0, 0, NO_TERMS);
@@ -607,7 +607,7 @@ END_TEST
 
 /* What has been forgotten and is not committed cannot be compared, and what cannot be compared is not
  * dropped: it may have been acknowledged. */
-START_TEST(a_snapshot_that_ends_before_the_term_index_is_refused)
+START_TEST(a_snapshot_that_ends_before_the_oldest_tracked_term_is_refused)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 0, 0, 0, NO_TERMS);
@@ -632,26 +632,26 @@ int main(void)
         a_compacted_next_index_needs_a_snapshot,
         compaction_past_next_index_needs_a_snapshot,
         a_conflict_at_the_last_compacted_entry_needs_a_snapshot,
-        a_snapshot_is_offered_once_per_heartbeat_and_no_entries_are_sent,
-        replication_resumes_only_when_match_reaches_the_compacted_index,
+        a_snapshot_is_announced_once_per_heartbeat_and_no_entries_are_sent,
+        replication_resumes_only_when_the_match_index_reaches_the_compacted_index,
         replication_resumes_after_the_last_entry_of_the_snapshot,
         an_unreachable_follower_stays_in_the_snapshot_state,
         lost_appends_that_were_compacted_need_a_snapshot,
-        a_snapshot_offer_counts_as_leader_contact,
-        a_follower_fetches_an_offered_snapshot_that_it_lacks,
-        a_follower_that_has_the_offered_entries_reports_its_match_index,
-        the_reply_to_a_snapshot_offer_waits_for_the_disk,
+        a_snapshot_announcement_counts_as_leader_contact,
+        a_follower_fetches_an_announced_snapshot_that_it_lacks,
+        a_follower_that_has_a_snapshots_entries_reports_its_match_index,
+        the_reply_to_a_snapshot_announcement_waits_for_the_disk,
         a_snapshot_beyond_the_log_replaces_the_log,
         entries_after_a_matching_snapshot_are_kept,
         entries_after_a_conflicting_snapshot_are_dropped,
         a_stale_snapshot_is_refused,
         a_leader_installs_no_snapshot,
         a_snapshot_of_a_future_term_is_refused,
-        installing_changes_neither_term_nor_vote_nor_role,
+        installing_a_snapshot_changes_neither_term_nor_vote_nor_role,
         a_candidate_steps_down_if_the_snapshot_removes_its_vote,
         a_server_awaiting_a_snapshot_votes_campaigns_and_accepts_appends,
-        a_follower_behind_the_term_index_gets_a_snapshot,
-        a_snapshot_that_ends_before_the_term_index_is_refused,
+        a_follower_older_than_the_oldest_tracked_term_gets_a_snapshot,
+        a_snapshot_that_ends_before_the_oldest_tracked_term_is_refused,
     };
     return fixture_main("raft, snapshots", tests, sizeof tests / sizeof tests[0]);
 }

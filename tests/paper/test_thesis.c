@@ -41,7 +41,7 @@ END_TEST
 
 /* "a server would only increment its term if it first learns from a majority of the cluster that
  * they would be willing to grant the candidate their votes" */
-START_TEST(pre_vote_refused_keeps_the_term)
+START_TEST(a_rejected_pre_vote_keeps_the_term)
 {
     setup(3, 4, 0, TERMS(4));
     for (uint32_t i = 0; i < 20; i++)
@@ -106,7 +106,7 @@ START_TEST(pre_vote_is_granted_by_the_rules_of_a_vote)
 END_TEST
 
 /* B7, B9: the longest log has an old term and asks; the refusal brings it up to date */
-START_TEST(pre_vote_refusal_raises_a_term_that_is_behind)
+START_TEST(a_pre_vote_rejection_updates_a_stale_term)
 {
     setup(3, 2, 0, TERMS(2, 2, 2));
     fixture_tick(&f, 200);
@@ -122,7 +122,7 @@ START_TEST(pre_vote_refusal_raises_a_term_that_is_behind)
 END_TEST
 
 /* B8: a pre-candidate does not protect the leader that it has given up */
-START_TEST(pre_candidate_grants_to_another)
+START_TEST(a_pre_candidate_grants_votes_to_other_candidates)
 {
     setup(3, 1, 0, TERMS(1));
     fixture_heartbeat(&f, 3, 1, 0, 0, 0);
@@ -223,7 +223,7 @@ START_TEST(a_stale_leader_learns_the_higher_term)
 END_TEST
 
 /* "a transfer ... can be disregarded by the restriction": with the flag the request is processed */
-START_TEST(a_transfer_overrides_leader_stickiness)
+START_TEST(a_leadership_transfer_overrides_leader_stickiness)
 {
     setup(3, 1, 0, TERMS(1));
     fixture_heartbeat(&f, 3, 1, 0, 0, 0);
@@ -397,7 +397,7 @@ START_TEST(a_read_waits_for_a_new_heartbeat_round)
 END_TEST
 
 /* B39: the index is the one of when it was asked; later commits do not delay the read */
-START_TEST(a_read_keeps_its_index)
+START_TEST(later_commits_do_not_change_a_read_index)
 {
     lead_and_commit(3);
     fixture_read(&f, 1);
@@ -419,7 +419,7 @@ START_TEST(a_read_keeps_its_index)
 END_TEST
 
 /* B38: "If the leader has not yet marked an entry from its current term committed, it waits" */
-START_TEST(a_read_waits_for_a_commit_of_the_term)
+START_TEST(a_read_waits_for_a_commit_in_the_current_term)
 {
     setup(3, 1, 1, TERMS(1, 1));
     fixture_become_leader(&f);
@@ -487,7 +487,7 @@ END_TEST
 
 /* ---- transfer, thesis 3.10 */
 
-START_TEST(a_transfer_waits_until_the_target_has_caught_up)
+START_TEST(a_leadership_transfer_waits_until_the_target_has_caught_up)
 {
     lead_and_commit(3);
     fixture_accept(&f, 3, 2);
@@ -508,7 +508,7 @@ END_TEST
 
 /* "If leadership transfer does not complete after about an election timeout, the prior leader
  * aborts the transfer and resumes accepting client requests" */
-START_TEST(a_transfer_is_aborted_after_a_timeout)
+START_TEST(a_leadership_transfer_is_aborted_after_a_timeout)
 {
     lead_and_commit(3);
     fixture_transfer(&f, 2);
@@ -524,7 +524,7 @@ START_TEST(a_transfer_is_aborted_after_a_timeout)
 }
 END_TEST
 
-START_TEST(a_transfer_without_a_target_picks_the_most_advanced_voter)
+START_TEST(a_leadership_transfer_without_a_target_picks_the_most_advanced_voter)
 {
     lead_and_commit(5);
     fixture_propose(&f, 2);
@@ -541,7 +541,7 @@ START_TEST(a_transfer_without_a_target_picks_the_most_advanced_voter)
 }
 END_TEST
 
-START_TEST(timeout_now_starts_an_election_at_once)
+START_TEST(timeout_now_starts_an_election_immediately)
 {
     setup(3, 2, 0, TERMS(1));
     fixture_heartbeat(&f, 2, 2, 0, 0, 0);
@@ -567,31 +567,31 @@ int main(void)
 {
     const TTest *tests[] = {
         pre_vote_comes_first_and_changes_nothing,
-        pre_vote_refused_keeps_the_term,
+        a_rejected_pre_vote_keeps_the_term,
         pre_vote_is_not_a_vote,
         pre_vote_is_granted_by_the_rules_of_a_vote,
-        pre_vote_refusal_raises_a_term_that_is_behind,
-        pre_candidate_grants_to_another,
+        a_pre_vote_rejection_updates_a_stale_term,
+        a_pre_candidate_grants_votes_to_other_candidates,
         vote_requests_are_ignored_while_the_leader_is_alive,
         leader_stickiness_survives_a_higher_term,
         leader_stickiness_survives_a_restart,
         leaders_ignore_vote_requests,
         a_stale_leader_learns_the_higher_term,
-        a_transfer_overrides_leader_stickiness,
+        a_leadership_transfer_overrides_leader_stickiness,
         a_leader_without_a_majority_steps_down,
         a_leader_with_a_stalled_disk_steps_down,
         a_candidate_does_not_queue_elections_behind_a_slow_disk,
         a_single_voter_leads_at_its_first_tick,
         learners_replicate_but_do_not_count,
         a_read_waits_for_a_new_heartbeat_round,
-        a_read_keeps_its_index,
-        a_read_waits_for_a_commit_of_the_term,
+        later_commits_do_not_change_a_read_index,
+        a_read_waits_for_a_commit_in_the_current_term,
         reads_fail_when_leadership_is_lost,
         pending_reads_are_limited,
-        a_transfer_waits_until_the_target_has_caught_up,
-        a_transfer_is_aborted_after_a_timeout,
-        a_transfer_without_a_target_picks_the_most_advanced_voter,
-        timeout_now_starts_an_election_at_once,
+        a_leadership_transfer_waits_until_the_target_has_caught_up,
+        a_leadership_transfer_is_aborted_after_a_timeout,
+        a_leadership_transfer_without_a_target_picks_the_most_advanced_voter,
+        timeout_now_starts_an_election_immediately,
     };
     return fixture_main("raft, thesis", tests, sizeof tests / sizeof tests[0]);
 }

@@ -469,7 +469,7 @@ static void print_difference(const char *path, const char *expected, const char 
                  path, line, (int)strcspn(expected, "\n"), expected, (int)strcspn(got, "\n"), got);
 }
 
-START_TEST(script_tells_what_happens)
+START_TEST(each_raft_scenario_produces_its_expected_trace)
 {
     const char *path = scripts.gl_pathv[_i];
     static char expected[TEXT_MAX], lines[TEXT_MAX];
@@ -508,7 +508,8 @@ int main(void)
     }
     Suite *suite = suite_create("raft, scripts");
     TCase *tc = tcase_create("scripts");
-    tcase_add_loop_test(tc, script_tells_what_happens, 0, (int)scripts.gl_pathc);
+    tcase_add_loop_test(tc, each_raft_scenario_produces_its_expected_trace, 0,
+                        (int)scripts.gl_pathc);
     suite_add_tcase(suite, tc);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

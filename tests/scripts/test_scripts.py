@@ -39,7 +39,7 @@ class Packages(InACopy):
         self.copy("scripts")
         self.user = {"user": NOBODY} if os.geteuid() == 0 else {}
 
-    def test_on_a_terminal_only_yes_agrees(self):
+    def test_on_a_terminal_only_yes_confirms_the_installation(self):
         for answer, status in (b"y\n", 0), (b"n\n", 1), (b"\n", 1):
             keyboard, terminal = pty.openpty()
             self.addCleanup(os.close, keyboard)
@@ -47,12 +47,12 @@ class Packages(InACopy):
             os.write(keyboard, answer)
             self.assertIn("install them?", self.shell("confirm 'install them'", stdin=terminal, status=status))
 
-    def test_without_a_terminal_a_user_needs_the_flag(self):
+    def test_without_a_terminal_installation_needs_the_confirmation_flag(self):
         self.assertIn("--yes", self.shell("confirm 'install them'", status=1, **self.user))
         self.assertEqual(self.shell('confirm x; echo "$@"', "a", "--yes", "b", **self.user), "a b\n")
 
     @unittest.skipUnless(shutil.which("apt-get"), "only for Debian")
-    def test_nothing_is_asked_if_nothing_is_missing(self):
+    def test_there_is_no_prompt_if_no_package_is_missing(self):
         with open(f"{self.top}/scripts/packages", "w", encoding="utf-8") as file:
             file.write("a,b install bash (>= 4), dpkg\nb unpack bash bin/bash\nc install missing\n")
         self.assertEqual(self.shell("provide b", **self.user), "")
@@ -71,7 +71,7 @@ class Packages(InACopy):
 
 
 class Building(InACopy):
-    def test_the_scripts_work_after_a_build_by_hand(self):
+    def test_the_scripts_work_after_a_manual_build(self):
         self.copy("autogen.sh", "configure.ac", "Makefile.am", "include", "scripts", "src", "tests")
         self.shell("./autogen.sh && ./configure --disable-hardening CFLAGS=-O0")
         self.shell("scripts/demo --tour")

@@ -61,7 +61,7 @@ START_TEST(completions_come_in_the_order_of_submission)
 END_TEST
 
 /* Removing a conflicting suffix and appending are one transaction. */
-START_TEST(a_job_truncates_the_log_and_then_appends)
+START_TEST(a_log_write_truncates_the_log_and_then_appends)
 {
     harness_init(&h, (enum kind)_i);
     submit(&h, job_entries(1, 1, 10, 1, 50));
@@ -107,7 +107,7 @@ START_TEST(term_and_vote_survive_and_can_be_read_as_text)
 }
 END_TEST
 
-START_TEST(meta_stores_the_identity_and_custom_rows)
+START_TEST(the_metadata_table_stores_the_identity_and_custom_rows)
 {
     harness_init(&h, (enum kind)_i);
     char long_text[META_TEXT_MAX];
@@ -137,7 +137,7 @@ START_TEST(meta_stores_the_identity_and_custom_rows)
 }
 END_TEST
 
-START_TEST(boot_finds_the_start_of_every_term)
+START_TEST(startup_finds_the_start_of_every_term)
 {
     harness_init(&h, (enum kind)_i);
     /* Runs of length 1, 2, ... 9, 1, 200, 1. */
@@ -173,7 +173,7 @@ START_TEST(a_read_stops_when_the_callback_returns_false)
 }
 END_TEST
 
-START_TEST(close_finishes_what_was_submitted)
+START_TEST(close_completes_submitted_writes)
 {
     harness_init(&h, (enum kind)_i);
     if (h.kind == KIND_MEMORY)
@@ -218,7 +218,7 @@ START_TEST(a_batch_sets_and_deletes)
 END_TEST
 
 /* The log's writer takes 64 MiB at a time; nobody submits anything to wake it for the rest. */
-START_TEST(jobs_beyond_one_transaction_are_written_by_the_next)
+START_TEST(writes_that_exceed_one_transaction_go_into_the_next)
 {
     enum { JOBS = 5, ENTRIES = 10, SIZE = 2000000 };
     harness_init(&h, (enum kind)_i);
@@ -398,14 +398,14 @@ int main(void)
     tcase_add_loop_test(tcase, a_new_log_is_empty, 0, KINDS);
     tcase_add_loop_test(tcase, entries_come_back_as_they_were_stored, 0, KINDS);
     tcase_add_loop_test(tcase, completions_come_in_the_order_of_submission, 0, KINDS);
-    tcase_add_loop_test(tcase, a_job_truncates_the_log_and_then_appends, 0, KINDS);
+    tcase_add_loop_test(tcase, a_log_write_truncates_the_log_and_then_appends, 0, KINDS);
     tcase_add_loop_test(tcase, term_and_vote_survive_and_can_be_read_as_text, 0, KINDS);
-    tcase_add_loop_test(tcase, meta_stores_the_identity_and_custom_rows, 0, KINDS);
-    tcase_add_loop_test(tcase, boot_finds_the_start_of_every_term, 0, KINDS);
+    tcase_add_loop_test(tcase, the_metadata_table_stores_the_identity_and_custom_rows, 0, KINDS);
+    tcase_add_loop_test(tcase, startup_finds_the_start_of_every_term, 0, KINDS);
     tcase_add_loop_test(tcase, a_read_stops_when_the_callback_returns_false, 0, KINDS);
-    tcase_add_loop_test(tcase, close_finishes_what_was_submitted, 0, KINDS);
+    tcase_add_loop_test(tcase, close_completes_submitted_writes, 0, KINDS);
     tcase_add_loop_test(tcase, a_batch_sets_and_deletes, 0, KINDS);
-    tcase_add_loop_test(tcase, jobs_beyond_one_transaction_are_written_by_the_next, 0, KINDS);
+    tcase_add_loop_test(tcase, writes_that_exceed_one_transaction_go_into_the_next, 0, KINDS);
     tcase_add_loop_test(tcase, the_longest_key_and_value_fit, 0, KINDS);
     tcase_add_loop_test(tcase, cursors_iterate_in_both_directions_from_any_key, 0, KINDS);
     tcase_add_loop_test(tcase, a_read_sees_one_state_while_a_batch_is_written, 0, KINDS);

@@ -85,7 +85,7 @@ START_TEST(a_flipped_bit_in_a_record_is_corruption)
 }
 END_TEST
 
-START_TEST(boot_detects_a_corrupt_last_record)
+START_TEST(startup_detects_a_corrupt_last_record)
 {
     harness_init(&h, (enum kind)_i);
     submit(&h, job_entries(1, 1, 9, 1, 100));
@@ -97,7 +97,7 @@ START_TEST(boot_detects_a_corrupt_last_record)
 }
 END_TEST
 
-START_TEST(boot_detects_decreasing_terms)
+START_TEST(startup_detects_decreasing_terms)
 {
     harness_init(&h, (enum kind)_i);
     submit(&h, job_entries(1, 1, 3, 5, 10));
@@ -261,8 +261,8 @@ int main(void)
     Suite *suite = suite_create("storage corruption");
     TCase *tcase = tcase_create("noticed");
     tcase_add_loop_test(tcase, a_flipped_bit_in_a_record_is_corruption, 0, KINDS);
-    tcase_add_loop_test(tcase, boot_detects_a_corrupt_last_record, 0, KINDS);
-    tcase_add_loop_test(tcase, boot_detects_decreasing_terms, 0, KINDS);
+    tcase_add_loop_test(tcase, startup_detects_a_corrupt_last_record, 0, KINDS);
+    tcase_add_loop_test(tcase, startup_detects_decreasing_terms, 0, KINDS);
     tcase_add_loop_test(tcase, a_flipped_bit_in_a_value_is_corruption, 0, KINDS);
     tcase_add_test(tcase, a_value_under_another_key_is_corruption);
     tcase_add_test(tcase, a_hole_in_the_log_is_corruption);

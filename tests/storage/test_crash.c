@@ -198,7 +198,7 @@ END_TEST
 /* ---- flushes */
 
 /* A completion is delivered only after the disk was flushed for it. */
-START_TEST(each_commit_flushes_data_and_meta)
+START_TEST(each_commit_syncs_data_and_metadata)
 {
     char dir[64];
     unsigned flushes[2];
@@ -240,7 +240,7 @@ static int run_on_failing_disk(struct workload work, unsigned durable_max)
 }
 
 /* After a failed flush the next one could succeed, although data was lost. */
-START_TEST(a_failed_flush_ends_the_process)
+START_TEST(a_failed_fsync_is_fatal)
 {
     struct workload log = { .seed = 4, .log_to = 3, .fail_flush = EIO };
     ck_assert_int_eq(run_on_failing_disk(log, 0), EXIT_STATUS_IO);
@@ -249,7 +249,7 @@ START_TEST(a_failed_flush_ends_the_process)
 }
 END_TEST
 
-START_TEST(a_disk_that_fills_during_a_commit_ends_the_process)
+START_TEST(a_full_disk_during_a_commit_is_fatal)
 {
     struct workload work = { .seed = 5, .log_to = 3, .fail_write = ENOSPC };
     ck_assert_int_eq(run_on_failing_disk(work, 0), EXIT_STATUS_IO);
@@ -283,7 +283,7 @@ START_TEST(writes_wait_if_a_full_disk_is_detected_before_the_commit)
 }
 END_TEST
 
-START_TEST(a_full_map_ends_the_process)
+START_TEST(a_full_lmdb_map_is_fatal)
 {
     struct workload work = { .seed = 6, .log_to = 100000,
                              .options = { .log_map_bytes = 256 * 1024 } };
@@ -300,11 +300,11 @@ int main(void)
     Suite *suite = suite_create("storage crashes");
     TCase *tcase = tcase_create("killed");
     tcase_set_timeout(tcase, 600);
-    tcase_add_test(tcase, each_commit_flushes_data_and_meta);
-    tcase_add_test(tcase, a_failed_flush_ends_the_process);
-    tcase_add_test(tcase, a_disk_that_fills_during_a_commit_ends_the_process);
+    tcase_add_test(tcase, each_commit_syncs_data_and_metadata);
+    tcase_add_test(tcase, a_failed_fsync_is_fatal);
+    tcase_add_test(tcase, a_full_disk_during_a_commit_is_fatal);
     tcase_add_test(tcase, writes_wait_if_a_full_disk_is_detected_before_the_commit);
-    tcase_add_test(tcase, a_full_map_ends_the_process);
+    tcase_add_test(tcase, a_full_lmdb_map_is_fatal);
     tcase_add_test(tcase, directory_creation_is_atomic);
     tcase_add_test(tcase, directory_creation_is_atomic_if_the_cleanup_is_killed_too);
     tcase_add_test(tcase, acknowledged_writes_survive_a_kill_at_any_step);

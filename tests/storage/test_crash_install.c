@@ -271,7 +271,7 @@ static void make_snapshot(void)
     harness_fini(&h);
 }
 
-START_TEST(a_killed_installation_leaves_the_old_or_the_new_state)
+START_TEST(a_killed_snapshot_install_leaves_the_old_or_the_new_state)
 {
     unsigned step = 1;
     make_snapshot();
@@ -336,7 +336,7 @@ int main(void)
     TCase *tcase = tcase_create("killed");
     tcase_set_timeout(tcase, 600);
     tcase_add_test(tcase, a_full_disk_fails_snapshot_jobs_without_ending_the_process);
-    tcase_add_loop_test(tcase, a_killed_installation_leaves_the_old_or_the_new_state, 0, 2);
+    tcase_add_loop_test(tcase, a_killed_snapshot_install_leaves_the_old_or_the_new_state, 0, 2);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -117,7 +117,7 @@ START_TEST(an_empty_directory_is_used)
 }
 END_TEST
 
-START_TEST(the_incarnation_is_generated_once)
+START_TEST(the_data_directory_id_is_generated_once)
 {
     unsigned char first[INCARNATION_SIZE], none[INCARNATION_SIZE] = { 0 };
     must_open();
@@ -145,7 +145,7 @@ START_TEST(a_file_in_the_path_is_reported)
 }
 END_TEST
 
-START_TEST(a_directory_with_foreign_files_is_refused_untouched)
+START_TEST(a_directory_with_unrelated_files_is_refused_and_not_modified)
 {
     ck_assert_int_eq(mkdir(path, 0755), 0);
     make_file("thesis.tex", "years of work");
@@ -154,7 +154,7 @@ START_TEST(a_directory_with_foreign_files_is_refused_untouched)
 }
 END_TEST
 
-START_TEST(a_foreign_log_folder_is_refused)
+START_TEST(an_unrelated_log_folder_is_refused)
 {
     ck_assert_int_eq(mkdir(path, 0755), 0);
     make_folder("log"); /* as /var has one */
@@ -166,7 +166,7 @@ START_TEST(a_foreign_log_folder_is_refused)
 }
 END_TEST
 
-START_TEST(a_foreign_creating_folder_is_refused)
+START_TEST(an_unrelated_folder_with_the_staging_name_is_refused)
 {
     ck_assert_int_eq(mkdir(path, 0755), 0);
     make_folder("creating");
@@ -323,7 +323,7 @@ START_TEST(another_member_list_is_refused)
 }
 END_TEST
 
-START_TEST(the_error_for_a_long_member_list_keeps_its_advice)
+START_TEST(the_error_for_a_long_member_list_keeps_its_hint)
 {
     memset(identity.members, 'm', META_TEXT_MAX - 1);
     must_open();
@@ -379,7 +379,7 @@ START_TEST(an_unknown_format_is_refused)
 }
 END_TEST
 
-START_TEST(an_invalid_incarnation_is_corruption)
+START_TEST(an_invalid_data_directory_id_is_corruption)
 {
     must_open();
     put_raw("log", "incarnation", "xyz");
@@ -387,7 +387,7 @@ START_TEST(an_invalid_incarnation_is_corruption)
 }
 END_TEST
 
-START_TEST(a_state_of_another_log_is_refused)
+START_TEST(a_state_database_of_another_log_is_refused)
 {
     char here[256], other[256];
     must_open();
@@ -551,7 +551,7 @@ static int readers_in(const char *full)
     return n;
 }
 
-START_TEST(dead_readers_are_cleared_at_the_start)
+START_TEST(dead_lmdb_readers_are_cleared_at_the_start)
 {
     char full[256];
     MDB_env *env;
@@ -605,11 +605,11 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, a_directory_is_created_with_its_parents);
     tcase_add_test(tcase, an_empty_directory_is_used);
-    tcase_add_test(tcase, the_incarnation_is_generated_once);
+    tcase_add_test(tcase, the_data_directory_id_is_generated_once);
     tcase_add_test(tcase, a_file_in_the_path_is_reported);
-    tcase_add_test(tcase, a_directory_with_foreign_files_is_refused_untouched);
-    tcase_add_test(tcase, a_foreign_log_folder_is_refused);
-    tcase_add_test(tcase, a_foreign_creating_folder_is_refused);
+    tcase_add_test(tcase, a_directory_with_unrelated_files_is_refused_and_not_modified);
+    tcase_add_test(tcase, an_unrelated_log_folder_is_refused);
+    tcase_add_test(tcase, an_unrelated_folder_with_the_staging_name_is_refused);
     tcase_add_test(tcase, another_programs_lmdb_is_refused);
     tcase_add_test(tcase, missing_permissions_are_reported);
     tcase_add_test(tcase, other_users_lose_access_to_the_directory);
@@ -618,12 +618,12 @@ int main(void)
     tcase_add_test(tcase, another_node_name_is_refused);
     tcase_add_test(tcase, another_raft_address_is_refused);
     tcase_add_test(tcase, another_member_list_is_refused);
-    tcase_add_test(tcase, the_error_for_a_long_member_list_keeps_its_advice);
+    tcase_add_test(tcase, the_error_for_a_long_member_list_keeps_its_hint);
     tcase_add_test(tcase, another_cluster_id_is_refused);
     tcase_add_test(tcase, another_node_id_is_refused);
     tcase_add_test(tcase, an_unknown_format_is_refused);
-    tcase_add_test(tcase, an_invalid_incarnation_is_corruption);
-    tcase_add_test(tcase, a_state_of_another_log_is_refused);
+    tcase_add_test(tcase, an_invalid_data_directory_id_is_corruption);
+    tcase_add_test(tcase, a_state_database_of_another_log_is_refused);
     tcase_add_test(tcase, a_missing_folder_is_not_recreated);
     tcase_add_test(tcase, a_missing_or_corrupt_file_is_not_recreated);
     tcase_add_test(tcase, additional_files_are_ignored);
@@ -631,7 +631,7 @@ int main(void)
     tcase_add_test(tcase, a_locked_directory_reports_the_pid_of_its_holder);
     tcase_add_test(tcase, one_process_cannot_open_a_directory_twice);
     tcase_add_test(tcase, no_descriptor_leaks_into_other_programs);
-    tcase_add_test(tcase, dead_readers_are_cleared_at_the_start);
+    tcase_add_test(tcase, dead_lmdb_readers_are_cleared_at_the_start);
     tcase_add_test(tcase, mdb_dump_shows_term_and_vote_of_a_running_node);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

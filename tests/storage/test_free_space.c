@@ -121,7 +121,7 @@ START_TEST(pinned_pages_do_not_count_as_free_space)
 END_TEST
 
 /* Each dies within a transaction; the log writes many times what its map holds. */
-START_TEST(dead_readers_pin_no_pages)
+START_TEST(dead_lmdb_readers_pin_no_pages)
 {
     for (unsigned i = 0; i < 20; i++) {
         end_reader(start_reader("log"));
@@ -133,7 +133,7 @@ START_TEST(dead_readers_pin_no_pages)
 END_TEST
 
 /* No write is lost or acknowledged while the map is full, and all complete afterwards. */
-START_TEST(writes_wait_while_a_reader_pins_the_whole_map)
+START_TEST(writes_wait_while_a_reader_pins_all_free_pages)
 {
     pid_t reader = start_reader("log");
     for (unsigned i = 0; i < 200; i++)
@@ -164,8 +164,8 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, pinned_pages_do_not_count_as_free_space);
-    tcase_add_test(tcase, dead_readers_pin_no_pages);
-    tcase_add_test(tcase, writes_wait_while_a_reader_pins_the_whole_map);
+    tcase_add_test(tcase, dead_lmdb_readers_pin_no_pages);
+    tcase_add_test(tcase, writes_wait_while_a_reader_pins_all_free_pages);
     tcase_add_test(tcase, a_log_that_waits_for_space_can_be_closed);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

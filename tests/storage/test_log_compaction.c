@@ -17,7 +17,7 @@ static void init(int kind)
     flush(&h, &applied, 1);
 }
 
-START_TEST(compaction_removes_entries_and_keeps_the_base_term)
+START_TEST(compaction_removes_entries_and_keeps_the_last_compacted_term)
 {
     init(_i);
     expect_bounds(&h, 0, 0, 0);
@@ -40,7 +40,7 @@ START_TEST(compaction_removes_entries_and_keeps_the_base_term)
 }
 END_TEST
 
-START_TEST(the_base_never_goes_back)
+START_TEST(the_compacted_index_never_decreases)
 {
     init(_i);
     submit(&h, job_entries(1, 1, 10, 1, 50));
@@ -55,7 +55,7 @@ START_TEST(the_base_never_goes_back)
 END_TEST
 
 /* Only the base still knows the last term. */
-START_TEST(a_fully_compacted_log_continues_after_its_base)
+START_TEST(a_fully_compacted_log_continues_after_the_compacted_index)
 {
     init(_i);
     submit(&h, job_entries(1, 1, 10, 3, 5000));
@@ -76,7 +76,7 @@ START_TEST(a_fully_compacted_log_continues_after_its_base)
 END_TEST
 
 /* A snapshot from far ahead: the base lies beyond the log's end, or the log conflicts with it. */
-START_TEST(a_base_beyond_the_last_entry_empties_the_log)
+START_TEST(compacting_beyond_the_last_entry_empties_the_log)
 {
     init(_i);
     submit(&h, job_entries(1, 1, 10, 1, 50));
@@ -96,7 +96,7 @@ START_TEST(a_base_beyond_the_last_entry_empties_the_log)
 }
 END_TEST
 
-START_TEST(base_entries_vote_and_meta_are_one_write)
+START_TEST(compaction_entries_vote_and_metadata_are_written_atomically)
 {
     init(_i);
     submit(&h, job_entries(1, 1, 10, 1, 50));
@@ -193,7 +193,7 @@ static void edit_log(const char *key, const char *text, raft_index erased)
     mdb_env_close(env);
 }
 
-START_TEST(a_log_that_does_not_start_after_its_base_is_refused)
+START_TEST(a_log_that_does_not_start_after_the_compacted_index_is_refused)
 {
     static const struct {
         const char *key, *text;
@@ -231,14 +231,16 @@ int main(void)
     Suite *suite = suite_create("log base");
     TCase *tcase = tcase_create("memory (0) and LMDB (1)");
     tcase_set_timeout(tcase, 300);
-    tcase_add_loop_test(tcase, compaction_removes_entries_and_keeps_the_base_term, 0, KINDS);
-    tcase_add_loop_test(tcase, the_base_never_goes_back, 0, KINDS);
-    tcase_add_loop_test(tcase, a_fully_compacted_log_continues_after_its_base, 0, KINDS);
-    tcase_add_loop_test(tcase, a_base_beyond_the_last_entry_empties_the_log, 0, KINDS);
-    tcase_add_loop_test(tcase, base_entries_vote_and_meta_are_one_write, 0, KINDS);
+    tcase_add_loop_test(tcase, compaction_removes_entries_and_keeps_the_last_compacted_term, 0,
+                        KINDS);
+    tcase_add_loop_test(tcase, the_compacted_index_never_decreases, 0, KINDS);
+    tcase_add_loop_test(tcase, a_fully_compacted_log_continues_after_the_compacted_index, 0, KINDS);
+    tcase_add_loop_test(tcase, compacting_beyond_the_last_entry_empties_the_log, 0, KINDS);
+    tcase_add_loop_test(tcase, compaction_entries_vote_and_metadata_are_written_atomically, 0,
+                        KINDS);
     tcase_add_loop_test(tcase, space_of_compacted_entries_is_reused, 0, KINDS);
     tcase_add_test(tcase, a_compacted_log_file_stops_growing);
-    tcase_add_test(tcase, a_log_that_does_not_start_after_its_base_is_refused);
+    tcase_add_test(tcase, a_log_that_does_not_start_after_the_compacted_index_is_refused);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -23,7 +23,7 @@ static void expect_last(raft_index last)
     free(boot.runs);
 }
 
-START_TEST(held_jobs_are_written_one_by_one)
+START_TEST(a_paused_memory_disk_completes_writes_one_by_one)
 {
     harness_init(&h, KIND_MEMORY);
     memory_disk_hold(h.disk, true);
@@ -44,7 +44,7 @@ START_TEST(held_jobs_are_written_one_by_one)
 }
 END_TEST
 
-START_TEST(each_written_job_wakes_the_loop)
+START_TEST(each_completed_write_wakes_the_event_loop)
 {
     struct storage_options options = { .wake = on_wake };
     identity = identity_example();
@@ -69,7 +69,7 @@ static void crash_and_reopen(size_t kept_log, size_t kept_state)
     harness_open(&h);
 }
 
-START_TEST(a_crash_keeps_written_jobs_and_the_given_number_of_unwritten_ones)
+START_TEST(a_crash_keeps_completed_writes_and_the_given_number_of_pending_ones)
 {
     for (size_t kept = 0; kept <= 3; kept++) {
         harness_init(&h, KIND_MEMORY);
@@ -164,7 +164,7 @@ static void note_installed(void *arg)
     ++*(unsigned *)arg;
 }
 
-START_TEST(a_crash_within_an_installation_leaves_one_of_the_two_states)
+START_TEST(a_crash_during_a_snapshot_install_leaves_one_of_the_two_states)
 {
     for (unsigned step = 0; step < 4; step++) {
         transfer();
@@ -193,7 +193,7 @@ START_TEST(a_crash_within_an_installation_leaves_one_of_the_two_states)
 }
 END_TEST
 
-START_TEST(an_incoming_snapshot_can_be_damaged_until_it_is_verified)
+START_TEST(an_incoming_snapshot_can_be_corrupted_until_it_is_verified)
 {
     transfer();
     ck_assert(memory_disk_corrupt_snapshot(h.disk, true, 1001));
@@ -219,7 +219,7 @@ START_TEST(an_incoming_snapshot_can_be_damaged_until_it_is_verified)
 }
 END_TEST
 
-START_TEST(held_snapshot_jobs_are_lost_in_a_crash)
+START_TEST(pending_snapshot_writes_are_lost_in_a_crash)
 {
     transfer();
     memory_disk_hold(h.disk, true);
@@ -257,14 +257,14 @@ int main(void)
 {
     Suite *suite = suite_create("memory disk");
     TCase *tcase = tcase_create("controls");
-    tcase_add_test(tcase, held_jobs_are_written_one_by_one);
-    tcase_add_test(tcase, each_written_job_wakes_the_loop);
-    tcase_add_test(tcase, a_crash_keeps_written_jobs_and_the_given_number_of_unwritten_ones);
+    tcase_add_test(tcase, a_paused_memory_disk_completes_writes_one_by_one);
+    tcase_add_test(tcase, each_completed_write_wakes_the_event_loop);
+    tcase_add_test(tcase, a_crash_keeps_completed_writes_and_the_given_number_of_pending_ones);
     tcase_add_test(tcase, a_crash_keeps_whole_flushes);
     tcase_add_test(tcase, a_disk_keeps_its_identity);
-    tcase_add_test(tcase, a_crash_within_an_installation_leaves_one_of_the_two_states);
-    tcase_add_test(tcase, an_incoming_snapshot_can_be_damaged_until_it_is_verified);
-    tcase_add_test(tcase, held_snapshot_jobs_are_lost_in_a_crash);
+    tcase_add_test(tcase, a_crash_during_a_snapshot_install_leaves_one_of_the_two_states);
+    tcase_add_test(tcase, an_incoming_snapshot_can_be_corrupted_until_it_is_verified);
+    tcase_add_test(tcase, pending_snapshot_writes_are_lost_in_a_crash);
     tcase_add_test(tcase, corrupting_missing_data_fails);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

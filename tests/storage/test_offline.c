@@ -99,7 +99,7 @@ START_TEST(a_directory_is_restored_from_a_snapshot)
 }
 END_TEST
 
-START_TEST(a_snapshot_of_another_cluster_must_be_adopted)
+START_TEST(restoring_another_clusters_snapshot_must_be_explicit)
 {
     struct snapshot_info info;
     identity.cluster = 0xcc;
@@ -114,7 +114,7 @@ START_TEST(a_snapshot_of_another_cluster_must_be_adopted)
 }
 END_TEST
 
-START_TEST(restoring_a_damaged_snapshot_creates_nothing)
+START_TEST(restoring_a_corrupt_snapshot_creates_nothing)
 {
     struct snapshot_info info;
     ck_assert_int_eq(verify(&info), OK);
@@ -162,7 +162,7 @@ static enum err verify_restored(void)
 }
 
 /* No child process and no signal handler protects the caller. */
-START_TEST(a_flip_in_any_page_header_is_refused_or_harmless)
+START_TEST(a_flipped_bit_in_any_page_header_is_refused_or_harmless)
 {
     struct snapshot_info info, after;
     unsigned refused = 0;
@@ -339,10 +339,10 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase, a_directory_is_restored_from_a_snapshot);
-    tcase_add_test(tcase, a_snapshot_of_another_cluster_must_be_adopted);
-    tcase_add_test(tcase, restoring_a_damaged_snapshot_creates_nothing);
+    tcase_add_test(tcase, restoring_another_clusters_snapshot_must_be_explicit);
+    tcase_add_test(tcase, restoring_a_corrupt_snapshot_creates_nothing);
     tcase_add_test(tcase, a_flipped_bit_in_a_value_is_detected);
-    tcase_add_test(tcase, a_flip_in_any_page_header_is_refused_or_harmless);
+    tcase_add_test(tcase, a_flipped_bit_in_any_page_header_is_refused_or_harmless);
     tcase_add_test(tcase, recovery_turns_a_node_into_a_single_node_cluster);
     tcase_add_test(tcase, recovery_refuses_a_missing_or_locked_directory);
     tcase_add_test(tcase, a_log_can_be_opened_read_only);

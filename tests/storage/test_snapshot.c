@@ -208,7 +208,7 @@ START_TEST(an_installed_snapshot_replaces_the_state)
 }
 END_TEST
 
-START_TEST(repeated_installations_leave_outgoing_snapshots_intact)
+START_TEST(repeated_snapshot_installs_leave_outgoing_snapshots_intact)
 {
     setup(_i);
     for (unsigned i = 1; i <= 10; i++) {
@@ -297,7 +297,7 @@ START_TEST(an_interrupted_transfer_resumes)
 }
 END_TEST
 
-START_TEST(parts_must_be_contiguous)
+START_TEST(snapshot_chunks_must_be_contiguous)
 {
     setup(_i);
     struct snapshot_job write = { .type = SNAPSHOT_WRITE, .bytes = blob_new(10) };
@@ -333,7 +333,7 @@ static void expect_refused(const struct snapshot_info *info, struct blob *all, e
     ck_assert_uint_eq(begin.offset, 0);
 }
 
-START_TEST(damaged_bytes_are_refused)
+START_TEST(corrupt_bytes_are_refused)
 {
     setup(_i);
     fill(&a, 26, 40, 700);
@@ -452,7 +452,7 @@ START_TEST(the_state_machine_checks_can_refuse_a_snapshot)
 }
 END_TEST
 
-START_TEST(a_count_or_digest_that_does_not_match_is_refused)
+START_TEST(a_count_or_state_digest_that_does_not_match_is_refused)
 {
     setup(_i);
     struct snapshot_info info;
@@ -502,14 +502,15 @@ int main(void)
     tcase_add_loop_test(tcase, the_number_of_outgoing_snapshots_is_bounded, 0, KINDS);
     tcase_add_test(tcase, snapshots_left_by_a_killed_process_are_removed);
     tcase_add_loop_test(tcase, an_installed_snapshot_replaces_the_state, 0, KINDS);
-    tcase_add_loop_test(tcase, repeated_installations_leave_outgoing_snapshots_intact, 0, KINDS);
+    tcase_add_loop_test(tcase, repeated_snapshot_installs_leave_outgoing_snapshots_intact, 0,
+                        KINDS);
     tcase_add_loop_test(tcase, an_interrupted_transfer_resumes, 0, KINDS);
-    tcase_add_loop_test(tcase, parts_must_be_contiguous, 0, KINDS);
-    tcase_add_loop_test(tcase, damaged_bytes_are_refused, 0, KINDS);
+    tcase_add_loop_test(tcase, snapshot_chunks_must_be_contiguous, 0, KINDS);
+    tcase_add_loop_test(tcase, corrupt_bytes_are_refused, 0, KINDS);
     tcase_add_loop_test(tcase, a_value_corrupted_on_the_sender_is_refused, 0, KINDS);
     tcase_add_test(tcase, forged_pages_are_refused);
     tcase_add_test(tcase, the_state_machine_checks_can_refuse_a_snapshot);
-    tcase_add_loop_test(tcase, a_count_or_digest_that_does_not_match_is_refused, 0, KINDS);
+    tcase_add_loop_test(tcase, a_count_or_state_digest_that_does_not_match_is_refused, 0, KINDS);
     tcase_add_loop_test(tcase, another_clusters_snapshot_is_refused, 0, KINDS);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

@@ -2,8 +2,8 @@
 #ifndef TESTS_SUPPORT_CERTIFICATES_H
 #define TESTS_SUPPORT_CERTIFICATES_H
 
-/* All files are DIR/NAME.crt and DIR/NAME.key; `issuer` is a name, or that of the certificate itself.
- * `host` may be NULL.  The certificate expires in so many days, which may be negative. */
+/* All files are DIR/NAME.crt and DIR/NAME.key; `issuer` is a name, or that of the certificate
+ * itself. `host` may be NULL.  The certificate expires in `days` days, which may be negative. */
 void certificate_make(const char *dir, const char *name, const char *issuer, const char *host,
                       int days);
 /* A CA below `issuer`.  The files of the certificates that it issues include its own. */

@@ -15,7 +15,7 @@ static char why[WHY_MAX];
 
 /* ---- the header */
 
-START_TEST(a_header_is_bearer_or_basic)
+START_TEST(an_authorization_header_is_bearer_or_basic)
 {
     static const struct {
         const char *header, *name, *secret; /* secret NULL: refused */
@@ -51,7 +51,7 @@ START_TEST(a_header_is_bearer_or_basic)
 }
 END_TEST
 
-START_TEST(a_header_of_any_length_is_read_or_refused)
+START_TEST(an_authorization_header_of_any_length_is_read_or_refused)
 {
     for (size_t size = 0; size < 1024; size++) {
         char text[1024 + 32] = "Bearer ", basic[2048] = "Basic ";
@@ -132,7 +132,7 @@ START_TEST(root_tokens_can_be_rotated_without_downtime)
 }
 END_TEST
 
-START_TEST(a_bad_root_token_file_is_refused_with_advice)
+START_TEST(a_bad_root_token_file_is_refused_with_a_hint)
 {
     struct admission_config config = { .auth = true, .root_token_file = path };
     struct admission *admission;
@@ -192,7 +192,7 @@ static uint64_t sender_at(struct admission *admission, const char *address)
     return admission_client_key(admission, &(struct credential){ .kind = CREDENTIAL_NONE }, address);
 }
 
-START_TEST(addresses_of_one_network_count_together)
+START_TEST(addresses_of_one_subnet_share_a_rate_limit)
 {
     struct admission *admission;
     ck_assert(admission_open(&(struct admission_config){ .identity_rate = 1 }, &admission, why));
@@ -205,7 +205,7 @@ START_TEST(addresses_of_one_network_count_together)
 }
 END_TEST
 
-START_TEST(an_invented_token_counts_for_its_address)
+START_TEST(an_unknown_token_is_rate_limited_by_client_address)
 {
     struct admission *admission;
     struct auth_token token = { 0 }, invented = { 0 };
@@ -345,15 +345,15 @@ int main(void)
     snprintf(path, sizeof path, "%s/tokens", directory);
     snprintf(audit, sizeof audit, "%s/audit", directory);
     suite_add_tcase(suite, tests);
-    tcase_add_test(tests, a_header_is_bearer_or_basic);
-    tcase_add_test(tests, a_header_of_any_length_is_read_or_refused);
+    tcase_add_test(tests, an_authorization_header_is_bearer_or_basic);
+    tcase_add_test(tests, an_authorization_header_of_any_length_is_read_or_refused);
     tcase_add_test(tests, a_new_token_is_recognised_by_its_text);
     tcase_add_test(tests, root_tokens_can_be_rotated_without_downtime);
-    tcase_add_test(tests, a_bad_root_token_file_is_refused_with_advice);
+    tcase_add_test(tests, a_bad_root_token_file_is_refused_with_a_hint);
     tcase_add_test(tests, a_rate_limit_allows_a_burst_and_then_a_steady_rate);
     tcase_add_test(tests, many_clients_do_not_evict_one_that_is_over_its_limit);
-    tcase_add_test(tests, addresses_of_one_network_count_together);
-    tcase_add_test(tests, an_invented_token_counts_for_its_address);
+    tcase_add_test(tests, addresses_of_one_subnet_share_a_rate_limit);
+    tcase_add_test(tests, an_unknown_token_is_rate_limited_by_client_address);
     tcase_add_test(tests, every_verified_token_has_its_own_rate_limit);
     tcase_add_test(tests, an_address_with_many_failures_is_slowed_down_for_a_while);
     tcase_add_test(tests, the_audit_log_is_private_and_can_be_reopened);

@@ -97,7 +97,7 @@ START_TEST(key_limits_match_the_general_parser)
 }
 END_TEST
 
-START_TEST(both_parsers_agree_on_damaged_batches)
+START_TEST(both_parsers_agree_on_corrupt_batches)
 {
     static const char seed_body[] =
         "{ \"operations\" : [{\"type\":\"set\",\"key\":\"a\xc3\xa4\",\"value\":\"b c\"},"
@@ -130,7 +130,7 @@ int main(void)
     tcase_add_test(tcase, other_batches_are_left_to_the_general_parser);
     tcase_add_test(tcase, an_overlong_batch_does_not_take_the_fast_path);
     tcase_add_test(tcase, key_limits_match_the_general_parser);
-    tcase_add_test(tcase, both_parsers_agree_on_damaged_batches);
+    tcase_add_test(tcase, both_parsers_agree_on_corrupt_batches);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -34,7 +34,7 @@ static uint64_t key_number(uint64_t request, uint64_t i)
 
 /* ---- what the requests are */
 
-START_TEST(a_seed_repeats_a_load)
+START_TEST(a_seed_makes_a_workload_reproducible)
 {
     unsigned same = 0, reads = 0;
     bench.plan.kind = BENCH_MIXED;
@@ -54,7 +54,7 @@ START_TEST(a_seed_repeats_a_load)
 }
 END_TEST
 
-START_TEST(a_mixed_load_ranges_from_no_reads_to_only_reads)
+START_TEST(a_mixed_workload_supports_0_to_100_percent_reads)
 {
     bench.plan.kind = BENCH_MIXED;
     for (uint64_t k = 0; k < 1000; k++) {
@@ -125,7 +125,7 @@ END_TEST
 
 /* ---- when they are due */
 
-START_TEST(requests_are_due_evenly)
+START_TEST(requests_are_scheduled_at_even_intervals)
 {
     static const uint64_t thirds[] = { 0, 333333, 666666, 1000000, 1333333 };
     bench.plan.rate = 3;
@@ -136,7 +136,7 @@ START_TEST(requests_are_due_evenly)
 }
 END_TEST
 
-START_TEST(the_count_of_due_requests_matches_their_due_times)
+START_TEST(the_count_of_scheduled_requests_matches_their_start_times)
 {
     static const uint64_t rates[] = { 1, 3, 7, 1000, 4096, 999999, 1000000 };
     for (size_t r = 0; r < sizeof rates / sizeof rates[0]; r++) {
@@ -169,7 +169,7 @@ static size_t check_buckets(void)
     return n;
 }
 
-START_TEST(buckets_reach_from_the_first_value_to_the_last)
+START_TEST(histogram_buckets_span_the_minimum_to_the_maximum)
 {
     ck_assert_uint_eq(check_buckets(), 0);
     histogram_add(&latency, 1234);
@@ -184,7 +184,7 @@ START_TEST(buckets_reach_from_the_first_value_to_the_last)
 }
 END_TEST
 
-START_TEST(excess_buckets_are_merged_into_the_first)
+START_TEST(excess_histogram_buckets_are_merged_into_the_first)
 {
     histogram_add(&latency, 130);
     histogram_add(&latency, 1300000);
@@ -220,15 +220,15 @@ int main(void)
     Suite *suite = suite_create("client bench");
     TCase *tcase = tcase_create("client bench");
     tcase_add_checked_fixture(tcase, setup, NULL);
-    tcase_add_test(tcase, a_seed_repeats_a_load);
-    tcase_add_test(tcase, a_mixed_load_ranges_from_no_reads_to_only_reads);
+    tcase_add_test(tcase, a_seed_makes_a_workload_reproducible);
+    tcase_add_test(tcase, a_mixed_workload_supports_0_to_100_percent_reads);
     tcase_add_test(tcase, requests_cover_all_keys);
     tcase_add_test(tcase, the_cleanup_command_is_safe_to_paste);
     tcase_add_test(tcase, a_batch_fits_into_a_request);
-    tcase_add_test(tcase, requests_are_due_evenly);
-    tcase_add_test(tcase, the_count_of_due_requests_matches_their_due_times);
-    tcase_add_test(tcase, buckets_reach_from_the_first_value_to_the_last);
-    tcase_add_test(tcase, excess_buckets_are_merged_into_the_first);
+    tcase_add_test(tcase, requests_are_scheduled_at_even_intervals);
+    tcase_add_test(tcase, the_count_of_scheduled_requests_matches_their_start_times);
+    tcase_add_test(tcase, histogram_buckets_span_the_minimum_to_the_maximum);
+    tcase_add_test(tcase, excess_histogram_buckets_are_merged_into_the_first);
     tcase_add_test(tcase, durations_have_three_significant_digits);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-START_TEST(clients_and_peers_get_a_share_of_any_limit)
+START_TEST(clients_and_peers_get_a_share_of_any_file_descriptor_limit)
 {
     struct descriptors share;
     for (uint32_t n_peers = 0; n_peers < 16; n_peers++) {
@@ -24,7 +24,7 @@ START_TEST(clients_and_peers_get_a_share_of_any_limit)
 }
 END_TEST
 
-START_TEST(three_nodes_fit_in_64_descriptors_and_get_their_full_share_of_more)
+START_TEST(three_nodes_fit_in_64_file_descriptors_and_use_more_if_available)
 {
     struct descriptors share;
     ck_assert(descriptors_share(64, 2, 0, 4096, &share));
@@ -36,7 +36,7 @@ START_TEST(three_nodes_fit_in_64_descriptors_and_get_their_full_share_of_more)
 }
 END_TEST
 
-START_TEST(the_table_grows_before_it_is_needed)
+START_TEST(the_file_descriptor_table_is_preallocated)
 {
     char line[256];
     unsigned size = 0;
@@ -55,9 +55,9 @@ int main(void)
     Suite *suite = suite_create("descriptors");
     TCase *tcase = tcase_create("share");
     suite_add_tcase(suite, tcase);
-    tcase_add_test(tcase, clients_and_peers_get_a_share_of_any_limit);
-    tcase_add_test(tcase, the_table_grows_before_it_is_needed);
-    tcase_add_test(tcase, three_nodes_fit_in_64_descriptors_and_get_their_full_share_of_more);
+    tcase_add_test(tcase, clients_and_peers_get_a_share_of_any_file_descriptor_limit);
+    tcase_add_test(tcase, the_file_descriptor_table_is_preallocated);
+    tcase_add_test(tcase, three_nodes_fit_in_64_file_descriptors_and_use_more_if_available);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

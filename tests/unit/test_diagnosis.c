@@ -23,7 +23,7 @@ static struct cluster_sample alike(uint8_t n, uint32_t us)
     return all;
 }
 
-START_TEST(slowness_shared_by_all_degrades_no_node)
+START_TEST(no_node_is_marked_degraded_if_all_are_slow)
 {
     for (uint8_t n = 1; n <= 7; n++) {
         struct cluster_sample all = alike(n, 900000);
@@ -33,7 +33,7 @@ START_TEST(slowness_shared_by_all_degrades_no_node)
 }
 END_TEST
 
-START_TEST(a_disk_is_compared_with_a_majority_of_voters)
+START_TEST(disk_latency_is_compared_with_a_majority_of_voters)
 {
     struct cluster_sample all = alike(3, 200);
     all.at[0].health.log_write_us = 40000;
@@ -47,7 +47,7 @@ START_TEST(a_disk_is_compared_with_a_majority_of_voters)
 }
 END_TEST
 
-START_TEST(slow_links_count_against_their_common_end)
+START_TEST(slow_links_are_blamed_on_the_node_they_share)
 {
     struct cluster_sample all = alike(3, 200);
     set_link(&all, 0, 1, 80000);
@@ -63,7 +63,7 @@ START_TEST(slow_links_count_against_their_common_end)
 }
 END_TEST
 
-START_TEST(a_clock_is_wrong_if_a_majority_is_on_one_side)
+START_TEST(a_clock_is_wrong_if_a_majority_is_ahead_of_it_or_behind_it)
 {
     struct cluster_sample all = alike(3, 200);
     all.at[1].clock_ahead_ms = 5000;
@@ -97,10 +97,10 @@ int main(void)
 {
     TCase *tcase = tcase_create("diagnosis");
     Suite *suite = suite_create("diagnosis");
-    tcase_add_test(tcase, slowness_shared_by_all_degrades_no_node);
-    tcase_add_test(tcase, a_disk_is_compared_with_a_majority_of_voters);
-    tcase_add_test(tcase, slow_links_count_against_their_common_end);
-    tcase_add_test(tcase, a_clock_is_wrong_if_a_majority_is_on_one_side);
+    tcase_add_test(tcase, no_node_is_marked_degraded_if_all_are_slow);
+    tcase_add_test(tcase, disk_latency_is_compared_with_a_majority_of_voters);
+    tcase_add_test(tcase, slow_links_are_blamed_on_the_node_they_share);
+    tcase_add_test(tcase, a_clock_is_wrong_if_a_majority_is_ahead_of_it_or_behind_it);
     tcase_add_test(tcase, degradation_begins_and_ends_only_after_repeated_checks);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

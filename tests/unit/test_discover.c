@@ -85,7 +85,7 @@ static void see_all_wait(const char *nodes, const char *ready)
     }
 }
 
-START_TEST(bootstrap_needs_two_equal_lookups_and_all_nodes_ready)
+START_TEST(bootstrap_needs_two_equal_dns_lookups_and_all_nodes_ready)
 {
     begin_scenario(3);
     see_all_wait("123", "");
@@ -103,7 +103,7 @@ START_TEST(bootstrap_needs_two_equal_lookups_and_all_nodes_ready)
 }
 END_TEST
 
-START_TEST(a_changed_lookup_must_be_confirmed_again)
+START_TEST(a_changed_dns_result_must_be_confirmed_again)
 {
     begin_scenario(2);
     see_all_wait("12", "");
@@ -138,7 +138,7 @@ START_TEST(the_reason_for_waiting_is_reported)
 }
 END_TEST
 
-START_TEST(without_expect_a_node_only_joins)
+START_TEST(without_an_expected_cluster_size_a_node_only_joins)
 {
     begin_scenario(0);
     for (int i = 0; i < 5; i++) {
@@ -175,7 +175,7 @@ START_TEST(an_existing_cluster_is_joined)
 }
 END_TEST
 
-START_TEST(a_late_initial_member_bootstraps_with_the_same_set)
+START_TEST(a_late_initial_member_bootstraps_with_the_same_member_set)
 {
     begin_scenario(3);
     see("1234"); /* what DNS shows does not matter */
@@ -203,7 +203,7 @@ START_TEST(a_former_member_does_not_bootstrap_again)
 }
 END_TEST
 
-START_TEST(a_ready_node_switches_sets_only_after_enough_others_confirm)
+START_TEST(a_ready_node_switches_member_sets_only_after_enough_others_confirm)
 {
     begin_scenario(3);
     see_all_wait("123", "");
@@ -383,7 +383,7 @@ static void show_all(const char *view)
         strcpy(players[i].view, view);
 }
 
-START_TEST(no_two_clusters_with_a_node_in_common_come_alive)
+START_TEST(two_clusters_that_share_a_node_never_both_bootstrap)
 {
     begun_stories = promises_left = 0;
     for (unsigned scenario = 1; scenario <= SCENARIOS; scenario++) {
@@ -426,16 +426,16 @@ int main(void)
 {
     Suite *suite = suite_create("discover");
     TCase *rounds = tcase_create("rounds"), *scenarios = tcase_create("stories");
-    tcase_add_test(rounds, bootstrap_needs_two_equal_lookups_and_all_nodes_ready);
-    tcase_add_test(rounds, a_changed_lookup_must_be_confirmed_again);
+    tcase_add_test(rounds, bootstrap_needs_two_equal_dns_lookups_and_all_nodes_ready);
+    tcase_add_test(rounds, a_changed_dns_result_must_be_confirmed_again);
     tcase_add_test(rounds, the_reason_for_waiting_is_reported);
-    tcase_add_test(rounds, without_expect_a_node_only_joins);
+    tcase_add_test(rounds, without_an_expected_cluster_size_a_node_only_joins);
     tcase_add_test(rounds, a_single_node_bootstraps_only_if_one_is_expected);
     tcase_add_test(rounds, an_existing_cluster_is_joined);
-    tcase_add_test(rounds, a_late_initial_member_bootstraps_with_the_same_set);
+    tcase_add_test(rounds, a_late_initial_member_bootstraps_with_the_same_member_set);
     tcase_add_test(rounds, a_former_member_does_not_bootstrap_again);
-    tcase_add_test(rounds, a_ready_node_switches_sets_only_after_enough_others_confirm);
-    tcase_add_test(scenarios, no_two_clusters_with_a_node_in_common_come_alive);
+    tcase_add_test(rounds, a_ready_node_switches_member_sets_only_after_enough_others_confirm);
+    tcase_add_test(scenarios, two_clusters_that_share_a_node_never_both_bootstrap);
     tcase_set_timeout(scenarios, 600); /* sanitizers take their time */
     suite_add_tcase(suite, rounds);
     suite_add_tcase(suite, scenarios);

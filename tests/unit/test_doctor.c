@@ -98,7 +98,7 @@ START_TEST(without_a_majority_there_is_no_leader)
 }
 END_TEST
 
-START_TEST(a_node_that_only_the_doctor_cannot_reach_is_a_warning)
+START_TEST(a_node_that_only_the_doctor_command_cannot_reach_is_a_warning)
 {
     cluster.nodes[1].responds = false;
     expect(0, 1, "warning  n2: the leader can reach it, but from here it does not answer at h:8002");
@@ -121,7 +121,7 @@ START_TEST(a_stale_leader_is_a_problem)
 }
 END_TEST
 
-START_TEST(foreign_nodes_and_non_members_are_reported)
+START_TEST(nodes_of_other_clusters_and_non_members_are_reported)
 {
     strcpy(cluster.nodes[2].cluster, "other");
     cluster.n_members = 2; /* two voters: even, and no margin */
@@ -148,7 +148,7 @@ START_TEST(a_member_that_never_started_is_named_by_its_raft_address)
 }
 END_TEST
 
-START_TEST(the_silence_limit_scales_with_the_heartbeat)
+START_TEST(the_unresponsive_member_threshold_scales_with_the_heartbeat)
 {
     ck_assert(doctor_views_agree(&cluster));
     cluster.nodes[1].responds = false; /* killed a moment ago */
@@ -180,7 +180,7 @@ START_TEST(a_node_left_in_the_old_cluster_after_recovery_is_reported)
     cluster.n_members = 1;
     strcpy(cluster.nodes[0].recovered_from, "old");
     strcpy(cluster.nodes[1].cluster, "old");
-    strcpy(cluster.nodes[1].id, "1"); /* ids do not tell clusters apart */
+    strcpy(cluster.nodes[1].id, "1"); /* ids do not distinguish clusters */
     cluster.n_nodes = 2;
     expect(1, 1, "problem  n2: still belongs to the old cluster old, which n1 left through holdfast recover; stop "
                  "it, move its data directory away, and start it with its flags, but with --join=h:9001");
@@ -252,7 +252,7 @@ START_TEST(a_joint_configuration_needs_a_majority_of_the_new_voters)
 }
 END_TEST
 
-START_TEST(different_digests_and_alarms_are_reported)
+START_TEST(different_state_digests_and_alarms_are_reported)
 {
     strcpy(cluster.nodes[2].digest, "e");
     strcpy(cluster.nodes[2].alarms, "state_differs,odd,quota");
@@ -264,7 +264,7 @@ START_TEST(different_digests_and_alarms_are_reported)
 }
 END_TEST
 
-START_TEST(digests_after_different_entries_are_not_compared)
+START_TEST(state_digests_after_different_entries_are_not_compared)
 {
     strcpy(cluster.nodes[2].digest, "e");
     cluster.nodes[2].applied = 89;
@@ -366,21 +366,21 @@ int main(void)
     tcase_add_test(tcase, one_node_down_leaves_no_fault_tolerance);
     tcase_add_test(tcase, a_voter_that_cannot_catch_up_adds_no_fault_tolerance);
     tcase_add_test(tcase, without_a_majority_there_is_no_leader);
-    tcase_add_test(tcase, a_node_that_only_the_doctor_cannot_reach_is_a_warning);
+    tcase_add_test(tcase, a_node_that_only_the_doctor_command_cannot_reach_is_a_warning);
     tcase_add_test(tcase, a_node_that_the_leader_cannot_reach_is_a_problem);
     tcase_add_test(tcase, a_stale_leader_is_a_problem);
-    tcase_add_test(tcase, foreign_nodes_and_non_members_are_reported);
+    tcase_add_test(tcase, nodes_of_other_clusters_and_non_members_are_reported);
     tcase_add_test(tcase, an_unused_endpoint_is_not_a_problem);
     tcase_add_test(tcase, a_member_that_never_started_is_named_by_its_raft_address);
-    tcase_add_test(tcase, the_silence_limit_scales_with_the_heartbeat);
+    tcase_add_test(tcase, the_unresponsive_member_threshold_scales_with_the_heartbeat);
     tcase_add_test(tcase, a_member_restarted_with_an_empty_directory_is_reported);
     tcase_add_test(tcase, a_node_left_in_the_old_cluster_after_recovery_is_reported);
     tcase_add_test(tcase, of_two_clusters_the_established_or_recovered_one_is_diagnosed);
     tcase_add_test(tcase, bootstrap_needs_all_initial_members);
     tcase_add_test(tcase, a_backup_must_be_restored_on_every_node);
     tcase_add_test(tcase, a_joint_configuration_needs_a_majority_of_the_new_voters);
-    tcase_add_test(tcase, different_digests_and_alarms_are_reported);
-    tcase_add_test(tcase, digests_after_different_entries_are_not_compared);
+    tcase_add_test(tcase, different_state_digests_and_alarms_are_reported);
+    tcase_add_test(tcase, state_digests_after_different_entries_are_not_compared);
     tcase_add_test(tcase, a_disk_much_slower_than_the_others_is_reported);
     tcase_add_test(tcase, clock_skew_beyond_the_measurement_error_is_reported);
     tcase_add_test(tcase, lagging_and_stuck_members_are_reported);

@@ -38,7 +38,7 @@ START_TEST(an_empty_histogram_reports_zero)
 }
 END_TEST
 
-START_TEST(quantiles_are_within_a_sixteenth)
+START_TEST(quantiles_have_a_relative_error_of_at_most_a_sixteenth)
 {
     enum { N = 20000 };
     static uint64_t values[N];
@@ -143,7 +143,7 @@ int main(void)
     TCase *tcase = tcase_create("histogram");
     tcase_add_checked_fixture(tcase, setup, NULL);
     tcase_add_test(tcase, an_empty_histogram_reports_zero);
-    tcase_add_test(tcase, quantiles_are_within_a_sixteenth);
+    tcase_add_test(tcase, quantiles_have_a_relative_error_of_at_most_a_sixteenth);
     tcase_add_test(tcase, a_huge_value_does_not_overflow);
     tcase_add_test(tcase, each_value_lies_in_its_bucket);
     tcase_add_test(tcase, adding_with_a_count_equals_repeated_adding);

@@ -142,7 +142,7 @@ START_TEST(configurations_are_shown_with_pending_changes)
 }
 END_TEST
 
-START_TEST(damaged_and_unknown_records_are_marked)
+START_TEST(corrupt_and_unknown_records_are_marked)
 {
     write_entry(false, 13, RAFT_DATA, slice_text("?"));
     expect("13        term 7    unknown   2026-11-24T02:51:54.009Z       33 B  a command unknown to this "
@@ -208,7 +208,7 @@ int main(void)
     tcase_add_test(tcase, conditions_are_shown);
     tcase_add_test(tcase, transactions_are_shown_with_both_branches);
     tcase_add_test(tcase, configurations_are_shown_with_pending_changes);
-    tcase_add_test(tcase, damaged_and_unknown_records_are_marked);
+    tcase_add_test(tcase, corrupt_and_unknown_records_are_marked);
     tcase_add_test(tcase, roles_and_tokens_are_shown_without_secrets);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

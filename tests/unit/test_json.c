@@ -98,7 +98,7 @@ START_TEST(binary_data_is_written_in_base64)
 }
 END_TEST
 
-START_TEST(the_plain_prefix_ends_at_the_first_special_byte)
+START_TEST(the_scan_stops_at_the_first_byte_that_needs_escaping)
 {
     unsigned char bytes[40];
     for (size_t at = 0; at < 32; at++) {
@@ -113,7 +113,7 @@ START_TEST(the_plain_prefix_ends_at_the_first_special_byte)
 }
 END_TEST
 
-START_TEST(large_output_grows)
+START_TEST(the_buffer_grows_for_large_output)
 {
     struct json out;
     size_t size = 300 * 1000;
@@ -179,7 +179,7 @@ static const char *const wrong_json[] = {
 };
 /* clang-format on */
 
-START_TEST(json_is_what_rfc_8259_says)
+START_TEST(the_parser_follows_rfc_8259)
 {
     for (size_t i = 0; i < sizeof right_json / sizeof right_json[0]; i++)
         ck_assert_msg(is_json(slice_text(right_json[i])), "is JSON: %s", right_json[i]);
@@ -285,7 +285,7 @@ static const char *read_object(const char *body, struct json_value *values)
     return good ? NULL : problem.message;
 }
 
-START_TEST(members_must_be_known_unique_and_well_typed)
+START_TEST(json_fields_must_be_known_unique_and_well_typed)
 {
     static const struct {
         const char *body, *message;
@@ -325,7 +325,7 @@ START_TEST(members_must_be_known_unique_and_well_typed)
 }
 END_TEST
 
-START_TEST(parsing_stops_at_the_first_unknown_member)
+START_TEST(parsing_stops_at_the_first_unknown_field)
 {
     size_t size = 16 * 1000, used = 1;
     char *body = malloc(size + 64);
@@ -420,7 +420,7 @@ START_TEST(fast_path_and_general_parser_agree)
 }
 END_TEST
 
-START_TEST(fast_path_and_general_parser_agree_on_damaged_bodies)
+START_TEST(fast_path_and_general_parser_agree_on_corrupt_bodies)
 {
     static const char seed_body[] = "{ \"value\" : \"some text \xc3\xa4\" }";
     static const char bytes[] = "{}[]\",:\\ \n\xc3\xa4vu0ealue\0";
@@ -468,18 +468,18 @@ int main(void)
     tcase_add_test(tcase, numbers_keep_all_64_bits);
     tcase_add_test(tcase, strings_are_escaped);
     tcase_add_test(tcase, binary_data_is_written_in_base64);
-    tcase_add_test(tcase, the_plain_prefix_ends_at_the_first_special_byte);
-    tcase_add_test(tcase, large_output_grows);
+    tcase_add_test(tcase, the_scan_stops_at_the_first_byte_that_needs_escaping);
+    tcase_add_test(tcase, the_buffer_grows_for_large_output);
     tcase_add_test(tcase, base64_round_trips_and_is_canonical);
-    tcase_add_test(tcase, json_is_what_rfc_8259_says);
+    tcase_add_test(tcase, the_parser_follows_rfc_8259);
     tcase_add_test(tcase, each_byte_in_a_string_is_validated);
     tcase_add_test(tcase, an_escaped_nul_is_refused_with_a_hint);
     tcase_add_test(tcase, depth_and_number_of_values_have_a_bound);
     tcase_add_test(tcase, a_stream_is_parsed_value_by_value_with_exact_numbers);
-    tcase_add_test(tcase, members_must_be_known_unique_and_well_typed);
-    tcase_add_test(tcase, parsing_stops_at_the_first_unknown_member);
+    tcase_add_test(tcase, json_fields_must_be_known_unique_and_well_typed);
+    tcase_add_test(tcase, parsing_stops_at_the_first_unknown_field);
     tcase_add_test(tcase, fast_path_and_general_parser_agree);
-    tcase_add_test(tcase, fast_path_and_general_parser_agree_on_damaged_bodies);
+    tcase_add_test(tcase, fast_path_and_general_parser_agree_on_corrupt_bodies);
     tcase_add_test(tcase, every_byte_goes_through_base64_and_back);
     tcase_set_timeout(tcase, 60);
     suite_add_tcase(suite, tcase);

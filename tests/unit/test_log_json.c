@@ -36,7 +36,7 @@ START_TEST(numbers_are_json_numbers_and_ids_are_strings)
 }
 END_TEST
 
-START_TEST(a_value_may_hold_blanks_quotes_and_other_pairs)
+START_TEST(a_value_may_contain_spaces_quotes_and_other_pairs)
 {
     ck_assert_str_eq(pairs("members=%s why=\"%s\" n=%d", "joined a,b", "\"x\" is=no \\", 3),
                      ",\"members\":\"joined a,b\",\"why\":\"\\\"x\\\" is=no \\\\\",\"n\":3}");
@@ -71,7 +71,7 @@ int main(void)
     Suite *suite = suite_create("log_json");
     TCase *tcase = tcase_create("lines");
     tcase_add_test(tcase, numbers_are_json_numbers_and_ids_are_strings);
-    tcase_add_test(tcase, a_value_may_hold_blanks_quotes_and_other_pairs);
+    tcase_add_test(tcase, a_value_may_contain_spaces_quotes_and_other_pairs);
     tcase_add_test(tcase, non_text_bytes_are_escaped);
     tcase_add_test(tcase, a_long_line_is_truncated_to_valid_json);
     suite_add_tcase(suite, tcase);

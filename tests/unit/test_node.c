@@ -152,7 +152,7 @@ START_TEST(a_new_leader_takes_over_and_nothing_is_lost)
 END_TEST
 
 /* B48: what an isolated leader took has an unknown outcome until the partition heals. */
-START_TEST(a_write_during_a_leader_change_reports_its_true_outcome)
+START_TEST(a_write_during_a_leader_change_reports_the_correct_outcome)
 {
     struct cluster *cluster = reliable_cluster(3, 13);
     uint32_t leader = must_lead(cluster);
@@ -203,7 +203,7 @@ START_TEST(an_isolated_leader_serves_no_linearizable_read)
 END_TEST
 
 /* A follower that lags must not show members of long ago as the leader's. */
-START_TEST(a_follower_returns_the_leaders_view_only_after_catching_up)
+START_TEST(a_follower_returns_the_leaders_cluster_info_only_after_catching_up)
 {
     struct cluster *cluster = reliable_cluster(3, 21);
     uint32_t leader = must_lead(cluster), follower = (leader + 1) % 3;
@@ -285,7 +285,7 @@ static void wait_done(struct op *op)
     ++*(uint32_t *)op->user;
 }
 
-START_TEST(the_oldest_revision_waiters_are_evicted_at_the_limit)
+START_TEST(the_oldest_reads_waiting_for_a_revision_are_evicted_at_the_limit)
 {
     enum { MORE = 20, ALL = WAITS_MAX + MORE };
     static struct op ops[ALL];
@@ -455,7 +455,7 @@ START_TEST(entries_larger_than_one_append_reach_a_follower)
 }
 END_TEST
 
-START_TEST(any_node_returns_the_leaders_view)
+START_TEST(any_node_returns_the_leaders_cluster_info)
 {
     struct cluster *cluster = reliable_cluster(3, 43);
     uint32_t leader = must_lead(cluster);
@@ -486,7 +486,7 @@ static bool stopped(struct cluster *cluster, void *arg)
     return node_stopped(cluster_node(cluster, *i));
 }
 
-START_TEST(a_leader_that_stops_hands_over_and_flushes)
+START_TEST(a_leader_transfers_leadership_and_flushes_on_shutdown)
 {
     struct cluster *cluster = reliable_cluster(3, 47);
     uint32_t leader = must_lead(cluster);
@@ -506,7 +506,7 @@ START_TEST(a_leader_that_stops_hands_over_and_flushes)
 END_TEST
 
 /* The clock moves on between the steps of one turn, which must never go back in time. */
-START_TEST(the_clock_may_advance_within_a_loop_turn)
+START_TEST(the_clock_may_advance_within_an_event_loop_iteration)
 {
     for (uint32_t reads = 1; reads <= 7; reads++) {
         struct cluster_options options = { .n = 3, .seed = 50 + reads, .delay_min_ms = 1,
@@ -766,21 +766,21 @@ int main(void)
     tcase_add_test(one, a_duplicate_forwarded_write_is_ignored_after_a_restart);
     tcase_add_test(one, an_acknowledged_write_survives_a_crash_of_all_nodes);
     tcase_add_test(one, a_new_leader_takes_over_and_nothing_is_lost);
-    tcase_add_test(one, a_write_during_a_leader_change_reports_its_true_outcome);
+    tcase_add_test(one, a_write_during_a_leader_change_reports_the_correct_outcome);
     tcase_add_test(one, an_isolated_leader_serves_no_linearizable_read);
-    tcase_add_test(one, a_follower_returns_the_leaders_view_only_after_catching_up);
+    tcase_add_test(one, a_follower_returns_the_leaders_cluster_info_only_after_catching_up);
     tcase_add_test(one, a_leadership_transfer_ends_the_leader_lease);
     tcase_add_test(one, the_leader_lease_ends_before_another_leader_can_write);
     tcase_add_test(one, a_stale_read_reports_its_staleness);
-    tcase_add_test(one, the_oldest_revision_waiters_are_evicted_at_the_limit);
+    tcase_add_test(one, the_oldest_reads_waiting_for_a_revision_are_evicted_at_the_limit);
     tcase_add_test(one, a_wiped_disk_is_refused_under_its_old_id);
     tcase_add_test(one, a_node_that_lost_acknowledged_writes_stops_permanently);
     tcase_add_test(one, a_leader_whose_disk_hangs_steps_down);
     tcase_add_test(one, a_follower_far_behind_catches_up_without_an_election);
     tcase_add_test(one, entries_larger_than_one_append_reach_a_follower);
-    tcase_add_test(one, any_node_returns_the_leaders_view);
-    tcase_add_test(one, a_leader_that_stops_hands_over_and_flushes);
-    tcase_add_test(one, the_clock_may_advance_within_a_loop_turn);
+    tcase_add_test(one, any_node_returns_the_leaders_cluster_info);
+    tcase_add_test(one, a_leader_transfers_leadership_and_flushes_on_shutdown);
+    tcase_add_test(one, the_clock_may_advance_within_an_event_loop_iteration);
     tcase_add_test(one, a_condition_is_evaluated_at_apply_time);
     tcase_add_test(one, acknowledged_writes_survive_random_faults);
     Suite *suite = suite_create("node");

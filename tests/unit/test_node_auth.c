@@ -304,7 +304,7 @@ START_TEST(a_revoked_token_is_gone_everywhere)
 END_TEST
 
 /* The node that a client turns to may not know yet what another one has acknowledged. */
-START_TEST(a_new_token_works_at_once_at_every_node)
+START_TEST(a_new_token_works_immediately_at_every_node)
 {
     struct cluster *cluster = guarded(6);
     for (uint64_t id = 100; id < 120; id++) {
@@ -360,7 +360,7 @@ START_TEST(a_brief_clock_jump_expires_no_token)
 }
 END_TEST
 
-/* How long a refusal takes would tell when a key changes, and the store's revision. */
+/* How long a refusal takes would reveal when a key changes, and the store's revision. */
 START_TEST(unauthenticated_requests_are_refused_before_they_wait)
 {
     struct cluster *cluster = guarded(9);
@@ -386,7 +386,7 @@ START_TEST(unauthenticated_requests_are_refused_before_they_wait)
 END_TEST
 
 /* Without a leader a node cannot know whether a token that is not known here is valid. */
-START_TEST(unauthenticated_requests_do_not_use_the_slots_of_valid_clients)
+START_TEST(unauthenticated_requests_do_not_use_the_capacity_of_valid_clients)
 {
     struct cluster *cluster = guarded(10);
     struct request *anonymous = memory_grow(NULL, AUTH_RECHECKS_MAX + 1, sizeof *anonymous);
@@ -419,7 +419,7 @@ START_TEST(unauthenticated_requests_do_not_use_the_slots_of_valid_clients)
 }
 END_TEST
 
-START_TEST(roles_and_tokens_survive_and_are_listed)
+START_TEST(roles_and_tokens_persist_and_are_listed)
 {
     struct cluster *cluster = guarded(8);
     for (uint32_t node = 0; node < 3; node++)
@@ -454,12 +454,17 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        permissions_cover_every_key_that_is_read_or_written, unauthenticated_clients_are_refused,
-        the_missing_permission_is_named, admin_operations_need_their_permission, a_revoked_token_is_gone_everywhere,
-        a_new_token_works_at_once_at_every_node, a_token_expires_on_an_idle_cluster,
+        permissions_cover_every_key_that_is_read_or_written,
+        unauthenticated_clients_are_refused,
+        the_missing_permission_is_named,
+        admin_operations_need_their_permission,
+        a_revoked_token_is_gone_everywhere,
+        a_new_token_works_immediately_at_every_node,
+        a_token_expires_on_an_idle_cluster,
         a_brief_clock_jump_expires_no_token,
-        roles_and_tokens_survive_and_are_listed, unauthenticated_requests_are_refused_before_they_wait,
-        unauthenticated_requests_do_not_use_the_slots_of_valid_clients,
+        roles_and_tokens_persist_and_are_listed,
+        unauthenticated_requests_are_refused_before_they_wait,
+        unauthenticated_requests_do_not_use_the_capacity_of_valid_clients,
     };
     log_set_level(getenv("NODE_LOG") != NULL ? LOG_LEVEL_DEBUG : LOG_LEVEL_ERROR);
     Suite *suite = suite_create("access");

@@ -39,7 +39,7 @@ static double latency_ms(struct cluster *cluster, uint32_t clients)
     return (double)RUN_MS * clients / writes;
 }
 
-START_TEST(returning_clients_share_one_commit)
+START_TEST(closed_loop_clients_share_one_group_commit)
 {
     struct cluster *cluster = cluster_with_slow_disks();
     double alone = latency_ms(cluster, 1);
@@ -49,7 +49,7 @@ START_TEST(returning_clients_share_one_commit)
 }
 END_TEST
 
-START_TEST(clients_that_do_not_return_cost_one_short_wait)
+START_TEST(clients_that_stop_writing_delay_only_one_group_commit)
 {
     struct cluster *cluster = cluster_with_slow_disks();
     struct client_op op;
@@ -137,7 +137,7 @@ static uint64_t pause_ms(uint64_t total_ms, uint64_t apply_ms, uint64_t gap_ms, 
     return ms;
 }
 
-START_TEST(ordinary_writes_extend_the_pause_after_an_expensive_one_within_bounds)
+START_TEST(expensive_writes_are_throttled_more_under_load_up_to_a_limit)
 {
     ck_assert_uint_eq(pause_ms(50, 20, 1000, false), 150);
     ck_assert_uint_eq(pause_ms(50, 20, 5, false), 600);
@@ -151,11 +151,11 @@ int main(void)
 {
     TCase *all = tcase_create("all");
     tcase_set_timeout(all, 60);
-    tcase_add_test(all, returning_clients_share_one_commit);
-    tcase_add_test(all, clients_that_do_not_return_cost_one_short_wait);
+    tcase_add_test(all, closed_loop_clients_share_one_group_commit);
+    tcase_add_test(all, clients_that_stop_writing_delay_only_one_group_commit);
     tcase_add_test(all, independent_clients_are_hardly_delayed);
     tcase_add_test(all, the_batching_delay_adapts_to_a_changing_load);
-    tcase_add_test(all, ordinary_writes_extend_the_pause_after_an_expensive_one_within_bounds);
+    tcase_add_test(all, expensive_writes_are_throttled_more_under_load_up_to_a_limit);
     Suite *suite = suite_create("batching");
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);

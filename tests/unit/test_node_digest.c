@@ -133,7 +133,7 @@ static struct cluster *with_data(uint32_t n, uint64_t seed, uint32_t *leader)
 
 /* ---- tests */
 
-START_TEST(nodes_that_apply_the_same_entries_have_equal_digests)
+START_TEST(nodes_that_apply_the_same_entries_have_equal_state_digests)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 1, &leader);
@@ -256,7 +256,7 @@ START_TEST(a_lagging_follower_is_checked_once_it_catches_up)
 }
 END_TEST
 
-START_TEST(neither_of_two_nodes_serves_if_their_digests_differ)
+START_TEST(neither_of_two_nodes_serves_if_their_state_digests_differ)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(2, 7, &leader);
@@ -281,13 +281,14 @@ START_TEST(neither_of_two_nodes_serves_if_their_digests_differ)
 END_TEST
 
 /* Two of three differ, the third is down: no node serves until a digest has a majority. */
-START_TEST(a_returning_member_breaks_a_digest_tie)
+START_TEST(a_restarted_member_decides_which_state_digest_has_a_majority)
 {
-    for (uint32_t credential = 0; credential < 2; credential++) {
+    for (uint32_t variant = 0; variant < 2; variant++) {
         uint32_t leader;
-        struct cluster *cluster = with_data(3, 8 + credential, &leader);
+        struct cluster *cluster = with_data(3, 8 + variant, &leader);
         uint32_t follower = (leader + 1) % 3, away = (leader + 2) % 3;
-        uint32_t diverged = credential == 0 ? follower : leader, right = credential == 0 ? leader : follower;
+        uint32_t diverged = variant == 0 ? follower : leader,
+                 right = variant == 0 ? leader : follower;
         cluster_crash(cluster, away, 0);
         alter(cluster, diverged);
         put_ends(cluster, leader, "2", OK);
@@ -317,7 +318,7 @@ static bool asks_for_the_last(struct cluster *cluster, void *arg)
     return digest_asked(node) == raft_last_index(node->raft);
 }
 
-START_TEST(a_write_in_flight_on_a_diverged_node_ends_as_unknown)
+START_TEST(a_write_in_flight_on_a_diverged_node_has_an_unknown_outcome)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 12, &leader);
@@ -342,15 +343,15 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        nodes_that_apply_the_same_entries_have_equal_digests,
+        nodes_that_apply_the_same_entries_have_equal_state_digests,
         a_diverged_follower_refuses_clients_but_still_votes,
         divergence_is_remembered_after_a_restart,
         a_diverged_leader_steps_down,
         an_idle_cluster_detects_divergence,
         a_lagging_follower_is_checked_once_it_catches_up,
-        neither_of_two_nodes_serves_if_their_digests_differ,
-        a_returning_member_breaks_a_digest_tie,
-        a_write_in_flight_on_a_diverged_node_ends_as_unknown,
+        neither_of_two_nodes_serves_if_their_state_digests_differ,
+        a_restarted_member_decides_which_state_digest_has_a_majority,
+        a_write_in_flight_on_a_diverged_node_has_an_unknown_outcome,
     };
     Suite *suite = suite_create("digests of nodes");
     TCase *tcase = tcase_create("digests");

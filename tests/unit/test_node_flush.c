@@ -151,7 +151,7 @@ static void refused(struct op *op)
     free(op);
 }
 
-START_TEST(expensive_deletes_take_turns_with_other_writes)
+START_TEST(expensive_deletes_do_not_starve_other_writes)
 {
     enum { DELETES = 5 };
     struct cluster *cluster = flushed_node();
@@ -210,7 +210,7 @@ static struct cluster *cluster_with_expensive_deletes(uint32_t n)
     return cluster;
 }
 
-START_TEST(a_new_leader_spaces_out_the_expensive_writes_that_it_had_forwarded)
+START_TEST(a_new_leader_throttles_the_expensive_writes_that_it_had_forwarded)
 {
     struct cluster *cluster = cluster_with_expensive_deletes(100);
     transfer(cluster, 0);
@@ -253,7 +253,7 @@ START_TEST(a_flood_of_expensive_deletes_does_not_starve_other_writes)
 }
 END_TEST
 
-START_TEST(comparisons_on_a_large_value_take_turns_with_other_writes)
+START_TEST(comparisons_on_a_large_value_do_not_starve_other_writes)
 {
     static char value[600 * 1000];
     const struct kv_op set = { .type = KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) };
@@ -277,7 +277,7 @@ START_TEST(comparisons_on_a_large_value_take_turns_with_other_writes)
 END_TEST
 
 /* A walk verifies the row after its range, too. */
-START_TEST(empty_ranges_before_a_large_value_take_turns_with_other_writes)
+START_TEST(empty_ranges_before_a_large_value_do_not_starve_other_writes)
 {
     static char value[600 * 1000];
     const struct kv_op set = { .type = KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) };
@@ -327,7 +327,7 @@ START_TEST(other_writes_delay_expensive_deletes_but_the_delays_do_not_add_up)
 END_TEST
 
 /* A set that is submitted behind them is not applied behind them. */
-START_TEST(gets_of_large_values_in_batches_take_turns_with_other_writes)
+START_TEST(gets_of_large_values_in_batches_do_not_starve_other_writes)
 {
     enum { GETS = 20, SIZE = 64 * 1024 };
     static char value[SIZE];
@@ -349,7 +349,7 @@ START_TEST(gets_of_large_values_in_batches_take_turns_with_other_writes)
 }
 END_TEST
 
-START_TEST(transactions_over_many_keys_take_turns_with_other_writes)
+START_TEST(transactions_over_many_keys_do_not_starve_other_writes)
 {
     enum { EACH = 5 };
     static char value[1000];
@@ -388,15 +388,15 @@ int main(void)
     tcase_add_test(one, memory_pressure_triggers_an_early_flush);
     tcase_add_test(one, an_idle_node_flushes_early);
     tcase_add_test(one, a_large_count_does_not_block_other_requests);
-    tcase_add_test(one, expensive_deletes_take_turns_with_other_writes);
+    tcase_add_test(one, expensive_deletes_do_not_starve_other_writes);
     tcase_add_test(one, other_writes_delay_expensive_deletes_but_the_delays_do_not_add_up);
-    tcase_add_test(one, a_new_leader_spaces_out_the_expensive_writes_that_it_had_forwarded);
+    tcase_add_test(one, a_new_leader_throttles_the_expensive_writes_that_it_had_forwarded);
     tcase_add_test(one, a_stopping_leader_leaves_expensive_writes_to_its_successor);
     tcase_add_test(one, a_flood_of_expensive_deletes_does_not_starve_other_writes);
-    tcase_add_loop_test(one, comparisons_on_a_large_value_take_turns_with_other_writes, 0, 2);
-    tcase_add_test(one, empty_ranges_before_a_large_value_take_turns_with_other_writes);
-    tcase_add_test(one, gets_of_large_values_in_batches_take_turns_with_other_writes);
-    tcase_add_test(one, transactions_over_many_keys_take_turns_with_other_writes);
+    tcase_add_loop_test(one, comparisons_on_a_large_value_do_not_starve_other_writes, 0, 2);
+    tcase_add_test(one, empty_ranges_before_a_large_value_do_not_starve_other_writes);
+    tcase_add_test(one, gets_of_large_values_in_batches_do_not_starve_other_writes);
+    tcase_add_test(one, transactions_over_many_keys_do_not_starve_other_writes);
     Suite *suite = suite_create("node flush");
     suite_add_tcase(suite, one);
     SRunner *runner = srunner_create(suite);

@@ -61,7 +61,7 @@ static void must_serve(void)
 }
 
 /* It sends the frame that a leader sends to a member that has lost acknowledged writes. */
-START_TEST(a_peer_cannot_forge_an_acknowledgement_receipt)
+START_TEST(a_peer_cannot_convince_a_node_that_it_lost_acknowledged_writes)
 {
     set_up(1);
     ck_assert_int_eq(put(leader, 10000), OK);
@@ -287,7 +287,7 @@ int main(void)
     Suite *suite = suite_create("node: a hostile member");
     TCase *tcase = tcase_create("hostile");
     tcase_set_timeout(tcase, 0);
-    tcase_add_test(tcase, a_peer_cannot_forge_an_acknowledgement_receipt);
+    tcase_add_test(tcase, a_peer_cannot_convince_a_node_that_it_lost_acknowledged_writes);
     tcase_add_test(tcase, one_member_cannot_convince_a_node_that_it_was_removed);
     tcase_add_test(tcase, one_leader_cannot_mark_all_nodes_as_diverged);
     tcase_add_test(tcase, configurations_of_unknown_nodes_do_not_evict_the_sender);

@@ -96,7 +96,7 @@ static void run_op(struct cluster *cluster, uint32_t node, struct op *op)
 }
 
 /* Once at each node, so that results come both from the local state and from the leader. */
-START_TEST(results_outlive_later_ops_and_the_node)
+START_TEST(results_stay_valid_after_later_requests_and_node_shutdown)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){
         .n = 3, .seed = 1, .delay_min_ms = 1, .delay_max_ms = 2 });
@@ -146,7 +146,7 @@ int main(void)
     tcase_set_timeout(all, 60);
     tcase_add_loop_test(all, an_unproposed_lease_expiry_is_dropped_when_the_term_changes, 1, 6);
     tcase_add_test(all, a_repeated_expiry_spares_a_new_lease_with_the_same_id);
-    tcase_add_loop_test(all, results_outlive_later_ops_and_the_node, 0, 3);
+    tcase_add_loop_test(all, results_stay_valid_after_later_requests_and_node_shutdown, 0, 3);
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

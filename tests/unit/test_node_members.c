@@ -188,7 +188,7 @@ static const char *name_at(struct cluster *cluster, uint32_t at, uint32_t i)
 }
 
 /* Else one that dies soon could not be named in the command that replaces it. */
-START_TEST(a_learner_is_promoted_only_after_it_announces_its_name)
+START_TEST(a_learner_is_promoted_only_after_it_publishes_its_name)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct cluster *cluster = reliable_cluster(1, seed);
@@ -233,7 +233,7 @@ START_TEST(a_node_removed_while_down_learns_of_it_on_restart)
 }
 END_TEST
 
-START_TEST(a_leader_that_is_removed_hands_over_first)
+START_TEST(a_leader_that_is_removed_transfers_leadership_first)
 {
     struct cluster *cluster = reliable_cluster(3, 6);
     uint32_t leader = must_lead(cluster);
@@ -321,7 +321,7 @@ START_TEST(a_replacement_is_finished_by_the_next_leader)
 }
 END_TEST
 
-START_TEST(a_leader_that_is_replaced_hands_over)
+START_TEST(a_leader_that_is_replaced_transfers_leadership)
 {
     struct cluster *cluster = reliable_cluster(3, 9);
     uint32_t leader = must_lead(cluster);
@@ -338,7 +338,7 @@ END_TEST
 
 /* ---- refusals */
 
-START_TEST(of_two_changes_at_once_exactly_one_is_accepted)
+START_TEST(of_two_concurrent_changes_exactly_one_is_accepted)
 {
     for (uint64_t seed = 10; seed < 30; seed++) {
         struct cluster *cluster = reliable_cluster(5, seed);
@@ -461,7 +461,7 @@ START_TEST(a_repeated_join_replaces_the_learner_at_the_same_address)
 }
 END_TEST
 
-START_TEST(a_learner_that_lost_its_disk_can_rejoin_at_once)
+START_TEST(a_learner_that_lost_its_disk_can_rejoin_immediately)
 {
     struct cluster *cluster = reliable_cluster(3, 45);
     uint32_t leader = must_lead(cluster);
@@ -524,21 +524,21 @@ int main(void)
         all_nodes_restart_with_the_members_that_they_had,
         a_permanent_learner_is_promoted_only_on_request,
         force_cannot_promote_a_learner_that_never_connected,
-        a_learner_is_promoted_only_after_it_announces_its_name,
+        a_learner_is_promoted_only_after_it_publishes_its_name,
         a_removed_node_learns_of_its_removal_and_records_it,
         a_node_removed_while_down_learns_of_it_on_restart,
-        a_leader_that_is_removed_hands_over_first,
+        a_leader_that_is_removed_transfers_leadership_first,
         a_removed_node_refuses_writes_as_safe_to_retry,
         a_dead_node_is_replaced_in_one_step,
         a_replacement_is_finished_by_the_next_leader,
-        a_leader_that_is_replaced_hands_over,
-        of_two_changes_at_once_exactly_one_is_accepted,
+        a_leader_that_is_replaced_transfers_leadership,
+        of_two_concurrent_changes_exactly_one_is_accepted,
         a_change_that_would_lose_the_quorum_is_refused_with_the_reason,
         the_last_voter_cannot_be_removed,
         a_voters_address_and_a_removed_id_cannot_be_reused,
         a_learner_that_never_connected_is_dropped,
         a_repeated_join_replaces_the_learner_at_the_same_address,
-        a_learner_that_lost_its_disk_can_rejoin_at_once,
+        a_learner_that_lost_its_disk_can_rejoin_immediately,
         a_member_can_restart_at_a_new_address,
         leadership_is_transferred_to_the_requested_member,
     };

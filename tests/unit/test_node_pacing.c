@@ -57,7 +57,7 @@ static uint32_t follower(struct cluster *cluster, uint32_t leader, bool lingers)
     return 0;
 }
 
-START_TEST(followers_needed_for_a_commit_get_entries_at_once)
+START_TEST(followers_needed_for_a_commit_get_entries_immediately)
 {
     static const struct {
         uint32_t nodes, lingering;
@@ -93,7 +93,7 @@ START_TEST(delayed_entries_are_sent_in_batches)
 END_TEST
 
 /* The first wait is only the rest of an interval, which may be too short to show which follower is faster. */
-START_TEST(a_silent_follower_costs_at_most_two_linger_intervals)
+START_TEST(a_silent_follower_costs_at_most_two_batching_delays)
 {
     struct cluster *cluster = paced_cluster(3, (uint64_t)_i);
     uint32_t leader = must_lead(cluster);
@@ -124,7 +124,7 @@ START_TEST(commits_stop_relying_on_a_follower_whose_disk_becomes_slow)
 }
 END_TEST
 
-START_TEST(a_read_on_a_delayed_follower_does_not_wait_for_the_linger)
+START_TEST(a_read_on_a_delayed_follower_does_not_wait_for_the_batching_delay)
 {
     struct cluster *cluster = paced_cluster(3, 11);
     uint32_t leader = must_lead(cluster);
@@ -195,7 +195,7 @@ START_TEST(commits_do_not_rely_on_a_follower_that_fetches_a_snapshot)
 }
 END_TEST
 
-START_TEST(a_linger_of_zero_delays_no_follower)
+START_TEST(a_batching_delay_of_zero_delays_no_follower)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 3, .seed = 13, .delay_min_ms = 1,
                                                                      .delay_max_ms = 2, .disk_min_ms = 1,
@@ -212,14 +212,14 @@ int main(void)
     Suite *suite = suite_create("pace");
     TCase *one = tcase_create("all");
     tcase_set_timeout(one, 60);
-    tcase_add_test(one, followers_needed_for_a_commit_get_entries_at_once);
+    tcase_add_test(one, followers_needed_for_a_commit_get_entries_immediately);
     tcase_add_test(one, delayed_entries_are_sent_in_batches);
-    tcase_add_loop_test(one, a_silent_follower_costs_at_most_two_linger_intervals, 1, 21);
+    tcase_add_loop_test(one, a_silent_follower_costs_at_most_two_batching_delays, 1, 21);
     tcase_add_test(one, commits_stop_relying_on_a_follower_whose_disk_becomes_slow);
-    tcase_add_test(one, a_read_on_a_delayed_follower_does_not_wait_for_the_linger);
+    tcase_add_test(one, a_read_on_a_delayed_follower_does_not_wait_for_the_batching_delay);
     tcase_add_test(one, a_lagging_follower_gets_entries_without_delay);
     tcase_add_test(one, commits_do_not_rely_on_a_follower_that_fetches_a_snapshot);
-    tcase_add_test(one, a_linger_of_zero_delays_no_follower);
+    tcase_add_test(one, a_batching_delay_of_zero_delays_no_follower);
     suite_add_tcase(suite, one);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

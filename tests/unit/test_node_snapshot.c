@@ -77,7 +77,7 @@ static struct node_stats stats_of(struct cluster *cluster, uint32_t node)
 
 /* ---- compaction */
 
-START_TEST(the_log_keeps_a_tail_and_no_more)
+START_TEST(compaction_keeps_only_the_configured_trailing_entries)
 {
     struct cluster *cluster = new_cluster(3, 3, KEEP);
     uint32_t leader = must_lead(cluster);
@@ -117,7 +117,7 @@ START_TEST(a_cluster_whose_logs_are_compacted_starts_again)
 }
 END_TEST
 
-START_TEST(a_follower_within_the_tail_needs_no_snapshot)
+START_TEST(a_follower_within_the_retained_log_needs_no_snapshot)
 {
     struct cluster *cluster = new_cluster(3, 5, 200);
     uint32_t leader = must_lead(cluster), lagging = (leader + 1) % 3;
@@ -407,7 +407,7 @@ END_TEST
 /* ---- faults during a transfer */
 
 /* B53, B55: the receiver dies at every moment between its start and the end of the install. */
-START_TEST(a_receiver_that_dies_at_any_moment_has_one_state_or_the_other)
+START_TEST(a_receiver_that_dies_at_any_moment_has_the_old_or_the_new_state)
 {
     uint32_t resumed = 0, installed = 0;
     for (uint32_t ms = 1; ms < 160; ms += 2) {
@@ -444,7 +444,7 @@ START_TEST(an_interrupted_snapshot_transfer_resumes) /* B55 */
         for (int i = 0; i < 400; i++) {
             char key[32];
             snprintf(key, sizeof key, "a-key-of-its-own-%d", i);
-            client_put(cluster, leader, &ops[i], key, "some value that takes a little room", 10000);
+            client_put(cluster, leader, &ops[i], key, "some value that takes up some space", 10000);
         }
         for (int i = 0; i < 400; i++)
             client_wait(&ops[i]);
@@ -485,7 +485,7 @@ START_TEST(when_the_sender_dies_another_one_sends)
 END_TEST
 
 /* B54 */
-START_TEST(a_damaged_snapshot_is_refused_and_fetched_again)
+START_TEST(a_corrupt_snapshot_is_refused_and_fetched_again)
 {
     uint32_t damaged = 0;
     for (uint32_t seed = 1; seed <= 10; seed++) {
@@ -576,7 +576,7 @@ START_TEST(repeated_snapshot_transfers_keep_the_state_correct)
 END_TEST
 
 /* The writes that an old leader took: their outcome lies inside the snapshot. */
-START_TEST(a_pending_write_covered_by_a_snapshot_ends_as_unknown)
+START_TEST(a_pending_write_covered_by_a_snapshot_has_an_unknown_outcome)
 {
     struct cluster *cluster = new_cluster(3, 29, KEEP);
     uint32_t leader = must_lead(cluster);
@@ -646,23 +646,23 @@ int main(void)
     Suite *suite = suite_create("node: compaction and snapshots");
     TCase *tcase = tcase_create("snapshots");
     tcase_set_timeout(tcase, 120);
-    tcase_add_test(tcase, the_log_keeps_a_tail_and_no_more);
+    tcase_add_test(tcase, compaction_keeps_only_the_configured_trailing_entries);
     tcase_add_test(tcase, a_cluster_whose_logs_are_compacted_starts_again);
-    tcase_add_test(tcase, a_follower_within_the_tail_needs_no_snapshot);
+    tcase_add_test(tcase, a_follower_within_the_retained_log_needs_no_snapshot);
     tcase_add_test(tcase, a_full_log_is_compacted_automatically);
     tcase_add_test(tcase, a_follower_whose_entries_were_compacted_gets_a_snapshot);
     tcase_add_test(tcase, a_member_down_since_bootstrap_catches_up_by_snapshot);
     tcase_add_test(tcase, there_is_no_gap_between_entries_and_snapshot);
     tcase_add_test(tcase, the_old_state_is_served_until_the_snapshot_is_installed);
     tcase_add_test(tcase, counts_and_historical_reads_survive_a_snapshot_install);
-    tcase_add_test(tcase, a_receiver_that_dies_at_any_moment_has_one_state_or_the_other);
+    tcase_add_test(tcase, a_receiver_that_dies_at_any_moment_has_the_old_or_the_new_state);
     tcase_add_test(tcase, an_interrupted_snapshot_transfer_resumes);
     tcase_add_test(tcase, when_the_sender_dies_another_one_sends);
-    tcase_add_test(tcase, a_damaged_snapshot_is_refused_and_fetched_again);
+    tcase_add_test(tcase, a_corrupt_snapshot_is_refused_and_fetched_again);
     tcase_add_test(tcase, a_full_disk_postpones_a_snapshot_fetch);
     tcase_add_test(tcase, a_sender_without_space_for_a_snapshot_is_skipped);
     tcase_add_test(tcase, repeated_snapshot_transfers_keep_the_state_correct);
-    tcase_add_test(tcase, a_pending_write_covered_by_a_snapshot_ends_as_unknown);
+    tcase_add_test(tcase, a_pending_write_covered_by_a_snapshot_has_an_unknown_outcome);
     tcase_add_test(tcase, followers_beyond_the_transfer_limit_get_their_snapshot_later);
     tcase_add_test(tcase, snapshot_transfers_obey_the_rate_limit);
     suite_add_tcase(suite, tcase);

@@ -229,7 +229,7 @@ START_TEST(flags_override_the_environment_which_overrides_the_file)
 }
 END_TEST
 
-START_TEST(join_overrides_peers_and_discover_from_a_lower_priority_source)
+START_TEST(the_join_flag_overrides_lower_priority_peers_and_discover_flags)
 {
     with_config(_i == 0 ? "peers = a:1, b:1\n"
                         : "discover = dns:a:1\nexpect = 3\ndns-server = 10.0.0.1:53\n");
@@ -247,7 +247,7 @@ START_TEST(join_overrides_peers_and_discover_from_a_lower_priority_source)
 }
 END_TEST
 
-START_TEST(a_configuration_file_may_have_comments_and_blanks)
+START_TEST(a_configuration_file_may_have_comments_and_blank_lines)
 {
     with_config("# a node\n\n  id=n#1.x   # not a name\n");
     char flag[80], sentence[120];
@@ -332,8 +332,9 @@ int main(void)
     tcase_add_test(tests, durations_and_sizes_are_parsed);
     tcase_add_test(tests, units_of_sizes_mean_the_same_however_written);
     tcase_add_test(tests, flags_override_the_environment_which_overrides_the_file);
-    tcase_add_loop_test(tests, join_overrides_peers_and_discover_from_a_lower_priority_source, 0, 2);
-    tcase_add_test(tests, a_configuration_file_may_have_comments_and_blanks);
+    tcase_add_loop_test(tests, the_join_flag_overrides_lower_priority_peers_and_discover_flags, 0,
+                        2);
+    tcase_add_test(tests, a_configuration_file_may_have_comments_and_blank_lines);
     tcase_add_test(tests, an_invalid_line_of_the_file_is_reported);
     tcase_add_test(tests, flags_and_arguments_may_be_mixed);
     tcase_add_test(tests, a_typo_gets_a_suggestion);

@@ -80,7 +80,7 @@ START_TEST(misaddressed_messages_are_refused)
 }
 END_TEST
 
-START_TEST(impossible_appends_are_refused)
+START_TEST(invalid_appends_are_refused)
 {
     setup();
     must_refuse(append(2, 0, 0, 0, 0, 0), NO_TERMS);
@@ -112,7 +112,7 @@ START_TEST(impossible_appends_are_refused)
 }
 END_TEST
 
-START_TEST(impossible_votes_and_heartbeats_are_refused)
+START_TEST(invalid_votes_and_heartbeats_are_refused)
 {
     setup();
     struct raft_msg vote = { .type = RAFT_VOTE, .from = 3, .term = 5 };
@@ -144,7 +144,7 @@ START_TEST(impossible_votes_and_heartbeats_are_refused)
 }
 END_TEST
 
-START_TEST(impossible_snapshots_are_refused)
+START_TEST(invalid_snapshots_are_refused)
 {
     setup();
     struct raft_msg offer = { .type = RAFT_SNAPSHOT, .from = 2, .term = 4 };
@@ -174,7 +174,7 @@ START_TEST(impossible_snapshots_are_refused)
 }
 END_TEST
 
-START_TEST(impossible_replies_are_refused_by_a_leader)
+START_TEST(invalid_replies_are_refused_by_a_leader)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 1, 0, 0, TERMS(1));
@@ -276,7 +276,7 @@ START_TEST(the_term_never_overflows)
 END_TEST
 
 /* One heartbeat of a broken peer in the last term would leave the cluster without a leader for ever. */
-START_TEST(a_term_far_ahead_is_approached_in_limited_steps)
+START_TEST(a_term_far_ahead_is_adopted_in_bounded_increments)
 {
     const raft_term leap = 1 << 20, far = 5 + 2 * leap + 7;
     fixture_init(&f, 3, 0);
@@ -326,7 +326,7 @@ START_TEST(an_append_does_not_lower_the_term_of_the_last_compacted_entry)
 END_TEST
 
 /* A correct leader appends one when the one before is committed, so only the last can be erased. */
-START_TEST(an_endless_series_of_configurations_causes_no_crash)
+START_TEST(an_unbounded_series_of_configurations_causes_no_crash)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 1, 0, 0, TERMS(1));
@@ -376,15 +376,15 @@ int main(void)
 {
     const TTest *tests[] = {
         misaddressed_messages_are_refused,
-        impossible_appends_are_refused,
-        impossible_votes_and_heartbeats_are_refused,
-        impossible_snapshots_are_refused,
-        impossible_replies_are_refused_by_a_leader,
+        invalid_appends_are_refused,
+        invalid_votes_and_heartbeats_are_refused,
+        invalid_snapshots_are_refused,
+        invalid_replies_are_refused_by_a_leader,
         random_messages_cause_no_crash,
         the_term_never_overflows,
-        a_term_far_ahead_is_approached_in_limited_steps,
+        a_term_far_ahead_is_adopted_in_bounded_increments,
         an_append_does_not_lower_the_term_of_the_last_compacted_entry,
-        an_endless_series_of_configurations_causes_no_crash,
+        an_unbounded_series_of_configurations_causes_no_crash,
         thousands_of_terms_cause_no_crash,
     };
     return fixture_main("raft, input", tests, sizeof tests / sizeof tests[0]);

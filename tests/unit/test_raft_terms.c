@@ -8,7 +8,7 @@
 
 static struct raft_terms terms;
 
-START_TEST(term_index_returns_the_term_of_each_entry)
+START_TEST(the_index_to_term_map_returns_the_term_of_each_entry)
 {
     const struct raft_run runs[] = { { 11, 3 }, { 14, 4 }, { 15, 7 } };
     ck_assert(!terms_init(&terms, 10, 2, 20, runs, 3));
@@ -24,7 +24,7 @@ START_TEST(term_index_returns_the_term_of_each_entry)
 }
 END_TEST
 
-START_TEST(term_index_may_be_empty)
+START_TEST(the_index_to_term_map_may_be_empty)
 {
     terms_init(&terms, 0, 0, 0, NULL, 0);
     ck_assert_uint_eq(terms_last(&terms), 0);
@@ -42,7 +42,7 @@ START_TEST(term_index_may_be_empty)
 }
 END_TEST
 
-START_TEST(term_index_is_compacted_within_and_between_terms)
+START_TEST(the_index_to_term_map_is_compacted_within_and_between_terms)
 {
     for (raft_index base = 0; base <= 6; base++) {
         static const raft_term term_at[] = { 0, 1, 1, 4, 4, 5, 5 };
@@ -69,7 +69,7 @@ START_TEST(term_index_is_compacted_within_and_between_terms)
 }
 END_TEST
 
-START_TEST(term_index_searches_by_whole_terms)
+START_TEST(the_index_to_term_map_searches_by_whole_terms)
 {
     terms_init(&terms, 0, 0, 0, NULL, 0);
     terms_append(&terms, 1, 3); /* 1..3 */
@@ -86,7 +86,7 @@ START_TEST(term_index_searches_by_whole_terms)
 END_TEST
 
 /* Random appends, truncations and compactions; the array is the truth. */
-START_TEST(term_index_agrees_with_an_array)
+START_TEST(the_index_to_term_map_agrees_with_an_array)
 {
     enum { LOG = 400 };
     raft_term log[LOG + 1];
@@ -127,7 +127,7 @@ START_TEST(term_index_agrees_with_an_array)
 }
 END_TEST
 
-START_TEST(a_full_term_index_drops_its_oldest_terms)
+START_TEST(a_full_index_to_term_map_drops_its_oldest_terms)
 {
     terms_init(&terms, 0, 0, 0, NULL, 0);
     for (raft_term term = 1; term <= RAFT_RUNS_MAX; term++)
@@ -146,7 +146,7 @@ START_TEST(a_full_term_index_drops_its_oldest_terms)
 }
 END_TEST
 
-START_TEST(term_index_loads_the_newest_of_too_many_terms)
+START_TEST(the_index_to_term_map_keeps_the_newest_terms_on_overflow)
 {
     static struct raft_run runs[RAFT_RUNS_MAX + 10];
     for (uint32_t i = 0; i < RAFT_RUNS_MAX + 10; i++)
@@ -187,7 +187,7 @@ START_TEST(quorum_is_the_highest_value_reached_by_a_majority)
 END_TEST
 
 /* Any two majorities share a member, so values above the answer can belong to no majority. */
-START_TEST(quorum_agrees_with_counting)
+START_TEST(the_quorum_index_matches_a_naive_count)
 {
     srand(3);
     for (uint32_t round = 0; round < 20000; round++) {
@@ -210,15 +210,15 @@ int main(void)
 {
     Suite *suite = suite_create("raft, term index and quorum");
     TCase *tc = tcase_create("leaves");
-    tcase_add_test(tc, term_index_returns_the_term_of_each_entry);
-    tcase_add_test(tc, term_index_may_be_empty);
-    tcase_add_test(tc, term_index_is_compacted_within_and_between_terms);
-    tcase_add_test(tc, term_index_searches_by_whole_terms);
-    tcase_add_test(tc, term_index_agrees_with_an_array);
-    tcase_add_test(tc, a_full_term_index_drops_its_oldest_terms);
-    tcase_add_test(tc, term_index_loads_the_newest_of_too_many_terms);
+    tcase_add_test(tc, the_index_to_term_map_returns_the_term_of_each_entry);
+    tcase_add_test(tc, the_index_to_term_map_may_be_empty);
+    tcase_add_test(tc, the_index_to_term_map_is_compacted_within_and_between_terms);
+    tcase_add_test(tc, the_index_to_term_map_searches_by_whole_terms);
+    tcase_add_test(tc, the_index_to_term_map_agrees_with_an_array);
+    tcase_add_test(tc, a_full_index_to_term_map_drops_its_oldest_terms);
+    tcase_add_test(tc, the_index_to_term_map_keeps_the_newest_terms_on_overflow);
     tcase_add_test(tc, quorum_is_the_highest_value_reached_by_a_majority);
-    tcase_add_test(tc, quorum_agrees_with_counting);
+    tcase_add_test(tc, the_quorum_index_matches_a_naive_count);
     suite_add_tcase(suite, tc);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

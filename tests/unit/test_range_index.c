@@ -34,7 +34,7 @@ static void check_key(struct ranges *ranges, struct range_node *const *in, size_
         ranges_insert(ranges, found[--n_found]);
 }
 
-START_TEST(a_key_finds_its_ranges)
+START_TEST(a_lookup_returns_the_ranges_that_contain_a_key)
 {
     struct ranges ranges = { 0 };
     struct range_node *in[RANGES];
@@ -70,7 +70,7 @@ int main(void)
 {
     TCase *tcase = tcase_create("ranges");
     Suite *suite = suite_create("ranges");
-    tcase_add_test(tcase, a_key_finds_its_ranges);
+    tcase_add_test(tcase, a_lookup_returns_the_ranges_that_contain_a_key);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

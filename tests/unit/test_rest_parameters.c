@@ -374,7 +374,7 @@ END_TEST
 
 /* ---- quoted bytes */
 
-START_TEST(quotes_are_printable_and_short)
+START_TEST(input_quoted_in_errors_is_escaped_and_truncated)
 {
     ck_assert_str_eq(problem_quote(slice_text("a b")).text, "\"a b\"");
     ck_assert_str_eq(problem_quote(slice_of("\0\xff\n", 3)).text, "\"\\x00\\xff\\x0a\"");
@@ -406,7 +406,7 @@ int main(void)
     tcase_add_test(tcase, a_cursor_is_valid_only_for_its_own_query);
     tcase_add_test(tcase, a_cursor_holds_any_key);
     tcase_add_test(tcase, a_malformed_cursor_is_refused);
-    tcase_add_test(tcase, quotes_are_printable_and_short);
+    tcase_add_test(tcase, input_quoted_in_errors_is_escaped_and_truncated);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

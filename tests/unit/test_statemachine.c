@@ -51,7 +51,7 @@ START_TEST(an_entry_without_changes_keeps_the_revision)
 }
 END_TEST
 
-START_TEST(versions_count_sets_and_start_over_after_a_delete)
+START_TEST(versions_count_puts_and_reset_after_a_delete)
 {
     struct machine m;
     machine_init(&m);
@@ -192,7 +192,7 @@ START_TEST(conditions_are_evaluated_at_apply_time)
 }
 END_TEST
 
-START_TEST(a_batch_returns_no_more_than_its_bound)
+START_TEST(a_batch_returns_no_more_than_its_size_limit)
 {
     static char value[VALUE_SIZE_MAX];
     struct machine m;
@@ -214,7 +214,7 @@ START_TEST(a_batch_returns_no_more_than_its_bound)
 }
 END_TEST
 
-START_TEST(results_outlive_a_flush)
+START_TEST(results_stay_valid_after_a_flush)
 {
     struct machine m;
     machine_init(&m);
@@ -368,7 +368,7 @@ END_TEST
 
 /* ---- bytes */
 
-START_TEST(keys_and_values_are_any_bytes)
+START_TEST(keys_and_values_may_contain_any_bytes)
 {
     static unsigned char key[KEY_SIZE_MAX], value[VALUE_SIZE_MAX];
     struct machine m;
@@ -438,7 +438,7 @@ static void expect_members(struct machine *m)
     ck_assert(slice_equal(members[2].http_addr, slice_text("h:2")));
 }
 
-START_TEST(announced_members_are_remembered)
+START_TEST(published_member_attributes_are_stored)
 {
     struct machine m;
     machine_init(&m);
@@ -458,7 +458,7 @@ START_TEST(announced_members_are_remembered)
 }
 END_TEST
 
-START_TEST(announced_members_are_bounded)
+START_TEST(published_member_attributes_are_bounded)
 {
     struct machine m;
     machine_init(&m);
@@ -476,23 +476,23 @@ int main(void)
         revision_is_1_when_empty,
         each_entry_that_changes_a_key_increments_the_revision,
         an_entry_without_changes_keeps_the_revision,
-        versions_count_sets_and_start_over_after_a_delete,
+        versions_count_puts_and_reset_after_a_delete,
         versions_continue_across_flush_and_restart,
         operations_see_earlier_operations_of_their_batch,
         one_failed_condition_applies_nothing,
         a_failed_condition_returns_the_current_revision,
         conditions_are_evaluated_at_apply_time,
-        a_batch_returns_no_more_than_its_bound,
-        results_outlive_a_flush,
+        a_batch_returns_no_more_than_its_size_limit,
+        results_stay_valid_after_a_flush,
         delete_by_prefix_deletes_exactly_the_matching_keys,
         a_prefix_of_0xff_bytes_has_no_upper_bound,
         delete_by_prefix_is_bounded,
         prefix_deletes_per_batch_are_limited,
         a_range_deleted_by_a_batch_is_not_scanned_again,
-        keys_and_values_are_any_bytes,
+        keys_and_values_may_contain_any_bytes,
         an_invalid_command_is_refused_but_advances_the_applied_index,
-        announced_members_are_remembered,
-        announced_members_are_bounded,
+        published_member_attributes_are_stored,
+        published_member_attributes_are_bounded,
     };
     return run_tests("state machine", tests, sizeof tests / sizeof tests[0], 60);
 }

@@ -81,7 +81,7 @@ START_TEST(each_operation_of_a_batch_is_authorized)
 }
 END_TEST
 
-START_TEST(tokens_expire_by_the_time_of_entries)
+START_TEST(tokens_expire_by_log_entry_timestamps)
 {
     struct machine m;
     begin(&m);
@@ -198,7 +198,7 @@ START_TEST(roles_and_tokens_are_limited_and_expired_tokens_are_evicted)
 END_TEST
 
 /* Without a role or a token there is no clock, and nothing enters the digest. */
-START_TEST(a_state_without_roles_or_tokens_stores_no_clock)
+START_TEST(no_timestamp_is_persisted_without_roles_or_tokens)
 {
     struct machine m;
     machine_init(&m);
@@ -265,11 +265,16 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        each_operation_of_a_batch_is_authorized, tokens_expire_by_the_time_of_entries,
-        a_crash_changes_no_authorization_result, a_deleted_role_is_permanently_revoked_from_its_tokens, names_and_ids_are_unique,
-        changing_roles_and_tokens_needs_the_auth_permission, roles_and_tokens_are_limited_and_expired_tokens_are_evicted,
-        a_state_without_roles_or_tokens_stores_no_clock,
-        enabling_auth_refuses_later_unauthenticated_entries, a_password_change_refuses_later_entries_with_the_old_one,
+        each_operation_of_a_batch_is_authorized,
+        tokens_expire_by_log_entry_timestamps,
+        a_crash_changes_no_authorization_result,
+        a_deleted_role_is_permanently_revoked_from_its_tokens,
+        names_and_ids_are_unique,
+        changing_roles_and_tokens_needs_the_auth_permission,
+        roles_and_tokens_are_limited_and_expired_tokens_are_evicted,
+        no_timestamp_is_persisted_without_roles_or_tokens,
+        enabling_auth_refuses_later_unauthenticated_entries,
+        a_password_change_refuses_later_entries_with_the_old_one,
     };
     return run_tests("roles and tokens", tests, sizeof tests / sizeof tests[0], 30);
 }

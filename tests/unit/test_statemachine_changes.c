@@ -105,7 +105,7 @@ static void nothing(struct machine *m)
     (void)m;
 }
 
-START_TEST(a_large_revision_comes_in_parts)
+START_TEST(a_large_revision_is_split_into_fragments)
 {
     enum { KEYS = 5000 };
     struct machine m;
@@ -183,12 +183,9 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        each_change_is_listed_with_what_it_replaced,
-        a_batch_lists_its_changes_in_order,
-        an_entry_without_changes_has_an_empty_change_list,
-        a_large_revision_comes_in_parts,
-        replaced_values_are_omitted_above_the_size_limit,
-        a_malformed_change_list_is_refused,
+        each_change_is_listed_with_what_it_replaced,       a_batch_lists_its_changes_in_order,
+        an_entry_without_changes_has_an_empty_change_list, a_large_revision_is_split_into_fragments,
+        replaced_values_are_omitted_above_the_size_limit,  a_malformed_change_list_is_refused,
     };
     return run_tests("changes", tests, sizeof tests / sizeof tests[0], 60);
 }

@@ -40,7 +40,7 @@ START_TEST(the_order_of_changes_does_not_matter)
 }
 END_TEST
 
-START_TEST(one_changed_byte_changes_the_digest)
+START_TEST(one_changed_byte_changes_the_state_digest)
 {
     const struct kv_op ops[] = { op_set("a", "1"), op_set("a", "2"), op_set("b", "1"),
                                  op_set("aa", ""), op_set("a", ""), op_delete("a") };
@@ -54,7 +54,7 @@ START_TEST(one_changed_byte_changes_the_digest)
 }
 END_TEST
 
-START_TEST(revision_and_version_affect_the_digest)
+START_TEST(revision_and_version_affect_the_state_digest)
 {
     struct machine once, twice;
     machine_init(&once);
@@ -75,7 +75,7 @@ START_TEST(revision_and_version_affect_the_digest)
 }
 END_TEST
 
-START_TEST(a_batch_that_fails_leaves_the_digest_alone)
+START_TEST(a_batch_that_fails_leaves_the_state_digest_alone)
 {
     struct machine m;
     machine_init(&m);
@@ -92,7 +92,7 @@ START_TEST(a_batch_that_fails_leaves_the_digest_alone)
 }
 END_TEST
 
-START_TEST(a_prefix_delete_has_the_same_digest_as_single_deletes)
+START_TEST(a_prefix_delete_has_the_same_state_digest_as_single_deletes)
 {
     struct machine one, other;
     struct machine *both[] = { &one, &other };
@@ -114,7 +114,7 @@ START_TEST(a_prefix_delete_has_the_same_digest_as_single_deletes)
 }
 END_TEST
 
-START_TEST(announced_members_affect_the_digest)
+START_TEST(published_member_attributes_affect_the_state_digest)
 {
     struct machine m;
     struct member_info member = { 7, slice_text("n"), slice_text("h:1"), slice_text("h:2") };
@@ -140,7 +140,7 @@ END_TEST
 /* ---- the store */
 
 /* B44 for the digest: wherever the crash falls it is that of the state that is there. */
-START_TEST(the_digest_matches_the_state_after_flush_crash_and_replay)
+START_TEST(the_state_digest_matches_the_state_after_flush_crash_and_replay)
 {
     for (size_t kept = 0; kept < 2; kept++) {
         struct machine m;
@@ -204,7 +204,7 @@ START_TEST(a_full_scan_detects_a_silently_changed_store)
 }
 END_TEST
 
-START_TEST(a_store_without_a_digest_is_corrupt)
+START_TEST(a_store_without_a_state_digest_is_corrupt)
 {
     struct machine m;
     struct statemachine *sm;
@@ -217,7 +217,7 @@ START_TEST(a_store_without_a_digest_is_corrupt)
 }
 END_TEST
 
-START_TEST(invalid_digest_rows_are_refused_at_start)
+START_TEST(invalid_state_digest_rows_are_refused_at_start)
 {
     static const struct { const char *key, *value; } cases[] = {
         { "digest", "" }, { "digest", "12" }, { "digest", "000000000000000g" },
@@ -275,15 +275,15 @@ int main(void)
 {
     const TTest *const tests[] = {
         the_order_of_changes_does_not_matter,
-        one_changed_byte_changes_the_digest,
-        revision_and_version_affect_the_digest,
-        a_batch_that_fails_leaves_the_digest_alone,
-        a_prefix_delete_has_the_same_digest_as_single_deletes,
-        announced_members_affect_the_digest,
-        the_digest_matches_the_state_after_flush_crash_and_replay,
+        one_changed_byte_changes_the_state_digest,
+        revision_and_version_affect_the_state_digest,
+        a_batch_that_fails_leaves_the_state_digest_alone,
+        a_prefix_delete_has_the_same_state_digest_as_single_deletes,
+        published_member_attributes_affect_the_state_digest,
+        the_state_digest_matches_the_state_after_flush_crash_and_replay,
         a_full_scan_detects_a_silently_changed_store,
-        a_store_without_a_digest_is_corrupt,
-        invalid_digest_rows_are_refused_at_start,
+        a_store_without_a_state_digest_is_corrupt,
+        invalid_state_digest_rows_are_refused_at_start,
         divergence_is_stored_with_the_state,
     };
     return run_tests("digest", tests, sizeof tests / sizeof tests[0], 60);

@@ -172,7 +172,7 @@ static void ignore(void *arg, const struct kv_item *item)
     (void)item;
 }
 
-START_TEST(a_damaged_row_is_never_served)
+START_TEST(a_corrupt_row_is_never_served)
 {
     struct machine m;
     struct kv_item item;
@@ -415,7 +415,7 @@ int main(void)
         entries_are_applied_while_a_flush_is_in_flight,
         the_applied_index_is_stored_atomically_with_its_effects,
         every_entry_is_applied_exactly_once,
-        a_damaged_row_is_never_served,
+        a_corrupt_row_is_never_served,
         invalid_meta_rows_are_refused_at_start,
         invalid_member_rows_are_refused_at_start,
         a_store_that_fails_is_reported_and_nothing_is_applied,

@@ -53,7 +53,7 @@ START_TEST(a_retry_gets_the_first_result)
 }
 END_TEST
 
-START_TEST(acknowledged_keys_leave_no_rows_regardless_of_flush_timing)
+START_TEST(acknowledged_idempotency_keys_leave_no_rows_regardless_of_flush_timing)
 {
     struct machine m;
     uint64_t seed = 1;
@@ -123,7 +123,7 @@ static void fill(size_t size, uint64_t expected)
     machine_fini(&m);
 }
 
-START_TEST(at_the_bounds_new_keys_are_refused_and_none_is_dropped)
+START_TEST(at_the_limit_new_idempotency_keys_are_refused_and_none_is_dropped)
 {
     fill(1, IDEMPOTENCY_KEYS_MAX);
     fill(VALUE_SIZE_MAX, IDEMPOTENCY_BYTES_MAX / VALUE_SIZE_MAX);
@@ -160,9 +160,9 @@ int main(void)
 {
     const TTest *const tests[] = {
         a_retry_gets_the_first_result,
-        acknowledged_keys_leave_no_rows_regardless_of_flush_timing,
+        acknowledged_idempotency_keys_leave_no_rows_regardless_of_flush_timing,
         a_new_leaders_clock_expires_no_idempotency_key,
-        at_the_bounds_new_keys_are_refused_and_none_is_dropped,
+        at_the_limit_new_idempotency_keys_are_refused_and_none_is_dropped,
         a_flush_during_an_entry_does_not_store_its_idempotency_key,
     };
     return run_tests("answers", tests, sizeof tests / sizeof tests[0], 300);

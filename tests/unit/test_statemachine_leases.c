@@ -51,7 +51,7 @@ static void expect_sound_digest(struct machine *m)
     ck_assert_uint_eq(walked, statemachine_digest(m->sm));
 }
 
-START_TEST(a_lease_ends_with_its_keys_in_one_revision)
+START_TEST(a_lease_and_its_keys_are_deleted_in_one_revision)
 {
     struct machine m;
     machine_init(&m);
@@ -87,7 +87,7 @@ START_TEST(a_lease_ends_with_its_keys_in_one_revision)
 }
 END_TEST
 
-START_TEST(a_plain_set_detaches_a_key_from_its_lease_and_an_add_does_not)
+START_TEST(a_plain_put_detaches_a_key_from_its_lease_and_an_increment_does_not)
 {
     struct machine m;
     machine_init(&m);
@@ -276,9 +276,13 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        a_lease_ends_with_its_keys_in_one_revision, a_plain_set_detaches_a_key_from_its_lease_and_an_add_does_not,
-        each_put_with_a_ttl_creates_a_new_lease, a_failed_transaction_attaches_and_detaches_no_key,
-        a_crash_forgets_no_key_of_a_lease, keys_per_lease_are_limited, a_lease_belongs_to_its_identity,
+        a_lease_and_its_keys_are_deleted_in_one_revision,
+        a_plain_put_detaches_a_key_from_its_lease_and_an_increment_does_not,
+        each_put_with_a_ttl_creates_a_new_lease,
+        a_failed_transaction_attaches_and_detaches_no_key,
+        a_crash_forgets_no_key_of_a_lease,
+        keys_per_lease_are_limited,
+        a_lease_belongs_to_its_identity,
         inconsistent_lease_rows_cause_no_crash,
     };
     return run_tests("leases", tests, sizeof tests / sizeof tests[0], 30);

@@ -85,7 +85,7 @@ static void expect_spread(struct machine *m)
     ck_assert(!page.result.more && page.text[0] == '\0');
 }
 
-START_TEST(the_newest_of_three_layers_wins)
+START_TEST(lists_merge_unflushed_flushing_and_stored_keys)
 {
     struct machine m;
     spread(&m);
@@ -343,7 +343,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        the_newest_of_three_layers_wins,
+        lists_merge_unflushed_flushing_and_stored_keys,
         start_is_included_and_end_is_not,
         pages_continue_after_the_cursor,
         the_more_flag_is_exact,

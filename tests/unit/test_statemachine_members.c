@@ -116,7 +116,7 @@ static uint32_t announced(struct machine *m)
     return statemachine_members(m->sm, members);
 }
 
-START_TEST(a_removed_member_loses_its_announcement_and_is_recorded_as_removed)
+START_TEST(a_removed_member_loses_its_published_attributes_and_is_recorded_as_removed)
 {
     struct machine m;
     struct configuration three = simple((raft_id[]){ 1, 2, 3 }, 3);
@@ -149,7 +149,7 @@ START_TEST(a_removed_member_loses_its_announcement_and_is_recorded_as_removed)
 }
 END_TEST
 
-START_TEST(the_last_removed_are_remembered_and_no_more)
+START_TEST(only_the_most_recently_removed_members_are_remembered)
 {
     struct machine m;
     machine_init(&m);
@@ -166,7 +166,7 @@ START_TEST(the_last_removed_are_remembered_and_no_more)
 }
 END_TEST
 
-START_TEST(an_announced_address_updates_the_configuration)
+START_TEST(a_published_address_updates_the_configuration)
 {
     struct machine m;
     struct configuration two = simple((raft_id[]){ 1, 2 }, 2);
@@ -198,9 +198,11 @@ int main(void)
 {
     const TTest *const tests[] = {
         the_first_configuration_survives_though_nothing_was_applied,
-        every_part_of_a_configuration_survives, the_largest_configuration_survives,
-        a_removed_member_loses_its_announcement_and_is_recorded_as_removed,
-        the_last_removed_are_remembered_and_no_more, an_announced_address_updates_the_configuration,
+        every_part_of_a_configuration_survives,
+        the_largest_configuration_survives,
+        a_removed_member_loses_its_published_attributes_and_is_recorded_as_removed,
+        only_the_most_recently_removed_members_are_remembered,
+        a_published_address_updates_the_configuration,
         an_invalid_configuration_entry_changes_nothing,
     };
     return run_tests("the members in the state", tests, sizeof tests / sizeof tests[0], 60);

@@ -69,7 +69,7 @@ static void flush_or_crash(struct machine *m, uint64_t *seed, struct coverage *c
     }
 }
 
-/* Rows of meta that tell whose the store is differ; the store put them there itself. */
+/* The meta rows that identify the store differ; the store wrote them itself. */
 static bool is_ours(enum state_table table, struct slice key)
 {
     static const char *const names[] = { "applied_index", "applied_term", "digest", "keys",

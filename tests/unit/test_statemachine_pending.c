@@ -30,7 +30,7 @@ static struct pending_node *find(struct pending *pending, const char *key)
     return pending_find(pending, &probe);
 }
 
-START_TEST(a_row_replaces_a_row)
+START_TEST(a_put_replaces_the_buffered_row)
 {
     struct pending pending;
     pending_init(&pending);
@@ -120,7 +120,7 @@ START_TEST(seeks_find_neighbours_in_their_own_table)
 }
 END_TEST
 
-START_TEST(a_merge_replaces_and_leaves_nothing_behind)
+START_TEST(a_merge_overwrites_rows_and_empties_its_source)
 {
     struct pending into, from;
     pending_init(&into);
@@ -219,11 +219,11 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        a_row_replaces_a_row,
+        a_put_replaces_the_buffered_row,
         a_buffer_that_fits_is_reused,
         a_large_buffer_is_not_kept_for_a_small_row,
         seeks_find_neighbours_in_their_own_table,
-        a_merge_replaces_and_leaves_nothing_behind,
+        a_merge_overwrites_rows_and_empties_its_source,
         an_empty_row_is_not_a_tombstone,
         keys_are_ordered_bytewise,
         the_byte_count_is_exact_after_random_changes,

@@ -26,7 +26,7 @@ static struct kv_op random_op(uint64_t *seed, uint32_t left)
     return op;
 }
 
-START_TEST(pauses_and_flushes_do_not_show_in_results)
+START_TEST(results_do_not_depend_on_apply_pauses_or_flushes)
 {
     static struct machine calm, busy;
     uint64_t seed = 1, pauses = 0;
@@ -62,6 +62,6 @@ END_TEST
 
 int main(void)
 {
-    const TTest *tests[] = { pauses_and_flushes_do_not_show_in_results };
+    const TTest *tests[] = { results_do_not_depend_on_apply_pauses_or_flushes };
     return run_tests("programs", tests, sizeof tests / sizeof tests[0], 300);
 }

@@ -93,7 +93,7 @@ START_TEST(every_comparison_operator_works_on_every_target)
 }
 END_TEST
 
-START_TEST(an_absent_key_has_zeros_and_no_value)
+START_TEST(an_absent_key_has_revision_0_version_0_and_no_value)
 {
     struct machine m;
     machine_init(&m);
@@ -161,7 +161,7 @@ START_TEST(one_branch_is_applied_and_only_that)
 END_TEST
 
 /* What an earlier operation of the other branch would have set or deleted is none of its business. */
-START_TEST(a_branch_does_not_see_the_other)
+START_TEST(a_transaction_branch_does_not_see_the_other)
 {
     struct machine m;
     machine_init(&m);
@@ -381,7 +381,7 @@ START_TEST(the_result_does_not_depend_on_where_applying_pauses)
 }
 END_TEST
 
-START_TEST(prefixes_are_bounded)
+START_TEST(prefix_operations_in_a_transaction_are_bounded)
 {
     struct machine m;
     machine_init(&m);
@@ -474,10 +474,19 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        every_comparison_operator_works_on_every_target, an_absent_key_has_zeros_and_no_value, a_prefix_is_compared_key_by_key,
-        one_branch_is_applied_and_only_that, a_branch_does_not_see_the_other, a_failure_undoes_the_branch, add_increments_a_counter,
-        add_refuses_values_that_are_not_integers, lists_see_the_operations_before_them, lists_are_bounded,
-        the_result_does_not_depend_on_where_applying_pauses, prefixes_are_bounded, comparisons_and_both_branches_are_authorized,
+        every_comparison_operator_works_on_every_target,
+        an_absent_key_has_revision_0_version_0_and_no_value,
+        a_prefix_is_compared_key_by_key,
+        one_branch_is_applied_and_only_that,
+        a_transaction_branch_does_not_see_the_other,
+        a_failure_undoes_the_branch,
+        add_increments_a_counter,
+        add_refuses_values_that_are_not_integers,
+        lists_see_the_operations_before_them,
+        lists_are_bounded,
+        the_result_does_not_depend_on_where_applying_pauses,
+        prefix_operations_in_a_transaction_are_bounded,
+        comparisons_and_both_branches_are_authorized,
     };
     return run_tests("transactions", tests, sizeof tests / sizeof tests[0], 60);
 }

@@ -43,7 +43,7 @@ START_TEST(a_record_at_another_index_fails_its_checksum)
 }
 END_TEST
 
-START_TEST(a_flipped_bit_of_a_record_is_found)
+START_TEST(a_flipped_bit_of_a_record_is_detected)
 {
     struct record record = { 42, 7, RAFT_DATA, 9, slice_text("payload") }, back;
     struct blob *blob = record_encode(&record);
@@ -276,7 +276,7 @@ START_TEST(invalid_transactions_are_refused)
 }
 END_TEST
 
-START_TEST(member_announcements_round_trip)
+START_TEST(published_member_attributes_round_trip)
 {
     char address[ADDRESS_MAX], name[NODE_NAME_MAX];
     memset(address, 'h', sizeof address);
@@ -301,7 +301,7 @@ START_TEST(member_announcements_round_trip)
 }
 END_TEST
 
-START_TEST(a_member_announcement_must_be_valid_text)
+START_TEST(published_member_attributes_must_be_valid_text)
 {
     struct member_info member = sample_member();
     struct blob *blob = command_encode_announce(&member);
@@ -400,7 +400,7 @@ static struct envelope sample_envelope(void)
     return envelope;
 }
 
-START_TEST(envelopes_round_trip)
+START_TEST(peer_message_headers_round_trip)
 {
     unsigned char bytes[ENVELOPE_SIZE + 5] = { 0 };
     struct envelope envelope = sample_envelope(), back;
@@ -428,7 +428,7 @@ static void expect_refused(struct slice bytes, const char *word)
     free(copy);
 }
 
-START_TEST(a_refused_envelope_comes_with_a_reason)
+START_TEST(a_refused_peer_message_header_comes_with_a_reason)
 {
     unsigned char bytes[ENVELOPE_SIZE];
     struct envelope envelope = sample_envelope(), wrong;
@@ -571,7 +571,7 @@ int main(void)
     TCase *tcase = tcase_create("codecs");
     tcase_add_test(tcase, records_round_trip);
     tcase_add_test(tcase, a_record_at_another_index_fails_its_checksum);
-    tcase_add_test(tcase, a_flipped_bit_of_a_record_is_found);
+    tcase_add_test(tcase, a_flipped_bit_of_a_record_is_detected);
     tcase_add_test(tcase, batches_round_trip);
     tcase_add_test(tcase, the_largest_batches_round_trip);
     tcase_add_test(tcase, invalid_batches_are_refused);
@@ -579,12 +579,12 @@ int main(void)
     tcase_add_test(tcase, a_key_of_512_bytes_is_refused_by_the_decoder);
     tcase_add_test(tcase, transactions_round_trip);
     tcase_add_test(tcase, invalid_transactions_are_refused);
-    tcase_add_test(tcase, member_announcements_round_trip);
-    tcase_add_test(tcase, a_member_announcement_must_be_valid_text);
+    tcase_add_test(tcase, published_member_attributes_round_trip);
+    tcase_add_test(tcase, published_member_attributes_must_be_valid_text);
     tcase_add_test(tcase, results_round_trip);
     tcase_add_test(tcase, results_hold_as_much_as_a_batch_may_return);
-    tcase_add_test(tcase, envelopes_round_trip);
-    tcase_add_test(tcase, a_refused_envelope_comes_with_a_reason);
+    tcase_add_test(tcase, peer_message_headers_round_trip);
+    tcase_add_test(tcase, a_refused_peer_message_header_comes_with_a_reason);
     tcase_add_test(tcase, node_names_must_be_printable_utf8);
     tcase_add_test(tcase, addresses_are_host_and_port);
     tcase_add_test(tcase, ids_are_the_same_on_every_node);

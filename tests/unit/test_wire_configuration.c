@@ -144,7 +144,7 @@ static enum err decoding_of(const struct configuration *configuration)
     return err;
 }
 
-START_TEST(an_entry_needs_a_supported_version_and_each_voters_incarnation)
+START_TEST(an_entry_needs_a_supported_version_and_each_voters_data_directory_id)
 {
     struct configuration configuration = sample();
     configuration.members.version = cluster_version_supported();
@@ -175,7 +175,7 @@ static bool feed(struct slice bytes)
     return ok;
 }
 
-START_TEST(hostile_bytes_are_refused_or_canonical)
+START_TEST(hostile_bytes_are_refused_or_reencode_identically)
 {
     struct configuration configuration = sample();
     struct blob *blob = configuration_encode(&configuration);
@@ -262,10 +262,14 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        configurations_round_trip, a_configuration_matches_the_golden_bytes,
-        a_configuration_record_round_trips, inconsistent_configurations_are_refused,
-        hostile_bytes_are_refused_or_canonical, membership_changes_round_trip,
-        membership_change_replies_round_trip, an_entry_needs_a_supported_version_and_each_voters_incarnation,
+        configurations_round_trip,
+        a_configuration_matches_the_golden_bytes,
+        a_configuration_record_round_trips,
+        inconsistent_configurations_are_refused,
+        hostile_bytes_are_refused_or_reencode_identically,
+        membership_changes_round_trip,
+        membership_change_replies_round_trip,
+        an_entry_needs_a_supported_version_and_each_voters_data_directory_id,
     };
     Suite *suite = suite_create("configurations");
     TCase *tcase = tcase_create("configurations");

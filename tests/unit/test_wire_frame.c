@@ -106,7 +106,7 @@ START_TEST(raft_messages_keep_their_fields)
 }
 END_TEST
 
-START_TEST(the_other_frames_keep_their_fields)
+START_TEST(non_raft_frames_keep_their_fields)
 {
     struct samples samples;
     struct frame back[SAMPLE_FRAMES];
@@ -413,7 +413,7 @@ int main(void)
     TCase *tcase = tcase_create("frames");
     tcase_add_test(tcase, every_frame_round_trips);
     tcase_add_test(tcase, raft_messages_keep_their_fields);
-    tcase_add_test(tcase, the_other_frames_keep_their_fields);
+    tcase_add_test(tcase, non_raft_frames_keep_their_fields);
     tcase_add_test(tcase, extreme_values_round_trip);
     tcase_add_test(tcase, local_disk_errors_are_sent_as_internal_errors);
     tcase_add_test(tcase, inconsistent_appends_are_refused);

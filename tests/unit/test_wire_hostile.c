@@ -145,7 +145,7 @@ static void forge(unsigned char *bytes, size_t size)
         bytes[i] = (unsigned char)(sum >> (8 * i));
 }
 
-START_TEST(forged_frames_are_refused_or_canonical)
+START_TEST(forged_frames_are_refused_or_reencode_identically)
 {
     struct samples samples;
     uint64_t seed = 1;
@@ -246,7 +246,7 @@ int main(void)
     tcase_set_timeout(tcase, 120);
     tcase_add_test(tcase, no_flipped_bit_of_a_frame_goes_unnoticed);
     tcase_add_test(tcase, bit_flips_in_commands_and_results_cause_no_crash);
-    tcase_add_test(tcase, forged_frames_are_refused_or_canonical);
+    tcase_add_test(tcase, forged_frames_are_refused_or_reencode_identically);
     tcase_add_test(tcase, wrong_lengths_are_refused);
     tcase_add_test(tcase, random_bytes_cause_no_crash);
     suite_add_tcase(suite, tcase);

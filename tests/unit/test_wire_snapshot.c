@@ -93,7 +93,7 @@ START_TEST(the_frames_of_snapshots_keep_their_fields)
 }
 END_TEST
 
-START_TEST(a_part_of_the_largest_size_fits_a_frame)
+START_TEST(a_snapshot_chunk_of_the_largest_size_fits_a_frame)
 {
     static unsigned char large[SNAPSHOT_CHUNK_MAX];
     struct frame frame = { .type = FRAME_SNAPSHOT_CHUNK }, back;
@@ -165,7 +165,7 @@ START_TEST(no_flipped_bit_and_no_truncation_goes_unnoticed)
 END_TEST
 
 /* With the right checksum over wrong bytes: refused, or the same bytes when encoded again. */
-START_TEST(forged_frames_are_refused_or_canonical)
+START_TEST(forged_frames_are_refused_or_reencode_identically)
 {
     struct frame frames[FRAMES], back;
     uint64_t seed = 5;
@@ -230,10 +230,10 @@ int main(void)
     Suite *suite = suite_create("wire frames of snapshots");
     TCase *tcase = tcase_create("snapshots");
     tcase_add_test(tcase, the_frames_of_snapshots_keep_their_fields);
-    tcase_add_test(tcase, a_part_of_the_largest_size_fits_a_frame);
+    tcase_add_test(tcase, a_snapshot_chunk_of_the_largest_size_fits_a_frame);
     tcase_add_test(tcase, invalid_snapshot_frames_are_refused);
     tcase_add_test(tcase, no_flipped_bit_and_no_truncation_goes_unnoticed);
-    tcase_add_test(tcase, forged_frames_are_refused_or_canonical);
+    tcase_add_test(tcase, forged_frames_are_refused_or_reencode_identically);
     tcase_add_test(tcase, snapshot_frames_match_the_golden_bytes);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

@@ -357,7 +357,7 @@ class EveryRoute(unittest.TestCase):
         self.assertEqual([node.stop() for node in fixture.nodes], [0, 0, 0], "the nodes exit cleanly, without leaks")
         self.assertEqual(len(self.faults), 0, "no answer is wrong (see above)")
 
-    def test_all_routes_with_tls_auth_audit_tracing_and_threads(self):
+    def test_all_routes_work_with_tls_auth_audit_tracing_and_threads(self):
         with Fixture(True) as fixture:
             fixture.prepare()
             self.try_all(fixture, {"guest": fixture.guest, "anonymous": None, "root": fixture.token})
@@ -365,7 +365,7 @@ class EveryRoute(unittest.TestCase):
             with open(fixture.leader_node.file("audit"), encoding="utf-8") as audit:
                 self.assertTrue([json.loads(line) for line in audit], "the audit log has lines, all of them JSON")
 
-    def test_all_routes_without_optional_features(self):
+    def test_all_routes_work_without_optional_features(self):
         with Fixture(False) as fixture:
             fixture.prepare()
             self.try_all(fixture, {"anonymous": None})

@@ -50,7 +50,7 @@ class HttpThreads(unittest.TestCase):
                 for thread in greedy:
                     thread.join()
 
-    def test_workers_respond_correctly_during_shutdown(self):
+    def test_http_workers_respond_correctly_during_shutdown(self):
         """Data that workers read must outlive them; MALLOC_PERTURB_ overwrites freed memory."""
         raise_descriptor_limit()
         with Cluster(1, FLAG, environment={"MALLOC_PERTURB_": "165"}) as cluster:
@@ -90,7 +90,7 @@ class HttpThreads(unittest.TestCase):
             cluster.wait_ready()
             load.verify(self)
 
-    def test_writes_are_visible_on_every_worker(self):
+    def test_writes_are_visible_on_every_http_worker(self):
         """An acknowledged write is visible on every connection of every node, and Holdfast-Revision is never behind
         it."""
         with Cluster(3, FLAG, environment=STABLE_LEADER) as cluster:
@@ -110,7 +110,7 @@ class HttpThreads(unittest.TestCase):
             for stack, _ in stacks:
                 stack.close()
 
-    def test_counters_are_summed_over_workers(self):
+    def test_counters_are_summed_over_http_workers(self):
         with Cluster(1, FLAG) as cluster:
             node = cluster.wait_ready()
             before = node.request("GET", "/stats").json()["requests"]["by_route"]
@@ -130,7 +130,7 @@ class HttpThreads(unittest.TestCase):
             wait_for("the connections are gone",
                      lambda: node.request("GET", "/stats").json()["connections"]["open"] <= 2)
 
-    def test_routes_that_need_the_main_loop_work(self):
+    def test_routes_that_need_the_main_thread_work(self):
         with Cluster(3, FLAG, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             for node in cluster.nodes:
@@ -147,7 +147,7 @@ class HttpThreads(unittest.TestCase):
             self.assertEqual(leader.request("POST", "/cluster/leader", b'{"to":"%s"}' % follower.name.encode()).status,
                              200)
 
-    def test_backups_while_clients_come_and_go(self):
+    def test_backups_succeed_while_clients_connect_and_disconnect(self):
         with Cluster(1, FLAG) as cluster:
             node = cluster.wait_ready()
             for i in range(200):
@@ -174,7 +174,7 @@ class HttpThreads(unittest.TestCase):
             with concurrent.futures.ThreadPoolExecutor(8) as pool:
                 list(pool.map(round_trip, range(32)))
 
-    def test_a_second_process_finds_the_address_taken(self):
+    def test_a_second_process_cannot_bind_the_same_address(self):
         with Cluster(1, FLAG) as cluster:
             node = cluster.wait_ready()
             port = cluster.ports.take()

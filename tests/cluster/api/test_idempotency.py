@@ -48,7 +48,7 @@ class Repetitions(SharedCluster):
                         {"permissions": [{"prefix": "", "access": "read"}]})
         self.check_replayed(200, "DELETE", "/auth/roles/r")
 
-    def test_a_replayed_grant_has_its_full_ttl(self):
+    def test_a_replayed_lease_grant_has_its_full_ttl(self):
         nodes = self.cluster.nodes
         for request, ended in ((("POST", "/leases", {"ttl": "1h"}, "grant"), "no_such_lease"),
                                (("POST", "/locks/time?ttl=1h", None, "lock"), "locked")):
@@ -83,7 +83,7 @@ class Repetitions(SharedCluster):
             self.assertEqual(ask(node, *add("never"), "k", {"Idempotency-Done": done}).status, 400)
         self.assertEqual(ask(node, "DELETE", "/kv/never?idempotency_window=1m").status, 400)
 
-    def test_keys_are_dropped_when_acknowledged_or_expired(self):
+    def test_idempotency_keys_are_dropped_when_acknowledged_or_expired(self):
         node = self.cluster.nodes[2]
         self.assertEqual(sum_of(ask(node, *add("n"), "one")), 1)
         self.assertEqual(sum_of(ask(node, *add("n"), "two", {"Idempotency-Done": "none one"})), 2)
@@ -108,7 +108,7 @@ class Repetitions(SharedCluster):
 
 
 class SeparateClusters(unittest.TestCase):
-    def test_each_identity_has_its_own_keys(self):
+    def test_each_identity_has_its_own_idempotency_keys(self):
         cluster = Cluster(1, environment=STABLE_LEADER)
         cluster.token, path = "the-root-token-of-this-test", os.path.join(cluster.directory, "root")
         with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
@@ -127,7 +127,7 @@ class SeparateClusters(unittest.TestCase):
             ask(node, "DELETE", "/auth/tokens/app")
             self.assertEqual(ask(node, *add("other"), "other", app).status, 401)
 
-    def test_keys_survive_failover_backup_and_restore(self):
+    def test_idempotency_keys_survive_failover_backup_and_restore(self):
         requests = [(*add("n"), "increment"), ("POST", "/leases", {"ttl": "1h"}, "grant"),
                     ("POST", "/locks/jobs?ttl=1h", {"value": "me"}, "lock")]
         with Cluster(3, environment=STABLE_LEADER) as cluster:

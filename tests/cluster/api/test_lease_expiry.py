@@ -113,7 +113,7 @@ def jump_clocks(cluster):
 
 
 class LeaseTimes(unittest.TestCase):
-    def test_no_lease_ends_early(self):
+    def test_no_lease_expires_early(self):
         def faults():
             for i in range(env_int("HOLDFAST_LEASE_ROUNDS", 4)):
                 (jump_clocks, kill_leader, pause)[i % 3](cluster)
@@ -125,7 +125,7 @@ class LeaseTimes(unittest.TestCase):
             self.assertGreaterEqual(min(Holders(cluster).margins(faults)), 0)
 
     @unittest.skipUnless(STRICT, "measures time, which needs a quiet machine: make check-long")
-    def test_leases_end_within_a_second_in_a_healthy_cluster(self):
+    def test_leases_expire_within_a_second_in_a_healthy_cluster(self):
         with ChaosCluster(3, "--election-timeout=2000-3000ms") as cluster:
             cluster.wait_ready(60)
             margins = Holders(cluster).margins(lambda: time.sleep(20))

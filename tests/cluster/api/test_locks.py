@@ -27,7 +27,7 @@ class Locks(SharedCluster):
     def waiters(self, name):
         return [waiter["value"] for waiter in self.cluster.nodes[0].request("GET", f"/locks/{name}").json()["waiters"]]
 
-    def test_one_holder_at_a_time(self):
+    def test_only_one_client_holds_a_lock_at_a_time(self):
         nodes = self.cluster.nodes
         first = take(nodes[0], "a/b c", "one")
         self.assertEqual(first.status, 200)
@@ -220,7 +220,7 @@ class Locks(SharedCluster):
                  if node.request("GET", f"/leases/{each['lease']}").json().get("keys") == ["locks/" + name]]
         self.assertEqual(self.run_command("lease", "revoke", *lease).returncode, 0)
 
-    def test_lease_subcommands(self):
+    def test_lease_subcommands_work(self):
         lease = self.run_command("lease", "grant", "30s").stdout.strip()
         self.assertIn("30", self.run_command("lease", "keepalive", lease).stdout)
         self.assertEqual(self.run_command("put", "by-lease", "1", "--lease=" + lease).returncode, 0)
@@ -311,7 +311,7 @@ class Failures(unittest.TestCase):
             retry.close()
             wait_for("only the holder is left", lambda: self.queue(node) == 1)
 
-    def test_a_reconnecting_waiter_keeps_its_position_beyond_the_history(self):
+    def test_a_reconnecting_waiter_keeps_its_position_after_compaction(self):
         with Cluster(1, "--history-size=0", "--flush-interval=100ms", environment=STABLE_LEADER) as cluster:
             node, request = cluster.wait_ready(), ("/locks/job?wait=10m&ttl=1h", {"value": "a"})
             take(node, "job", "holder", ttl="1h")

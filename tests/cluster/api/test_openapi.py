@@ -128,25 +128,25 @@ class OpenApi(SharedCluster):
         call("deleteRole", role="r")
         call("reload")
 
-    def test_each_operation_matches_its_description(self):
+    def test_each_operation_matches_the_openapi_document(self):
         for part in self.use_keys, self.use_leases, self.administer:
             part(self.call)
         self.assertEqual(self.called, set(self.operations))
 
-    def test_each_route_is_described(self):
+    def test_each_route_is_in_the_openapi_document(self):
         routes = {re.sub(r"[?|].*", "", route)
                   for route in self.node.request("GET", "/").json()["routes"]
                   if not LEFT_OUT.search(route)}
         described = {f"{method} {path}" for method, path, _ in self.operations.values()}
         self.assertEqual(routes - described, set(), "add these to src/api/openapi.json")
 
-    def test_the_schemas_are_valid(self):
+    def test_the_openapi_schemas_are_valid(self):
         for schema in self.document["components"]["schemas"].values():
             Validator.check_schema(schema)
 
     @unittest.skipUnless(os.environ.get("HOLDFAST_NPM") and shutil.which("npx"),
                          "needs npx, the network and HOLDFAST_NPM=1")
-    def test_the_document_is_valid(self):
+    def test_the_openapi_document_is_valid(self):
         def validate(document):
             path = os.path.join(self.cluster.directory, "openapi.json")
             with open(path, "w", encoding="utf-8") as file:

@@ -33,7 +33,7 @@ class PastReads(unittest.TestCase):
         for name in LARGE:
             self.put(prefix + name, letter * 900_000)
 
-    def test_single_keys_after_a_list_and_large_writes(self):
+    def test_single_keys_are_readable_at_an_old_revision_after_large_writes(self):
         self.fill("one/", "x")
         self.put("one/changed", "old")
         self.put("one/y", "old")
@@ -47,7 +47,7 @@ class PastReads(unittest.TestCase):
         found = self.ask("POST", "/v3/kv/range", json.dumps({"key": encode("one/z"), "revision": revision}))
         self.assertEqual([item["value"] for item in found["kvs"]], [encode("old")])
 
-    def test_pages_while_earlier_keys_are_replaced_or_deleted(self):
+    def test_pages_stay_consistent_while_earlier_keys_are_replaced_or_deleted(self):
         for order in "asc", "desc":
             for deletes in False, True:
                 with self.subTest(order=order, deletes=deletes):

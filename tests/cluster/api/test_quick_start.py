@@ -19,13 +19,13 @@ class QuickStart(SharedCluster):
             with self.subTest(at=node.name):
                 yield node
 
-    def test_one_leader_and_two_followers(self):
+    def test_one_leader_is_elected_and_two_nodes_follow(self):
         def states():
             statuses = [node.status() for node in self.cluster.nodes]
             return all(statuses) and sorted(s["state"] for s in statuses) == ["follower", "follower", "leader"]
         wait_for("one node says leader, two say follower", states)
 
-    def test_put_get_delete(self):
+    def test_put_get_and_delete_work(self):
         for node in self.each():
             key = f"hello-{node.name}"
             response = node.request("PUT", f"/kv/{key}", b'{"value":"world"}',
@@ -85,7 +85,7 @@ class QuickStart(SharedCluster):
             return True
         wait_for("each node knows the name of each", known)
 
-    def test_redirect_on_request(self):
+    def test_redirects_to_the_leader_are_sent_on_request(self):
         leader = self.cluster.wait_leader()
         follower = next(node for node in self.cluster.nodes if node is not leader)
         response = follower.request("PUT", "/kv/redirected?redirect", b'{"value":"x"}')

@@ -76,7 +76,7 @@ class Values(SharedCluster):
         self.assertEqual(self.cluster.nodes[0].get(b"a\0b").body, b"x")
         self.assertEqual(self.cluster.nodes[0].get(b"a").status, 404)
 
-    def test_many_random_values(self):
+    def test_many_random_values_round_trip(self):
         for i in range(40):
             key = random.randbytes(random.choice((1, 2, 17, 200, 511)))
             self.round_trip(key, random.randbytes(random.choice((0, 1, 15, 4096, 70000))))

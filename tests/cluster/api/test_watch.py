@@ -97,7 +97,7 @@ class Watching(SharedCluster):
         waiting.join()
         self.assertEqual([change["revision"] for change in responses[0]["changes"]], [revision])
 
-    def test_a_large_revision_is_split_into_marked_lines(self):
+    def test_a_large_revision_is_split_into_fragments(self):
         node, value = self.cluster.nodes[0], "v" * 100
         for i in range(0, 20000, 1000):
             batch(node, *({"type": "set", "key": f"many/{j:05}-{'k' * 100}", "value": value} for j in range(i, i + 1000)))
@@ -177,7 +177,7 @@ class Watching(SharedCluster):
         self.assertEqual(kvs, [(f"list/{i:04}", "old") for i in range(3000)])
         self.assertEqual((len(pages), len({revision for _, revision in pages})), (5, 1))
 
-    def test_initial_sends_existing_keys_and_then_every_change(self):
+    def test_initial_option_sends_existing_keys_and_then_every_change(self):
         node, state = self.cluster.nodes[1], {}
         for i in range(0, 2500, 500):
             batch(node, *({"type": "set", "key": f"sync/{j:04}", "value": "0"} for j in range(i, i + 500)))
@@ -332,7 +332,7 @@ class Termination(unittest.TestCase):
                         self.assertEqual(watch.next()["error"]["code"], "shutting_down")
                         self.assertIsNone(watch.line())
 
-    def test_watches_do_not_keep_other_clients_out(self):
+    def test_watches_do_not_block_other_clients_from_connecting(self):
         with Cluster(1, "--max-connections=64") as cluster:
             node = cluster.wait_ready()
             watches = [Watch(node, key="a") for _ in range(150)]

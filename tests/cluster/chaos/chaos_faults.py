@@ -253,7 +253,7 @@ class FullDisk(BadDisk):
     name = "full disk"
 
     def break_disk(self, node):
-        node.faults.set(disk.ROOM_BYTES, 4096)
+        node.faults.set(disk.SIZE_LIMIT, 4096)
 
 
 class WallClock(Fault):

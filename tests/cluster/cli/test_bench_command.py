@@ -64,7 +64,7 @@ class Loads(SharedCluster, ResultChecks):
     def setUp(self):
         self.node = self.cluster.nodes[0]
         self.node.request("DELETE", "/kv?prefix=bench/")  # left over by a failed test
-        for key in ("bench", "bench.", "bench0", "a", "z"):  # beside the prefix
+        for key in ("bench", "bench.", "bench0", "a", "z"):  # just outside the prefix
             self.assertEqual(self.node.put(key, key.encode()).status, 200)
         self.all = count(self.node)
 
@@ -83,7 +83,7 @@ class Loads(SharedCluster, ResultChecks):
         self.assertEqual((result["failed"], result["failures"]), (0, []))
         return result
 
-    def test_put_load(self):
+    def test_put_workload_runs(self):
         before = self.node.status()["revision"]
         result = self.run_json("--requests=2000", "--seed=7")
         self.assertEqual(result["load"], "put")
@@ -110,12 +110,12 @@ class Loads(SharedCluster, ResultChecks):
                     self.assertRegex(key["key"], r"^bench/00000[0-4]\d\d$")
                 self.assertEqual(self.node.request("DELETE", "/kv?prefix=bench/").json()["deleted"], len(keys))
 
-    def test_a_seed_repeats_the_keys(self):
+    def test_a_seed_makes_the_keys_reproducible(self):
         made = [self.run_json("--requests=300", "--seed=5")["keys_deleted"] for _ in range(2)]
         self.assertEqual(made[0], made[1])
         self.assertLess(made[0], 300)
 
-    def test_get_load(self):
+    def test_get_workload_runs(self):
         for kind in ("linearizable", "lease", "stale"):
             with self.subTest(consistency=kind):
                 result = self.run_json("--load=get", "--requests=1000", f"--consistency={kind}")
@@ -133,17 +133,17 @@ class Loads(SharedCluster, ResultChecks):
         for had, has in zip(before, reads()):
             self.assertGreater(has - had, 100)
 
-    def test_mixed_load(self):
+    def test_mixed_workload_runs(self):
         result = self.run_json("--load=mixed", "--reads=50", "--requests=1000", "--value-size=1KiB")
         self.assertEqual((result["reads_percent"], result["value_bytes"]), (50, 1024))
         self.assertEqual(result["sets"], result["write_latency"]["requests"])
         self.assertTrue(350 < result["sets"] < 650, result["sets"])
 
-    def test_batch_load(self):
+    def test_batch_workload_runs(self):
         result = self.run_json("--load=batch", "--batch=20", "--requests=100")
         self.assertEqual((result["batch_sets"], result["sets"], result["succeeded"]), (20, 2000, 100))
 
-    def test_values_of_every_size(self):
+    def test_values_of_every_size_are_written(self):
         for size in ("0", "1MiB"):
             result = self.run_json("--load=mixed", "--requests=20", "--keys=5", f"--value-size={size}")
             self.assertEqual(result["keys_made"], 5)
@@ -161,13 +161,13 @@ class Loads(SharedCluster, ResultChecks):
         # The last ones of a second, at a rate that nothing can serve, were due at its beginning.
         self.assertGreater(result["latency"]["max_us"], 500000)
 
-    def test_the_run_ends_at_the_first_of_seconds_and_requests(self):
+    def test_the_run_ends_at_the_time_or_request_limit_whichever_is_first(self):
         self.assertEqual(self.run_json("--seconds=60", "--requests=100")["succeeded"], 100)
         result = self.run_json("--seconds=1", "--requests=1000000000")
         self.assertTrue(0 < result["succeeded"] < 1000000000)
         self.assertGreaterEqual(result["elapsed_us"], 1000000)
 
-    def test_text_output(self):
+    def test_text_output_shows_the_results(self):
         ran = bench(self.cluster, "--load=mixed", "--requests=1000", "--seed=3")
         self.assertEqual((ran.returncode, ran.stderr),
                          (0, 'writes keys under "bench/", and deletes them at the end\n'))
@@ -182,7 +182,7 @@ class Loads(SharedCluster, ResultChecks):
         self.assertLessEqual(max(len(line) for line in ran.stdout.splitlines()), 80)
         self.assertTrue(ran.stdout.endswith("deleted 500 keys\n"))
 
-    def test_a_custom_prefix(self):
+    def test_a_custom_key_prefix_is_used(self):
         prefix = "load \"1\"/\u00e4"
         ran = bench(self.cluster, "--requests=50", "--keep", f"--prefix={prefix}", "--output=json")
         self.assertEqual(ran.returncode, 0, ran.stderr)
@@ -290,7 +290,7 @@ class Loads(SharedCluster, ResultChecks):
         self.assertEqual(process.returncode, 0)
         self.assertIn("until it was interrupted", out)
 
-    def test_an_interrupt_does_not_end_the_deletion(self):
+    def test_an_interrupt_does_not_abort_the_cleanup(self):
         process = begin(self, self.cluster, "--load=get", "--keys=300000", "--value-size=0", "--requests=10")
         while not process.stdout.readline().startswith("UP TO"):  # the result is there, the keys go
             self.assertIsNone(process.poll())
@@ -299,7 +299,7 @@ class Loads(SharedCluster, ResultChecks):
         self.assertEqual(process.returncode, 0, err)
         self.assertTrue(out.endswith("deleted 300000 keys\n"), out)
 
-    def test_an_interrupt_before_the_load_begins(self):
+    def test_an_interrupt_before_the_workload_begins_is_handled(self):
         process = begin(self, self.cluster, "--load=get", "--keys=1000000")
         self.interrupt(process)
         out, err = process.communicate(timeout=60 * PATIENCE)

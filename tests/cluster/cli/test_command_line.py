@@ -36,7 +36,7 @@ class Commands(unittest.TestCase):
                     self.assertEqual((code, err), (0, ""))
                     self.assertIn(f"usage: holdfast {command}", out)
 
-    def test_help_on_help_and_version(self):
+    def test_help_exists_for_the_help_and_version_commands(self):
         for way in (["help", "--help"], ["help", "-h"], ["--help", "help"]):
             self.assertIn("usage: holdfast COMMAND", run(*way)[1], way)
         for way in (["version", "--help"], ["version", "-h"], ["help", "version"]):
@@ -51,7 +51,7 @@ class Commands(unittest.TestCase):
         self.assertEqual(code, 2)
         self.assertIn("usage:", out)
 
-    def test_unknown_commands_and_modes_get_advice(self):
+    def test_unknown_commands_and_modes_get_a_hint(self):
         for arguments, expected_text in ((["sevrer"], 'did you mean "server"?'), (["quit"], "holdfast help"),
                                 (["rm", "k"], "use: holdfast delete"), (["keys"], "holdfast list --keys-only"),
                                 (["put", "k"], "put takes KEY VALUE|-; see: holdfast help put"),
@@ -95,7 +95,7 @@ class Client(SharedCluster):
     def setUp(self):
         self.environment = {"HOLDFAST_ENDPOINTS": ",".join(node.url for node in self.cluster.nodes)}
 
-    def test_put_get_delete(self):
+    def test_put_get_and_delete_work(self):
         code, _, err = run("put", "greeting", "hello", environment=self.environment)
         self.assertEqual(code, 0, err)
         code, out, err = run("get", "greeting", environment=self.environment)
@@ -128,7 +128,7 @@ class Client(SharedCluster):
         code, _, err = run("get", "k", "--timeout=300ms", f"--endpoints=http://127.0.0.1:{port}")
         self.assertEqual(code, 3, err)
 
-    def test_client_mode_is_the_shell(self):
+    def test_client_mode_starts_the_interactive_shell(self):
         code, out, err = run("-mode=client", stdin="put a 1\nget a\n", environment=self.environment)
         self.assertEqual(code, 0, err)
         self.assertIn("1", out)

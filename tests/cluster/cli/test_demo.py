@@ -122,7 +122,7 @@ class DemoTest(unittest.TestCase):
                 self.assertEqual(refused.exception.code, 403)
             self.assertEqual(demo.interrupt(), 0, demo.output)
 
-    def test_the_tour(self):
+    def test_the_demo_tour_runs_and_cleans_up(self):
         ran = subprocess.run([PROGRAM, "demo", "--tour"], capture_output=True, text=True,
                              timeout=120 * PATIENCE, check=False)
         self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
@@ -166,7 +166,7 @@ class DemoTest(unittest.TestCase):
         self.assertNotEqual(ran.returncode, 0)
         self.assertIn("a different size", ran.stderr)
 
-    def test_its_nodes_do_not_outlive_it(self):
+    def test_nodes_do_not_outlive_the_demo(self):
         with Demo() as demo:
             nodes, directory = demo.nodes(), demo.directory()
             demo.process.kill()

@@ -65,7 +65,7 @@ class Directory(unittest.TestCase):
         subprocess.run(["mdb_load", "-f", "/dev/stdin", "-s", "meta", os.path.join(self.path, environment)],
                        input=ROWS.format(key, value), text=True, check=True, timeout=30)
 
-    def test_a_healthy_directory_has_no_problems_running_or_stopped(self):
+    def test_a_healthy_directory_passes_whether_its_node_runs_or_not(self):
         stopped = doctor(f"--data-dir={os.path.dirname(self.data)}", "--id=node1")
         for found, runs in ((self.running, "a node is running here"), (stopped, "no node is running here")):
             self.assertEqual([f for f in found if f[0] == "problem"], [])
@@ -126,7 +126,7 @@ class Directory(unittest.TestCase):
         self.assertIn(words, ran.stderr)
         self.assertFalse(os.path.exists(new))
 
-    def test_doctor_and_restore_find_a_damaged_free_list(self):
+    def test_doctor_and_restore_find_a_corrupt_lmdb_free_list(self):
         """No read of a key touches it, but the next write would."""
         with open(os.path.join(self.path, "state", "data.mdb"), "r+b") as file:
             metas = [struct.unpack_from("80xQ56xQ", file.read(4096)) for _ in range(2)]
@@ -139,7 +139,7 @@ class Directory(unittest.TestCase):
         self.set_row("state", "configuration", "nonsense")
         self.expect_refused_by_both("cannot be loaded")
 
-    def test_a_state_that_is_being_written_verifies(self):
+    def test_a_state_that_is_being_written_passes_verification(self):
         with Cluster(1, "--flush-interval=10ms", environment=STABLE_LEADER) as cluster:
             node, done = cluster.wait_ready(), threading.Event()
 

@@ -10,7 +10,7 @@ from support.cluster import PROGRAM, STABLE_LEADER, Cluster, main
 
 
 class Bundle(unittest.TestCase):
-    def test_the_bundle_reports_a_dead_node_and_no_secrets(self):
+    def test_the_support_bundle_reports_a_dead_node_and_omits_secrets(self):
         folder = self.enterContext(tempfile.TemporaryDirectory())
         token, path = f"{folder}/root.token", f"{folder}/bundle.json"
         cluster = Cluster(3, "--auth", f"--root-token-file={token}", environment=STABLE_LEADER)

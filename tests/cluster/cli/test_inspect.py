@@ -87,7 +87,7 @@ class Inspect(NodeWithKeys):
         self.assertEqual(base64.b64decode(binary["value_b64"]), b"\xfe\x00")
         self.assertTrue(all(entry["time"].endswith("Z") and entry["term"] for entry in entries))
 
-    def test_the_log_as_text(self):
+    def test_the_log_is_printed_as_text(self):
         shown = holdfast("inspect", "log", self.where, f"--id={self.node.name}")
         self.assertIn('set "key4" = 10 B "value-0004"', shown)
         self.assertIn('set "\\x00\\xff\\"key" = 2 B "\\xfe\\x00"', shown)
@@ -118,7 +118,7 @@ class Inspect(NodeWithKeys):
         self.assertIn('"key2"  revision', holdfast("inspect", "state", self.where))
         self.assertIn("one of", holdfast("inspect", "state", self.where, "--table=x", expect=2))
 
-    def test_meta_shows_both_lmdb_environments(self):
+    def test_meta_command_shows_both_lmdb_environments(self):
         status = wait_for("all is on the disk", lambda: self.on_disk(self.node))
         log, state = lines("inspect", "meta", self.where)
         self.assertEqual((log["environment"], log["rows"]["name"]), ("log", self.node.name))

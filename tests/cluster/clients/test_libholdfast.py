@@ -38,7 +38,7 @@ class Shell:
 
 
 class Client(unittest.TestCase):
-    def test_outcomes_are_true_while_leaders_die(self):
+    def test_reported_write_outcomes_are_correct_while_leaders_die(self):
         outcomes = {}
         with Cluster(3) as cluster:
             shell = Shell(*(node.url for node in cluster.nodes))
@@ -67,7 +67,7 @@ class Client(unittest.TestCase):
         # A kill, or an election on a busy machine, may hit the write in flight.
         self.assertGreaterEqual(ends.count("applied"), len(ends) * 9 // 10)
 
-    def test_a_handle_outlives_its_only_endpoint(self):
+    def test_a_client_fails_over_when_its_only_configured_endpoint_dies(self):
         with Cluster(3) as cluster:
             leader = cluster.wait_ready()
             first = next(node for node in cluster.nodes if node is not leader)

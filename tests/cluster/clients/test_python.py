@@ -26,7 +26,7 @@ class Requests(SharedCluster):
         self.db = self.cluster.client()
         self.addCleanup(self.db.close)
 
-    def test_any_bytes_make_the_round_trip(self):
+    def test_any_bytes_round_trip(self):
         db = self.db
         for key, value in (("a/../b +?&%ü", b""), (b"\xff\0", bytes(range(256)) * 4096)):
             revision = db.put(key, value)
@@ -37,7 +37,7 @@ class Requests(SharedCluster):
             self.assertEqual([db.delete(key), db.delete(key), db.get(key)], [True, False, None])
         self.assertRaises(TypeError, db.put, "number", 5)
 
-    def test_conditions_transactions_and_errors(self):
+    def test_conditions_transactions_and_errors_work(self):
         db = self.db
         first = db.put("t/a", "x", if_revision=0, ttl=3600)
         with self.assertRaises(holdfast.ConditionFailed) as caught:
@@ -173,7 +173,7 @@ class Faults(unittest.TestCase):
                 waiting.result(LONG)
                 self.assertGreater(waiter.token, first.token)
 
-    def test_an_unresponsive_node_gives_true_outcomes_and_lost_leases(self):
+    def test_an_unresponsive_node_causes_lease_loss_and_correct_write_outcomes(self):
         with Cluster(1) as cluster, cluster.client() as db, cluster.client(timeout=0.3) as short_timeout:
             node = cluster.wait_ready(60)
             lease = db.lease(1)
@@ -188,7 +188,7 @@ class Faults(unittest.TestCase):
 
 
 class Security(unittest.TestCase):
-    def test_https_tokens_and_certificates(self):
+    def test_https_tokens_and_certificates_work(self):
         cluster, root = Cluster(1), "r00t" * 8
         files, url = cluster.directory, "https://" + cluster.nodes[0].http_addr
         for command in ["init"], ["issue", "node", "127.0.0.1"], ["issue", "billing"]:
@@ -227,7 +227,7 @@ class Security(unittest.TestCase):
 class Package(unittest.TestCase):
     @unittest.skipUnless(glob.glob(f"{WHEELS}/wheel-*") and glob.glob(f"{WHEELS}/pip-*"),
                          "python3-venv or python3-wheel-whl is not installed")
-    def test_the_documented_command_installs_it(self):
+    def test_the_documented_command_installs_the_package(self):
         with open(f"{PYTHON_CLIENT}/README.md", encoding="utf-8") as file:
             command, = re.findall(r"(?m)^    (.*pip install.*)$", file.read())
         # Debian's Python, with Debian's build tools in place of the network.

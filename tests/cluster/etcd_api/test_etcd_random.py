@@ -155,7 +155,7 @@ class SameAsEtcd(unittest.TestCase):
         for connection in connections:
             connection.close()
 
-    def test_responses_errors_and_events(self):
+    def test_random_requests_get_the_same_responses_and_events_as_from_etcd(self):
         with Cluster(3, "--election-timeout=3000-4000ms", "--timeout=30s") as cluster:
             ports = [self.start_etcd(cluster), cluster.followers()[0].http_port][::-1]
             channels = [Channel(("127.0.0.1", port)) for port in ports]

@@ -34,7 +34,7 @@ class Soak(unittest.TestCase):
         for call in [self.writer.start(REVOKE, ID=lease) for lease in old]:
             call.receive()
 
-    def test_nothing_is_lost(self):
+    def test_no_acknowledged_write_is_lost_in_a_soak_test(self):
         election = "9000-10000ms" if LONG else "2000-3000ms"
         with Cluster(3, f"--election-timeout={election}", "--timeout=30s") as cluster:
             cluster.wait_ready(60)

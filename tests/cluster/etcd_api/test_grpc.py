@@ -49,7 +49,7 @@ class OneNode(WithChannels, SharedCluster):
         item = node.get("both", "").json()
         self.assertEqual((item["value"], item["revision"]), ("grpc", revision + 1))
 
-    def test_large_ranges_and_revisions(self):
+    def test_large_ranges_and_revisions_are_delivered(self):
         channel, connection = self.connect(), self.cluster.nodes[0].connect(60)
         overload.fill(connection, "big/", 101_000)
         connection.close()
@@ -78,7 +78,7 @@ class OneNode(WithChannels, SharedCluster):
             seen[response.get("watch_id", 0)] += [event["kv"]["mod_revision"] for event in response["events"]]
         self.assertEqual(seen, [revisions] * 50)
 
-    def test_progress_comes_after_all_events_up_to_it_and_before_the_others(self):
+    def test_progress_notifications_are_in_revision_order_with_events(self):
         writer, stopping = self.connect(), threading.Event()
         start = writer.call(g.PUT, key=b"p/0")["header"]["revision"]
         watch = self.watch(self.connect(), *({"key": b"p/%d" % i} for i in range(6)))
@@ -145,7 +145,7 @@ class OneNode(WithChannels, SharedCluster):
         channel.call(g.UNLOCK, key=holder["key"])
         self.assertEqual(retry.receive()["key"], b"r/%x" % lease)
 
-    def test_a_lease_at_its_key_limit_and_a_response_above_a_workers_budget(self):
+    def test_a_lease_key_limit_is_enforced_and_large_responses_are_handled(self):
         channel = self.connect()
         lease = int(self.cluster.nodes[0].request("POST", "/leases", '{"ttl":"1h"}').json()["lease"], 16)
         self.assertLess(lease, 1 << 63, "etcdctl takes no negative id")
@@ -155,7 +155,7 @@ class OneNode(WithChannels, SharedCluster):
             channel.call(g.PUT, key=b"f/%d" % i, lease=lease, value=bytes(MIB))
         self.assertEqual(len(channel.call(g.RANGE, **under(b"f"))["kvs"]), 1000)
 
-    def test_no_request_of_http_1_is_served_after_the_preface(self):
+    def test_no_http1_request_is_served_after_the_http2_preface(self):
         node, channel = self.cluster.nodes[0], self.connect()
         channel.socket.sendall(b"PUT /kv/smuggled?raw HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n")
         with self.assertRaises(ConnectionError):
@@ -163,7 +163,7 @@ class OneNode(WithChannels, SharedCluster):
                 channel.read_frame()
         self.assertEqual(node.get("smuggled").status, 404)
 
-    def test_an_observer_sees_each_value_of_the_leader(self):
+    def test_an_election_observer_sees_each_value_of_the_leader(self):
         channel = self.connect()
         leader = channel.call(g.CAMPAIGN, name=b"e", lease=channel.call(g.GRANT, TTL=600)["ID"], value=b"0")["leader"]
         observer = channel.start(g.OBSERVE, name=b"e")
@@ -172,7 +172,7 @@ class OneNode(WithChannels, SharedCluster):
             channel.start(g.PROCLAIM, leader=leader, value=value)
         self.assertEqual([observer.receive()["kv"]["value"] for _ in range(3)], [b"1", b"2", b"3"])
 
-    def test_bad_calls_are_refused_and_the_connection_stays(self):
+    def test_bad_calls_are_refused_and_the_connection_stays_open(self):
         channel, nested = self.connect(), b""
         for _ in range(5000):
             nested = g.delimited(2, g.delimited(4, nested))
@@ -190,7 +190,7 @@ class OneNode(WithChannels, SharedCluster):
         self.assert_ends(channel.start(g.PUT, key=b"k" * 512), 3, "511 bytes")
         self.assertNotIn("kvs", channel.call(g.RANGE, key=b"k" * 512))
 
-    def test_many_cancelled_calls_and_dropped_connections(self):
+    def test_many_cancelled_calls_and_dropped_connections_are_tolerated(self):
         channel = self.connect()
         for i in range(1500):
             channel.open(g.WATCH).send(create_request={"key": b"gone"}).cancel()

@@ -120,7 +120,7 @@ class Discover(unittest.TestCase):
             wait_members(cluster, ["node1", "node2", "node3", "node4"], 40)
             self.assertEqual(len(clusters(cluster.nodes)), 1)
 
-    def test_without_expect_a_node_only_joins(self):
+    def test_without_an_expected_cluster_size_a_node_only_joins(self):
         with Dns() as dns, empty_cluster(dns) as cluster:
             dns.addresses[NAME] = hosts(1)
             joiner = DiscoveringNode(cluster, "node1", "127.0.7.1", dns, expect=0).start()
@@ -140,7 +140,7 @@ class Discover(unittest.TestCase):
                        source="dns-srv:_raft._tcp.holdfast.test").start()
             wait_members(cluster, ["node1", "node2", "node3"])
 
-    def test_a_late_founding_member_completes_the_bootstrap(self):
+    def test_a_late_initial_member_completes_the_bootstrap(self):
         with Dns() as dns, empty_cluster(dns) as cluster:
             dns.addresses[NAME] = hosts(1, 2, 3, 4)
             nodes = [DiscoveringNode(cluster, f"node{i}", f"127.0.7.{i}", dns) for i in (1, 2, 3)]
@@ -154,7 +154,7 @@ class Discover(unittest.TestCase):
             wait_members(cluster, ["node1", "node2", "node3"])
             nodes[2].wait_logged("all nodes are ready: creating the cluster")
 
-    def test_a_founding_member_with_an_empty_disk_is_refused(self):
+    def test_an_initial_member_with_an_empty_disk_is_refused(self):
         with Dns() as dns, empty_cluster(dns) as cluster:
             dns.addresses[NAME] = hosts(1, 2, 3)
             nodes = [DiscoveringNode(cluster, f"node{i}", f"127.0.7.{i}", dns).start() for i in (1, 2, 3)]

@@ -85,7 +85,7 @@ class LostDisk(unittest.TestCase):
         connection.close()
         self.assertEqual((response.status, response.body[:9]), (409, b"replaced:"), response)
 
-    def test_a_wiped_founding_member_cannot_lose_a_write(self):
+    def test_a_wiped_initial_member_cannot_lose_a_write(self):
         with Cluster(3) as cluster:
             lost = self.lose_a_write(cluster)
             wait_for("it has replaced its old member", lost.votes)
@@ -106,7 +106,7 @@ class LostDisk(unittest.TestCase):
                 wait_voters(cluster.nodes[0], len(cluster.nodes))
             self.lose_a_write(cluster)
 
-    def test_a_wiped_sole_founder_is_refused(self):
+    def test_a_wiped_single_initial_member_is_refused(self):
         """It bootstraps a second cluster, until the first one contacts it."""
         for restored in (False, True): # then the two clusters have different ids
             with self.subTest(restored=restored):

@@ -153,7 +153,7 @@ class Members(unittest.TestCase):
                 cluster.wait_ready()
                 old = cluster.wait_leader()
 
-    def test_a_node_started_without_join_is_advised_how_to_join(self):
+    def test_a_node_started_without_join_logs_how_to_join(self):
         with one_node() as cluster:
             cluster.wait_ready()
             second = Founder(cluster, "node2", cluster.ports.take(), cluster.ports.take()).start()
@@ -213,7 +213,7 @@ class Members(unittest.TestCase):
             gone.process.ended_by_us = True
             self.assertEqual(gone.process.wait(20 * PATIENCE), 0)
 
-    def test_unsafe_changes_are_refused_with_working_advice(self):
+    def test_unsafe_changes_are_refused_with_a_working_hint(self):
         with Cluster(3) as cluster:
             leader = cluster.wait_ready()
             wait_members(cluster, [node.name for node in cluster.nodes]) # until then a name may be taken

@@ -168,7 +168,7 @@ class ClusterVersion(Versions):
 
 class FormatVersion(Versions):
     @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
-    def test_older_files_are_refused_and_the_advice_works(self):
+    def test_old_formats_are_refused_and_the_suggested_fix_works(self):
         with Cluster(1) as old, Cluster(1) as new:
             node = old.wait_ready()
             node.put("kept", b"value")

@@ -171,7 +171,7 @@ class Console(unittest.TestCase):
                 self.save(browser, "guarded", "old", "new")
                 self.assertEqual(node.request("GET", "/kv/guarded?raw", None, root).body, b"new")
 
-    def test_large_folders_open_with_few_requests(self):
+    def test_large_key_prefixes_open_with_few_requests(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster, Browser(width=420, dark=True) as browser:
             node = cluster.wait_ready()
             node.request("DELETE", "/kv?prefix=")

@@ -16,7 +16,7 @@ class Guides(unittest.TestCase):
         self.cluster = self.enterContext(ReadmeCluster())
         self.paste, self.node = self.cluster.paste, self.cluster.nodes[0]
 
-    def test_readme_tour(self):
+    def test_readme_commands_work(self):
         keys, transaction, lease, lock, watch, _etcdctl = blocks("README.md", "A tour with curl")
         self.assertEqual(self.paste(keys).count('"value":"world"'), 2, "in the read and in the list")
         self.assertTrue(json.loads(self.paste(transaction))["succeeded"])
@@ -45,7 +45,7 @@ class Guides(unittest.TestCase):
         self.assertEqual(self.node.get("hits").body, b"1")
         self.assertIn('"members":', self.paste(reports))
 
-    def test_add_and_remove_nodes(self):
+    def test_the_guide_to_adding_and_removing_nodes_works(self):
         add, replace, remove = blocks(OPERATIONS, "Add and remove nodes")
         for command in add, replace:
             wait_for("the new node votes", self.cluster.start_node(command).votes, 60)
@@ -56,7 +56,7 @@ class Guides(unittest.TestCase):
         members = self.node.request("GET", "/cluster/members").json()["members"]
         self.assertEqual(sorted(member["name"] for member in members), ["node1", "node4", "node5"])
 
-    def test_back_up_and_restore(self):
+    def test_the_guide_to_backup_and_restore_works(self):
         backup, restore = blocks(OPERATIONS, "Back up and restore")
         self.assertEqual(self.node.put("key", b"saved").status, 200)
         self.paste("mkdir backup\n" + backup.replace("/backup", "backup") + "cp backup/*.mdb monday.mdb")
@@ -67,7 +67,7 @@ class Guides(unittest.TestCase):
             self.cluster.start_node(line.replace("restore monday.mdb", "server"))
         self.assertEqual(self.cluster.wait_ready().get("key").body, b"saved")
 
-    def test_recovery_drill(self):
+    def test_the_disaster_recovery_guide_works(self):
         (drill,) = blocks(OPERATIONS, "The recovery drill")
         leader = self.cluster.wait_leader()
         for i in range(100):
@@ -76,7 +76,7 @@ class Guides(unittest.TestCase):
         self.assertRegex(self.paste(drill), rf"(?m)^drill .* leader .* {before['revision']} +{before['keys']} ")
         self.assertNotIn("drill", os.listdir(self.cluster.directory))
 
-    def test_troubleshooting(self):
+    def test_the_troubleshooting_guide_works(self):
         (commands,) = blocks(OPERATIONS, "When something is wrong")
         self.assertRegex(self.paste(commands), r"(?m)^ term$")
 

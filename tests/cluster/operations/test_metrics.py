@@ -130,7 +130,7 @@ class Metrics(unittest.TestCase):
             self.assertEqual(re.findall(r"alert: (\w+)", rules.read()),
                              re.findall(r"\.It (Holdfast\w+)", manual.read()))
 
-    def test_promtool_finds_no_fault(self):
+    def test_promtool_reports_no_errors(self):
         need("promtool")
         with Cluster(1) as cluster:
             text = metrics(cluster.wait_ready())

@@ -37,13 +37,13 @@ class Addresses(unittest.TestCase):
                 return [member["http_addr"] for member in members if member["name"] == moved.name] == [outside]
             wait_for("the others know the address for clients", announced)
 
-    def test_a_non_local_address_gets_advice(self):
+    def test_a_non_local_address_gets_a_hint(self):
         ran = subprocess.run([PROGRAM, "server", "--http-addr=192.0.2.7:8155", "--data-dir=/nonexistent"],
                              capture_output=True, text=True, check=False)
         self.assertEqual(ran.returncode, 2)
         self.assertIn("add --http-listen=0.0.0.0:8155", ran.stderr)
 
-    def test_a_host_name_that_resolves_to_loopback_gets_advice(self):
+    def test_a_host_name_that_resolves_to_loopback_gets_a_hint(self):
         name = socket.gethostname()
         try:
             if not socket.gethostbyname(name).startswith("127."):

@@ -26,7 +26,7 @@ class StartupErrors(unittest.TestCase):
         self.assertTrue(output.startswith("holdfast: "), output)
         self.assertIn(expected_text, output)
 
-    def test_invalid_flags(self):
+    def test_invalid_flags_are_reported(self):
         self.refused("--idd=x", expected_text="did you mean --id?")
         self.refused("-raft-adr=localhost:1", expected_text="did you mean --raft-addr?")
         self.refused("--zzz", expected_text="server has no flag --zzz")
@@ -40,7 +40,7 @@ class StartupErrors(unittest.TestCase):
         self.refused("--storage=floppy", expected_text="lmdb, memory")
         self.refused("now", expected_text="unexpected argument")
 
-    def test_an_invalid_configuration_file(self):
+    def test_an_invalid_configuration_file_is_reported(self):
         path = os.path.join(self.folder, "c.conf")
         with open(path, "w", encoding="utf-8") as file:
             file.write("# fine\nid = n1\nelection-timout = 1s\n")
@@ -50,11 +50,11 @@ class StartupErrors(unittest.TestCase):
         self.refused(*self.base, expected_text="HOLDFAST_LOG_LEVEL: log-level:",
                      environment={"HOLDFAST_LOG_LEVEL": "shout"})
 
-    def test_a_non_local_address(self):
+    def test_a_non_local_address_is_reported(self):
         self.refused(f"--data-dir={self.folder}", "--http-addr=192.0.2.1:8001", "--raft-addr=127.0.0.1:9",
                      expected_text="192.0.2.1:8001")
 
-    def test_an_address_in_use(self):
+    def test_an_address_in_use_is_reported(self):
         with socket.socket() as other:
             other.bind(("127.0.0.1", 0))
             other.listen()
@@ -76,27 +76,27 @@ class StartupErrors(unittest.TestCase):
             return [f"--http-addr=127.0.0.1:{a.getsockname()[1]}",
                     f"--raft-addr=127.0.0.1:{b.getsockname()[1]}"]
 
-    def test_a_data_directory_that_cannot_be_created(self):
+    def test_a_data_directory_that_cannot_be_created_is_reported(self):
         self.refused(*self.free_addresses(), "--data-dir=/proc/holdfast", expected_text="/proc/holdfast")
         path = os.path.join(self.folder, "file")
         with open(path, "w", encoding="utf-8") as file:
             file.write("x")
         self.refused(*self.free_addresses(), f"--data-dir={path}", expected_text=path)
 
-    def test_a_data_directory_with_foreign_files(self):
+    def test_a_data_directory_with_unrelated_files_is_refused(self):
         os.mkdir(os.path.join(self.folder, "node1"))
         with open(os.path.join(self.folder, "node1", "letter.txt"), "w", encoding="utf-8") as file:
             file.write("dear diary")
         self.refused(*self.free_addresses(), f"--data-dir={self.folder}", expected_text=f"{self.folder}/node1")
         self.assertTrue(os.path.exists(os.path.join(self.folder, "node1", "letter.txt")))
 
-    def test_read_only_data_directory(self):
+    def test_a_read_only_data_directory_is_reported(self):
         os.chmod(self.folder, 0o500)
         if os.access(os.path.join(self.folder), os.W_OK):
             self.skipTest("root writes everywhere")
         self.refused(*self.free_addresses(), f"--data-dir={self.folder}", expected_text=self.folder)
 
-    def test_full_disk(self):
+    def test_a_full_disk_is_reported(self):
         mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", self.folder],
                                  capture_output=True, check=False).returncode == 0
         if not mounted:
@@ -112,7 +112,7 @@ class StartupErrors(unittest.TestCase):
 
 
 class Conflicts(unittest.TestCase):
-    def test_a_data_directory_in_use(self):
+    def test_a_data_directory_in_use_is_refused(self):
         with Cluster(1) as cluster:
             node = cluster.wait_ready()
             http, raft = cluster.ports.take(), cluster.ports.take()
@@ -123,7 +123,7 @@ class Conflicts(unittest.TestCase):
             self.assertIn("in use", output)
             self.assertEqual(node.put("k", b"v").status, 200, "the first goes on")
 
-    def test_another_nodes_directory(self):
+    def test_another_nodes_directory_is_refused(self):
         with Cluster(1) as cluster:
             node = cluster.wait_ready()
             node.kill()

@@ -77,7 +77,7 @@ class Compaction(unittest.TestCase):
                     return status and status["log_last_index"] - status["log_first_index"] <= 4000
                 wait_for(f"the log of {node.name} keeps little more than --log-keep", trimmed)
 
-    def test_a_small_disk_keeps_the_log_until_it_is_nearly_full(self):
+    def test_the_log_is_retained_until_a_small_disk_is_nearly_full(self):
         cluster = Cluster(1, "--flush-interval=200ms", environment=STABLE_LEADER)
         disk = os.path.dirname(cluster.nodes[0].data)
         os.mkdir(disk)

@@ -44,13 +44,13 @@ class Degradation(unittest.TestCase):
             wait("it recovers", lambda: f"has recovered cause={cause}" in victim.log())
             return figure
 
-    def test_a_leader_with_a_wrong_clock_hands_over(self):
+    def test_a_leader_with_a_wrong_clock_transfers_leadership(self):
         def set_fault(_, node, bad):
             node.faults.set(disk_faults.WALL_MS, -3600 * 1000 * bad)
         seconds = self.degrade("clock", "clock_wrong", set_fault, r" (\d{3,}\.\d) s behind")
         self.assertAlmostEqual(seconds, 3600, delta=60)
 
-    def test_a_leader_with_a_slow_network_hands_over(self):
+    def test_a_leader_with_a_slow_network_transfers_leadership(self):
         def set_fault(cluster, node, bad):
             for pair in cluster.pairs():
                 if node in pair:
@@ -59,7 +59,7 @@ class Degradation(unittest.TestCase):
         self.assertGreater(took_ms, 300)
 
     @unittest.skipUnless(env_int("HOLDFAST_STRICT", 0), "part of make check-long")
-    def test_a_leader_with_a_slow_disk_hands_over(self):
+    def test_a_leader_with_a_slow_disk_transfers_leadership(self):
         def set_fault(_, node, bad):
             node.faults.set(disk_faults.SYNC_DELAY_MS, 90 * bad)
         self.assertGreater(self.degrade("disk", "disk_slow", set_fault, r"takes (\d+) ms"), 50)

@@ -24,7 +24,7 @@ class Failover(unittest.TestCase):
                     pass
         self.fail("no write was accepted within 30 s")
 
-    def test_the_next_write_is_accepted_soon(self):
+    def test_writes_resume_soon_after_the_leader_dies(self):
         times = []
         with Cluster(3) as cluster:
             for _ in range(ROUNDS):

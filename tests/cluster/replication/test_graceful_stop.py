@@ -9,7 +9,7 @@ from support.load import Load
 
 
 class Stop(unittest.TestCase):
-    def test_a_stopping_leader_hands_over(self):
+    def test_a_stopping_leader_transfers_leadership(self):
         with Cluster(3) as cluster:
             leader = cluster.wait_ready()
             with Load(cluster) as load:

@@ -111,7 +111,7 @@ class PausedLeader(unittest.TestCase):
         print(f"{ROUNDS} rounds: {counts}")
         self.assertGreater(counts["answered"], ROUNDS, "most reads are answered; else nothing is proved")
 
-    def test_a_paused_follower_respects_max_stale(self):
+    def test_a_paused_follower_respects_the_staleness_bound(self):
         """Heartbeats that queued up while a follower was paused do not make its data fresh."""
         with Cluster(3) as cluster:
             for i in range(ROUNDS):

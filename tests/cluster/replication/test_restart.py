@@ -80,7 +80,7 @@ class Restart(unittest.TestCase):
                 self.assertEqual(channel.call(RANGE, key=b"key", serializable=1)["header"]["revision"], revision)
                 self.assertEqual(node.status()["revision"], revision)
 
-    def test_progress_is_not_reported_behind_the_start_of_a_watcher(self):
+    def test_watch_progress_is_never_below_the_start_revision(self):
         with Cluster(1, environment=STABLE_LEADER) as cluster:
             node = cluster.wait_ready()
             revision = node.status()["revision"]

@@ -138,7 +138,7 @@ class Snapshots(unittest.TestCase):
         self.assertEqual(len(revisions), 1, "one revision everywhere")
         return contents[0]
 
-    def test_a_follower_behind_the_log_receives_a_snapshot(self):
+    def test_a_follower_behind_the_compacted_log_receives_a_snapshot(self):
         flags = (f"--log-keep={KEEP}", "--flush-interval=200ms")
         with Cluster(3, *flags, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
@@ -172,7 +172,7 @@ class Snapshots(unittest.TestCase):
             content = self.assert_same_content(cluster)
             self.assertEqual(len(content), MISSED)
 
-    def test_a_transfer_survives_kills_at_any_moment(self):
+    def test_a_snapshot_transfer_survives_kills_at_any_moment(self):
         flags = (f"--log-keep={KEEP}", "--flush-interval=100ms", "--snapshot-rate=4MiB")
         with Cluster(3, *flags, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()

@@ -53,19 +53,19 @@ class Attacks(SharedCluster):
 
     # ---- slow and idle
 
-    def test_slow_headers(self):
+    def test_slow_headers_do_not_block_other_clients(self):
         self.drip("slow headers", b"GET /kv/a HTTP/1.1\r\nHost: ", b"a")
 
-    def test_slow_bodies(self):
+    def test_slow_bodies_do_not_block_other_clients(self):
         self.drip("slow bodies", put(b"hostile", BODY_MAX), b"a")
 
-    def test_slow_chunks(self):
+    def test_slow_chunks_do_not_block_other_clients(self):
         self.drip("slow chunks", CHUNKED + b"100000\r\n", b"a")
 
-    def test_idle_connections(self):
+    def test_idle_connections_do_not_block_other_clients(self):
         self.drip("idle connections", GET, b"")
 
-    def test_bodies_that_never_end(self):
+    def test_bodies_that_never_end_are_tolerated(self):
         """Almost complete bodies that together exceed the node's memory limit."""
         block = b"x" * 65536
         with self.watch("unfinished bodies", SECONDS, N // 10), many(self.port, N // 10) as connections:
@@ -111,12 +111,12 @@ class Attacks(SharedCluster):
 
     # ---- floods
 
-    def test_pipelined_requests(self):
+    def test_pipelined_request_floods_are_tolerated(self):
         with self.watch("pipelined requests"):
             self.assertEqual(send_raw(self.port, GET * 2000), [200] * 2000)
             self.assertEqual(send_raw(self.port, (b"HEAD" + GET[3:]) * 200, range(200)), [200] * 200)
 
-    def test_floods_of_connections(self):
+    def test_floods_of_connections_are_tolerated(self):
         with self.watch("open and close", SECONDS):
             for i in range(N):
                 connection = dial(self.port)
@@ -124,7 +124,7 @@ class Attacks(SharedCluster):
                     push(connection, GET[:i % len(GET)])
                 (reset if i % 2 else socket.socket.close)(connection)
 
-    def test_readers_that_never_read(self):
+    def test_readers_that_never_read_are_tolerated(self):
         request = b"GET /kv/big?raw HTTP/1.1\r\n" + HOST + b"\r\n"
         n = 100
         with self.watch("no reader", SECONDS + 1, n), many(self.port, n) as connections:
@@ -133,7 +133,7 @@ class Attacks(SharedCluster):
                 push(connection, request * 1000)
             time.sleep(1)
 
-    def test_resets_and_half_closed_connections(self):
+    def test_resets_and_half_closed_connections_are_tolerated(self):
         with self.watch("resets", SECONDS):
             for first in (GET[:20], GET, GET * 3, put(b"hostile", 1000) + b"a" * 500, CHUNKED + b"5\r\nab",
                           b"GET /kv/big HTTP/1.1\r\n" + HOST + b"\r\n"):
@@ -149,7 +149,7 @@ class Attacks(SharedCluster):
                 connection.shutdown(socket.SHUT_WR)
                 self.assertNotIn(200, response_statuses(drain(connection)))
 
-    def test_expect_100_continue_without_a_body(self):
+    def test_expect_100_continue_without_a_body_is_tolerated(self):
         n = 200
         with self.watch("expectations", SECONDS, n), many(self.port, n) as connections:
             for connection in connections:
@@ -161,14 +161,14 @@ class Attacks(SharedCluster):
 class Limits(unittest.TestCase):
     """Nodes with low limits, and anonymous clients that try to exhaust them."""
 
-    def test_too_few_descriptors_to_start(self):
+    def test_too_few_file_descriptors_prevent_startup(self):
         ran = subprocess.run([*with_descriptors(30), PROGRAM, "server", "--data-dir=/nonexistent"],
                               capture_output=True, text=True, check=False)
         self.assertEqual(ran.returncode, 2)
         self.assertRegex(ran.stderr, r"is limited to 30 file descriptors, but the node needs \d+")
         self.assertIn("ulimit -n", ran.stderr)
 
-    def test_a_limit_of_64_descriptors(self):
+    def test_a_node_serves_with_a_limit_of_64_file_descriptors(self):
         with Cluster(3, wrapper=with_descriptors(64), environment=STABLE_LEADER) as cluster:
             bystander = Bystander(cluster)
             leader, pid = bystander.leader, bystander.leader.process.pid

@@ -63,7 +63,7 @@ class HostileMember(unittest.TestCase):
         for node in nodes:
             wait_for(f"{node.name} starts again", node.status)
 
-    def test_the_other_members_keep_serving(self):
+    def test_the_other_members_keep_serving_despite_a_hostile_one(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
             with Load(cluster, writers=3) as load:

@@ -91,7 +91,7 @@ class Peers(unittest.TestCase):
     def watch(self, name, connections=0):
         return self.bystander.watch(self, name, SECONDS, connections)
 
-    def test_the_recording_has_all_message_kinds(self):
+    def test_the_recorded_peer_traffic_has_all_message_kinds(self):
         kinds = {body[76] for body in self.bodies if len(body) >= 88}
         self.assertLessEqual({1, 2, 6}, kinds, "raft messages, forwards, questions")
 
@@ -132,7 +132,7 @@ class Peers(unittest.TestCase):
     def own_id(self):
         return int(self.leader.status()["id"], 16)
 
-    def test_garbage_after_a_valid_handshake(self):
+    def test_garbage_after_a_valid_handshake_is_tolerated(self):
         """A valid handshake followed by garbage must not disturb the impersonated peer."""
         rng = seeded(SEED, "streams")
         to_leader = [body for receiver, _, body in self.exchanges if receiver == self.cluster.nodes.index(self.leader)]
@@ -147,7 +147,7 @@ class Peers(unittest.TestCase):
                     self.assertEqual(connection.recv(12), b"HTTP/1.1 101")
                     push(connection, rng.choice(endings))
 
-    def test_a_flood_of_pings(self):
+    def test_a_flood_of_pings_is_tolerated(self):
         """A ping is four zero bytes, so one read may hold a quarter of a million."""
         to_leader = next(body for receiver, _, body in self.exchanges
                          if receiver == self.cluster.nodes.index(self.leader))
@@ -157,7 +157,7 @@ class Peers(unittest.TestCase):
             for _ in range(256):
                 connection.sendall(bytes(65536))
 
-    def test_half_sent_bodies_on_streams(self):
+    def test_half_sent_bodies_on_peer_streams_are_tolerated(self):
         """Many streams claim to be one member, each with an almost complete large body."""
         to_leader = next(body for receiver, _, body in self.exchanges
                          if receiver == self.cluster.nodes.index(self.leader))
@@ -177,7 +177,7 @@ class Peers(unittest.TestCase):
         print(f"half-sent bodies: {peak / MIB:.0f} MiB")
         self.assertLess(peak, 128 * MIB if CHECK_MEMORY else 1 << 40)
 
-    def test_garbage_instead_of_http(self):
+    def test_garbage_instead_of_http_is_tolerated(self):
         rng = seeded(SEED, "garbage")
         with self.watch("garbage"):
             until = time.monotonic() + SECONDS
@@ -191,7 +191,7 @@ class Peers(unittest.TestCase):
                 data = exchange(path, b"a").replace(b"POST", method)
                 self.assertEqual(send_raw(self.port, data), [status])
 
-    def test_bodies_that_are_too_large(self):
+    def test_bodies_that_are_too_large_are_refused(self):
         block = b"x" * 65536
         with self.watch("large bodies", 40):
             with dial(self.port) as connection:
@@ -206,7 +206,7 @@ class Peers(unittest.TestCase):
                         push(connection, block)
                 time.sleep(SECONDS)
 
-    def test_slow_and_idle_connections(self):
+    def test_slow_and_idle_connections_are_tolerated(self):
         with self.watch("500 connections", 500), many(self.port, 500) as connections:
             for i, connection in enumerate(connections):
                 push(connection, (b"", b"POST /raft", exchange(b"/raft/bulk", b"", 10000))[i % 3])
@@ -220,7 +220,7 @@ class Peers(unittest.TestCase):
                 "through", b"1", "?timeout=1s").status == 200, 10)
             wait_for("the peers have reconnected", self.is_healthy)
 
-    def test_replayed_bodies(self):
+    def test_replayed_peer_messages_are_tolerated(self):
         """Messages replayed in any order under load neither lose nor duplicate a write."""
         ports = [node.raft_port for node in self.cluster.nodes]
         stopping = multiprocessing.Event()

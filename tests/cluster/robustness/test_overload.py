@@ -13,7 +13,7 @@ SECONDS = env_int("HOLDFAST_OVERLOAD_SECONDS", 2)
 
 
 class Overload(SharedCluster):
-    def test_a_good_client_is_served_and_the_leader_stays(self):
+    def test_overload_neither_starves_a_normal_client_nor_causes_an_election(self):
         leader = self.cluster.wait_leader()
         connection = leader.connect(timeout=60)
         overload.fill(connection, overload.MANY, KEYS)

@@ -169,7 +169,7 @@ class Limits(unittest.TestCase):
             self.assertEqual(set(self.statuses(node, 100, path="/livez")), {200})
             wait_for("it may go on", lambda: node.request("GET", "/kv/a", headers=greedy).status == 404)
 
-    def test_forged_tokens_count_against_their_address(self):
+    def test_forged_tokens_are_rate_limited_by_client_address(self):
         """Rate-limited requests are only counted in the audit log, and the Host check comes after the limit."""
         cluster = Cluster(1)
         audit = os.path.join(cluster.directory, "audit.log")
@@ -223,7 +223,7 @@ class Limits(unittest.TestCase):
             self.assertEqual({line["address"] for line in found}, {"127.0.0.1"})
             self.assertGreater(len(found), 1)
 
-    def test_all_clients_together_have_a_limit(self):
+    def test_a_global_rate_limit_applies_to_all_clients(self):
         with Cluster(1, "--request-rate=20", "--request-bytes=100KiB") as cluster:
             node = cluster.nodes[0]
             ready(cluster)

@@ -33,7 +33,7 @@ class Files(unittest.TestCase):
 
 
 class ClusterKey(Files):
-    def test_a_key_is_made_once_and_only_its_owner_reads_it(self):
+    def test_a_key_file_is_created_once_and_readable_only_by_its_owner(self):
         self.assertRegex(self.run_command("keygen"), r"\Ahfk1_[\w-]{43}\n\Z")
         self.assertIn("--cluster-key-file=cluster.key", self.run_command("keygen", "cluster.key"))
         key = self.read("cluster.key")
@@ -42,7 +42,7 @@ class ClusterKey(Files):
         self.assertIn("keygen --add cluster.key", self.run_command("keygen", "cluster.key", expect=2))
         self.assertEqual(self.read("cluster.key"), key)
 
-    def test_a_redirected_key_is_private(self):
+    def test_a_key_redirected_to_a_file_is_private(self):
         with open(os.path.join(self.dir, "out"), "w", encoding="utf-8") as out:
             subprocess.run([os.path.abspath(PROGRAM), "keygen"], stdout=out, check=True, timeout=30 * PATIENCE)
         self.assertEqual(self.mode("out"), 0o600)
@@ -109,7 +109,7 @@ class Certificates(Files):
         with self.assertRaises(ssl.SSLCertVerificationError):
             self.connect(self.serve("node1"), "billing", "other")
 
-    def test_a_member_cannot_sign_others(self):
+    def test_a_member_certificate_is_not_a_ca(self):
         out = self.run_command("cert", "show", "node1.crt")
         self.assertNotIn("authority", out)
         self.assertIn("an authority", self.run_command("cert", "show", "ca.crt"))
@@ -159,7 +159,7 @@ class Certificates(Files):
         os.rename(os.path.join(self.dir, "other/foreign.crt"), os.path.join(self.dir, "foreign.crt"))
         self.assertIn("another authority has issued", self.run_command("cert", "revoke", "foreign", expect=2))
 
-    def test_an_authority_in_another_directory(self):
+    def test_the_ca_may_be_in_another_directory(self):
         self.assertIn("--dir=other", self.run_command("cert", "init", "other"))
         self.run_command("cert", "issue", "--dir=other", "node1")
         self.assertIn("holdfast cert init", self.run_command("cert", "issue", "--dir=none", "x", expect=2))
@@ -170,17 +170,17 @@ class Certificates(Files):
             self.assertIn("is not a host", self.run_command("cert", "issue", "x", "--", host, expect=2))
         self.assertFalse(os.path.exists(self.path("x.key")))
 
-    def test_show_marks_an_expired_certificate(self):
+    def test_cert_show_marks_an_expired_certificate(self):
         self.run_command("cert", "issue", "short", "--ttl=1s")
         time.sleep(1.1)
         self.assertIn("EXPIRED", self.run_command("cert", "show", "short.crt", expect=1))
 
-    def test_show_fetches_a_servers_certificate(self):
+    def test_cert_show_fetches_a_servers_certificate(self):
         out = self.run_command("cert", "show", f"127.0.0.1:{self.serve('node1')}")
         self.assertRegex(out, r'^"node1"\n')
         self.assertIn("days left", out)
 
-    def test_show_reports_a_port_without_tls(self):
+    def test_cert_show_reports_a_port_without_tls(self):
         with socket.create_server(("127.0.0.1", 0)) as listener:
             def response():
                 connection, _ = listener.accept()

@@ -124,7 +124,7 @@ class ClientTls(unittest.TestCase):
                 self.assertLess(time.monotonic() - began, 9 * PATIENCE, "it should not try until its deadline")
                 self.assertEqual(node.tokens, [])
 
-    def test_the_wrong_scheme_gets_advice(self):
+    def test_the_wrong_scheme_gets_a_hint(self):
         tls, plain = self.serve("node1"), self.serve()
         self.assertIn(f"write https://localhost:{tls.port}", self.get(f"http://localhost:{tls.port}", expect=2))
         out = self.holdfast("put", "k", "v", f"--endpoints=http://localhost:{tls.port}", expect=2)
@@ -132,7 +132,7 @@ class ClientTls(unittest.TestCase):
         self.assertIn(f"write http://localhost:{plain.port}",
                       self.get(f"https://localhost:{plain.port}", "--cacert=ca.crt", expect=2))
 
-    def test_client_certificates(self):
+    def test_client_certificates_authenticate_the_client(self):
         node = self.serve("node1", demands="ca.crt")
         self.assertEqual(self.get(node, "--cacert=ca.crt", "--cert=billing.crt", "--key=billing.key"), "hello\n")
         self.assertIn("--cert=", self.get(node, "--cacert=ca.crt", expect=2))
@@ -162,7 +162,7 @@ class ClientTls(unittest.TestCase):
             self.assertIn(f"chmod 600 {name}", self.get(node, "--cacert=ca.crt", *flags, expect=2))
             os.chmod(f"{self.dir}/{name}", 0o600)
 
-    def test_environment_and_profile(self):
+    def test_environment_variables_and_profiles_configure_the_client(self):
         node = self.serve("node1")
         self.assertEqual(self.holdfast("get", "k", HOLDFAST_ENDPOINTS=node.url, HOLDFAST_CACERT="ca.crt",
                                        HOLDFAST_TOKEN="hf_env"), "hello\n")

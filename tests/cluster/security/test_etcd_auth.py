@@ -105,7 +105,7 @@ class Auth(unittest.TestCase):
         self.assertEqual(anonymous(third, "/kv/k?consistency=stale"), 401)
         self.assertEqual(login(third, b"root", ROOT.encode()), ROOT)
 
-    def test_logins_and_grants_on_all_nodes(self):
+    def test_logins_and_grants_work_on_all_nodes(self):
         cluster = start(self, 3, "--auth", "--http-threads=1")
         nodes = cluster.nodes
         add_user(nodes[0], b"u", {"permType": 2, **KEY})
@@ -149,7 +149,7 @@ class Auth(unittest.TestCase):
         expect_status(node.request("DELETE", "/auth/tokens/root"), 400)
         self.assertNotIn("auth_open", str(node.status()["alarms"]))
 
-    def test_leases_still_expire(self):
+    def test_leases_expire_with_auth_enabled(self):
         node = start(self, 1).nodes[0]
         call(node, "AuthEnable")
         expect_status(node.put("long", b"", "?ttl=1h"), 200)
@@ -166,7 +166,7 @@ class Auth(unittest.TestCase):
         for hidden in b"the-password", secret, base64.urlsafe_b64decode(secret + b"="):
             self.assertFalse(hidden in backup)
 
-    def test_the_name_of_a_certificate_is_a_user(self):
+    def test_a_certificates_common_name_identifies_the_user(self):
         cluster = start(self, 1)
         node, folder = cluster.nodes[0], cluster.directory
         add_user(node, b"u", KEY)

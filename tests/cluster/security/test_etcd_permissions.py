@@ -48,14 +48,14 @@ class Permissions(unittest.TestCase):
                     self.assertNotIn(status, (NO_USER, BAD_TOKEN), identity)
         return node
 
-    def test_every_method_has_a_case(self):
+    def test_every_grpc_method_has_a_permission_test(self):
         self.assertEqual({name for name, _, _ in CASES} | OPEN, set(TABLE))
 
-    def test_grpc_after_auth_enable(self):
+    def test_grpc_enforces_permissions_after_auth_enable(self):
         node = self.walk(by_grpc, "--http-threads=2")
         self.assertEqual(by_grpc(node, "Put", None, KEY)[0], OK, "the last case disables auth")
 
-    def test_gateway_with_the_auth_flag(self):
+    def test_the_grpc_gateway_enforces_permissions_with_the_auth_flag(self):
         node = self.walk(by_gateway, "--auth")
         self.assertEqual(by_gateway(node, "Put", None, KEY)[0], NO_USER, "despite AuthDisable")
         self.assertEqual(by_gateway(node, "Authenticate", None, UNKNOWN), (FAILED, ""))
@@ -72,7 +72,7 @@ class Permissions(unittest.TestCase):
                                           {"Authorization": tokens["root"][:20] + "A" * 43}).json()
                 self.assertEqual((content.get("code"), content.get("message")), BAD_TOKEN)
 
-    def test_an_identity_with_one_key_watches_it_and_cannot_take_all_idempotency_keys(self):
+    def test_a_user_limited_to_one_key_can_watch_it_but_not_exhaust_idempotency_keys(self):
         node, tokens = self.prepare()
         own = {"Authorization": "Bearer " + tokens["other"]}
         expect_status(node.put("x", b"v" * 1_000_000), 200)
@@ -93,7 +93,7 @@ class Permissions(unittest.TestCase):
             watch.send(create_request={"key": b"x", "start_revision": 1}).receive()
             self.assertEqual([event["kv"]["key"] for event in watch.receive()["events"]], [b"x"])
 
-    def test_write_only_reads_nothing_by_rest(self):
+    def test_write_only_permission_allows_no_read_through_rest(self):
         node, tokens = self.prepare()
         add = json.dumps({"then": [{"type": "add", "key": "k", "by": 0}]})
         for identity, status in ("writer", 403), ("both", 200):

@@ -120,7 +120,7 @@ class Https(unittest.TestCase):
             self.assertIn(idle_client.recv(1), (b"", b"H"))
             idle_client.close()
 
-    def test_the_plain_port_shows_nothing_that_is_stored(self):
+    def test_the_plain_http_port_exposes_no_stored_data(self):
         for path in ("/livez", "/readyz", "/leader", "/health", "/metrics"):
             self.assertEqual(self.plain(path).status, 200, path)
         for path in ("/kv/a", "/kv", "/status", "/cluster/info", "/snapshot", "/"):

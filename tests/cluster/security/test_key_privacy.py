@@ -50,7 +50,7 @@ class KeyPrivacy(SharedCluster):
         return self.leader.request(method, path, body and json.dumps(body),
                                    {"Authorization": f"Bearer {self.tokens[identity]}"})
 
-    def test_forbidden_transactions_are_refused_in_order_whatever_their_keys_hold(self):
+    def test_forbidden_transactions_do_not_leak_values_through_response_order(self):
         """If they were allowed, the leader would delay each of these, and the last one would overtake them."""
         probes = [{"compare": [MANY]}, {"success": [{"request_range": MANY}]},
                   {"failure": [{"request_delete_range": MANY}]},
@@ -81,7 +81,7 @@ class KeyPrivacy(SharedCluster):
                 self.assertEqual(gateway(self.leader, "Hash", token, {})[0], OK if identity == "backup" else DENIED)
         self.assertIn("digest", self.leader.status())
 
-    def test_no_route_and_no_method_shows_a_foreign_key_its_value_or_the_digest(self):
+    def test_no_route_and_no_method_shows_a_forbidden_key_its_value_or_the_state_digest(self):
         def rest(identity, method, path, body):
             response = self.ask(identity, method, path, body)
             return str(response.headers) + response.body.decode("latin-1")
@@ -97,13 +97,13 @@ class KeyPrivacy(SharedCluster):
                 for secret in *secrets, digest, str(int(digest, 16)), f"'hash': {int(digest[8:], 16)}":
                     self.assertNotIn(secret, output)
 
-    def test_a_refused_lock_names_the_permission_that_is_enough(self):
+    def test_a_refused_lock_names_the_required_permission(self):
         for query in "", "?wait=1s":
             refusal = self.leader.request("POST", "/locks/job" + query, headers={"Authorization": "Bearer " + self.tokens["guest"]})
             self.assertIn('write on prefix "locks/job"', expect_status(refusal, 403)["error"]["message"])
         wait_for("its lease has ended", lambda: not self.leader.request("GET", "/leases").json()["leases"])
 
-    def test_doctor_says_when_it_may_not_compare_digests(self):
+    def test_doctor_reports_when_it_may_not_compare_state_digests(self):
         for name, finding in ("guest", "needs the permission admin:backup"), ("backup", "have the same digest"):
             self.cluster.wait_applied()
             ran = run("doctor", f"--endpoints={self.leader.http_addr}", env={"HOLDFAST_TOKEN": self.tokens[name]})

@@ -152,7 +152,7 @@ class Joining(unittest.TestCase):
 
 
 class Exposed(unittest.TestCase):
-    def test_an_exposed_raft_port_needs_credentials_or_insecure(self):
+    def test_an_exposed_raft_port_needs_credentials_or_the_insecure_flag(self):
         cluster = SecureCluster(0, by_key)
         self.addCleanup(cluster.close)
         base = ["--id=db1", "--http-addr=192.0.2.7:8001", "--raft-addr=127.0.0.1:9", "--raft-listen=0.0.0.0:9",

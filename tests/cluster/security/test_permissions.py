@@ -125,7 +125,7 @@ class Permissions(unittest.TestCase):
 
     # ---- each route
 
-    def test_every_route_with_every_identity(self):
+    def test_every_route_enforces_the_permissions_of_every_identity(self):
         routes = self.ask("root", "GET", "/").json()["routes"]
         self.assertEqual(sorted(routes), sorted(ALLOWED), "each route needs a line in ALLOWED")
         for route, (method, path, body, allowed) in ALLOWED.items():
@@ -147,7 +147,7 @@ class Permissions(unittest.TestCase):
         with self.subTest(request=request):
             self.assertEqual(self.classify("app", *request), expected)
 
-    def test_lists_need_their_whole_range(self):
+    def test_lists_need_permission_for_their_whole_range(self):
         for query, expected in {
                 "prefix=app/": "served", "prefix=app/x": "served", "start=app/a&end=app/b": "served",
                 "prefix=app/&count_only": "served", "prefix=app/&keys_only": "served", "key=conf": "served",
@@ -165,7 +165,7 @@ class Permissions(unittest.TestCase):
         cursor = self.ask("root", "GET", "/kv?limit=1").json()["cursor"]
         self.expect("forbidden", "GET", f"/kv?limit=1&cursor={cursor}")
 
-    def test_deletes_need_the_whole_prefix(self):
+    def test_deletes_need_permission_for_the_whole_prefix(self):
         self.expect("served", "DELETE", "/kv?prefix=app/")
         for path in "/kv?prefix=", "/kv?prefix=app", "/kv?prefix=conf", "/kv/conf", "/kv?key=conf":
             self.expect("forbidden", "DELETE", path)

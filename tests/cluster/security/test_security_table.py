@@ -187,7 +187,7 @@ class Table(unittest.TestCase):
             wait_for("the right key opens", lambda: len(member.request("GET", "/cluster/members").json()["members"]) == 2, 30)
         return ["no TLS"] * 4
 
-    def test_each_cell_matches_the_documented_table(self):
+    def test_each_credential_has_the_documented_access(self):
         found = {}
         for row, (client, peer) in ROWS.items():
             node = self.follower()

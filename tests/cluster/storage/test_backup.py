@@ -118,7 +118,7 @@ class Backups(unittest.TestCase):
             self.assertEqual(other.nodes[0].process.wait(20 * PATIENCE), 77)
             self.assertIn("--replace=node1", other.nodes[0].log())
 
-    def test_a_node_left_out_of_a_restore_logs_advice(self):
+    def test_a_node_left_out_of_a_restore_logs_a_hint(self):
         """Two nodes are restored and the third keeps its old data: it logs what to do."""
         with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
@@ -138,7 +138,7 @@ class Backups(unittest.TestCase):
             forgotten.start()
             cluster.wait_ready()
 
-    def test_damaged_files_are_refused(self):
+    def test_corrupt_backup_files_are_refused(self):
         """Flipped bits, truncation and foreign files: restore changes nothing and explains why."""
         with Cluster(1) as cluster:
             leader = cluster.wait_ready()

@@ -16,7 +16,7 @@ class LmdbTools(SharedCluster):
         self.assertEqual(ran.returncode, 0, ran.stderr)
         return ran.stdout
 
-    def test_mdb_stat_on_a_running_node(self):
+    def test_mdb_stat_works_on_a_running_node(self):
         data = self.cluster.nodes[0].data
         self.assertIn("Status of log", self.tool("mdb_stat", "-a", data + "/log"))
         self.assertIn("Status of kv", self.tool("mdb_stat", "-a", data + "/state"))
@@ -31,7 +31,7 @@ class LmdbTools(SharedCluster):
         self.assertEqual(meta["vote"], status["id"], "it voted for itself")
         self.assertEqual((meta["name"], meta["raft_addr"]), (node.name, node.raft_addr))
 
-    def test_the_node_keeps_serving(self):
+    def test_the_node_keeps_serving_while_lmdb_tools_read(self):
         node = self.cluster.nodes[0]
         self.assertEqual(node.put("after", b"x").status, 200)
         self.assertEqual(node.get("after").body, b"x")
@@ -68,7 +68,7 @@ class Readers(unittest.TestCase):
             yield "mdb_copy", f"{self.node.data}/{name}"
         yield PROGRAM, "doctor", f"--data-dir={self.node.data}"
 
-    def test_killed_readers_pin_no_pages(self):
+    def test_killed_lmdb_readers_pin_no_pages(self):
         """Twenty are killed while they read, and the node writes twice what its map holds."""
         for i, command in enumerate(list(self.tools()) * 4):
             reader = self.read_half(*command)
@@ -79,7 +79,7 @@ class Readers(unittest.TestCase):
                 self.assertEqual(response.status, 200, response)
         self.assertEqual(self.node.status()["alarms"], [])
 
-    def test_a_stalled_reader_is_reported_by_pid(self):
+    def test_a_stalled_lmdb_reader_is_reported_by_pid(self):
         for name in ("log", "state"):
             with self.subTest(name):
                 reader = self.read_half("mdb_dump", "-a", f"{self.node.data}/{name}")

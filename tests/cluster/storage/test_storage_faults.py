@@ -233,7 +233,7 @@ class DiskFull(unittest.TestCase):
         wait_for("writes are taken again", lambda: node.put("again", b"x").status == 200, 15)
         wait_for("the alarm ends", lambda: node.status()["alarms"] == [], 15)
 
-    def test_a_full_state_map_refuses_writes_until_keys_are_deleted(self):
+    def test_a_full_state_database_refuses_writes_until_keys_are_deleted(self):
         with ChaosCluster(3, "--state-map-size=64MiB", "--flush-interval=200ms") as cluster:
             leader = cluster.wait_ready()
             self.fill(leader)
@@ -247,7 +247,7 @@ class DiskFull(unittest.TestCase):
             self.wait_writable(leader)
             self.assertEqual(len(cluster.running()), 3, "no node ended")
 
-    def test_a_full_log_map_frees_space_by_compaction(self):
+    def test_a_full_log_database_frees_space_by_compaction(self):
         with ChaosCluster(1, "--log-map-size=64MiB", "--flush-interval=200ms") as cluster:
             node = cluster.wait_ready()
             refused, written = 0, 0
@@ -279,7 +279,7 @@ class DiskFull(unittest.TestCase):
             return leader is node
         wait_for(f"{node.name} leads", leads, every=0.3)
 
-    def test_writes_are_refused_before_smaller_followers_fill_up(self):
+    def test_writes_are_refused_before_followers_with_smaller_disks_fill_up(self):
         """Writes are refused before the followers fill up. No node exits, all serve reads, and writes resume after
         deletes."""
         with ChaosCluster(3, "--flush-interval=200ms") as cluster:
@@ -301,7 +301,7 @@ class DiskFull(unittest.TestCase):
             self.wait_writable(cluster.wait_leader())
             self.assertEqual(len(cluster.running()), 3, "no node ended")
 
-    def test_a_leader_that_runs_out_of_space_hands_over(self):
+    def test_a_leader_that_runs_out_of_space_transfers_leadership(self):
         with ChaosCluster(3, "--flush-interval=200ms") as cluster:
             cluster.wait_ready()
             small = cluster.nodes[0]

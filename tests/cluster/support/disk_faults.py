@@ -11,7 +11,7 @@ FAULTS = os.path.join(BUILD, "tests", "faults", ".libs", "faults.so")
 PROXY = os.path.join(BUILD, "tests", "faults", "holdfast-proxy")
 
 SLOTS = 32
-(SYNC_DELAY_MS, CALLS, FILES, ERRNO, SKIP, SHORT, ROOM_BYTES, WALL_MS, UNDO, LIE,
+(SYNC_DELAY_MS, CALLS, FILES, ERRNO, SKIP, SHORT, SIZE_LIMIT, WALL_MS, UNDO, LIE,
  SYNCS, PAGE_WRITES, META_WRITES, FAILED, WALL_READS, CONNECTS, SUSPENDED_MS) = range(17)
 CALL_SYNC, CALL_PAGES, CALL_META, CALL_READ, CALL_RANGE = 1, 2, 4, 8, 16
 FILE_LOG, FILE_STATE = 1, 2
@@ -53,7 +53,7 @@ class Faults:
 
     def clear(self):
         """Clears all disk faults. The wall clock keeps its offset."""
-        for slot in (SYNC_DELAY_MS, CALLS, ROOM_BYTES, SKIP, SHORT):
+        for slot in (SYNC_DELAY_MS, CALLS, SIZE_LIMIT, SKIP, SHORT):
             self.set(slot, 0)
 
     def fail(self, calls, files, code=errno.EIO, skip=0, short=False):

@@ -105,7 +105,7 @@ struct core_options {
     uint32_t weight[13]; /* of each fault */
     uint32_t events;     /* of the safety phase */
     uint32_t split;      /* largest number of entries in a frame; 0: as the core says */
-    uint32_t cut;        /* appends are cut to so many entries, and reported to the core; 0: never */
+    uint32_t cut; /* appends are cut to this many entries, and reported to the core; 0: never */
     uint32_t read;       /* reads among the clients' requests */
     uint32_t compact_us; /* between two compactions; 0: never */
     uint32_t keep;       /* entries that a compaction leaves */

@@ -89,7 +89,7 @@ struct real_options {
     uint32_t cache_bytes;
     uint64_t log_keep, snapshot_rate;
     uint32_t snapshot_chunk, snapshot_faults;
-    uint32_t timeouts; /* each start draws an election timeout up to so many times as long */
+    uint32_t timeouts; /* each start draws an election timeout up to this many times as long */
     bool pre_vote, check_quorum, skewed_clocks, keep_writes, local_only, lease_stress;
     bool auth;             /* roles and tokens come and go */
     bool leases;           /* clients keep leases */

@@ -348,11 +348,12 @@ void real_acked(struct real_world *w, raft_index index, uint64_t revision)
  * and of the leader count that time, in whole milliseconds. */
 static void check_staleness(struct real_world *w, const struct real_op *op, raft_index applied)
 {
-    uint64_t told_us = op->op.read.staleness_ms * 1050 + 3000;
-    if (op->op.read.staleness_ms > w->now_us / 1050 || told_us > w->now_us || w->options.skewed_clocks)
+    uint64_t bound_us = op->op.read.staleness_ms * 1050 + 3000;
+    if (op->op.read.staleness_ms > w->now_us / 1050 || bound_us > w->now_us ||
+        w->options.skewed_clocks)
         return;
     uint32_t i = w->n_acked;
-    while (i > 0 && w->acked[i - 1].at_us >= w->now_us - told_us)
+    while (i > 0 && w->acked[i - 1].at_us >= w->now_us - bound_us)
         i--;
     MUST(i == 0 || applied >= w->acked[i - 1].index,
          "I8: n%u serves entry %" PRIu64 " as %" PRIu64 " ms old; entry %" PRIu64

@@ -206,7 +206,7 @@ static void cut_links(struct real_world *w, enum fault how, uint32_t victim)
     w->coverage[REAL_LINK_CUTS] += how == FAULT_LINK;
 }
 
-/* Never so many that the data could be gone. */
+/* Never enough of them to lose the data. */
 static bool may_corrupt(const struct real_world *w, uint32_t i)
 {
     uint32_t corrupted = 1;
