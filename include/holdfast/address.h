@@ -7,7 +7,7 @@
 
 enum { ADDRESS_WHY_MAX = 512 };
 
-/* Splits host:port ("localhost:8001", "127.0.0.1:8001", "[::1]:8001").  False with a sentence
+/* Splits host:port ("localhost:8001", "127.0.0.1:8001", "[::1]:8001").  False with a message
  * in `why` (ADDRESS_WHY_MAX bytes) if it is not an address; port 0 only if allowed. */
 bool address_parse(const char *address, bool port_zero, char host[256], uint16_t *port, char *why);
 /* 0.0.0.0 or [::], however it is written: good to listen on, but no address to connect to. */

@@ -20,12 +20,12 @@ struct admission_config {
 
 struct admission;
 
-/* False with a sentence in `why` (WHY_MAX of values.h): a file cannot be used. */
+/* False with a message in `why` (WHY_MAX of values.h): a file cannot be used. */
 bool admission_open(const struct admission_config *config, struct admission **out, char *why);
 /* Flushes the audit log.  It must no longer be in use.  NULL is fine. */
 void admission_close(struct admission *admission);
 /* Reads the root tokens again, and reopens the audit log, which may have been rotated.  False with
- * a sentence in `why`: the old root tokens stay valid. */
+ * a message in `why`: the old root tokens stay valid. */
 bool admission_reload(struct admission *admission, char *why);
 /* Updates only the four rate limits. */
 void admission_set_limits(struct admission *admission, const struct admission_config *config);
@@ -35,7 +35,7 @@ void admission_set_limits(struct admission *admission, const struct admission_co
 bool admission_requires_auth(const struct admission *admission); /* `auth` was set */
 
 /* Extracts a request's credential. `authorization` is that header or NULL, `certificate` the common
- * name in a verified client certificate or NULL.  False with a sentence in `why`: the header is
+ * name in a verified client certificate or NULL.  False with a message in `why`: the header is
  * malformed, or no such token can exist. */
 bool admission_identify(struct admission *admission, const char *authorization,
                         const char *certificate, uint64_t now_ms, struct credential *out,

@@ -160,7 +160,7 @@ enum { HOLDFAST_NO_IDEMPOTENCY_KEYS = 1 };
  * Scheme (http, https), host and port may be omitted; they default to those of the previous entry,
  * initially http (https with `cacert` or `cert`), localhost and 8001: "localhost:8001,8002,8003".
  * No path, no user name.  A subset of the nodes is enough.  Does not connect yet.  On failure
- * (BAD_ARGUMENT, NO_MEMORY) a sentence is left in `message`, which may be NULL, and *out is
+ * (BAD_ARGUMENT, NO_MEMORY) the reason is in `message`, which may be NULL, and *out is
  * NULL. */
 enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_options *options,
                                   struct holdfast **out, char message[HOLDFAST_MESSAGE_MAX]);

@@ -16,13 +16,13 @@ enum command_status {
     COMMAND_UNKNOWN = 4, /* it is not known whether the write was applied */
 };
 
-/* Prints "holdfast: " and a sentence to standard error; returns COMMAND_USAGE. */
+/* Prints "holdfast: " and a message to standard error; returns COMMAND_USAGE. */
 int usage_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* ---- flags */
 
 struct flag;
-/* Reads a value to `at`.  False with a sentence in `why` (WHY_MAX bytes). */
+/* Reads a value to `at`.  False with a message in `why` (WHY_MAX bytes). */
 typedef bool flag_read_fn(const struct flag *flag, const char *text, void *at, char *why);
 
 /* A table of flags ends with a row without a name. */
@@ -50,7 +50,7 @@ enum flags_end { FLAGS_INVALID, FLAGS_READ, FLAGS_HELP };
 
 /* Reads the flags of any of `groups` (0: all of the table) after argv[0], the command's name.  The
  * other arguments move to the front of argv, *argc of them.  A flag may have one dash or two, and
- * may be shortened; -- ends the flags.  FLAGS_INVALID with a sentence in `why`. */
+ * may be shortened; -- ends the flags.  FLAGS_INVALID with a message in `why`. */
 enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, char **argv,
                           void *out, char *why);
 /* The flag that a word means, with or without dashes, and its value after '=', or NULL. */

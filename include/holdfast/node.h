@@ -80,7 +80,7 @@ struct node_host {
 struct node;
 
 /* Reads the stores and starts as a follower; does not block.  ERR_CORRUPT, ERR_IO, ERR_NOT_FOUND
- * (neither the stores nor config list the members), ERR_FOREIGN with a sentence in `message`
+ * (neither the stores nor config list the members), ERR_FOREIGN with details in `message`
  * (STORAGE_MESSAGE_MAX). The stores and the network are borrowed and outlive the node. */
 MUST_CHECK enum err node_new(const struct node_config *config, const struct node_host *host,
                              struct log_store *log, struct state_store *state,

@@ -314,7 +314,7 @@ struct op {
     enum outcome outcome; /* of a write, a keepalive or a change */
     bool elsewhere;       /* `at_leader`, ERR_NO_LEADER: the leader's address is in `status` */
     char *why;            /* ERR_FORBIDDEN: the missing permission, as auth.h names it.  Other
-                           * errors: a sentence, or NULL */
+                           * errors: a message, or NULL */
     const char *identity; /* the token's name, "root", or "" if unknown */
 
     TAILQ_ENTRY(op) link; /* private */

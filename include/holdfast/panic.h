@@ -22,7 +22,7 @@ enum exit_status {
  * want a core).  The only symbol besides mem* that src/raft may leave undefined. */
 _Noreturn void assert_failed(const char *file, int line, const char *what);
 
-/* Logs the sentence at level error and exits with `status` immediately: no atexit handler runs,
+/* Logs the message at level error and exits with `status` immediately: no atexit handler runs,
  * nothing more is written or sent. */
 _Noreturn void panic(enum exit_status status, const char *format, ...)
     __attribute__((format(printf, 2, 3)));

@@ -50,7 +50,7 @@ enum verdict {
 struct network_events {
     /* A body of `frames` from `envelope->from`; the envelope is well-formed, nothing else has
      * been checked.  `body` keeps the frames alive: take a reference to keep slices of it.
-     * When refusing, write a sentence to `why` (REFUSAL_MAX bytes). */
+     * When refusing, write a message to `why` (REFUSAL_MAX bytes). */
     enum verdict (*on_body)(void *arg, const struct envelope *envelope, struct blob *body,
                             struct slice frames, char *why);
     /* The connection to this peer failed, or frames were dropped; frames sent may or may not have
@@ -90,7 +90,7 @@ struct transport_config {
 
 struct transport;
 
-/* `raft_addr` (host:port) is where peers reach this node.  ERR_IO with a sentence in `message`
+/* `raft_addr` (host:port) is where peers reach this node.  ERR_IO with details in `message`
  * (HTTP_MESSAGE_MAX of http.h) when the address does not parse or is taken. */
 MUST_CHECK enum err transport_new(struct event_base *base, const struct transport_config *config,
                                   const char *raft_addr, struct transport **out, char *message);

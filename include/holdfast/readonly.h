@@ -21,7 +21,7 @@ struct directory_scan {
     uint64_t disk_free_bytes, disk_bytes; /* of the file system; 0: not known */
 };
 
-/* ERR_NOT_FOUND (there is no such directory), ERR_IO, with a sentence in `message`. */
+/* ERR_NOT_FOUND (there is no such directory), ERR_IO, with details in `message`. */
 MUST_CHECK enum err directory_scan(const char *path, struct directory_scan *out, char *message);
 
 /* ---- an LMDB environment */
@@ -31,7 +31,7 @@ enum readonly_env { READONLY_LOG, READONLY_STATE };
 struct readonly;
 
 /* Opens `<path>/log` or `<path>/state`.  ERR_NOT_FOUND: it does not exist; ERR_FOREIGN: not ours,
- * or of another format; ERR_CORRUPT, ERR_IO; each with a sentence in `message`
+ * or of another format; ERR_CORRUPT, ERR_IO; each with details in `message`
  * (STORAGE_MESSAGE_MAX). */
 MUST_CHECK enum err readonly_open(const char *path, enum readonly_env which, struct readonly **out,
                                   char *message);

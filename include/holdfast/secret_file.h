@@ -8,11 +8,11 @@
 #include <stdio.h>
 
 /* Reads a whole file of at most `max` bytes and appends a NUL; `out` holds max + 1 bytes.  False
- * with a sentence in `why` (WHY_MAX bytes), also for a file that others may read. */
+ * with a message in `why` (WHY_MAX bytes), also for a file that others may read. */
 bool secret_file_read(const char *path, size_t max, char *out, size_t *size, char *why);
 
 /* Writes a file atomically: it is synced before it gets its name.  `mode` ignores the umask.  An
- * existing file is replaced if `replace`, else left alone: false, with a sentence in `why` (WHY_MAX
+ * existing file is replaced if `replace`, else left alone: false, with a message in `why` (WHY_MAX
  * bytes). */
 bool file_write_whole(const char *path, const void *data, size_t size, unsigned mode, bool replace,
                       char *why);

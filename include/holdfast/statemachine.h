@@ -111,7 +111,7 @@ struct list_query {
     struct slice prefix;   /* only keys with this prefix; size 0: all */
     bool descending;
     bool keys_only;        /* items come without value */
-    bool count_only;       /* no items, just the count of all (bounded by scan_max) */
+    bool count_only;       /* no items, just the count of all */
     uint32_t limit;        /* 1..PAGE_KEYS_MAX */
     struct slice after;    /* a cursor: continue after this key (before it, descending) */
 };                         /* every slice at most KEY_SIZE_MAX bytes (ASSERT) */

@@ -282,12 +282,12 @@ enum { STORAGE_MESSAGE_MAX = 512 };
 
 /* Opens or creates.  `identity` describes this node; its incarnation is filled in.  On failure
  * (ERR_LOCKED, ERR_FOREIGN, ERR_IO, ERR_NO_SPACE, ERR_CORRUPT) `message` (STORAGE_MESSAGE_MAX)
- * holds a sentence for the operator that names the directory and what to do. */
+ * holds a message for the operator that names the directory and what to do. */
 MUST_CHECK enum err data_directory_open(const char *path, struct identity *identity,
                                         struct data_directory **out, char *message);
 void data_directory_close(struct data_directory *dir);
 /* Reads a directory's identity without opening it for use.  ERR_NOT_FOUND: not initialised yet;
- * ERR_IO, ERR_CORRUPT or ERR_FOREIGN with a sentence. */
+ * ERR_IO, ERR_CORRUPT or ERR_FOREIGN with a message. */
 MUST_CHECK enum err data_directory_identity(const char *path, struct identity *out, char *message);
 
 /* Clears a directory whose node has never voted or stored anything, so that another node can safely

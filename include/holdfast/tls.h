@@ -30,7 +30,7 @@ struct tls_files {
 
 struct tls;
 
-/* NULL with a sentence in `why` (WHY_MAX bytes of values.h). */
+/* NULL with a message in `why` (WHY_MAX bytes of values.h). */
 struct tls *tls_new(const struct tls_files *files, char *why);
 void tls_free(struct tls *tls); /* NULL is fine; connections may outlive it */
 

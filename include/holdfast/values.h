@@ -1,6 +1,6 @@
 /* values.h - parses and validates the values of flags and configuration files.
  *
- * Each function returns false with a sentence in `why` (WHY_MAX bytes) that says what would be
+ * Each function returns false with a message in `why` (WHY_MAX bytes) that says what would be
  * right; what it accepts is within bounds, and callers need not check again. */
 #ifndef HOLDFAST_VALUES_H
 #define HOLDFAST_VALUES_H
@@ -13,7 +13,7 @@
 
 enum { WHY_MAX = 768 };
 
-/* Writes the sentence to `why` and returns false. */
+/* Writes the message to `why` and returns false. */
 bool reject(char *why, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* "150ms", "1s", "2m", "1h"; a number without a unit is refused, except 0. */

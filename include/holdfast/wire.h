@@ -530,7 +530,7 @@ struct frame {
         struct {
             enum err err;
             enum outcome outcome;
-            struct slice why;           /* not OK: a sentence, at most CHANGE_WHY_MAX bytes */
+            struct slice why;           /* not OK: a message, at most CHANGE_WHY_MAX bytes */
             struct slice configuration; /* OK: encoded, as of after the change; not decoded yet */
         } change_reply;
         struct {

@@ -6,7 +6,7 @@
 
 struct audit;
 
-/* Created with mode 0600 if it does not exist.  False with a sentence in `why`. */
+/* Created with mode 0600 if it does not exist.  False with a message in `why`. */
 bool audit_open(const char *path, struct audit **out, char *why);
 /* Writes what is in the queue, unless the disk hangs.  NULL is fine. */
 void audit_close(struct audit *audit);

@@ -12,7 +12,7 @@ struct authorization {
     char secret[CREDENTIAL_SECRET_MAX + 1];
 };
 
-/* "Bearer SECRET", or "Basic" with base64 of NAME:SECRET.  False with a sentence in `why`:
+/* "Bearer SECRET", or "Basic" with base64 of NAME:SECRET.  False with a message in `why`:
  * neither. */
 bool credential_read(const char *authorization, struct authorization *out, char *why);
 

@@ -6,11 +6,11 @@
 
 struct root_tokens;
 
-/* False with a sentence in `why`. */
+/* False with a message in `why`. */
 bool root_tokens_open(const char *path, struct root_tokens **out, char *why);
 void root_tokens_close(struct root_tokens *tokens); /* NULL is fine */
 /* An empty file revokes all root tokens.  One that cannot be used changes nothing: false with a
- * sentence in `why`, and in the log. */
+ * message in `why`, and in the log. */
 bool root_tokens_reload(struct root_tokens *tokens, char *why);
 /* Looks up the secret's digest in constant time.  First checks whether the file has changed, at
  * most once a second. */

@@ -29,7 +29,7 @@ struct task_inbox {
 struct task_outbox {
     struct task_inbox *to;
     struct task_queue tasks;
-    struct event *flush; /* activated by hand: the end of the loop iteration */
+    struct event *flush; /* activated manually: the end of the loop iteration */
 };
 
 /* On the thread that runs `base`, or before it runs.  False: eventfd failed. */

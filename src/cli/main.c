@@ -112,7 +112,7 @@ static const char *take_mode(int *argc, char **argv)
 
 /* `holdfast --endpoints=db1 get a`: the command moves before its flags.  A flag's value may be a
  * separate argument, and is not a command name. */
-static int run_behind_flags(int argc, char **argv)
+static int run_command_after_flags(int argc, char **argv)
 {
     char *unknown = NULL;
     for (int i = 1; i < argc; i++) {
@@ -138,7 +138,7 @@ static int run_mode(int argc, char **argv)
     static char server[] = "server", shell[] = "shell", demo[] = "demo";
     const char *mode = take_mode(&argc, argv);
     if (mode == NULL)
-        return run_behind_flags(argc, argv);
+        return run_command_after_flags(argc, argv);
     argv[0] = strcmp(mode, "server") == 0   ? server
               : strcmp(mode, "client") == 0 ? shell
               : strcmp(mode, "demo") == 0   ? demo

@@ -281,7 +281,7 @@ void table_free(struct table *table)
     table->rows = 0;
 }
 
-static void write_span(uint64_t ms, char *out, size_t size)
+static void write_duration(uint64_t ms, char *out, size_t size)
 {
     uint64_t s = ms / 1000;
     if (ms < 10000)
@@ -302,7 +302,7 @@ void client_cell(const cJSON *object, const char *name, char out[TABLE_CELL_MAX]
     if (cJSON_IsString(item))
         snprintf(out, TABLE_CELL_MAX, "%s", item->valuestring);
     else if (cJSON_IsNumber(item) && size > 3 && strcmp(name + size - 3, "_ms") == 0)
-        write_span((uint64_t)item->valuedouble, out, TABLE_CELL_MAX);
+        write_duration((uint64_t)item->valuedouble, out, TABLE_CELL_MAX);
     else if (cJSON_IsNumber(item))
         snprintf(out, TABLE_CELL_MAX, "%.0f", item->valuedouble);
     cJSON_ArrayForEach(word, item)

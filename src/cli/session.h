@@ -204,7 +204,7 @@ enum { WORDS_MAX = 2048 };
 
 /* Splits a line in place into words, as a shell does: "a b", 'a b', a\ b; inside double quotes
  * \n and \t too; # begins a comment where a word could.  Returns their number, or -1 with a
- * sentence in `why` (WHY_MAX bytes). */
+ * message in `why` (WHY_MAX bytes). */
 int words_split(char *line, char **words, int max, char *why);
 
 #endif

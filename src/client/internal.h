@@ -101,7 +101,7 @@ struct nodes {
 };
 
 /* Reads an entry of an endpoints list into `out`, in canonical form; what it leaves out comes
- * from `before` ("" or an earlier result).  False with a sentence in `why`. */
+ * from `before` ("" or an earlier result).  False with a message in `why`. */
 bool url_parse(const char *text, size_t size, const char *before, char out[HOLDFAST_URL_MAX],
                char why[HOLDFAST_MESSAGE_MAX]);
 /* `tls`: the scheme may be left out for https.  The flags in *nodes must already be set. */
@@ -226,7 +226,7 @@ void connection_return(struct holdfast *db, struct connection *connection);
 
 /* Visible characters only: a token becomes a part of a header. */
 bool token_is_valid(const char *token);
-/* False with a sentence in `why` if a file cannot be read. */
+/* False with a message in `why` if a file cannot be read. */
 bool tls_files_readable(const struct holdfast *db, char why[HOLDFAST_MESSAGE_MAX]);
 void tls_set_curl_options(CURL *curl, const struct holdfast *db);
 /* `error` and `hint` for a node that expects TLS. */

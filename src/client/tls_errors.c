@@ -1,6 +1,6 @@
 /* tls_errors.c - sets curl's TLS options, and explains TLS failures.
  *
- * curl's messages are OpenSSL's.  Here they become a sentence that says what would be right. */
+ * curl's messages are OpenSSL's.  Here they become one that says what would be right. */
 #include "internal.h"
 
 #include <errno.h>

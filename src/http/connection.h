@@ -6,7 +6,7 @@
 
 enum { SMALL_BODY_MAX = 16 * 1024 }; /* bodies and responses up to this size are not counted */
 
-/* For a socket that evhttp has accepted.  Its evhttp half is adopted in the same loop iteration. */
+/* For a socket that evhttp has accepted; it is adopted in the same loop iteration. */
 struct connection *connection_new(struct http_server *server);
 /* Adopts new connections, and detaches closing ones from evhttp. */
 void connection_handle_deferred(struct http_server *server);

@@ -87,7 +87,7 @@ static void cancel_oldest_requests(struct http_server *server, uint32_t n)
     }
 }
 
-/* Endless responses would lock out other clients, so close them, oldest first.  Their clients can
+/* Live streams would lock out other clients, so close them, oldest first.  Their clients can
  * resume on this node or another. */
 static bool close_streaming(struct http_server *server, uint32_t n)
 {

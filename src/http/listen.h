@@ -15,7 +15,7 @@ struct listeners {
 };
 
 /* Listens on every address that the host has ("localhost" is 127.0.0.1 and ::1), all on the
- * same port.  ERR_IO with a sentence in `message` (HTTP_MESSAGE_MAX bytes); ERR_NOT_FOUND: this
+ * same port.  ERR_IO with details in `message` (HTTP_MESSAGE_MAX bytes); ERR_NOT_FOUND: this
  * machine has no such address. */
 MUST_CHECK enum err address_listen(const char *address, struct listeners *out, char *message);
 /* Listens on the same addresses as existing sockets of this process; the kernel distributes the

@@ -108,7 +108,7 @@ static struct event *new_event(struct http_server *server, event_callback_fn cal
     return event;
 }
 
-static enum err listen_as_asked(const struct http_config *config, struct listeners *out,
+static enum err open_listeners(const struct http_config *config, struct listeners *out,
                                 char *message)
 {
     if (config->port_owner == NULL)
@@ -150,7 +150,7 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
                          struct http_server **out, char *message)
 {
     struct listeners listeners;
-    enum err err = listen_as_asked(config, &listeners, message);
+    enum err err = open_listeners(config, &listeners, message);
     if (err != OK)
         return err;
     event_set_log_callback(on_libevent_log);
@@ -234,7 +234,7 @@ void http_server_free(struct http_server *server)
             h2_flush(connection);
         if (request == NULL)
             continue;
-        /* evhttp frees its half with the connection; ours is freed by http_reply. */
+        /* evhttp frees its request with the connection; ours is freed by http_reply. */
         request->server = NULL;
         request->ev = NULL;
         request->target = slice_of(NULL, 0);

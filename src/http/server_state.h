@@ -53,7 +53,7 @@ struct connection {
     enum phase phase;
     uint64_t since_ms;            /* when the phase began, or its last progress */
     struct http_request *request; /* the one that the handler has */
-    struct evhttp_request *answered; /* WRITING: evhttp's half, until all is written */
+    struct evhttp_request *answered; /* WRITING: evhttp's request, until all is written */
     void (*on_close)(void *arg);  /* of a stream or tunnel */
     void *on_close_arg;
     struct h2 *h2;    /* H2 */
@@ -102,7 +102,7 @@ struct http_server {
     struct connection **by_fd;
     size_t by_fd_size;
     struct evbuffer *tls_output; /* empty between calls: a response on its way through TLS */
-    struct event *defer; /* activated by hand: handles `deferred` */
+    struct event *defer; /* activated manually: handles `deferred` */
     struct event *sweep; /* the one timer */
     uint64_t now_ms;     /* of the last sweep: precise enough for deadlines */
     unsigned sweeps;

@@ -1,5 +1,5 @@
 /* inbox.c - takes bodies from peers: checks the sender, decodes frames, hands each to its module.
- * A frame that does not decode ends its body; Raft is built for loss. */
+ * A frame that does not decode ends its body; Raft tolerates lost messages. */
 #include "inbox.h"
 
 #include "health/digest_check.h"

@@ -420,7 +420,7 @@ static uint64_t clock_deadline(const struct node *node)
     return node->timers->clock_ms;
 }
 
-static void move_clock(struct node *node, uint64_t now_ms)
+static void advance_state_clock(struct node *node, uint64_t now_ms)
 {
     if (now_ms < clock_deadline(node))
         return;
@@ -515,7 +515,7 @@ void node_run(struct node *node)
         watches_refuse_all(node, ERR_STATE_DIFFERS);
     }
     announce(node, now_ms);
-    move_clock(node, now_ms);
+    advance_state_clock(node, now_ms);
     leases_run(node, now_ms);
     compact_run(node);
     if (!apply_is_flushing(node) && fetch_begins_install(node))

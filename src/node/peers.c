@@ -7,7 +7,7 @@
 
 enum {
     FORGET_MS = 60 * 1000,   /* a non-member is dropped after this long without contact */
-    DUPLICATE_MS = 3 * 1000, /* a node that was found to run twice is refused for this long */
+    DUPLICATE_MS = 3 * 1000, /* an identity that two processes share is refused for this long */
     LATE_MESSAGE_MS = 200,   /* a body that a node sent before it moved may arrive this late */
     REFUSAL_LOG_MS = 10 * 1000,
 };

@@ -26,7 +26,7 @@ struct endpoint {
     struct evdns_base *dns;
     struct network_events events;
     bool started;           /* events is valid; frames may leave */
-    struct event *iteration_end; /* activated by hand */
+    struct event *iteration_end; /* activated manually */
     uint64_t refusal_logged_ms;
     struct streams streams; /* from other nodes (inbound.c) */
     struct network_stats stats;

@@ -29,7 +29,7 @@ struct stream {
     size_t held; /* bytes of a body that is not whole yet */
 };
 
-/* Messages are our own sentences: nothing in them needs escaping. */
+/* Messages are our own text: nothing in them needs escaping. */
 size_t inbound_error_body(void *transport, int status, const char *code, const char *message,
                           char *out, size_t size)
 {

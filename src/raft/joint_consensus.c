@@ -151,8 +151,8 @@ enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
 }
 
 /* "the leader steps down (returns to follower state) once it has committed the C_new log entry",
- * §6.  It notifies the members that the entry is committed, and asks one of them to campaign at
- * once, so that they need not wait for an election timeout (thesis 3.10). */
+ * §6.  It notifies the members that the entry is committed, and asks one of them to campaign
+ * immediately, so that they need not wait for an election timeout (thesis 3.10). */
 static void step_down_removed(struct raft *r)
 {
     heartbeat_all(r);

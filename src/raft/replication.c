@@ -177,7 +177,7 @@ static void on_accepted(struct raft *r, uint32_t slot, raft_index match)
 /* Below base the terms of the local log are forgotten, and base itself is where terms_find ends
  * whether or not the logs agree there: they cannot if the follower's hint lies before it, or its
  * term there is lower. */
-static bool agree_is_compacted(const struct raft *r, const struct raft_msg *msg, raft_index agree)
+static bool match_is_compacted(const struct raft *r, const struct raft_msg *msg, raft_index agree)
 {
     return agree < r->log.base || msg->append_reply.conflict < r->log.base ||
            (agree == r->log.base && msg->append_reply.conflict_term < r->log.base_term);
@@ -212,7 +212,7 @@ static void on_refused(struct raft *r, uint32_t slot, const struct raft_msg *msg
     if (p->state == PROGRESS_REPLICATE)
         progress_become_probe(p);
     p->probe_sent = false;
-    p->next = agree_is_compacted(r, msg, agree) ? p->match + 1 : agree + 1;
+    p->next = match_is_compacted(r, msg, agree) ? p->match + 1 : agree + 1;
     snapshot_if_needed(r, slot);
     if (p->state == PROGRESS_PROBE)
         raft_emit(r, RAFT_TRACE_PROBE, msg->from, p->match, p->next, 0);

@@ -5,7 +5,7 @@
  * burst of clients cannot hold up heartbeats: after CLIENTS_WITHIN_MS the rest of them waits for
  * another poll.
  *
- * What one iteration brings the node is handled together at its end, by node_run: this is what
+ * The node's input of one iteration is handled together at its end, by node_run: this is what
  * gathers many writes into one entry batch and many reads into one round.  The end of an iteration
  * is an event of the clients' priority: activated by the first handler that calls wake, it is
  * queued after all client sockets that this iteration found ready, and what becomes ready later is
@@ -52,7 +52,7 @@ struct event *loop_event_new(struct loop *loop, int fd, short what, enum loop_pr
 
 /* libevent's clock stands still while the machine is suspended.  So what is armed is remembered by
  * that clock, or after a resume a timer that is far away would count as one that is due. */
-static uint64_t by_timers_clock(uint64_t ms)
+static uint64_t to_libevent_clock(uint64_t ms)
 {
     return (clock_monotonic_us() + 1000 * ms - clock_boot_us() + 500) / 1000;
 }
@@ -68,7 +68,7 @@ static void arm(struct loop *loop)
         deadline = now + ITERATION_END_WITHIN_MS;
     if (deadline < now)
         deadline = now;
-    uint64_t due = by_timers_clock(deadline);
+    uint64_t due = to_libevent_clock(deadline);
     if (due >= loop->armed_ms)
         return;
     loop->bounds_iteration = bounds;
@@ -92,7 +92,7 @@ static void on_iteration_end(int fd, short what, void *arg)
 {
     (void)fd, (void)what;
     struct loop *loop = arg;
-    if (loop->node != NULL && loop->woken) /* the timer may have been faster */
+    if (loop->node != NULL && loop->woken) /* the timer may have fired first */
         run(loop);
 }
 
@@ -110,7 +110,7 @@ static void on_timer(int fd, short what, void *arg)
         arm(loop);
 }
 
-/* A timer, not an event that is activated by hand: sockets are polled in between. */
+/* A timer, not an event that is activated manually: sockets are polled in between. */
 static void read_later(void *arg)
 {
     struct loop *loop = arg;
@@ -229,7 +229,7 @@ struct node_host loop_host(struct loop *loop)
 void loop_storage_wake(void *arg)
 {
     struct loop *loop = arg;
-    /* EAGAIN would mean that 2^64 - 2 wake-ups wait already. */
+    /* EAGAIN would mean that 2^64 - 2 wake-ups are already pending. */
     if (eventfd_write(loop->storage_fd, 1) != 0 && errno != EAGAIN)
         panic(EXIT_STATUS_IO, "the eventfd of the stores failed: %s", strerror(errno));
 }

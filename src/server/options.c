@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* `where` begins the sentence in `why`. */
+/* `where` begins the message in `why`. */
 static bool set_option(struct options *out, const char *where, const char *name, const char *text,
                        char *why)
 {
@@ -56,7 +56,7 @@ static bool set_from_environment(struct options *out, char *why)
     return true;
 }
 
-/* ---- all together */
+/* ---- merging the sources */
 
 static bool check_bootstrap(const struct options *out, char *why)
 {

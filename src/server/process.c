@@ -183,7 +183,7 @@ static int check_address(struct process *process)
 }
 
 /* Clients get the descriptors that the node and its peers do not need. */
-static bool share_descriptors(struct process *process)
+static bool budget_descriptors(struct process *process)
 {
     uint64_t limit = descriptors_limit();
     if (process->options.http_plain[0] != '\0' && limit > PROBES_MAX)
@@ -382,7 +382,7 @@ static int find_cluster(struct process *process)
 
 static int open_all(struct process *process)
 {
-    if (!share_descriptors(process))
+    if (!budget_descriptors(process))
         return EXIT_STATUS_USAGE;
     if (!loop_init(&process->loop))
         return usage_error("cannot create the event loop: %s", strerror(errno));

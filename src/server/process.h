@@ -56,26 +56,26 @@ struct process {
 };
 
 /* Fills process->config from the options: ids, members, identity without incarnation.  False
- * with a sentence in `why` (WHY_MAX bytes). */
+ * with a message in `why` (WHY_MAX bytes). */
 bool server_identity(struct process *process, char *why);
 
 /* The part of it for a node that bootstraps a cluster, alone or with --peers. */
 bool server_bootstrap(struct process *process, char *why);
 
 /* --discover: returns when this node can bootstrap a cluster (its identity is filled in), or join
- * one (must_join and options.join are set), or a signal came (*stopped).  False with a sentence in
+ * one (must_join and options.join are set), or a signal came (*stopped).  False with a message in
  * `why`. */
 bool server_discover(struct process *process, bool *stopped, char *why);
 
 /* --join: asks until a member accepts this node, and fills in cluster, id (unless it is set) and
- * members. False with a sentence in `why` if the cluster refuses. */
+ * members. False with a message in `why` if the cluster refuses. */
 bool server_join(struct process *process, char *why);
 /* Reads a JSON member that holds an id: 16 hexadecimal digits. */
 bool server_read_id(const struct cJSON *object, const char *name, uint64_t *out);
 /* This data directory is that of a node that joined. */
 bool server_has_joined(const struct identity *identity);
 /* Both ports can be listened on; a warning where only this machine could reach them.  False with a
- * sentence in `why`. */
+ * message in `why`. */
 bool server_check_addresses(struct process *process, char *why);
 /* The cluster refuses this node permanently: logs the command to join again, and ends the process.
  */
@@ -87,7 +87,7 @@ char *server_rejoin_command(const struct process *process, const char *join, con
 /* Warns if this node has a cluster of its own, although its flags name other nodes. */
 void server_warn_if_alone(const struct process *process);
 
-/* Reads certificates and keys.  False with a sentence in `why`, also if the raft port would be
+/* Reads certificates and keys.  False with a message in `why`, also if the raft port would be
  * unprotected without --insecure. */
 bool server_open_tls(struct process *process, char *why);
 void server_close_tls(struct process *process);

@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* With a blank before it. */
+/* With a leading space. */
 static void print_word(FILE *out, const char *word)
 {
     static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"

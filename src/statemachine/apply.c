@@ -5,8 +5,8 @@
  * table immediately.  A batch that needs a lot of work takes several calls: the stage keeps what is
  * done so far.
  *
- * Which table a row is in must never show in an answer: nodes flush at different times, but every
- * node must give the same answer to the same entry. */
+ * Which table a row is in must never affect a result: nodes flush at different times, but every
+ * node must compute the same result for the same entry. */
 #include "statemachine_private.h"
 
 /* ---- operations: OK, why the batch fails (ERR_CONDITION_FAILED, ERR_TOO_LARGE), or what is
@@ -75,7 +75,7 @@ static void apply_set(struct statemachine *sm, const struct kv_op *op,
     result->version = row.version;
 }
 
-/* A key is deleted in two steps, because its row may be gone when its turn comes: first what
+/* A key is deleted in two steps, because its row may be gone when it is reached: first what
  * follows from the row... */
 static void before_delete(struct statemachine *sm, struct slice key, const struct row *row)
 {
@@ -103,7 +103,7 @@ static enum err apply_get(struct statemachine *sm, const struct row *row, struct
     batch->value_bytes += row->value.size;
     if (batch->value_bytes > BATCH_RESULT_MAX)
         return ERR_TOO_LARGE;
-    struct blob *copy = sm->held[sm->n_held++] = blob_copy(row->value);
+    struct blob *copy = sm->result_blobs[sm->n_result_blobs++] = blob_copy(row->value);
     result->found = true;
     result->revision = row->revision;
     result->create_revision = row->create_revision;
@@ -183,7 +183,7 @@ static const struct kv_op *next_deleted(const struct statemachine *sm, struct sl
 }
 
 /* Ranges that the batch has deleted before are left out: to walk over 100,000 deleted keys takes
- * nearly as long as to delete them.  Only what the batch itself has set since can live there. */
+ * nearly as long as to delete them.  Only what the batch itself has set since can exist there. */
 static enum err apply_delete_prefix(struct statemachine *sm, const struct kv_op *op,
                                     struct kv_result *result)
 {
@@ -231,7 +231,7 @@ static enum err apply_add(struct statemachine *sm, const struct kv_op *op,
     sm->batch.value_bytes += strlen(text);
     if (sm->batch.value_bytes > BATCH_RESULT_MAX)
         return ERR_TOO_LARGE;
-    struct blob *sum = sm->held[sm->n_held++] = blob_copy(slice_text(text));
+    struct blob *sum = sm->result_blobs[sm->n_result_blobs++] = blob_copy(slice_text(text));
     struct kv_op set = *op;
     set.value = result->value = blob_slice(sum);
     set.lease = probe->existed ? before->lease : 0; /* it stays bound */
@@ -309,7 +309,7 @@ static enum err apply_op(struct statemachine *sm, const struct kv_op *op, struct
 
 /* ---- commands */
 
-static bool of_the_store(enum err err)
+static bool is_store_error(enum err err)
 {
     return err == ERR_CORRUPT || err == ERR_IO;
 }
@@ -406,7 +406,7 @@ static enum err apply_batch(struct statemachine *sm, const struct record *entry,
     result->err = err;
     result->failed_op = batch->next;
     result->failed_revision = batch->failed_revision;
-    return of_the_store(err) ? err : OK;
+    return is_store_error(err) ? err : OK;
 }
 
 static void apply_other(struct statemachine *sm, const struct record *entry,
@@ -458,10 +458,10 @@ static enum err apply_command(struct statemachine *sm, const struct record *entr
     return err;
 }
 
-static void release_held(struct statemachine *sm)
+static void release_result_blobs(struct statemachine *sm)
 {
-    while (sm->n_held > 0)
-        blob_unref(sm->held[--sm->n_held]);
+    while (sm->n_result_blobs > 0)
+        blob_unref(sm->result_blobs[--sm->n_result_blobs]);
 }
 
 enum err statemachine_apply_part(struct statemachine *sm, const struct record *entry,
@@ -469,7 +469,7 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
 {
     ASSERT(entry->index == sm->applied + 1 && !sm->reading && *work > 0);
     if (!sm->batch.paused) {
-        release_held(sm);
+        release_result_blobs(sm);
         changes_begin(&sm->changes, 0, 0);
     }
     *result = (struct command_result){ .index = entry->index, .term = entry->term,
@@ -503,6 +503,6 @@ const struct change_list *statemachine_changes(const struct statemachine *sm)
 
 void apply_fini(struct statemachine *sm)
 {
-    release_held(sm);
+    release_result_blobs(sm);
     changes_free(&sm->changes);
 }

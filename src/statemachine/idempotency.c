@@ -176,7 +176,7 @@ static void replay(struct statemachine *sm, struct saved_result *saved_result,
         result_decode(row.result, sm->results, &first) != OK) {
         result->err = ERR_KEY_REUSED;
     } else {
-        sm->held[sm->n_held++] = blob_ref(saved_result->row);
+        sm->result_blobs[sm->n_result_blobs++] = blob_ref(saved_result->row);
         *result = first;
         result->replayed = true;
     }

@@ -295,7 +295,7 @@ void leases_grant(struct statemachine *sm, const struct command *command,
     if (entry == NULL)
         create(sm, &info);
     result->results[0] = (struct kv_result){ .type = KV_SET, .created = entry == NULL };
-    result->results[0].revision = info.id; /* a repeated request has drawn another one */
+    result->results[0].revision = info.id; /* a repeated request has generated another id */
     result->n = 1;
 }
 

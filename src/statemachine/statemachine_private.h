@@ -65,7 +65,7 @@ struct statemachine {
     uint32_t n_removed;
     raft_id removed[REMOVED_MAX]; /* the latest last */
 
-    /* how it is kept: no answer may depend on it */
+    /* local to this node: no result may depend on it */
     struct pending stage, open, sealed;
     bool sealed_out;           /* the sealed table's batch is in flight */
     raft_index sealed_applied; /* that it carries */
@@ -95,8 +95,8 @@ struct statemachine {
     unsigned char passed[KEY_SIZE_MAX];
     struct kv_op ops[BATCH_OPS_MAX];
     struct kv_result results[BATCH_OPS_MAX];
-    struct blob *held[BATCH_OPS_MAX]; /* values that results point at */
-    uint32_t n_held;
+    struct blob *result_blobs[BATCH_OPS_MAX]; /* values that results point at */
+    uint32_t n_result_blobs;
 };
 
 /* ---- historical_read.c */
@@ -186,7 +186,7 @@ struct range range_of(const struct list_query *query, unsigned char *buf);
 
 /* ---- count.c */
 
-/* A key has come (+1) or gone (-1). */
+/* A key was created (+1) or deleted (-1). */
 void count_correct(struct kv_count *count, struct slice key, int by);
 /* The stage is about to be visible. */
 void count_correct_staged(struct statemachine *sm);
@@ -196,7 +196,7 @@ void count_correct_staged(struct statemachine *sm);
 /* Evaluates the comparisons from batch.next on, until one does not hold (*hold), or batch.work is
  * used up (batch.paused).  ERR_TOO_LARGE, or a store error. */
 MUST_CHECK enum err txn_compare(struct statemachine *sm, const struct command *command, bool *hold);
-/* Continues a list into sm->held; to be called again if batch.passed_size is not 0 afterwards. */
+/* Continues a list into sm->result_blobs; call again while batch.passed_size is not 0. */
 MUST_CHECK enum err txn_list(struct statemachine *sm, const struct kv_op *op,
                              struct kv_result *result);
 /* The same for KV_RANGE, and for KV_GUARD and KV_SKIP, which may move batch.next. */
@@ -273,7 +273,7 @@ void idempotency_fini(struct statemachine *sm);
 /* A row of TABLE_AUTH whose key begins with IDEMPOTENCY_ROW.  False: it is invalid. */
 bool idempotency_load(struct statemachine *sm, struct slice key, struct slice value);
 uint64_t idempotency_sum(const struct statemachine *sm); /* of digest_item over their rows */
-/* Before each part of a command with `once`.  True: it must not be applied, and `result` is set. */
+/* Before each part of a command with an idempotency key.  True: skip it; `result` is set. */
 bool idempotency_find(struct statemachine *sm, const struct record *entry,
                       const struct command *command, struct command_result *result);
 /* After each entry: stores its result, and drops results that are acknowledged or too old. */

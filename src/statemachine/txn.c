@@ -142,19 +142,19 @@ enum err txn_compare(struct statemachine *sm, const struct command *command, boo
 
 /* ---- lists */
 
-/* The last of sm->held gathers the items. */
+/* The last of sm->result_blobs gathers the items. */
 static void add_item(struct statemachine *sm, const struct kv_item *item, struct kv_result *result)
 {
-    struct blob **held = &sm->held[sm->n_held - 1];
+    struct blob **blob = &sm->result_blobs[sm->n_result_blobs - 1];
     size_t used = result->value.size, size = used + kv_items_size(item);
-    if (size > (*held)->size) {
-        struct blob *larger = blob_new(size < 2 * (*held)->size ? 2 * (*held)->size : size);
-        memcpy(larger->data, (*held)->data, used);
-        blob_unref(*held);
-        *held = larger;
+    if (size > (*blob)->size) {
+        struct blob *larger = blob_new(size < 2 * (*blob)->size ? 2 * (*blob)->size : size);
+        memcpy(larger->data, (*blob)->data, used);
+        blob_unref(*blob);
+        *blob = larger;
     }
-    kv_items_write(item, (*held)->data + used);
-    result->value = slice_of((*held)->data, size);
+    kv_items_write(item, (*blob)->data + used);
+    result->value = slice_of((*blob)->data, size);
 }
 
 static enum err list_walked(struct statemachine *sm, struct walk *walk, const struct kv_op *op,
@@ -193,7 +193,7 @@ enum err txn_list(struct statemachine *sm, const struct kv_op *op, struct kv_res
     if (batch->passed_size == 0) {
         if (++batch->prefixes > BATCH_PREFIXES_MAX)
             return ERR_TOO_LARGE;
-        sm->held[sm->n_held++] = blob_new(0);
+        sm->result_blobs[sm->n_result_blobs++] = blob_new(0);
         batch->listed = 0;
     }
     enum err err = walk_open(&walk, sm, &range);
@@ -277,7 +277,7 @@ enum err txn_range(struct statemachine *sm, const struct kv_op *op, struct kv_re
     struct range range;
     struct walk walk;
     if (sm->batch.passed_size == 0)
-        sm->held[sm->n_held++] = blob_new(0);
+        sm->result_blobs[sm->n_result_blobs++] = blob_new(0);
     if (!op->ranged)
         return range_of_key(sm, op, result);
     enum err err = txn_range_of(sm, op, &range);

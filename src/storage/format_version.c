@@ -1,5 +1,5 @@
-/* format_version.c - compares the versions in a file with those of this program (wire.h), and tells
- * the operator how to get at data that this program cannot read. */
+/* format_version.c - compares the versions in a file with those of this program (wire.h), and
+ * explains how to recover data that this program cannot read. */
 #include "format_version.h"
 #include "lmdb/lmdb_env.h"
 

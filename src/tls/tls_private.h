@@ -9,7 +9,7 @@
 /* Writes "<begin>: <OpenSSL's reason>" to `why`, and clears OpenSSL's errors.  Returns false. */
 bool tls_reject(char *why, const char *begin, const char *path);
 
-/* Setup shared by certificates and cluster keys.  NULL with a sentence in `why`. */
+/* Setup shared by certificates and cluster keys.  NULL with a message in `why`. */
 SSL_CTX *context_new(bool server, bool old_clients, char *why);
 
 /* The path of a file that is not configured is NULL or empty. */

@@ -67,7 +67,7 @@ static bool set_from_profile(void *arg, const char *where, const char *name, con
     return reject(why, "%.200s: %s: %.400s", where, name, reason);
 }
 
-/* ---- all together */
+/* ---- merging the sources */
 
 static const char *variable(const char *name)
 {

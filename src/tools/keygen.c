@@ -31,7 +31,7 @@ static const struct usage usage = {
     .arguments_max = 1,
 };
 
-/* "hfk1_", the key, and a line end. */
+/* "hfk1_", the key, and a newline. */
 static void make_key(char out[KEY_LINE_MAX])
 {
     unsigned char key[KEY_BYTES];

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 /* Takes --yes out of the arguments. */
-static bool take_yes(int *argc, char **argv)
+static bool take_yes_flag(int *argc, char **argv)
 {
     for (int i = 1; i < *argc; i++) {
         if (argv[i][0] != '-' || strcmp(argv[i] + strspn(argv[i], "-"), "yes") != 0)
@@ -47,7 +47,7 @@ static void explain(const char *path, const struct recovery *r)
            r->last, r->cluster);
 }
 
-static bool agreed(bool yes)
+static bool ask_confirmation(bool yes)
 {
     char answer[16] = "";
     if (yes)
@@ -82,7 +82,7 @@ static int run(const struct options *options, bool yes)
         return fail(err, message);
     if (!recovery.done) {
         explain(path, &recovery);
-        if (!agreed(yes))
+        if (!ask_confirmation(yes))
             return EXIT_STATUS_USAGE;
         err = data_directory_recover(path, true, &recovery, message);
         if (err != OK)
@@ -108,7 +108,7 @@ int recover_command(int argc, char **argv)
         .groups = OPTION_RECOVER,
     };
     struct options *options = memory_new(sizeof *options);
-    bool yes = take_yes(&argc, argv);
+    bool yes = take_yes_flag(&argc, argv);
     int status = options_read(&usage, &argc, argv, options);
     if (status == COMMAND_CONTINUE)
         status = run(options, yes);

@@ -158,8 +158,8 @@ void tracer_free(struct tracer *tracer)
     free(tracer);
 }
 
-/* Drawn for every request, so a system call would be too expensive. */
-static uint32_t draw_lot(void)
+/* Called for every request, so a system call would be too expensive. */
+static uint32_t random_per_million(void)
 {
     static _Thread_local uint64_t state;
     if (state == 0)
@@ -183,7 +183,7 @@ void tracer_begin(struct tracer *tracer, const char *header, struct trace_contex
         return;
     }
     memset(out, 0, sizeof *out);
-    if (draw_lot() >= tracer->per_million)
+    if (random_per_million() >= tracer->per_million)
         return;
     random_bytes(out->trace, sizeof out->trace);
     random_bytes(out->span, sizeof out->span);

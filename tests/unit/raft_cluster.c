@@ -298,7 +298,7 @@ static void release(struct cluster *c, struct cluster_packet *packet)
     c->net[c->n_net++] = packet;
 }
 
-static void release_held(struct cluster *c, struct cluster_node *n)
+static void release_result_blobs(struct cluster *c, struct cluster_node *n)
 {
     for (;;) {
         uint32_t i = 0;
@@ -402,7 +402,7 @@ static enum raft_status step(struct cluster *c, uint32_t node, const struct raft
         sent.sent.last = cut[i].append.prev + cut[i].append.n;
         step(c, node, &sent, NULL);
     }
-    release_held(c, n);
+    release_result_blobs(c, n);
     return status;
 }
 
@@ -516,7 +516,7 @@ bool cluster_write_one(struct cluster *c, uint32_t node)
     free(w.entries);
     n->durable = w.ticket;
     if (n->up)
-        release_held(c, n);
+        release_result_blobs(c, n);
     return true;
 }
 

@@ -25,7 +25,7 @@ static const struct {
     { "", "peerURLs", "raft_addr" },
 };
 
-static const char *shown_as(const char *method, const char *field)
+static const char *audit_name_of(const char *method, const char *field)
 {
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++)
         if (strcmp(table[i].field, field) == 0 && strstr(method, table[i].method) != NULL)
@@ -65,7 +65,7 @@ void audit_fields(struct audit_line *line, const char *method, const ProtobufCMe
     const char *base = (const char *)request;
     for (unsigned i = 0; i < request->descriptor->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &request->descriptor->fields[i];
-        const char *name = shown_as(method, field->name);
+        const char *name = audit_name_of(method, field->name);
         const void *value = base + field->offset;
         bool repeated = field->label == PROTOBUF_C_LABEL_REPEATED;
         if (field->type == PROTOBUF_C_TYPE_MESSAGE) {

@@ -16,7 +16,7 @@ struct rpc_stream {
     const struct stream_events *events;
     struct event *run_event;
     bool woken; /* the timer is set to zero */
-    struct http_stream *http; /* the gateway's; NULL once it is lost */
+    struct http_stream *http; /* the gateway's; NULL once it is closed */
     bool http_is_behind;
     struct call_list children;
     struct arena input;  /* the latest message */

@@ -24,7 +24,7 @@ bool stream_input_ended(const struct call *call); /* and all of it was received 
 void stream_send(struct call *call, const void *message);
 bool stream_is_behind(const struct call *call); /* send no more than necessary until `ready` */
 
-/* A call without a request, for operations that run side by side, with the stream's identity.  Its
+/* A call without a request, for operations that run concurrently, with the stream's identity.  Its
  * `ctx` has this size. */
 struct call *stream_child(struct call *call, size_t ctx_size);
 void stream_end_child(struct call *call, struct call *child); /* cancels its operation */

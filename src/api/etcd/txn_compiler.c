@@ -124,7 +124,7 @@ static struct rpc_error compile(struct program *program, const Etcd__RequestOp *
         return compile_delete(program, request->request_delete_range);
     if (request->request_txn != NULL)
         return compile_txn(program, request->request_txn);
-    return ETCD_ERROR(INVALID_ARGUMENT, "key not found"); /* so says etcd */
+    return ETCD_ERROR(INVALID_ARGUMENT, "key not found"); /* as in etcd */
 }
 
 static bool overwrites(const struct kv_op *write, const struct kv_op *set)

@@ -4,7 +4,7 @@
 
 #include "range_read.h"
 
-/* A range at an earlier revision is not part of the program: the past is read before it runs. */
+/* A range at an earlier revision is not part of the program: it is read before that runs. */
 struct past_range {
     const Etcd__RangeRequest *request;
     Etcd__RangeResponse *response;

@@ -5,7 +5,7 @@
 
 /* ---- /health: a real linearizable read, and this node's known faults */
 
-/* A sentence, or NULL. */
+/* A message, or NULL. */
 static const char *local_fault_text(const struct node_status *status)
 {
     if (status->stopping)

@@ -11,7 +11,7 @@ struct collected {
     struct node_status status;
     struct node_stats node;
     struct node_cluster cluster;
-    struct leader_view view; /* if `knows_progress` */
+    struct leader_view view; /* if `has_progress` */
     bool has_progress;
     struct network_stats network;
     uint64_t loop_cpu_us;

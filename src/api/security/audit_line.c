@@ -157,7 +157,7 @@ static void write_command(struct audit_line *line, struct call *call)
         return;
     bool is_batch = call->route->class == CLASS_BATCH;
     if (command.type == COMMAND_END_LEASE || command.type == COMMAND_KEEP_LEASE ||
-        (command.type == COMMAND_SET_LEASE && !call->replayed)) /* a retry draws an unused id */
+        (command.type == COMMAND_SET_LEASE && !call->replayed)) /* a retry's new id is unused */
         audit_lease(line, command.lease.id);
     if (!line->refused)
         write_grants(&line->json, &command);

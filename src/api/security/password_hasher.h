@@ -7,7 +7,7 @@
 #include "../call.h"
 
 /* Runs `work` on that thread, then `finish` on the call's, with the result in call->op.err.  That
- * is ERR_OVERLOADED if LOGINS_MAX calls wait already, or ERR_SHUTTING_DOWN.  Takes call->ctx. */
+ * is ERR_OVERLOADED if LOGINS_MAX calls are queued, or ERR_SHUTTING_DOWN.  Takes call->ctx. */
 void hasher_submit(struct call *call, enum err (*work)(struct call *),
                    void (*finish)(struct call *));
 /* On the node's loop.  Fails the calls that wait, and all later ones. */

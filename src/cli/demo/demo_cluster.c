@@ -27,7 +27,7 @@ enum {
     STOP_WITHIN_MS = 10000,
 };
 
-static bool complain(const char *what, const char *which)
+static bool print_error(const char *what, const char *which)
 {
     fprintf(stderr, "holdfast: demo: %s %s: %s\n", what, which, strerror(errno));
     return false;
@@ -85,7 +85,7 @@ static bool hold_port(struct demo *demo, uint16_t *port)
     socklen_t size = sizeof address;
     int fd = bind_to(any, size);
     if (fd < 0 || getsockname(fd, any, &size) != 0)
-        return complain("no free port on", "127.0.0.1");
+        return print_error("no free port on", "127.0.0.1");
     *port = ntohs(address.sin_port);
     demo->held[demo->n_held++] = fd;
     return true;
@@ -110,7 +110,7 @@ bool demo_add_network(struct demo *demo)
 }
 
 /* A node's raft address is its identity, so a directory keeps its ports from run to run. */
-static bool recall_ports(struct demo *demo, FILE *file, const char *path)
+static bool load_saved_ports(struct demo *demo, FILE *file, const char *path)
 {
     unsigned n = 0, http, raft;
     while (fscanf(file, "%u %u", &http, &raft) == 2 && http < 65536 && raft < 65536 &&
@@ -133,7 +133,7 @@ static bool choose_ports(struct demo *demo)
     snprintf(path, sizeof path, "%s/ports", demo->dir);
     FILE *file = fopen(path, "re");
     if (file != NULL) {
-        bool ok = recall_ports(demo, file, path);
+        bool ok = load_saved_ports(demo, file, path);
         fclose(file);
         return ok;
     }
@@ -142,7 +142,7 @@ static bool choose_ports(struct demo *demo)
         return false;
     file = fopen(path, "we");
     if (file == NULL)
-        return complain("cannot write", path);
+        return print_error("cannot write", path);
     for (unsigned i = 0; i < demo->n_nodes; i++) {
         struct demo_node *node = &demo->nodes[i];
         if (usual) {
@@ -151,7 +151,7 @@ static bool choose_ports(struct demo *demo)
         }
         fprintf(file, "%u %u\n", node->http_port, node->raft_port);
     }
-    return fclose(file) == 0 || complain("cannot write", path);
+    return fclose(file) == 0 || print_error("cannot write", path);
 }
 
 /* ---- the directory */
@@ -160,7 +160,7 @@ static bool make_directory(struct demo *demo, const char *dir)
 {
     if (dir != NULL) {
         snprintf(demo->dir, sizeof demo->dir, "%s", dir);
-        return mkdir(demo->dir, 0777) == 0 || errno == EEXIST || complain(
+        return mkdir(demo->dir, 0777) == 0 || errno == EEXIST || print_error(
             "cannot create", demo->dir);
     }
     const char *temporary = getenv("TMPDIR");
@@ -168,7 +168,7 @@ static bool make_directory(struct demo *demo, const char *dir)
         temporary = "/tmp";
     snprintf(demo->dir, sizeof demo->dir, "%s/holdfast-demo-XXXXXX", temporary);
     if (mkdtemp(demo->dir) == NULL)
-        return complain("cannot create a directory in", temporary);
+        return print_error("cannot create a directory in", temporary);
     demo->dir_is_ours = true;
     return true;
 }
@@ -196,7 +196,7 @@ bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes)
 /* ---- processes */
 
 /* In the child, between fork and exec. */
-static _Noreturn void become_node(const struct demo_node *node, char **argv, pid_t parent)
+static _Noreturn void exec_node(const struct demo_node *node, char **argv, pid_t parent)
 {
     /* A separate process group, so Ctrl-C reaches only the demo, which stops its nodes cleanly.  If
      * the demo is killed, the nodes die too. */
@@ -243,9 +243,9 @@ bool demo_start_node(struct demo *demo, unsigned i)
     fflush(NULL); /* or the child would inherit buffered output */
     pid_t parent = getpid(), pid = fork();
     if (pid < 0)
-        return complain("cannot start", node->name);
+        return print_error("cannot start", node->name);
     if (pid == 0)
-        become_node(node, argv, parent);
+        exec_node(node, argv, parent);
     node->pid = pid;
     node->killed = node->paused = false;
     return true;
@@ -388,5 +388,5 @@ void demo_close(struct demo *demo, bool ok)
     else if (nftw(demo->dir, remove_one, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) == 0)
         printf("The data in %s was removed; use --dir DIR to keep it.\n", demo->dir);
     else
-        complain("cannot remove all of", demo->dir);
+        print_error("cannot remove all of", demo->dir);
 }

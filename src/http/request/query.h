@@ -17,7 +17,7 @@ struct query {
 };
 
 /* Decodes "a=1&flag&b=%00" into `query`; the bytes go to `space`, which must hold
- * text.size + 1.  Returns NULL, or a sentence that says what is wrong. */
+ * text.size + 1.  Returns NULL, or a message that says what is wrong. */
 const char *query_parse(struct slice text, struct query *query, unsigned char *space);
 const struct query_parameter *query_find(const struct query *query, const char *name);
 

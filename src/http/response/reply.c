@@ -14,7 +14,7 @@
 
 void reply_drop(struct http_request *request)
 {
-    /* evhttp left its half to us when it lost the connection; without one this only frees. */
+    /* evhttp gave up its request when the connection closed; this only frees it. */
     if (request->server != NULL)
         evhttp_send_reply_end(request->ev);
     free(request);

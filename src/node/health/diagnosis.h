@@ -1,7 +1,7 @@
 /* diagnosis.h - is this node's disk, network or clock much worse than that of a majority?  Pure.
  *
  * Every rule compares, so trouble that all members share, such as overload, marks none of them as
- * degraded.  A figure that is not known never counts against a node.
+ * degraded.  A measurement that is not known never counts against a node.
  *
  * Example: log writes take 200, 4 and 5 ms on three voters.  A majority needs at most 5 ms, so the
  * first node has a slow disk.  With 200, 180 and 5 ms none has. */

@@ -386,7 +386,7 @@ uint64_t digest_deadline(const struct node *node)
     return leads ? node->digests->due_ms : UINT64_MAX;
 }
 
-static bool wants_a_round(const struct node *node, uint64_t now_ms)
+static bool round_is_due(const struct node *node, uint64_t now_ms)
 {
     const struct digests *d = node->digests;
     return d->round_term != node->term ||
@@ -405,7 +405,7 @@ bool digest_run(struct node *node, uint64_t now_ms)
         decide(node);
     if (due) {
         d->due_ms = now_ms + node->config.election_min_ms;
-        if (wants_a_round(node, now_ms))
+        if (round_is_due(node, now_ms))
             begin_round(node, now_ms);
         decide(node);
     }

@@ -289,9 +289,9 @@ const struct space_sample *space_last_sample(const struct node *node)
     return &node->space->sample;
 }
 
-/* Waiting pays for keys, which may be written again, but not for the history: once that is most of
- * a flush, waiting only makes the flush longer.  Half of the cache stays free for the writes that
- * arrive during the flush. */
+/* Waiting helps with keys, which may be written again, but not for the history: once that is most
+ * of a flush, waiting only makes the flush longer.  Half of the cache stays free for the writes
+ * that arrive during the flush. */
 bool space_wants_flush(const struct node *node)
 {
     uint64_t flush = flush_bytes(node), unsaved = statemachine_unsaved_bytes(node->sm);

@@ -11,7 +11,7 @@
 
 enum { CHANGES_MAX = 64 }; /* pending requests; more are refused */
 
-/* `why`: a sentence, or "". */
+/* `why`: a message, or "". */
 static void finish(struct node *node, struct op *op, enum err err, enum outcome outcome,
                    const char *why)
 {

@@ -45,7 +45,7 @@ void promotion_new_leader(struct node *node); /* resets the learners' progress c
 
 /* ---- peer_identity.c: verifies a sender's id and data directory */
 
-/* Unless it is accepted, `why` (REFUSAL_MAX bytes) gets a sentence. */
+/* Unless it is accepted, `why` (REFUSAL_MAX bytes) gets a message. */
 enum verdict identity_check(struct node *node, const struct envelope *envelope, char *why);
 
 /* Interprets a peer's refusal `*why`.  For REMOVED, advances `*why` to the reason. */

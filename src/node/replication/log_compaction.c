@@ -13,8 +13,8 @@
 
 enum {
     STEP_ENTRIES = 512, /* dropped in one write of the log */
-    KEEP_PART = 4,      /* what is kept takes at most this part of the log's capacity */
-    TIGHT_PART = 8,     /* with less than this part of it free, nothing is kept */
+    KEEP_PART = 4,      /* what is kept takes at most this fraction of the log's capacity */
+    TIGHT_PART = 8,     /* with less than this fraction of it free, nothing is kept */
     FETCH_KEEPS = 4,    /* multiplies the bytes kept while a snapshot is being fetched */
     GOAL_STEP_PART = 10, /* the goal moves by a tenth of what is kept, */
     GOAL_STEP_MAX = 10000, /* at most by this many entries */

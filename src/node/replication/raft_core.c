@@ -260,7 +260,7 @@ static void step(struct node *node, struct raft_event event)
 }
 
 /* A leader must step down if its disk hangs (etcd #13527) or its data is wrong. */
-static void check_fitness(struct node *node)
+static void check_can_lead(struct node *node)
 {
     bool stalled = node_now(node) >= log_writer_stalls_at(node);
     if (stalled && !node->disk_stalled)
@@ -281,7 +281,7 @@ void core_run(struct node *node)
     struct raft_msg own;
     if (node_now(node) >= node->core->update.deadline)
         step(node, (struct raft_event){ .type = RAFT_TICK });
-    check_fitness(node);
+    check_can_lead(node);
     while (outbox_take_loopback(node, &own))
         step(node, (struct raft_event){ .type = RAFT_RECV, .recv.msg = &own });
     for (uint32_t i = 0; i < node->n_peers; i++) {

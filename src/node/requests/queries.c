@@ -13,7 +13,7 @@ enum {
 
 /* ---- historical reads */
 
-static struct past *take_past(struct node *node, const struct op *op)
+static struct past *acquire_historical_read(struct node *node, const struct op *op)
 {
     unsigned char buf[KEY_SIZE_MAX + 1];
     struct slice lower, upper;
@@ -31,12 +31,12 @@ static struct past *take_past(struct node *node, const struct op *op)
 }
 
 /* Reconstructs the state at op->read.revision.  False: not finished yet. */
-static bool gather_past(struct node *node, struct op *op, enum err *err)
+static bool build_historical_read(struct node *node, struct op *op, enum err *err)
 {
     uint64_t oldest;
     bool ready;
     if (op->read.past == NULL)
-        op->read.past = take_past(node, op);
+        op->read.past = acquire_historical_read(node, op);
     if (op->read.past == NULL)
         return false;
     *err = statemachine_past_gather(node->sm, op->read.past, GATHER_WORK, &ready, &oldest);
@@ -142,7 +142,7 @@ bool query_state(struct node *node, struct op *op, bool large, enum err *err)
         return !later;
     uint64_t latest = statemachine_revision(node->sm);
     bool is_past = op->read.revision != 0 && op->read.revision < latest;
-    if (is_past && (!large || !gather_past(node, op, err)))
+    if (is_past && (!large || !build_historical_read(node, op, err)))
         return false;
     if (*err != OK)
         return true;

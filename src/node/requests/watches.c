@@ -15,7 +15,7 @@ enum {
     SWEEP_MS = 200,            /* deadline resolution; a sweep scans all watches */
     SWEPT_PER_MS = 1000,       /* a sweep that is asked for waits 1 ms for this many watches */
     CUT_OFF_MS = 3000,         /* without a leader: longer than an election takes */
-    WORK_PER_ITERATION = 32 * 1024, /* changes looked at */
+    WORK_PER_ITERATION = 32 * 1024, /* changes examined */
     SENT_PER_WORK = 32,        /* bytes that take as long to send as a change takes to look at */
     FIRST_CHANGE = 2,          /* revision 1 is the empty store */
     WORK_COMPLETE = 64,        /* cost of completing a watch, in changes examined */
@@ -26,7 +26,7 @@ struct topic {
     struct op_list watches;  /* by watch.link */
     bool has_changes;
     struct change_position first_change; /* the first change since it entered the index */
-    TAILQ_ENTRY(topic) link;             /* in `topics`, if has_news */
+    TAILQ_ENTRY(topic) link;             /* in `topics`, if has_changes */
     unsigned char bytes[];               /* of the bounds */
 };
 

@@ -29,7 +29,7 @@ enum {
 
 struct snapshot {
     enum { FILE_NONE, FILE_CREATING, FILE_READY, FILE_DROPPING } state;
-    bool damaged;             /* a follower found it so, or cannot use it: not offered again */
+    bool damaged;             /* a follower found it corrupt or unusable: not offered again */
     uint64_t file, used_ms;
     struct snapshot_info info;  /* CREATING: it will hold info.index, or more */
     struct blob *configuration; /* as of info.index; NULL: none is known */

@@ -25,7 +25,7 @@ struct contacts {
 };
 
 /* Asks DNS; may take seconds.  `server` is IP:port, or "" for those of resolv.conf.  A name that is
- * not there, or not yet, is found at no address.  False with a sentence in `why` (WHY_MAX bytes):
+ * not there, or not yet, is found at no address.  False with a message in `why` (WHY_MAX bytes):
  * DNS could not be asked. */
 bool discover_resolve(const struct discover_source *source, const char *server,
                       struct contacts *out, char *why);

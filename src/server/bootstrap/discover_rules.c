@@ -194,7 +194,7 @@ static bool all_wait(const struct discovery *discovery, const struct round *roun
     return self;
 }
 
-/* The set to bootstrap with; n = 0 and a sentence in `why`: there is none yet. */
+/* The set to bootstrap with; n = 0 and a message in `why`: there is none yet. */
 static void wanted_set(const struct discovery *discovery, const struct round *round, bool twice,
                        struct address_list *out, char *why)
 {

@@ -21,7 +21,7 @@
 enum { REQUEST_TIMEOUT_MS = 5000, RETRY_MS = 500, LOG_AGAIN_MS = 10 * 1000, UNKNOWN_MAX = 20 };
 enum { RESPONSE_MAX = 1024 * 1024 };
 
-static const char JOINED[] = "joined "; /* begins the members row of a node that joined */
+static const char JOINED[] = "joined "; /* prefix of the members row of a node that joined */
 
 bool server_has_joined(const struct identity *identity)
 {

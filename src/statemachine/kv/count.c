@@ -1,9 +1,9 @@
 /* count.c - the number of keys in a range, counted in parts between which entries may be applied.
  *
  * The count goes through the keys in order and remembers its position.  Creating or deleting a key
- * that it has passed corrects the number immediately; what lies ahead is counted when its turn
- * comes.  So at its end the count is the number of keys at that moment, though it never held a read
- * transaction for long. */
+ * that it has passed corrects the number immediately; what lies ahead is counted when it is
+ * reached.  So at its end the count is the number of keys at that moment, though it never held a
+ * read transaction for long. */
 #include "../statemachine_private.h"
 
 static void copy(struct bound *bound, struct slice key)

@@ -2,7 +2,7 @@
  *
  * The first change of a key after that revision says what the key was then.  Those of a range of
  * keys are gathered from the history into a table that overlays all layers: a replaced value
- * becomes a row, and a key created since becomes a tombstone.  So a read of the past is a read like
+ * becomes a row, and a key created since becomes a tombstone.  So a historical read is a read like
  * any other.
  *
  * Gathering may take several iterations.  The table is kept for the next page of the same list,
@@ -27,7 +27,7 @@ struct edge {
 struct past {
     uint64_t revision;           /* 0: the slot is free */
     uint64_t used;               /* sequence number of its last use, for LRU */
-    bool held;
+    bool in_use;
     bool backward;               /* the far end is the lower one */
     bool cut;                    /* truncated: the range ends at the farthest row, inclusive */
     struct edge lower, upper, end; /* the end of a page */
@@ -102,7 +102,7 @@ static bool covers_range(struct past *past, uint64_t revision, struct slice lowe
                          struct slice upper, bool backward)
 {
     struct slice own_upper = slice_of_edge(&past->upper);
-    if (past->revision != revision || past->held || past->backward != backward ||
+    if (past->revision != revision || past->in_use || past->backward != backward ||
         slice_compare(lower, slice_of_edge(&past->lower)) < 0 ||
         (own_upper.size > 0 && (upper.size == 0 || slice_compare(upper, own_upper) > 0)))
         return false;
@@ -144,7 +144,7 @@ struct past *statemachine_past_take(struct statemachine *sm, uint64_t revision, 
             oldest = past;
             break;
         }
-        if (!past->held && (oldest == NULL || past->used < oldest->used))
+        if (!past->in_use && (oldest == NULL || past->used < oldest->used))
             oldest = past;
     }
     if (oldest == NULL)
@@ -158,7 +158,7 @@ struct past *statemachine_past_take(struct statemachine *sm, uint64_t revision, 
         oldest->next = (struct change_position){ revision + 1, 0 };
     }
     start_at(oldest, lower, upper);
-    oldest->held = true;
+    oldest->in_use = true;
     oldest->used = ++sm->pasts_taken;
     return oldest;
 }
@@ -166,14 +166,14 @@ struct past *statemachine_past_take(struct statemachine *sm, uint64_t revision, 
 void statemachine_past_release(struct past *past)
 {
     if (past != NULL)
-        past->held = false;
+        past->in_use = false;
 }
 
 /* Frees the tables that were not used since the last batch. */
 void past_forget(struct statemachine *sm)
 {
     for (int i = 0; i < PASTS_MAX && sm->pasts != NULL; i++)
-        if (!sm->pasts[i].held && sm->pasts[i].used <= sm->pasts_sealed)
+        if (!sm->pasts[i].in_use && sm->pasts[i].used <= sm->pasts_sealed)
             clear(&sm->pasts[i]);
     sm->pasts_sealed = sm->pasts_taken;
 }
@@ -262,7 +262,7 @@ enum err statemachine_past_gather(struct statemachine *sm, struct past *past, ui
 
 void statemachine_past_show(struct statemachine *sm, struct past *past)
 {
-    ASSERT(sm->reading && past->held && past->next.revision > sm->revision);
+    ASSERT(sm->reading && past->in_use && past->next.revision > sm->revision);
     sm->past = past;
     sm->past_rows = &past->rows;
 }

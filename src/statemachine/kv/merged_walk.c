@@ -19,7 +19,7 @@ static struct slice lesser_bound(struct slice a, struct slice b)
     return slice_compare(a, b) <= 0 ? a : b;
 }
 
-/* Takes what a seek or a step of the store's cursor answered. */
+/* Takes what a seek or a step of the store's cursor returned. */
 static enum err take_store(struct walk *walk, enum err err)
 {
     walk->store_has = err == OK;
@@ -69,7 +69,7 @@ static enum err pass(struct walk *walk, struct slice key, size_t row_size)
     return OK;
 }
 
-/* Makes the next living key the current one, or ends the walk. */
+/* Makes the next live key the current one, or ends the walk. */
 static enum err settle(struct walk *walk)
 {
     enum err err = OK;

@@ -86,7 +86,7 @@ struct pending_node *pending_find(struct pending *pending, const struct pending_
     return NULL;
 }
 
-static bool is_behind_all(const struct pending *pending, const struct pending_node *node)
+static bool is_after_last(const struct pending *pending, const struct pending_node *node)
 {
     return pending->last == NULL || node_compare(pending->last, node) < 0;
 }
@@ -106,7 +106,7 @@ static void append(struct pending *pending, struct pending_node *node)
 static struct pending_node *insert(struct pending *pending, struct pending_node *node)
 {
     struct pending_node *same = NULL;
-    if (is_behind_all(pending, node))
+    if (is_after_last(pending, node))
         append(pending, node);
     else
         same = RB_INSERT(pending_tree, &pending->tree, node);
@@ -188,7 +188,7 @@ void pending_delete(struct pending *pending, enum state_table table, struct slic
     struct pending_node probe = pending_probe(table, key);
     probe.existed = true;
     struct pending_node *old =
-        is_behind_all(pending, &probe) ? NULL : pending_find(pending, &probe);
+        is_after_last(pending, &probe) ? NULL : pending_find(pending, &probe);
     reuse_or_allocate(pending, &probe, old, 0)->tombstone = true;
 }
 

@@ -18,7 +18,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static void move_up(int *code, const char *path, const char *name)
+static void move_into_place(int *code, const char *path, const char *name)
 {
     char inner[32];
     snprintf(inner, sizeof inner, CREATING_DIRECTORY "/%s", name);
@@ -144,9 +144,9 @@ enum err create_environments(const char *path, const struct creation *creation, 
     int code = 0;
     files_sync(&code, path, CREATING_DIRECTORY);
     files_sync(&code, path, "."); /* `creating/` must be durable before the moves */
-    move_up(&code, path, "state");
+    move_into_place(&code, path, "state");
     files_sync(&code, path, ".");
-    move_up(&code, path, "log");
+    move_into_place(&code, path, "log");
     files_sync(&code, path, ".");
     files_remove_directory(&code, path, CREATING_DIRECTORY);
     files_sync(&code, path, ".");

@@ -17,7 +17,7 @@ enum { LMDB_TRUNCATED = -30700 };
 /* The only place where LMDB's codes (and errno's, which LMDB returns too) become ours. */
 enum err lmdb_err(int code);
 
-/* Writes a sentence to `message` (STORAGE_MESSAGE_MAX bytes) and returns `err`. */
+/* Formats `message` (STORAGE_MESSAGE_MAX bytes) and returns `err`. */
 enum err storage_fail(char *message, enum err err, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* The same for a code of LMDB or errno: "cannot <what> <path>: <why>; <what to do>". */
@@ -39,7 +39,7 @@ int lmdb_open_snapshot(const char *file, MDB_env **out);
  * code. */
 int lmdb_copy(MDB_env *env, int fd);
 
-/* 0, or LMDB_CUT_OFF: pages that are in use lie beyond the end of the file. */
+/* 0, or LMDB_TRUNCATED: pages that are in use lie beyond the end of the file. */
 int lmdb_check_length(MDB_env *env);
 
 /* Bytes of the pages in use by the databases, the free list and the root. */

@@ -205,7 +205,7 @@ static bool next_key(struct walk *walk, const unsigned char *key, size_t size, b
 
 /* A value in pages of its own; NULL if they are damaged.  If it was replaced by a smaller one in
  * the same transaction, it has more pages than it needs. */
-static void *read_big(struct walk *walk, uint64_t first, size_t size)
+static void *read_overflow_value(struct walk *walk, uint64_t first, size_t size)
 {
     struct check *check = walk->check;
     struct page head;
@@ -261,7 +261,7 @@ static bool check_row(struct walk *walk, const struct node *node, struct slice k
                                    check_tree(walk->check, &tree, false, false));
     }
     if (node->flags == NODE_BIG)
-        value.data = big = read_big(walk, number_at(value.data, 0), value.size);
+        value.data = big = read_overflow_value(walk, number_at(value.data, 0), value.size);
     bool good = node->flags == 0 || big != NULL;
     if (good && walk->is_free)
         good = check_free(walk->check, value);

@@ -2,7 +2,7 @@
  * and doctor.
  *
  * page_check.c reads the file without LMDB and delivers its rows.  Each row is checked by itself,
- * and its checksum is added to a sum.  The rows of `meta` record what the totals must be.  Only a
+ * and its checksum is added to a total.  The rows of `meta` record what the totals must be.  Only a
  * file that has passed all that is opened with LMDB, so that the state machine can try to load it.
  */
 #include "../files.h"

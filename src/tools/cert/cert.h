@@ -23,7 +23,7 @@ struct cert_names {
     char hosts[CERT_NAMES_MAX][256]; /* "DNS:db1", "IP:10.0.0.1" */
 };
 
-/* False with a sentence in `why` (WHY_MAX bytes). */
+/* False with a message in `why` (WHY_MAX bytes). */
 bool cert_names_add(struct cert_names *names, const char *host, char *why);
 /* The hosts of a certificate that exists. */
 void cert_names_of(X509 *certificate, struct cert_names *names);
@@ -45,7 +45,7 @@ struct cert_authority {
     EVP_PKEY *key;
 };
 
-/* False with a sentence in `why`; there is nothing to close then. */
+/* False with a message in `why`; there is nothing to close then. */
 bool cert_open_authority(const char *dir, struct cert_authority *out, char *why);
 void cert_close_authority(struct cert_authority *authority);
 

@@ -46,7 +46,7 @@ X509 *cert_read(const char *path)
     return certificate;
 }
 
-/* NULL with a sentence in `why`. */
+/* NULL with a message in `why`. */
 static EVP_PKEY *read_key(const char *path, char *why)
 {
     char text[16 * 1024 + 1];
@@ -63,7 +63,7 @@ static EVP_PKEY *read_key(const char *path, char *why)
     return key;
 }
 
-/* Writes what `fill` printed to a memory BIO. */
+/* Writes the contents of a memory BIO to a file. */
 static bool write_bio(const char *path, BIO *bio, unsigned mode, bool replace, char *why)
 {
     char *text;

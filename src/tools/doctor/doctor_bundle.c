@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/utsname.h>
 
-static bool complain(const struct bundle *bundle)
+static bool print_error(const struct bundle *bundle)
 {
     fprintf(stderr, "holdfast: cannot write the bundle %s: %s\n", bundle->path, strerror(errno));
     return false;
@@ -23,7 +23,7 @@ bool bundle_open(struct bundle *bundle, const char *path)
     bundle->path = path;
     bundle->file = fopen(path, "wxe");
     if (bundle->file == NULL)
-        return complain(bundle);
+        return print_error(bundle);
     text_time(clock_wall_ms(), now);
     json_init_object(json);
     json_text(json, "holdfast", PACKAGE_VERSION);
@@ -36,7 +36,7 @@ bool bundle_open(struct bundle *bundle, const char *path)
     return true;
 }
 
-/* The document, or a sentence that says why it is missing. */
+/* The document, or a message that says why it is missing. */
 static void add_document(struct json *out, struct holdfast *db, const char *path,
                          const struct holdfast_call *call)
 {
@@ -79,5 +79,5 @@ bool bundle_close(struct bundle *bundle)
     json_close(&bundle->json, ']');
     json_print_object(&bundle->json, bundle->file);
     bool written = !ferror(bundle->file);
-    return (fclose(bundle->file) == 0 && written) || complain(bundle);
+    return (fclose(bundle->file) == 0 && written) || print_error(bundle);
 }

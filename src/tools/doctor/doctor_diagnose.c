@@ -166,7 +166,7 @@ static const char *join_address(const struct observed_cluster *cluster,
 }
 
 /* Advice on restarting or replacing a member that is down. */
-static void advise_return(const struct observed_cluster *cluster,
+static void advise_recovery(const struct observed_cluster *cluster,
                           const struct observed_member *gone, char *out, size_t size)
 {
     const struct observed_node *replacement = find_replacement(cluster, gone);
@@ -200,7 +200,7 @@ static void check_member(struct report *report, const struct observed_cluster *c
     const char *name = member_label(member);
     char todo[2 * ADDRESS_MAX + 200];
     const char *at = member->http_addr[0] != '\0' ? member->http_addr : member->raft_addr;
-    advise_return(cluster, member, todo, sizeof todo);
+    advise_recovery(cluster, member, todo, sizeof todo);
     if (!reachable && !is_voter(member)) {
         snprintf(todo, sizeof todo, "start it, or remove it: holdfast member remove %s",
                  name);

@@ -127,7 +127,7 @@ static void note_reader(void *arg, long pid, bool reads, uint64_t transaction)
         readers->at[readers->n++] = (struct reader) { pid, transaction, reads };
 }
 
-static bool still_there(const struct readers *readers, const struct reader *reader)
+static bool has_reader(const struct readers *readers, const struct reader *reader)
 {
     for (size_t i = 0; i < readers->n; i++)
         if (readers->at[i].pid == reader->pid && readers->at[i].reads &&
@@ -171,7 +171,7 @@ static void check_readers(struct directory_check *check, struct readonly *readon
     readonly_readers(readonly, note_reader, &after);
     for (size_t i = 0; i < before.n; i++)
         if (before.at[i].reads && before.at[i].transaction < last &&
-            still_there(&after, &before.at[i]))
+            has_reader(&after, &before.at[i]))
             warning(check->report, name, "stop that process if it hangs",
                     "process %ld has been reading since transaction %" PRIu64 " of %" PRIu64
                     ": the file grows meanwhile",

@@ -290,7 +290,7 @@ static void write_ops_json(struct json *json, const char *name, const struct com
     json_close(json, ']');
 }
 
-static void write_what(FILE *out, const struct decoded *decoded)
+static void write_description(FILE *out, const struct decoded *decoded)
 {
     const struct command *command = &decoded->command;
     if ((decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == OTHER) &&
@@ -387,7 +387,7 @@ void inspect_write_entry(FILE *out, bool json, const struct readonly_entry *entr
         }
         fprintf(out, "%-8" PRIu64 "  term %-4s %-8s  %-24s  %9s  ", entry->index, term,
                 kind_name(&decoded), time, size);
-        write_what(out, &decoded);
+        write_description(out, &decoded);
         fputc('\n', out);
     }
 }

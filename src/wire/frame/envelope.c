@@ -22,7 +22,7 @@ void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE
     write_u64(&writer, checksum(0, slice_of(out, CHECKED_SIZE)));
 }
 
-/* The sentence that says what is wrong, or NULL.  Magic and version come first and stay where they
+/* The message that says what is wrong, or NULL.  Magic and version come first and stay where they
  * are in every version, to distinguish other protocols and versions from corruption. */
 static const char *envelope_error(struct slice bytes, struct envelope *out)
 {

@@ -195,7 +195,7 @@ static void release(struct core_world *w, struct core_node *n, uint32_t packet)
         core_post(w, packet);
 }
 
-static void release_held(struct core_world *w, struct core_node *n)
+static void release_result_blobs(struct core_world *w, struct core_node *n)
 {
     for (;;) {
         uint32_t i = 0;
@@ -346,7 +346,7 @@ enum raft_status core_world_step(struct core_world *w, uint32_t node, const stru
     if (n->update.what & RAFT_FETCH)
         core_fetch(w, node);
     hold_messages(w, node);
-    release_held(w, n);
+    release_result_blobs(w, n);
     core_timer_set(w, node);
     return status;
 }
@@ -401,7 +401,7 @@ void core_disk_done(struct core_world *w, uint32_t node)
     TRACE("%10" PRIu64 "  n%u disk wrote %u", w->now_us, node + 1, n->writing);
     for (; n->writing > 0; n->writing--)
         stored(w, n);
-    release_held(w, n);
+    release_result_blobs(w, n);
     core_disk_start(w, node);
 }
 

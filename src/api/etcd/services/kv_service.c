@@ -46,7 +46,7 @@ static void reply_program(struct call *call)
     }
 }
 
-static void read_past_then_write(struct call *call, Etcd__RangeResponse *read)
+static void read_history_then_write(struct call *call, Etcd__RangeResponse *read)
 {
     struct txn_state *txn_state = call->rpc->state;
     struct program *program = &txn_state->program;
@@ -57,7 +57,7 @@ static void read_past_then_write(struct call *call, Etcd__RangeResponse *read)
     if (txn_state->past_keys > BATCH_PREFIX_KEYS_MAX)
         rpc_fail(call, ETCD_TOO_LARGE);
     else if (txn_state->pasts_read < program->n_pasts)
-        range_read(call, program->pasts[txn_state->pasts_read].request, read_past_then_write);
+        range_read(call, program->pasts[txn_state->pasts_read].request, read_history_then_write);
     else
         call_write(call, command_encode_program(program->ops, (uint32_t)program->n_ops),
                   reply_program);
@@ -72,7 +72,7 @@ static void run(struct call *call, Etcd__RequestOp request)
     if (error.code != GRPC_OK)
         rpc_fail(call, error);
     else
-        read_past_then_write(call, NULL);
+        read_history_then_write(call, NULL);
 }
 
 void etcd_txn(struct call *call)

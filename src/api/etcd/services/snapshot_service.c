@@ -1,5 +1,5 @@
 /* snapshot_service.c - a backup for etcd's clients: the file of GET /snapshot, followed by its
- * SHA-256, which they insist on.  The call's op describes the copy; a child reads the parts. */
+ * SHA-256, which they require.  The call's op describes the snapshot; a child reads its chunks. */
 #include "../rpc_stream.h"
 #include "services.h"
 
@@ -25,7 +25,7 @@ static void send_bytes(struct call *call, struct slice bytes)
     stream_send(call, &response);
 }
 
-static void send_part(struct call *child)
+static void send_chunk(struct call *child)
 {
     struct call *call = *(struct call **)child->ctx;
     struct transfer *transfer = call->rpc->state;
@@ -67,7 +67,7 @@ static void on_ready(struct call *call)
             .size = transfer->left < PART_SIZE ? (size_t)transfer->left : PART_SIZE,
         };
         transfer->reading = true;
-        call_submit_op(child, send_part);
+        call_submit_op(child, send_chunk);
     }
 }
 

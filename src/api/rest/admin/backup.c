@@ -2,7 +2,7 @@
  *
  * An ordinary read comes first, so that everything acknowledged before the request is applied here,
  * or as ?consistency= says. Then the node copies its state to a file, and the file is sent in
- * parts, as fast as the client takes it.  The call lives as long as the stream; each part is an
+ * chunks, as fast as the client takes it.  The call lives as long as the stream; each chunk is an
  * operation. */
 #include "../../handlers.h"
 
@@ -22,7 +22,7 @@ struct backup {
 
 /* ---- the body */
 
-/* The copy and the call are released once no read is in flight. */
+/* The snapshot and the call are released once no read is in flight. */
 static void end_stream(struct call *call)
 {
     struct backup *backup = call->ctx;
@@ -36,9 +36,9 @@ static void end_stream(struct call *call)
     call_end(call);
 }
 
-static void read_part(void *arg);
+static void read_chunk(void *arg);
 
-static void send_part(struct call *call)
+static void send_chunk(struct call *call)
 {
     struct backup *backup = call->ctx;
     struct op *op = &call->op;
@@ -56,7 +56,7 @@ static void send_part(struct call *call)
         bool ready = http_stream_send(backup->stream, bytes);
         if (backup->offset < backup->file.info.size) {
             if (ready)
-                read_part(call);
+                read_chunk(call);
             return;
         }
         log_info("sent a snapshot to a client", "index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64,
@@ -66,7 +66,7 @@ static void send_part(struct call *call)
     }
 }
 
-static void read_part(void *arg)
+static void read_chunk(void *arg)
 {
     struct call *call = arg;
     const struct backup *backup = call->ctx;
@@ -76,7 +76,7 @@ static void read_part(void *arg)
         .offset = backup->offset,
         .size = left < HTTP_STREAM_PART ? (size_t)left : HTTP_STREAM_PART,
     };
-    call_submit_op(call, send_part);
+    call_submit_op(call, send_chunk);
 }
 
 static void on_close(void *arg)
@@ -96,7 +96,7 @@ static void begin_stream(struct call *call)
 {
     struct backup *backup = call->ctx;
     const struct snapshot_info *info = &backup->file.info;
-    const struct http_stream_events events = { read_part, on_close, call };
+    const struct http_stream_events events = { read_chunk, on_close, call };
     char index[NUMBER_TEXT], term[NUMBER_TEXT], revision[NUMBER_TEXT], keys[NUMBER_TEXT];
     char digest[NUMBER_TEXT], checksum[NUMBER_TEXT], name[96];
 
@@ -118,7 +118,7 @@ static void begin_stream(struct call *call)
                                        info->size, &events);
     call_on_stop(call, end_stream);
     if (backup->stream != NULL)
-        read_part(call);
+        read_chunk(call);
     else
         end_stream(call);
 }
