@@ -588,7 +588,7 @@ START_TEST(every_response_has_the_common_headers)
         else
             do { /* the HTTP server's own error; an HTTP thread learns of a new leader within 50 ms */
                 response = rest_raw(&rest, slice_text("GET /%zz HTTP/1.1\r\nHost: x\r\n\r\n"));
-            } while (rest_header(response, "Holdfast-Leader")[0] == '\0');
+            } while (rest_header(response, "Holdfast-Revision")[0] == '\0');
         ck_assert_str_eq(rest_header(response, "Holdfast-Node"), "node1");
         ck_assert_str_eq(rest_header(response, "Holdfast-Leader"), secure_text("http://node1.example:8001"));
         ck_assert_str_eq(rest_header(response, "Holdfast-Revision"), "1");

@@ -69,7 +69,7 @@ static void on_trace(void *arg, struct cluster *c, uint32_t node, uint32_t what,
     (void)arg;
     unsigned long long id = U(c->node[node]->id);
     static const char *const causes[] = { "a higher term", "no quorum", "its disk", "removed" };
-    static const char *const transfer[] = { "", "begins", "tells", "gives up" };
+    static const char *const transfer[] = { "", "begins", "TimeoutNow", "gives up" };
     switch ((enum raft_trace)what) {
     case RAFT_TRACE_ROLE:
         print("    %llu becomes %s, term %llu\n", id, raft_role_name((enum raft_role)v[0]), U(v[1]));

@@ -29,7 +29,7 @@ class Https(unittest.TestCase):
         self.issue("server", "127.0.0.1")
         self.issue("alice")
         self.node = self.cluster.nodes[0].start()
-        wait_for("it leads", lambda: getattr(self.plain("/leader"), "status", 0) == 200)
+        wait_for("it is ready", lambda: getattr(self.plain("/readyz"), "status", 0) == 200)
 
     def issue(self, name, *more):
         for kind in ("crt", "key"):
