@@ -58,6 +58,7 @@ class Import(unittest.TestCase):
         etcd("put", b"\xff" * 511, stdin=os.urandom(1 << 19).hex())
         with Cluster(3, "--timeout=30s", environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_leader()
+            wait_for("it has caught up", lambda: leader.request("GET", "/readyz").status == 200)
             command = ["etcd-import", etcd.url, "--timeout=60s",
                        f"--endpoints={','.join(node.url for node in cluster.nodes)}"]
             with running([PROGRAM, *command], stdout=subprocess.PIPE, text=True) as process:

@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
 """Disks are lost, or replaced by old copies, at the moments when that could lose a write."""
+import contextlib
+import http.client
 import os
 import re
 import shutil
@@ -168,7 +170,17 @@ class LostDisk(unittest.TestCase):
                 lagging.start()
             finally:
                 clone.kill()
-            wait_for("with one of them alone all is well", lambda: accepts_write(leader, "W") and original.get("W").status == 200)
+            wait_for("writes are accepted again", lambda: accepts_write(leader, "W"))
+
+            def serves():
+                with contextlib.suppress(OSError, http.client.HTTPException):
+                    return original.get("W").status == 200
+                return False
+            wait_for("the original serves, or has ended", lambda: serves() or not original.running())
+            if not original.running(): # as above, but it learns of the copy's acknowledgement only now
+                original.process.ended_by_us = True
+                self.assertEqual(original.process.wait(), 77)
+                self.assertIn("was acknowledged here", original.log())
 
     def test_a_restored_old_directory_is_detected_when_the_newer_replica_returns(self):
         with Cluster(3, "--flush-interval=200ms") as cluster:
