@@ -2,7 +2,7 @@
  * lost and repeated messages, finished disk writes, crashes, restarts and client requests.
  *
  * The driver and the invariants are the simulator's (tests/sim/core/core_driver.c, core_invariants.c); only
- * chance is replaced.  So core_run here is what the simulator calls a run. */
+ * chance is replaced.  So core_run_seed here is what the simulator calls a run. */
 #include "tests/fuzz/fuzz.h"
 #include "tests/sim/core/core.h"
 
@@ -33,7 +33,7 @@ void core_post(struct core_world *w, uint32_t packet)
     in_flight[n_flying++] = packet;
 }
 
-void real_run(uint64_t seed, uint64_t *coverage)
+void real_run_seed(uint64_t seed, uint64_t *coverage)
 {
     (void)seed;
     (void)coverage;
@@ -175,7 +175,7 @@ static void run_event(struct core_world *w)
         client_request(w, i, action - 13, more);
 }
 
-void core_run(uint64_t seed, uint64_t *coverage)
+void core_run_seed(uint64_t seed, uint64_t *coverage)
 {
     struct core_world *w = core_world();
     core_world_begin(w, seed, coverage);

@@ -25,9 +25,9 @@ void sim_run(enum sim_tier tier, uint64_t seed, FILE *trace, uint64_t *coverage,
     sim_trace_file = trace;
     if (setjmp(end_of_run) == 0) {
         if (tier == SIM_CORE)
-            core_run(seed, coverage);
+            core_run_seed(seed, coverage);
         else
-            real_run(seed, coverage);
+            real_run_seed(seed, coverage);
     }
     if (result->failed)
         TRACE("FAILED %s", result->why);

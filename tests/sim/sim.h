@@ -28,8 +28,8 @@ enum sim_tier { SIM_CORE = 1, SIM_NODE = 2 };
 /* `trace` may be NULL.  Adds to `coverage` (SIM_COUNTERS_MAX elements). */
 void sim_run(enum sim_tier tier, uint64_t seed, FILE *trace, uint64_t *coverage,
              struct sim_result *result);
-void core_run(uint64_t seed, uint64_t *coverage);
-void real_run(uint64_t seed, uint64_t *coverage);
+void core_run_seed(uint64_t seed, uint64_t *coverage);
+void real_run_seed(uint64_t seed, uint64_t *coverage);
 
 /* An invariant is broken: the run ends here, with this sentence. */
 _Noreturn void sim_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));

@@ -656,7 +656,7 @@ static void must_keep_terms(struct core_world *w)
     MUST(n->update.term < last / 2, "one member uses up the terms");
 }
 
-void core_run(uint64_t seed, uint64_t *coverage)
+void core_run_seed(uint64_t seed, uint64_t *coverage)
 {
     struct core_world *w = core_world();
     core_world_begin(w, seed, coverage);

@@ -606,7 +606,7 @@ static void read_all(struct real_world *w)
     statemachine_read_end(sm);
 }
 
-void real_run(uint64_t seed, uint64_t *coverage)
+void real_run_seed(uint64_t seed, uint64_t *coverage)
 {
     struct real_world *w = real_world();
     real_begin(w, seed, coverage);
