@@ -68,6 +68,13 @@ static bool set_error(struct exchange *out, const char *hint, const char *format
 
 /* ---- the node's certificate */
 
+static bool explain_untrusted(const char *node, struct exchange *out)
+{
+    return set_error(out, "name the cluster's authority: --cacert=ca.crt, or HOLDFAST_CACERT",
+                     "no authority that this machine trusts has signed the certificate of %s",
+                     node);
+}
+
 static bool explain_certificate(const struct holdfast *db, const char *node, struct exchange *out)
 {
     const char *address = strstr(node, "://") + 3, *reason = out->error;
@@ -93,9 +100,7 @@ static bool explain_certificate(const struct holdfast *db, const char *node, str
         strstr(reason, "self signed") == NULL && strstr(reason, "signature") == NULL)
         return false;
     if (db->cacert == NULL)
-        return set_error(out, "name the cluster's authority: --cacert=ca.crt, or HOLDFAST_CACERT",
-                         "no authority that this machine trusts has signed the certificate of %s",
-                         node);
+        return explain_untrusted(node, out);
     snprintf(
         hint, sizeof(hint),
         "it may be a node of another cluster, or the file is out of date; holdfast cert show %s "
@@ -183,6 +188,8 @@ bool tls_explain_failure(const struct holdfast *db, const char *node, CURLcode c
         return explain_certificate(db, node, out);
     if (is_refusal(out->error))
         return explain_refusal(db, node, out);
+    if (code == CURLE_SSL_CACERT_BADFILE && db->cacert == NULL) /* the system has no authorities */
+        return explain_untrusted(node, out);
     if (code == CURLE_SSL_CERTPROBLEM || code == CURLE_SSL_CACERT_BADFILE) {
         char reason[CURL_ERROR_SIZE];
         snprintf(reason, sizeof(reason), "%.250s", out->error);
