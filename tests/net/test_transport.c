@@ -113,7 +113,7 @@ END_TEST
 START_TEST(a_queue_is_bounded_by_bytes_too)
 {
     struct network *network = transport_network(nodes[0].transport);
-    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1); /* nobody there */
+    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1); /* a closed port */
     for (int i = 0; i < 40; i++)
         network->ops->send(network, nodes[1].id, LANE_BULK, false, frame_of("x", 1024 * 1024));
     uint64_t dropped = stats_of(&nodes[0]).frames_dropped;
@@ -268,7 +268,7 @@ END_TEST
 /* Frames that certainly never left may be sent elsewhere; the fate of the others is unknown. */
 START_TEST(unsent_frames_are_reported_to_the_node)
 {
-    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1); /* nobody listens */
+    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1); /* a closed port */
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "one");
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "two");
     WAIT(nodes[0].unreachable[LANE_BULK], 1);

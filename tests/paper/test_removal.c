@@ -44,7 +44,7 @@ START_TEST(a_removed_leader_leads_until_its_removal_is_committed)
     fixture_accept(&f, 3, 3);
     fixture_must_use(&f, "2v 3v 4v", 4);
     ck_assert_int_eq(f.u.role, RAFT_LEADER);
-    ck_assert_int_eq(fixture_propose(&f, 1), RAFT_OK); /* it goes on serving */
+    ck_assert_int_eq(fixture_propose(&f, 1), RAFT_OK); /* it keeps serving */
     persist_and_accept(2, 0, 5);
     ck_assert_uint_eq(f.u.commit, 3); /* 1 and 2 are no majority of 2 3 4 */
     fixture_accept(&f, 3, 4);

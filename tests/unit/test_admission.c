@@ -121,7 +121,7 @@ START_TEST(root_tokens_can_be_rotated_without_downtime)
     write_file("0123456789abcdef-new\n", 0600);
     ck_assert(admission_reload(admission, why));
     ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-old", 11001), CREDENTIAL_UNCHECKED);
-    write_file("short\n", 0600); /* a mistake locks nobody out */
+    write_file("short\n", 0600); /* an invalid file keeps the old tokens */
     ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-new", 13000), CREDENTIAL_ROOT);
     ck_assert(!admission_reload(admission, why));
     ck_assert_ptr_nonnull(strstr(why, "holdfast keygen"));

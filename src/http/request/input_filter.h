@@ -6,7 +6,7 @@
 
 /* From now on all input of this new connection passes the filter. */
 void input_filter_attach(struct connection *connection);
-/* The response to the current request was sent: goes on to the next request, or closes. */
+/* The response to the current request was sent: reads the next request, or closes. */
 void input_filter_next(struct connection *connection);
 
 #endif

@@ -2,7 +2,7 @@
  * under its old id and with the flags of its first start (RULE: identity).
  *
  * One disk in a run: of three copies that is as many as may be lost.  The node is not notified that
- * it is refused, so it goes on asking, voting and acknowledging: none of it may count. */
+ * it is refused, so it keeps asking, voting and acknowledging: none of it may count. */
 #include "tests/sim/core/core.h"
 
 #include <inttypes.h>

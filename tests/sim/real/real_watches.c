@@ -16,7 +16,7 @@ static struct {
 
 /* What is known of each revision. */
 static struct {
-    uint64_t hash;              /* of its changes; 0: nobody has seen them yet */
+    uint64_t hash;              /* of its changes; 0: not seen yet */
     bool touched[REAL_KEYS_MAX];
     bool claimed[REAL_KEYS_MAX], claim[REAL_KEYS_MAX]; /* a watcher of that key has passed it: it was changed, or not */
 } truth[REAL_LOG_MAX];
