@@ -91,6 +91,8 @@ class LostDisk(unittest.TestCase):
         with Cluster(3) as cluster:
             lost = self.lose_a_write(cluster)
             wait_for("it has replaced its old member", lost.votes)
+            # A configuration is in force before it commits; the old id is recorded once it is applied.
+            wait_for("a later entry commits", lambda: accepts_write(lost, "later"))
             cluster.wait_applied()
             self.check_old_id_is_refused(next(node for node in cluster.nodes if node is not lost), lost)
             # Again with the original flags, although the id that they imply was replaced.
