@@ -11,12 +11,11 @@ enum {
     REQUEST_HEADERS_MAX = 16 * 1024,    /* request line included */
     BATCH_OPS_MAX = 1024,               /* per batch or transaction, comparisons included */
     BATCH_RESULT_MAX = 4 * 1024 * 1024, /* total returned by its gets and lists */
-    BATCH_PREFIXES_MAX = 16,            /* its deletes, lists and comparisons by prefix */
-    BATCH_PREFIX_KEYS_MAX = 100 * 1000, /* total keys these deletes and comparisons touch */
-    PROGRAM_RANGES_MAX = 128,           /* range operations in one etcd transaction */
+    PROGRAM_OPS_MAX = BATCH_OPS_MAX + 1, /* a transaction also has a skip between its branches */
+    PROGRAM_RANGES_MAX = 256,            /* ranges that one program compares, lists or deletes */
+    PROGRAM_COMPARED_MAX = 10 * 1000 * 1000, /* keys in these comparisons; 4 KiB of values: one */
     PAGE_KEYS_MAX = 1000,               /* keys in one page of a list */
     PAGE_BYTES_MAX = 1024 * 1024,       /* per page, which has at least one key */
-    RANGE_BYTES_MAX = 64 * 1024 * 1024, /* one response to etcd's Range */
     COMMAND_SIZE_MAX = 2 * 1024 * 1024, /* one encoded command; a full batch body fits */
     HTTP_THREADS_MAX = 16,              /* in addition to the main loop */
     HTTP_BUFFERED_MAX = 128 * 1024 * 1024,  /* total of bodies and responses above 16 KiB */
@@ -35,8 +34,6 @@ enum {
     LOGINS_MAX = 256,              /* waiting for the cluster or for hashing */
     TOKEN_ROLES_MAX = 16,          /* of one token */
     LEASES_MAX = 256 * 1024,       /* keys with a time to live count, too */
-    LEASE_KEYS_MAX = 1000,         /* per lease; they are deleted in one revision */
-    LEASED_KEYS_MAX = 1024 * 1024, /* across all leases */
     LEASED_KEY_SIZE_MAX = 500,     /* of a key that is bound to a lease */
     LOCK_NAME_MAX = 256,
     LOCK_VALUE_MAX = VALUE_SIZE_MAX / 2, /* one command may hold it twice */
@@ -67,8 +64,6 @@ enum {
     WATCH_REVISION_BYTES = 1024 * 1024,     /* delivered at a time from one larger revision */
     WATCH_HEARTBEAT_MIN_MS = 100,
     WATCH_WAIT_MAX_MS = 10 * 60 * 1000,  /* between heartbeats, and with ?wait= */
-    RECENT_BYTES_MAX = 16 * 1024 * 1024, /* changes kept in memory for them, */
-    RECENT_PARTS_MAX = 64 * 1024,        /* and by number */
     WAITS_MAX = 1024,                    /* reads waiting for a future revision */
 };
 

@@ -45,9 +45,9 @@ struct node_config {
     uint64_t log_keep_bytes;    /* approximate size limit of those entries */
     uint64_t snapshot_rate;     /* snapshot bytes sent per second; 0: unlimited */
     uint32_t snapshot_chunk;     /* bytes per request, <= SNAPSHOT_CHUNK_MAX; 0: the default */
-    uint64_t cache_bytes;      /* memory for applied state that the state store does not have yet */
-    uint64_t history_bytes, history_age_ms; /* history retention; 0 bytes: only the latest changes,
-                                             * in memory */
+    uint64_t cache_bytes;      /* memory for the write buffer and the pages of its flush */
+    uint64_t history_bytes;    /* as leader, compact so that this many bytes of changes remain */
+    uint64_t history_age_ms;   /* and compact what is older than this; 0: no limit by age */
     uint64_t quota;            /* bytes of pages that the state may use; 0: up to the map size */
     uint64_t seed;
     unsigned char
@@ -179,7 +179,8 @@ struct node_stats {
     struct histogram log_us;        /* on each node: entries handed to the log until they are
                                      * durable */
     struct histogram flush_us, round_trip_us; /* of the state; of probes */
-    uint64_t degraded_handovers, watches, leases, leased_keys, leases_expired, history_revisions;
+    uint64_t degraded_handovers, watches, leases, leased_keys, leases_expired;
+    uint64_t history_revisions, history_bytes; /* after the compaction revision */
     uint64_t proposals_waiting, proposals_waiting_bytes, reads_waiting, pending_bytes;
     uint64_t idempotency_keys;
     struct log_stats log;

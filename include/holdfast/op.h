@@ -30,16 +30,15 @@
 
 /* The member of the union is in parentheses. */
 enum op_type {
-    OP_WRITE,     /* (write) a command through the log */
+    OP_WRITE,     /* (write) a command through the log; a read-only program runs like a read */
     OP_KEEPALIVE, /* (keepalive) renews a lease at the leader */
 
     /* Reads wait until the state is as fresh as `read` demands. */
     OP_BARRIER,    /* only waits */
     OP_GET,        /* (get) one key */
-    OP_LIST,       /* (list) a page of keys */
-    OP_COUNT,      /* (count) the number of keys in a range */
+    OP_LIST,       /* (list) a page of keys, or their number */
     OP_AUTH_LIST,  /* (auth) roles and tokens */
-    OP_LEASE_GET,  /* (lease) one lease and its keys */
+    OP_LEASE_GET,  /* (lease) one lease and a page of its keys */
     OP_LEASE_LIST, /* (leases) a page of leases */
 
     OP_WATCH,         /* (watch) waits for changes; at its deadline it ends with OK and none */
@@ -56,8 +55,8 @@ enum op_type {
 
 struct write_op {
     /* request */
-    struct blob *command; /* encoded; the node wraps it with the identity (command_unwrap).  NULL,
-                           * from an encoder that rejected its input: ERR_TOO_LARGE */
+    struct blob *command; /* encoded; the node adds the identity to its header.  NULL, from an
+                           * encoder that rejected its input: ERR_TOO_LARGE */
     struct slice trace;   /* empty, or FORWARD_TRACE_SIZE bytes for the leader */
     raft_term only_term;  /* dropped unless proposed in this term; 0: any */
     bool local_only;      /* do not forward; ERR_NO_LEADER on a follower */
@@ -82,6 +81,7 @@ struct write_op {
     } forwarded;
     raft_term confirming_term; /* a keepalive waits for a quorum since this term; else 0 */
     uint32_t reserved_bytes;   /* for storing its result under an idempotency key */
+    struct program_run *run;   /* of a read-only program */
     bool resent;               /* an earlier copy may have been applied */
     struct command_result stored;
     struct kv_result stored_one; /* a single result without a value needs no allocation */
@@ -108,7 +108,7 @@ enum consistency {
 
 enum read_stage {
     READ_STATE,
-    READ_LARGE,        /* the same, in a loop iteration of its own */
+    READ_LARGE,        /* the same, in slices, each in a loop iteration of its own */
     READ_INDEX_ONLY,   /* for a follower: completes once the index is known */
     READ_ADMISSION,    /* an op of any type waits for the latest state, then starts */
     READ_AUTH_RECHECK, /* the same, after the local state has denied it */
@@ -120,7 +120,11 @@ struct read_point {
     enum consistency consistency;
     uint64_t min_revision; /* wait until the store has it; 0: none */
     uint64_t max_stale_ms; /* if stale; UINT64_MAX: any age */
-    uint64_t revision;     /* GET, LIST: wait for this revision and read at it; 0: the latest */
+    /* GET, LIST: */
+    uint64_t revision;     /* wait for this revision and read at it; 0: the latest */
+    uint32_t sub;          /* also see this many changes of the next one (op_read_at) */
+    bool resumed;          /* part of a request that is under way.  It may read a revision that was
+                            * compacted meanwhile, and holds back this node's sweep for a while */
 
     /* result; an op of another type leaves it unchanged */
     uint64_t staleness_ms;  /* age bound of what was read; 0 if linearizable */
@@ -130,7 +134,6 @@ struct read_point {
     enum read_stage stage;
     raft_index index;           /* to be applied first */
     uint64_t saved_deadline_ms; /* the op's own, during a recheck */
-    struct past *past;
 };
 
 struct get_op {
@@ -139,35 +142,11 @@ struct get_op {
     struct blob *buffer; /* private */
 };
 
-/* Items, copied back to back. */
-struct kv_page {
-    unsigned char *bytes;
-    size_t size, capacity;
-};
-void kv_page_add(void *page, const struct kv_item *item); /* a list_item_fn */
-/* Returns the item at *at (initially 0) and advances *at.  False at the end. */
-bool kv_page_next(const struct kv_page *page, size_t *at, struct kv_item *out);
-
+/* The page is full unless the range ends; the node takes as many loop iterations as that needs. */
 struct list_op {
     struct list_query query; /* request */
-
-    /* result */
-    struct kv_page items;
-    uint64_t n;
-    bool more;         /* there may be further keys (op_next_page), */
-    struct blob *last; /* after this one */
-
-    struct blob *after; /* private: holds query.after */
-};
-
-struct count_op {
-    struct list_query query; /* request: only its range matters */
-
-    /* result */
-    uint64_t keys;
-    bool more; /* counting ended at LIST_COUNT_MAX */
-
-    struct kv_count *progress; /* private */
+    struct list_result page; /* result; complete.  If it has `more`, see op_next_page */
+    struct blob *after;      /* private: holds query.after */
 };
 
 struct auth_list_op {
@@ -181,16 +160,19 @@ struct auth_list_op {
 /* An identity sees its own leases; administrators, and all clients if auth is off, see all. */
 struct lease_entry {
     struct lease_info info;
-    uint32_t n_keys;
+    uint64_t n_keys;
 };
 
+/* The pages do not show one revision: keys may come and go between them. */
 struct lease_get_op {
     uint64_t id; /* request */
 
     /* result */
     bool found;
     struct lease_entry entry;
-    struct kv_page keys; /* without values */
+    struct list_result keys; /* only keys.  If it has `more`, see op_next_page */
+
+    struct blob *after; /* private */
 };
 
 /* Omits single-key leases.  Submitted again, it returns the next page. */
@@ -207,33 +189,30 @@ struct lease_list_op {
 
 /* ---- watches */
 
-/* A range of keys, and a position in their history that the node advances.  An op returns several
- * whole revisions, or as much of one as fits.  The next op continues after them, so no change is
- * lost or repeated, and a slow reader pins no memory in the node. */
+/* A range of keys, and a position in their history that the node advances.  An op returns whole
+ * revisions, about WATCH_BYTES of them; only a revision above WATCH_REVISION_BYTES comes in pieces.
+ * The next op continues after them, so no change is lost or repeated, and a slow reader pins no
+ * memory in the node.  Between ops the submitter may move `next` back to a change that it has seen.
+ *
+ * The first op fails with ERR_COMPACTED if `next` is before the compaction revision, and changes of
+ * that revision itself lack their previous versions.  Later ops go on until this node has swept. */
 struct watch_cursor {
-    struct slice lower, upper; /* from `lower` up to `upper`, excluded; size 0: no bound */
-    uint64_t revision;         /* the first that was not examined yet */
-    uint32_t part;             /* of that revision's changes (changes.h); 0: all of them */
-    bool previous;             /* include the replaced values */
+    struct slice lower, upper; /* see kv_range_contains */
+    struct kv_position next;   /* the first change that was not examined yet */
+    bool previous;             /* include the replaced versions */
+    bool keys_only;            /* leave out all values */
     bool no_wait;              /* complete without waiting, even if nothing has changed */
     bool needs_leader;         /* end with ERR_NO_LEADER if the node is cut off from the cluster */
-};
-bool watch_contains(const struct watch_cursor *cursor, struct slice key); /* in its range */
 
-/* Encoded changes (changes.h), in order. */
-struct watch_parts {
-    uint32_t n;
-    struct blob **at;
+    uint64_t previous_from; /* private; 0: before the first op */
 };
-void watch_parts_add(struct watch_parts *parts, struct blob *part); /* adds a reference */
-void watch_parts_clear(struct watch_parts *parts);
 
 struct watch_op {
     struct watch_cursor *cursor; /* request */
 
     /* result */
-    struct watch_parts parts; /* each has at least one change in the range */
-    uint64_t oldest;          /* ERR_COMPACTED: the oldest available revision */
+    struct kv_page changes; /* in the range, in order: kv_page_next_change */
+    uint64_t oldest;        /* ERR_COMPACTED: the oldest available revision */
 
     /* private */
     struct topic *topic;
@@ -326,7 +305,6 @@ struct op {
         };
         struct get_op get;
         struct list_op list;
-        struct count_op count;
         struct auth_list_op auth;
         struct lease_get_op lease;
         struct lease_list_op leases;
@@ -344,7 +322,8 @@ struct op {
  * secret) or ERR_FORBIDDEN unless its identity has these permissions in the state that the op sees:
  *
  *   GET                     read on the key
- *   LIST, COUNT             read on the query's whole range
+ *   LIST                    read on the query's whole range
+ *   LEASE_GET               read on each key of the page
  *   WATCH                   the same; checked on completion and whenever roles or tokens change
  *   AUTH_LIST               AREA_AUTH; with `own`, any valid identity
  *   WRITE                   those of each operation, checked at apply time: a get needs read, a
@@ -370,8 +349,16 @@ struct op {
 void op_clear(struct op *op);
 /* Frees only the result, as node_submit does: for a submitter that pauses before it resubmits. */
 void op_clear_result(struct op *op);
-/* Turns an OP_LIST that has `more` into the request for the next page; clears the result. */
+/* Turns an OP_LIST or OP_LEASE_GET that has `more` into the request for the next page, a list in
+ * the same view; clears the result. */
 void op_next_page(struct op *op);
+/* Makes a GET or LIST a resumed read in this view: that of an earlier op, or of a kv_result. */
+static inline void op_read_at(struct op *op, struct kv_position view)
+{
+    op->read.revision = view.revision - 1;
+    op->read.sub = view.sub;
+    op->read.resumed = true;
+}
 
 /* Both copy their argument into the op.  `why` may be NULL. */
 void op_set_write_result(struct op *op, const struct command_result *result);

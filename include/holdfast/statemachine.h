@@ -1,22 +1,31 @@
-/* statemachine.h - the replicated state: keys, history, leases, members, roles and tokens.
+/* statemachine.h - the replicated state: keys and their history, leases, members, roles and tokens.
  *
- * Deterministic: the same entries in the same order give the same state and the same answers
- * on every node; no clock, no randomness.  Applied changes gather in the pending table and
- * reach the state store later, in one transaction with the applied index (docs/ARCHITECTURE.md).
- * A read looks in the open table, then the sealed one, then the store.  Loop thread only. */
+ * Deterministic: the same entries in the same order give the same state and the same answers on
+ * every node; no clock, no randomness.  Applied changes gather in the write buffer and reach the
+ * state store later, in one transaction with the applied index (docs/internals/MVCC.md).
+ *
+ * Work that grows with the data is done in slices.  Such a function takes a budget in *work, which
+ * must not be 0, leaves the unused part there, and makes some progress however small the budget is.
+ * No result depends on the budgets.  Between calls nothing refers to the store or the buffer.
+ *
+ * ERR_CORRUPT and ERR_IO mean that the store has failed.  Loop thread only. */
 #ifndef HOLDFAST_STATEMACHINE_H
 #define HOLDFAST_STATEMACHINE_H
 
 #include <holdfast/blob.h>
-#include <holdfast/changes.h>
+#include <holdfast/kv.h>
 #include <holdfast/err.h>
 #include <holdfast/storage.h>
 #include <holdfast/wire.h>
 
 struct statemachine;
 
-/* Reads applied index, revision, digest and members from the store; a store that was written before
- * there were digests is walked.  ERR_CORRUPT, ERR_IO are passed on. */
+/* A unit of work takes about as long as to count one key, 50 ns. */
+enum { WORK_SLICE = 32 * 1024 };
+/* A unit of applying or sweeping adds at most about this much to the write buffer. */
+enum { WORK_BUFFER_BYTES = 32 };
+
+/* Reads what is kept in memory: the counters, members, roles, tokens, leases and saved results. */
 MUST_CHECK enum err statemachine_new(struct state_store *store /* borrowed */,
                                      struct statemachine **out);
 /* NULL is fine.  The store borrows a batch in flight: wait for its completion, or close the store
@@ -25,38 +34,38 @@ void statemachine_free(struct statemachine *sm);
 
 /* ---- applying */
 
-/* Applies the entry after the last applied one (ASSERT), including RAFT_NOOP entries.  A batch's
- * operations run in order, and each sees the effects of the earlier ones.  The first failure rolls
- * back the batch.  `result` and its data live until the next apply or read.
+/* Applies the entry after the last applied one (ASSERT), including RAFT_NOOP entries.  Call again
+ * with the same entry until *done.  `result` and its data live until the next call.
  *
  * An invalid command changes nothing and has the result ERR_BAD_REQUEST on every node.  So does an
  * announcement from a non-member, once a configuration is known.  An announcement beyond
  * MEMBERS_MAX has the result ERR_TOO_LARGE.
  *
- * Returns ERR_CORRUPT or ERR_IO if the store failed: the node must stop, and no further batch is
- * sealed.
+ * An unfinished entry may be flushed, but reads do not see it.  If the state is loaded with such an
+ * entry, the next call first rolls it back.
  *
- * It works in increments: changes about *work keys and leaves the unused budget in *work.  Call
- * again with the same entry until *done.  Until then, reads and flushes see the state before the
- * entry. */
+ * After ERR_CORRUPT or ERR_IO the node must stop, and no further batch is sealed. */
 MUST_CHECK enum err statemachine_apply_part(struct statemachine *sm, const struct record *entry,
                                             uint64_t *work, struct command_result *result,
                                             bool *done);
 
-/* What the last applied entry has changed (changes.h); no parts if that is nothing.  Borrowed until
- * the next apply; parts may be kept by reference. */
-const struct change_list *statemachine_changes(const struct statemachine *sm);
-
 raft_index statemachine_applied(const struct statemachine *sm);
-uint64_t statemachine_revision(const struct statemachine *sm); /* 1 when empty */
+bool statemachine_is_applying(const struct statemachine *sm); /* an entry is unfinished */
+/* Reads of keys show all entries up to this one.  That is the applied index, or the next one if all
+ * that is left of it is to delete a range: then reads leave that range out, and need not wait. */
+raft_index statemachine_readable(const struct statemachine *sm);
+uint64_t statemachine_revision(const struct statemachine *sm); /* at that index; 1 when empty */
+/* The revision at the applied index: statemachine_changes reaches up to here. */
+uint64_t statemachine_applied_revision(const struct statemachine *sm);
 uint64_t statemachine_keys(const struct statemachine *sm);
 uint64_t statemachine_idempotency_keys(const struct statemachine *sm); /* stored idempotency keys */
 
-/* Equal on all nodes at the same applied index; see src/statemachine/digest.c. */
+/* Equal on all nodes at the same applied index: a sum of the checksums of all replicated rows, with
+ * the revision and the compaction revision (docs/internals/DIGESTS.md). */
 uint64_t statemachine_digest(const struct statemachine *sm);
-/* Recomputes the digest from every item, in memory and in the store: differs if the store has lost
- * or changed something.  ERR_CORRUPT, ERR_IO. */
-MUST_CHECK enum err statemachine_walk_digest(struct statemachine *sm, uint64_t *out);
+/* Reads the whole state, in one call.  ERR_CORRUPT unless the rows add up to the digest, each key
+ * has its value, and no change since the compaction is missing. */
+MUST_CHECK enum err statemachine_verify(struct statemachine *sm);
 
 /* How this state compares with the other nodes'.  Stored with the state, so copies include it. */
 enum state_divergence {
@@ -71,143 +80,128 @@ raft_index statemachine_divergence_index(const struct statemachine *sm);
 void statemachine_set_divergence(struct statemachine *sm, enum state_divergence divergence,
                                  raft_index index);
 
-/* ---- the pending table */
+/* ---- the write buffer: an open part, and a sealed one while a batch is in flight */
 
-/* Bytes in the open table and in the sealed one. */
-size_t statemachine_pending_bytes(const struct statemachine *sm);
-/* All memory for unflushed data: the pending bytes plus unflushed history. */
-size_t statemachine_unsaved_bytes(const struct statemachine *sm);
-size_t statemachine_pending_rows(const struct statemachine *sm); /* the same in rows */
+struct buffer_usage {
+    uint64_t bytes;          /* of memory */
+    uint64_t appended_bytes; /* of those: new rows of TABLE_REVISIONS */
+    uint64_t index_pages;    /* pages that a flush rewrites in the other tables, at most */
+    uint64_t swept_pages;    /* the same in TABLE_REVISIONS, for rows that are deleted */
+};
+void statemachine_buffer_usage(const struct statemachine *sm, struct buffer_usage *open,
+                               struct buffer_usage *sealed);
+size_t statemachine_unsaved_bytes(const struct statemachine *sm); /* `bytes` of both */
+/* About what the state would grow by, until the next sweep, if all keys were deleted. */
+uint64_t statemachine_tombstone_bytes(const struct statemachine *sm);
 /* The applied index that is durable in the store. */
 raft_index statemachine_durable(const struct statemachine *sm);
 bool statemachine_sealed(const struct statemachine *sm); /* a batch is in flight */
 /* Whether something other than applied entries needs an immediate flush. */
 bool statemachine_urgent(const struct statemachine *sm);
 
-/* Seals the open table and returns it as a batch for the state store, or NULL if nothing was
- * applied since the last and nothing is urgent.  At most one batch is in flight at a time (ASSERT).
+/* Seals the open part and returns it as a batch for the state store, or NULL if nothing has
+ * changed since the last.  At most one batch is in flight at a time (ASSERT).
  * The batch belongs to the state machine; *applied is the index it carries. */
 struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied);
-/* The batch is durable: the sealed table is dropped. */
+/* The batch is durable: the sealed part is dropped. */
 void statemachine_flushed(struct statemachine *sm, struct state_job *job);
 
-/* ---- reading */
+/* ---- reading
+ *
+ * A view (kv.h) must not be beyond kv_view_at(statemachine_revision) (ASSERT).  These functions
+ * return ERR_COMPACTED for a view before kv_view_at(statemachine_horizon).  It is up to the caller
+ * to refuse a *new* read before statemachine_compacted, so that no answer depends on the sweep. */
 
-/* Decodes a TABLE_KV row, for tools.  ERR_CORRUPT if invalid. */
-MUST_CHECK enum err statemachine_decode_item(struct slice key, struct slice bytes,
-                                             struct kv_item *out);
-
-/* Reads happen between begin and end, within one handler's call; slices live until end. */
-MUST_CHECK enum err statemachine_read_begin(struct statemachine *sm);
-void statemachine_read_end(struct statemachine *sm);
-
-/* OK, ERR_KEY_NOT_FOUND, or ERR_CORRUPT / ERR_IO. */
-MUST_CHECK enum err statemachine_get(struct statemachine *sm, struct slice key,
-                                     struct kv_item *out);
+/* OK or ERR_KEY_NOT_FOUND.  The item borrows `key`.  Its value is in *buffer, which the caller
+ * owns, unless it is larger than `value_max`: then it is left out, and *buffer is NULL. */
+MUST_CHECK enum err statemachine_get(struct statemachine *sm, struct kv_position view,
+                                     struct slice key, size_t value_max, struct kv_item *out,
+                                     struct blob **buffer);
 
 struct list_query {
     struct slice start;    /* first key, included; size 0: from the beginning */
     struct slice end;      /* end, excluded; size 0: no bound */
     struct slice prefix;   /* only keys with this prefix; size 0: all */
-    bool descending;
-    bool keys_only;        /* items come without value */
-    bool count_only;       /* no items, just the count of all */
-    uint32_t limit;        /* 1..PAGE_KEYS_MAX */
     struct slice after;    /* a cursor: continue after this key (before it, descending) */
-};                         /* every slice at most KEY_SIZE_MAX bytes (ASSERT) */
+    bool descending;
+    bool keys_only;        /* items come without value; reads only the index */
+    bool count_only;       /* no items, just the count of all; the limits below do not apply */
+    uint32_t limit;        /* of items; 0: none */
+    uint32_t bytes_max;    /* of the encoded items, but there is at least one; 0: PAGE_BYTES_MAX */
+};                         /* slices have at most KEY_SIZE_MAX bytes, `end` one more (ASSERT) */
 
 /* The query's key range, ignoring its cursor: from `lower` to `upper`, excluded; size 0: no bound.
  * `buf` (KEY_SIZE_MAX bytes) is borrowed like the query. */
 void list_query_range(const struct list_query *query, unsigned char *buf, struct slice *lower,
                       struct slice *upper);
+/* The query for the keys in the scope of an operation that has SCOPE_PREFIX or SCOPE_RANGE. */
+struct list_query list_query_of(const struct kv_op *op);
 
-struct list_result {
-    uint64_t count; /* items delivered; with count_only the number of keys */
-    bool more;      /* there may be further keys: continue after `last` */
-    size_t last_size;
-    unsigned char last[KEY_SIZE_MAX];
+struct list_result { /* zeros: not begun */
+    struct kv_page items;
+    uint64_t n;        /* of items; with count_only the number of keys */
+    bool complete;     /* else the work ran out: call again with the same view and query */
+    bool more;         /* if complete: the range has another key, */
+    struct blob *last; /* after this one */
 };
+void list_result_clear(struct list_result *result); /* frees what it holds, and zeroes it */
 
-typedef void list_item_fn(void *arg, const struct kv_item *item);
+/* The range engine: every list, count, comparison and delete of more than one key reads here. */
+MUST_CHECK enum err statemachine_list(struct statemachine *sm, struct kv_position view,
+                                      const struct list_query *query, struct list_result *result,
+                                      uint64_t *work);
 
-/* A list also stops, with `more`, before it exceeds PAGE_BYTES_MAX (but delivers at least one
- * item), and after PAGE_WORK_MAX units of work (perhaps with no item).  A unit is one key,
- * including deleted keys still in the store, or 4 KiB of values.  With count_only it stops after
- * LIST_COUNT_MAX keys. */
-enum { LIST_COUNT_MAX = 1000 * 1000, PAGE_WORK_MAX = 16 * 1024 };
-MUST_CHECK enum err statemachine_list(struct statemachine *sm, const struct list_query *query,
-                                      list_item_fn *item, void *arg, struct list_result *out);
-
-/* ---- counting in parts, between which entries may be applied (src/statemachine/kv/count.c) */
-
-struct kv_count {
-    uint64_t keys;
-    bool more;     /* counting ended at LIST_COUNT_MAX, and there are further keys */
-    bool complete;
-    struct bound {
-        size_t size;
-        unsigned char key[KEY_SIZE_MAX];
-    } lower, upper, after, at; /* private to count.c: the range and the position */
+struct changes_query {
+    struct slice lower, upper; /* see kv_range_contains */
+    uint64_t previous_from;    /* changes of this revision and later ones come with the version that
+                                * they replaced, if they are above the horizon; 0: none do */
+    bool keys_only;
+    size_t bytes_max;          /* stops between two revisions once `out` has this size, */
+    size_t revision_bytes_max; /* and inside one after examining this much of it */
 };
+/* Appends the changes in the range from *at on, and advances *at, at most to
+ * kv_view_at(statemachine_applied_revision).  The budget is checked only between revisions.
+ * ERR_COMPACTED: *at is in a revision before the horizon. */
+MUST_CHECK enum err statemachine_changes(struct statemachine *sm, const struct changes_query *query,
+                                         struct kv_position *at, struct kv_page *out,
+                                         uint64_t *work);
 
-/* Starts a count of the query's range, which is copied. */
-void kv_count_begin(struct kv_count *count, const struct list_query *query);
-bool kv_count_same(const struct kv_count *a, const struct kv_count *b); /* the same range */
-/* Counts about `work` more keys, between read_begin and read_end.  A `complete` count is exact for
- * the current state if it took one call, or was followed from the start. */
-MUST_CHECK enum err statemachine_count(struct statemachine *sm, struct kv_count *count,
-                                       uint64_t work);
-/* A read_begin for estimates: values are not verified, and only their sizes may be used. */
-MUST_CHECK enum err statemachine_estimate_begin(struct statemachine *sm);
-/* Takes what a walk over the query's range reads off these budgets, down to 0.  *keys > 0. */
-void statemachine_estimate(struct statemachine *sm, const struct list_query *query, uint64_t *keys,
-                           uint64_t *bytes);
-/* Restarts this count and adjusts it for each entry applied from now on.  Replaces the previously
- * followed count.  NULL: follow none.  Borrowed. */
-void statemachine_follow(struct statemachine *sm, struct kv_count *count);
-struct kv_count *statemachine_followed(const struct statemachine *sm);
+/* A read-only program (command_is_readonly) runs outside the log, at the revision that was the
+ * latest when it began.  It may continue on the state machine that has replaced this one. */
+struct program_run;
+struct program_run *program_run_new(void);
+void program_run_free(struct program_run *run); /* NULL is fine */
+/* Call again with the same command until *done.  The result is that of applying the command, and
+ * lives as long as `run`.  Returns ERR_COMPACTED if the horizon has passed its revision. */
+MUST_CHECK enum err statemachine_query(struct statemachine *sm, struct program_run *run,
+                                       struct slice command, uint64_t *work,
+                                       struct command_result *result, bool *done);
+uint64_t program_run_revision(const struct program_run *run); /* 0: not begun */
 
-/* ---- the history (src/statemachine/kv/history.c): the retained changes of past revisions */
-
-/* Limits the history by size and age; 0 bytes keeps only the latest changes, in memory.  The
- * default is to keep everything. */
-void statemachine_keep_history(struct statemachine *sm, uint64_t bytes, uint64_t age_ms);
-/* All changes from this revision on are here; the state's next revision if there are none. */
-uint64_t statemachine_first_change(const struct statemachine *sm);
-/* The revision of the latest COMMAND_COMPACT, or 0.  Only etcd's API is bound by it. */
-uint64_t statemachine_compacted(const struct statemachine *sm);
-/* Receives one part of a revision's changes.  If `shared` is not NULL, the part is in memory and
- * may be kept by reference; otherwise it is valid only during the call.  Return false to stop. */
-typedef bool change_fn(void *arg, const struct changes_head *head, struct slice part,
-                       struct blob *shared);
-/* Calls `fn` for the parts from this position on, in order.  ERR_COMPACTED: some are no longer
- * retained.  ERR_CORRUPT, ERR_IO. */
-MUST_CHECK enum err statemachine_read_changes(struct statemachine *sm, struct change_position from,
-                                              change_fn *fn, void *arg);
-
-/* Inside `fn` or a read: the old value of a change with `old_elsewhere`.  The search is taken off
- * *work, which counts changes.  False: the value is not kept any more. */
-bool statemachine_replaced_value(struct statemachine *sm, const struct kv_change *change,
-                                 struct slice *value, uint64_t *work);
-
-/* ---- the state as of an earlier revision (src/statemachine/kv/historical_read.c)
+/* ---- compaction (src/statemachine/mvcc/compaction.c)
  *
- * Take a slot, gather until it is ready, then, before anything else is applied, read_begin, show,
- * and read as usual. */
+ * COMMAND_COMPACT moves the compaction revision on all nodes.  Each node later *sweeps* the
+ * versions that were replaced up to then:
+ *
+ *     horizon <= compacted <= revision */
 
-struct past;
-/* For reads of the keys from `lower` up to `upper`, excluded (size 0: no bound); a list that is
- * `backward` gets its pages from the end.  NULL: all slots are taken; try again later. */
-struct past *statemachine_past_take(struct statemachine *sm, uint64_t revision, struct slice lower,
-                                    struct slice upper, bool backward);
-/* Processes about `work` changes.  ERR_COMPACTED: they are no longer retained; *oldest is the
- * oldest readable revision. */
-MUST_CHECK enum err statemachine_past_gather(struct statemachine *sm, struct past *past,
-                                             uint64_t work, bool *ready, uint64_t *oldest);
-void statemachine_past_show(struct statemachine *sm, struct past *past); /* until read_end */
-void statemachine_past_release(struct past *past);                       /* NULL is fine */
+/* New reads and watches may begin at this revision or later; 0: nothing is compacted. */
+uint64_t statemachine_compacted(const struct statemachine *sm);
+/* The same for those that are under way: the revision of this node's latest sweep. */
+uint64_t statemachine_horizon(const struct statemachine *sm);
+/* Bytes of the changes after the compaction revision, and of those from the horizon up to it. */
+uint64_t statemachine_history_bytes(const struct statemachine *sm);
+uint64_t statemachine_unswept_bytes(const struct statemachine *sm);
+/* The latest revision to compact at that keeps `bytes` of changes; or, if that is later, the last
+ * one made before `time_ms`.  statemachine_compacted if there is none after that. */
+MUST_CHECK enum err statemachine_find_compaction(struct statemachine *sm, uint64_t bytes,
+                                                 uint64_t time_ms, uint64_t *revision);
+/* Moves the horizon, at most to the compaction revision.  No sweep may be under way (ASSERT). */
+void statemachine_begin_sweep(struct statemachine *sm, uint64_t revision);
+bool statemachine_is_sweeping(const struct statemachine *sm); /* also after a restart */
+MUST_CHECK enum err statemachine_sweep(struct statemachine *sm, uint64_t *work);
 
-/* ---- roles and tokens (src/statemachine/auth_store.c)
+/* ---- roles and tokens (src/statemachine/auth/auth_store.c)
  *
  * Tokens expire by the state's clock: the latest time stamp of all entries since the first role or
  * token was made.  So every node authorizes an entry in the same way, whatever its own clock
@@ -234,7 +228,7 @@ bool statemachine_has_identities(const struct statemachine *sm); /* there are an
 bool statemachine_auth_enabled(const struct statemachine *sm);   /* by EDIT_ENABLE */
 /* The command's credential is still valid, or it needs none. */
 bool statemachine_admits(const struct statemachine *sm, const struct command *command);
-/* The same, and its roles allow every operation of this batch.  Reads no keys. */
+/* The same, and its roles allow every operation of this program.  Reads no keys. */
 bool statemachine_permits(const struct statemachine *sm, const struct command *command);
 
 /* Each role and token as the command that made it: role_decode, token_decode (wire.h). */
@@ -248,7 +242,7 @@ struct auth_list {
 void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struct auth_list *list);
 void auth_list_clear(struct auth_list *list); /* drops its references */
 
-/* ---- leases (src/statemachine/leases.c)
+/* ---- leases (src/statemachine/lease/leases.c)
  *
  * The state machine stores the leases and their keys.  The leader expires leases by its own clock
  * and keeps their deadlines here.  Deadlines are not replicated state: no command's result depends
@@ -256,7 +250,7 @@ void auth_list_clear(struct auth_list *list); /* drops its references */
 
 struct lease {
     struct lease_info info;
-    uint32_t n_keys;
+    uint64_t n_keys; /* includes the changes of an unfinished entry */
     /* the node's: */
     uint64_t due_ms;    /* 0: not decided yet; see statemachine_lease_due */
     raft_term term;     /* in which due_ms was set */
@@ -269,8 +263,12 @@ struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id
 /* The one with the least due_ms, or NULL. */
 struct lease *statemachine_first_due(const struct statemachine *sm);
 void statemachine_lease_due(struct statemachine *sm, struct lease *lease, uint64_t due_ms);
-/* The lease's next key after `after` (size 0: its first key).  Size 0 at the end. */
-struct slice statemachine_lease_key(const struct lease *lease, struct slice after);
+/* A page of the lease's keys after `after` (size 0: from the first), as statemachine_list returns
+ * it, but with nothing in the items except the keys.  While statemachine_is_applying, this shows
+ * the unfinished entry. */
+MUST_CHECK enum err statemachine_lease_keys(struct statemachine *sm, uint64_t id,
+                                            struct slice after, struct list_result *result,
+                                            uint64_t *work);
 /* Whether this token may use the lease.  Token 0 is not checked. */
 bool statemachine_owns_lease(const struct lease *lease, uint64_t token);
 

@@ -114,14 +114,29 @@ struct log_store { /* embedded first in each implementation */
 
 /* ---- the state: tables of bytes, written in atomic batches */
 
+/* docs/internals/STORAGE.md has the layout of each. */
 enum state_table {
-    TABLE_META,    /* readable text: applied index and term, revision, ... */
-    TABLE_KV,
-    TABLE_MEMBERS, /* id (8 bytes, big-endian) -> what the member announced */
-    TABLE_AUTH,    /* roles, tokens, leases, idempotency keys, and their clocks */
-    TABLE_HISTORY, /* revision (8 bytes, big-endian) and part (4) -> changes (changes.h) */
+    TABLE_META, /* readable text: applied index and term, revision, ... */
+
+    /* Equal on all nodes, and part of the digest: */
+    TABLE_KEYS,        /* the index: each live key -> its latest change */
+    TABLE_MEMBERS,     /* id -> what the member announced */
+    TABLE_AUTH,        /* roles, tokens and their clock */
+    TABLE_LEASES,
+    TABLE_LEASE_KEYS,  /* (lease, key) */
+    TABLE_IDEMPOTENCY, /* results for retries, and their clock */
+
+    /* Each node sweeps these at its own pace: */
+    TABLE_DELETED,   /* each deleted key -> its tombstone */
+    TABLE_VERSIONS,  /* (key, position) of some changes: shortcuts into long histories */
+    TABLE_REVISIONS, /* position -> the change, with its value; new rows are appended */
     STATE_TABLES
 };
+
+static inline bool state_table_is_replicated(enum state_table table)
+{
+    return table >= TABLE_KEYS && table <= TABLE_IDEMPOTENCY;
+}
 
 struct state_change {
     enum state_table table;
@@ -129,27 +144,18 @@ struct state_change {
     struct slice value; /* data NULL: delete the key */
 };
 
-/* Deletes the first rows of a table. */
-struct state_trim {
-    enum state_table table;
-    struct slice below; /* only rows with smaller keys */
-    size_t max_rows;    /* maximum number of rows; 0: none */
-    size_t done;        /* how many were deleted */
-};
-
 /* One batch: one transaction.  The bytes are borrowed from the submitter until done. */
 struct state_job {
     struct storage_link link;
     struct state_change *changes; /* sorted by table, then key; no key twice */
     size_t n;
-    struct state_trim trim;       /* before the changes */
     void *owner;                  /* the submitter's */
 };
 
 struct state_stats {
     uint64_t commits, changes_written, commit_us_total, commit_us_max;
     uint64_t map_bytes, used_bytes;
-    uint64_t history_bytes; /* of used_bytes; 0 until the first flush */
+    uint64_t revisions_bytes; /* of used_bytes: TABLE_REVISIONS; 0 until the first flush */
     struct store_space space;
 };
 
@@ -191,7 +197,6 @@ struct state_store_ops {
 
 struct state_store {
     const struct state_store_ops *ops;
-    bool estimating; /* set by the reader: only sizes matter, so checksums may be skipped */
 };
 
 /* ---- snapshots: the state as a file, created and verified by the snapshot thread

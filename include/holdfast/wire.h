@@ -10,6 +10,7 @@
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
+#include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/raft.h>
 
@@ -22,8 +23,8 @@
  * configuration, and the leader raises it once every member has announced that it supports a
  * higher one.  An addition is used only from then on, and older programs are refused. */
 
-#define FORMAT_VERSION 4
-#define FORMAT_VERSION_TEXT "4"
+#define FORMAT_VERSION 5
+#define FORMAT_VERSION_TEXT "5"
 /* How data gets from one format to another. */
 #define FORMAT_ADVICE \
     "to move the data, keep the old nodes running, start a new cluster on empty data " \
@@ -78,44 +79,49 @@ MUST_CHECK enum err configuration_decode(struct slice bytes, struct configuratio
 /* The member's index, or -1. */
 int configuration_slot(const struct configuration *configuration, raft_id id);
 
-/* ---- commands: the payload of a RAFT_DATA entry */
+/* ---- commands: the payload of a RAFT_DATA entry
+ *
+ * A command is an optional header, with the requester's identity and an idempotency key, and a body
+ * that begins with its type. */
 
 enum command_type {
-    COMMAND_BATCH = 1,    /* operations on keys, in order, all or nothing */
-    COMMAND_ANNOUNCE = 2, /* a member publishes its name and addresses */
+    COMMAND_PROGRAM = 1,  /* operations on keys, in order, all or nothing */
+    COMMAND_ANNOUNCE = 2, /* a member publishes its name and addresses; takes no header */
     COMMAND_SET_ROLE = 3,
     COMMAND_DELETE_ROLE = 4,
     COMMAND_SET_TOKEN = 5,
     COMMAND_DELETE_TOKEN = 6,
-    COMMAND_TIME = 7,     /* only advances the state's clock to the entry's time stamp */
-    COMMAND_AS = 8,       /* an identity, then any command but 2, 7 and 8 */
-    COMMAND_TXN = 9,      /* comparisons, and two lists of operations of which one is applied */
+    COMMAND_TIME = 7,     /* only advances the state's clock to the entry's time stamp; no header */
+    COMMAND_HEADER = 8,   /* not a type of body: the first byte of a header */
+    COMMAND_COMPACT = 9,  /* revisions before this one can no longer be read */
     COMMAND_SET_LEASE = 10,
     COMMAND_END_LEASE = 11,  /* it has expired, or was revoked: its keys are deleted */
-    COMMAND_KEEP_LEASE = 12, /* answered by the leader; never in the log */
-    COMMAND_IDEMPOTENT = 13,       /* an idempotency key, then any command but 2, 7, 8, 12 and 13 */
-    /* For etcd's API: */
-    COMMAND_PROGRAM = 16,    /* a batch in which guards decide which operations are skipped */
-    COMMAND_COMPACT = 17,    /* its clients may no longer read revisions before this one */
-    COMMAND_EDIT_AUTH = 18,  /* a struct auth_edit */
+    COMMAND_KEEP_LEASE = 12, /* answered by the leader; never in the log; no idempotency key */
+    COMMAND_EDIT_AUTH = 13,  /* a struct auth_edit */
 };
 
+/* A program is a flat list of operations, some of which skip those that follow.  Every write of
+ * both APIs is one.  "If a = 1 then set b else get b" becomes
+ *
+ *     0  KV_GUARD a = 1, skip 2
+ *     1  KV_SET b
+ *     2  KV_SKIP 1
+ *     3  KV_GET b
+ *
+ * Guards see the state before the program; other operations see the effects of earlier ones. */
 enum kv_op_type {
-    KV_SET = 1,
-    KV_DELETE = 2,
-    KV_DELETE_PREFIX = 3,
+    KV_SET = 1,    /* one key */
+    KV_ADD = 2,    /* to one key's decimal 64-bit integer; an absent key counts as 0 */
+    KV_DELETE = 3,
     KV_GET = 4,
-    /* Only in a COMMAND_TXN: */
-    KV_ADD = 5,            /* to a decimal 64-bit integer; an absent key counts as 0 */
-    KV_LIST = 6,
-    KV_COMPARE = 7,        /* a comparison on one key */
-    KV_COMPARE_PREFIX = 8, /* a comparison on every key with a prefix */
-    /* Only in a COMMAND_PROGRAM, which also has KV_SET and KV_DELETE: */
-    KV_RANGE = 9,          /* counts the keys, and returns the first `number` of them */
-    KV_DELETE_RANGE = 10,  /* deletes the first `number` keys */
-    KV_GUARD = 11,         /* a comparison with the state before the program; skips unless it holds
-                              for every key.  An empty range counts as one absent key */
-    KV_SKIP = 12,          /* always skips.  Also the result of an operation that was skipped */
+    KV_GUARD = 5,  /* a comparison; skips unless it holds for every key in its scope */
+    KV_SKIP = 6,   /* always skips.  Also the result of an operation that was skipped */
+};
+
+enum kv_scope {
+    SCOPE_KEY = 0,
+    SCOPE_PREFIX = 1, /* the keys that begin with `key`, which may be empty */
+    SCOPE_RANGE = 2,  /* the keys from `key`, which may be empty, up to `end` */
 };
 
 enum kv_condition {
@@ -123,17 +129,18 @@ enum kv_condition {
     CONDITION_REVISION = 1, /* the key's revision equals `revision`; 0: it does not exist */
     CONDITION_EXISTS = 2,
 };
-/* Any single-key operation may have a condition; prefix operations and comparisons may not. */
+/* A set, add, delete or get of one key may have a condition.  If it does not hold, the program
+ * fails. */
 
-/* The field that a comparison tests.  An absent key has revisions and version 0, and fails every
- * value comparison. */
+/* The field that a guard tests.  Numbers are compared as int64_t.  An absent key has revisions,
+ * version and lease 0, and fails every value comparison. */
 enum kv_aspect {
     ASPECT_EXISTS = 1, /* `number` is 0 or 1, and the relation RELATION_EQ */
     ASPECT_VALUE,      /* compared as bytes */
     ASPECT_REVISION,
     ASPECT_CREATE_REVISION,
     ASPECT_VERSION,
-    ASPECT_LEASE,      /* only in a guard */
+    ASPECT_LEASE,
 };
 enum kv_relation {
     RELATION_EQ = 1,
@@ -144,36 +151,39 @@ enum kv_relation {
     RELATION_GTE
 };
 
+/* Fields that its type and scope do not use are zero. */
 struct kv_op {
     enum kv_op_type type;
+    enum kv_scope scope;
+    struct slice key;   /* at most KEY_SIZE_MAX bytes; not empty with SCOPE_KEY */
+    struct slice end;   /* SCOPE_RANGE: excluded; size 0: no bound */
+    struct slice value; /* KV_SET, and guards with ASPECT_VALUE; 0..VALUE_SIZE_MAX bytes */
+    uint64_t number;    /* KV_ADD: the increment, an int64_t.  Other guards: the operand.  KV_GET of
+                         * a prefix or range, unless `deferrable`: the limit, 1..PAGE_KEYS_MAX */
     enum kv_condition condition;
-    enum kv_aspect aspect;     /* of a comparison, as is the next */
-    enum kv_relation relation;
     uint64_t revision;  /* for CONDITION_REVISION */
-    uint64_t number;    /* KV_ADD: the increment, an int64_t; KV_LIST: the limit, 1..PAGE_KEYS_MAX;
-                         * comparisons: the operand, except for ASPECT_VALUE */
-    struct slice key;   /* 1..KEY_SIZE_MAX bytes; a prefix may be empty */
-    struct slice value; /* KV_SET, and comparisons with a value; 0..VALUE_SIZE_MAX bytes */
-    uint64_t lease;     /* KV_SET in a COMMAND_TXN: the key's lease; 0: none */
-    uint64_t ttl_ms;    /* the lease is a new one, for this key alone; 0: it exists */
-    /* Only in a COMMAND_PROGRAM: */
-    struct slice end;   /* of the range, excluded; size 0: no bound */
-    uint16_t skip;      /* KV_GUARD, KV_SKIP: how many of the following operations */
-    bool ranged;        /* covers the keys from `key`, which may be empty, up to `end` */
-    bool keys_only;     /* KV_RANGE: without values */
-    bool keep_value, keep_lease; /* KV_SET: these stay as they are; the key must exist */
+
+    /* KV_SET */
+    uint64_t lease;              /* 0: none */
+    uint64_t ttl_ms;             /* the lease is a new one, for this key alone; 0: it exists */
+    bool keep_value, keep_lease; /* these stay as they are; need CONDITION_EXISTS */
+
+    /* KV_GET */
+    bool deferrable; /* the result may be a view to read at, in place of items; a prefix or range
+                      * always is.  Such reads have no size limit, and need no condition */
+    uint64_t as_of;  /* only if `deferrable`: reads this earlier revision; 0: the current state */
+
+    /* KV_GUARD */
+    enum kv_aspect aspect;
+    enum kv_relation relation;
+    bool holds_if_empty; /* else an empty prefix or range counts as one absent key */
+    uint16_t skip;       /* also KV_SKIP: how many of the following operations */
 };
 
 /* False for read-only operations. */
 static inline bool kv_op_writes(const struct kv_op *op)
 {
-    return op->type == KV_SET || op->type == KV_ADD || op->type == KV_DELETE ||
-           op->type == KV_DELETE_PREFIX || op->type == KV_DELETE_RANGE;
-}
-
-static inline bool kv_op_has_prefix(const struct kv_op *op)
-{
-    return op->type == KV_DELETE_PREFIX || op->type == KV_LIST || op->type == KV_COMPARE_PREFIX;
+    return op->type == KV_SET || op->type == KV_ADD || op->type == KV_DELETE;
 }
 
 struct member_info {
@@ -187,23 +197,13 @@ struct member_info {
  * decoder would reject, they return NULL, or size 0.  node_submit refuses a write without a
  * command.  Two take no client input: command_encode_announce, command_encode_as_user. */
 
-/* Exact size of the encoded batch. */
-size_t command_batch_size(const struct kv_op *ops, uint32_t n);
-/* Appends to `out`, which must hold that size. Returns bytes written. */
-size_t command_encode_batch(const struct kv_op *ops, uint32_t n, unsigned char *out);
-/* The same for a transaction: n_if comparisons, n_then operations applied if all of them hold, and
- * n_else applied otherwise.  The total is 0..BATCH_OPS_MAX. */
-size_t command_txn_size(const struct kv_op *ops, uint32_t n);
-size_t command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then, uint32_t n_else,
-                          unsigned char *out);
-/* Whether these operations need a COMMAND_TXN instead of a COMMAND_BATCH. */
-bool command_needs_txn(const struct kv_op *ops, uint32_t n);
-/* The same two in new blobs.  A batch becomes a transaction if it needs to. */
-struct blob *command_new_batch(const struct kv_op *ops, uint32_t n);
-struct blob *command_new_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
-                             uint32_t n_else);
-/* 0..BATCH_OPS_MAX operations.  The node refuses a result that is above COMMAND_SIZE_MAX. */
+/* 0..PROGRAM_OPS_MAX operations.  NULL also if the result would exceed COMMAND_SIZE_MAX. */
 struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
+/* Compiles a transaction, 0..BATCH_OPS_MAX operations in all: n_if guards, whose `skip` is ignored,
+ * n_then operations that are applied if all of them hold, and n_else that are applied otherwise.
+ * The program always has its KV_SKIP, at index n_if + n_then. */
+struct blob *command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
+                                uint32_t n_else);
 struct blob *command_encode_compact(uint64_t revision);
 struct blob *command_encode_announce(const struct member_info *member);
 
@@ -216,15 +216,14 @@ struct blob *command_encode_token(const struct auth_token *token);
 struct blob *command_encode_delete_token(struct slice name_or_id);
 struct blob *command_encode_time(void);
 struct blob *command_encode_edit(const struct auth_edit *edit);
-/* Wraps a command so that it is checked against this token's permissions at apply time, and refused
- * once the user's password is of another generation.  Token 0: a node vouches for the command,
- * which is then applied even if auth is enabled. */
+/* Returns a copy of the command whose header names an identity.  The command is then checked
+ * against this token's permissions at apply time, and refused once the user's password is of
+ * another generation.  Token 0: a node vouches for the command, which is then applied even if auth
+ * is enabled.  The result may be larger than COMMAND_SIZE_MAX. */
 struct blob *command_encode_as_user(uint64_t token, uint32_t generation, struct slice command);
-enum { COMMAND_AS_SIZE = 16 }; /* bytes that the wrapper adds */
-/* Strips the COMMAND_AS wrapper, if there is one. */
-struct slice command_without_as(struct slice command);
+struct slice command_body(struct slice command); /* without the header, if there is a valid one */
 
-/* ---- leases; COMMAND_SET_LEASE is also the row of the state */
+/* ---- leases */
 
 struct lease_info {
     uint64_t id;     /* random, not 0 */
@@ -262,9 +261,9 @@ static inline bool idempotency_is_given(const struct idempotency *idempotency)
 bool idempotency_key_valid(struct slice key);
 bool idempotency_done_valid(struct slice done);
 bool idempotency_next_done(struct slice *done, struct slice *key); /* takes the first key off */
-/* The result may be larger than COMMAND_SIZE_MAX. */
+/* Returns a copy of the command whose header has this key.  The result may be larger than
+ * COMMAND_SIZE_MAX. */
 struct blob *command_encode_idempotent(const struct idempotency *idempotency, struct slice command);
-struct slice command_unwrap(struct slice command); /* without identity and idempotency key */
 bool command_is_idempotent(struct slice command);  /* it has an idempotency key */
 
 /* Their rows in the state.  The row whose key is IDEMPOTENCY_ROW alone holds the clock. */
@@ -294,21 +293,14 @@ void idempotency_clock_encode(const struct idempotency_clock *clock,
                               unsigned char out[IDEMPOTENCY_CLOCK_SIZE]);
 bool idempotency_clock_decode(struct slice value, struct idempotency_clock *out);
 
-/* A decoded command.  An authenticated PUT with an idempotency key is three nested commands,
- *
- *     COMMAND_AS (token 7, COMMAND_IDEMPOTENT ("k1", COMMAND_BATCH (KV_SET "a" "1")))
- *
- * and decodes to type COMMAND_BATCH, as 7, idempotency.key "k1", n 1. */
+/* A decoded command. */
 struct command {
-    enum command_type type;    /* the inner command: never COMMAND_AS or COMMAND_IDEMPOTENT */
+    enum command_type type;    /* of the body */
     uint64_t as;               /* id of the requesting token; 0: no permission check */
     uint32_t generation;       /* of that token's password, when the command was accepted */
     bool vouched;              /* it is from a node, or from the holder of its root token */
-    uint32_t n;                /* batch: 1..BATCH_OPS_MAX; transaction: all of its comparisons and
-                                * operations */
-    uint32_t n_if, n_then;     /* comparisons, followed by the `then` operations; a batch has only
-                                * the latter */
-    struct kv_op *ops;         /* batch, transaction: points into the caller's array */
+    uint32_t n;                /* program: its operations, */
+    struct kv_op *ops;         /* in the caller's array */
     struct member_info member; /* announce */
     uint64_t revision;         /* compact */
     struct lease_info lease;   /* set lease; end, keep: only the id */
@@ -319,69 +311,54 @@ struct command {
                                 * token_decode, which then succeed; delete: the name or id */
 };
 
-static inline bool command_has_ops(const struct command *command)
-{
-    return command->type == COMMAND_BATCH || command->type == COMMAND_TXN ||
-           command->type == COMMAND_PROGRAM;
-}
-
-/* Decodes into `ops`, an array of BATCH_OPS_MAX elements.  ERR_CORRUPT if invalid. */
+/* Decodes into `ops`, an array of PROGRAM_OPS_MAX elements.  ERR_CORRUPT if invalid; a program is
+ * invalid if `ops` is NULL. */
 MUST_CHECK enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *out);
+/* A program that cannot write in any branch, and has no idempotency key or acknowledgement.  Reads
+ * only the first bytes of the command. */
+bool command_is_readonly(struct slice command);
 
 /* ---- results of applying a command */
 
+/* Fields that its type does not use are zero. */
 struct kv_result {
     enum kv_op_type type;
-    bool found;               /* get, delete: the key was there; guard: it holds */
-    bool created;             /* set, add: it was not there before */
-    bool more;                /* list, delete range: there are further keys */
-    uint64_t revision;        /* set, add, get: the key's revision after it */
-    uint64_t create_revision; /* set, add, get */
-    uint64_t version;         /* set, add, get: 1 when created, one more with each set */
-    uint64_t deleted;         /* deletes: how many keys */
-    uint64_t count;           /* range: all of its keys */
-    struct slice value;       /* get, add; list, range: its items, for kv_items_next */
+    bool holds;               /* guard */
+    bool created;             /* set, add: the key was not there before */
+    bool more;                /* get: the range has keys beyond these items */
+    bool deferred;            /* get: there are no items; the requester reads them at `view` */
+    uint64_t revision, create_revision, version; /* set, add: the key's, afterwards */
+    uint64_t deleted;         /* delete: how many keys */
+    struct kv_position view;  /* get, if deferred */
+    struct slice value;       /* add: the sum.  Get: its items, for kv_items_next; none if the key
+                               * is absent.  At most BATCH_RESULT_MAX bytes in all results */
 };
-
-struct kv_item {
-    struct slice key;
-    struct slice value;
-    uint64_t revision, create_revision, version;
-    uint64_t lease; /* 0: none.  Not in the result of a KV_LIST */
-};
-
-/* Items one after the other, as a list returns them. */
-size_t kv_items_size(const struct kv_item *item); /* encoded size of one item */
-void kv_items_write(const struct kv_item *item, unsigned char *out);
-/* Takes the first item off *items and borrows from it.  False at the end, or if *items is corrupt;
- * in that case it is left non-empty. */
-bool kv_items_next(struct slice *items, struct kv_item *out);
 
 struct command_result {
     enum err err;             /* OK, ERR_CONDITION_FAILED, ERR_TOO_LARGE, ERR_BAD_REQUEST,
-                               * ERR_NO_INTEGER, ERR_OUT_OF_RANGE.  With an identity, or on roles
-                               * and tokens: ERR_UNAUTHENTICATED, ERR_FORBIDDEN, ERR_NO_ROLE,
-                               * ERR_NO_TOKEN, ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE */
+                               * ERR_NO_INTEGER, ERR_OUT_OF_RANGE (also a future revision),
+                               * ERR_COMPACTED.  With an identity, or on roles and tokens:
+                               * ERR_UNAUTHENTICATED, ERR_FORBIDDEN, ERR_NO_ROLE, ERR_NO_TOKEN,
+                               * ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE */
     uint64_t revision;        /* the store's, after it */
     raft_index index;         /* of the entry */
     raft_term term;
-    bool otherwise;           /* transaction, OK: a comparison failed, so `else` was applied */
+    bool otherwise;           /* OK: a guard did not hold, as when `else` was applied */
     bool replayed;            /* all of this is from an earlier entry with the same idempotency
                                * key */
     uint32_t failed_op;       /* not OK: index of the failed operation in command.ops */
     uint64_t failed_revision; /* condition failed: the key's current revision; 0: absent */
-    uint32_t n;               /* OK: one per operation that was applied.  A command that sets
-                               * (deletes) a role or a token has one result, of type KV_SET
-                               * (KV_DELETE): `created` (`found`) is valid.  COMMAND_KEEP_LEASE: one
-                               * KV_SET, whose `version` is the time to live, and `revision` the
-                               * remaining time, in ms. COMMAND_SET_LEASE: one KV_SET, whose
-                               * `revision` is the id. COMMAND_END_LEASE: a KV_DELETE for each
-                               * key */
+    uint32_t n;               /* OK: one for each operation of a program, skipped or not.  A command
+                               * that sets (deletes) a role or a token has one result, of type
+                               * KV_SET (KV_DELETE).  COMMAND_KEEP_LEASE: one KV_SET, whose
+                               * `version` is the time to live, and `revision` the remaining time,
+                               * in ms.  COMMAND_SET_LEASE: one KV_SET, whose `revision` is the id.
+                               * COMMAND_END_LEASE: one KV_DELETE */
     struct kv_result *results;
 };
 
 struct blob *result_encode(const struct command_result *result);
-/* Decodes into `results`, an array of BATCH_OPS_MAX elements. */
+/* Decodes into `results`, an array of PROGRAM_OPS_MAX elements. */
 MUST_CHECK enum err result_decode(struct slice bytes, struct kv_result *results,
                                   struct command_result *out);
 
@@ -627,7 +604,12 @@ bool address_valid(struct slice address);
 /* Checksum of bytes as used everywhere (XXH3, 64 bits), seeded. */
 uint64_t checksum(uint64_t seed, struct slice bytes);
 
-/* The same with seed 0 over bytes that come in pieces. */
+/* What a row of the state adds to its digest; also the checksum that is stored with the row. */
+uint64_t row_checksum(unsigned table, struct slice key, struct slice content);
+/* The digest of a state whose rows in the replicated tables add up to `sum`, modulo 2^64. */
+uint64_t state_digest(uint64_t sum, uint64_t revision, uint64_t compacted, uint64_t keys);
+
+/* The same checksum with seed 0 over bytes that come in pieces. */
 struct checksum_stream;
 struct checksum_stream *checksum_stream_new(void);
 void checksum_stream_add(struct checksum_stream *stream, struct slice bytes);

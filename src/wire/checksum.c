@@ -9,6 +9,19 @@ uint64_t checksum(uint64_t seed, struct slice bytes)
     return XXH3_64bits_withSeed(bytes.data, bytes.size, seed);
 }
 
+uint64_t row_checksum(unsigned table, struct slice key, struct slice content)
+{
+    return checksum(checksum(table, key), content);
+}
+
+uint64_t state_digest(uint64_t sum, uint64_t revision, uint64_t compacted, uint64_t keys)
+{
+    unsigned char bytes[16];
+    little_endian_put(bytes, keys, 8);
+    little_endian_put(bytes + 8, compacted, 8);
+    return sum + checksum(revision, slice_of(bytes, sizeof bytes));
+}
+
 static XXH3_state_t *state(struct checksum_stream *stream)
 {
     return (XXH3_state_t *)stream;

@@ -3,7 +3,7 @@
 #ifndef API_REST_WATCH_FORMAT_H
 #define API_REST_WATCH_FORMAT_H
 
-#include <holdfast/changes.h>
+#include <holdfast/kv.h>
 #include <holdfast/json.h>
 #include <holdfast/node.h>
 

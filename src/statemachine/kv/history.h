@@ -11,7 +11,7 @@
 #ifndef STATEMACHINE_KV_HISTORY_H
 #define STATEMACHINE_KV_HISTORY_H
 
-#include <holdfast/changes.h>
+#include <holdfast/kv.h>
 #include <holdfast/storage.h>
 
 struct history_part {

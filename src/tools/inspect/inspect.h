@@ -46,7 +46,7 @@ void inspect_write_idempotency_key(FILE *out, struct json *json,
 bool inspect_is_idempotency_row(const struct readonly_item *item);
 void inspect_write_idempotency_row(FILE *out, struct json *json, const struct readonly_item *item);
 
-/* inspect_history.c: a part of a revision's changes (changes.h). */
+/* inspect_history.c: a part of a revision's changes (kv.h). */
 void inspect_write_changes(FILE *out, struct slice part);
 void inspect_write_changes_json(struct json *json, struct slice part);
 

@@ -1,7 +1,7 @@
 /* inspect_history.c - past changes: `holdfast inspect state --table=history`. */
 #include "inspect.h"
 
-#include <holdfast/changes.h>
+#include <holdfast/kv.h>
 
 #include <inttypes.h>
 

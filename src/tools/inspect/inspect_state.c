@@ -1,7 +1,7 @@
 /* inspect_state.c - `holdfast inspect state`: a line for each key that is on the disk. */
 #include "inspect.h"
 
-#include <holdfast/changes.h>
+#include <holdfast/kv.h>
 #include <holdfast/statemachine.h>
 
 #include <inttypes.h>

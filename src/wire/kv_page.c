@@ -1,0 +1,117 @@
+/* kv_page.c - items and changes to bytes and back.  A change is an item, with version 0 if it is a
+ * delete, and optionally a second item for the version that it replaced. */
+#include "cursor.h"
+
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+
+#include <stdlib.h>
+
+enum { CAPACITY_MIN = 256, FLAG_HAS_VALUE = 1 << 0, FLAG_PREVIOUS_FOLLOWS = 1 << 1 };
+
+static struct writer reserve(struct kv_page *page, size_t size)
+{
+    size_t needed = page->size + size;
+    if (needed > page->capacity) {
+        size_t grown = page->capacity + page->capacity / 2 + CAPACITY_MIN;
+        page->capacity = needed > grown ? needed : grown;
+        page->bytes = memory_grow(page->bytes, page->capacity, 1);
+    }
+    struct writer writer = writer_of(page->bytes + page->size, size);
+    page->size = needed;
+    return writer;
+}
+
+static void add_item(struct kv_page *page, const struct kv_item *item, unsigned flags)
+{
+    bool has_value = item->value.size > 0;
+    struct writer writer = reserve(page, KV_ITEM_OVERHEAD + item->key.size + item->value.size);
+    write_u64(&writer, item->revision);
+    write_u64(&writer, item->create_revision);
+    write_u64(&writer, item->version);
+    write_u64(&writer, item->lease);
+    write_u16(&writer, (uint16_t)item->key.size);
+    write_u16(&writer, (uint16_t)(flags | (has_value ? FLAG_HAS_VALUE : 0u)));
+    write_u32(&writer, has_value ? (uint32_t)item->value.size : item->value_size);
+    write_slice(&writer, item->key);
+    write_slice(&writer, item->value);
+}
+
+void kv_page_add(struct kv_page *page, const struct kv_item *item)
+{
+    add_item(page, item, 0);
+}
+
+void kv_page_add_change(struct kv_page *page, const struct kv_change *change)
+{
+    const struct kv_item deleted = { .key = change->item.key, .revision = change->item.revision };
+    add_item(page, change->deleted ? &deleted : &change->item,
+             change->has_previous ? FLAG_PREVIOUS_FOLLOWS : 0);
+    if (change->has_previous)
+        add_item(page, &change->previous, 0);
+}
+
+void kv_page_append(struct kv_page *page, struct slice encoded)
+{
+    if (encoded.size == 0)
+        return;
+    struct writer writer = reserve(page, encoded.size);
+    write_slice(&writer, encoded);
+}
+
+void kv_page_clear(struct kv_page *page)
+{
+    free(page->bytes);
+    *page = (struct kv_page){ 0 };
+}
+
+static bool take_item(struct slice *items, struct kv_item *out, unsigned *flags)
+{
+    struct reader reader = reader_of(*items);
+    out->revision = read_u64(&reader);
+    out->create_revision = read_u64(&reader);
+    out->version = read_u64(&reader);
+    out->lease = read_u64(&reader);
+    size_t key_size = read_u16(&reader);
+    *flags = read_u16(&reader);
+    out->value_size = read_u32(&reader);
+    out->key = read_slice(&reader, key_size);
+    out->value = read_slice(&reader, *flags & FLAG_HAS_VALUE ? out->value_size : 0);
+    if (reader.bad || key_size == 0 || key_size > KEY_SIZE_MAX ||
+        out->value_size > VALUE_SIZE_MAX || *flags > (FLAG_HAS_VALUE | FLAG_PREVIOUS_FOLLOWS))
+        return false;
+    *items = slice_of(reader.at, reader.left);
+    return true;
+}
+
+bool kv_items_next(struct slice *items, struct kv_item *out)
+{
+    unsigned flags;
+    return take_item(items, out, &flags);
+}
+
+static bool next_item(const struct kv_page *page, size_t *at, struct kv_item *out, unsigned *flags)
+{
+    if (*at >= page->size)
+        return false;
+    struct slice rest = slice_of(page->bytes + *at, page->size - *at);
+    ASSERT(take_item(&rest, out, flags));
+    *at = page->size - rest.size;
+    return true;
+}
+
+bool kv_page_next(const struct kv_page *page, size_t *at, struct kv_item *out)
+{
+    unsigned flags;
+    return next_item(page, at, out, &flags);
+}
+
+bool kv_page_next_change(const struct kv_page *page, size_t *at, struct kv_change *out)
+{
+    unsigned flags;
+    if (!next_item(page, at, &out->item, &flags))
+        return false;
+    out->deleted = out->item.version == 0;
+    out->has_previous = (flags & FLAG_PREVIOUS_FOLLOWS) && kv_page_next(page, at, &out->previous);
+    return true;
+}
