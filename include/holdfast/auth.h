@@ -52,10 +52,10 @@ enum auth_area {
 enum auth_access { ACCESS_READ = 1, ACCESS_WRITE = 2, ACCESS_WRITE_ONLY = 3 };
 const char *auth_access_name(enum auth_access access);
 
-enum auth_scope { SCOPE_KEY = 1, SCOPE_PREFIX = 2, SCOPE_ADMIN = 3, SCOPE_RANGE = 4 };
+enum auth_scope { GRANT_KEY = 1, GRANT_PREFIX = 2, GRANT_ADMIN = 3, GRANT_RANGE = 4 };
 const char *auth_scope_name(enum auth_scope scope); /* of `key`: "key", "prefix" or "start" */
 
-/* For example, { SCOPE_PREFIX, ACCESS_WRITE, .key = "app/" } allows reading and writing "app/a",
+/* For example, { GRANT_PREFIX, ACCESS_WRITE, .key = "app/" } allows reading and writing "app/a",
  * and listing "app/x/", but not listing "ap". */
 struct auth_permission {
     enum auth_scope scope;

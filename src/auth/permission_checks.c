@@ -18,12 +18,12 @@ static bool covers_key(const struct auth_permission *permission, enum auth_acces
                        struct slice key)
 {
     enum auth_access too_little = access == ACCESS_READ ? ACCESS_WRITE_ONLY : ACCESS_READ;
-    if (permission->scope == SCOPE_ADMIN || permission->access == too_little)
+    if (permission->scope == GRANT_ADMIN || permission->access == too_little)
         return false;
-    if (permission->scope == SCOPE_RANGE)
+    if (permission->scope == GRANT_RANGE)
         return slice_compare(key, permission->key) >= 0 &&
                (permission->end.size == 0 || slice_compare(key, permission->end) < 0);
-    return permission->scope == SCOPE_PREFIX ? slice_has_prefix(key, permission->key)
+    return permission->scope == GRANT_PREFIX ? slice_has_prefix(key, permission->key)
                                              : slice_equal(key, permission->key);
 }
 
@@ -52,11 +52,11 @@ struct reach {
 /* The first key after those that the permission covers. */
 static void end_of(const struct auth_permission *permission, struct reach *out)
 {
-    if (permission->scope == SCOPE_PREFIX) {
+    if (permission->scope == GRANT_PREFIX) {
         out->size = slice_prefix_end(permission->key, out->key).size;
         return;
     }
-    if (permission->scope == SCOPE_RANGE) {
+    if (permission->scope == GRANT_RANGE) {
         out->size = permission->end.size;
         slice_copy(out->key, permission->end);
         return;

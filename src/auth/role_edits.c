@@ -35,12 +35,12 @@ bool auth_edit_valid(const struct auth_edit *edit)
 void auth_simplify(struct auth_permission *permission)
 {
     unsigned char end[KEY_SIZE_MAX];
-    if (permission->scope != SCOPE_RANGE || permission->key.size > KEY_SIZE_MAX)
+    if (permission->scope != GRANT_RANGE || permission->key.size > KEY_SIZE_MAX)
         return;
     if (permission->end.size == 0 && slice_equal(permission->key, slice_of("", 1)))
         permission->key.size = 0; /* a NUL is the first of all keys */
     if (slice_equal(permission->end, slice_prefix_end(permission->key, end))) {
-        permission->scope = SCOPE_PREFIX;
+        permission->scope = GRANT_PREFIX;
         permission->end.size = 0;
     }
 }

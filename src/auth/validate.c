@@ -70,20 +70,20 @@ const char *auth_access_name(enum auth_access access)
 
 const char *auth_scope_name(enum auth_scope scope)
 {
-    return scope == SCOPE_KEY ? "key" : scope == SCOPE_PREFIX ? "prefix" : "start";
+    return scope == GRANT_KEY ? "key" : scope == GRANT_PREFIX ? "prefix" : "start";
 }
 
 bool auth_permission_valid(const struct auth_permission *permission)
 {
-    if (permission->end.size > (permission->scope == SCOPE_RANGE ? KEY_SIZE_MAX : 0))
+    if (permission->end.size > (permission->scope == GRANT_RANGE ? KEY_SIZE_MAX : 0))
         return false;
-    if (permission->scope == SCOPE_ADMIN)
+    if (permission->scope == GRANT_ADMIN)
         return permission->access == 0 && permission->key.size == 0 && permission->areas != 0 &&
                (permission->areas & ~(uint32_t)AREA_ALL) == 0;
-    return permission->scope >= SCOPE_KEY && permission->scope <= SCOPE_RANGE &&
+    return permission->scope >= GRANT_KEY && permission->scope <= GRANT_RANGE &&
            permission->access >= ACCESS_READ && permission->access <= ACCESS_WRITE_ONLY &&
            permission->areas == 0 && permission->key.size <= KEY_SIZE_MAX &&
-           (permission->key.size > 0 || permission->scope != SCOPE_KEY);
+           (permission->key.size > 0 || permission->scope != GRANT_KEY);
 }
 
 bool auth_role_valid(const struct auth_role *role)
@@ -118,8 +118,8 @@ const struct auth_role *auth_root_role(void)
     static const struct auth_role root = {
         .name = { AUTH_ROOT, sizeof AUTH_ROOT - 1 },
         .n = 2,
-        .permissions = { { .scope = SCOPE_PREFIX, .access = ACCESS_WRITE },
-                         { .scope = SCOPE_ADMIN, .areas = AREA_ALL } },
+        .permissions = { { .scope = GRANT_PREFIX, .access = ACCESS_WRITE },
+                         { .scope = GRANT_ADMIN, .areas = AREA_ALL } },
     };
     return &root;
 }

@@ -30,7 +30,7 @@ static void make_identity(struct admission *admission)
     struct auth_token token = { .name = slice_text("app"), .n_roles = 1, .roles = { role.name } };
     struct credential credential;
     char why[WHY_MAX];
-    role.permissions[0] = (struct auth_permission){ .scope = SCOPE_PREFIX, .access = ACCESS_WRITE,
+    role.permissions[0] = (struct auth_permission){ .scope = GRANT_PREFIX, .access = ACCESS_WRITE,
                                                     .key = slice_text("app/") };
     FUZZ_MUST(admission_identify(admission, "Bearer " TOKEN, NULL, 0, &credential, why) && credential.kind == CREDENTIAL_TOKEN);
     token.id = credential.id;

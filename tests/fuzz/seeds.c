@@ -80,9 +80,9 @@ static void write_auth_commands(void)
 {
     struct auth_role role = { .name = slice_text("app"), .n = 3,
                               .permissions = {
-                                  { SCOPE_PREFIX, ACCESS_READ, 0, slice_text("app/") },
-                                  { SCOPE_KEY, ACCESS_WRITE, 0, slice_text("a") },
-                                  { SCOPE_ADMIN, 0, AREA_MEMBERS | AREA_BACKUP, { NULL, 0 } },
+                                  { GRANT_PREFIX, ACCESS_READ, 0, slice_text("app/") },
+                                  { GRANT_KEY, ACCESS_WRITE, 0, slice_text("a") },
+                                  { GRANT_ADMIN, 0, AREA_MEMBERS | AREA_BACKUP, { NULL, 0 } },
                               } };
     struct auth_token token = { .id = 0x0123456789abcdef, .name = slice_text("billing"), .digest = { 1 },
                                 .expires_ms = 1800000000000, .n_roles = 2,

@@ -12,7 +12,7 @@ static struct auth_rights rights_of(const char *const *permissions)
         const char *text = *permissions;
         bool key = text[2] == '=';
         role.permissions[role.n++] =
-            (struct auth_permission){ .scope = key ? SCOPE_KEY : SCOPE_PREFIX,
+            (struct auth_permission){ .scope = key ? GRANT_KEY : GRANT_PREFIX,
                                       .access = text[0] == 'w' ? ACCESS_WRITE : ACCESS_READ,
                                       .key = slice_text(text + 2 + key) };
     }
@@ -112,8 +112,8 @@ static struct blob *sample(int which)
     struct kv_op op = op_set("a", "1");
     struct blob *inner, *as;
     role = (struct auth_role){ .name = slice_text("app"), .n = 2,
-                               .permissions = { { SCOPE_PREFIX, ACCESS_READ, 0, { NULL, 0 } },
-                                                { SCOPE_ADMIN, 0, AREA_BACKUP, { NULL, 0 } } } };
+                               .permissions = { { GRANT_PREFIX, ACCESS_READ, 0, { NULL, 0 } },
+                                                { GRANT_ADMIN, 0, AREA_BACKUP, { NULL, 0 } } } };
     switch (which) {
     case 0:
         return command_encode_role(&role);

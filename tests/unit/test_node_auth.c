@@ -153,7 +153,7 @@ static void must_set_token(struct cluster *cluster, const struct auth_token *mad
 
 static struct auth_permission on_prefix(enum auth_access access, const char *prefix)
 {
-    return (struct auth_permission){ .scope = SCOPE_PREFIX, .access = access, .key = slice_text(prefix) };
+    return (struct auth_permission){ .scope = GRANT_PREFIX, .access = access, .key = slice_text(prefix) };
 }
 
 /* Three nodes; a reader and a writer of app/, an administrator of members, a person with a certificate. */
@@ -169,7 +169,7 @@ static struct cluster *guarded(uint64_t seed)
     ck_assert_int_eq(set_role(cluster, root, "reader", on_prefix(ACCESS_READ, "app/")), OK);
     ck_assert_int_eq(set_role(cluster, root, "writer", on_prefix(ACCESS_WRITE, "app/")), OK);
     ck_assert_int_eq(set_role(cluster, root, "members",
-                              (struct auth_permission){ .scope = SCOPE_ADMIN, .areas = AREA_MEMBERS }), OK);
+                              (struct auth_permission){ .scope = GRANT_ADMIN, .areas = AREA_MEMBERS }), OK);
     for (int i = 0; i < 3; i++)
         must_set_token(cluster, &tokens[i]);
     person.certificate = true;

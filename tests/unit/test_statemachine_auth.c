@@ -7,7 +7,7 @@ static struct blob *role_of(const char *name, enum auth_access access, const cha
 {
     static struct auth_role role;
     role = (struct auth_role){ .name = slice_text(name), .n = 1,
-                               .permissions = { { .scope = SCOPE_PREFIX, .access = access,
+                               .permissions = { { .scope = GRANT_PREFIX, .access = access,
                                                   .key = slice_text(prefix) } } };
     return command_encode_role(&role);
 }

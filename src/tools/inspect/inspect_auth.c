@@ -22,7 +22,7 @@ static void write_areas(FILE *out, uint32_t areas)
 
 static void write_permission(FILE *out, const struct auth_permission *permission)
 {
-    if (permission->scope == SCOPE_ADMIN) {
+    if (permission->scope == GRANT_ADMIN) {
         write_areas(out, permission->areas);
         return;
     }
@@ -37,7 +37,7 @@ static void write_permission(FILE *out, const struct auth_permission *permission
 
 static void write_permission_json(struct json *json, const struct auth_permission *permission)
 {
-    if (permission->scope == SCOPE_ADMIN) {
+    if (permission->scope == GRANT_ADMIN) {
         json_open(json, "admin", '[');
         for (uint32_t area = 1; area < AREA_ALL; area <<= 1)
             if ((permission->areas & area) != 0)

@@ -224,27 +224,6 @@ struct blob *command_encode_time(void)
     return blob;
 }
 
-struct blob *command_encode_as_user(uint64_t token, uint32_t generation, struct slice command)
-{
-    ASSERT(command.size > 0 && command.size <= COMMAND_SIZE_MAX - COMMAND_AS_SIZE);
-    struct blob *blob = blob_new(COMMAND_AS_SIZE + command.size);
-    struct writer writer = writer_of(blob->data, blob->size);
-    write_u8(&writer, COMMAND_AS);
-    write_zeros(&writer, 3);
-    write_u32(&writer, generation);
-    write_u64(&writer, token);
-    write_slice(&writer, command);
-    return blob;
-}
-
-struct slice command_without_as(struct slice command)
-{
-    const unsigned char *bytes = command.data;
-    if (command.size < COMMAND_AS_SIZE || bytes[0] != COMMAND_AS)
-        return command;
-    return slice_of(bytes + COMMAND_AS_SIZE, command.size - COMMAND_AS_SIZE);
-}
-
 static enum err decode_delete(struct slice bytes, struct command *out)
 {
     struct reader reader = reader_of(bytes);

@@ -1,9 +1,9 @@
-/* command_idempotency.c - the idempotency key in front of a command, and the row that stores its
- * result. */
-#include "command_idempotency.h"
+/* command_idempotency.c - idempotency keys, and the rows that store their results. */
 #include "../cursor.h"
 
-enum { IDEMPOTENCY_HEADER_SIZE = 16, ANSWER_HEADER_SIZE = 24, OWNER_SIZE = 8 };
+#include <holdfast/wire.h>
+
+enum { ANSWER_HEADER_SIZE = 24, OWNER_SIZE = 8 };
 
 bool idempotency_key_valid(struct slice key)
 {
@@ -32,62 +32,6 @@ bool idempotency_done_valid(struct slice done)
         if (n > IDEMPOTENCY_DONE_MAX || !idempotency_key_valid(key))
             return false;
     return true;
-}
-
-static bool idempotency_valid(const struct idempotency *idempotency)
-{
-    return (idempotency->key.size > 0 ? idempotency_key_valid(idempotency->key)
-                                      : idempotency->done.size > 0) &&
-           idempotency_done_valid(idempotency->done) &&
-           idempotency->window_ms <= IDEMPOTENCY_WINDOW_MAX_MS;
-}
-
-struct blob *command_encode_idempotent(const struct idempotency *idempotency, struct slice command)
-{
-    if (!idempotency_valid(idempotency))
-        return NULL;
-    size_t size =
-        IDEMPOTENCY_HEADER_SIZE + idempotency->key.size + idempotency->done.size + command.size;
-    struct blob *blob = blob_new(size);
-    struct writer writer = writer_of(blob->data, size);
-    write_u8(&writer, COMMAND_IDEMPOTENT);
-    write_u8(&writer, (uint8_t)idempotency->key.size);
-    write_u16(&writer, (uint16_t)idempotency->done.size);
-    write_u32(&writer, idempotency->window_ms);
-    write_u64(&writer, idempotency->fingerprint);
-    write_slice(&writer, idempotency->key);
-    write_slice(&writer, idempotency->done);
-    write_slice(&writer, command);
-    return blob;
-}
-
-bool command_split_idempotent(struct slice bytes, struct idempotency *out, struct slice *inner)
-{
-    struct reader reader = reader_of(bytes);
-    if (read_u8(&reader) != COMMAND_IDEMPOTENT)
-        return false;
-    size_t key_size = read_u8(&reader), done_size = read_u16(&reader);
-    out->window_ms = read_u32(&reader);
-    out->fingerprint = read_u64(&reader);
-    out->key = read_slice(&reader, key_size);
-    out->done = read_slice(&reader, done_size);
-    *inner = read_slice(&reader, reader.left);
-    return !reader.bad && idempotency_valid(out);
-}
-
-struct slice command_unwrap(struct slice command)
-{
-    struct idempotency idempotency;
-    struct slice outer = command_without_as(command), inner;
-    return command_split_idempotent(outer, &idempotency, &inner) ? inner : outer;
-}
-
-bool command_is_idempotent(struct slice command)
-{
-    struct idempotency idempotency;
-    struct slice inner;
-    return command_split_idempotent(command_without_as(command), &idempotency, &inner) &&
-           idempotency.key.size > 0;
 }
 
 /* ---- rows */

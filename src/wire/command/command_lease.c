@@ -1,9 +1,14 @@
-/* command_lease.c - commands about leases: all have the same header, and SET_LEASE appends its
- * details. */
+/* command_lease.c - commands about leases: all begin alike, and two append their details. */
 #include "command_lease.h"
 #include "../cursor.h"
 
-enum { HEADER_SIZE = 16, SET_SIZE = HEADER_SIZE + 16, FLAG_SINGLE = 1, FLAG_READONLY = 1 };
+enum {
+    HEADER_SIZE = 16,
+    SET_SIZE = HEADER_SIZE + 24,
+    END_SIZE = HEADER_SIZE + 8,
+    FLAG_SINGLE = 1,
+    FLAG_READONLY = 1,
+};
 
 static struct blob *encode(enum command_type type, bool flag, uint64_t id, size_t size,
                            struct writer *rest)
@@ -22,37 +27,37 @@ static struct blob *encode(enum command_type type, bool flag, uint64_t id, size_
 struct blob *command_encode_lease(const struct lease_info *lease)
 {
     struct writer writer;
-    size_t size = SET_SIZE + (lease->granted != 0 ? 8u : 0);
     if (lease->id == 0 || !lease_ttl_valid(lease->ttl_ms))
         return NULL;
-    struct blob *blob = encode(COMMAND_SET_LEASE, lease->single, lease->id, size, &writer);
+    struct blob *blob = encode(COMMAND_SET_LEASE, lease->single, lease->id, SET_SIZE, &writer);
     write_u64(&writer, lease->ttl_ms);
     write_u64(&writer, lease->owner);
-    if (lease->granted != 0)
-        write_u64(&writer, lease->granted);
+    write_u64(&writer, lease->granted);
+    return blob;
+}
+
+static struct blob *encode_end(uint64_t id, bool if_unused, raft_index granted)
+{
+    struct writer writer;
+    struct blob *blob = encode(COMMAND_END_LEASE, if_unused, id, END_SIZE, &writer);
+    if (blob != NULL)
+        write_u64(&writer, granted);
     return blob;
 }
 
 struct blob *command_encode_end_lease(uint64_t id)
 {
-    struct writer writer;
-    return encode(COMMAND_END_LEASE, false, id, HEADER_SIZE, &writer);
+    return encode_end(id, false, 0);
 }
 
 struct blob *command_encode_expiry(const struct lease_info *lease)
 {
-    struct writer writer;
-    if (lease->granted == 0 || lease->id == 0)
-        return command_encode_end_lease(lease->id);
-    struct blob *blob = encode(COMMAND_END_LEASE, false, lease->id, HEADER_SIZE + 8, &writer);
-    write_u64(&writer, lease->granted);
-    return blob;
+    return encode_end(lease->id, false, lease->granted);
 }
 
 struct blob *command_encode_end_unused_lease(uint64_t id)
 {
-    struct writer writer;
-    return encode(COMMAND_END_LEASE, true, id, HEADER_SIZE, &writer);
+    return encode_end(id, true, 0);
 }
 
 struct blob *command_encode_keep_lease(uint64_t id, bool readonly)
@@ -73,8 +78,9 @@ enum err command_decode_lease(struct slice bytes, struct command *out)
         lease.owner = read_u64(&reader);
         lease.single = flag == FLAG_SINGLE;
     }
-    bool may_name_grant = type == COMMAND_SET_LEASE || (type == COMMAND_END_LEASE && flag == 0);
-    if (may_name_grant && reader.left > 0 && (lease.granted = read_u64(&reader)) == 0)
+    if (type != COMMAND_KEEP_LEASE)
+        lease.granted = read_u64(&reader);
+    if (type == COMMAND_END_LEASE && flag != 0 && lease.granted != 0)
         return ERR_CORRUPT;
     *out = (struct command) { .type = type,
                               .lease = lease,

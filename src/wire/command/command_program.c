@@ -1,69 +1,167 @@
-/* command_program.c - the commands that etcd's API needs: programs and compactions.
+/* command_program.c - programs: the one encoding of operations on keys.
  *
  * A program is a flat list of operations, some of which skip those that follow.  That expresses
- * nested transactions of any shape, and neither decoding nor applying needs recursion. */
+ * nested transactions of any shape, and neither decoding nor applying needs recursion.
+ *
+ * An operation has a mask of the fields that are not zero, and only those are written.  So a
+ * program has exactly one encoding, and one comparison of masks rejects all unused fields. */
 #include "command_program.h"
+#include "command_lease.h"
 #include "../cursor.h"
 
-enum {
-    HEADER_SIZE = 4,
-    OP_SIZE = 22,
-    COMPACT_SIZE = 16,
-    FLAG_RANGED = 1 << 0,
-    FLAG_KEYS_ONLY = 1 << 1,
-    FLAG_KEEP_VALUE = 1 << 2,
-    FLAG_KEEP_LEASE = 1 << 3,
+#include <stdlib.h>
+
+enum { HEADER_SIZE = 4, OP_HEADER_SIZE = 8 };
+
+enum field {
+    /* In the encoded mask: */
+    FIELD_NUMBER = 1 << 0,
+    FIELD_REVISION = 1 << 1,
+    FIELD_LEASE = 1 << 2,
+    FIELD_TTL = 1 << 3,
+    FIELD_AS_OF = 1 << 4,
+    FIELD_END = 1 << 5,
+    FIELD_SKIP = 1 << 6,
+    FIELD_OPTIONS = 1 << 7,
+    /* In the 16 bits of options, above the aspect and the relation: */
+    FIELD_KEEP_VALUE = 1 << 8,
+    FIELD_KEEP_LEASE = 1 << 9,
+    FIELD_DEFERRABLE = 1 << 10,
+    FIELD_HOLDS_IF_EMPTY = 1 << 11,
+    /* Always encoded: */
+    FIELD_KEY = 1 << 16,
+    FIELD_VALUE = 1 << 17,
+    FIELD_SCOPE = 1 << 18,
+    FIELD_CONDITION = 1 << 19,
+    FIELD_COMPARISON = 1 << 20,
+
+    FIELDS_IN_MASK = 0xff,
+    FIELDS_IN_OPTIONS = 0xf00,
 };
 
-static unsigned flags_of(const struct kv_op *op)
+static unsigned field_if(bool is_set, unsigned field)
 {
-    return (op->ranged ? FLAG_RANGED : 0u) | (op->keys_only ? FLAG_KEYS_ONLY : 0u) |
-           (op->keep_value ? FLAG_KEEP_VALUE : 0u) | (op->keep_lease ? FLAG_KEEP_LEASE : 0u);
+    return is_set ? field : 0;
 }
 
-static bool fields_fit_type(const struct kv_op *op)
+/* The fields that are not zero. */
+static unsigned fields_of(const struct kv_op *op)
 {
-    bool plain = op->aspect == 0 && op->relation == 0 && op->skip == 0;
+    unsigned options =
+        field_if(op->keep_value, FIELD_KEEP_VALUE) | field_if(op->keep_lease, FIELD_KEEP_LEASE) |
+        field_if(op->deferrable, FIELD_DEFERRABLE) |
+        field_if(op->holds_if_empty, FIELD_HOLDS_IF_EMPTY) |
+        field_if(op->aspect != 0 || op->relation != 0, FIELD_COMPARISON);
+    return options | field_if(options != 0, FIELD_OPTIONS) |
+           field_if(op->number != 0, FIELD_NUMBER) | field_if(op->revision != 0, FIELD_REVISION) |
+           field_if(op->lease != 0, FIELD_LEASE) | field_if(op->ttl_ms != 0, FIELD_TTL) |
+           field_if(op->as_of != 0, FIELD_AS_OF) | field_if(op->end.size > 0, FIELD_END) |
+           field_if(op->skip != 0, FIELD_SKIP) | field_if(op->key.size > 0, FIELD_KEY) |
+           field_if(op->value.size > 0, FIELD_VALUE) |
+           field_if(op->scope != SCOPE_KEY, FIELD_SCOPE) |
+           field_if(op->condition != CONDITION_NONE, FIELD_CONDITION);
+}
+
+/* ---- validity */
+
+/* The fields that its type and scope use. */
+static unsigned fields_allowed(const struct kv_op *op)
+{
+    bool single = op->scope == SCOPE_KEY;
+    unsigned keys = FIELD_KEY | FIELD_SCOPE | field_if(op->scope == SCOPE_RANGE, FIELD_END);
+    unsigned condition =
+        field_if(single, FIELD_CONDITION) |
+        field_if(op->condition == CONDITION_REVISION, FIELD_REVISION);
+
     switch (op->type) {
     case KV_SET:
-        return plain && !op->ranged && !(op->keep_lease && op->lease != 0);
+        return FIELD_KEY | condition | field_if(!op->keep_value, FIELD_VALUE) |
+               field_if(!op->keep_lease, FIELD_LEASE) | field_if(op->lease != 0, FIELD_TTL) |
+               field_if(op->condition == CONDITION_EXISTS, FIELD_KEEP_VALUE | FIELD_KEEP_LEASE);
+    case KV_ADD:
+        return FIELD_KEY | condition | FIELD_NUMBER;
     case KV_DELETE:
-    case KV_DELETE_RANGE:
-        return plain && op->ranged == (op->type == KV_DELETE_RANGE);
-    case KV_RANGE:
-        return plain;
+        return keys | condition;
+    case KV_GET:
+        return keys | (op->deferrable ? FIELD_DEFERRABLE | FIELD_AS_OF
+                                      : condition | field_if(!single, FIELD_NUMBER));
     case KV_GUARD:
-        return op->aspect >= ASPECT_VALUE && op->aspect <= ASPECT_LEASE &&
-               op->relation >= RELATION_EQ && op->relation <= RELATION_GTE;
+        return keys | FIELD_COMPARISON | FIELD_SKIP | field_if(!single, FIELD_HOLDS_IF_EMPTY) |
+               (op->aspect == ASPECT_VALUE ? FIELD_VALUE : FIELD_NUMBER);
     case KV_SKIP:
-        return op->aspect == 0 && op->relation == 0 && !op->ranged;
-    default:
-        return false;
+        return FIELD_SKIP;
     }
+    return 0;
+}
+
+static bool comparison_valid(const struct kv_op *op)
+{
+    if (op->aspect < ASPECT_EXISTS || op->aspect > ASPECT_LEASE || op->relation < RELATION_EQ ||
+        op->relation > RELATION_GTE)
+        return false;
+    return op->aspect != ASPECT_EXISTS || (op->relation == RELATION_EQ && op->number <= 1);
 }
 
 /* `left`: the number of operations that follow it. */
 static bool op_valid(const struct kv_op *op, uint32_t left)
 {
-    bool needs_key = !op->ranged && op->type != KV_SKIP;
-    if ((op->keep_value || op->keep_lease) && op->type != KV_SET)
+    bool single = op->scope == SCOPE_KEY;
+    if (op->type < KV_SET || op->type > KV_SKIP || op->scope > SCOPE_RANGE ||
+        op->condition > CONDITION_EXISTS)
         return false;
-    return fields_fit_type(op) && op->skip <= left && op->key.size >= needs_key &&
-           op->key.size <= KEY_SIZE_MAX && op->end.size <= (op->ranged ? KEY_SIZE_MAX : 0) &&
+    if ((fields_of(op) & ~(fields_allowed(op) | FIELD_OPTIONS)) != 0)
+        return false;
+    if (op->type == KV_GUARD && !comparison_valid(op))
+        return false;
+    if (op->ttl_ms != 0 && !lease_ttl_valid(op->ttl_ms))
+        return false;
+    if (op->type == KV_GET && !single && !op->deferrable &&
+        (op->number < 1 || op->number > PAGE_KEYS_MAX))
+        return false;
+    /* The end is one byte longer than a key if the range ends just after that key. */
+    return op->skip <= left && op->key.size >= (single && op->type != KV_SKIP) &&
+           op->key.size <= KEY_SIZE_MAX && op->end.size <= KEY_SIZE_MAX + 1 &&
            op->value.size <= VALUE_SIZE_MAX;
+}
+
+/* ---- operations */
+
+static size_t width(unsigned fields, unsigned field, size_t size)
+{
+    return fields & field ? size : 0;
+}
+
+static size_t op_size(const struct kv_op *op)
+{
+    unsigned fields = fields_of(op);
+    size_t size = OP_HEADER_SIZE + op->key.size + op->end.size + op->value.size;
+    for (unsigned field = FIELD_NUMBER; field <= FIELD_OPTIONS; field <<= 1)
+        size += width(fields, field, field <= FIELD_AS_OF ? 8 : 2);
+    return size;
+}
+
+static unsigned options_of(const struct kv_op *op, unsigned fields)
+{
+    return op->aspect | op->relation << 4 | (fields & FIELDS_IN_OPTIONS);
 }
 
 static void write_op(struct writer *writer, const struct kv_op *op)
 {
-    write_u8(writer, (uint8_t)op->type);
-    write_u8(writer, (uint8_t)flags_of(op));
-    write_u8(writer, (uint8_t)op->aspect);
-    write_u8(writer, (uint8_t)op->relation);
-    write_u16(writer, op->skip);
+    unsigned fields = fields_of(op);
+    write_u8(writer, (uint8_t)(op->type | op->scope << 4 | op->condition << 6));
+    write_u8(writer, (uint8_t)(fields & FIELDS_IN_MASK));
     write_u16(writer, (uint16_t)op->key.size);
-    write_u16(writer, (uint16_t)op->end.size);
     write_u32(writer, (uint32_t)op->value.size);
-    write_u64(writer, op->type == KV_SET ? op->lease : op->number);
+    if (fields & FIELDS_IN_MASK) {
+        write_number(writer, op->number, width(fields, FIELD_NUMBER, 8));
+        write_number(writer, op->revision, width(fields, FIELD_REVISION, 8));
+        write_number(writer, op->lease, width(fields, FIELD_LEASE, 8));
+        write_number(writer, op->ttl_ms, width(fields, FIELD_TTL, 8));
+        write_number(writer, op->as_of, width(fields, FIELD_AS_OF, 8));
+        write_number(writer, op->end.size, width(fields, FIELD_END, 2));
+        write_number(writer, op->skip, width(fields, FIELD_SKIP, 2));
+        write_number(writer, options_of(op, fields), width(fields, FIELD_OPTIONS, 2));
+    }
     write_slice(writer, op->key);
     write_slice(writer, op->end);
     write_slice(writer, op->value);
@@ -71,75 +169,99 @@ static void write_op(struct writer *writer, const struct kv_op *op)
 
 static bool read_op(struct reader *reader, struct kv_op *op)
 {
-    *op = (struct kv_op){ .type = (enum kv_op_type)read_u8(reader) };
-    unsigned flags = read_u8(reader);
-    op->ranged = flags & FLAG_RANGED;
-    op->keys_only = flags & FLAG_KEYS_ONLY;
-    op->keep_value = flags & FLAG_KEEP_VALUE;
-    op->keep_lease = flags & FLAG_KEEP_LEASE;
-    op->aspect = (enum kv_aspect)read_u8(reader);
-    op->relation = (enum kv_relation)read_u8(reader);
-    op->skip = read_u16(reader);
-    size_t key_size = read_u16(reader), end_size = read_u16(reader), value_size = read_u32(reader);
-    *(op->type == KV_SET ? &op->lease : &op->number) = read_u64(reader);
+    unsigned first = read_u8(reader), mask = read_u8(reader);
+    size_t key_size = read_u16(reader), value_size = read_u32(reader);
+    *op = (struct kv_op){ .type = (enum kv_op_type)(first & 15),
+                          .scope = (enum kv_scope)(first >> 4 & 3),
+                          .condition = (enum kv_condition)(first >> 6) };
+    op->number = mask & FIELD_NUMBER ? read_u64(reader) : 0;
+    op->revision = mask & FIELD_REVISION ? read_u64(reader) : 0;
+    op->lease = mask & FIELD_LEASE ? read_u64(reader) : 0;
+    op->ttl_ms = mask & FIELD_TTL ? read_u64(reader) : 0;
+    op->as_of = mask & FIELD_AS_OF ? read_u64(reader) : 0;
+    size_t end_size = mask & FIELD_END ? read_u16(reader) : 0;
+    op->skip = mask & FIELD_SKIP ? read_u16(reader) : 0;
+    unsigned options = mask & FIELD_OPTIONS ? read_u16(reader) : 0;
+    op->aspect = (enum kv_aspect)(options & 15);
+    op->relation = (enum kv_relation)(options >> 4 & 15);
+    op->keep_value = options & FIELD_KEEP_VALUE;
+    op->keep_lease = options & FIELD_KEEP_LEASE;
+    op->deferrable = options & FIELD_DEFERRABLE;
+    op->holds_if_empty = options & FIELD_HOLDS_IF_EMPTY;
     op->key = read_slice(reader, key_size);
     op->end = read_slice(reader, end_size);
     op->value = read_slice(reader, value_size);
-    if (op->keep_value || op->keep_lease)
-        op->condition = CONDITION_EXISTS;
-    return !reader->bad && flags == flags_of(op);
+
+    unsigned fields = fields_of(op);
+    return !reader->bad && mask == (fields & FIELDS_IN_MASK) && options == options_of(op, fields);
 }
+
+/* ---- programs */
 
 struct blob *command_encode_program(const struct kv_op *ops, uint32_t n)
 {
     size_t size = HEADER_SIZE;
-    if (n > BATCH_OPS_MAX)
+    bool writes = false;
+    if (n > PROGRAM_OPS_MAX)
         return NULL;
     for (uint32_t i = 0; i < n; i++) {
-        if (!op_valid(&ops[i], n - i - 1))
+        if (!op_valid(&ops[i], n - i - 1) || (size += op_size(&ops[i])) > COMMAND_SIZE_MAX)
             return NULL;
-        size += OP_SIZE + ops[i].key.size + ops[i].end.size + ops[i].value.size;
+        writes |= kv_op_writes(&ops[i]);
     }
+
     struct blob *blob = blob_new(size);
     struct writer writer = writer_of(blob->data, size);
     write_u8(&writer, COMMAND_PROGRAM);
-    write_zeros(&writer, 1);
+    write_u8(&writer, writes);
     write_u16(&writer, (uint16_t)n);
     for (uint32_t i = 0; i < n; i++)
         write_op(&writer, &ops[i]);
+    ASSERT(writer.left == 0);
     return blob;
 }
 
-enum err command_decode_program(struct slice bytes, struct kv_op *ops, struct command *out)
+struct blob *command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
+                                uint32_t n_else)
 {
-    struct reader reader = reader_of(bytes);
-    read_u8(&reader);
-    read_zeros(&reader, 1);
-    uint32_t n = read_u16(&reader);
-    if (n > BATCH_OPS_MAX)
-        return ERR_CORRUPT;
+    if ((uint64_t)n_if + n_then + n_else > BATCH_OPS_MAX)
+        return NULL;
+    uint32_t middle = n_if + n_then, n = middle + n_else;
     for (uint32_t i = 0; i < n; i++)
+        if ((ops[i].type == KV_GUARD) != (i < n_if) || ops[i].type == KV_SKIP)
+            return NULL;
+
+    struct kv_op *program = memory_new_array(n + 1, sizeof *program);
+    for (uint32_t i = 0; i < n; i++)
+        program[i < middle ? i : i + 1] = ops[i];
+    for (uint32_t i = 0; i < n_if; i++)
+        program[i].skip = (uint16_t)(middle - i);
+    program[middle] = (struct kv_op){ .type = KV_SKIP, .skip = (uint16_t)n_else };
+    struct blob *blob = command_encode_program(program, n + 1);
+    free(program);
+    return blob;
+}
+
+enum err command_decode_program(struct slice body, struct kv_op *ops, struct command *out)
+{
+    struct reader reader = reader_of(body);
+    read_u8(&reader);
+    uint8_t says_it_writes = read_u8(&reader);
+    uint32_t n = read_u16(&reader);
+    bool writes = false;
+    if (ops == NULL || n > PROGRAM_OPS_MAX)
+        return ERR_CORRUPT;
+    for (uint32_t i = 0; i < n; i++) {
         if (!read_op(&reader, &ops[i]) || !op_valid(&ops[i], n - i - 1))
             return ERR_CORRUPT;
-    *out = (struct command){ .type = COMMAND_PROGRAM, .n = n, .n_then = n, .ops = ops };
-    return reader_ended(&reader) ? OK : ERR_CORRUPT;
+        writes |= kv_op_writes(&ops[i]);
+    }
+    *out = (struct command){ .type = COMMAND_PROGRAM, .n = n, .ops = ops };
+    return reader_ended(&reader) && says_it_writes == writes ? OK : ERR_CORRUPT;
 }
 
-struct blob *command_encode_compact(uint64_t revision)
+bool command_is_readonly_program(struct slice body)
 {
-    struct blob *blob = blob_new(COMPACT_SIZE);
-    struct writer writer = writer_of(blob->data, blob->size);
-    write_u8(&writer, COMMAND_COMPACT);
-    write_zeros(&writer, 7);
-    write_u64(&writer, revision);
-    return blob;
-}
-
-enum err command_decode_compact(struct slice bytes, struct command *out)
-{
-    struct reader reader = reader_of(bytes);
-    read_u8(&reader);
-    read_zeros(&reader, 7);
-    *out = (struct command){ .type = COMMAND_COMPACT, .revision = read_u64(&reader) };
-    return reader_ended(&reader) ? OK : ERR_CORRUPT;
+    const unsigned char *bytes = body.data;
+    return body.size >= HEADER_SIZE && bytes[0] == COMMAND_PROGRAM && bytes[1] == 0;
 }

@@ -9,53 +9,77 @@
 
 enum {
     RESULT_HEADER_SIZE = 32,
-    ITEM_HEADER_SIZE = 8,
-    ITEM_REVISIONS_SIZE = 24,
-    FLAG_FOUND = 1 << 0,
+    FLAG_HOLDS = 1 << 0,
     FLAG_CREATED = 1 << 1,
     FLAG_MORE = 1 << 2,
+    FLAG_DEFERRED = 1 << 3,
 };
 
-/* ---- items of lists */
+/* ---- the result of one operation */
 
-enum { LISTED_HEADER_SIZE = 32 };
+/* The flags that a type of result may have. */
+static const uint8_t flags_of[KV_SKIP + 1] = {
+    [KV_SET] = FLAG_CREATED,
+    [KV_ADD] = FLAG_CREATED,
+    [KV_GET] = FLAG_MORE | FLAG_DEFERRED,
+    [KV_GUARD] = FLAG_HOLDS,
+};
 
-size_t kv_items_size(const struct kv_item *item)
+static bool type_valid(unsigned type)
 {
-    return LISTED_HEADER_SIZE + (item->lease != 0 ? 8u : 0) + item->key.size + item->value.size;
+    return type >= KV_SET && type <= KV_SKIP;
 }
 
-void kv_items_write(const struct kv_item *item, unsigned char *out)
+static bool has_revisions(const struct kv_result *result)
 {
-    struct writer writer = writer_of(out, kv_items_size(item));
-    write_u64(&writer, item->revision);
-    write_u64(&writer, item->create_revision);
-    write_u64(&writer, item->version);
-    write_u16(&writer, (uint16_t)item->key.size);
-    write_u16(&writer, item->lease != 0);
-    write_u32(&writer, (uint32_t)item->value.size);
-    if (item->lease != 0)
-        write_u64(&writer, item->lease);
-    write_slice(&writer, item->key);
-    write_slice(&writer, item->value);
+    return result->type == KV_SET || result->type == KV_ADD;
 }
 
-bool kv_items_next(struct slice *items, struct kv_item *out)
+static bool has_view(const struct kv_result *result)
 {
-    struct reader reader = reader_of(*items);
-    out->revision = read_u64(&reader);
-    out->create_revision = read_u64(&reader);
-    out->version = read_u64(&reader);
-    size_t key_size = read_u16(&reader), leased = read_u16(&reader);
-    size_t value_size = read_u32(&reader);
-    out->lease = leased ? read_u64(&reader) : 0;
-    out->key = read_slice(&reader, key_size);
-    out->value = read_slice(&reader, value_size);
-    if (reader.bad || key_size == 0 || key_size > KEY_SIZE_MAX || value_size > VALUE_SIZE_MAX ||
-        leased != (out->lease != 0))
-        return false;
-    *items = slice_of(reader.at, reader.left);
-    return true;
+    return result->type == KV_GET && result->deferred;
+}
+
+static bool has_items(const struct kv_result *result)
+{
+    return result->type == KV_GET && !result->deferred;
+}
+
+static bool has_value(const struct kv_result *result)
+{
+    return result->type == KV_ADD || has_items(result);
+}
+
+static size_t op_result_size(const struct kv_result *result)
+{
+    return 2u + (has_revisions(result) ? 24u : 0) + (result->type == KV_DELETE ? 8u : 0) +
+           (has_view(result) ? 12u : 0) + (has_value(result) ? 4 + result->value.size : 0);
+}
+
+static void write_op_result(struct writer *writer, const struct kv_result *result)
+{
+    int flags = (result->holds ? FLAG_HOLDS : 0) | (result->created ? FLAG_CREATED : 0) |
+                (result->deferred ? FLAG_DEFERRED : result->more ? FLAG_MORE : 0);
+
+    ASSERT(type_valid(result->type));
+    write_u8(writer, (uint8_t)result->type);
+    write_u8(writer, (uint8_t)(flags & flags_of[result->type]));
+    if (has_revisions(result)) {
+        write_u64(writer, result->revision);
+        write_u64(writer, result->create_revision);
+        write_u64(writer, result->version);
+    }
+    if (result->type == KV_DELETE)
+        write_u64(writer, result->deleted);
+    if (has_view(result)) {
+        write_u64(writer, result->view.revision);
+        write_u32(writer, result->view.sub);
+    }
+    if (has_value(result)) {
+        ASSERT(result->value.size <= BATCH_RESULT_MAX);
+        write_u32(writer, (uint32_t)result->value.size);
+        write_slice(writer, result->value);
+    }
 }
 
 static bool items_valid(struct slice items)
@@ -66,74 +90,37 @@ static bool items_valid(struct slice items)
     return items.size == 0;
 }
 
-/* ---- results */
-
-/* The one flag that a type of result may have. */
-static const uint8_t flag_of[KV_SKIP + 1] = {
-    [KV_SET] = FLAG_CREATED,  [KV_ADD] = FLAG_CREATED, [KV_GET] = FLAG_FOUND,
-    [KV_DELETE] = FLAG_FOUND, [KV_GUARD] = FLAG_FOUND, [KV_LIST] = FLAG_MORE,
-    [KV_DELETE_RANGE] = FLAG_MORE,
-};
-
-static bool type_valid(unsigned type)
+static bool read_op_result(struct reader *reader, struct kv_result *out)
 {
-    return (type >= KV_SET && type <= KV_LIST) || (type >= KV_RANGE && type <= KV_SKIP);
-}
+    uint8_t type = read_u8(reader);
+    uint8_t flags = read_u8(reader);
+    if (!type_valid(type) || (flags & ~flags_of[type]) != 0)
+        return false;
 
-static bool has_revisions(const struct kv_result *result)
-{
-    return result->type == KV_SET || result->type == KV_ADD ||
-           (result->type == KV_GET && result->found);
-}
-
-static bool has_items(const struct kv_result *result)
-{
-    return result->type == KV_LIST || result->type == KV_RANGE;
-}
-
-static bool has_value(const struct kv_result *result)
-{
-    return result->type == KV_ADD || has_items(result) || (result->type == KV_GET && result->found);
-}
-
-static bool has_count(const struct kv_result *result)
-{
-    return result->type == KV_DELETE_PREFIX || result->type == KV_DELETE_RANGE ||
-           result->type == KV_RANGE;
-}
-
-static size_t item_size(const struct kv_result *result)
-{
-    size_t size = ITEM_HEADER_SIZE;
-    if (has_revisions(result))
-        size += ITEM_REVISIONS_SIZE;
-    if (has_count(result))
-        size += 8;
-    if (has_value(result))
-        size += result->value.size;
-    return size;
-}
-
-static void write_item(struct writer *writer, const struct kv_result *result)
-{
-    struct slice value = has_value(result) ? result->value : slice_of(NULL, 0);
-    int flags = (result->found ? FLAG_FOUND : 0) | (result->created ? FLAG_CREATED : 0) |
-                (result->more ? FLAG_MORE : 0);
-
-    ASSERT(type_valid(result->type) && value.size <= BATCH_RESULT_MAX);
-    write_u8(writer, (uint8_t)result->type);
-    write_u8(writer, (uint8_t)(flags & flag_of[result->type]));
-    write_zeros(writer, 2);
-    write_u32(writer, (uint32_t)value.size);
-    if (has_revisions(result)) {
-        write_u64(writer, result->revision);
-        write_u64(writer, result->create_revision);
-        write_u64(writer, result->version);
+    *out = (struct kv_result){ .type = (enum kv_op_type)type,
+                               .holds = flags & FLAG_HOLDS,
+                               .created = flags & FLAG_CREATED,
+                               .more = flags & FLAG_MORE,
+                               .deferred = flags & FLAG_DEFERRED };
+    if (has_revisions(out)) {
+        out->revision = read_u64(reader);
+        out->create_revision = read_u64(reader);
+        out->version = read_u64(reader);
     }
-    if (has_count(result))
-        write_u64(writer, result->type == KV_RANGE ? result->count : result->deleted);
-    write_slice(writer, value);
+    if (type == KV_DELETE)
+        out->deleted = read_u64(reader);
+    if (has_view(out)) {
+        out->view.revision = read_u64(reader);
+        out->view.sub = read_u32(reader);
+        if (out->more || out->view.revision == 0)
+            return false;
+    }
+    if (has_value(out))
+        out->value = read_slice(reader, read_u32(reader));
+    return !reader->bad && (!has_items(out) || items_valid(out->value));
 }
+
+/* ---- the result of a command */
 
 static bool result_err_valid(enum err err)
 {
@@ -148,9 +135,9 @@ struct blob *result_encode(const struct command_result *result)
 {
     bool ok = result->err == OK;
     size_t size = RESULT_HEADER_SIZE + (ok ? 0 : 8);
-    ASSERT(result_err_valid(result->err) && result->n <= BATCH_OPS_MAX);
+    ASSERT(result_err_valid(result->err) && result->n <= PROGRAM_OPS_MAX);
     for (uint32_t i = 0; ok && i < result->n; i++)
-        size += item_size(&result->results[i]);
+        size += op_result_size(&result->results[i]);
 
     struct blob *blob = blob_new(size);
     struct writer writer = writer_of(blob->data, size);
@@ -165,48 +152,19 @@ struct blob *result_encode(const struct command_result *result)
     if (!ok)
         write_u64(&writer, result->err == ERR_CONDITION_FAILED ? result->failed_revision : 0);
     for (uint32_t i = 0; ok && i < result->n; i++)
-        write_item(&writer, &result->results[i]);
+        write_op_result(&writer, &result->results[i]);
     ASSERT(writer.left == 0);
     return blob;
 }
 
-static bool read_item(struct reader *reader, struct kv_result *out)
-{
-    *out = (struct kv_result){ 0 };
-    uint8_t type = read_u8(reader);
-    uint8_t flags = read_u8(reader);
-    read_zeros(reader, 2);
-    size_t value_size = read_u32(reader);
-    if (reader->bad || !type_valid(type) || (flags & ~flag_of[type]) != 0)
-        return false;
-
-    out->type = (enum kv_op_type)type;
-    out->found = (flags & FLAG_FOUND) != 0;
-    out->created = (flags & FLAG_CREATED) != 0;
-    out->more = (flags & FLAG_MORE) != 0;
-    if (value_size > (has_items(out) ? BATCH_RESULT_MAX : has_value(out) ? VALUE_SIZE_MAX : 0))
-        return false;
-    if (has_revisions(out)) {
-        out->revision = read_u64(reader);
-        out->create_revision = read_u64(reader);
-        out->version = read_u64(reader);
-    }
-    if (type == KV_DELETE)
-        out->deleted = out->found ? 1 : 0;
-    if (has_count(out))
-        *(type == KV_RANGE ? &out->count : &out->deleted) = read_u64(reader);
-    out->value = read_slice(reader, value_size);
-    return !reader->bad && (!has_items(out) || items_valid(out->value));
-}
-
 /* Reads what follows the header of a command that succeeded. */
-static bool read_items(struct reader *reader, uint32_t n, struct kv_result *results)
+static bool read_op_results(struct reader *reader, uint32_t n, struct kv_result *results)
 {
     size_t values = 0;
-    if (n > BATCH_OPS_MAX)
+    if (n > PROGRAM_OPS_MAX)
         return false;
     for (uint32_t i = 0; i < n; i++) {
-        if (!read_item(reader, &results[i]))
+        if (!read_op_result(reader, &results[i]))
             return false;
         values += results[i].value.size;
     }
@@ -234,11 +192,11 @@ enum err result_decode(struct slice bytes, struct kv_result *results, struct com
     out->otherwise = otherwise;
     if (out->err == OK) {
         out->n = number;
-        return read_items(&reader, number, results) ? OK : ERR_CORRUPT;
+        return read_op_results(&reader, number, results) ? OK : ERR_CORRUPT;
     }
     out->failed_op = number;
     out->failed_revision = read_u64(&reader);
-    if (!reader_ended(&reader) || out->failed_op >= BATCH_OPS_MAX)
+    if (!reader_ended(&reader) || out->failed_op >= PROGRAM_OPS_MAX)
         return ERR_CORRUPT;
     if (out->err != ERR_CONDITION_FAILED && out->failed_revision != 0)
         return ERR_CORRUPT;

@@ -75,7 +75,7 @@ static void set_role(const struct command *command)
     model.role[i].read = model.role[i].write = 0;
     for (uint32_t k = 0; k < role.n; k++) {
         const struct auth_permission *permission = &role.permissions[k];
-        uint8_t bits = permission->scope == SCOPE_PREFIX ? WHOLE : (uint8_t)(1 << number_of(permission->key));
+        uint8_t bits = permission->scope == GRANT_PREFIX ? WHOLE : (uint8_t)(1 << number_of(permission->key));
         model.role[i].read |= bits;
         model.role[i].write |= permission->access == ACCESS_WRITE ? bits : 0;
     }
@@ -249,7 +249,7 @@ static struct blob *draw_role(struct sim_random *r)
     for (uint32_t i = 0; i < role.n; i++) {
         bool all = sim_below(r, 3) == 0;
         role.permissions[i] =
-            (struct auth_permission){ .scope = all ? SCOPE_PREFIX : SCOPE_KEY,
+            (struct auth_permission){ .scope = all ? GRANT_PREFIX : GRANT_KEY,
                                       .access = sim_below(r, 3) == 0 ? ACCESS_READ : ACCESS_WRITE,
                                       .key = slice_text(all ? PREFIX : keys[sim_below(r, KEYS)]) };
     }

@@ -104,11 +104,11 @@ static Etcd__Permission *permission_of(struct arena *arena, const struct auth_pe
     };
     Etcd__Permission *permission = MESSAGE_NEW(arena, permission);
     struct slice no_bound = slice_of("", 1), end = ours->end;
-    if (ours->scope == SCOPE_PREFIX)
+    if (ours->scope == GRANT_PREFIX)
         end = slice_prefix_end(ours->key, arena_take(arena, KEY_SIZE_MAX));
     permission->permtype = types[ours->access];
     permission->key = field_of(ours->key.size > 0 || end.size > 0 ? ours->key : no_bound);
-    if (ours->scope != SCOPE_KEY)
+    if (ours->scope != GRANT_KEY)
         permission->range_end = field_of(end.size > 0 ? end : no_bound);
     return permission;
 }
@@ -134,7 +134,7 @@ static void reply_role(struct call *call)
             continue;
         qsort(role.permissions, role.n, sizeof role.permissions[0], compare_permissions);
         for (uint32_t j = 0; j < role.n; j++)
-            if (role.permissions[j].scope != SCOPE_ADMIN) /* etcd has no such thing */
+            if (role.permissions[j].scope != GRANT_ADMIN) /* etcd has no such thing */
                 MESSAGE_ADD(arena, &response, perm, permission_of(arena, &role.permissions[j]));
         rpc_reply(call, &response);
         return;

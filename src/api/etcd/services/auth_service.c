@@ -200,7 +200,7 @@ static void edit_permissions(struct call *call, enum auth_edit_kind kind, const 
         [ETCD__PERMISSION__TYPE__READWRITE] = ACCESS_WRITE,
     };
     struct auth_edit edit = { .kind = kind, .role = slice_text(role) };
-    edit.permission.scope = given->range_end.len > 0 ? SCOPE_RANGE : SCOPE_KEY;
+    edit.permission.scope = given->range_end.len > 0 ? GRANT_RANGE : GRANT_KEY;
     edit.permission.access = accesses[given->permtype];
     edit.permission.key = slice_of_field(given->key);
     if (!slice_equal(slice_of_field(given->range_end), slice_of("", 1))) /* a NUL: no bound */

@@ -19,7 +19,7 @@ static const char permission_example[] =
 static bool read_areas(const struct cJSON *first, const char *where, struct auth_permission *out,
                        struct problem *problem)
 {
-    out->scope = SCOPE_ADMIN;
+    out->scope = GRANT_ADMIN;
     for (const struct cJSON *at = first; at != NULL; at = json_next(at)) {
         struct slice name;
         if (!json_read_text(at, where, &name, problem))
@@ -83,10 +83,10 @@ static bool read_permission(const struct cJSON *object, const char *where,
     *out = (struct auth_permission){ .key = subject->text };
     if (subject == &values[ADMIN])
         return read_areas(subject->first, where, out, problem);
-    out->scope = ranged ? SCOPE_RANGE : subject <= &values[PREFIX_B64] ? SCOPE_PREFIX : SCOPE_KEY;
+    out->scope = ranged ? GRANT_RANGE : subject <= &values[PREFIX_B64] ? GRANT_PREFIX : GRANT_KEY;
     out->end = values[values[END].present ? END : END_B64].text;
     if (out->key.size > KEY_SIZE_MAX || out->end.size > KEY_SIZE_MAX ||
-        (out->scope == SCOPE_KEY && out->key.size == 0))
+        (out->scope == GRANT_KEY && out->key.size == 0))
         return problem_set(problem, ERR_BAD_REQUEST, "{\"prefix\":\"\"} means all keys",
                            "%sa key must have 1 to %d bytes; a prefix has the same maximum", where,
                            KEY_SIZE_MAX);
@@ -136,7 +136,7 @@ void role_write_permissions(struct json *out, const struct auth_role *role)
     for (uint32_t i = 0; i < role->n; i++) {
         const struct auth_permission *permission = &role->permissions[i];
         json_open(out, NULL, '{');
-        if (permission->scope == SCOPE_ADMIN) {
+        if (permission->scope == GRANT_ADMIN) {
             write_areas(out, permission->areas);
         } else {
             json_bytes(out, auth_scope_name(permission->scope), permission->key);

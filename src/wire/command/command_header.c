@@ -1,0 +1,122 @@
+/* command_header.c - the header of a command: the requester's identity and an idempotency key.
+ *
+ * The API sets the key and the node the identity, each without knowing about the other part. */
+#include "command_header.h"
+#include "../cursor.h"
+
+enum {
+    START_SIZE = 2,
+    IDENTITY_SIZE = 12,
+    IDEMPOTENCY_SIZE = 15, /* without the keys */
+    PART_IDENTITY = 1 << 0,
+    PART_IDEMPOTENCY = 1 << 1,
+};
+
+static unsigned parts_of(const struct command_header *header)
+{
+    return (header->has_identity ? PART_IDENTITY : 0u) |
+           (idempotency_is_given(&header->idempotency) ? PART_IDEMPOTENCY : 0u);
+}
+
+static bool idempotency_valid(const struct idempotency *idempotency)
+{
+    return (idempotency->key.size > 0 ? idempotency_key_valid(idempotency->key)
+                                      : idempotency->done.size > 0) &&
+           idempotency_done_valid(idempotency->done) &&
+           idempotency->window_ms <= IDEMPOTENCY_WINDOW_MAX_MS;
+}
+
+static struct blob *join(const struct command_header *header, struct slice body)
+{
+    const struct idempotency *idempotency = &header->idempotency;
+    unsigned parts = parts_of(header);
+    size_t size = START_SIZE + (parts & PART_IDENTITY ? IDENTITY_SIZE : 0u) + body.size;
+    if (parts & PART_IDEMPOTENCY)
+        size += IDEMPOTENCY_SIZE + idempotency->key.size + idempotency->done.size;
+
+    struct blob *blob = blob_new(size);
+    struct writer writer = writer_of(blob->data, size);
+    write_u8(&writer, COMMAND_HEADER);
+    write_u8(&writer, (uint8_t)parts);
+    if (parts & PART_IDENTITY) {
+        write_u32(&writer, header->generation);
+        write_u64(&writer, header->token);
+    }
+    if (parts & PART_IDEMPOTENCY) {
+        write_u8(&writer, (uint8_t)idempotency->key.size);
+        write_u16(&writer, (uint16_t)idempotency->done.size);
+        write_u32(&writer, idempotency->window_ms);
+        write_u64(&writer, idempotency->fingerprint);
+        write_slice(&writer, idempotency->key);
+        write_slice(&writer, idempotency->done);
+    }
+    write_slice(&writer, body);
+    return blob;
+}
+
+static bool read_header(struct reader *reader, struct command_header *out)
+{
+    if (read_u8(reader) != COMMAND_HEADER)
+        return false;
+    unsigned parts = read_u8(reader);
+    if (parts & PART_IDENTITY) {
+        out->has_identity = true;
+        out->generation = read_u32(reader);
+        out->token = read_u64(reader);
+    }
+    if (parts & PART_IDEMPOTENCY) {
+        struct idempotency *idempotency = &out->idempotency;
+        size_t key_size = read_u8(reader), done_size = read_u16(reader);
+        idempotency->window_ms = read_u32(reader);
+        idempotency->fingerprint = read_u64(reader);
+        idempotency->key = read_slice(reader, key_size);
+        idempotency->done = read_slice(reader, done_size);
+        if (!idempotency_valid(idempotency))
+            return false;
+    }
+    return !reader->bad && parts != 0 && parts == parts_of(out) &&
+           (out->token != 0 || out->generation == 0);
+}
+
+struct slice command_split(struct slice command, struct command_header *header)
+{
+    struct reader reader = reader_of(command);
+    *header = (struct command_header){ 0 };
+    if (read_header(&reader, header))
+        return slice_of(reader.at, reader.left);
+    *header = (struct command_header){ 0 };
+    return command;
+}
+
+struct blob *command_encode_as_user(uint64_t token, uint32_t generation, struct slice command)
+{
+    struct command_header header;
+    struct slice body = command_split(command, &header);
+    header.has_identity = true;
+    header.token = token;
+    header.generation = generation;
+    return join(&header, body);
+}
+
+struct blob *command_encode_idempotent(const struct idempotency *idempotency, struct slice command)
+{
+    if (!idempotency_valid(idempotency))
+        return NULL;
+    struct command_header header;
+    struct slice body = command_split(command, &header);
+    header.idempotency = *idempotency;
+    return join(&header, body);
+}
+
+struct slice command_body(struct slice command)
+{
+    struct command_header header;
+    return command_split(command, &header);
+}
+
+bool command_is_idempotent(struct slice command)
+{
+    struct command_header header;
+    command_split(command, &header);
+    return header.idempotency.key.size > 0;
+}
