@@ -180,12 +180,12 @@ START_TEST(close_completes_submitted_writes)
         memory_disk_hold(h.disk, true);
     for (raft_ticket t = 1; t <= 200; t++)
         submit(&h, job_entries(t, t, 1, 1, 1000));
-    struct state_change change = set_text(TABLE_KV, "k", "v");
+    struct state_change change = set_text(TABLE_KEYS, "k", "v");
     struct state_job job = { .changes = &change, .n = 1 };
     h.state->ops->submit(h.state, &job);
     harness_reopen(&h);
     expect_log(&h, 1, "1*200");
-    expect_value(&h, TABLE_KV, "k", "v");
+    expect_value(&h, TABLE_KEYS, "k", "v");
     harness_fini(&h);
 }
 END_TEST
@@ -196,21 +196,21 @@ START_TEST(a_batch_sets_and_deletes)
 {
     harness_init(&h, (enum kind)_i);
     struct state_change first[] = {
-        set_text(TABLE_META, "applied", "3"), set_text(TABLE_KV, "a", "1"),
-        set_text(TABLE_KV, "b", ""),          set_text(TABLE_KV, "c", "3"),
+        set_text(TABLE_META, "applied", "3"), set_text(TABLE_KEYS, "a", "1"),
+        set_text(TABLE_KEYS, "b", ""),          set_text(TABLE_KEYS, "c", "3"),
         set_text(TABLE_MEMBERS, "a", "m"),
     };
     flush(&h, first, 5);
     struct state_change second[] = {
-        set_text(TABLE_META, "applied", "4"), unset_text(TABLE_KV, "a"),
-        set_text(TABLE_KV, "c", "longer"),    unset_text(TABLE_KV, "nothing"),
+        set_text(TABLE_META, "applied", "4"), unset_text(TABLE_KEYS, "a"),
+        set_text(TABLE_KEYS, "c", "longer"),    unset_text(TABLE_KEYS, "nothing"),
     };
     flush(&h, second, 4);
     harness_reopen(&h);
     expect_value(&h, TABLE_META, "applied", "4");
-    expect_value(&h, TABLE_KV, "a", NULL);
-    expect_value(&h, TABLE_KV, "b", "");
-    expect_value(&h, TABLE_KV, "c", "longer");
+    expect_value(&h, TABLE_KEYS, "a", NULL);
+    expect_value(&h, TABLE_KEYS, "b", "");
+    expect_value(&h, TABLE_KEYS, "c", "longer");
     expect_value(&h, TABLE_MEMBERS, "a", "m");
     expect_value(&h, TABLE_MEMBERS, "b", NULL);
     harness_fini(&h);
@@ -230,12 +230,12 @@ START_TEST(writes_that_exceed_one_transaction_go_into_the_next)
     wait_log(&h, JOBS);
     expect_bounds(&h, 0, 0, JOBS * ENTRIES);
 
-    struct state_change a = set_text(TABLE_KV, "a", "1"), b = set_text(TABLE_KV, "b", "2");
+    struct state_change a = set_text(TABLE_KEYS, "a", "1"), b = set_text(TABLE_KEYS, "b", "2");
     struct state_job one = { .changes = &a, .n = 1 }, two = { .changes = &b, .n = 1 };
     h.state->ops->submit(h.state, &one);
     h.state->ops->submit(h.state, &two);
     wait_state(&h, 2);
-    expect_value(&h, TABLE_KV, "b", "2");
+    expect_value(&h, TABLE_KEYS, "b", "2");
     harness_fini(&h);
 }
 END_TEST
@@ -248,16 +248,16 @@ START_TEST(the_longest_key_and_value_fit)
     struct blob *value = blob_new(VALUE_SIZE_MAX + 64);
     for (size_t i = 0; i < value->size; i++)
         value->data[i] = (unsigned char)(i * 7);
-    struct state_change change = { TABLE_KV, slice_of(key, sizeof key), blob_slice(value) };
+    struct state_change change = { TABLE_KEYS, slice_of(key, sizeof key), blob_slice(value) };
     flush(&h, &change, 1);
     harness_reopen(&h);
     struct slice found;
     ck_assert_int_eq(h.state->ops->read_begin(h.state), OK);
-    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KV, change.key, &found), OK);
+    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KEYS, change.key, &found), OK);
     ck_assert(slice_equal(found, change.value));
-    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KV, slice_of(key, 510), &found),
+    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KEYS, slice_of(key, 510), &found),
                      ERR_NOT_FOUND);
-    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KV, slice_of(key, 0), &found),
+    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KEYS, slice_of(key, 0), &found),
                      ERR_NOT_FOUND);
     h.state->ops->read_end(h.state);
     blob_unref(value);
@@ -287,8 +287,8 @@ START_TEST(cursors_iterate_in_both_directions_from_any_key)
 {
     harness_init(&h, (enum kind)_i);
     struct state_change changes[] = {
-        set_text(TABLE_KV, "b", "b"), set_text(TABLE_KV, "bb", "bb"),
-        set_text(TABLE_KV, "d", "d"), set_text(TABLE_KV, "f", "f"),
+        set_text(TABLE_KEYS, "b", "b"), set_text(TABLE_KEYS, "bb", "bb"),
+        set_text(TABLE_KEYS, "d", "d"), set_text(TABLE_KEYS, "f", "f"),
     };
     flush(&h, changes, 4);
     static const struct {
@@ -303,7 +303,7 @@ START_TEST(cursors_iterate_in_both_directions_from_any_key)
         { "a", true, "." },
     };
     ck_assert_int_eq(h.state->ops->read_begin(h.state), OK);
-    struct state_cursor *cursor = h.state->ops->cursor_open(h.state, TABLE_KV);
+    struct state_cursor *cursor = h.state->ops->cursor_open(h.state, TABLE_KEYS);
     struct slice key, value;
     ck_assert_int_eq(h.state->ops->step(cursor, false, &key, &value), ERR_NOT_FOUND);
     for (size_t i = 0; i < sizeof walks / sizeof *walks; i++) {
@@ -335,23 +335,23 @@ END_TEST
 START_TEST(a_read_sees_one_state_while_a_batch_is_written)
 {
     harness_init(&h, (enum kind)_i);
-    struct state_change old[] = { set_text(TABLE_KV, "a", "old"), set_text(TABLE_KV, "b", "old") };
+    struct state_change old[] = { set_text(TABLE_KEYS, "a", "old"), set_text(TABLE_KEYS, "b", "old") };
     flush(&h, old, 2);
     struct slice value;
     ck_assert_int_eq(h.state->ops->read_begin(h.state), OK);
-    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KV, slice_text("a"), &value), OK);
-    struct state_change new[] = { set_text(TABLE_KV, "a", "new"), set_text(TABLE_KV, "b", "new") };
+    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KEYS, slice_text("a"), &value), OK);
+    struct state_change new[] = { set_text(TABLE_KEYS, "a", "new"), set_text(TABLE_KEYS, "b", "new") };
     struct state_job job = { .changes = new, .n = 2 };
     h.state->ops->submit(h.state, &job);
     if (h.kind == KIND_LMDB) /* durable already, and still not seen */
         wait_state(&h, 2);
     expect_slice(value, "old");
-    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KV, slice_text("b"), &value), OK);
+    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KEYS, slice_text("b"), &value), OK);
     expect_slice(value, "old");
     h.state->ops->read_end(h.state);
     wait_state(&h, 2);
-    expect_value(&h, TABLE_KV, "a", "new");
-    expect_value(&h, TABLE_KV, "b", "new");
+    expect_value(&h, TABLE_KEYS, "a", "new");
+    expect_value(&h, TABLE_KEYS, "b", "new");
     harness_fini(&h);
 }
 END_TEST
@@ -364,7 +364,7 @@ START_TEST(a_batch_can_hold_ten_thousand_keys)
     static char keys[KEYS][16];
     for (unsigned i = 0; i < KEYS; i++) {
         snprintf(keys[i], sizeof keys[i], "key%06u", i);
-        changes[i] = set_text(TABLE_KV, keys[i], keys[i]);
+        changes[i] = set_text(TABLE_KEYS, keys[i], keys[i]);
     }
     flush(&h, changes, KEYS);
     for (unsigned i = 0; i < KEYS; i += 2)
@@ -372,7 +372,7 @@ START_TEST(a_batch_can_hold_ten_thousand_keys)
     flush(&h, changes, KEYS);
     harness_reopen(&h);
     ck_assert_int_eq(h.state->ops->read_begin(h.state), OK);
-    struct state_cursor *cursor = h.state->ops->cursor_open(h.state, TABLE_KV);
+    struct state_cursor *cursor = h.state->ops->cursor_open(h.state, TABLE_KEYS);
     struct slice key, value;
     enum err err = h.state->ops->seek(cursor, slice_of(NULL, 0), false, &key, &value);
     unsigned seen = 0;

@@ -114,21 +114,21 @@ START_TEST(a_flipped_bit_in_a_value_is_corruption)
     static const char text[] = "a value that stands nowhere else";
     struct slice key, value;
     harness_init(&h, (enum kind)_i);
-    struct state_change changes[] = { set_text(TABLE_KV, "a", "fine"),
-                                      set_text(TABLE_KV, "b", text),
-                                      set_text(TABLE_KV, "c", "fine") };
+    struct state_change changes[] = { set_text(TABLE_KEYS, "a", "fine"),
+                                      set_text(TABLE_KEYS, "b", text),
+                                      set_text(TABLE_KEYS, "c", "fine") };
     flush(&h, changes, 3);
     if (h.kind == KIND_MEMORY) {
-        ck_assert(memory_disk_corrupt_state(h.disk, TABLE_KV, slice_text("b"), 99));
+        ck_assert(memory_disk_corrupt_state(h.disk, TABLE_KEYS, slice_text("b"), 99));
     } else {
         harness_close(&h);
         flip_in_file("state/data.mdb", slice_text(text), 99);
         harness_open(&h);
     }
     ck_assert_int_eq(h.state->ops->read_begin(h.state), OK);
-    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KV, slice_text("a"), &value), OK);
-    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KV, slice_text("b"), &value), ERR_CORRUPT);
-    struct state_cursor *cursor = h.state->ops->cursor_open(h.state, TABLE_KV);
+    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KEYS, slice_text("a"), &value), OK);
+    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KEYS, slice_text("b"), &value), ERR_CORRUPT);
+    struct state_cursor *cursor = h.state->ops->cursor_open(h.state, TABLE_KEYS);
     ck_assert_int_eq(h.state->ops->seek(cursor, slice_text("b"), false, &key, &value),
                      ERR_CORRUPT);
     ck_assert_int_eq(h.state->ops->seek(cursor, slice_text("a"), false, &key, &value), OK);
@@ -174,14 +174,14 @@ START_TEST(a_value_under_another_key_is_corruption)
 {
     struct slice value;
     harness_init(&h, KIND_LMDB);
-    struct state_change changes[] = { set_text(TABLE_KV, "a", "1"), set_text(TABLE_KV, "b", "2") };
+    struct state_change changes[] = { set_text(TABLE_KEYS, "a", "1"), set_text(TABLE_KEYS, "b", "2") };
     flush(&h, changes, 2);
     harness_close(&h);
     edit("state", "kv", move_value);
     harness_open(&h);
     ck_assert_int_eq(h.state->ops->read_begin(h.state), OK);
-    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KV, slice_text("a"), &value), OK);
-    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KV, slice_text("b"), &value), ERR_CORRUPT);
+    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KEYS, slice_text("a"), &value), OK);
+    ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KEYS, slice_text("b"), &value), ERR_CORRUPT);
     h.state->ops->read_end(h.state);
     harness_fini(&h);
 }
@@ -224,7 +224,7 @@ START_TEST(a_truncated_file_is_corruption)
         harness_init(&h, KIND_LMDB);
         submit(&h, job_entries(1, 1, 200, 1, 3000));
         wait_log(&h, 1);
-        struct state_change change = set_text(TABLE_KV, "a", "1");
+        struct state_change change = set_text(TABLE_KEYS, "a", "1");
         flush(&h, &change, 1);
         harness_close(&h);
         path_of(names[i], path);

@@ -34,7 +34,7 @@ static void put_state(struct harness *h, unsigned index)
     changes[2] = set_text(TABLE_META, "keys", count);
     for (unsigned i = 0; i < KEYS; i++) {
         snprintf(keys[i], sizeof keys[i], "k%02u", i);
-        changes[3 + i] = (struct state_change){ TABLE_KV, slice_text(keys[i]),
+        changes[3 + i] = (struct state_change){ TABLE_KEYS, slice_text(keys[i]),
                                                 slice_of(value, sizeof value) };
     }
     flush(h, changes, 3 + KEYS);
@@ -138,7 +138,7 @@ static unsigned applied_in(struct harness *h)
         struct slice value;
         char key[8];
         snprintf(key, sizeof key, "k%02u", i);
-        err = h->state->ops->get(h->state, TABLE_KV, slice_text(key), &value);
+        err = h->state->ops->get(h->state, TABLE_KEYS, slice_text(key), &value);
         EXPECT(applied > 0 ? err == OK : err == ERR_NOT_FOUND);
         for (size_t at = 0; err == OK && at < value.size; at++)
             if (((const unsigned char *)value.data)[at] != applied)

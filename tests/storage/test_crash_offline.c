@@ -19,8 +19,8 @@ static void set_up(void)
     struct state_change changes[] = {
         set_text(TABLE_META, "applied_index", "5"), set_text(TABLE_META, "applied_term", "2"),
         set_text(TABLE_META, "configuration", "x"), set_text(TABLE_META, "keys", "2"),
-        set_text(TABLE_META, "revision", "4"),      set_text(TABLE_KV, "a", "one"),
-        set_text(TABLE_KV, "b", "two"),
+        set_text(TABLE_META, "revision", "4"),      set_text(TABLE_KEYS, "a", "one"),
+        set_text(TABLE_KEYS, "b", "two"),
     };
     harness_init(&node, KIND_LMDB);
     submit(&node, job_entries(1, 1, LAST, 2, 100));
@@ -86,7 +86,7 @@ static void verify_restored(void)
     harness_open(&h);
     ck_assert_uint_eq(h.data_directory->identity.cluster, 0xcc);
     expect_bounds(&h, APPLIED, 2, APPLIED);
-    expect_value(&h, TABLE_KV, "b", "two");
+    expect_value(&h, TABLE_KEYS, "b", "two");
     struct slice value;
     ck_assert_int_eq(h.state->ops->read_begin(h.state), OK);
     ck_assert_int_eq(h.state->ops->get(h.state, TABLE_META, slice_text("configuration"), &value),
@@ -130,7 +130,7 @@ static void verify_recovered(const struct recovery *expected)
     ck_assert_uint_eq(node.data_directory->identity.cluster, expected->cluster);
     expect_bounds(&node, 0, 0, LAST + 1);
     expect_meta(&node, "term", "3");
-    expect_value(&node, TABLE_KV, "a", "one");
+    expect_value(&node, TABLE_KEYS, "a", "one");
     harness_close(&node);
 }
 

@@ -22,7 +22,7 @@ static char values[256][SIZE];
 static void put_change(size_t at, unsigned key, unsigned char to)
 {
     snprintf(keys[at], sizeof keys[at], "%010u", key);
-    changes[at].table = TABLE_KV;
+    changes[at].table = TABLE_KEYS;
     changes[at].key = slice_text(keys[at]);
     changes[at].value = to == 0 ? slice_of(NULL, 0) : slice_of(values[to], SIZE);
     version[key] = to;
@@ -32,7 +32,7 @@ static void verify(void)
 {
     struct slice key, value;
     ck_assert_int_eq(h.state->ops->read_begin(h.state), OK);
-    struct state_cursor *cursor = h.state->ops->cursor_open(h.state, TABLE_KV);
+    struct state_cursor *cursor = h.state->ops->cursor_open(h.state, TABLE_KEYS);
     enum err err = h.state->ops->seek(cursor, slice_of(NULL, 0), false, &key, &value);
     for (unsigned i = 0; i < n_keys; i++) {
         char text[12];

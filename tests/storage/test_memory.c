@@ -97,18 +97,18 @@ START_TEST(a_crash_keeps_whole_flushes)
     for (size_t kept = 0; kept <= 2; kept++) {
         harness_init(&h, KIND_MEMORY);
         struct state_change one[] = { set_text(TABLE_META, "applied", "1"),
-                                      set_text(TABLE_KV, "k", "one") };
+                                      set_text(TABLE_KEYS, "k", "one") };
         struct state_change two[] = { set_text(TABLE_META, "applied", "2"),
-                                      unset_text(TABLE_KV, "k") };
+                                      unset_text(TABLE_KEYS, "k") };
         struct state_job jobs[] = { { .changes = one, .n = 2 }, { .changes = two, .n = 2 } };
         memory_disk_hold(h.disk, true);
         h.state->ops->submit(h.state, &jobs[0]);
         h.state->ops->submit(h.state, &jobs[1]);
         ck_assert_uint_eq(memory_disk_unwritten(h.disk, true), 2);
-        expect_value(&h, TABLE_KV, "k", NULL);
+        expect_value(&h, TABLE_KEYS, "k", NULL);
         crash_and_reopen(0, kept);
         expect_value(&h, TABLE_META, "applied", kept == 0 ? NULL : kept == 1 ? "1" : "2");
-        expect_value(&h, TABLE_KV, "k", kept == 1 ? "one" : NULL);
+        expect_value(&h, TABLE_KEYS, "k", kept == 1 ? "one" : NULL);
         harness_fini(&h);
     }
 }
@@ -143,9 +143,9 @@ static void transfer(void)
 {
     struct state_change nine[] = { set_text(TABLE_META, "applied_index", "9"),
                                    set_text(TABLE_META, "keys", "1"),
-                                   set_text(TABLE_KV, "k", "nine") };
+                                   set_text(TABLE_KEYS, "k", "nine") };
     struct state_change four[] = { set_text(TABLE_META, "applied_index", "4"),
-                                   set_text(TABLE_KV, "k", "four") };
+                                   set_text(TABLE_KEYS, "k", "four") };
     harness_init(&source, KIND_MEMORY);
     harness_init(&h, KIND_MEMORY);
     flush(&source, nine, 3);
@@ -182,11 +182,11 @@ START_TEST(a_crash_during_a_snapshot_install_leaves_one_of_the_two_states)
         }
         if (step == 3) { /* written, but not yet delivered: the old state is still read */
             ck_assert(memory_disk_write(h.disk, true));
-            expect_value(&h, TABLE_KV, "k", "four");
+            expect_value(&h, TABLE_KEYS, "k", "four");
         }
         ck_assert_uint_eq(installed, 0);
         crash_and_reopen(step == 1, 0);
-        expect_value(&h, TABLE_KV, "k", step == 0 ? "four" : "nine");
+        expect_value(&h, TABLE_KEYS, "k", step == 0 ? "four" : "nine");
         expect_bounds(&h, step == 0 ? 0 : 9, 0, step == 0 ? 0 : 9);
         fini();
     }
@@ -248,7 +248,7 @@ START_TEST(corrupting_missing_data_fails)
 {
     harness_init(&h, KIND_MEMORY);
     ck_assert(!memory_disk_corrupt_log(h.disk, 1, 0));
-    ck_assert(!memory_disk_corrupt_state(h.disk, TABLE_KV, slice_text("k"), 0));
+    ck_assert(!memory_disk_corrupt_state(h.disk, TABLE_KEYS, slice_text("k"), 0));
     harness_fini(&h);
 }
 END_TEST

@@ -18,8 +18,8 @@ static void setup(void)
     struct state_change changes[] = {
         set_text(TABLE_META, "applied_index", "42"), set_text(TABLE_META, "applied_term", "6"),
         set_text(TABLE_META, "keys", "3"),           set_text(TABLE_META, "revision", "9"),
-        set_text(TABLE_KV, "a", "one"),              set_text(TABLE_KV, "b", "two"),
-        set_text(TABLE_KV, "c", "three"),            set_text(TABLE_MEMBERS, "m", "member"),
+        set_text(TABLE_KEYS, "a", "one"),              set_text(TABLE_KEYS, "b", "two"),
+        set_text(TABLE_KEYS, "c", "three"),            set_text(TABLE_MEMBERS, "m", "member"),
     };
     harness_init(&a, KIND_LMDB);
     submit(&a, job_entries(1, 1, 50, 6, 30));
@@ -90,7 +90,7 @@ START_TEST(a_directory_is_restored_from_a_snapshot)
     expect_meta(&b, "term", "6");
     expect_meta(&b, "vote", "0000000000000000");
     expect_value(&b, TABLE_META, "applied_index", "42");
-    expect_value(&b, TABLE_KV, "c", "three");
+    expect_value(&b, TABLE_KEYS, "c", "three");
     expect_value(&b, TABLE_MEMBERS, "m", "member");
     harness_close(&b);
     err = data_directory_restore(path, &identity, file, false, &info, message);
@@ -210,7 +210,7 @@ START_TEST(recovery_turns_a_node_into_a_single_node_cluster)
     char vote[20];
     snprintf(vote, sizeof vote, "%016llx", (unsigned long long)after.identity.id);
     expect_meta(&a, "vote", vote);
-    expect_value(&a, TABLE_KV, "c", "three");
+    expect_value(&a, TABLE_KEYS, "c", "three");
 }
 END_TEST
 
@@ -301,13 +301,13 @@ START_TEST(a_state_can_be_opened_read_only)
     struct readonly_stats stats;
     harness_close(&a);
     struct readonly *state = open_readonly(READONLY_STATE);
-    ck_assert_int_eq(readonly_items(state, TABLE_KV, slice_of(NULL, 0), false, on_item, &all), OK);
-    ck_assert_int_eq(readonly_items(state, TABLE_KV, slice_text("b"), false, on_item, &from), OK);
-    ck_assert_int_eq(readonly_items(state, TABLE_KV, slice_text("b"), true, on_item, &after), OK);
+    ck_assert_int_eq(readonly_items(state, TABLE_KEYS, slice_of(NULL, 0), false, on_item, &all), OK);
+    ck_assert_int_eq(readonly_items(state, TABLE_KEYS, slice_text("b"), false, on_item, &from), OK);
+    ck_assert_int_eq(readonly_items(state, TABLE_KEYS, slice_text("b"), true, on_item, &after), OK);
     ck_assert(all.n == 3 && from.n == 2 && after.n == 1);
     ck_assert_uint_eq(all.broken, 0);
     ck_assert_int_eq(readonly_stats(state, &stats), OK);
-    ck_assert_uint_eq(stats.entries[TABLE_KV], 3);
+    ck_assert_uint_eq(stats.entries[TABLE_KEYS], 3);
     ck_assert_uint_eq(stats.entries[TABLE_MEMBERS], 1);
     readonly_close(state);
     ck_assert_int_eq(readonly_open(base, READONLY_STATE, &state, message), ERR_NOT_FOUND);

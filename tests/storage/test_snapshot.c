@@ -40,7 +40,7 @@ static void fill(struct harness *h, unsigned index, unsigned keys, size_t size)
     changes[3] = set_text(TABLE_META, "revision", applied);
     for (unsigned i = 0; i < keys; i++) {
         snprintf(names[i], sizeof names[i], "key%06u", i);
-        changes[4 + i] = (struct state_change){ TABLE_KV, slice_text(names[i]),
+        changes[4 + i] = (struct state_change){ TABLE_KEYS, slice_text(names[i]),
                                                 slice_of(value, size) };
     }
     flush(h, changes, keys + 4);
@@ -53,7 +53,7 @@ static void expect_first_byte(struct harness *h, const char *key, char byte)
 {
     struct slice value;
     ck_assert_int_eq(h->state->ops->read_begin(h->state), OK);
-    ck_assert_int_eq(h->state->ops->get(h->state, TABLE_KV, slice_text(key), &value), OK);
+    ck_assert_int_eq(h->state->ops->get(h->state, TABLE_KEYS, slice_text(key), &value), OK);
     ck_assert_uint_gt(value.size, 0);
     ck_assert_int_eq(*(const char *)value.data, byte);
     h->state->ops->read_end(h->state);

@@ -105,7 +105,7 @@ static struct flush *next_flush(struct state_model *model, uint64_t seed, unsign
             continue;
         struct state_change *change = &flush->changes[used++];
         snprintf(flush->keys[i], sizeof flush->keys[i], "k%02u", i);
-        change->table = TABLE_KV;
+        change->table = TABLE_KEYS;
         change->key = slice_text(flush->keys[i]);
         model->keys[i].flush = what == 2 ? 0 : n;
         model->keys[i].size = payload_size(crash_random(&random));
@@ -289,7 +289,7 @@ static void verify_value(struct state_store *state, const struct state_model *mo
     char key[8];
     struct slice value;
     snprintf(key, sizeof key, "k%02u", i);
-    enum err err = state->ops->get(state, TABLE_KV, slice_text(key), &value);
+    enum err err = state->ops->get(state, TABLE_KEYS, slice_text(key), &value);
     if (model->keys[i].flush == 0) {
         ck_assert_msg(err == ERR_NOT_FOUND, "died at step %u (%s): %s should be absent",
                       shared->die_at, shared->where, key);

@@ -1,424 +1,525 @@
-/* kv_model.c - the model, random commands and queries, and the comparison. */
+/* kv_model.c - the model.  It is written from the headers, and shares only the codecs with the
+ * state machine.  A program that fails is undone by dropping the end of the list of changes. */
 #include "kv_model.h"
 
-#include <check.h>
+#include <holdfast/panic.h>
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 void model_init(struct model *model)
 {
-    memset(model, 0, sizeof *model);
-    model->revision = 1;
+    *model = (struct model){ .revision = 1 };
 }
 
-/* ---- the model */
-
-static struct slice row_key(const struct model_row *row)
+void model_fini(struct model *model)
 {
-    return slice_of(row->key, row->key_size);
+    for (size_t i = 0; i < model->n_changes; i++)
+        blob_unref(model->changes[i].value);
+    for (size_t i = 0; i < model->n_keys; i++)
+        blob_unref(model->keys[i].key);
+    for (size_t i = 0; i < model->n_saved; i++) {
+        blob_unref(model->saved[i].key);
+        blob_unref(model->saved[i].result);
+    }
+    free(model->changes);
+    free(model->keys);
 }
 
-/* Place of the first row whose key is not below `key`. */
-static size_t model_index(const struct model *model, struct slice key)
+/* ---- reading */
+
+/* The index of the first key that is not below `key`. */
+static size_t find_key(const struct model *model, struct slice key)
 {
     size_t i = 0;
-    while (i < model->n && slice_compare(row_key(&model->rows[i]), key) < 0)
+    while (i < model->n_keys && slice_compare(blob_slice(model->keys[i].key), key) < 0)
         i++;
     return i;
 }
 
-static bool model_has(const struct model *model, size_t slot, struct slice key)
+static bool has_key(const struct model *model, size_t i, struct slice key)
 {
-    return slot < model->n && slice_equal(row_key(&model->rows[slot]), key);
+    return i < model->n_keys && slice_equal(blob_slice(model->keys[i].key), key);
 }
 
-static void model_remove(struct model *model, size_t slot)
+static const struct kv_item *item_at(const struct model *model, struct kv_position view, size_t key)
 {
-    model->n--;
-    memmove(&model->rows[slot], &model->rows[slot + 1],
-            (model->n - slot) * sizeof model->rows[0]);
+    size_t i = model->keys[key].latest;
+    while (i > 0 && !kv_position_before(model->changes[i - 1].at, view))
+        i = model->changes[i - 1].previous;
+    return i > 0 && !model->changes[i - 1].deleted ? &model->changes[i - 1].item : NULL;
 }
 
-static void model_set(struct model *model, const struct kv_op *op, struct kv_result *result)
+const struct kv_item *model_get(const struct model *model, struct kv_position view,
+                                struct slice key)
 {
-    size_t i = model_index(model, op->key);
-    struct model_row *row = &model->rows[i];
-    result->created = !model_has(model, i, op->key);
-    if (result->created) {
-        ck_assert_uint_lt(model->n, MODEL_KEYS_MAX);
-        memmove(row + 1, row, (model->n - i) * sizeof *row);
-        model->n++;
-        memset(row, 0, sizeof *row);
-        memcpy(row->key, op->key.data, op->key.size);
-        row->key_size = op->key.size;
-        row->create_revision = model->revision + 1;
+    size_t i = find_key(model, key);
+    return has_key(model, i, key) ? item_at(model, view, i) : NULL;
+}
+
+static bool query_selects(const struct list_query *query, struct slice key)
+{
+    if (!slice_has_prefix(key, query->prefix) || !kv_range_contains(query->start, query->end, key))
+        return false;
+    int order = slice_compare(key, query->after);
+    return query->after.size == 0 || (query->descending ? order < 0 : order > 0);
+}
+
+struct list_result model_list(const struct model *model, struct kv_position view,
+                              const struct list_query *query)
+{
+    struct list_result result = { .complete = true };
+    size_t bytes_max = query->bytes_max > 0 ? query->bytes_max : PAGE_BYTES_MAX;
+    struct blob *last = NULL;
+    for (size_t n = 0; n < model->n_keys && !result.more; n++) {
+        size_t i = query->descending ? model->n_keys - 1 - n : n;
+        if (!query_selects(query, blob_slice(model->keys[i].key)))
+            continue;
+        const struct kv_item *found = item_at(model, view, i);
+        result.n += found != NULL && query->count_only;
+        if (found == NULL || query->count_only)
+            continue;
+        struct kv_item item = *found;
+        if (query->keys_only)
+            item.value = slice_of(NULL, 0);
+        size_t size = result.items.size + KV_ITEM_OVERHEAD + item.key.size + item.value.size;
+        result.more = result.n > 0 && (result.n == query->limit || size > bytes_max);
+        if (!result.more) {
+            kv_page_add(&result.items, &item);
+            result.n++;
+            last = model->keys[i].key;
+        }
     }
-    row->revision = model->revision + 1;
-    row->version++;
-    row->value = op->value;
-    row->sum[0] = '\0';
-    result->revision = row->revision;
-    result->create_revision = row->create_revision;
-    result->version = row->version;
+    if (result.more)
+        result.last = blob_ref(last);
+    return result;
 }
 
-/* Also a value that an add has put there moves with its row. */
-static struct slice row_value(const struct model_row *row)
+uint64_t model_count(const struct model *model, uint64_t revision)
 {
-    return row->sum[0] != '\0' ? slice_text(row->sum) : row->value;
+    return model_list(model, kv_view_at(revision), &(struct list_query){ .count_only = true }).n;
+}
+
+size_t model_find_change(const struct model *model, struct kv_position at)
+{
+    size_t i = model->n_changes;
+    while (i > 0 && !kv_position_before(model->changes[i - 1].at, at))
+        i--;
+    return i;
+}
+
+/* ---- leases */
+
+static struct lease_info *find_lease(struct model *model, uint64_t id)
+{
+    for (size_t i = 0; i < model->leases.n; i++)
+        if (model->leases.at[i].id == id)
+            return &model->leases.at[i];
+    return NULL;
+}
+
+static void add_lease(struct model *model, struct lease_info lease)
+{
+    ASSERT(model->leases.n < MODEL_LEASES_MAX);
+    model->leases.at[model->leases.n++] = lease;
+}
+
+static void drop_lease(struct model *model, struct lease_info *lease)
+{
+    *lease = model->leases.at[--model->leases.n];
+}
+
+/* ---- changing */
+
+/* One command in progress. */
+struct run {
+    struct model *model;
+    struct kv_position before, now; /* views */
+    uint64_t compacted;
+    struct command command;
+    struct command_result result;
+    struct kv_op ops[PROGRAM_OPS_MAX];
+    struct kv_result results[PROGRAM_OPS_MAX];
+    struct blob *values[PROGRAM_OPS_MAX]; /* of the results */
+};
+
+static struct model_key *intern_key(struct model *model, struct slice key)
+{
+    size_t i = find_key(model, key);
+    if (!has_key(model, i, key)) {
+        model->keys = memory_grow(model->keys, model->n_keys + 1, sizeof *model->keys);
+        memmove(&model->keys[i + 1], &model->keys[i], (model->n_keys++ - i) * sizeof *model->keys);
+        model->keys[i] = (struct model_key){ .key = blob_copy(key) };
+    }
+    return &model->keys[i];
+}
+
+/* `value` NULL: a delete. */
+static const struct kv_item *change(struct run *run, struct slice name, const struct slice *value,
+                                    uint64_t lease)
+{
+    struct model *model = run->model;
+    struct model_key *key = intern_key(model, name);
+    const struct kv_item *old = model_get(model, run->now, name);
+    struct model_change new = { .at = run->now, .deleted = value == NULL, .previous = key->latest };
+    new.item = (struct kv_item){ .key = blob_slice(key->key), .revision = run->now.revision };
+    if (value != NULL) {
+        new.value = blob_copy(*value);
+        new.item.value = blob_slice(new.value);
+        new.item.value_size = (uint32_t)value->size;
+        new.item.create_revision = old != NULL ? old->create_revision : run->now.revision;
+        new.item.version = old != NULL ? old->version + 1 : 1;
+        new.item.lease = lease;
+    }
+    struct lease_info *left = old != NULL && old->lease != lease ? find_lease(model, old->lease)
+                                                                 : NULL;
+    if (left != NULL && left->single)
+        drop_lease(model, left);
+    if (model->n_changes % 1024 == 0)
+        model->changes = memory_grow(model->changes, model->n_changes + 1024, sizeof new);
+    model->changes[model->n_changes++] = new;
+    key->latest = model->n_changes;
+    run->now.sub++;
+    return &model->changes[model->n_changes - 1].item;
+}
+
+static void undo(struct run *run)
+{
+    struct model *model = run->model;
+    for (; run->now.sub > 0; run->now.sub--) {
+        struct model_change *last = &model->changes[--model->n_changes];
+        intern_key(model, last->item.key)->latest = last->previous;
+        blob_unref(last->value);
+    }
+}
+
+/* ---- operations */
+
+static bool in_scope(const struct kv_op *op, struct slice key)
+{
+    if (op->scope == SCOPE_KEY)
+        return slice_equal(key, op->key);
+    return op->scope == SCOPE_PREFIX ? slice_has_prefix(key, op->key)
+                                     : kv_range_contains(op->key, op->end, key);
+}
+
+static void put(struct run *run, struct slice key, struct slice value, uint64_t lease,
+                struct kv_result *result)
+{
+    const struct kv_item *item = change(run, key, &value, lease);
+    result->created = item->version == 1;
+    result->revision = item->revision;
+    result->create_revision = item->create_revision;
+    result->version = item->version;
+}
+
+static void return_value(struct run *run, struct slice value, struct kv_result *result)
+{
+    result->value = blob_slice(run->values[result - run->results] = blob_copy(value));
+}
+
+static enum err run_set(struct run *run, const struct kv_op *op, const struct kv_item *old,
+                        struct kv_result *result)
+{
+    const struct lease_info *lease = find_lease(run->model, op->lease);
+    if (op->lease != 0 && op->key.size > LEASED_KEY_SIZE_MAX)
+        return ERR_TOO_LARGE;
+    if (op->ttl_ms != 0 && lease != NULL)
+        return ERR_BAD_REQUEST;
+    if (op->ttl_ms != 0)
+        add_lease(run->model, (struct lease_info){ op->lease, op->ttl_ms, .single = true });
+    else if (op->lease != 0 && (lease == NULL || lease->single))
+        return ERR_NO_LEASE;
+    put(run, op->key, op->keep_value ? old->value : op->value,
+        op->keep_lease ? old->lease : op->lease, result);
+    return OK;
 }
 
 __extension__ typedef __int128 wide; /* a sum that cannot overflow */
 
-/* By a long way round: what is written as it was read is an integer, unless it is too large. */
-static enum err model_add(struct model *model, const struct kv_op *op, struct kv_result *result)
+/* A value is an integer if printing what was parsed gives the same text. */
+static enum err run_add(struct run *run, const struct kv_op *op, const struct kv_item *old,
+                        struct kv_result *result)
 {
-    size_t i = model_index(model, op->key);
     wide sum = (int64_t)op->number;
-    char *text = model->sums[result - model->results];
-    if (model_has(model, i, op->key)) {
-        struct slice value = row_value(&model->rows[i]);
-        char before[24] = "", again[24];
-        if (value.size < sizeof before && value.size > 0)
-            memcpy(before, value.data, value.size);
-        long long number = strtoll(before, NULL, 10);
-        snprintf(again, sizeof again, "%lld", number);
-        if (!slice_equal(value, slice_text(again)))
+    char text[24] = "";
+    if (old != NULL) {
+        if (old->value.size < sizeof text)
+            slice_copy(text, old->value);
+        long long number = strtoll(text, NULL, 10);
+        snprintf(text, sizeof text, "%lld", number);
+        if (!slice_equal(old->value, slice_text(text)))
             return ERR_NO_INTEGER;
         sum += number;
     }
     if (sum > INT64_MAX || sum < INT64_MIN)
         return ERR_OUT_OF_RANGE;
-    model_set(model, op, result);
-    snprintf(text, 24, "%" PRId64, (int64_t)sum);
-    memcpy(model->rows[i].sum, text, 24);
-    result->value = slice_text(text);
+    snprintf(text, sizeof text, "%" PRId64, (int64_t)sum);
+    put(run, op->key, slice_text(text), old != NULL ? old->lease : 0, result);
+    return_value(run, slice_text(text), result);
     return OK;
 }
 
-static void model_list(struct model *model, const struct kv_op *op, struct kv_result *result)
+static void run_delete(struct run *run, const struct kv_op *op, struct kv_result *result)
 {
-    unsigned char *out = model->listed[result - model->results];
-    size_t used = 0, i = model_index(model, op->key);
-    ck_assert_uint_le(op->number, MODEL_LISTED_MAX);
-    for (uint64_t n = 0; i < model->n && slice_has_prefix(row_key(&model->rows[i]), op->key); i++) {
-        const struct model_row *row = &model->rows[i];
-        struct kv_item item = { row_key(row), row_value(row), row->revision, row->create_revision, row->version, 0 };
-        result->more = n++ == op->number;
-        if (result->more)
-            break;
-        ck_assert_uint_le(used + kv_items_size(&item), MODEL_LIST_MAX);
-        kv_items_write(&item, out + used);
-        used += kv_items_size(&item);
-    }
-    result->value = slice_of(out, used);
-}
-
-/* `row`: NULL, it is absent. */
-static bool model_holds(const struct kv_op *op, const struct model_row *row)
-{
-    uint64_t number = op->aspect == ASPECT_EXISTS ? row != NULL : row == NULL ? 0
-                      : op->aspect == ASPECT_REVISION        ? row->revision
-                      : op->aspect == ASPECT_CREATE_REVISION ? row->create_revision
-                                                             : row->version;
-    int order = number < op->number ? -1 : number > op->number;
-    if (op->aspect == ASPECT_VALUE && row == NULL)
-        return false;
-    if (op->aspect == ASPECT_VALUE)
-        order = slice_compare(row_value(row), op->value);
-    bool less = op->relation == RELATION_LT || op->relation == RELATION_LTE || op->relation == RELATION_NE;
-    bool same = op->relation == RELATION_EQ || op->relation == RELATION_LTE || op->relation == RELATION_GTE;
-    bool greater = op->relation == RELATION_GT || op->relation == RELATION_GTE || op->relation == RELATION_NE;
-    return order < 0 ? less : order > 0 ? greater : same;
-}
-
-static bool model_compare(const struct model *model, const struct kv_op *op)
-{
-    size_t i = model_index(model, op->key);
-    if (op->type == KV_COMPARE)
-        return model_holds(op, model_has(model, i, op->key) ? &model->rows[i] : NULL);
-    for (; i < model->n && slice_has_prefix(row_key(&model->rows[i]), op->key); i++)
-        if (!model_holds(op, &model->rows[i]))
-            return false;
-    return true;
-}
-
-/* ERR_CONDITION_FAILED: the operation's condition does not hold. */
-static enum err model_op(struct model *model, const struct kv_op *op, struct kv_result *result,
-                         uint64_t *failed_revision)
-{
-    size_t i = model_index(model, op->key);
-    bool found = model_has(model, i, op->key);
-    uint64_t revision = found ? model->rows[i].revision : 0;
-    *result = (struct kv_result){ .type = op->type };
-    *failed_revision = revision;
-    if ((op->condition == CONDITION_REVISION && op->revision != revision) ||
-        (op->condition == CONDITION_EXISTS && !found))
-        return ERR_CONDITION_FAILED;
-    *failed_revision = 0;
-    if (op->type == KV_ADD)
-        return model_add(model, op, result);
-    if (op->type == KV_LIST) {
-        model_list(model, op, result);
-    } else if (op->type == KV_SET) {
-        model_set(model, op, result);
-    } else if (op->type == KV_DELETE && found) {
-        result->found = true;
-        result->deleted = 1;
-        model_remove(model, i);
-    } else if (op->type == KV_GET && found) {
-        const struct model_row *row = &model->rows[i];
-        *result = (struct kv_result){ .type = KV_GET, .found = true, .revision = row->revision,
-                                      .create_revision = row->create_revision,
-                                      .version = row->version, .value = row->value };
-        if (row->sum[0] != '\0') { /* the row may move before the result is looked at */
-            ck_assert_int_lt(result - model->results, MODEL_OPS_MAX);
-            result->value = slice_text(memcpy(model->sums[result - model->results], row->sum, sizeof row->sum));
-        }
-    } else if (op->type == KV_DELETE_PREFIX) {
-        while (i < model->n && slice_has_prefix(row_key(&model->rows[i]), op->key)) {
-            model_remove(model, i);
+    for (size_t i = 0; i < run->model->n_keys; i++) {
+        struct slice key = blob_slice(run->model->keys[i].key);
+        if (in_scope(op, key) && item_at(run->model, run->now, i) != NULL) {
+            change(run, key, NULL, 0);
             result->deleted++;
         }
     }
+}
+
+static enum err run_get(struct run *run, const struct kv_op *op, const struct kv_item *item,
+                        struct kv_result *result)
+{
+    if (op->as_of >= run->before.revision)
+        return ERR_OUT_OF_RANGE;
+    if (op->as_of != 0 && op->as_of < run->compacted)
+        return ERR_COMPACTED;
+    if (op->deferrable) {
+        result->deferred = true;
+        result->view = op->as_of != 0 ? kv_view_at(op->as_of) : run->now;
+        return OK;
+    }
+    struct list_query query = { .end = op->end, .limit = (uint32_t)op->number };
+    struct list_result list = { 0 };
+    *(op->scope == SCOPE_PREFIX ? &query.prefix : &query.start) = op->key;
+    if (op->scope != SCOPE_KEY)
+        list = model_list(run->model, run->now, &query);
+    else if (item != NULL)
+        kv_page_add(&list.items, item);
+    return_value(run, kv_page_slice(&list.items), result);
+    result->more = list.more;
+    list_result_clear(&list);
     return OK;
 }
 
-struct command_result model_apply(struct model *model, struct slice payload)
+/* `item` NULL: the key is absent. */
+static bool compares(const struct kv_op *op, const struct kv_item *item)
 {
-    static struct kv_op ops[BATCH_OPS_MAX];
-    static struct model_row before[MODEL_KEYS_MAX];
-    struct command command;
-    size_t n_before = model->n;
-    bool changed = false;
-    struct command_result result = { .results = model->results };
-    ck_assert_int_eq(command_decode(payload, ops, &command), OK);
-    memcpy(before, model->rows, n_before * sizeof before[0]);
-    for (uint32_t i = 0; i < command.n_if; i++)
-        result.otherwise |= !model_compare(model, &ops[i]);
-    uint32_t behind_then = command.n_if + command.n_then;
-    uint32_t first = result.otherwise ? behind_then : command.n_if, end = result.otherwise ? command.n : behind_then;
-    for (uint32_t i = first; i < end; i++) {
-        struct kv_result *one = &model->results[i - first];
-        result.err = model_op(model, &ops[i], one, &result.failed_revision);
-        if (result.err != OK) {
-            memcpy(model->rows, before, n_before * sizeof before[0]);
-            model->n = n_before;
-            result.otherwise = false;
-            result.failed_op = i;
-            result.revision = model->revision;
-            return result;
+    static const struct { bool less, equal, greater; } holds[] = {
+        [RELATION_EQ] = { 0, 1, 0 }, [RELATION_NE] = { 1, 0, 1 }, [RELATION_LT] = { 1, 0, 0 },
+        [RELATION_LTE] = { 1, 1, 0 }, [RELATION_GT] = { 0, 0, 1 }, [RELATION_GTE] = { 0, 1, 1 },
+    };
+    const struct kv_item is = item != NULL ? *item : (struct kv_item){ 0 };
+    const uint64_t numbers[] = { [ASPECT_EXISTS] = item != NULL, [ASPECT_REVISION] = is.revision,
+                                 [ASPECT_CREATE_REVISION] = is.create_revision,
+                                 [ASPECT_VERSION] = is.version, [ASPECT_LEASE] = is.lease };
+    wide order = (wide)(int64_t)numbers[op->aspect] - (int64_t)op->number;
+    if (op->aspect == ASPECT_VALUE && item == NULL)
+        return false;
+    if (op->aspect == ASPECT_VALUE)
+        order = slice_compare(is.value, op->value);
+    return order < 0   ? holds[op->relation].less
+           : order > 0 ? holds[op->relation].greater
+                       : holds[op->relation].equal;
+}
+
+static bool guard_holds(const struct run *run, const struct kv_op *op)
+{
+    bool empty = true;
+    for (size_t i = 0; i < run->model->n_keys; i++) {
+        if (!in_scope(op, blob_slice(run->model->keys[i].key)))
+            continue;
+        const struct kv_item *item = item_at(run->model, run->before, i);
+        if (item != NULL && !compares(op, item))
+            return false;
+        empty &= item == NULL;
+    }
+    return !empty || op->holds_if_empty || compares(op, NULL);
+}
+
+static enum err run_op(struct run *run, const struct kv_op *op, struct kv_result *result)
+{
+    const struct kv_item *item = model_get(run->model, run->now, op->key);
+    uint64_t revision = item != NULL ? item->revision : 0;
+    if ((op->condition == CONDITION_REVISION && op->revision != revision) ||
+        (op->condition == CONDITION_EXISTS && item == NULL)) {
+        run->result.failed_revision = revision;
+        return ERR_CONDITION_FAILED;
+    }
+    result->type = op->type;
+    if (op->type == KV_SET)
+        return run_set(run, op, item, result);
+    if (op->type == KV_ADD)
+        return run_add(run, op, item, result);
+    if (op->type == KV_GET)
+        return run_get(run, op, item, result);
+    if (op->type == KV_DELETE)
+        run_delete(run, op, result);
+    if (op->type == KV_GUARD) {
+        result->holds = guard_holds(run, op);
+        run->result.otherwise |= !result->holds;
+    }
+    return OK;
+}
+
+/* ---- commands */
+
+static enum err run_program(struct run *run)
+{
+    const struct model_leases leases = run->model->leases;
+    for (uint32_t i = 0; i < run->command.n; i++)
+        run->results[i] = (struct kv_result){ .type = KV_SKIP };
+    for (uint32_t i = 0; i < run->command.n; i++) {
+        enum err err = run_op(run, &run->ops[i], &run->results[i]);
+        if (err != OK) {
+            undo(run);
+            run->model->leases = leases;
+            run->result.otherwise = false;
+            run->result.failed_op = i;
+            return err;
         }
-        changed |= ops[i].type == KV_SET || ops[i].type == KV_ADD || one->deleted > 0;
+        if (!run->results[i].holds)
+            i += run->ops[i].skip;
     }
-    result.n = end - first;
-    model->revision += changed;
-    result.revision = model->revision;
-    return result;
+    run->result.n = run->command.n;
+    return OK;
 }
 
-/* ---- random commands and queries */
-
-uint64_t model_random(uint64_t *state)
+static enum err run_grant(struct run *run)
 {
-    uint64_t z = *state += 0x9e3779b97f4a7c15u;
-    z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9u;
-    z = (z ^ (z >> 27)) * 0x94d049bb133111ebu;
-    return z ^ (z >> 31);
+    const struct lease_info *asked = &run->command.lease, *old = find_lease(run->model, asked->id);
+    if (old != NULL && old->ttl_ms != asked->ttl_ms)
+        return ERR_BAD_REQUEST;
+    if (old == NULL)
+        add_lease(run->model,
+                  (struct lease_info){ asked->id, asked->ttl_ms, .granted = run->result.index });
+    run->results[0] = (struct kv_result){ KV_SET, .created = old == NULL, .revision = asked->id };
+    run->result.n = 1;
+    return OK;
 }
 
-static size_t random_key(uint64_t *seed, size_t size_min, unsigned char key[MODEL_KEY_SIZE_MAX])
+static enum err run_revoke(struct run *run)
 {
-    static const unsigned char alphabet[] = { 0x00, 'a', 'b', 0xff };
-    size_t size = size_min + model_random(seed) % (MODEL_KEY_SIZE_MAX + 1 - size_min);
-    for (size_t i = 0; i < size; i++)
-        key[i] = alphabet[model_random(seed) % sizeof alphabet];
-    return size;
-}
-
-static struct kv_op random_op(uint64_t *seed, const struct model *model, bool txn, unsigned char key[MODEL_KEY_SIZE_MAX])
-{
-    static const enum kv_op_type types[] = { KV_SET, KV_SET, KV_SET, KV_SET, KV_SET, KV_DELETE, KV_DELETE, KV_GET,
-                                             KV_DELETE_PREFIX, KV_ADD, KV_ADD, KV_ADD, KV_LIST, KV_LIST };
-    static const char *const numbers[] = { "0", "-7", "9223372036854775807", "08" };
-    static unsigned char value[300];
-    struct kv_op op = { .type = types[model_random(seed) % (txn ? 14 : 9)] };
-    op.key = slice_of(key, random_key(seed, kv_op_has_prefix(&op) ? model_random(seed) % 2 : 1, key));
-    if (op.type == KV_SET) {
-        memset(value, (int)model_random(seed), sizeof value);
-        op.value = slice_of(value, model_random(seed) % 4 ? model_random(seed) % 30 : model_random(seed) % 300);
-        if (model_random(seed) % 4 == 0)
-            op.value = slice_text(numbers[model_random(seed) % 4]);
+    struct model *model = run->model;
+    const struct lease_info *asked = &run->command.lease;
+    struct lease_info *lease = find_lease(model, asked->id);
+    if (lease == NULL || (asked->granted != 0 && asked->granted != lease->granted))
+        return ERR_NO_LEASE;
+    run->results[0] = (struct kv_result){ .type = KV_DELETE };
+    for (size_t i = 0; i < model->n_keys; i++) {
+        const struct kv_item *item = item_at(model, run->now, i);
+        if (item == NULL || item->lease != asked->id)
+            continue;
+        if (run->command.if_unused)
+            return ERR_CONDITION_FAILED;
+        change(run, item->key, NULL, 0);
+        run->results[0].deleted++;
     }
-    if (op.type == KV_ADD)
-        op.number = model_random(seed) % 8 ? model_random(seed) % 20 - 10 : model_random(seed);
-    if (op.type == KV_LIST)
-        op.number = 1 + model_random(seed) % MODEL_LISTED_MAX;
-    if (kv_op_has_prefix(&op) || model_random(seed) % 3 > 0)
-        return op;
-    size_t slot = model_index(model, op.key);
-    bool found = model_has(model, slot, op.key);
-    op.condition = model_random(seed) % 3 ? CONDITION_REVISION : CONDITION_EXISTS;
-    if (op.condition == CONDITION_REVISION) /* mostly right */
-        op.revision = model_random(seed) % 8 == 0 ? model_random(seed) % 4 : found ? model->rows[slot].revision : 0;
-    return op;
+    if ((lease = find_lease(model, asked->id)) != NULL)
+        drop_lease(model, lease);
+    run->result.n = 1;
+    return OK;
 }
 
-/* About as often right as wrong. */
-static struct kv_op random_comparison(uint64_t *seed, const struct model *model, unsigned char key[MODEL_KEY_SIZE_MAX])
+static enum err run_compact(struct model *model, uint64_t revision)
 {
-    bool prefix = model_random(seed) % 3 == 0;
-    struct kv_op op = { .type = prefix ? KV_COMPARE_PREFIX : KV_COMPARE };
-    op.key = slice_of(key, random_key(seed, prefix ? model_random(seed) % 3 : 1, key));
-    op.aspect = (enum kv_aspect)(ASPECT_EXISTS + model_random(seed) % 5);
-    op.relation = (enum kv_relation)(RELATION_EQ + model_random(seed) % 6);
-    op.number = model->revision - model_random(seed) % model->revision;
-    if (op.aspect == ASPECT_VERSION)
-        op.number = model_random(seed) % 3;
-    if (op.aspect == ASPECT_VALUE)
-        op.value = slice_text(model_random(seed) % 2 ? "0" : "zz");
-    if (op.aspect == ASPECT_EXISTS) {
-        op.relation = RELATION_EQ;
-        op.number = model_random(seed) % 2;
+    if (revision > model->revision)
+        return ERR_OUT_OF_RANGE;
+    if (revision <= model->compacted)
+        return ERR_COMPACTED;
+    model->compacted = revision;
+    return OK;
+}
+
+static struct run *run_begin(struct model *model, struct slice command, uint64_t revision,
+                             uint64_t compacted)
+{
+    static struct run run;
+    run.model = model;
+    run.before = run.now = kv_view_at(revision);
+    run.compacted = compacted;
+    run.result = (struct command_result){ .results = run.results, .revision = revision };
+    if (command_decode(command, run.ops, &run.command) != OK)
+        run.command = (struct command){ 0 };
+    return &run;
+}
+
+static struct blob *run_end(struct run *run)
+{
+    struct blob *encoded = result_encode(&run->result);
+    for (uint32_t i = 0; i < run->command.n; i++) {
+        blob_unref(run->values[i]);
+        run->values[i] = NULL;
     }
-    return op;
+    return encoded;
 }
 
-static struct blob *random_txn(uint64_t *seed, const struct model *model)
+static enum err run_command(struct run *run)
 {
-    unsigned char keys[MODEL_OPS_MAX][MODEL_KEY_SIZE_MAX];
-    struct kv_op ops[MODEL_OPS_MAX];
-    uint32_t n_if = (uint32_t)(model_random(seed) % 3), n_then = (uint32_t)(model_random(seed) % 6);
-    uint32_t n_else = (uint32_t)(model_random(seed) % 6), n = n_if + n_then + n_else;
-    for (uint32_t i = 0; i < n; i++)
-        ops[i] = i < n_if ? random_comparison(seed, model, keys[i]) : random_op(seed, model, true, keys[i]);
-    struct blob *blob = blob_new(command_txn_size(ops, n));
-    command_encode_txn(ops, n_if, n_then, n_else, blob->data);
-    return blob;
-}
-
-struct blob *model_random_batch(uint64_t *seed, const struct model *model)
-{
-    unsigned char keys[8][MODEL_KEY_SIZE_MAX];
-    struct kv_op ops[8];
-    if (model_random(seed) % 3 == 0)
-        return random_txn(seed, model);
-    uint32_t n = model_random(seed) % 2 ? 1 : 1 + (uint32_t)(model_random(seed) % 8);
-    for (uint32_t i = 0; i < n; i++)
-        ops[i] = random_op(seed, model, false, keys[i]);
-    struct blob *blob = blob_new(command_batch_size(ops, n));
-    command_encode_batch(ops, n, blob->data);
-    return blob;
-}
-
-void model_random_query(uint64_t *seed, struct random_query *out)
-{
-    struct list_query *query = &out->query;
-    memset(out, 0, sizeof *out);
-    if (model_random(seed) % 2)
-        query->start = slice_of(out->start, random_key(seed, 0, out->start));
-    if (model_random(seed) % 2)
-        query->end = slice_of(out->end, random_key(seed, 0, out->end));
-    if (model_random(seed) % 2)
-        query->prefix = slice_of(out->prefix, random_key(seed, 0, out->prefix));
-    if (model_random(seed) % 2)
-        query->after = slice_of(out->after, random_key(seed, 0, out->after));
-    query->descending = model_random(seed) % 2;
-    query->keys_only = model_random(seed) % 4 == 0;
-    query->count_only = model_random(seed) % 8 == 0;
-    query->limit = 1 + (uint32_t)(model_random(seed) % (model_random(seed) % 2 ? 5 : PAGE_KEYS_MAX));
-}
-
-/* ---- comparing */
-
-static bool model_wants(const struct list_query *query, struct slice key)
-{
-    if (!slice_has_prefix(key, query->prefix) || slice_compare(key, query->start) < 0)
-        return false;
-    if (query->end.size > 0 && slice_compare(key, query->end) >= 0)
-        return false;
-    if (query->after.size == 0)
-        return true;
-    int order = slice_compare(key, query->after);
-    return query->descending ? order < 0 : order > 0;
-}
-
-struct checker {
-    const struct model *model;
-    const struct list_query *query;
-    size_t at; /* place of the next row to look at, counted in the query's direction */
-};
-
-/* The next row that the query wants, or NULL. */
-static const struct model_row *checker_next(struct checker *checker)
-{
-    const struct model *model = checker->model;
-    while (checker->at < model->n) {
-        size_t slot = checker->query->descending ? model->n - 1 - checker->at : checker->at;
-        checker->at++;
-        if (model_wants(checker->query, row_key(&model->rows[slot])))
-            return &model->rows[slot];
+    switch (run->command.type) {
+    case COMMAND_PROGRAM:
+        return run_program(run);
+    case COMMAND_SET_LEASE:
+        return run_grant(run);
+    case COMMAND_END_LEASE:
+        return run_revoke(run);
+    case COMMAND_COMPACT:
+        return run_compact(run->model, run->command.revision);
+    default:
+        return ERR_BAD_REQUEST;
     }
+}
+
+/* ---- idempotency keys */
+
+static struct model_saved *find_saved(struct model *model, struct slice key)
+{
+    for (size_t i = 0; i < model->n_saved; i++)
+        if (slice_equal(blob_slice(model->saved[i].key), key))
+            return &model->saved[i];
     return NULL;
 }
 
-static void check_item(void *arg, const struct kv_item *item)
+static void acknowledge(struct model *model, const struct idempotency *idempotency)
 {
-    struct checker *checker = arg;
-    const struct model_row *row = checker_next(checker);
-    ck_assert_ptr_nonnull(row);
-    ck_assert(slice_equal(item->key, row_key(row)));
-    ck_assert_uint_eq(item->revision, row->revision);
-    ck_assert_uint_eq(item->create_revision, row->create_revision);
-    ck_assert_uint_eq(item->version, row->version);
-    ck_assert(slice_equal(item->value, checker->query->keys_only ? slice_of(NULL, 0) : row_value(row)));
-}
-
-void model_check_list(const struct model *model, struct statemachine *sm,
-                      const struct list_query *query)
-{
-    struct checker checker = { model, query, 0 };
-    struct list_result result;
-    ck_assert_int_eq(statemachine_read_begin(sm), OK);
-    ck_assert_int_eq(statemachine_list(sm, query, check_item, &checker, &result), OK);
-    statemachine_read_end(sm);
-    if (query->count_only) {
-        uint64_t count = 0;
-        while (checker_next(&checker) != NULL)
-            count++;
-        ck_assert_uint_eq(result.count, count);
-        ck_assert(!result.more);
-    } else {
-        ck_assert(result.count == query->limit || !result.more);
-        ck_assert_int_eq(result.more, checker_next(&checker) != NULL);
+    struct slice done = idempotency->done, key;
+    while (idempotency_next_done(&done, &key)) {
+        struct model_saved *saved = find_saved(model, key);
+        if (saved == NULL || slice_equal(key, idempotency->key))
+            continue;
+        blob_unref(saved->key);
+        blob_unref(saved->result);
+        *saved = model->saved[--model->n_saved];
     }
 }
 
-void model_check_gets(const struct model *model, struct statemachine *sm, uint64_t *seed)
+struct blob *model_apply(struct model *model, const struct record *entry)
 {
-    ck_assert_int_eq(statemachine_read_begin(sm), OK);
-    for (int i = 0; i < 4; i++) {
-        unsigned char bytes[MODEL_KEY_SIZE_MAX];
-        struct slice key = slice_of(bytes, random_key(seed, 1, bytes));
-        struct kv_item item;
-        size_t slot = model_index(model, key);
-        enum err err = statemachine_get(sm, key, &item);
-        ck_assert_int_eq(err, model_has(model, slot, key) ? OK : ERR_KEY_NOT_FOUND);
-        if (err == OK) {
-            ck_assert_uint_eq(item.version, model->rows[slot].version);
-            ck_assert_uint_eq(item.revision, model->rows[slot].revision);
-            ck_assert(slice_equal(item.value, row_value(&model->rows[slot])));
-        }
+    struct run *run = run_begin(model, entry->payload, model->revision, model->compacted);
+    const struct idempotency *idempotency = &run->command.idempotency;
+    const struct model_saved *saved = find_saved(model, idempotency->key);
+    run->result.index = entry->index;
+    run->result.term = entry->term;
+    if (saved != NULL && saved->fingerprint != idempotency->fingerprint) {
+        run->result.err = ERR_KEY_REUSED;
+    } else if (saved != NULL) {
+        ASSERT(result_decode(blob_slice(saved->result), run->results, &run->result) == OK);
+        run->result.replayed = true;
+    } else if (entry->kind == RAFT_DATA) {
+        run->result.err = run_command(run);
+        run->result.revision = model->revision += run->now.sub > 0;
     }
-    statemachine_read_end(sm);
+    struct blob *result = run_end(run);
+    if (saved == NULL && idempotency->key.size > 0) {
+        ASSERT(model->n_saved < MODEL_SAVED_MAX);
+        model->saved[model->n_saved++] = (struct model_saved){
+            blob_copy(idempotency->key), blob_ref(result), idempotency->fingerprint
+        };
+    }
+    acknowledge(model, idempotency);
+    return result;
 }
 
-void model_check_all(const struct model *model, struct statemachine *sm)
+struct blob *model_query(struct model *model, struct slice command, uint64_t revision,
+                         uint64_t compacted)
 {
-    for (int descending = 0; descending < 2; descending++)
-        model_check_list(model, sm, &(struct list_query){ .limit = PAGE_KEYS_MAX,
-                                                          .descending = descending });
-    ck_assert_uint_eq(statemachine_revision(sm), model->revision);
-    ck_assert_uint_eq(statemachine_keys(sm), model->n);
+    struct run *run = run_begin(model, command, revision, compacted);
+    ASSERT(command_is_readonly(command));
+    run->result.err = run_program(run);
+    return run_end(run);
 }

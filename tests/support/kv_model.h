@@ -1,59 +1,65 @@
-/* kv_model.h - the state machine's meaning, so simple that it is right, and random work for it.
+/* kv_model.h - the meaning of commands and reads, in the simplest form: a list of all changes.
  *
- * The model is a sorted array that is copied before each batch and put back if the batch fails. */
+ * The model never forgets a version, so one model answers for replicas at any index and any view.
+ * It knows programs, leases, compactions and idempotency keys.  It does not know permissions, size
+ * limits of results, or the end of an idempotency window. */
 #ifndef HOLDFAST_TESTS_KV_MODEL_H
 #define HOLDFAST_TESTS_KV_MODEL_H
 
 #include <holdfast/statemachine.h>
 
-enum { MODEL_KEYS_MAX = 4096, MODEL_KEY_SIZE_MAX = 4 };
-/* Transactions have no more operations than this, and lists no more keys. */
-enum { MODEL_OPS_MAX = 16, MODEL_LISTED_MAX = 8, MODEL_LIST_MAX = MODEL_LISTED_MAX * 400 };
+enum { MODEL_LEASES_MAX = 256, MODEL_SAVED_MAX = 64 };
 
-struct model_row {
-    unsigned char key[MODEL_KEY_SIZE_MAX];
-    size_t key_size;
-    uint64_t create_revision, revision, version;
-    struct slice value; /* borrowed from the command that set it, or in `sum` */
-    char sum[24];       /* of an add */
+struct model_change {
+    struct kv_position at;
+    struct kv_item item; /* of a delete: only key and revision */
+    bool deleted;
+    size_t previous; /* the key's change before this one: its index + 1; 0: none */
+    struct blob *value;
+};
+
+struct model_key {
+    struct blob *key;
+    size_t latest; /* like `previous` */
+};
+
+struct model_leases {
+    struct lease_info at[MODEL_LEASES_MAX];
+    size_t n;
+};
+
+struct model_saved {
+    struct blob *key, *result;
+    uint64_t fingerprint;
 };
 
 struct model {
-    struct model_row rows[MODEL_KEYS_MAX];
-    size_t n;
-    uint64_t revision;
-    struct kv_result results[BATCH_OPS_MAX];
-    char sums[MODEL_OPS_MAX][24];            /* what results point at: adds, */
-    unsigned char listed[MODEL_OPS_MAX][MODEL_LIST_MAX]; /* lists */
+    struct model_change *changes; /* by position */
+    struct model_key *keys;       /* all that ever existed, in order */
+    size_t n_changes, n_keys;
+    uint64_t revision, compacted;
+    struct model_leases leases;
+    struct model_saved saved[MODEL_SAVED_MAX];
+    size_t n_saved;
 };
 
 void model_init(struct model *model);
+void model_fini(struct model *model);
 
-/* Applies a batch or a transaction; the payload must live as long as the model.  Index and term of the result
- * are left 0. */
-struct command_result model_apply(struct model *model, struct slice payload);
+/* These return the encoded result, which the caller owns.  Every deferrable read is deferred. */
+struct blob *model_apply(struct model *model, const struct record *entry);
+/* A read-only program, as it would have run when the state had these revisions. */
+struct blob *model_query(struct model *model, struct slice command, uint64_t revision,
+                         uint64_t compacted);
 
-/* ---- random work, over few and short keys, so that they meet */
-
-/* Deterministic numbers (splitmix64). */
-uint64_t model_random(uint64_t *seed);
-
-/* A batch whose conditions are mostly right, or a transaction. */
-struct blob *model_random_batch(uint64_t *seed, const struct model *model);
-
-struct random_query {
-    struct list_query query; /* its slices are in the arrays */
-    unsigned char start[MODEL_KEY_SIZE_MAX], end[MODEL_KEY_SIZE_MAX], prefix[MODEL_KEY_SIZE_MAX],
-        after[MODEL_KEY_SIZE_MAX];
-};
-void model_random_query(uint64_t *seed, struct random_query *out);
-
-/* ---- comparing: each fails the running test where the state machine differs */
-
-void model_check_list(const struct model *model, struct statemachine *sm,
-                      const struct list_query *query);
-void model_check_gets(const struct model *model, struct statemachine *sm, uint64_t *seed);
-/* Everything, in both directions. */
-void model_check_all(const struct model *model, struct statemachine *sm);
+/* NULL: the key is absent.  Borrowed until the next apply. */
+const struct kv_item *model_get(const struct model *model, struct kv_position view,
+                                struct slice key);
+/* The complete result, for list_result_clear. */
+struct list_result model_list(const struct model *model, struct kv_position view,
+                              const struct list_query *query);
+uint64_t model_count(const struct model *model, uint64_t revision); /* of all keys */
+/* The index of the first change that is not before `at`. */
+size_t model_find_change(const struct model *model, struct kv_position at);
 
 #endif

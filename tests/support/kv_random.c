@@ -1,0 +1,300 @@
+/* kv_random.c - random commands and queries. */
+#include "kv_random.h"
+
+#include <holdfast/panic.h>
+
+#include <sys/param.h>
+
+enum { OPS_MAX = 100, TTL_MS = 5000 };
+
+uint64_t random_next(uint64_t *state)
+{
+    uint64_t z = *state += 0x9e3779b97f4a7c15u;
+    z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9u;
+    z = (z ^ (z >> 27)) * 0x94d049bb133111ebu;
+    return z ^ (z >> 31);
+}
+
+uint64_t random_below(struct kv_random *random, uint64_t n)
+{
+    struct slice *choices = random->choices;
+    size_t size = n <= 256 ? 1 : 2;
+    if (choices == NULL || choices->size < size)
+        return random_next(&random->state) % n;
+    uint64_t number = little_endian_get(choices->data, size);
+    *choices = slice_of((const char *)choices->data + size, choices->size - size);
+    return number % n;
+}
+
+#define PICK(random, array) (array)[random_below(random, sizeof(array) / sizeof(array)[0])]
+
+/* ---- keys */
+
+/* Long keys share all but their last bytes.  Their sizes are around LMDB's limit, and ours. */
+static struct blob *new_key(struct kv_random *random, bool is_long)
+{
+    static const unsigned char alphabet[] = { 0x00, 'a', 'b', 0xff };
+    static const size_t sizes[] = { 17, 490, 500, 503, 511, 513, 1024, KEY_SIZE_MAX, KEY_SIZE_MAX };
+    size_t size = is_long ? PICK(random, sizes) : 4;
+    struct blob *key = blob_new(MIN(size, KEY_SIZE_MAX) - 1 - random_below(random, 3) + is_long);
+    memset(key->data, random_one_in(random, 4) ? 0xff : 'a', key->size);
+    for (size_t i = key->size - MIN(key->size, is_long ? 2u : 3u); i < key->size; i++)
+        key->data[i] = PICK(random, alphabet);
+    return key;
+}
+
+void kv_random_init(struct kv_random *random, uint64_t seed)
+{
+    static const uint32_t keys[] = { 3, 8, 24, RANDOM_KEYS_MAX }, hot[] = { 0, 30, 80 };
+    static const uint32_t compactions[] = { 10, 60, 500 }, ranges[] = { 2, 6, 40 };
+    *random = (struct kv_random){ .state = seed, .next_lease = 1000 };
+    random->n_keys = PICK(random, keys);
+    random->hot_percent = PICK(random, hot);
+    random->compact_every = PICK(random, compactions);
+    random->range_every = PICK(random, ranges);
+    for (uint32_t i = 0; i < random->n_keys; i++)
+        random->keys[i] = new_key(random, random_one_in(random, 4));
+}
+
+void kv_random_fini(struct kv_random *random)
+{
+    for (uint32_t i = 0; i < random->n_keys; i++)
+        blob_unref(random->keys[i]);
+}
+
+struct slice random_key(struct kv_random *random)
+{
+    bool hot = random_below(random, 100) < random->hot_percent;
+    return blob_slice(random->keys[random_below(random, hot ? 2 : random->n_keys)]);
+}
+
+struct slice random_bound(struct kv_random *random)
+{
+    struct slice key = blob_slice(random->keys[random_below(random, random->n_keys)]);
+    size_t cut = random_below(random, 3);
+    key.size = random_one_in(random, 4) ? MIN(cut, key.size) : key.size - MIN(cut, key.size);
+    return key;
+}
+
+struct list_query random_query(struct kv_random *random)
+{
+    struct list_query query = { 0 };
+    struct slice *bounds[] = { &query.start, &query.end, &query.prefix, &query.after };
+    for (size_t i = 0; i < 4; i++)
+        if (random_one_in(random, 4))
+            *bounds[i] = random_bound(random);
+    query.descending = random_one_in(random, 2);
+    query.keys_only = random_one_in(random, 4);
+    query.count_only = random_one_in(random, 5);
+    if (random_one_in(random, 2))
+        query.limit = 1 + (uint32_t)random_below(random, 6);
+    if (random_one_in(random, 3))
+        query.bytes_max = 1 + (uint32_t)random_below(random, random_one_in(random, 2) ? 2 : 600);
+    return query;
+}
+
+/* ---- operations */
+
+static const struct kv_item *latest(const struct model *model, struct slice key)
+{
+    return model_get(model, kv_view_at(model->revision), key);
+}
+
+static struct slice random_value(struct kv_random *random)
+{
+    static const char *const numbers[] = { "0", "-7", "41", "9223372036854775807", "08", "" };
+    static unsigned char noise[6000];
+    static uint64_t state;
+    if (state == 0)
+        for (size_t i = 0; i < sizeof noise; i++)
+            noise[i] = (unsigned char)random_next(&state);
+    if (random_one_in(random, 3))
+        return slice_text(PICK(random, numbers));
+    size_t size = random_below(random, random_one_in(random, 30) ? 5000 : 40);
+    return slice_of(noise + random_below(random, 1000), size);
+}
+
+/* Mostly one that exists. */
+static uint64_t random_lease(struct kv_random *random, const struct model *model)
+{
+    if (model->leases.n == 0 || random_one_in(random, 10))
+        return 1 + random_below(random, RANDOM_LEASES);
+    return model->leases.at[random_below(random, model->leases.n)].id;
+}
+
+/* From just below the compaction revision to just above the latest; not 0. */
+static uint64_t random_revision(struct kv_random *random, const struct model *model)
+{
+    uint64_t span = model->revision - model->compacted;
+    uint64_t back = random_below(random, random_one_in(random, 2) ? MIN(span + 3, 8) : span + 3);
+    return MAX(model->revision + 2 - back, 2) - 1;
+}
+
+static void choose_range(struct kv_random *random, struct kv_op *op)
+{
+    op->scope = random_one_in(random, 2) ? SCOPE_PREFIX : SCOPE_RANGE;
+    op->key = random_bound(random);
+    if (op->scope == SCOPE_RANGE)
+        op->end = random_bound(random);
+}
+
+static void choose_condition(struct kv_random *random, const struct model *model, struct kv_op *op)
+{
+    const struct kv_item *item = latest(model, op->key);
+    op->condition = item != NULL && random_one_in(random, 3) ? CONDITION_EXISTS
+                                                             : CONDITION_REVISION;
+    if (op->condition == CONDITION_REVISION && item != NULL)
+        op->revision = item->revision + random_one_in(random, 8);
+}
+
+static void choose_set(struct kv_random *random, const struct model *model, struct kv_op *op)
+{
+    uint64_t kind = random_below(random, 16), lease = random_lease(random, model);
+    if (kind < 3 && (latest(model, op->key) != NULL || random_one_in(random, 10))) {
+        op->condition = CONDITION_EXISTS;
+        op->keep_value = kind != 0;
+        op->keep_lease = kind != 1;
+    }
+    if (!op->keep_value)
+        op->value = random_value(random);
+    bool usable = (lease <= RANDOM_LEASES && model->leases.n > 0) || random_one_in(random, 10);
+    if ((kind == 1 || kind > 12) && !op->keep_lease && usable)
+        op->lease = lease;
+    if (kind == 3) {
+        op->lease = random_one_in(random, 30) ? lease : random->next_lease++;
+        op->ttl_ms = TTL_MS;
+    }
+}
+
+static void choose_get(struct kv_random *random, const struct model *model, struct kv_op *op)
+{
+    op->deferrable = random_one_in(random, 2);
+    if (random_one_in(random, 2))
+        choose_range(random, op);
+    if (op->deferrable && random_one_in(random, 3))
+        op->as_of = random_revision(random, model);
+    if (!op->deferrable && op->scope != SCOPE_KEY)
+        op->number = random_one_in(random, 4) ? PAGE_KEYS_MAX : 1 + random_below(random, 5);
+}
+
+static void choose_guard(struct kv_random *random, const struct model *model, struct kv_op *op)
+{
+    const struct kv_item *found = latest(model, op->key);
+    const struct kv_item item = found != NULL ? *found : (struct kv_item){ .value = { "0", 1 } };
+    const uint64_t numbers[] = { [ASPECT_REVISION] = item.revision, [ASPECT_LEASE] = item.lease,
+                                 [ASPECT_CREATE_REVISION] = item.create_revision,
+                                 [ASPECT_VERSION] = item.version };
+    op->aspect = (enum kv_aspect)(ASPECT_EXISTS + random_below(random, 6));
+    op->relation = (enum kv_relation)(RELATION_EQ + random_below(random, 6));
+    if (op->aspect == ASPECT_EXISTS) {
+        op->relation = RELATION_EQ;
+        op->number = random_below(random, 2);
+    } else if (op->aspect == ASPECT_VALUE) {
+        op->value = item.value;
+    } else {
+        op->number = numbers[op->aspect] - random_one_in(random, 4); /* also -1 */
+    }
+    if (random_one_in(random, 2)) {
+        choose_range(random, op);
+        op->holds_if_empty = random_one_in(random, 2);
+    }
+}
+
+enum mix { MIX_ALL, MIX_READS, MIX_WRITES /* that cannot fail */ };
+
+/* `left`: how many operations follow. */
+static struct kv_op random_op(struct kv_random *random, const struct model *model, enum mix mix,
+                              uint32_t left)
+{
+    static const enum kv_op_type types[][16] = {
+        [MIX_ALL] = { KV_SET, KV_SET, KV_SET, KV_SET, KV_SET, KV_SET, KV_SET, KV_DELETE, KV_DELETE,
+                      KV_DELETE, KV_ADD, KV_GET, KV_GET, KV_GUARD, KV_GUARD, KV_SKIP },
+        [MIX_READS] = { KV_GET, KV_GET, KV_GET, KV_GUARD, KV_GUARD, KV_SKIP },
+        [MIX_WRITES] = { KV_SET, KV_SET, KV_SET, KV_SET, KV_SET, KV_DELETE },
+    };
+    struct kv_op op = { .type = types[mix][random_below(random, mix == MIX_ALL ? 16 : 6)] };
+    if (op.type != KV_SKIP)
+        op.key = random_key(random);
+    if (op.type == KV_SET && mix == MIX_WRITES)
+        op.value = random_value(random);
+    else if (op.type == KV_SET)
+        choose_set(random, model, &op);
+    else if (op.type == KV_ADD)
+        op.number = random_one_in(random, 8) ? (uint64_t)INT64_MAX : random_below(random, 20) - 10;
+    else if (op.type == KV_DELETE && random_one_in(random, random->range_every))
+        choose_range(random, &op);
+    else if (op.type == KV_GET)
+        choose_get(random, model, &op);
+    else if (op.type == KV_GUARD)
+        choose_guard(random, model, &op);
+    if (op.type == KV_GUARD || op.type == KV_SKIP)
+        op.skip = (uint16_t)random_below(random, MIN(left, 4) + 1);
+    else if (mix != MIX_WRITES && op.scope == SCOPE_KEY && op.condition == CONDITION_NONE &&
+             !op.deferrable && random_one_in(random, 8))
+        choose_condition(random, model, &op);
+    return op;
+}
+
+/* ---- commands */
+
+static struct blob *encode(const struct kv_op *ops, uint32_t n)
+{
+    struct blob *command = command_encode_program(ops, n);
+    ASSERT(command != NULL);
+    return command;
+}
+
+struct blob *random_program(struct kv_random *random, const struct model *model)
+{
+    struct kv_op ops[OPS_MAX + 2];
+    bool large = random_one_in(random, 16);
+    uint32_t n = (uint32_t)random_below(random, large ? OPS_MAX : 9);
+    if (!large && random_one_in(random, 3))
+        n = 1;
+    for (uint32_t i = 0; i < n; i++) {
+        bool safe = large && !random_one_in(random, 12);
+        ops[i] = random_op(random, model, safe ? MIX_WRITES : MIX_ALL, n - 1 - i);
+    }
+    if (random_one_in(random, 4 * random->range_every)) { /* reads need not wait for this one */
+        ops[n] = (struct kv_op){ .type = KV_DELETE };
+        choose_range(random, &ops[n++]);
+    }
+    if (random_one_in(random, large ? 3 : 20)) /* everything is rolled back */
+        ops[n++] = (struct kv_op){ KV_GET, .key = random_key(random),
+                                   .condition = CONDITION_REVISION, .revision = 1 };
+    return encode(ops, n);
+}
+
+struct blob *random_readonly_program(struct kv_random *random, const struct model *model)
+{
+    struct kv_op ops[8];
+    uint32_t n = (uint32_t)random_below(random, 9);
+    for (uint32_t i = 0; i < n; i++)
+        ops[i] = random_op(random, model, MIX_READS, n - 1 - i);
+    return encode(ops, n);
+}
+
+static struct blob *random_revocation(struct kv_random *random, const struct model *model)
+{
+    uint64_t kind = random_below(random, 4);
+    if (kind == 0 && model->leases.n > 0) {
+        struct lease_info lease = model->leases.at[random_below(random, model->leases.n)];
+        lease.granted += lease.granted > 0 && random_one_in(random, 4);
+        return command_encode_expiry(&lease);
+    }
+    uint64_t id = random_lease(random, model);
+    return kind == 1 ? command_encode_end_unused_lease(id) : command_encode_end_lease(id);
+}
+
+struct blob *random_command(struct kv_random *random, const struct model *model)
+{
+    if (random_one_in(random, random->compact_every))
+        return command_encode_compact(random_revision(random, model));
+    if (random_one_in(random, 30))
+        return random_revocation(random, model);
+    if (!random_one_in(random, 20))
+        return random_program(random, model);
+    struct lease_info lease = { .id = 1 + random_below(random, RANDOM_LEASES) };
+    lease.ttl_ms = TTL_MS + (uint64_t)random_one_in(random, 10);
+    return command_encode_lease(&lease);
+}
