@@ -165,14 +165,14 @@ struct lease_entry {
 
 /* The pages do not show one revision: keys may come and go between them. */
 struct lease_get_op {
-    uint64_t id; /* request */
+    /* request */
+    uint64_t id;
+    struct blob *after; /* the op's reference; the page begins after this key.  NULL: the first */
 
     /* result */
     bool found;
     struct lease_entry entry;
     struct list_result keys; /* only keys.  If it has `more`, see op_next_page */
-
-    struct blob *after; /* private */
 };
 
 /* Omits single-key leases.  Submitted again, it returns the next page. */

@@ -169,7 +169,8 @@ struct op *call_prepare(struct call *call, enum op_type type)
     if (op->done != NULL) /* it has been used */
         op_clear(op);
     op->type = type;
-    op->read.revision = 0;
+    op->read.revision = op->read.sub = 0;
+    op->read.resumed = false;
     if (call->trace.sampled && op_is_write(op))
         op->write.trace = slice_of(&call->trace, FORWARD_TRACE_SIZE);
     return op;
@@ -228,7 +229,7 @@ void call_write(struct call *call, struct blob *command, void (*finish)(struct c
         call->idempotency_sent = true;
         blob_unref(plain);
     }
-    call->is_write = true;
+    call->is_write = call->is_write || command == NULL || !command_is_readonly(blob_slice(command));
     call_prepare(call, OP_WRITE)->write.command = command;
     call_submit_op(call, finish);
 }

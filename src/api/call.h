@@ -69,8 +69,10 @@ struct call {
     struct slice key; /* borrowed from the request */
     struct idempotency idempotency; /* the same; goes with the first write of the call */
     bool idempotency_sent;
-    bool is_write;    /* it has submitted a command; reading a lease's TTL does not count */
+    bool is_write;    /* it has submitted a command that may change something */
     bool replayed;    /* that write was a retry */
+    bool is_txn;      /* errors name the operation's branch: */
+    uint32_t n_if, n_then; /* as given to command_encode_txn */
 
     struct op op;
     struct blob *earlier_command;      /* see call_command */
@@ -100,7 +102,6 @@ struct call {
     /* headers of this response, in addition to the common ones */
     uint64_t etag; /* a revision; 0: none */
     bool is_read;  /* Holdfast-Consistency */
-    bool is_txn;   /* errors name the operation's branch */
     bool nosniff;
     uint64_t retry_after_s; /* 0: the default */
     const char *allow;

@@ -241,7 +241,7 @@ bool worker_init(struct worker *worker, struct api *api, struct event_base *base
     worker->end.run = run_end;
     TAILQ_INIT(&worker->calls);
     TAILQ_INIT(&worker->streams);
-    worker->ops = memory_new_array(BATCH_OPS_MAX, sizeof *worker->ops);
+    worker->ops = memory_new_array(PROGRAM_OPS_MAX, sizeof *worker->ops);
     worker_node_status(worker); /* immediately: there is no other thread yet */
     return base != NULL || init_worker(worker);
 }

@@ -66,7 +66,7 @@ struct worker {
     struct node_status node; /* for responses that no operation precedes */
     bool refreshing;
     struct reply_headers error_headers;
-    struct kv_op *ops;       /* BATCH_OPS_MAX elements, scratch within one function */
+    struct kv_op *ops;       /* PROGRAM_OPS_MAX elements, scratch within one function */
     struct route_counts counts[ROUTES_MAX + 1];
     struct histogram latency[ROUTE_CLASSES];
     uint64_t errors[ERR_COUNT], rate_limited;

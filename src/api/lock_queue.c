@@ -47,7 +47,7 @@ static void on_watched(struct call *call)
     const struct api_config *config = &call->worker->api->config;
     struct lock_waiter *waiter = call->ctx;
     call->started_us = config->now_us(config->arg); /* waiting does not count as a slow request */
-    if (call->op.watch.parts.n > 0 || call->op.err == ERR_COMPACTED)
+    if (call->op.watch.changes.size > 0 || call->op.err == ERR_COMPACTED)
         waiter->watch.lower.size = 0; /* the predecessor may be another key now */
     if (waiter->ttl_ms == 0) {
         continue_waiting(call);
@@ -100,11 +100,10 @@ static void on_listed(struct call *call)
         lock_queue_wait(call);
         return;
     }
-    for (size_t at = 0; kv_page_next(&call->op.list.items, &at, &item);)
+    for (size_t at = 0; kv_page_next(&call->op.list.page.items, &at, &item);)
         examine_key(waiter, &item);
-    if (call->op.list.more) {
+    if (call->op.list.page.more) {
         op_next_page(&call->op);
-        call->op.read.revision = call->op.read.seen_revision; /* all pages show the same revision */
         call_submit_op(call, on_listed);
     } else if (waiter->found_held) {
         waiter->done(call, LOCK_HELD);
@@ -114,7 +113,7 @@ static void on_listed(struct call *call)
         waiter->done(call, LOCK_FIRST);
     } else {
         waiter->may_hold = false;
-        waiter->watch.revision = call->op.read.seen_revision + 1;
+        waiter->watch.next = kv_view_at(call->op.read.seen_revision);
         watch_predecessor(call);
     }
 }
@@ -131,7 +130,7 @@ void lock_queue_list(struct call *call, bool keys_only, void (*finish)(struct ca
 void lock_queue_wait(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
-    waiter->watch = (struct watch_cursor) { 0 };
+    waiter->watch = (struct watch_cursor) { .keys_only = true };
     waiter->found_own = waiter->found_held = false;
     waiter->predecessor_position = 0;
     lock_queue_list(call, true, on_listed);
@@ -143,7 +142,7 @@ struct blob *lock_queue_encode_dequeue(const struct lock_waiter *waiter)
                               .key = waiter->key,
                               .condition = CONDITION_REVISION,
                               .revision = waiter->written };
-    return command_new_batch(&op, 1);
+    return command_encode_program(&op, 1);
 }
 
 void lock_queue_abandon(struct call *call, struct blob *command)

@@ -263,10 +263,6 @@ static bool check_combination(struct parameters *o, struct problem *problem)
     if (o->count_only && (o->given & PARAM_CURSOR))
         return problem_set(problem, ERR_BAD_REQUEST, "",
                            "parameters \"count_only\" and \"cursor\" cannot be combined");
-    if (o->count_only && (o->given & PARAM_REVISION))
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "parameter \"count_only\" counts the current keys; it cannot be "
-                           "combined with \"revision\"");
     return true;
 }
 

@@ -416,12 +416,12 @@ void call_fail_err(struct call *call, enum err err, const char *message)
 static void find_operation(const struct call *call, const struct command *command, uint32_t index,
                            struct failure *failure, char where[40])
 {
-    uint32_t else_index = command->n_if + command->n_then;
+    uint32_t else_index = call->is_txn ? call->n_if + call->n_then + 1 : command->n;
     failure->key = command->ops[index].key;
-    failure->has_operation = index >= command->n_if;
-    failure->operation = index < else_index ? index - command->n_if : index - else_index;
+    failure->has_operation = index >= call->n_if;
+    failure->operation = index < else_index ? index - call->n_if : index - else_index;
     if (call->is_txn)
-        failure->branch = index < command->n_if ? "if" : index < else_index ? "then" : "else";
+        failure->branch = index < call->n_if ? "if" : index < else_index ? "then" : "else";
     if (!failure->has_operation)
         snprintf(where, 40, "\"if\": ");
     else if (failure->branch != NULL)
@@ -441,8 +441,8 @@ static void fail_result(struct call *call)
     char where[40] = "";
 
     if (command_decode(blob_slice(call->op.write.command), call->worker->ops, &command) == OK &&
-        result->failed_op < command.n && result->err != ERR_KEY_REUSED &&
-        result->err != ERR_KEYS_FULL)
+        result->failed_op < command.n && command.ops[result->failed_op].type != KV_SKIP &&
+        result->err != ERR_KEY_REUSED && result->err != ERR_KEYS_FULL)
         op = &command.ops[result->failed_op];
     if (call->route->class == CLASS_BATCH && op != NULL)
         find_operation(call, &command, result->failed_op, &failure, where);

@@ -112,6 +112,7 @@ static void status_done(struct call *call)
     json_u64(&out, "log_last_index", status->last);
     json_bool(&out, "catching_up", status->catching_up);
     json_u64_or_null(&out, "revision", !status->catching_up, status->revision);
+    json_u64_or_null(&out, "compacted_revision", !status->catching_up, status->compacted);
     json_u64_or_null(&out, "keys", !status->catching_up, status->keys);
     if (call->op.err == OK)
         json_id(&out, "digest", status->digest);

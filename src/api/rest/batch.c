@@ -1,4 +1,4 @@
-/* batch.c - POST /batch: operations in order, in one log entry, all or nothing. */
+/* batch.c - POST /batch: operations in order, as one program, all or nothing. */
 #include "../handlers.h"
 #include "batch_parser.h"
 
@@ -24,12 +24,27 @@ static void write_listed(struct json *out, const struct kv_result *result)
     json_bool(out, "more", result->more);
 }
 
+static void write_found(struct json *out, const struct kv_result *result)
+{
+    struct slice items = result->value;
+    struct kv_item item;
+    bool found = kv_items_next(&items, &item);
+
+    json_bool(out, "found", found);
+    if (!found)
+        return;
+    json_bytes(out, "value", item.value);
+    json_u64(out, "revision", item.revision);
+    json_u64(out, "create_revision", item.create_revision);
+    json_u64(out, "version", item.version);
+}
+
 static void write_result(struct json *out, const struct kv_op *op, const struct kv_result *result,
                          uint64_t revision)
 {
     json_open(out, NULL, '{');
-    json_text(out, "type", batch_type_name(op->type));
-    json_bytes(out, batch_key_member(op->type), op->key);
+    json_text(out, "type", batch_type_name(op));
+    json_bytes(out, batch_key_member(op), op->key);
     json_bool(out, "ok", true);
     switch (op->type) {
     case KV_ADD:
@@ -41,21 +56,14 @@ static void write_result(struct json *out, const struct kv_op *op, const struct 
         json_bool(out, "created", result->created);
         break;
     case KV_GET:
-        json_bool(out, "found", result->found);
-        if (!result->found)
-            break;
-        json_bytes(out, "value", result->value);
-        json_u64(out, "revision", result->revision);
-        json_u64(out, "create_revision", result->create_revision);
-        json_u64(out, "version", result->version);
+        if (op->scope == SCOPE_KEY)
+            write_found(out, result);
+        else
+            write_listed(out, result);
         break;
     case KV_DELETE:
-    case KV_DELETE_PREFIX:
         json_u64(out, "deleted", result->deleted);
         json_u64(out, "revision", revision);
-        break;
-    case KV_LIST:
-        write_listed(out, result);
         break;
     default:
         break;
@@ -74,12 +82,7 @@ void batch_reply(struct call *call)
         return;
     /* Decode the operations from the command, since the JSON tree has been freed. */
     enum err err = command_decode(blob_slice(call->op.write.command), call->worker->ops, &command);
-    uint32_t first = 0, n = err == OK ? command.n : 0;
-    if (err == OK && call->is_txn) {
-        first = result->otherwise ? command.n_if + command.n_then : command.n_if;
-        n = result->otherwise ? command.n - first : command.n_then;
-    }
-    if (err != OK || n != result->n) {
+    if (err != OK || command.n != result->n) {
         problem_set(&problem, ERR_INTERNAL, "",
                     "the operations were applied, but their results are damaged");
         call_fail_with(call, &(struct failure) { .problem = &problem, .outcome = OUTCOME_APPLIED });
@@ -90,8 +93,9 @@ void batch_reply(struct call *call)
         json_bool(&out, "succeeded", !result->otherwise);
     json_u64(&out, "revision", result->revision);
     json_open(&out, "results", '[');
-    for (uint32_t i = 0; i < n; i++)
-        write_result(&out, &command.ops[first + i], &result->results[i], result->revision);
+    for (uint32_t i = 0; i < command.n; i++)
+        if (result->results[i].type != KV_GUARD && result->results[i].type != KV_SKIP)
+            write_result(&out, &command.ops[i], &result->results[i], result->revision);
     json_close(&out, ']');
     call_reply_object(call, 200, &out);
 }
@@ -111,16 +115,14 @@ void batch_post(struct call *call)
     struct cJSON *tree;
     bool good =
         batch_read_body(http_request_body(call->http), &tree, call->worker->ops, &n, &problem);
-    size_t size =
-        good ? command_txn_size(call->worker->ops, n) : 0; /* also that of a plain batch */
-    if (size > COMMAND_SIZE_MAX)
+    struct blob *command = good ? command_encode_program(call->worker->ops, n) : NULL;
+    if (good && command == NULL)
         good = problem_set(&problem, ERR_TOO_LARGE, "split the batch",
-                           "the operations take %zu bytes; at most %d are allowed", size,
-                           COMMAND_SIZE_MAX);
+                           "the operations take more than %d bytes", COMMAND_SIZE_MAX);
     if (!good && problem.hint[0] == '\0' && problem.err == ERR_BAD_REQUEST)
         snprintf(problem.hint, sizeof problem.hint, "%s", example);
     if (good)
-        call_write(call, command_new_batch(call->worker->ops, n), batch_reply);
+        call_write(call, command, batch_reply);
     else
         call_fail(call, &problem);
     json_free(tree);

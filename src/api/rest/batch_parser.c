@@ -54,9 +54,9 @@ static const struct {
     { "set", KV_SET, MEMBER_KEY, EITHER(MEMBER_KEY) | EITHER(MEMBER_VALUE) | CONDITIONS },
     { "get", KV_GET, MEMBER_KEY, EITHER(MEMBER_KEY) | CONDITIONS },
     { "delete", KV_DELETE, MEMBER_KEY, EITHER(MEMBER_KEY) | CONDITIONS },
-    { "delete_prefix", KV_DELETE_PREFIX, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) },
+    { "delete_prefix", KV_DELETE, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) },
     { "add", KV_ADD, MEMBER_KEY, EITHER(MEMBER_KEY) | BIT(MEMBER_BY) | CONDITIONS },
-    { "list", KV_LIST, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) | BIT(MEMBER_LIMIT) },
+    { "list", KV_GET, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) | BIT(MEMBER_LIMIT) },
     /* another name for "set" */
     { "put", KV_SET, MEMBER_KEY, EITHER(MEMBER_KEY) | EITHER(MEMBER_VALUE) | CONDITIONS },
 };
@@ -124,14 +124,14 @@ static bool read_conditions(struct reading *r, struct kv_op *op)
 
 static bool check_sizes(struct reading *r, const struct kv_op *op)
 {
-    if (op->key.size == 0 && !kv_op_has_prefix(op))
+    if (op->key.size == 0 && op->scope == SCOPE_KEY)
         return problem_set(r->problem, ERR_BAD_REQUEST, "",
                            "%sthe key is empty; a key must have 1 to %d bytes", r->where,
                            KEY_SIZE_MAX);
     if (op->key.size > KEY_SIZE_MAX)
         return problem_set(
             r->problem, ERR_TOO_LARGE, "", "%sthe %s has %zu bytes; at most %d are allowed",
-            r->where, kv_op_has_prefix(op) ? "prefix" : "key", op->key.size, KEY_SIZE_MAX);
+            r->where, batch_key_member(op), op->key.size, KEY_SIZE_MAX);
     if (op->value.size > VALUE_SIZE_MAX)
         return problem_set(r->problem, ERR_TOO_LARGE, "",
                            "%sthe value has %zu bytes; at most %d are allowed", r->where,
@@ -145,7 +145,7 @@ static bool read_number(struct reading *r, struct kv_op *op)
     const struct json_value *by = &r->values[MEMBER_BY], *limit = &r->values[MEMBER_LIMIT];
     if (op->type == KV_ADD)
         op->number = by->present ? (uint64_t)by->integer : 1;
-    if (op->type != KV_LIST)
+    if (op->type != KV_GET || op->scope == SCOPE_KEY)
         return true;
     op->number = limit->present ? limit->count : PAGE_KEYS_MAX;
     return (op->number >= 1 && op->number <= PAGE_KEYS_MAX) ||
@@ -196,6 +196,7 @@ bool batch_read_operation(const struct cJSON *element, const char *where, bool o
     }
     memset(op, 0, sizeof *op);
     op->type = types[i].type;
+    op->scope = types[i].key == MEMBER_PREFIX ? SCOPE_PREFIX : SCOPE_KEY;
     if (!read_either(r, types[i].key, &op->key))
         return false;
     if (op->type == KV_SET && !read_either(r, MEMBER_VALUE, &op->value))
@@ -277,20 +278,20 @@ bool batch_read_body(struct slice body, struct cJSON **tree, struct kv_op *ops, 
     return *tree != NULL && batch_read(*tree, ops, n, problem);
 }
 
-static unsigned type_of(enum kv_op_type type)
+static unsigned key_member_of(const struct kv_op *op)
+{
+    return op->scope == SCOPE_PREFIX ? MEMBER_PREFIX : MEMBER_KEY;
+}
+
+const char *batch_key_member(const struct kv_op *op)
+{
+    return members[key_member_of(op)].name;
+}
+
+const char *batch_type_name(const struct kv_op *op)
 {
     unsigned i = 0;
-    while (i < TYPES - 1 && types[i].type != type)
+    while (i < TYPES - 1 && (types[i].type != op->type || types[i].key != key_member_of(op)))
         i++;
-    return i;
-}
-
-const char *batch_type_name(enum kv_op_type type)
-{
-    return types[type_of(type)].name;
-}
-
-const char *batch_key_member(enum kv_op_type type)
-{
-    return members[types[type_of(type)].key].name;
+    return types[i].name;
 }

@@ -26,8 +26,8 @@ bool batch_read_body(struct slice body, struct cJSON **tree, struct kv_op *ops, 
 bool batch_read_operation(const struct cJSON *element, const char *where, bool of_txn,
                           struct kv_op *op, struct problem *problem);
 
-/* The name of an operation type, and the member that holds its key. */
-const char *batch_type_name(enum kv_op_type type);
-const char *batch_key_member(enum kv_op_type type);
+/* The name of an operation's type, and the member that holds its key. */
+const char *batch_type_name(const struct kv_op *op);
+const char *batch_key_member(const struct kv_op *op);
 
 #endif

@@ -214,7 +214,7 @@ void kv_put(struct call *call)
         !lease_fits(&op, &problem) || !read_value(call, &tree, &op.value, &problem))
         call_fail(call, &problem);
     else
-        call_write(call, command_new_batch(&op, 1), put_done);
+        call_write(call, command_encode_program(&op, 1), put_done);
     json_free(tree);
 }
 
@@ -227,12 +227,13 @@ static void delete_done(struct call *call)
     if (call_op_failed(call))
         return;
     const struct kv_result *result = &call->op.write.result->results[0];
-    if (result->type == KV_DELETE && !result->found) {
+    bool is_single = call->key.size > 0;
+    if (is_single && result->deleted == 0) {
         fail_not_found(call);
         return;
     }
     json_init_object(&out);
-    if (result->type == KV_DELETE)
+    if (is_single)
         json_bytes(&out, "key", call->key);
     json_u64(&out, "deleted", result->deleted);
     json_u64(&out, "revision", call->op.write.result->revision);
@@ -250,13 +251,13 @@ void kv_delete(struct call *call)
     if (!parameters_condition(call->http, &call->parameters, &op, &problem))
         call_fail(call, &problem);
     else
-        call_write(call, command_new_batch(&op, 1), delete_done);
+        call_write(call, command_encode_program(&op, 1), delete_done);
 }
 
 static void delete_prefix(struct call *call)
 {
-    struct kv_op op = { .type = KV_DELETE_PREFIX, .key = call->parameters.prefix };
-    struct kv_op condition = { .type = KV_DELETE_PREFIX };
+    struct kv_op op = { .type = KV_DELETE, .scope = SCOPE_PREFIX, .key = call->parameters.prefix };
+    struct kv_op condition = { .type = KV_DELETE };
     struct problem problem;
 
     if (!parameters_condition(call->http, &call->parameters, &condition, &problem)) {
@@ -265,7 +266,7 @@ static void delete_prefix(struct call *call)
         call_reject(call, ERR_BAD_REQUEST, "",
                     "conditions apply to a single key, not to a delete by prefix");
     } else {
-        call_write(call, command_new_batch(&op, 1), delete_done);
+        call_write(call, command_encode_program(&op, 1), delete_done);
     }
 }
 

@@ -1,6 +1,7 @@
 /* leases.c - /leases.  Only the leader knows a lease's remaining time; a keepalive that does not
  * renew queries it. */
 #include "../handlers.h"
+#include "cursor.h"
 #include "json_reader.h"
 
 #include <holdfast/admission.h>
@@ -51,10 +52,21 @@ static bool write_keys(struct json *out, const struct kv_page *keys, bool text)
     return all;
 }
 
+struct lease_query {
+    uint64_t digest;    /* for cursors */
+    struct blob *after; /* from the cursor, until the op takes it; or NULL */
+    uint64_t left_ms;
+};
+
+static void clear_query(void *query)
+{
+    blob_unref(((struct lease_query *)query)->after);
+}
+
 static void reply_lease(struct call *call)
 {
     const struct lease_get_op *lease = &call->op.lease;
-    const uint64_t *left_ms = call->ctx;
+    const struct lease_query *query = call->ctx;
     struct json out;
     if (call_op_failed(call))
         return;
@@ -64,28 +76,59 @@ static void reply_lease(struct call *call)
     }
     json_init_object(&out);
     write_lease(&out, &lease->entry);
-    json_u64(&out, "left_ms", *left_ms);
-    if (!write_keys(&out, &lease->keys, true))
-        write_keys(&out, &lease->keys, false);
+    json_u64(&out, "left_ms", query->left_ms);
+    if (!write_keys(&out, &lease->keys.items, true))
+        write_keys(&out, &lease->keys.items, false);
+    json_bool(&out, "more", lease->keys.more);
+    if (lease->keys.more) {
+        char cursor[CURSOR_TEXT_MAX];
+        size_t size = cursor_encode(query->digest, 0, blob_slice(lease->keys.last), cursor);
+        json_string(&out, "cursor", slice_of(cursor, size));
+    }
     call_reply_object(call, 200, &out);
 }
 
 /* The leader has returned the remaining time; now read the lease's keys. */
 static void read_keys(struct call *call)
 {
+    struct lease_query *query = call->ctx;
     uint64_t id = call->op.keepalive.lease;
     if (call_op_failed(call))
         return;
-    uint64_t *left_ms = call->ctx = memory_new(sizeof *left_ms);
-    *left_ms = call->op.keepalive.remaining_ms;
-    call_prepare(call, OP_LEASE_GET)->lease.id = id;
+    query->left_ms = call->op.keepalive.remaining_ms;
+    call_prepare(call, OP_LEASE_GET)->lease =
+        (struct lease_get_op) { .id = id, .after = query->after };
+    query->after = NULL;
     call_submit_op(call, reply_lease);
+}
+
+/* False: the call has been answered. */
+static bool read_cursor(struct call *call, struct lease_query *query)
+{
+    unsigned char key[KEY_SIZE_MAX];
+    struct problem problem;
+    struct slice after;
+    uint64_t revision;
+    if ((call->parameters.given & PARAM_CURSOR) == 0)
+        return true;
+    if (!cursor_decode(query->digest, call->parameters.cursor, key, &after, &revision, &problem)) {
+        call_reject(call, ERR_BAD_REQUEST, "omit it to start over",
+                    "parameter \"cursor\" must come from the previous page of this lease");
+        return false;
+    }
+    query->after = blob_copy(after);
+    return true;
 }
 
 void lease_get(struct call *call)
 {
     uint64_t id;
-    if (read_id(call, "", &id))
+    if (!read_id(call, "", &id))
+        return;
+    struct lease_query *query = call->ctx = memory_new(sizeof *query);
+    call->clear_ctx = clear_query;
+    query->digest = call->worker->api->identity.cluster ^ id;
+    if (read_cursor(call, query))
         call_query_ttl(call, id, read_keys);
 }
 
@@ -100,7 +143,7 @@ static void on_revoked(struct call *call)
     }
     json_init_object(&out);
     json_id(&out, "lease", command.lease.id);
-    json_u64(&out, "deleted", call->op.write.result->n);
+    json_u64(&out, "deleted", call->op.write.result->results[0].deleted);
     json_u64(&out, "revision", call->op.write.result->revision);
     call_reply_object(call, 200, &out);
 }

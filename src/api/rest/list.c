@@ -11,7 +11,7 @@ struct list {
 static void on_listed(struct call *call)
 {
     const struct list *list = call->ctx;
-    const struct list_op *page = &call->op.list;
+    const struct list_result *page = &call->op.list.page;
     uint64_t revision = call->op.read.seen_revision;
     struct kv_item item;
     struct json out;
@@ -23,31 +23,16 @@ static void on_listed(struct call *call)
     json_init_object(&out);
     json_open(&out, "kvs", '[');
     for (size_t at = 0; kv_page_next(&page->items, &at, &item);)
-        kv_write_item(&out, &item, !page->query.keys_only);
+        kv_write_item(&out, &item, !call->op.list.query.keys_only);
     json_close(&out, ']');
     json_u64(&out, "count", page->n);
     json_bool(&out, "more", page->more);
-    if (page->more && page->last->size > 0) {
+    if (page->more) {
         char cursor[CURSOR_TEXT_MAX];
         size_t size = cursor_encode(list->digest, revision, blob_slice(page->last), cursor);
         json_string(&out, "cursor", slice_of(cursor, size));
     }
     json_u64(&out, "revision", revision);
-    call_reply_object(call, 200, &out);
-}
-
-static void on_counted(struct call *call)
-{
-    struct json out;
-
-    if (call_op_failed(call))
-        return;
-    json_init_object(&out);
-    json_open(&out, "kvs", '[');
-    json_close(&out, ']');
-    json_u64(&out, "count", call->op.count.keys);
-    json_bool(&out, "more", call->op.count.more);
-    json_u64(&out, "revision", call->node.revision);
     call_reply_object(call, 200, &out);
 }
 
@@ -57,8 +42,7 @@ static bool check_cursor(const struct list_query *query, struct problem *problem
     unsigned char buf[KEY_SIZE_MAX];
     struct slice lower, upper;
     list_query_range(query, buf, &lower, &upper);
-    if (slice_compare(query->after, lower) >= 0 &&
-        (upper.size == 0 || slice_compare(query->after, upper) < 0))
+    if (kv_range_contains(lower, upper, query->after))
         return true;
     return problem_set(problem, ERR_BAD_REQUEST,
                        "pass the previous page's \"cursor\" unchanged, or omit it to start over",
@@ -88,13 +72,7 @@ static void get_page(struct call *call)
         call_fail(call, &problem);
         return;
     }
-    if (query.count_only) {
-        call_prepare(call, OP_COUNT)->count.query = query;
-        call->op.read.revision = revision;
-        call_submit_op(call, on_counted);
-    } else {
-        call_list(call, &query, revision, on_listed);
-    }
+    call_list(call, &query, revision, on_listed);
 }
 
 void list_get(struct call *call)

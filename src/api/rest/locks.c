@@ -174,8 +174,8 @@ static void dequeue_unless_retried(struct call *call)
 static void await_retry(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
-    waiter->watch = (struct watch_cursor) { .lower = waiter->key };
-    waiter->watch.revision = call_node(call)->revision + 1;
+    waiter->watch = (struct watch_cursor) { .lower = waiter->key, .keys_only = true };
+    waiter->watch.next = kv_view_at(call_node(call)->revision);
     waiter->watch.upper = slice_of(waiter->key.data, waiter->key.size + 1);
     call->op.cancelled = false;
     call->parameters.timeout_ms = RECONNECT_MS;
@@ -183,6 +183,9 @@ static void await_retry(struct call *call)
 }
 
 /* ---- POST /locks/{lock}: acquiring */
+
+/* The program of an attempt: two guards, two operations, a skip, and at most one more. */
+enum { ATTEMPT_GUARDS = 2, ATTEMPT_THEN = 2, ATTEMPT_ELSE_AT = ATTEMPT_GUARDS + ATTEMPT_THEN + 1 };
 
 static void on_attempted(struct call *call)
 {
@@ -192,7 +195,7 @@ static void on_attempted(struct call *call)
         return;
     bool has_waited = lock->waiter.position != 0;
     if (!result->otherwise) {
-        lock->token = result->results[0].create_revision;
+        lock->token = result->results[ATTEMPT_GUARDS].create_revision;
         if (has_waited)
             renew_lease(call, reply_acquired);
         else
@@ -201,8 +204,8 @@ static void on_attempted(struct call *call)
         call_write(call, command_encode_end_unused_lease(lock->waiter.lease), on_given_up);
     } else {
         if (!has_waited) {
-            lock->waiter.position = result->results[0].create_revision;
-            lock->waiter.written = result->results[0].revision;
+            lock->waiter.position = result->results[ATTEMPT_ELSE_AT].create_revision;
+            lock->waiter.written = result->results[ATTEMPT_ELSE_AT].revision;
         }
         lock_queue_wait(call);
     }
@@ -220,15 +223,17 @@ static void attempt(struct call *call)
     };
     const struct kv_op ops[] = {
         /* if */
-        { .type = KV_COMPARE,
+        { .type = KV_GUARD,
           .key = waiter->holder_key,
           .aspect = ASPECT_EXISTS,
           .relation = RELATION_EQ },
-        { .type = KV_COMPARE_PREFIX,
+        { .type = KV_GUARD,
+          .scope = SCOPE_PREFIX,
+          .holds_if_empty = true,
           .key = lock->waiters_prefix,
           .aspect = ASPECT_CREATE_REVISION,
           .relation = RELATION_GTE,
-          .number = waiter->position != 0 ? waiter->position : UINT64_MAX },
+          .number = waiter->position != 0 ? waiter->position : INT64_MAX },
         /* then */
         { .type = KV_SET, .key = waiter->holder_key, .value = lock->value, .lease = waiter->lease },
         dequeue,
@@ -236,7 +241,7 @@ static void attempt(struct call *call)
         lock->is_last_attempt ? dequeue : enqueue,
     };
     bool has_else = lock->is_last_attempt || waiter->position == 0;
-    call_write(call, command_new_txn(ops, 2, 2, has_else ? 1 : 0), on_attempted);
+    call_write(call, command_encode_txn(ops, ATTEMPT_GUARDS, ATTEMPT_THEN, has_else), on_attempted);
 }
 
 static void attempt_unless_settled(struct call *call)
@@ -387,7 +392,7 @@ static void write_waiters(struct json *out, const struct kv_page *page, size_t a
 static void reply_state(struct call *call)
 {
     const struct lock_request *lock = call->ctx;
-    const struct kv_page *page = &call->op.list.items;
+    const struct kv_page *page = &call->op.list.page.items;
     struct kv_item first;
     struct json out;
     size_t at = 0;

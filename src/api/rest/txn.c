@@ -1,4 +1,4 @@
-/* txn.c - POST /txn: comparisons, and operations that depend on them, in one log entry. */
+/* txn.c - POST /txn: comparisons, and operations that depend on them, as one program. */
 #include "../handlers.h"
 #include "json_reader.h"
 #include "txn_parser.h"
@@ -19,18 +19,19 @@ void txn_post(struct call *call)
                              ? json_parse(http_request_body(call->http), &problem)
                              : NULL;
     bool good = tree != NULL && txn_read(tree, &txn, &problem);
-    uint32_t n = txn.n_if + txn.n_then + txn.n_else;
-    size_t size = good ? command_txn_size(txn.ops, n) : 0;
+    struct blob *command =
+        good ? command_encode_txn(txn.ops, txn.n_if, txn.n_then, txn.n_else) : NULL;
 
-    if (size > COMMAND_SIZE_MAX)
+    if (good && command == NULL)
         good = problem_set(&problem, ERR_TOO_LARGE, "split the transaction",
-                           "the transaction takes %zu bytes; at most %d are allowed", size,
-                           COMMAND_SIZE_MAX);
+                           "the transaction takes more than %d bytes", COMMAND_SIZE_MAX);
     if (!good && problem.hint[0] == '\0' && problem.err == ERR_BAD_REQUEST)
         snprintf(problem.hint, sizeof problem.hint, "%s", example);
     if (good) {
         call->is_txn = true;
-        call_write(call, command_new_txn(txn.ops, txn.n_if, txn.n_then, txn.n_else), batch_reply);
+        call->n_if = txn.n_if;
+        call->n_then = txn.n_then;
+        call_write(call, command, batch_reply);
     } else {
         call_fail(call, &problem);
     }

@@ -130,7 +130,9 @@ static bool read_key(struct reading *r, const struct json_value values[MEMBERS])
                            n == 0 ? "member \"key\" or \"prefix\" is missing"
                                   : "use only one of key, key_b64, prefix and prefix_b64");
     bool prefix = given >= MEMBER_PREFIX;
-    r->op = (struct kv_op) { .type = prefix ? KV_COMPARE_PREFIX : KV_COMPARE,
+    r->op = (struct kv_op) { .type = KV_GUARD,
+                             .scope = prefix ? SCOPE_PREFIX : SCOPE_KEY,
+                             .holds_if_empty = prefix,
                              .key = values[given].text };
     if (r->op.key.size == 0 && !prefix)
         return problem_set(r->problem, ERR_BAD_REQUEST, "",

@@ -20,9 +20,8 @@ struct watching {
     struct watch_cursor watch;
     struct watch_format text;
     struct http_stream *stream; /* NULL: not started, or finished */
-    uint64_t open;           /* this revision was sent in part; 0: none */
-    struct watch_parts polled; /* with ?wait=: parts of a revision that is not complete yet */
-    size_t polled_bytes;
+    uint64_t open;              /* this revision was sent in part; 0: none */
+    struct kv_page polled;      /* with ?wait=: the changes received so far */
     unsigned char bounds[];
 };
 
@@ -70,12 +69,12 @@ static void explain(struct call *call, struct problem *problem)
     enum err err = call->worker->stopping ? ERR_SHUTTING_DOWN : call->op.err;
     if (err == ERR_COMPACTED && watching->stage == STAGE_KEYS)
         problem_set(problem, err, "restart the watch",
-                    "the changes made during the initial listing exceed this node's history");
+                    "the changes made during the initial listing exceed the history");
     else if (err == ERR_COMPACTED)
         problem_set(problem, err, "list the keys again, and watch from that list's revision",
                     "the changes from revision %llu are no longer retained; the oldest available "
                     "revision is %llu",
-                    (unsigned long long)watching->watch.revision,
+                    (unsigned long long)watching->watch.next.revision,
                     (unsigned long long)oldest_revision(call));
     else if (err == ERR_UNAUTHENTICATED || err == ERR_FORBIDDEN)
         call_explain_denial(call, problem);
@@ -104,18 +103,19 @@ static void send_text(struct call *call, struct blob *text)
 static void on_changes(struct call *call)
 {
     struct watching *watching = call->ctx;
-    const struct watch_cursor *watch = &watching->watch;
-    const struct watch_parts *parts = &call->op.watch.parts;
+    const struct kv_page *changes = &call->op.watch.changes;
+    uint64_t next_revision = watching->watch.next.revision;
     struct problem problem;
     if (call->op.err != OK || call->worker->stopping) {
         explain(call, &problem);
         end_with(call, &problem);
-    } else if (parts->n == 0 && watching->open != 0 && watch->revision == watching->open) {
+    } else if (changes->size == 0 && watching->open != 0 && next_revision == watching->open) {
         next(call); /* nothing yet in the rest of this revision */
-    } else if (parts->n == 0 && watching->open == 0) {
-        send_text(call, watch_format_heartbeat(&watching->text, watch->revision - 1));
+    } else if (changes->size == 0 && watching->open == 0) {
+        send_text(call, watch_format_heartbeat(&watching->text, next_revision - 1));
     } else {
-        struct blob *text = watch_format_changes(&watching->text, watch, parts, &watching->open);
+        struct blob *text =
+            watch_format_changes(&watching->text, changes, next_revision, &watching->open);
         op_clear_result(&call->op); /* the client may be slow */
         send_text(call, text);
     }
@@ -125,18 +125,18 @@ static void on_changes(struct call *call)
 static void on_listed(struct call *call)
 {
     struct watching *watching = call->ctx;
-    const struct list_op *page = &call->op.list;
+    const struct list_result *page = &call->op.list.page;
     struct problem problem;
     if (call->op.err != OK || call->worker->stopping) {
         explain(call, &problem);
         end_with(call, &problem);
         return;
     }
-    uint64_t revision = call->op.read.revision = call->op.read.seen_revision;
+    uint64_t revision = call->op.read.seen_revision;
+    watching->watch.next = kv_view_at(revision);
     call->parameters.consistency = CONSISTENCY_STALE; /* safe: later pages read this revision */
-    struct blob *text =
-        watch_format_initial(&watching->text, &watching->watch, &page->items, revision);
-    if (page->more && page->query.limit > 1) {
+    struct blob *text = watch_format_initial(&watching->text, &page->items, revision);
+    if (page->more) {
         op_next_page(&call->op);
     } else {
         watching->stage = STAGE_SYNCED;
@@ -151,15 +151,13 @@ static void on_listed(struct call *call)
 static void next(struct call *call)
 {
     struct watching *watching = call->ctx;
-    uint64_t revision = call->op.read.revision;
     switch (watching->stage) {
     case STAGE_KEYS:
         call_submit_op(call, on_listed);
         break;
     case STAGE_SYNCED:
         watching->stage = STAGE_CHANGES;
-        watching->watch.revision = revision + 1;
-        send_text(call, watch_format_synced(&watching->text, revision));
+        send_text(call, watch_format_synced(&watching->text, watching->watch.next.revision - 1));
         break;
     case STAGE_CHANGES:
         watching->watch.no_wait = watching->open != 0;
@@ -207,7 +205,7 @@ static void begin(struct call *call)
 
 static void clear_polled(void *watching)
 {
-    watch_parts_clear(&((struct watching *)watching)->polled);
+    kv_page_clear(&((struct watching *)watching)->polled);
 }
 
 static void reply_polled(struct call *call)
@@ -216,29 +214,23 @@ static void reply_polled(struct call *call)
     struct watching *watching = call->ctx;
     struct json out;
     json_init_object(&out);
-    json_u64(&out, "revision", watching->watch.revision - 1);
+    json_u64(&out, "revision", watching->watch.next.revision - 1);
     json_open(&out, "changes", '[');
-    watch_format_add(&out, &watching->text, &watching->watch, &watching->polled);
+    watch_format_add(&out, &watching->text, &watching->polled, watching->watch.next.revision);
     json_close(&out, ']');
     json_close(&out, '}');
     call->started_us = config->now_us(config->arg); /* waiting does not count as a slow request */
     call_reply_json(call, 200, &out);
 }
 
-/* Adds the received parts to `polled`.  An incomplete revision is left for the next request,
+/* Adds the received changes to `polled`.  An incomplete revision is left for the next request,
  * unless it is the first.  False: more of it is needed. */
-static bool buffer_parts(struct watching *watching, const struct watch_parts *from)
+static bool buffer_changes(struct watching *watching, const struct kv_page *changes)
 {
-    struct watch_parts *to = &watching->polled;
-    uint64_t partial = watching->watch.part > 0 ? watching->watch.revision : 0;
-    for (uint32_t i = 0; i < from->n; i++) {
-        if (to->n > 0 && watch_part_revision(from->at[i]) == partial &&
-            watch_part_revision(to->at[0]) != partial)
-            break;
-        watch_parts_add(to, from->at[i]);
-        watching->polled_bytes += from->at[i]->size;
-    }
-    return partial == 0 || (to->n > 0 && watch_part_revision(to->at[0]) != partial);
+    struct kv_position next = watching->watch.next;
+    kv_page_append(&watching->polled, kv_page_slice(changes));
+    uint64_t first = watch_revision_at(&watching->polled, 0);
+    return next.sub == 0 || (first != 0 && first < next.revision);
 }
 
 static void polled(struct call *call)
@@ -248,9 +240,9 @@ static void polled(struct call *call)
     if (call->op.err != OK) {
         explain(call, &problem);
         call_fail_compacted(call, &problem, oldest_revision(call));
-    } else if (buffer_parts(watching, &call->op.watch.parts)) {
+    } else if (buffer_changes(watching, &call->op.watch.changes)) {
         reply_polled(call);
-    } else if (watching->polled_bytes > POLLED_BYTES_MAX) {
+    } else if (watching->polled.size > POLLED_BYTES_MAX) {
         call_fail_err(call, ERR_TOO_LARGE,
                       "a revision is too large for a single response; watch without wait");
     } else {
@@ -281,8 +273,6 @@ static void start_with_listing(struct call *call)
     struct list_query query = { .start = watching->watch.lower,
                                 .end = watching->watch.upper,
                                 .limit = PAGE_KEYS_MAX };
-    if (query.end.size > KEY_SIZE_MAX) /* one key of the largest size */
-        query = (struct list_query) { .prefix = watching->watch.lower, .limit = 1 };
     watching->stage = STAGE_KEYS;
     call_list(call, &query, 0, begin);
 }
@@ -292,7 +282,7 @@ static void start_from_now(struct call *call)
     struct watching *watching = call->ctx;
     if (call_op_failed(call))
         return;
-    watching->watch.revision = call->node.revision + 1;
+    watching->watch.next = kv_view_at(call->node.revision);
     start_watch(call);
 }
 
@@ -364,7 +354,7 @@ void watch_get(struct call *call)
         kv_accepts(call->http, "text/event-stream") && (parameters->given & PARAM_WAIT) == 0;
     if (watching->text.server_sent)
         resume(call);
-    watching->watch.revision = parameters->from_revision;
+    watching->watch.next.revision = parameters->from_revision;
     if (parameters->initial)
         start_with_listing(call);
     else if (parameters->given & PARAM_FROM_REVISION)

@@ -42,47 +42,43 @@ static struct blob *take(struct json *out)
 
 /* ---- changes */
 
-uint64_t watch_part_revision(const struct blob *part)
+uint64_t watch_revision_at(const struct kv_page *changes, size_t at)
 {
-    struct changes_head head;
-    return changes_read_head(blob_slice(part), &head) ? head.at.revision : 0;
+    struct kv_change change;
+    return kv_page_next_change(changes, &at, &change) ? change.item.revision : 0;
 }
 
 static void write_change(struct json *out, const struct watch_format *text,
                          const struct kv_change *change)
 {
     json_open(out, NULL, '{');
-    json_text(out, "type", change->exists ? "put" : "delete");
-    json_bytes(out, "key", change->key);
-    if (change->exists) {
-        json_bytes(out, "value", change->after.value);
-        json_u64(out, "create_revision", change->after.create_revision);
-        json_u64(out, "version", change->after.version);
+    json_text(out, "type", change->deleted ? "delete" : "put");
+    json_bytes(out, "key", change->item.key);
+    if (!change->deleted) {
+        json_bytes(out, "value", change->item.value);
+        json_u64(out, "create_revision", change->item.create_revision);
+        json_u64(out, "version", change->item.version);
     }
-    if (text->previous && change->old_omitted)
-        json_null(out, "previous");
-    else if (text->previous && change->existed)
-        json_bytes(out, "previous", change->before.value);
+    if (change->has_previous)
+        json_bytes(out, "previous", change->previous.value);
+    else if (text->previous && (change->deleted || change->item.version > 1))
+        json_null(out, "previous"); /* it is compacted */
     json_close(out, '}');
 }
 
-/* The members of the revision to which part `first` belongs.  Returns the first part after it. */
-static uint32_t write_revision(struct json *out, const struct watch_format *text,
-                               const struct watch_cursor *watch, const struct watch_parts *parts,
-                               uint32_t first)
+/* The members of the revision that begins at *at, which is advanced to the next one. */
+static void write_revision(struct json *out, const struct watch_format *text,
+                           const struct kv_page *changes, size_t *at)
 {
-    uint64_t revision = watch_part_revision(parts->at[first]);
+    uint64_t revision = watch_revision_at(changes, *at);
+    struct kv_change change;
     json_u64(out, "revision", revision);
     json_open(out, "events", '[');
-    uint32_t i = first;
-    for (; i < parts->n && watch_part_revision(parts->at[i]) == revision; i++) {
-        struct kv_change change;
-        for (size_t at = 0; changes_next(blob_slice(parts->at[i]), &at, &change);)
-            if (watch_contains(watch, change.key))
-                write_change(out, text, &change);
-    }
+    for (size_t next = *at;
+         kv_page_next_change(changes, &next, &change) && change.item.revision == revision;
+         *at = next)
+        write_change(out, text, &change);
     json_close(out, ']');
-    return i;
 }
 
 /* ---- what is sent */
@@ -94,20 +90,20 @@ static void write_heartbeat(struct json *out, const struct watch_format *text, u
     end_line(out, text);
 }
 
-struct blob *watch_format_changes(const struct watch_format *text, const struct watch_cursor *watch,
-                                  const struct watch_parts *parts, uint64_t *open)
+struct blob *watch_format_changes(const struct watch_format *text, const struct kv_page *changes,
+                                  uint64_t next_revision, uint64_t *open)
 {
     struct json out;
     json_init(&out);
-    if (*open != 0 && (parts->n == 0 || watch_part_revision(parts->at[0]) != *open))
+    if (*open != 0 && watch_revision_at(changes, 0) != *open)
         write_heartbeat(&out, text, *open);
     *open = 0;
-    for (uint32_t i = 0; i < parts->n;) {
-        uint64_t revision = watch_part_revision(parts->at[i]);
-        if (revision == watch->revision)
+    for (size_t at = 0; at < changes->size;) {
+        uint64_t revision = watch_revision_at(changes, at);
+        if (revision == next_revision)
             *open = revision;
         begin_line(&out, text, *open == 0 ? revision : 0);
-        i = write_revision(&out, text, watch, parts, i);
+        write_revision(&out, text, changes, &at);
         if (*open != 0)
             json_bool(&out, "more", true);
         end_line(&out, text);
@@ -115,15 +111,14 @@ struct blob *watch_format_changes(const struct watch_format *text, const struct 
     return take(&out);
 }
 
-struct blob *watch_format_initial(const struct watch_format *text, const struct watch_cursor *watch,
-                                  const struct kv_page *page, uint64_t revision)
+struct blob *watch_format_initial(const struct watch_format *text, const struct kv_page *page,
+                                  uint64_t revision)
 {
     struct json out;
     struct kv_item item;
     size_t at = 0;
-    if (!kv_page_next(page, &at, &item) || !watch_contains(watch, item.key))
+    if (page->size == 0)
         return NULL;
-    at = 0;
     json_init(&out);
     begin_line(&out, text, 0);
     json_u64(&out, "revision", revision);
@@ -177,11 +172,11 @@ struct blob *watch_format_end(const struct watch_format *text, struct slice erro
 }
 
 void watch_format_add(struct json *out, const struct watch_format *text,
-                      const struct watch_cursor *watch, const struct watch_parts *parts)
+                      const struct kv_page *changes, uint64_t next_revision)
 {
-    for (uint32_t i = 0; i < parts->n;) {
+    for (size_t at = 0; at < changes->size && watch_revision_at(changes, at) < next_revision;) {
         json_open(out, NULL, '{');
-        i = write_revision(out, text, watch, parts, i);
+        write_revision(out, text, changes, &at);
         json_close(out, '}');
     }
 }

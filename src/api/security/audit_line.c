@@ -93,15 +93,14 @@ static void write_range(struct audit_line *line, struct slice start, struct slic
 
 static void write_operation(struct audit_line *line, const struct kv_op *op)
 {
-    const char *type = !kv_op_writes(op) ? "read"
-                       : op->ranged      ? "delete_range"
-                                         : batch_type_name(op->type);
+    bool is_range = op->scope == SCOPE_RANGE;
+    const char *type = !kv_op_writes(op) ? "read" : is_range ? "delete_range" : batch_type_name(op);
     json_open(&line->json, NULL, '{');
     json_text(&line->json, "type", type);
-    if (op->ranged)
+    if (is_range)
         write_range(line, op->key, op->end);
     else
-        audit_bytes(line, kv_op_has_prefix(op) ? "prefix" : "key", op->key);
+        audit_bytes(line, batch_key_member(op), op->key);
     if (op->lease != 0)
         json_id(&line->json, "lease", op->lease);
     json_close(&line->json, '}');
@@ -112,22 +111,19 @@ static void write_operation(struct audit_line *line, const struct kv_op *op)
 static void write_operations(struct audit_line *line, const struct op *op,
                              const struct command *command)
 {
-    bool has_result = op->err == OK && op_write_result(op) != NULL;
-    bool applied = command->type == COMMAND_TXN && has_result;
-    uint32_t else_at = command->n_if + command->n_then;
-    uint32_t first = applied && op->write.result->otherwise ? else_at : 0;
-    uint32_t end = applied && !op->write.result->otherwise ? else_at : command->n;
-    if (line->refused && end - first > TRUNCATED_OPERATIONS) {
-        end = first + TRUNCATED_OPERATIONS;
-        line->cut = true;
-    }
+    const struct command_result *result = op->err == OK ? op_write_result(op) : NULL;
+    uint32_t listed = 0;
     json_open(&line->json, "operations", '[');
-    for (uint32_t i = first; i < end; i++) {
+    for (uint32_t i = 0; i < command->n; i++) {
         const struct kv_op *step = &command->ops[i];
-        bool skipped = command->type == COMMAND_PROGRAM && has_result && i < op->write.result->n &&
-                       op->write.result->results[i].type == KV_SKIP;
-        if (!skipped && step->type != KV_SKIP && (line->refused || kv_op_writes(step)))
-            write_operation(line, step);
+        bool skipped = result != NULL && i < result->n && result->results[i].type == KV_SKIP;
+        if (skipped || step->type == KV_SKIP || !(line->refused || kv_op_writes(step)))
+            continue;
+        if (line->refused && listed++ == TRUNCATED_OPERATIONS) {
+            line->cut = true;
+            break;
+        }
+        write_operation(line, step);
     }
     json_close(&line->json, ']');
 }
@@ -161,7 +157,7 @@ static void write_command(struct audit_line *line, struct call *call)
         audit_lease(line, command.lease.id);
     if (!line->refused)
         write_grants(&line->json, &command);
-    if (!command_has_ops(&command))
+    if (command.type != COMMAND_PROGRAM)
         return;
     for (uint32_t i = 0; !is_batch && i < command.n; i++)
         if (command.ops[i].ttl_ms == 0)

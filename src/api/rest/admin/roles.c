@@ -87,7 +87,7 @@ static void on_role_set(struct call *call)
         return;
     bool created = call->op.write.result->n > 0 && call->op.write.result->results[0].created;
     json_init(&out);
-    if (role_decode(command_unwrap(blob_slice(call->op.write.command)), &role))
+    if (role_decode(command_body(blob_slice(call->op.write.command)), &role))
         write_role(&out, &role);
     call_reply_json(call, created ? 201 : 200, &out);
 }

@@ -64,7 +64,7 @@ static void on_created(struct call *call)
     struct auth_token token;
     struct json out;
     if (call->op.err != OK || call->replayed ||
-        !token_decode(command_unwrap(blob_slice(call->op.write.command)), &token)) {
+        !token_decode(command_body(blob_slice(call->op.write.command)), &token)) {
         explicit_bzero(secret, TOKEN_TEXT_SIZE);
         fail_creation(call);
         return;
