@@ -75,6 +75,9 @@ typedef bool readonly_item_fn(void *arg, const struct readonly_item *item);
 MUST_CHECK enum err readonly_items(struct readonly *readonly, enum state_table table,
                                    struct slice first, bool exclusive, readonly_item_fn *fn,
                                    void *arg);
+/* The state as a store for a state machine that only reads.  Call it after each readonly_begin; it
+ * is the same store every time, and has the same contents if *transaction is the same. */
+struct state_store *readonly_store(struct readonly *readonly, uint64_t *transaction);
 /* Runs the verifier on the state, in one read of its own. */
 MUST_CHECK enum err readonly_verify(struct readonly *readonly, struct verifier *verifier);
 

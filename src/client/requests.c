@@ -2,6 +2,7 @@
  * response. */
 #include "internal.h"
 
+#include <cjson/cJSON.h>
 #include <stdio.h>
 
 /* ---- what the calls share */
@@ -247,13 +248,31 @@ static struct holdfast_result *post_operations(struct holdfast *db, const char *
     return finish(db, &request, &target, body, call, RESPONSE_BATCH);
 }
 
+static bool json_op_reads(const cJSON *op)
+{
+    const char *type = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(op, "type"));
+    return type != NULL && (strcmp(type, "get") == 0 || strcmp(type, "list") == 0);
+}
+
+/* A request that only reads gets no idempotency key, so that a node serves it without the log. */
+static bool json_may_write(struct holdfast_bytes json)
+{
+    cJSON *tree = cJSON_ParseWithLength(json.data, json.size);
+    bool writes = !cJSON_IsObject(tree);
+    for (const cJSON *list = writes ? NULL : tree->child; list != NULL; list = list->next)
+        for (const cJSON *op = list->child; op != NULL && !writes; op = op->next)
+            writes = strcmp(list->string, "if") != 0 && !json_op_reads(op);
+    cJSON_Delete(tree);
+    return writes;
+}
+
 struct holdfast_result *holdfast_batch_json(struct holdfast *db, struct holdfast_bytes json,
                                             const struct holdfast_call *call)
 {
     struct holdfast_call c = read_call(call);
     if (json.size == 0 || json.data == NULL)
         return result_failure(HOLDFAST_BAD_ARGUMENT, "the batch is empty");
-    return post_operations(db, "/batch", NULL, json, true, &c);
+    return post_operations(db, "/batch", NULL, json, json_may_write(json), &c);
 }
 
 struct holdfast_result *holdfast_txn_json(struct holdfast *db, struct holdfast_bytes json,
@@ -262,7 +281,7 @@ struct holdfast_result *holdfast_txn_json(struct holdfast *db, struct holdfast_b
     struct holdfast_call c = read_call(call);
     if (json.size == 0 || json.data == NULL)
         return result_failure(HOLDFAST_BAD_ARGUMENT, "the transaction is empty");
-    return post_operations(db, "/txn", NULL, json, true, &c);
+    return post_operations(db, "/txn", NULL, json, json_may_write(json), &c);
 }
 
 static bool has_prefix(const struct holdfast_op *op)

@@ -236,7 +236,7 @@ static bool fill_list(struct result *result, const cJSON *json)
     }
     r->more = read_bool(json, "more");
     r->cursor = read_text(result, json, "cursor");
-    return !r->more || r->cursor[0] != '\0' || n == 0; /* a count has no cursor */
+    return !r->more || r->cursor[0] != '\0';
 }
 
 static bool read_op_type(const cJSON *json, enum holdfast_op_type *type)

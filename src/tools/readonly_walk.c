@@ -131,3 +131,25 @@ enum err walk_state(struct walk *walk, enum state_table table, struct slice pref
     }
     return err;
 }
+
+enum err walk_statemachine(struct walk *walk, walk_page_fn *fn)
+{
+    struct view view = { .walk = walk };
+    struct statemachine *sm = NULL;
+    uint64_t loaded = 0, transaction;
+    enum err err = OK;
+    while (err == OK && !view.ended && (err = begin_view(&view)) == OK) {
+        struct state_store *store = readonly_store(walk->readonly, &transaction);
+        if (sm == NULL || transaction != loaded) { /* a running node has flushed */
+            statemachine_free(sm);
+            sm = NULL;
+            err = statemachine_new(store, &sm);
+            loaded = transaction;
+        }
+        if (err == OK)
+            err = fn(walk->arg, sm, &view.ended);
+        end_view(&view);
+    }
+    statemachine_free(sm);
+    return err;
+}

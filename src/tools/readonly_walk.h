@@ -6,6 +6,7 @@
 #define TOOLS_READONLY_WALK_H
 
 #include <holdfast/readonly.h>
+#include <holdfast/statemachine.h>
 
 struct walk {
     struct readonly *readonly;
@@ -22,8 +23,13 @@ typedef bool walk_entry_fn(void *arg, const struct readonly_entry *entry, raft_i
 /* From `first` on, or from the first entry that the log should hold. */
 MUST_CHECK enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn);
 
-/* The items of a table whose keys begin with `prefix`. */
+/* The rows of a table whose keys begin with `prefix`. */
 MUST_CHECK enum err walk_state(struct walk *walk, enum state_table table, struct slice prefix,
                                readonly_item_fn *fn);
+
+/* Reads the next part of the state, about PAGE_BYTES_MAX, and sets *done after the last. */
+typedef enum err walk_page_fn(void *arg, struct statemachine *sm, bool *done);
+/* Calls `fn` once in each view, with a state machine that shows the state of that view. */
+MUST_CHECK enum err walk_statemachine(struct walk *walk, walk_page_fn *fn);
 
 #endif

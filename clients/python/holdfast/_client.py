@@ -59,6 +59,13 @@ class BaseClient:
                      key: str | None) -> Any:
         return await self._caller.call(Request(method, path, query, body, keyed=True, key=key))
 
+    async def _run(self, path: str, body: Json, operations: list[Json],
+                   key: str | None) -> TxnResult:
+        # Without an idempotency key, a node serves a request that only reads without the log.
+        keyed = key is not None or any(op.get("type") not in ("get", "list") for op in operations)
+        request = Request("POST", path, {}, body, keyed=keyed, key=key)
+        return read_txn(await self._caller.call(request))
+
 
 class AsyncClient(BaseClient):
     """The client for asyncio. The tasks of one event loop can share it."""
@@ -134,7 +141,7 @@ class AsyncClient(BaseClient):
         return items
 
     async def count(self, prefix: Data | None = None) -> int:
-        """The number of keys under a prefix, up to 1,000,000."""
+        """The number of keys under a prefix."""
         request = Request("GET", "/kv", {"prefix": prefix, "count_only": True})
         return int((await self._caller.call(request))["count"])
 
@@ -142,14 +149,14 @@ class AsyncClient(BaseClient):
                     idempotency_key: str | None = None) -> TxnResult:
         """Applies operations of `holdfast.op` in order, all or none."""
         body = {"operations": [*operations]}
-        return read_txn(await self._write("POST", "/batch", {}, body, idempotency_key))
+        return await self._run("/batch", body, body["operations"], idempotency_key)
 
     async def txn(self, when: Iterable[Json] = (), then: Iterable[Json] = (),
                   otherwise: Iterable[Json] = (), *,
                   idempotency_key: str | None = None) -> TxnResult:
         """Atomically applies `then` if all comparisons of `when` hold, else `otherwise`."""
         body = {"if": [*when], "then": [*then], "else": [*otherwise]}
-        return read_txn(await self._write("POST", "/txn", {}, body, idempotency_key))
+        return await self._run("/txn", body, body["then"] + body["else"], idempotency_key)
 
     async def request(self, /, method: str, path: str, body: Json | None = None,
                       **query: Data | int) -> Any:

@@ -63,10 +63,6 @@ void bench_print_leftover_keys(FILE *out, const struct bench *bench)
     fprintf(out, "; to delete %s: holdfast delete %s--prefix=%s",
             bench->forced ? "everything under it" : "them",
             strchr(text, '%') != NULL ? "--percent " : "", text);
-    if (bench->plan.keys > BATCH_PREFIX_KEYS_MAX)
-        fprintf(out, " (%d keys at a time; for more, extend the prefix with the first digits, "
-                     "000, 001 ...)",
-                BATCH_PREFIX_KEYS_MAX);
     fputc('\n', out);
 }
 

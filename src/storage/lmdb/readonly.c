@@ -23,6 +23,8 @@ struct readonly {
     MDB_txn *txn; /* NULL outside of begin and end */
     size_t n;     /* databases to open: only `meta` until the format is known */
     MDB_dbi dbis[STATE_TABLES];
+    struct state_env view_env;
+    struct state_store *view; /* NULL: not needed so far */
 };
 
 /* In the order of readonly_stats.entries. */
@@ -94,6 +96,8 @@ void readonly_close(struct readonly *readonly)
     if (readonly == NULL)
         return;
     readonly_end(readonly);
+    if (readonly->view != NULL)
+        readonly->view->ops->close(readonly->view);
     if (readonly->env != NULL)
         mdb_env_close(readonly->env);
     free(readonly);
@@ -274,6 +278,17 @@ enum err readonly_items(struct readonly *readonly, enum state_table table, struc
 {
     struct items_visit visit = { table, exclusive ? first : slice_of(NULL, 0), fn, arg };
     return visit_all(readonly, readonly->dbis[table], first, visit_item, &visit);
+}
+
+struct state_store *readonly_store(struct readonly *readonly, uint64_t *transaction)
+{
+    readonly->view_env.env = readonly->env;
+    memcpy(readonly->view_env.dbis, readonly->dbis, sizeof readonly->dbis);
+    if (readonly->view == NULL)
+        readonly->view = state_lmdb_view_new(&readonly->view_env);
+    state_lmdb_view_set(readonly->view, readonly->txn);
+    *transaction = mdb_txn_id(readonly->txn);
+    return readonly->view;
 }
 
 enum err readonly_verify(struct readonly *readonly, struct verifier *verifier)

@@ -26,7 +26,11 @@ void state_env_unref(struct state_env *env);            /* NULL is fine */
 /* A new reference to the environment that the loop currently reads.  Loop thread. */
 struct state_env *state_lmdb_env(struct state_store *store);
 
-/* Presents `env` to `load` as a read-only store, and returns its result.  Any thread. */
+/* A store that can only be read and closed.  All its reads use the transaction that was set last,
+ * in which env->dbis must be open.  Both are borrowed.  Any thread. */
+struct state_store *state_lmdb_view_new(struct state_env *env);
+void state_lmdb_view_set(struct state_store *view, MDB_txn *txn);
+/* Presents one transaction of `env` to `load` as such a store, and returns its result. */
 MUST_CHECK enum err state_lmdb_trial_load(MDB_env *env, enum err (*load)(struct state_store *));
 
 #endif

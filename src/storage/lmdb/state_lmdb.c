@@ -421,20 +421,65 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
     return OK;
 }
 
+/* ---- a read-only store on a transaction of the caller's */
+
+static enum err view_read_begin(struct state_store *store)
+{
+    ASSERT(!self(store)->reading);
+    self(store)->reading = true;
+    return OK;
+}
+
+static void view_read_end(struct state_store *store)
+{
+    ASSERT(self(store)->reading && self(store)->cursors == 0);
+    self(store)->reading = false;
+}
+
+static void view_close(struct state_store *store)
+{
+    free(store);
+}
+
+struct state_store *state_lmdb_view_new(struct state_env *env)
+{
+    static const struct state_store_ops view_ops = {
+        .read_begin = view_read_begin,
+        .read_end = view_read_end,
+        .get = state_get,
+        .cursor_open = state_cursor_open,
+        .cursor_close = state_cursor_close,
+        .seek = state_seek,
+        .step = state_step,
+        .close = view_close,
+    };
+    struct state_lmdb *state = memory_new(sizeof *state);
+    const char *path = "";
+    mdb_env_get_path(env->env, &path);
+    snprintf(state->path, sizeof state->path, "%s", path);
+    state->base.ops = &view_ops;
+    state->env = env;
+    return &state->base;
+}
+
+void state_lmdb_view_set(struct state_store *view, MDB_txn *txn)
+{
+    self(view)->reader.txn = txn;
+}
+
 enum err state_lmdb_trial_load(MDB_env *lmdb, enum err (*load_state)(struct state_store *))
 {
     struct state_env env = { .env = lmdb };
-    struct state_lmdb state = { .base.ops = &ops, .env = &env, .reader.env = lmdb };
     MDB_txn *txn;
     int code = mdb_txn_begin(lmdb, NULL, MDB_RDONLY, &txn);
     if (code != 0)
         return lmdb_err(code);
     for (unsigned i = 0; code == 0 && i < STATE_TABLES; i++)
         code = mdb_dbi_open(txn, state_table_names[i], 0, &env.dbis[i]);
-    int committed = mdb_txn_commit(txn); /* keeps the handles open */
-    enum err err = lmdb_err(code != 0 ? code : committed);
-    if (err == OK)
-        err = load_state(&state.base);
-    lmdb_reader_fini(&state.reader);
+    struct state_store *view = state_lmdb_view_new(&env);
+    state_lmdb_view_set(view, txn);
+    enum err err = code == 0 ? load_state(view) : lmdb_err(code);
+    view_close(view);
+    mdb_txn_abort(txn);
     return err;
 }

@@ -19,15 +19,20 @@ static void on_row(void *arg, enum state_table table, struct slice key, const ch
 {
     static const char *const row_names[STATE_TABLES] = {
         [TABLE_META] = "metadata row",
-        [TABLE_KV] = "value of key",
+        [TABLE_KEYS] = "index row of key",
         [TABLE_MEMBERS] = "announcement of member",
-        [TABLE_AUTH] = "role, token, lease or idempotency key",
-        [TABLE_HISTORY] = "list of changes",
+        [TABLE_AUTH] = "role or token",
+        [TABLE_LEASES] = "lease",
+        [TABLE_LEASE_KEYS] = "leased key",
+        [TABLE_IDEMPOTENCY] = "idempotency key",
+        [TABLE_DELETED] = "index row of deleted key",
+        [TABLE_VERSIONS] = "index row of version",
+        [TABLE_REVISIONS] = "change",
     };
     struct state_check *check = arg;
     char *quoted = NULL;
     size_t size;
-    if (table == TABLE_KV)
+    if (table == TABLE_KEYS)
         report_progress(check->report, "state", check->verifier.keys, check->expected_keys);
     if (damage == NULL || check->verifier.damaged_rows > DAMAGE_SHOWN_MAX)
         return;

@@ -34,7 +34,6 @@ struct blob *gateway_bytes(const cJSON *object, const char *name);
 
 struct import_lease {
     int64_t id, ttl_s;
-    size_t n_keys;
     enum { LEASE_IS_READ, LEASE_IS_GRANTED, LEASE_IS_EXPIRED } state;
 };
 

@@ -68,7 +68,6 @@ static bool is_within(const char *kind, struct slice name, uint64_t n, const cha
 
 bool import_fits(struct import_data *data)
 {
-    size_t leased = 0;
     bool fits = is_within("etcd", slice_text(""), data->n_leases, "leases", LEASES_MAX);
     for (size_t i = 0; i < data->n_keys; i++) {
         const struct import_key *key = &data->keys[i];
@@ -77,17 +76,13 @@ bool import_fits(struct import_data *data)
                           lease != NULL ? LEASED_KEY_SIZE_MAX : KEY_SIZE_MAX);
         fits &= is_within("the value of ", blob_slice(key->key), key->value->size, "bytes",
                           VALUE_SIZE_MAX);
-        if (lease != NULL)
-            lease->n_keys++;
     }
     for (size_t i = 0; i < data->n_leases; i++) {
         const struct import_lease *lease = &data->leases[i];
         char id[17];
         snprintf(id, sizeof id, "%016" PRIx64, (uint64_t)lease->id);
-        fits &= is_within("the lease ", slice_text(id), lease->n_keys, "keys", LEASE_KEYS_MAX);
         fits &= is_within("the lease ", slice_text(id), (uint64_t)lease->ttl_s, "seconds to live",
                           LEASE_TTL_MAX_MS / 1000);
-        leased += lease->n_keys;
     }
-    return is_within("etcd", slice_text(""), leased, "keys with a lease", LEASED_KEYS_MAX) && fits;
+    return fits;
 }

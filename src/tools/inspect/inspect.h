@@ -11,12 +11,24 @@
 
 enum { INSPECT_VIEW_US = 50 * 1000 };
 
+/* What `inspect state` can show. */
+enum inspect_table {
+    INSPECT_KV,
+    INSPECT_HISTORY,
+    INSPECT_LEASES,
+    INSPECT_MEMBERS,
+    INSPECT_AUTH,
+    INSPECT_IDEMPOTENCY,
+    INSPECT_META,
+};
+extern const char *const inspect_table_names[]; /* ends with NULL */
+
 struct inspect {
     char path[OPTION_PATH_MAX]; /* of the node's directory */
     bool json;
     uint64_t from, to, limit; /* UINT64_MAX: no bound */
     struct slice prefix;
-    size_t table;     /* enum state_table */
+    size_t table;     /* enum inspect_table */
     uint64_t damaged; /* damaged items found */
     FILE *out;        /* buffers output while a view is open */
     char *text;
@@ -46,13 +58,13 @@ void inspect_write_idempotency_key(FILE *out, struct json *json,
 bool inspect_is_idempotency_row(const struct readonly_item *item);
 void inspect_write_idempotency_row(FILE *out, struct json *json, const struct readonly_item *item);
 
-/* inspect_history.c: a part of a revision's changes (kv.h). */
-void inspect_write_changes(FILE *out, struct slice part);
-void inspect_write_changes_json(struct json *json, struct slice part);
+/* inspect_keys.c: keys, their history and leases, read through the state machine. */
+MUST_CHECK enum err inspect_walk_keys(struct inspect *inspect, struct readonly *readonly);
 
-/* One line for one entry, with its newline; `ops` has BATCH_OPS_MAX elements. */
+/* One line for one entry, with its newline; `ops` has PROGRAM_OPS_MAX elements. */
 void inspect_write_entry(FILE *out, bool json, const struct readonly_entry *entry,
                          struct kv_op *ops);
+/* The same for a row of members, auth, idempotency or meta. */
 void inspect_write_item(FILE *out, bool json, const struct readonly_item *item);
 
 #endif

@@ -20,7 +20,7 @@ void inspect_write_idempotency_key(FILE *out, struct json *json,
 
 bool inspect_is_idempotency_row(const struct readonly_item *item)
 {
-    if (item->table != TABLE_AUTH || item->key.size == 0 ||
+    if (item->table != TABLE_IDEMPOTENCY || item->key.size == 0 ||
         *(const char *)item->key.data != IDEMPOTENCY_ROW)
         return false;
     if (item->key.size == 1)
@@ -40,7 +40,7 @@ static void write_clock(FILE *out, struct json *json, struct slice value)
 
 void inspect_write_idempotency_row(FILE *out, struct json *json, const struct readonly_item *item)
 {
-    static struct kv_result results[BATCH_OPS_MAX];
+    static struct kv_result results[PROGRAM_OPS_MAX];
     struct command_result result;
     struct idempotency_row row;
     if (!idempotency_row_decode(item->key, item->content, &row)) {

@@ -8,35 +8,17 @@ enum { OPS_SHOWN_MAX = 8, PREVIEW_MAX = 48 };
 
 /* ---- operations */
 
-static const char *op_name(enum kv_op_type type)
+static const char *op_name(const struct kv_op *op)
 {
-    switch (type) {
-    case KV_SET:
-        return "set";
-    case KV_DELETE:
-        return "delete";
-    case KV_DELETE_PREFIX:
-        return "delete-prefix";
-    case KV_GET:
-        return "get";
-    case KV_ADD:
-        return "add";
-    case KV_LIST:
-        return "list";
-    case KV_COMPARE:
-        return "compare";
-    case KV_COMPARE_PREFIX:
-        return "compare_prefix";
-    case KV_RANGE:
-        return "range";
-    case KV_DELETE_RANGE:
-        return "delete-range";
-    case KV_GUARD:
-        return "guard";
-    case KV_SKIP:
-        return "skip";
-    }
-    return "?";
+    static const char *const names[][SCOPE_RANGE + 1] = {
+        [KV_SET] = { "set" },
+        [KV_ADD] = { "add" },
+        [KV_DELETE] = { "delete", "delete-prefix", "delete-range" },
+        [KV_GET] = { "get", "list", "range" },
+        [KV_GUARD] = { "guard", "guard", "guard" },
+        [KV_SKIP] = { "skip" },
+    };
+    return names[op->type][op->scope];
 }
 
 static const char *const aspects[] = {
@@ -52,14 +34,14 @@ static const char *const relations[] = {
 static void write_keys(FILE *out, const struct kv_op *op)
 {
     text_quote(out, op->key, PREVIEW_MAX);
-    fputs(op->ranged ? ".." : "", out);
+    fputs(op->scope == SCOPE_RANGE ? ".." : "", out);
     if (op->end.size > 0)
         text_quote(out, op->end, PREVIEW_MAX);
 }
 
 static void write_comparison(FILE *out, const struct kv_op *op)
 {
-    fputs(op->type == KV_COMPARE_PREFIX ? "each " : "", out);
+    fputs(op->scope != SCOPE_KEY ? "each " : "", out);
     write_keys(out, op);
     if (op->aspect == ASPECT_EXISTS) {
         fputs(op->number != 0 ? " exists" : " is absent", out);
@@ -69,7 +51,7 @@ static void write_comparison(FILE *out, const struct kv_op *op)
     if (op->aspect == ASPECT_VALUE)
         text_quote(out, op->value, PREVIEW_MAX);
     else
-        fprintf(out, "%" PRIu64, op->number);
+        fprintf(out, "%" PRId64, (int64_t)op->number);
 }
 
 static void write_op(FILE *out, const struct kv_op *op)
@@ -83,7 +65,7 @@ static void write_op(FILE *out, const struct kv_op *op)
         write_comparison(out, op);
         return;
     }
-    fprintf(out, "%s ", op_name(op->type));
+    fprintf(out, "%s ", op_name(op));
     write_keys(out, op);
     if (op->type == KV_ADD)
         fprintf(out, " %+" PRId64, (int64_t)op->number);
@@ -92,6 +74,11 @@ static void write_op(FILE *out, const struct kv_op *op)
         fprintf(out, " = %s ", size);
         text_quote(out, op->value, PREVIEW_MAX);
     }
+    if (op->as_of != 0)
+        fprintf(out, " at revision %" PRIu64, op->as_of);
+    if (op->keep_value || op->keep_lease)
+        fprintf(out, " keeping its %s",
+                !op->keep_lease ? "value" : op->keep_value ? "value and lease" : "lease");
     if (op->lease != 0)
         fprintf(out, " with lease %016" PRIx64, op->lease);
     if (op->ttl_ms != 0)
@@ -104,30 +91,41 @@ static void write_op(FILE *out, const struct kv_op *op)
         fprintf(out, " if at revision %" PRIu64, op->revision);
 }
 
+static void write_signed(struct json *json, const char *name, uint64_t number)
+{
+    char digits[24];
+    snprintf(digits, sizeof digits, "%" PRId64, (int64_t)number);
+    json_digits(json, name, slice_text(digits));
+}
+
 static void write_op_json(struct json *json, const struct kv_op *op)
 {
     json_open(json, NULL, '{');
-    json_text(json, "op", op_name(op->type));
-    json_bytes(json, kv_op_has_prefix(op) ? "prefix" : "key", op->key);
-    if (op->type == KV_ADD) {
-        char by[24];
-        snprintf(by, sizeof by, "%" PRId64, (int64_t)op->number);
-        json_digits(json, "by", slice_text(by));
-    }
-    if (op->type == KV_LIST)
+    json_text(json, "op", op_name(op));
+    if (op->type != KV_SKIP)
+        json_bytes(json, op->scope == SCOPE_PREFIX ? "prefix" : "key", op->key);
+    if (op->type == KV_ADD)
+        write_signed(json, "by", op->number);
+    if (op->type == KV_GET && op->number != 0)
         json_u64(json, "limit", op->number);
-    if (op->ranged)
+    if (op->as_of != 0)
+        json_u64(json, "revision", op->as_of);
+    if (op->scope == SCOPE_RANGE)
         json_bytes(json, "end", op->end);
-    if (op->skip > 0)
+    if (op->type == KV_GUARD || op->type == KV_SKIP)
         json_u64(json, "skip", op->skip);
     if (op->aspect != 0) {
         json_text(json, "aspect", aspects[op->aspect]);
         json_text(json, "relation", relations[op->relation]);
         if (op->aspect != ASPECT_VALUE)
-            json_u64(json, "number", op->number);
+            write_signed(json, "number", op->number);
     }
     if (op->type == KV_SET || op->aspect == ASPECT_VALUE)
         json_bytes(json, "value", op->value);
+    if (op->keep_value)
+        json_bool(json, "keep_value", true);
+    if (op->keep_lease)
+        json_bool(json, "keep_lease", true);
     if (op->lease != 0)
         json_id(json, "lease", op->lease);
     if (op->ttl_ms != 0)
@@ -183,13 +181,13 @@ static void write_configuration_json(struct json *json, const struct configurati
 /* ---- entries */
 
 struct decoded {
-    enum { NOOP, BATCH, TXN, ANNOUNCE, OTHER, CONFIGURATION, NO_COMMAND, DAMAGED } kind;
+    enum { NOOP, PROGRAM, ANNOUNCE, OTHER, CONFIGURATION, NO_COMMAND, DAMAGED } kind;
     struct command command;
     struct configuration configuration;
 };
 
-static const char *const kinds[] = { "noop", "batch",   "txn",     "announce",
-                                     "auth", "members", "unknown", "damaged" };
+static const char *const kinds[] = { "noop",    "program", "announce", "auth",
+                                     "members", "unknown", "damaged" };
 
 static const char *kind_name(const struct decoded *decoded)
 {
@@ -213,10 +211,8 @@ static void decode(const struct readonly_entry *entry, struct kv_op *ops, struct
         out->kind = err == OK ? CONFIGURATION : NO_COMMAND;
     } else {
         enum err err = command_decode(record->payload, ops, &out->command);
-        out->kind = err != OK                                 ? NO_COMMAND
-                    : out->command.type == COMMAND_BATCH    ? BATCH
-                    : out->command.type == COMMAND_PROGRAM  ? BATCH
-                    : out->command.type == COMMAND_TXN      ? TXN
+        out->kind = err != OK                               ? NO_COMMAND
+                    : out->command.type == COMMAND_PROGRAM  ? PROGRAM
                     : out->command.type == COMMAND_ANNOUNCE ? ANNOUNCE
                                                             : OTHER;
     }
@@ -258,53 +254,41 @@ static void write_auth_json(struct json *json, const struct command *command)
         inspect_write_auth(NULL, json, command);
 }
 
-/* Prints as many operations from `first` to `end` as fit. */
-static void write_ops(FILE *out, const struct command *command, uint32_t first, uint32_t end)
+/* Prints as many operations as fit. */
+static void write_ops(FILE *out, const struct command *command)
 {
-    uint32_t n = end - first;
-    for (uint32_t i = 0; i < n && i < OPS_SHOWN_MAX; i++) {
+    for (uint32_t i = 0; i < command->n && i < OPS_SHOWN_MAX; i++) {
         fputs(i > 0 ? "; " : "", out);
-        write_op(out, &command->ops[first + i]);
+        write_op(out, &command->ops[i]);
     }
-    if (n > OPS_SHOWN_MAX)
-        fprintf(out, "; and %" PRIu32 " more", n - OPS_SHOWN_MAX);
+    if (command->n > OPS_SHOWN_MAX)
+        fprintf(out, "; and %" PRIu32 " more", command->n - OPS_SHOWN_MAX);
 }
 
-static void write_txn(FILE *out, const struct command *command)
+static void write_ops_json(struct json *json, const struct command *command)
 {
-    uint32_t first_else = command->n_if + command->n_then;
-    fputs("if ", out);
-    write_ops(out, command, 0, command->n_if);
-    fputs(" then ", out);
-    write_ops(out, command, command->n_if, first_else);
-    fputs(" else ", out);
-    write_ops(out, command, first_else, command->n);
-}
-
-static void write_ops_json(struct json *json, const char *name, const struct command *command,
-                           uint32_t first, uint32_t end)
-{
-    json_open(json, name, '[');
-    for (uint32_t i = first; i < end; i++)
+    json_open(json, "ops", '[');
+    for (uint32_t i = 0; i < command->n; i++)
         write_op_json(json, &command->ops[i]);
     json_close(json, ']');
+}
+
+static bool may_have_header(const struct decoded *decoded)
+{
+    return decoded->kind == PROGRAM || decoded->kind == OTHER;
 }
 
 static void write_description(FILE *out, const struct decoded *decoded)
 {
     const struct command *command = &decoded->command;
-    if ((decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == OTHER) &&
-        command->as != 0)
+    if (may_have_header(decoded) && command->as != 0)
         fprintf(out, "by token %016" PRIx64 ": ", command->as);
     switch (decoded->kind) {
     case NOOP:
         fputs("a leader's first entry", out);
         break;
-    case BATCH:
-        write_ops(out, command, 0, command->n);
-        break;
-    case TXN:
-        write_txn(out, command);
+    case PROGRAM:
+        write_ops(out, command);
         break;
     case ANNOUNCE:
         fprintf(out, "%016" PRIx64 " is ", command->member.id);
@@ -326,7 +310,7 @@ static void write_description(FILE *out, const struct decoded *decoded)
         fputs("does not match its checksum", out);
         break;
     }
-    if (decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == OTHER)
+    if (may_have_header(decoded))
         inspect_write_idempotency_key(out, NULL, &command->idempotency);
 }
 
@@ -347,17 +331,12 @@ static void write_json(FILE *out, const struct readonly_entry *entry, const stru
         json_text(&json, "time", time);
     }
     const struct command *command = &decoded->command;
-    if ((decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == OTHER) &&
-        command->as != 0)
+    if (may_have_header(decoded) && command->as != 0)
         json_id(&json, "by_token", command->as);
-    if (decoded->kind == BATCH || decoded->kind == TXN || decoded->kind == OTHER)
+    if (may_have_header(decoded))
         inspect_write_idempotency_key(out, &json, &command->idempotency);
-    if (decoded->kind == BATCH) {
-        write_ops_json(&json, "ops", command, 0, command->n);
-    } else if (decoded->kind == TXN) {
-        write_ops_json(&json, "if", command, 0, command->n_if);
-        write_ops_json(&json, "then", command, command->n_if, command->n_if + command->n_then);
-        write_ops_json(&json, "else", command, command->n_if + command->n_then, command->n);
+    if (decoded->kind == PROGRAM) {
+        write_ops_json(&json, command);
     } else if (decoded->kind == ANNOUNCE) {
         json_id(&json, "id", decoded->command.member.id);
         json_bytes(&json, "name", decoded->command.member.name);
@@ -473,7 +452,7 @@ int inspect_log(struct inspect *inspect)
     enum err err = readonly_begin(readonly);
     bool any = err != OK || find_range(inspect, readonly, &log.last, &status);
     readonly_end(readonly);
-    log.ops = memory_new_array(BATCH_OPS_MAX, sizeof *log.ops);
+    log.ops = memory_new_array(PROGRAM_OPS_MAX, sizeof *log.ops);
     if (err == OK && any)
         err = walk_log(&walk, inspect->from, on_entry);
     free(log.ops);

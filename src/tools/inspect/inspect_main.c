@@ -17,7 +17,6 @@ struct command_options {
 };
 
 #define AT(member) .at = offsetof(struct command_options, member)
-#define WORDS(...) ((const char *const[]) { __VA_ARGS__, NULL })
 
 static const struct flag flags[] = {
     { "data-dir", "DIR", "data directory of one or more nodes", flag_text, AT(data_dir),
@@ -31,9 +30,8 @@ static const struct flag flags[] = {
       .max = UINT64_MAX },
     { "prefix", "PREFIX", "state: keys with this prefix", flag_text, AT(prefix) },
     { "percent", NULL, "the prefix is percent-encoded: a%20b, %00", flag_true, AT(percent) },
-    { "table", "TABLE", "state: kv, members, auth, history or meta", flag_choice, AT(inspect.table),
-      /* enum state_table */
-      .fallback = "kv", .words = WORDS("meta", "kv", "members", "auth", "history") },
+    { "table", "TABLE", "state: kv, history, leases, members, auth, idempotency or meta",
+      flag_choice, AT(inspect.table), .fallback = "kv", .words = inspect_table_names },
     { "output", "KIND", "text (default) or json: one object per line, with whole values",
       flag_output, AT(inspect.json) },
     { .name = NULL },
@@ -59,7 +57,7 @@ static bool check(struct command_options *options, const char *what)
         usage_error("--from=%" PRIu64 " is after --to=%" PRIu64, inspect->from, inspect->to);
         return false;
     }
-    if ((options->prefix != NULL || inspect->table != TABLE_KV) && strcmp(what, "state") != 0) {
+    if ((options->prefix != NULL || inspect->table != INSPECT_KV) && strcmp(what, "state") != 0) {
         usage_error("--prefix and --table are for inspect state");
         return false;
     }

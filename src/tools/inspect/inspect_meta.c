@@ -49,7 +49,7 @@ static const char *name_of(enum readonly_env which)
 struct facts {
     struct readonly_stats stats;
     raft_index first, last;
-    uint64_t count;
+    uint64_t count, keys;
 };
 
 static enum err write_text(struct readonly *readonly, enum readonly_env which,
@@ -61,7 +61,7 @@ static enum err write_text(struct readonly *readonly, enum readonly_env which,
     enum err err = readonly_rows(readonly, on_row, print);
     if (which == READONLY_STATE)
         fprintf(out, "  %-22s %" PRIu64 " keys, %" PRIu64 " members\n", "(entries)",
-                stats->entries[TABLE_KV], stats->entries[TABLE_MEMBERS]);
+                facts->keys, stats->entries[TABLE_MEMBERS]);
     else if (facts->count > 0)
         fprintf(out, "  %-22s %" PRIu64 " to %" PRIu64 " (%" PRIu64 ")\n", "(entries)",
                 facts->first, facts->last, facts->count);
@@ -90,7 +90,7 @@ static enum err write_json(struct readonly *readonly, enum readonly_env which,
         json_u64(json, "last_index", facts->last);
         json_u64(json, "entries", facts->count);
     } else {
-        json_u64(json, "keys", stats->entries[TABLE_KV]);
+        json_u64(json, "keys", facts->keys);
         json_u64(json, "members", stats->entries[TABLE_MEMBERS]);
     }
     json_u64(json, "used_bytes", stats->used_bytes);
@@ -115,6 +115,8 @@ static int show(struct inspect *inspect, enum readonly_env which)
         err = readonly_stats(readonly, &facts.stats);
     if (err == OK && which == READONLY_LOG)
         err = readonly_bounds(readonly, &facts.first, &facts.last, &facts.count);
+    if (err == OK && which == READONLY_STATE)
+        readonly_number(readonly, "keys", &facts.keys);
     if (err == OK)
         err = (inspect->json ? write_json : write_text)(readonly, which, &print, &facts);
     return inspect_close(inspect, readonly, name_of(which), err, status);

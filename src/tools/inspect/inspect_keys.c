@@ -1,0 +1,248 @@
+/* inspect_keys.c - the keys, the history and the leases of `holdfast inspect state`.
+ *
+ * They are read through the state machine, a page in each view.  On a running node, later pages
+ * may show a later state. */
+#include "inspect.h"
+
+#include <inttypes.h>
+
+enum { PREVIEW_MAX = 64, KEY_SHOWN_MAX = 128 };
+
+struct keys_walk {
+    struct inspect *inspect;
+    uint64_t shown;
+    struct json json;           /* the line that is being written */
+    struct blob *after;         /* keys, and keys of a lease: the last one shown; or NULL */
+    uint64_t lease;             /* the last one shown */
+    struct kv_position at, end; /* history: the next change; the first that is too new */
+};
+
+/* ---- lines */
+
+static bool wants_more(const struct keys_walk *walk)
+{
+    return walk->shown < walk->inspect->limit;
+}
+
+/* NULL: the line is text. */
+static struct json *begin_line(struct keys_walk *walk)
+{
+    if (!walk->inspect->json)
+        return NULL;
+    json_init_object(&walk->json);
+    json_text(&walk->json, "table", inspect_table_names[walk->inspect->table]);
+    return &walk->json;
+}
+
+static void end_line(struct keys_walk *walk)
+{
+    if (walk->inspect->json)
+        json_print_object(&walk->json, walk->inspect->out);
+    else
+        fputc('\n', walk->inspect->out);
+    walk->shown++;
+}
+
+static void write_item(FILE *out, const struct kv_item *item)
+{
+    char size[TEXT_SIZE_MAX];
+    text_size(item->value.size, size);
+    fprintf(out, "  created %" PRIu64 "  version %" PRIu64 "  %s  ", item->create_revision,
+            item->version, size);
+    text_quote(out, item->value, PREVIEW_MAX);
+    if (item->lease != 0)
+        fprintf(out, "  lease %016" PRIx64, item->lease);
+}
+
+static void write_item_json(struct json *json, const struct kv_item *item)
+{
+    json_u64(json, "create_revision", item->create_revision);
+    json_u64(json, "version", item->version);
+    json_u64(json, "size", item->value.size);
+    json_bytes(json, "value", item->value);
+    if (item->lease != 0)
+        json_id(json, "lease", item->lease);
+}
+
+/* ---- keys */
+
+static struct slice cursor_of(const struct keys_walk *walk)
+{
+    return walk->after != NULL ? blob_slice(walk->after) : slice_of(NULL, 0);
+}
+
+static void set_cursor(struct keys_walk *walk, struct slice key)
+{
+    blob_unref(walk->after);
+    walk->after = key.size > 0 ? blob_copy(key) : NULL;
+}
+
+static void show_key(struct keys_walk *walk, const struct kv_item *item, bool is_damaged)
+{
+    FILE *out = walk->inspect->out;
+    struct json *json = begin_line(walk);
+    if (json != NULL) {
+        json_bytes(json, "key", item->key);
+        json_u64(json, "revision", item->revision);
+        if (is_damaged)
+            json_bool(json, "damaged", true);
+        else
+            write_item_json(json, item);
+    } else {
+        text_quote(out, item->key, KEY_SHOWN_MAX);
+        fprintf(out, "  revision %" PRIu64, item->revision);
+        if (is_damaged)
+            fputs("  damaged: its value is missing or does not match its checksum", out);
+        else
+            write_item(out, item);
+    }
+    end_line(walk);
+    walk->inspect->damaged += is_damaged;
+}
+
+/* Reads each value by itself, so that a damaged one does not hide the others. */
+static enum err show_keys(void *arg, struct statemachine *sm, bool *done)
+{
+    struct keys_walk *walk = arg;
+    const struct kv_position view = kv_view_at(statemachine_revision(sm));
+    const struct list_query query = { .prefix = walk->inspect->prefix,
+                                      .after = cursor_of(walk),
+                                      .keys_only = true,
+                                      .limit = PAGE_KEYS_MAX };
+    struct list_result page = { 0 };
+    struct kv_item listed, item;
+    uint64_t work = UINT64_MAX;
+    size_t at = 0, bytes = 0;
+    enum err err = statemachine_list(sm, view, &query, &page, &work);
+    while (bytes < PAGE_BYTES_MAX && wants_more(walk) && kv_page_next(&page.items, &at, &listed)) {
+        struct blob *buffer = NULL;
+        bool is_damaged = statemachine_get(sm, view, listed.key, SIZE_MAX, &item, &buffer) != OK;
+        show_key(walk, is_damaged ? &listed : &item, is_damaged);
+        blob_unref(buffer);
+        set_cursor(walk, listed.key);
+        bytes += listed.value_size;
+    }
+    *done = !wants_more(walk) || (at == page.items.size && !page.more);
+    list_result_clear(&page);
+    return err;
+}
+
+/* ---- the history */
+
+static void show_change(struct keys_walk *walk, const struct kv_change *change)
+{
+    const char *type = change->deleted ? "delete" : "put";
+    FILE *out = walk->inspect->out;
+    struct json *json = begin_line(walk);
+    if (json != NULL) {
+        json_u64(json, "revision", change->item.revision);
+        json_text(json, "type", type);
+        json_bytes(json, "key", change->item.key);
+        if (!change->deleted)
+            write_item_json(json, &change->item);
+    } else {
+        fprintf(out, "revision %" PRIu64 "  %s ", change->item.revision, type);
+        text_quote(out, change->item.key, KEY_SHOWN_MAX);
+        if (!change->deleted)
+            write_item(out, &change->item);
+    }
+    end_line(walk);
+}
+
+/* From the compaction revision up to the revision of the first view. */
+static enum err show_changes(void *arg, struct statemachine *sm, bool *done)
+{
+    struct keys_walk *walk = arg;
+    struct changes_query query = { .bytes_max = PAGE_BYTES_MAX,
+                                   .revision_bytes_max = PAGE_BYTES_MAX };
+    unsigned char buf[KEY_SIZE_MAX];
+    struct kv_page page = { 0 };
+    struct kv_change change;
+    uint64_t work = WORK_SLICE;
+    list_query_range(&(struct list_query){ .prefix = walk->inspect->prefix }, buf, &query.lower,
+                     &query.upper);
+    if (walk->end.revision == 0)
+        walk->end = kv_view_at(statemachine_applied_revision(sm));
+    if (walk->at.revision < statemachine_compacted(sm))
+        walk->at = (struct kv_position){ statemachine_compacted(sm), 0 };
+    enum err err = statemachine_changes(sm, &query, &walk->at, &page, &work);
+    for (size_t at = 0; wants_more(walk) && kv_page_next_change(&page, &at, &change);)
+        show_change(walk, &change);
+    *done = !wants_more(walk) || !kv_position_before(walk->at, walk->end);
+    kv_page_clear(&page);
+    return err;
+}
+
+/* ---- leases */
+
+static void show_leased_key(struct keys_walk *walk, struct slice key)
+{
+    struct json *json = begin_line(walk);
+    if (json != NULL) {
+        json_id(json, "lease", walk->lease);
+        json_bytes(json, "key", key);
+    } else {
+        fprintf(walk->inspect->out, "lease %016" PRIx64 " has key ", walk->lease);
+        text_quote(walk->inspect->out, key, KEY_SHOWN_MAX);
+    }
+    end_line(walk);
+}
+
+/* One page of the current lease's keys.  Leaves a cursor if there are more. */
+static enum err show_leased_keys(struct keys_walk *walk, struct statemachine *sm)
+{
+    struct list_result page = { 0 };
+    struct kv_item item;
+    uint64_t work = UINT64_MAX;
+    enum err err = statemachine_lease_keys(sm, walk->lease, cursor_of(walk), &page, &work);
+    for (size_t at = 0; wants_more(walk) && kv_page_next(&page.items, &at, &item);)
+        if (slice_has_prefix(item.key, walk->inspect->prefix))
+            show_leased_key(walk, item.key);
+    set_cursor(walk, page.more ? blob_slice(page.last) : slice_of(NULL, 0));
+    list_result_clear(&page);
+    return err;
+}
+
+/* Each lease, followed by its keys. */
+static enum err show_leases(void *arg, struct statemachine *sm, bool *done)
+{
+    struct keys_walk *walk = arg;
+    uint64_t end = walk->shown + PAGE_KEYS_MAX;
+    enum err err = OK;
+    while (err == OK && walk->shown < end && wants_more(walk)) {
+        if (walk->after == NULL) {
+            const struct lease *lease = statemachine_next_lease(sm, walk->lease);
+            if (lease == NULL)
+                break;
+            walk->lease = lease->info.id;
+            const struct command grant = { .type = COMMAND_SET_LEASE, .lease = lease->info };
+            inspect_write_auth(walk->inspect->out, begin_line(walk), &grant);
+            end_line(walk);
+        }
+        err = show_leased_keys(walk, sm);
+    }
+    *done = walk->shown < end || !wants_more(walk);
+    return err;
+}
+
+/* ---- the walk */
+
+static void print_view(void *arg)
+{
+    const struct keys_walk *walk = arg;
+    inspect_print(walk->inspect);
+}
+
+enum err inspect_walk_keys(struct inspect *inspect, struct readonly *readonly)
+{
+    static walk_page_fn *const show[] = { [INSPECT_KV] = show_keys,
+                                          [INSPECT_HISTORY] = show_changes,
+                                          [INSPECT_LEASES] = show_leases };
+    struct keys_walk keys = { .inspect = inspect, .at = { .revision = 1 } };
+    struct walk walk = { readonly, INSPECT_VIEW_US, &keys, NULL, print_view };
+    if (inspect->prefix.size > KEY_SIZE_MAX)
+        return OK; /* no key is this long */
+    enum err err = walk_statemachine(&walk, show[inspect->table]);
+    blob_unref(keys.after);
+    return err;
+}
