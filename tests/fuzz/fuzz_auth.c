@@ -42,9 +42,7 @@ static void make_identity(struct admission *admission)
 static void make_key(const char *key, const char *value)
 {
     struct kv_op set = { .type = KV_SET, .key = slice_text(key), .value = slice_text(value) };
-    struct blob *command = blob_new(command_batch_size(&set, 1));
-    command_encode_batch(&set, 1, command->data);
-    apply(command);
+    apply(command_encode_program(&set, 1));
 }
 
 static void check_keys(void)
@@ -55,13 +53,13 @@ static void check_keys(void)
     bool found = false;
     rest_server_do(&op);
     FUZZ_MUST(op.err == OK);
-    while (kv_page_next(&op.list.items, &at, &item)) {
+    while (kv_page_next(&op.list.page.items, &at, &item)) {
         if (slice_has_prefix(item.key, slice_text("app/")))
             continue;
         FUZZ_MUST(!found && slice_equal(item.key, slice_text("hidden")) && item.version == 1);
         found = true;
     }
-    FUZZ_MUST(found || op.list.more);
+    FUZZ_MUST(found || op.list.page.more);
     op_clear(&op);
 }
 

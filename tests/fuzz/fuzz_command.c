@@ -5,18 +5,24 @@
 
 #include <holdfast/wire.h>
 
-static void check_op(const struct kv_op *op, bool compares)
+/* `left`: the number of operations that follow it. */
+static void check_op(const struct kv_op *op, uint32_t left)
 {
-    FUZZ_MUST(op->type >= KV_SET && op->type <= KV_COMPARE_PREFIX && (op->type >= KV_COMPARE) == compares);
+    bool single = op->scope == SCOPE_KEY, guards = op->type == KV_GUARD;
+    FUZZ_MUST(op->type >= KV_SET && op->type <= KV_SKIP && op->scope <= SCOPE_RANGE);
     FUZZ_MUST(op->key.size <= KEY_SIZE_MAX);
-    FUZZ_MUST(op->key.size > 0 || kv_op_has_prefix(op));
+    FUZZ_MUST(op->key.size > 0 || !single || op->type == KV_SKIP);
+    FUZZ_MUST(op->end.size <= (op->scope == SCOPE_RANGE ? KEY_SIZE_MAX + 1 : 0));
     FUZZ_MUST(op->value.size <= (op->type == KV_SET || op->aspect == ASPECT_VALUE ? VALUE_SIZE_MAX : 0));
     FUZZ_MUST(op->condition <= CONDITION_EXISTS);
-    FUZZ_MUST(op->condition == CONDITION_NONE || (!kv_op_has_prefix(op) && !compares));
-    FUZZ_MUST(op->type != KV_LIST || (op->number >= 1 && op->number <= PAGE_KEYS_MAX));
-    FUZZ_MUST(!compares == (op->aspect == 0) && !compares == (op->relation == 0));
+    FUZZ_MUST(op->condition == CONDITION_NONE || (single && op->type < KV_GUARD));
+    FUZZ_MUST(op->type != KV_GET || single || op->deferrable ||
+              (op->number >= 1 && op->number <= PAGE_KEYS_MAX));
+    FUZZ_MUST(guards == (op->aspect != 0) && guards == (op->relation != 0));
+    FUZZ_MUST(op->skip <= (op->type >= KV_GUARD ? left : 0));
     FUZZ_MUST(op->condition == CONDITION_REVISION || op->revision == 0);
     FUZZ_MUST(op->lease == 0 || op->type == KV_SET);
+    FUZZ_MUST(op->as_of == 0 || op->deferrable);
 }
 
 /* Of roles, tokens and leases; the same bytes again. */
@@ -39,8 +45,6 @@ static struct blob *encode_auth(const struct command *command)
         return command_encode_delete_role(command->subject);
     case COMMAND_DELETE_TOKEN:
         return command_encode_delete_token(command->subject);
-    case COMMAND_PROGRAM:
-        return command_encode_program(command->ops, command->n);
     case COMMAND_COMPACT:
         return command_encode_compact(command->revision);
     case COMMAND_SET_LEASE:
@@ -58,25 +62,20 @@ static struct blob *encode_auth(const struct command *command)
 
 static void fuzz_command(struct slice bytes)
 {
-    static struct kv_op ops[BATCH_OPS_MAX];
+    static struct kv_op ops[PROGRAM_OPS_MAX];
     struct command command;
     struct blob *again;
     if (command_decode(bytes, ops, &command) != OK)
         return;
     FUZZ_MUST(bytes.size <= COMMAND_SIZE_MAX);
-    if (command.type == COMMAND_BATCH) {
-        FUZZ_MUST(command.n >= 1 && command.n <= BATCH_OPS_MAX && command.ops == ops);
-        for (uint32_t i = 0; i < command.n; i++)
-            check_op(&ops[i], false);
-        FUZZ_MUST(!command_needs_txn(ops, command.n));
-        again = blob_new(command_batch_size(ops, command.n));
-        FUZZ_MUST(command_encode_batch(ops, command.n, again->data) == again->size);
-    } else if (command.type == COMMAND_TXN) {
-        FUZZ_MUST(command.n <= BATCH_OPS_MAX && command.n_if + command.n_then <= command.n);
-        for (uint32_t i = 0; i < command.n; i++)
-            check_op(&ops[i], i < command.n_if);
-        again = blob_new(command_txn_size(ops, command.n));
-        command_encode_txn(ops, command.n_if, command.n_then, command.n - command.n_if - command.n_then, again->data);
+    bool readonly = command.type == COMMAND_PROGRAM && !idempotency_is_given(&command.idempotency);
+    if (command.type == COMMAND_PROGRAM) {
+        FUZZ_MUST(command.n <= PROGRAM_OPS_MAX && command.ops == ops);
+        for (uint32_t i = 0; i < command.n; i++) {
+            check_op(&ops[i], command.n - i - 1);
+            readonly = readonly && !kv_op_writes(&ops[i]);
+        }
+        again = command_encode_program(ops, command.n);
     } else if (command.type != COMMAND_ANNOUNCE) {
         again = encode_auth(&command);
     } else {
@@ -86,7 +85,8 @@ static void fuzz_command(struct slice bytes)
         FUZZ_MUST(address_valid(command.member.http_addr));
         again = command_encode_announce(&command.member);
     }
-    FUZZ_MUST(slice_equal(blob_slice(again), command_unwrap(bytes)));
+    FUZZ_MUST(slice_equal(blob_slice(again), command_body(bytes)));
+    FUZZ_MUST(command_is_readonly(bytes) == readonly);
     FUZZ_MUST(command_is_idempotent(bytes) == (command.idempotency.key.size > 0));
     if (idempotency_is_given(&command.idempotency)) {
         struct blob *idempotency = command_encode_idempotent(&command.idempotency, blob_slice(again));
@@ -104,16 +104,14 @@ static void fuzz_command(struct slice bytes)
 
 static void fuzz_result(struct slice bytes)
 {
-    static struct kv_result results[BATCH_OPS_MAX];
+    static struct kv_result results[PROGRAM_OPS_MAX];
     struct command_result result;
     size_t values = 0;
     if (result_decode(bytes, results, &result) != OK)
         return;
-    FUZZ_MUST(result.n <= BATCH_OPS_MAX && result.failed_op < BATCH_OPS_MAX);
-    for (uint32_t i = 0; i < result.n; i++) {
-        FUZZ_MUST(results[i].value.size <= (results[i].type >= KV_LIST ? BATCH_RESULT_MAX : VALUE_SIZE_MAX));
+    FUZZ_MUST(result.n <= PROGRAM_OPS_MAX && result.failed_op < PROGRAM_OPS_MAX);
+    for (uint32_t i = 0; i < result.n; i++)
         values += results[i].value.size;
-    }
     FUZZ_MUST(values <= BATCH_RESULT_MAX);
     struct blob *again = result_encode(&result);
     FUZZ_MUST(slice_equal(blob_slice(again), bytes));

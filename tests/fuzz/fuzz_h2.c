@@ -11,7 +11,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0"; /* and SETTINGS */
     struct fuzz_input in = { data, size };
-    uint64_t digest;
     rest_server_start(NULL);
     int fd = pipe_connect();
     FUZZ_MUST(write(fd, preface, sizeof preface) == sizeof preface);
@@ -29,8 +28,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             rest_server_turn();
         }
     }
-    FUZZ_MUST(statemachine_walk_digest(node_statemachine(rest_node), &digest) == OK);
-    FUZZ_MUST(digest == statemachine_digest(node_statemachine(rest_node)));
+    FUZZ_MUST(statemachine_verify(node_statemachine(rest_node)) == OK);
     rest_server_stop();
     if (size % 2 != 0)
         close(fd);

@@ -53,13 +53,13 @@ static void fuzz_value(struct slice body)
 static void write_op(struct buffer *text, const struct kv_op *op)
 {
     buffer_format(text, "%s{\"type\":\"%s\"", text->data[text->size - 1] == '[' ? "" : ",",
-                  batch_type_name(op->type));
-    buffer_json_bytes(text, batch_key_member(op->type), holdfast_bytes(op->key.data, op->key.size));
+                  batch_type_name(op));
+    buffer_json_bytes(text, batch_key_member(op), holdfast_bytes(op->key.data, op->key.size));
     if (op->type == KV_SET)
         buffer_json_bytes(text, "value", holdfast_bytes(op->value.data, op->value.size));
     if (op->type == KV_ADD)
         buffer_format(text, ",\"by\":\"%lld\"", (long long)op->number);
-    if (op->type == KV_LIST)
+    if (op->type == KV_GET && op->scope == SCOPE_PREFIX)
         buffer_format(text, ",\"limit\":%llu", (unsigned long long)op->number);
     if (op->condition == CONDITION_EXISTS)
         buffer_text(text, ",\"if_match\":\"*\"");
@@ -73,7 +73,7 @@ static void write_op(struct buffer *text, const struct kv_op *op)
 static void check_same(const struct kv_op *a, const struct kv_op *b, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++) {
-        FUZZ_MUST(a[i].type == b[i].type && a[i].condition == b[i].condition);
+        FUZZ_MUST(a[i].type == b[i].type && a[i].scope == b[i].scope && a[i].condition == b[i].condition);
         FUZZ_MUST(a[i].revision == b[i].revision && a[i].number == b[i].number);
         FUZZ_MUST(a[i].aspect == b[i].aspect && a[i].relation == b[i].relation);
         FUZZ_MUST(slice_equal(a[i].key, b[i].key) && slice_equal(a[i].value, b[i].value));
@@ -83,16 +83,10 @@ static void check_same(const struct kv_op *a, const struct kv_op *b, uint32_t n)
 /* The command that goes into the log holds these very operations. */
 static void check_command(const struct kv_op *ops, uint32_t n)
 {
-    static struct kv_op decoded[BATCH_OPS_MAX];
+    static struct kv_op decoded[PROGRAM_OPS_MAX];
     struct command command;
-    bool txn = command_needs_txn(ops, n);
-    size_t size = txn ? command_txn_size(ops, n) : command_batch_size(ops, n);
-    FUZZ_MUST(size <= COMMAND_SIZE_MAX);
-    struct blob *blob = blob_new(size);
-    if (txn)
-        command_encode_txn(ops, 0, n, 0, blob->data);
-    else
-        command_encode_batch(ops, n, blob->data);
+    struct blob *blob = command_encode_program(ops, n);
+    FUZZ_MUST(blob != NULL);
     FUZZ_MUST(command_decode(blob_slice(blob), decoded, &command) == OK && command.n == n);
     check_same(ops, decoded, n);
     blob_unref(blob);
@@ -135,7 +129,7 @@ static void fuzz_batch(struct slice body)
         FUZZ_MUST(n >= 1 && n <= BATCH_OPS_MAX);
         for (uint32_t i = 0; i < n; i++) {
             FUZZ_MUST(ops[i].key.size <= KEY_SIZE_MAX && ops[i].value.size <= VALUE_SIZE_MAX);
-            FUZZ_MUST(ops[i].key.size > 0 || kv_op_has_prefix(&ops[i]));
+            FUZZ_MUST(ops[i].key.size > 0 || ops[i].scope == SCOPE_PREFIX);
         }
         check_command(ops, n);
         check_reencoded(ops, n);
@@ -151,18 +145,18 @@ static void fuzz_batch(struct slice body)
 
 static void fuzz_txn(struct slice body)
 {
-    static struct kv_op ops[BATCH_OPS_MAX], decoded[BATCH_OPS_MAX];
+    static struct kv_op ops[BATCH_OPS_MAX], decoded[PROGRAM_OPS_MAX];
     struct txn txn = { .ops = ops };
     struct problem problem = { .err = OK };
     struct command command;
     struct cJSON *tree = json_parse(body, &problem);
     if (tree != NULL && txn_read(tree, &txn, &problem)) {
-        uint32_t n = txn.n_if + txn.n_then + txn.n_else;
-        struct blob *blob = blob_new(command_txn_size(ops, n));
-        command_encode_txn(ops, txn.n_if, txn.n_then, txn.n_else, blob->data); /* checks each */
-        FUZZ_MUST(command_decode(blob_slice(blob), decoded, &command) == OK && command.n == n);
-        FUZZ_MUST(command.n_if == txn.n_if && command.n_then == txn.n_then);
-        check_same(ops, decoded, n);
+        uint32_t middle = txn.n_if + txn.n_then;
+        struct blob *blob = command_encode_txn(ops, txn.n_if, txn.n_then, txn.n_else);
+        FUZZ_MUST(blob != NULL && command_decode(blob_slice(blob), decoded, &command) == OK);
+        FUZZ_MUST(command.n == middle + 1 + txn.n_else);
+        check_same(ops, decoded, middle);
+        check_same(ops + middle, decoded + middle + 1, txn.n_else);
         blob_unref(blob);
     } else {
         check_problem(&problem);

@@ -11,7 +11,6 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct node_status status;
-    uint64_t digest;
     rest_server_start(NULL);
     int fd = pipe_connect();
     rest_answers_size = 0;
@@ -25,8 +24,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     FUZZ_MUST(api_idle(rest_api));
     node_status(rest_node, &status);
     FUZZ_MUST(status.role == RAFT_LEADER && status.applied == status.last);
-    FUZZ_MUST(statemachine_walk_digest(node_statemachine(rest_node), &digest) == OK);
-    FUZZ_MUST(digest == status.digest);
+    FUZZ_MUST(statemachine_verify(node_statemachine(rest_node)) == OK);
     rest_server_check_responses();
     rest_server_stop();
     return 0;

@@ -88,18 +88,23 @@ static void write_auth_commands(void)
                                 .expires_ms = 1800000000000, .n_roles = 2,
                                 .roles = { slice_text("app"), slice_text("root") } };
     struct kv_op op = { .type = KV_SET, .key = slice_text("a"), .value = slice_text("1") };
-    struct blob *batch = blob_new(command_batch_size(&op, 1));
-    command_encode_batch(&op, 1, batch->data);
+    struct blob *batch = command_encode_program(&op, 1);
+    struct lease_info lease = { .id = 3, .ttl_ms = 5000, .granted = 9 };
     struct idempotency idempotency = { slice_text("key"), slice_text("one two"), 7, 1000 };
     struct blob *all[] = { command_encode_role(&role),
                            command_encode_token(&token),
                            command_encode_delete_role(role.name),
                            command_encode_delete_token(token.name),
                            command_encode_time(),
+                           command_encode_compact(7),
+                           command_encode_lease(&lease),
+                           command_encode_expiry(&lease),
+                           command_encode_keep_lease(lease.id, true),
                            command_encode_as_user(token.id, 0, blob_slice(batch)),
                            command_encode_idempotent(&idempotency, blob_slice(batch)) };
     static const char *const names[] = { "seed-role", "seed-token", "seed-no-role", "seed-no-token",
-                                         "seed-time", "seed-as", "seed-once" };
+                                         "seed-time", "seed-compact", "seed-lease", "seed-expiry",
+                                         "seed-keepalive", "seed-as", "seed-once" };
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
         write_seed("command", names[i], (struct slice[]){ slice_of("\0", 1), blob_slice(all[i]) }, 2);
         blob_unref(all[i]);

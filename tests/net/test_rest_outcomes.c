@@ -215,7 +215,7 @@ START_TEST(request_options_reach_the_node)
     rest_begin(&rest, "PUT", "/kv/a?if_revision=9", NULL, slice_text(put_body));
     rest_until(&rest, submitted, NULL);
     op = node->kept[0];
-    struct kv_op ops[BATCH_OPS_MAX];
+    struct kv_op ops[PROGRAM_OPS_MAX];
     struct command command;
     ck_assert_int_eq(op->type, OP_WRITE);
     ck_assert(!op->write.local_only);

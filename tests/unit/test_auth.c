@@ -136,7 +136,7 @@ static struct blob *sample(int which)
 START_TEST(auth_commands_round_trip_and_invalid_ones_are_refused)
 {
     static const enum command_type types[] = { COMMAND_SET_ROLE, COMMAND_SET_TOKEN, COMMAND_DELETE_ROLE,
-                                               COMMAND_DELETE_TOKEN, COMMAND_TIME, COMMAND_BATCH,
+                                               COMMAND_DELETE_TOKEN, COMMAND_TIME, COMMAND_PROGRAM,
                                                COMMAND_SET_ROLE };
     static struct kv_op ops[BATCH_OPS_MAX];
     struct command command;

@@ -63,7 +63,7 @@ END_TEST
 /* An entry as it would be read from a log. */
 static void write_entry(bool json, raft_index index, enum raft_kind kind, struct slice payload)
 {
-    static struct kv_op ops[BATCH_OPS_MAX];
+    static struct kv_op ops[PROGRAM_OPS_MAX];
     struct record record = { index, 7, kind, 1795488714009, payload };
     struct blob *blob = record_encode(&record);
     struct readonly_entry entry = { .index = index, .bytes = blob_slice(blob), .record = record };
@@ -80,45 +80,47 @@ START_TEST(conditions_are_shown)
         { .type = KV_SET, .condition = CONDITION_REVISION, .revision = 0, .key = slice_text("new"), .value = slice_text("v") },
         { .type = KV_SET, .condition = CONDITION_REVISION, .revision = 5, .key = slice_text("old"), .value = slice_text("v") },
         { .type = KV_DELETE, .condition = CONDITION_EXISTS, .revision = 0, .key = slice_text("there"), .value = slice_of(NULL, 0) },
-        { .type = KV_DELETE_PREFIX, .condition = CONDITION_NONE, .revision = 0, .key = slice_text("all/"), .value = slice_of(NULL, 0) },
+        { .type = KV_DELETE, .scope = SCOPE_PREFIX, .condition = CONDITION_NONE, .revision = 0, .key = slice_text("all/"), .value = slice_of(NULL, 0) },
     };
-    unsigned char bytes[512];
-    struct slice payload = slice_of(bytes, command_encode_batch(ops, 4, bytes));
-    ck_assert_uint_le(payload.size, sizeof bytes);
+    struct blob *command = command_encode_program(ops, 4);
+    struct slice payload = blob_slice(command);
     write_entry(false, 12, RAFT_DATA, payload);
-    expect("12        term 7    batch     2026-11-24T02:51:54.009Z      105 B  set \"new\" = 1 B \"v\" if "
+    expect("12        term 7    program   2026-11-24T02:51:54.009Z       93 B  set \"new\" = 1 B \"v\" if "
            "absent; set \"old\" = 1 B \"v\" if at revision 5; delete \"there\" if it exists; "
            "delete-prefix \"all/\"\n");
     write_entry(true, 12, RAFT_DATA, payload);
-    expect("{\"index\":12,\"kind\":\"batch\",\"size\":105,\"term\":7,\"time_ms\":1795488714009,"
+    expect("{\"index\":12,\"kind\":\"program\",\"size\":93,\"term\":7,\"time_ms\":1795488714009,"
            "\"time\":\"2026-11-24T02:51:54.009Z\",\"ops\":[{\"op\":\"set\",\"key\":\"new\","
            "\"value\":\"v\",\"if_revision\":0},{\"op\":\"set\",\"key\":\"old\",\"value\":\"v\","
            "\"if_revision\":5},{\"op\":\"delete\",\"key\":\"there\",\"if_exists\":true},"
            "{\"op\":\"delete-prefix\",\"prefix\":\"all/\"}]}\n");
+    blob_unref(command);
 }
 END_TEST
 
 START_TEST(transactions_are_shown_with_both_branches)
 {
     const struct kv_op ops[] = {
-        { .type = KV_COMPARE, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ, .key = slice_text("lock") },
-        { .type = KV_COMPARE_PREFIX, .aspect = ASPECT_REVISION, .relation = RELATION_LTE, .number = 60, .key = slice_text("app/") },
-        { .type = KV_COMPARE, .aspect = ASPECT_VALUE, .relation = RELATION_NE, .key = slice_text("b"), .value = slice_text("x") },
+        { .type = KV_GUARD, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ, .key = slice_text("lock") },
+        { .type = KV_GUARD, .scope = SCOPE_PREFIX, .aspect = ASPECT_REVISION, .relation = RELATION_LTE, .number = 60, .key = slice_text("app/") },
+        { .type = KV_GUARD, .aspect = ASPECT_VALUE, .relation = RELATION_NE, .key = slice_text("b"), .value = slice_text("x") },
         { .type = KV_ADD, .number = UINT64_MAX, .key = slice_text("n") },
-        { .type = KV_LIST, .number = 9, .key = slice_text("l/") },
+        { .type = KV_GET, .scope = SCOPE_PREFIX, .number = 9, .key = slice_text("l/") },
     };
-    unsigned char bytes[512];
-    struct slice payload = slice_of(bytes, command_encode_txn(ops, 3, 1, 1, bytes));
-    write_entry(false, 12, RAFT_DATA, payload);
-    expect("12        term 7    txn       2026-11-24T02:51:54.009Z      125 B  if \"lock\" is absent; each \"app/\" revision "
-           "<= 60; \"b\" value != \"x\" then add \"n\" -1 else list \"l/\"\n");
-    write_entry(true, 12, RAFT_DATA, payload);
-    expect("{\"index\":12,\"kind\":\"txn\",\"size\":125,\"term\":7,\"time_ms\":1795488714009,"
-           "\"time\":\"2026-11-24T02:51:54.009Z\","
-           "\"if\":[{\"op\":\"compare\",\"key\":\"lock\",\"aspect\":\"exists\",\"relation\":\"=\",\"number\":0},"
-           "{\"op\":\"compare_prefix\",\"prefix\":\"app/\",\"aspect\":\"revision\",\"relation\":\"<=\",\"number\":60},"
-           "{\"op\":\"compare\",\"key\":\"b\",\"aspect\":\"value\",\"relation\":\"!=\",\"value\":\"x\"}],"
-           "\"then\":[{\"op\":\"add\",\"key\":\"n\",\"by\":-1}],\"else\":[{\"op\":\"list\",\"prefix\":\"l/\",\"limit\":9}]}\n");
+    struct blob *command = command_encode_txn(ops, 3, 1, 1);
+    write_entry(false, 12, RAFT_DATA, blob_slice(command));
+    expect("12        term 7    program   2026-11-24T02:51:54.009Z      135 B  skip 4 unless \"lock\" is absent; "
+           "skip 3 unless each \"app/\" revision <= 60; skip 2 unless \"b\" value != \"x\"; add \"n\" -1; "
+           "skip 1; list \"l/\"\n");
+    write_entry(true, 12, RAFT_DATA, blob_slice(command));
+    expect("{\"index\":12,\"kind\":\"program\",\"size\":135,\"term\":7,\"time_ms\":1795488714009,"
+           "\"time\":\"2026-11-24T02:51:54.009Z\",\"ops\":["
+           "{\"op\":\"guard\",\"key\":\"lock\",\"skip\":4,\"aspect\":\"exists\",\"relation\":\"=\",\"number\":0},"
+           "{\"op\":\"guard\",\"prefix\":\"app/\",\"skip\":3,\"aspect\":\"revision\",\"relation\":\"<=\",\"number\":60},"
+           "{\"op\":\"guard\",\"key\":\"b\",\"skip\":2,\"aspect\":\"value\",\"relation\":\"!=\",\"value\":\"x\"},"
+           "{\"op\":\"add\",\"key\":\"n\",\"by\":-1},{\"op\":\"skip\",\"skip\":1},"
+           "{\"op\":\"list\",\"prefix\":\"l/\",\"limit\":9}]}\n");
+    blob_unref(command);
 }
 END_TEST
 
@@ -154,10 +156,10 @@ START_TEST(corrupt_and_unknown_records_are_marked)
            "\"time\":\"2026-11-24T02:51:54.009Z\"}\n"
            "{\"index\":13,\"kind\":\"damaged\",\"size\":32,\"damaged\":true}\n");
     /* The checksum matches, but the row is malformed. */
-    const struct readonly_item item = { .table = TABLE_KV, .key = slice_text("k"),
+    const struct readonly_item item = { .table = TABLE_MEMBERS, .key = slice_text("k"),
                                     .content = slice_text("short") };
     inspect_write_item(out, true, &item);
-    expect("{\"table\":\"kv\",\"key\":\"k\",\"size\":5,\"damaged\":true}\n");
+    expect("{\"table\":\"members\",\"key\":\"k\",\"size\":5,\"damaged\":true}\n");
 }
 END_TEST
 
@@ -174,7 +176,7 @@ START_TEST(roles_and_tokens_are_shown_without_secrets)
     struct blob *made[] = { command_encode_role(&role), command_encode_token(&token) };
     struct blob *as = command_encode_as_user(7, 0, blob_slice(made[1]));
     write_entry(false, 1, RAFT_DATA, blob_slice(as));
-    expect("1         term 7    auth      2026-11-24T02:51:54.009Z      115 B  by token 0000000000000007: set "
+    expect("1         term 7    auth      2026-11-24T02:51:54.009Z      113 B  by token 0000000000000007: set "
            "token 00000000000000ab billing: app  expires 2026-11-24T02:51:54.009Z\n");
     const struct readonly_item items[] = {
         { .table = TABLE_AUTH, .key = slice_text("rapp"), .content = blob_slice(made[0]) },

@@ -61,102 +61,161 @@ END_TEST
 
 /* ---- commands */
 
-static struct kv_op ops_out[BATCH_OPS_MAX];
+static struct kv_op ops_out[PROGRAM_OPS_MAX];
+
+static void expect_op(const struct kv_op *got, const struct kv_op *wanted)
+{
+    ck_assert(got->type == wanted->type && got->scope == wanted->scope);
+    ck_assert(got->condition == wanted->condition && got->revision == wanted->revision);
+    ck_assert(got->number == wanted->number && got->skip == wanted->skip);
+    ck_assert(got->lease == wanted->lease && got->ttl_ms == wanted->ttl_ms);
+    ck_assert(got->keep_value == wanted->keep_value && got->keep_lease == wanted->keep_lease);
+    ck_assert(got->deferrable == wanted->deferrable && got->as_of == wanted->as_of);
+    ck_assert(got->aspect == wanted->aspect && got->relation == wanted->relation);
+    ck_assert(got->holds_if_empty == wanted->holds_if_empty);
+    expect_slice(got->key, wanted->key);
+    expect_slice(got->end, wanted->end);
+    expect_slice(got->value, wanted->value);
+}
 
 static void expect_ops(const struct kv_op *ops, uint32_t n)
 {
-    size_t size = command_batch_size(ops, n);
-    unsigned char *bytes = malloc(size);
+    struct blob *blob = command_encode_program(ops, n);
     struct command back;
-    ck_assert_ptr_nonnull(bytes);
-    ck_assert_uint_eq(command_encode_batch(ops, n, bytes), size);
-    ck_assert_int_eq(command_decode(slice_of(bytes, size), ops_out, &back), OK);
-    ck_assert_int_eq(back.type, COMMAND_BATCH);
-    ck_assert_uint_eq(back.n, n);
-    ck_assert_ptr_eq(back.ops, ops_out);
+    bool writes = false;
+    ck_assert_ptr_nonnull(blob);
+    ck_assert_int_eq(command_decode(blob_slice(blob), ops_out, &back), OK);
+    ck_assert(back.type == COMMAND_PROGRAM && back.n == n && back.ops == ops_out);
     for (uint32_t i = 0; i < n; i++) {
-        ck_assert_int_eq(ops_out[i].type, ops[i].type);
-        ck_assert_int_eq(ops_out[i].condition, ops[i].condition);
-        ck_assert_uint_eq(ops_out[i].revision, ops[i].revision);
-        expect_slice(ops_out[i].key, ops[i].key);
-        expect_slice(ops_out[i].value, ops[i].value);
+        expect_op(&ops_out[i], &ops[i]);
+        writes |= kv_op_writes(&ops[i]);
     }
-    free(bytes);
+    ck_assert(command_is_readonly(blob_slice(blob)) == !writes);
+    ck_assert_int_eq(command_decode(blob_slice(blob), NULL, &back), ERR_CORRUPT);
+    blob_unref(blob);
 }
 
-START_TEST(batches_round_trip)
+START_TEST(programs_round_trip)
 {
     struct kv_op ops[SAMPLE_OPS];
     sample_ops(ops);
+    expect_ops(ops, 0);
     expect_ops(ops, SAMPLE_OPS);
     for (uint32_t i = 0; i < SAMPLE_OPS; i++)
         expect_ops(&ops[i], 1);
 }
 END_TEST
 
-START_TEST(the_largest_batches_round_trip)
+START_TEST(the_largest_programs_round_trip)
 {
-    static unsigned char key[KEY_SIZE_MAX], value[VALUE_SIZE_MAX];
-    static struct kv_op ops[BATCH_OPS_MAX];
+    static unsigned char key[KEY_SIZE_MAX + 1], value[VALUE_SIZE_MAX];
+    static struct kv_op ops[PROGRAM_OPS_MAX];
     memset(key, 0xff, sizeof key);
     for (size_t i = 0; i < sizeof value; i++)
         value[i] = (unsigned char)i;
-    ops[0] = (struct kv_op){ .type = KV_SET, .condition = CONDITION_REVISION, .revision = UINT64_MAX, .key = slice_of(key, sizeof key), .value = slice_of(value, sizeof value) };
-    expect_ops(ops, 1);
-    for (int i = 0; i < BATCH_OPS_MAX; i++)
-        ops[i] = (struct kv_op){ .type = KV_SET, .condition = CONDITION_REVISION, .revision = UINT64_MAX, .key = slice_of(key, sizeof key), .value = slice_of(value, 1024) };
-    expect_ops(ops, BATCH_OPS_MAX);
+    ops[0] = (struct kv_op){ .type = KV_SET, .key = slice_of(key, KEY_SIZE_MAX),
+                             .value = slice_of(value, sizeof value) };
+    ops[1] = (struct kv_op){ .type = KV_DELETE, .scope = SCOPE_RANGE, .key = ops[0].key,
+                             .end = slice_of(key, KEY_SIZE_MAX + 1) };
+    expect_ops(ops, 2);
+    for (int i = 0; i < PROGRAM_OPS_MAX; i++)
+        ops[i] = (struct kv_op){ .type = KV_SET, .key = slice_of(key, 500),
+                                 .value = slice_of(value, 1024) };
+    expect_ops(ops, PROGRAM_OPS_MAX);
 }
 END_TEST
 
-/* Encodes one operation, writes `byte` at `at`, and says what decoding makes of it. */
+/* Encodes one operation, writes `byte` at `at`, and returns the result of decoding that. */
 static enum err decode_changed(struct kv_op op, size_t at, unsigned char byte)
 {
-    unsigned char bytes[256];
+    struct blob *blob = command_encode_program(&op, 1);
     struct command back;
-    size_t size = command_encode_batch(&op, 1, bytes);
-    ck_assert_uint_lt(at, size);
-    bytes[at] = byte;
-    return command_decode(slice_of(bytes, size), ops_out, &back);
+    ck_assert_uint_lt(at, blob->size);
+    blob->data[at] = byte;
+    enum err err = command_decode(blob_slice(blob), ops_out, &back);
+    blob_unref(blob);
+    return err;
 }
 
-START_TEST(invalid_batches_are_refused)
+START_TEST(malformed_programs_are_refused)
 {
-    struct slice key = slice_text("key"), none = { NULL, 0 };
-    struct kv_op set = { .type = KV_SET, .condition = CONDITION_NONE, .revision = 0, .key = key, .value = slice_text("value") };
-    struct kv_op get = { .type = KV_GET, .condition = CONDITION_NONE, .revision = 0, .key = key, .value = none };
-    struct kv_op prefix = { .type = KV_DELETE_PREFIX, .condition = CONDITION_NONE, .revision = 0, .key = key, .value = none };
+    struct slice key = slice_text("key");
+    struct kv_op set = { .type = KV_SET, .key = key, .value = slice_text("value") };
+    struct kv_op get = { .type = KV_GET, .key = key };
+    struct kv_op add = { .type = KV_ADD, .key = key, .number = 1 };
+    struct kv_op view = { .type = KV_GET, .key = key, .deferrable = true };
     struct { struct kv_op op; size_t at; unsigned char byte; } cases[] = {
-        { set, 0, 0 },  { set, 0, 3 },    /* unknown commands */
-        { set, 1, 1 },  { set, 3, 1 },    /* reserved bytes */
-        { set, 4, 0 },  { set, 4, 2 },    /* no operation, one too many */
-        { set, 5, 4 },                    /* 1025 operations */
-        { set, 8, 0 },  { set, 8, 5 },    /* unknown operations */
-        { set, 8, KV_GET },               /* a get with a value */
-        { set, 9, 3 },                    /* an unknown condition */
-        { set, 9, CONDITION_REVISION },   /* its revision takes the key's place */
-        { prefix, 9, CONDITION_EXISTS },  /* a condition on no single key */
-        { get, 10, 0 }, { get, 10, 4 },   /* an empty key, one beyond the end */
-        { set, 11, 2 },                   /* a key of 515 bytes */
-        { set, 12, 4 }, { set, 12, 6 },   /* values that leave a byte, or want one more */
-        { set, 15, 1 },                   /* a value of 16 MiB */
+        { set, 0, 0 },   { set, 0, 99 }, /* unknown commands */
+        { set, 1, 0 },   { set, 1, 2 },  /* a write that claims to be read-only */
+        { get, 1, 1 },                   /* and the reverse */
+        { set, 2, 0 },   { set, 2, 2 },  /* an operation too many, or too few */
+        { set, 3, 4 },
+        { set, 4, 0 },   { set, 4, 7 },  /* unknown operations */
+        { set, 4, KV_DELETE },           /* a delete with a value */
+        { get, 4, KV_GET | 3 << 4 },     /* an unknown scope */
+        { get, 4, KV_GET | 3 << 6 },     /* an unknown condition */
+        { get, 6, 0 },   { get, 6, 4 },  /* an empty key, one beyond the end */
+        { set, 8, 4 },   { set, 8, 6 },  /* values that leave a byte, or lack one */
+        { add, 12, 0 },                  /* a field that is present but zero */
+        { view, 13, 0 },                 /* the same for the options */
+        { view, 13, 0x14 },              /* an unknown option */
     };
-    ck_assert_int_eq(decode_changed(set, 8, KV_SET), OK);
+    ck_assert_int_eq(decode_changed(set, 4, KV_SET), OK);
+    ck_assert_int_eq(decode_changed(add, 12, 2), OK);
+    ck_assert_int_eq(decode_changed(view, 13, 0x04), OK);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
         ck_assert_msg(decode_changed(cases[i].op, cases[i].at, cases[i].byte) == ERR_CORRUPT,
                       "case %zu: byte %zu may not be %u", i, cases[i].at, cases[i].byte);
 }
 END_TEST
 
-START_TEST(a_key_of_512_bytes_is_refused_by_the_decoder)
+START_TEST(unused_fields_and_invalid_operands_are_refused)
 {
-    static unsigned char bytes[16 + 512] = { COMMAND_BATCH, 0, 0, 0, 1, 0, 0, 0, KV_GET };
+    struct slice a = slice_text("a");
+    const struct kv_op cases[] = {
+        { .type = KV_SET, .key = a, .scope = SCOPE_PREFIX },
+        { .type = KV_SET, .key = a, .number = 1 },
+        { .type = KV_SET, .key = a, .revision = 1 },
+        { .type = KV_SET, .key = a, .ttl_ms = 5000 },
+        { .type = KV_SET, .key = a, .lease = 1, .ttl_ms = LEASE_TTL_MIN_MS - 1 },
+        { .type = KV_SET, .key = a, .keep_lease = true },
+        { .type = KV_SET, .key = a, .condition = CONDITION_EXISTS, .keep_value = true, .value = a },
+        { .type = KV_SET, .key = a, .condition = CONDITION_EXISTS, .keep_lease = true, .lease = 1 },
+        { .type = KV_ADD, .key = a, .lease = 1 },
+        { .type = KV_DELETE, .scope = SCOPE_PREFIX, .end = a },
+        { .type = KV_DELETE, .scope = SCOPE_PREFIX, .condition = CONDITION_EXISTS },
+        { .type = KV_DELETE, .key = a, .relation = RELATION_EQ },
+        { .type = KV_GET, .key = a, .as_of = 1 },
+        { .type = KV_GET, .key = a, .number = 1 },
+        { .type = KV_GET, .key = a, .deferrable = true, .condition = CONDITION_EXISTS },
+        { .type = KV_GET, .scope = SCOPE_PREFIX },
+        { .type = KV_GET, .scope = SCOPE_PREFIX, .number = PAGE_KEYS_MAX + 1 },
+        { .type = KV_GET, .scope = SCOPE_PREFIX, .number = 1, .deferrable = true },
+        { .type = KV_GUARD, .key = a, .relation = RELATION_EQ },
+        { .type = KV_GUARD, .key = a, .aspect = ASPECT_LEASE + 1, .relation = RELATION_EQ },
+        { .type = KV_GUARD, .key = a, .aspect = ASPECT_LEASE, .relation = RELATION_GTE + 1 },
+        { .type = KV_GUARD, .key = a, .aspect = ASPECT_EXISTS, .relation = RELATION_LT },
+        { .type = KV_GUARD, .key = a, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ, .number = 2 },
+        { .type = KV_GUARD, .key = a, .aspect = ASPECT_VALUE, .relation = RELATION_EQ, .number = 1 },
+        { .type = KV_GUARD, .key = a, .aspect = ASPECT_LEASE, .relation = RELATION_EQ, .value = a },
+        { .type = KV_GUARD, .key = a, .aspect = ASPECT_LEASE, .relation = RELATION_EQ,
+          .holds_if_empty = true },
+        { .type = KV_SKIP, .key = a },
+        { .type = KV_SKIP, .skip = 1 }, /* beyond the end */
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+        ck_assert_msg(command_encode_program(&cases[i], 1) == NULL, "case %zu was encoded", i);
+}
+END_TEST
+
+START_TEST(an_oversized_key_is_refused_by_the_decoder)
+{
+    static unsigned char bytes[12 + KEY_SIZE_MAX + 1] = { COMMAND_PROGRAM, 0, 1, 0, KV_GET };
     struct command back;
-    bytes[11] = 2; /* 512 */
-    ck_assert_int_eq(command_decode(slice_of(bytes, 16 + 512), ops_out, &back), ERR_CORRUPT);
-    bytes[10] = 0xff;
-    bytes[11] = 1; /* 511 */
-    ck_assert_int_eq(command_decode(slice_of(bytes, 16 + 511), ops_out, &back), OK);
+    little_endian_put(bytes + 6, KEY_SIZE_MAX + 1, 2);
+    ck_assert_int_eq(command_decode(slice_of(bytes, sizeof bytes), ops_out, &back), ERR_CORRUPT);
+    little_endian_put(bytes + 6, KEY_SIZE_MAX, 2);
+    ck_assert_int_eq(command_decode(slice_of(bytes, sizeof bytes - 1), ops_out, &back), OK);
 }
 END_TEST
 
@@ -172,7 +231,7 @@ static void expect_encoded(struct blob *command, bool wanted)
 START_TEST(encoders_reject_invalid_input_without_asserting)
 {
     static char bytes[VALUE_SIZE_MAX + 1];
-    static struct kv_op ops[BATCH_OPS_MAX + 1];
+    static struct kv_op ops[PROGRAM_OPS_MAX + 1];
     const struct {
         size_t key, value;
         uint32_t n;
@@ -183,20 +242,21 @@ START_TEST(encoders_reject_invalid_input_without_asserting)
         { 0, 0, 1, false },
         { KEY_SIZE_MAX + 1, 0, 1, false },
         { 1, VALUE_SIZE_MAX + 1, 1, false },
-        { 1, 0, BATCH_OPS_MAX + 1, false },
+        { 1, 0, PROGRAM_OPS_MAX + 1, false },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         for (uint32_t j = 0; j < cases[i].n; j++)
             ops[j] = (struct kv_op) { .type = KV_SET,
                                       .key = slice_of(bytes, cases[i].key),
                                       .value = slice_of(bytes, cases[i].value) };
-        expect_encoded(command_new_batch(ops, cases[i].n), cases[i].valid);
-        expect_encoded(command_new_txn(ops, 0, 0, cases[i].n), cases[i].valid);
+        expect_encoded(command_encode_txn(ops, 0, 0, cases[i].n), cases[i].valid);
         expect_encoded(command_encode_program(ops, cases[i].n), cases[i].valid);
     }
+    expect_encoded(command_encode_txn(ops, 0, 1, BATCH_OPS_MAX), false);
+    expect_encoded(command_encode_txn(ops, 1, 0, 0), false); /* a set is no guard */
     ops[0].value = ops[1].value = slice_of(bytes, VALUE_SIZE_MAX); /* together too large */
-    expect_encoded(command_new_batch(ops, 2), false);
-    expect_encoded(command_new_txn(ops, 0, 1, 1), false);
+    expect_encoded(command_encode_program(ops, 2), false);
+    expect_encoded(command_encode_txn(ops, 0, 1, 1), false);
     expect_encoded(command_encode_lease(&(struct lease_info) { .id = 1 }), false);
     expect_encoded(command_encode_end_lease(0), false);
     expect_encoded(command_encode_keep_lease(0, false), false);
@@ -208,70 +268,131 @@ START_TEST(encoders_reject_invalid_input_without_asserting)
 }
 END_TEST
 
-START_TEST(transactions_round_trip)
+START_TEST(transactions_compile_to_guards_and_a_skip)
 {
+    enum { MIDDLE = SAMPLE_IF + SAMPLE_THEN };
     struct kv_op ops[SAMPLE_TXN];
     struct command back;
     struct blob *blob = sample_txn_command();
     sample_txn(ops);
     ck_assert_int_eq(command_decode(blob_slice(blob), ops_out, &back), OK);
-    ck_assert_int_eq(back.type, COMMAND_TXN);
-    ck_assert(back.n == SAMPLE_TXN && back.n_if == SAMPLE_IF && back.n_then == SAMPLE_THEN && back.ops == ops_out);
-    for (uint32_t i = 0; i < back.n; i++) {
-        ck_assert_int_eq(ops_out[i].type, ops[i].type);
-        ck_assert_int_eq(ops_out[i].condition, ops[i].condition);
-        ck_assert_int_eq(ops_out[i].aspect, ops[i].aspect);
-        ck_assert_int_eq(ops_out[i].relation, ops[i].relation);
-        ck_assert_uint_eq(ops_out[i].revision, ops[i].revision);
-        ck_assert_uint_eq(ops_out[i].number, ops[i].number);
-        expect_slice(ops_out[i].key, ops[i].key);
-        expect_slice(ops_out[i].value, ops[i].value);
+    ck_assert(back.type == COMMAND_PROGRAM && back.n == SAMPLE_TXN + 1);
+    for (uint32_t i = 0; i < SAMPLE_TXN; i++) {
+        ops[i].skip = i < SAMPLE_IF ? (uint16_t)(MIDDLE - i) : 0; /* to the first of `else` */
+        expect_op(&ops_out[i < MIDDLE ? i : i + 1], &ops[i]);
     }
+    expect_op(&ops_out[MIDDLE], &(struct kv_op){ .type = KV_SKIP, .skip = 1 });
     blob_unref(blob);
-    unsigned char empty[8];
-    ck_assert_uint_eq(command_encode_txn(NULL, 0, 0, 0, empty), sizeof empty);
-    ck_assert_int_eq(command_decode(slice_of(empty, sizeof empty), ops_out, &back), OK);
-    ck_assert_uint_eq(back.n, 0);
+
+    blob = command_encode_txn(NULL, 0, 0, 0);
+    ck_assert_int_eq(command_decode(blob_slice(blob), ops_out, &back), OK);
+    ck_assert_uint_eq(back.n, 1);
+    blob_unref(blob);
 }
 END_TEST
 
-/* Encodes one comparison and one operation, writes `byte` at `at`, and says what decoding makes of it. */
-static enum err decode_changed_txn(struct kv_op comparison, struct kv_op op, size_t at, unsigned char byte)
+/* ---- headers */
+
+static struct blob *with_key(struct blob *command, const char *key, const char *done)
 {
-    unsigned char bytes[256];
-    struct command back;
-    struct kv_op ops[] = { comparison, op };
-    size_t size = command_encode_txn(ops, 1, 1, 0, bytes);
-    ck_assert_uint_lt(at, size);
-    bytes[at] = byte;
-    return command_decode(slice_of(bytes, size), ops_out, &back);
+    const struct idempotency idempotency = { slice_text(key), slice_text(done), 7, 1000 };
+    struct blob *out = command_encode_idempotent(&idempotency, blob_slice(command));
+    blob_unref(command);
+    return out;
 }
 
-START_TEST(invalid_transactions_are_refused)
+static struct blob *as_user(struct blob *command, uint64_t token, uint32_t generation)
 {
-    struct kv_op samples[SAMPLE_TXN];
-    sample_txn(samples);
-    /* The first is encoded from byte 8 on, and takes 17 bytes. */
-    const struct { struct kv_op op; size_t at; unsigned char byte; } cases[] = {
-        { samples[6], 1, 1 },                       /* reserved */
-        { samples[6], 2, 0 },                       /* a comparison among the operations */
-        { samples[6], 2, 2 },                       /* and the other way round */
-        { samples[6], 3, 4 },                       /* 1025 comparisons */
-        { samples[6], 6, 1 },                       /* an operation too many */
-        { samples[6], 8, KV_GET }, { samples[6], 8, 9 },
-        { samples[6], 9, 0x10 }, { samples[6], 9, 0x16 }, /* aspects that there are not */
-        { samples[6], 9, 0x01 }, { samples[6], 9, 0x71 }, /* relations that there are not */
-        { samples[6], 9, 0x21 },                    /* whether it exists is not compared by order */
-        { samples[6], 16, 2 },                      /* it does, or does not */
-        { samples[5], 33, 0 },                      /* a list of no keys: 1000 is 0x3e8 */
-    };
-    ck_assert_int_eq(decode_changed_txn(samples[0], samples[6], 16, 0), OK);
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        unsigned char byte = cases[i].byte;
-        enum err err = decode_changed_txn(samples[0], cases[i].op, cases[i].at, byte);
-        if (cases[i].op.type == KV_LIST) /* 0x300 is fine, and 0x7e8 is not */
-            err = err == OK ? decode_changed_txn(samples[0], cases[i].op, cases[i].at + 1, 7) : OK;
-        ck_assert_msg(err == ERR_CORRUPT, "case %zu: byte %zu may not be %u", i, cases[i].at, byte);
+    struct blob *out = command_encode_as_user(token, generation, blob_slice(command));
+    blob_unref(command);
+    return out;
+}
+
+START_TEST(each_part_of_the_header_is_set_without_changing_the_other)
+{
+    struct blob *body = sample_txn_command();
+    struct blob *one = as_user(with_key(blob_ref(body), "k", "a b"), 5, 3);
+    struct blob *other = with_key(as_user(with_key(as_user(blob_ref(body), 9, 9), "x", ""), 5, 3),
+                                  "k", "a b");
+    struct command back;
+    expect_slice(blob_slice(one), blob_slice(other));
+    expect_slice(command_body(blob_slice(one)), blob_slice(body));
+    ck_assert(command_is_idempotent(blob_slice(one)) && !command_is_idempotent(blob_slice(body)));
+    ck_assert_int_eq(command_decode(blob_slice(one), ops_out, &back), OK);
+    ck_assert(back.as == 5 && back.generation == 3 && !back.vouched && back.n == SAMPLE_TXN + 1);
+    ck_assert(back.idempotency.fingerprint == 7 && back.idempotency.window_ms == 1000);
+    expect_slice(back.idempotency.key, slice_text("k"));
+    expect_slice(back.idempotency.done, slice_text("a b"));
+
+    one = as_user(one, 0, 0);
+    ck_assert_int_eq(command_decode(blob_slice(one), ops_out, &back), OK);
+    ck_assert(back.as == 0 && back.vouched);
+    blob_unref(one);
+    blob_unref(other);
+    blob_unref(body);
+}
+END_TEST
+
+static void expect_corrupt(struct blob *command)
+{
+    struct command back;
+    ck_assert_int_eq(command_decode(blob_slice(command), ops_out, &back), ERR_CORRUPT);
+    blob_unref(command);
+}
+
+START_TEST(invalid_headers_are_refused)
+{
+    struct member_info member = sample_member();
+    expect_corrupt(as_user(command_encode_time(), 5, 0));
+    expect_corrupt(with_key(command_encode_announce(&member), "k", ""));
+    expect_corrupt(with_key(command_encode_keep_lease(1, false), "", "a"));
+    expect_encoded(as_user(command_encode_keep_lease(1, false), 5, 0), true);
+    expect_corrupt(as_user(command_encode_compact(1), 0, 1)); /* a node has no password */
+    expect_corrupt(as_user(blob_new(0), 5, 0));
+    expect_encoded(blob_copy(slice_of("\1\0\0\0", 4)), true);
+    expect_corrupt(blob_copy(slice_of("\10\0\1\0\0\0", 6))); /* no part */
+    expect_corrupt(blob_copy(slice_of("\10\4\1\0\0\0", 6))); /* an unknown part */
+
+    struct blob *once = as_user(command_encode_compact(1), 5, 0);
+    size_t header_size = once->size - command_body(blob_slice(once)).size;
+    struct blob *twice = blob_new(header_size + once->size);
+    slice_copy(slice_copy(twice->data, slice_of(once->data, header_size)), blob_slice(once));
+    expect_corrupt(twice);
+    blob_unref(once);
+}
+END_TEST
+
+START_TEST(an_idempotency_key_sends_a_read_through_the_log)
+{
+    const struct kv_op get = { .type = KV_GET, .key = slice_text("a") };
+    struct blob *command = as_user(command_encode_program(&get, 1), 5, 0);
+    ck_assert(command_is_readonly(blob_slice(command)));
+    command = with_key(command, "", "a");
+    ck_assert(!command_is_readonly(blob_slice(command)));
+    command = with_key(command, "k", "");
+    ck_assert(!command_is_readonly(blob_slice(command)));
+    blob_unref(command);
+    command = command_encode_keep_lease(1, true);
+    ck_assert(!command_is_readonly(blob_slice(command)));
+    blob_unref(command);
+}
+END_TEST
+
+/* ---- other commands */
+
+START_TEST(lease_commands_have_fixed_sizes)
+{
+    for (raft_index granted = 0; granted < 2; granted++) {
+        const struct lease_info lease = { .id = 3, .ttl_ms = 5000, .owner = 4, .granted = granted };
+        struct blob *both[] = { command_encode_lease(&lease), command_encode_expiry(&lease) };
+        for (int i = 0; i < 2; i++) {
+            struct command back;
+            ck_assert_uint_eq(both[i]->size, i == 0 ? 40 : 24);
+            ck_assert_int_eq(command_decode(blob_slice(both[i]), NULL, &back), OK);
+            ck_assert(back.lease.id == 3 && back.lease.granted == granted);
+            both[i]->size -= 8;
+            expect_corrupt(both[i]);
+        }
     }
 }
 END_TEST
@@ -321,7 +442,7 @@ END_TEST
 
 /* ---- results */
 
-static struct kv_result results_out[BATCH_OPS_MAX];
+static struct kv_result results_out[PROGRAM_OPS_MAX];
 
 static void expect_result(const struct command_result *result)
 {
@@ -339,7 +460,9 @@ static void expect_result(const struct command_result *result)
     for (uint32_t i = 0; i < result->n; i++) {
         const struct kv_result *one = &results_out[i], *wanted = &result->results[i];
         ck_assert_int_eq(one->type, wanted->type);
-        ck_assert_int_eq(one->found, wanted->found);
+        ck_assert_int_eq(one->holds, wanted->holds);
+        ck_assert_int_eq(one->deferred, wanted->deferred);
+        ck_assert(one->view.revision == wanted->view.revision && one->view.sub == wanted->view.sub);
         ck_assert_int_eq(one->created, wanted->created);
         ck_assert_int_eq(one->more, wanted->more);
         ck_assert_uint_eq(one->revision, wanted->revision);
@@ -363,7 +486,7 @@ START_TEST(results_round_trip)
     expect_result(&(struct command_result){ .err = OK, .revision = 1, .index = 1, .term = 1 });
     expect_result(&(struct command_result){ .err = ERR_CONDITION_FAILED, .revision = UINT64_MAX,
                                             .index = UINT64_MAX, .term = UINT64_MAX,
-                                            .failed_op = BATCH_OPS_MAX - 1,
+                                            .failed_op = PROGRAM_OPS_MAX - 1,
                                             .failed_revision = UINT64_MAX });
     expect_result(&(struct command_result){ .err = ERR_TOO_LARGE, .failed_op = 3 });
     expect_result(&(struct command_result){ .err = ERR_BAD_REQUEST });
@@ -372,20 +495,25 @@ END_TEST
 
 START_TEST(results_hold_as_much_as_a_batch_may_return)
 {
-    static unsigned char value[VALUE_SIZE_MAX];
-    static struct kv_result results[BATCH_OPS_MAX];
-    struct command_result result = { .err = OK, .n = BATCH_OPS_MAX, .results = results };
-    for (int i = 0; i < BATCH_OPS_MAX; i++)
-        results[i] = (struct kv_result){ .type = KV_GET, .found = true, .revision = UINT64_MAX };
-    for (int i = 0; i < 4; i++)
-        results[i].value = slice_of(value, sizeof value);
+    enum { PARTS = 16, PART_SIZE = BATCH_RESULT_MAX / PARTS };
+    static unsigned char value[PART_SIZE - KV_ITEM_OVERHEAD - 1];
+    static struct kv_result results[PROGRAM_OPS_MAX];
+    struct command_result result = { .err = OK, .n = PROGRAM_OPS_MAX, .results = results };
+    struct kv_page page = { 0 };
+    kv_page_add(&page, &(struct kv_item){ .key = slice_text("k"),
+                                          .value = slice_of(value, sizeof value) });
+    for (int i = 0; i < PROGRAM_OPS_MAX; i++)
+        results[i] = (struct kv_result){ .type = KV_GET,
+                                         .value = slice_of(page.bytes, i < PARTS ? page.size : 0) };
     expect_result(&result);
 
-    results[5].value = slice_of(value, 1); /* one byte above BATCH_RESULT_MAX */
+    /* one byte above BATCH_RESULT_MAX */
+    results[PARTS] = (struct kv_result){ .type = KV_ADD, .value = slice_text("1") };
     struct blob *blob = result_encode(&result);
     struct command_result back;
     ck_assert_int_eq(result_decode(blob_slice(blob), results_out, &back), ERR_CORRUPT);
     blob_unref(blob);
+    kv_page_clear(&page);
 }
 END_TEST
 
@@ -524,11 +652,29 @@ START_TEST(encodings_match_the_golden_bytes)
     struct kv_op ops[SAMPLE_OPS];
     unsigned char bytes[256];
     sample_ops(ops);
-    size_t size = command_encode_batch(ops, SAMPLE_OPS, bytes);
-    expect_hex(slice_of(bytes, size),
-               "010000000700000001000100050000006176616c756501010100000000003a000000000000006201"
-               "020100020000006100ff020101000000000000000000000000006303000000000000000300040000"
-               "0000006170702f040001000000000061");
+    blob = command_encode_program(ops, 1); /* a plain PUT: 12 bytes besides key and value */
+    expect_hex(blob_slice(blob), "01010100" "0100010005000000" "61" "76616c7565");
+    blob = as_user(with_key(blob, "k", "a"), 5, 3);
+    expect_hex(blob_slice(blob), "0803" "03000000" "0500000000000000"
+                                 "010100" "e8030000" "0700000000000000" "6b" "61"
+                                 "01010100" "0100010005000000" "61" "76616c7565");
+    blob_unref(blob);
+    blob = command_encode_program(ops, SAMPLE_OPS);
+    expect_hex(blob_slice(blob), "01010d00"
+                                 "0100010005000000" "61" "76616c7565"
+                                 "4102010000000000" "3a00000000000000" "62"
+                                 "010c010002000000" "0900000000000000" "8813000000000000" "61" "00ff"
+                                 "8180010000000000" "0003" "61"
+                                 "0201010000000000" "ffffffffffffffff" "61"
+                                 "4300010000000000" "62"
+                                 "1300000000000000"
+                                 "2320010000000000" "0100" "61" "62"
+                                 "0400010000000000" "61"
+                                 "1401010000000000" "e803000000000000" "61"
+                                 "2490010000000000" "0700000000000000" "0004" "61"
+                                 "1581010000000000" "0900000000000000" "6608" "61"
+                                 "0600000000000000");
+    blob_unref(blob);
 
     struct member_info member = sample_member();
     blob = command_encode_announce(&member);
@@ -541,10 +687,15 @@ START_TEST(encodings_match_the_golden_bytes)
     struct command_result result = sample_result(results);
     blob = result_encode(&result);
     expect_hex(blob_slice(blob),
-               "00000000060000003f00000000000000120400000000000007000000000000000102000000000000"
-               "3f000000000000003f00000000000000010000000000000004010000050000003f00000000000000"
-               "0c000000000000000300000000000000776f726c6404000000000000000201000000000000020000"
-               "00000000000300000000000000a086010000000000");
+               "00000000" "07000000" "3f00000000000000" "1204000000000000" "0700000000000000"
+               "0102" "3f00000000000000" "3f00000000000000" "0100000000000000"
+               "0400" "2a000000" "0500000000000000" "0400000000000000" "0200000000000000"
+                                 "0900000000000000" "0100" "0100" "01000000" "61" "31"
+               "0400" "00000000"
+               "0408" "3f00000000000000" "01000000"
+               "0300" "40420f0000000000"
+               "0501"
+               "0600");
     blob_unref(blob);
     result = (struct command_result){ .err = ERR_CONDITION_FAILED, .revision = 63, .index = 5,
                                       .term = 7, .failed_op = 2, .failed_revision = 58 };
@@ -556,7 +707,7 @@ START_TEST(encodings_match_the_golden_bytes)
     struct envelope envelope = sample_envelope();
     envelope_encode(&envelope, bytes);
     expect_hex(slice_of(bytes, ENVELOPE_SIZE),
-               "484f4c4446415354040002000300000088776655443322110100000000000000ffffffffffffffff"
+               "484f4c4446415354050002000300000088776655443322110100000000000000ffffffffffffffff"
                "f0f1f2f3f4f5f6f7f8f9fafbfcfdfefff80a2f93bd619f3e");
 
     ck_assert_uint_eq(id_of_address("localhost:9001"), UINT64_C(0x3aebbdfe4de41190));
@@ -572,13 +723,17 @@ int main(void)
     tcase_add_test(tcase, records_round_trip);
     tcase_add_test(tcase, a_record_at_another_index_fails_its_checksum);
     tcase_add_test(tcase, a_flipped_bit_of_a_record_is_detected);
-    tcase_add_test(tcase, batches_round_trip);
-    tcase_add_test(tcase, the_largest_batches_round_trip);
-    tcase_add_test(tcase, invalid_batches_are_refused);
+    tcase_add_test(tcase, programs_round_trip);
+    tcase_add_test(tcase, the_largest_programs_round_trip);
+    tcase_add_test(tcase, malformed_programs_are_refused);
+    tcase_add_test(tcase, unused_fields_and_invalid_operands_are_refused);
+    tcase_add_test(tcase, an_oversized_key_is_refused_by_the_decoder);
     tcase_add_test(tcase, encoders_reject_invalid_input_without_asserting);
-    tcase_add_test(tcase, a_key_of_512_bytes_is_refused_by_the_decoder);
-    tcase_add_test(tcase, transactions_round_trip);
-    tcase_add_test(tcase, invalid_transactions_are_refused);
+    tcase_add_test(tcase, transactions_compile_to_guards_and_a_skip);
+    tcase_add_test(tcase, each_part_of_the_header_is_set_without_changing_the_other);
+    tcase_add_test(tcase, invalid_headers_are_refused);
+    tcase_add_test(tcase, an_idempotency_key_sends_a_read_through_the_log);
+    tcase_add_test(tcase, lease_commands_have_fixed_sizes);
     tcase_add_test(tcase, published_member_attributes_round_trip);
     tcase_add_test(tcase, published_member_attributes_must_be_valid_text);
     tcase_add_test(tcase, results_round_trip);

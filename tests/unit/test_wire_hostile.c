@@ -6,8 +6,8 @@
 #include "test_wire_support.h"
 
 static struct frame_scratch scratch;
-static struct kv_op ops[BATCH_OPS_MAX];
-static struct kv_result results[BATCH_OPS_MAX];
+static struct kv_op ops[PROGRAM_OPS_MAX];
+static struct kv_result results[PROGRAM_OPS_MAX];
 
 /* Decodes a copy that ends where the bytes end; what is accepted must encode to the same. */
 static enum err feed_frame(struct slice bytes)
@@ -28,24 +28,13 @@ static enum err feed_frame(struct slice bytes)
 
 static enum err feed_command(struct slice bytes)
 {
-    unsigned char *copy = exact_copy(bytes), *again;
+    unsigned char *copy = exact_copy(bytes);
     struct command command;
     enum err err = command_decode(slice_of(copy, bytes.size), ops, &command);
-    if (err == OK && command.type == COMMAND_BATCH) {
-        ck_assert_uint_eq(command_batch_size(ops, command.n), bytes.size);
-        again = malloc(bytes.size);
-        command_encode_batch(ops, command.n, again);
-        ck_assert_mem_eq(again, copy, bytes.size);
-        free(again);
-    } else if (err == OK && command.type == COMMAND_TXN) {
-        uint32_t n_else = command.n - command.n_if - command.n_then;
-        ck_assert_uint_eq(command_txn_size(ops, command.n), bytes.size);
-        again = malloc(bytes.size);
-        command_encode_txn(ops, command.n_if, command.n_then, n_else, again);
-        ck_assert_mem_eq(again, copy, bytes.size);
-        free(again);
-    } else if (err == OK) {
-        struct blob *blob = command_encode_announce(&command.member);
+    if (err == OK) {
+        struct blob *blob = command.type == COMMAND_PROGRAM
+                                ? command_encode_program(ops, command.n)
+                                : command_encode_announce(&command.member);
         expect_slice(blob_slice(blob), slice_of(copy, bytes.size));
         blob_unref(blob);
     }
@@ -230,8 +219,8 @@ START_TEST(random_bytes_cause_no_crash)
         ck_assert_int_eq(record_decode(1, slice_of(bytes, size), &record), ERR_CORRUPT);
         ck_assert_int_eq(envelope_decode(slice_of(bytes, size), &envelope, &why), ERR_BAD_REQUEST);
         if (size > 8) {
-            memcpy(bytes, "\1\0\0\0\1\0\0\0", 8);
-            bytes[4] = (unsigned char)(1 + next_random(&seed) % 3);
+            memcpy(bytes, "\1\1\1\0", 4);
+            bytes[2] = (unsigned char)(1 + next_random(&seed) % 3);
         }
         feed_command(slice_of(bytes, size));
         feed_result(slice_of(bytes, size));

@@ -53,75 +53,93 @@ static inline struct member_info sample_member(void)
                                  slice_text("localhost:8001") };
 }
 
-enum { SAMPLE_OPS = 7 };
+enum { SAMPLE_OPS = 13 };
 
+/* Every type, scope and field. */
 static inline void sample_ops(struct kv_op ops[SAMPLE_OPS])
 {
-    struct slice none = { NULL, 0 };
-    struct slice key = slice_text("a");
-    ops[0] = (struct kv_op){ .type = KV_SET, .condition = CONDITION_NONE, .revision = 0, .key = key, .value = slice_text("value") };
-    ops[1] = (struct kv_op){ .type = KV_SET, .condition = CONDITION_REVISION, .revision = 58, .key = slice_text("b"), .value = none };
-    ops[2] = (struct kv_op){ .type = KV_SET, .condition = CONDITION_EXISTS, .revision = 0, .key = key, .value = slice_of("\0\xff", 2) };
-    ops[3] = (struct kv_op){ .type = KV_DELETE, .condition = CONDITION_REVISION, .revision = 0, .key = slice_text("c"), .value = none };
-    ops[4] = (struct kv_op){ .type = KV_DELETE_PREFIX, .condition = CONDITION_NONE, .revision = 0, .key = none, .value = none };
-    ops[5] = (struct kv_op){ .type = KV_DELETE_PREFIX, .condition = CONDITION_NONE, .revision = 0, .key = slice_text("app/"), .value = none };
-    ops[6] = (struct kv_op){ .type = KV_GET, .condition = CONDITION_NONE, .revision = 0, .key = key, .value = none };
+    struct slice a = slice_text("a"), b = slice_text("b"), value = slice_of("\0\xff", 2);
+    const struct kv_op all[SAMPLE_OPS] = {
+        { .type = KV_SET, .key = a, .value = slice_text("value") },
+        { .type = KV_SET, .key = b, .condition = CONDITION_REVISION, .revision = 58 },
+        { .type = KV_SET, .key = a, .value = value, .lease = 9, .ttl_ms = 5000 },
+        { .type = KV_SET, .key = a, .condition = CONDITION_EXISTS, .keep_value = true,
+          .keep_lease = true },
+        { .type = KV_ADD, .key = a, .number = UINT64_MAX },
+        { .type = KV_DELETE, .key = b, .condition = CONDITION_REVISION },
+        { .type = KV_DELETE, .scope = SCOPE_PREFIX },
+        { .type = KV_DELETE, .scope = SCOPE_RANGE, .key = a, .end = b },
+        { .type = KV_GET, .key = a },
+        { .type = KV_GET, .scope = SCOPE_PREFIX, .key = a, .number = PAGE_KEYS_MAX },
+        { .type = KV_GET, .scope = SCOPE_RANGE, .key = a, .deferrable = true, .as_of = 7 },
+        { .type = KV_GUARD, .scope = SCOPE_PREFIX, .key = a, .aspect = ASPECT_LEASE,
+          .relation = RELATION_GTE, .number = 9, .holds_if_empty = true },
+        { .type = KV_SKIP },
+    };
+    memcpy(ops, all, sizeof all);
 }
 
-/* Of each kind one: comparisons, then operations of which the last is for `else`. */
+/* Guards, then operations of which the last is for `else`. */
 enum { SAMPLE_IF = 4, SAMPLE_THEN = 3, SAMPLE_TXN = SAMPLE_IF + SAMPLE_THEN + 1 };
 
 static inline void sample_txn(struct kv_op ops[SAMPLE_TXN])
 {
-    struct slice key = slice_text("a"), none = { NULL, 0 };
-    ops[0] = (struct kv_op){ .type = KV_COMPARE, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ, .number = 1, .key = key };
-    ops[1] = (struct kv_op){ .type = KV_COMPARE, .aspect = ASPECT_VALUE, .relation = RELATION_GTE, .key = key,
-                             .value = slice_text("x") };
-    ops[2] = (struct kv_op){ .type = KV_COMPARE_PREFIX, .aspect = ASPECT_VERSION, .relation = RELATION_LT, .number = UINT64_MAX,
-                             .key = none };
-    ops[3] = (struct kv_op){ .type = KV_COMPARE, .aspect = ASPECT_REVISION, .relation = RELATION_NE, .key = key };
-    ops[4] = (struct kv_op){ .type = KV_ADD, .condition = CONDITION_REVISION, .revision = 7, .number = UINT64_MAX, .key = key };
-    ops[5] = (struct kv_op){ .type = KV_LIST, .number = PAGE_KEYS_MAX, .key = none };
-    ops[6] = (struct kv_op){ .type = KV_SET, .key = key, .value = slice_text("v") };
-    ops[7] = (struct kv_op){ .type = KV_DELETE_PREFIX, .key = key };
+    struct slice a = slice_text("a");
+    const struct kv_op all[SAMPLE_TXN] = {
+        { .type = KV_GUARD, .key = a, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ,
+          .number = 1 },
+        { .type = KV_GUARD, .key = a, .aspect = ASPECT_VALUE, .relation = RELATION_GTE,
+          .value = slice_text("x") },
+        { .type = KV_GUARD, .scope = SCOPE_PREFIX, .aspect = ASPECT_VERSION,
+          .relation = RELATION_LT, .number = INT64_MAX },
+        { .type = KV_GUARD, .key = a, .aspect = ASPECT_REVISION, .relation = RELATION_NE },
+        { .type = KV_ADD, .key = a, .condition = CONDITION_REVISION, .revision = 7, .number = 1 },
+        { .type = KV_GET, .scope = SCOPE_PREFIX, .number = PAGE_KEYS_MAX },
+        { .type = KV_SET, .key = a, .value = slice_text("v") },
+        { .type = KV_DELETE, .scope = SCOPE_PREFIX, .key = a },
+    };
+    memcpy(ops, all, sizeof all);
 }
 
 static inline struct blob *sample_txn_command(void)
 {
     struct kv_op ops[SAMPLE_TXN];
     sample_txn(ops);
-    struct blob *blob = blob_new(command_txn_size(ops, SAMPLE_TXN));
-    command_encode_txn(ops, SAMPLE_IF, SAMPLE_THEN, 1, blob->data);
-    return blob;
+    return command_encode_txn(ops, SAMPLE_IF, SAMPLE_THEN, 1);
+}
+
+/* The first `n` of two items. */
+static inline struct slice sample_items(int n)
+{
+    static struct kv_page page;
+    if (page.size == 0) {
+        kv_page_add(&page, &(struct kv_item){ slice_text("a"), slice_text("1"), 5, 4, 2, 9, 0 });
+        kv_page_add(&page, &(struct kv_item){ slice_text("b"), slice_text(""), 6, 6, 1, 0, 0 });
+    }
+    return slice_of(page.bytes, n == 2 ? page.size : KV_ITEM_OVERHEAD + 2);
 }
 
 /* A list of two items, and a sum. */
 static inline struct command_result sample_txn_result(struct kv_result results[2])
 {
-    static unsigned char listed[128];
-    struct kv_item items[] = { { slice_text("a"), slice_text("1"), 5, 4, 2, 0 }, { slice_text("b"), slice_text(""), 6, 6, 1, 0 } };
-    size_t size = kv_items_size(&items[0]);
-    kv_items_write(&items[0], listed);
-    kv_items_write(&items[1], listed + size);
-    results[0] = (struct kv_result){ .type = KV_LIST, .more = true, .value = slice_of(listed, size + kv_items_size(&items[1])) };
+    results[0] = (struct kv_result){ .type = KV_GET, .more = true, .value = sample_items(2) };
     results[1] = (struct kv_result){ .type = KV_ADD, .created = true, .revision = 7, .create_revision = 7, .version = 1,
                                      .value = slice_text("-12") };
     return (struct command_result){ .revision = 7, .index = 9, .term = 2, .otherwise = true, .n = 2, .results = results };
 }
 
-enum { SAMPLE_RESULTS = 6 };
+enum { SAMPLE_RESULTS = 7 };
 
 static inline struct command_result sample_result(struct kv_result results[SAMPLE_RESULTS])
 {
     results[0] = (struct kv_result){ .type = KV_SET, .created = true, .revision = 63,
                                      .create_revision = 63, .version = 1 };
-    results[1] = (struct kv_result){ .type = KV_GET, .found = true, .revision = 63,
-                                     .create_revision = 12, .version = 3,
-                                     .value = slice_text("world") };
+    results[1] = (struct kv_result){ .type = KV_GET, .value = sample_items(1) };
     results[2] = (struct kv_result){ .type = KV_GET };
-    results[3] = (struct kv_result){ .type = KV_DELETE, .found = true, .deleted = 1 };
-    results[4] = (struct kv_result){ .type = KV_DELETE };
-    results[5] = (struct kv_result){ .type = KV_DELETE_PREFIX, .deleted = 100000 };
+    results[3] = (struct kv_result){ .type = KV_GET, .deferred = true, .view = { 63, 1 } };
+    results[4] = (struct kv_result){ .type = KV_DELETE, .deleted = 1000000 };
+    results[5] = (struct kv_result){ .type = KV_GUARD, .holds = true };
+    results[6] = (struct kv_result){ .type = KV_SKIP };
     return (struct command_result){ .err = OK, .revision = 63, .index = 1042, .term = 7,
                                     .n = SAMPLE_RESULTS, .results = results };
 }
@@ -200,8 +218,7 @@ static inline void samples_init(struct samples *samples)
     struct command_result result = sample_result(results);
     memset(samples, 0, sizeof *samples);
     sample_ops(ops);
-    samples->command = blob_new(command_batch_size(ops, SAMPLE_OPS));
-    command_encode_batch(ops, SAMPLE_OPS, samples->command->data);
+    samples->command = command_encode_program(ops, SAMPLE_OPS);
     samples->result = result_encode(&result);
     sample_records(samples);
     sample_raft_frames(samples);
