@@ -55,8 +55,9 @@ static void apply(struct maker *maker, uint64_t first, uint32_t n)
         maker->ops[i] = (struct kv_op){ .type = KV_SET, .key = slice_of(maker->keys[i], KEY_SIZE),
                                         .value = slice_of(maker->value, maker->value_size) };
     }
-    struct blob *command = blob_new(command_batch_size(maker->ops, n));
-    command_encode_batch(maker->ops, n, command->data);
+    struct blob *command = command_encode_program(maker->ops, n);
+    if (command == NULL)
+        fail("cannot encode", ERR_TOO_LARGE);
     struct record entry = { .index = statemachine_applied(maker->sm) + 1, .term = 1,
                             .kind = RAFT_DATA, .payload = blob_slice(command) };
     struct command_result result;

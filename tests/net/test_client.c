@@ -170,8 +170,8 @@ START_TEST(list_returns_a_page_and_its_cursor)
     holdfast_result_free(next);
     holdfast_result_free(r);
 
-    fake_respond(a, 200, NULL, "{\"kvs\":[],\"count\":1000000,\"more\":true,\"revision\":61}");
-    range.count_only = true; /* and there are more than are counted */
+    fake_respond(a, 200, NULL, "{\"kvs\":[],\"count\":1000000,\"more\":false,\"revision\":61}");
+    range.count_only = true;
     range.cursor = "";
     r = holdfast_list(db, &range, NULL);
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);

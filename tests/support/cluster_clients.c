@@ -40,8 +40,7 @@ static void put(struct cluster *cluster, uint32_t node, struct client_op *client
                 uint64_t timeout_ms)
 {
     prepare(cluster, node, client, OP_WRITE, timeout_ms, written);
-    client->op.write.command = blob_new(command_batch_size(&kv, 1));
-    command_encode_batch(&kv, 1, client->op.write.command->data);
+    client->op.write.command = command_encode_program(&kv, 1);
     submit(client);
 }
 
@@ -71,19 +70,19 @@ static void read_done(struct op *op)
         return;
     struct statemachine *sm = node_statemachine(cluster_node(client->cluster, client->node));
     struct kv_item item;
-    enum err err = statemachine_read_begin(sm);
-    ASSERT(err == OK);
-    err = statemachine_get(sm, slice_text(client->key), &item);
+    struct blob *buffer = NULL;
+    enum err err = statemachine_get(sm, kv_view_at(statemachine_revision(sm)),
+                                    slice_text(client->key), SIZE_MAX, &item, &buffer);
     ASSERT(err == OK || err == ERR_KEY_NOT_FOUND);
     client->found = err == OK;
     if (client->found) {
         size_t size = item.value.size;
         if (size > sizeof client->value - 1)
             size = sizeof client->value - 1;
-        memcpy(client->value, item.value.data, size);
+        slice_copy(client->value, slice_of(item.value.data, size));
         client->revision = item.revision;
     }
-    statemachine_read_end(sm);
+    blob_unref(buffer);
 }
 
 void client_get(struct cluster *cluster, uint32_t node, struct client_op *op, const char *key,

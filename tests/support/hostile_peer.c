@@ -158,27 +158,26 @@ static struct blob *a_batch(struct hostile *h)
                                  .key = slice_text(keys[hostile_random(h, 4)]) };
         if (ops[i].type == KV_SET)
             ops[i].value = slice_text(keys[hostile_random(h, 5)]);
-        if (ops[i].type == KV_DELETE_PREFIX)
+        if (ops[i].type == KV_DELETE && hostile_random(h, 2) == 0) {
+            ops[i].scope = SCOPE_PREFIX;
             continue;
+        }
         ops[i].condition = (enum kv_condition)hostile_random(h, 3);
         if (ops[i].condition == CONDITION_REVISION)
             ops[i].revision = about(h, h->last);
     }
-    struct blob *blob = blob_new(command_batch_size(ops, n));
-    command_encode_batch(ops, n, blob->data);
-    return blob;
+    return command_encode_program(ops, n);
 }
 
 static struct blob *a_txn(struct hostile *h)
 {
     static const char *const keys[] = { "a", "b", "app/", "app/x" };
-    struct kv_op ops[] = { { .type = KV_COMPARE, .aspect = ASPECT_VERSION, .relation = RELATION_LT, .number = 3 },
-                           { .type = KV_ADD, .number = about(h, h->last) }, { .type = KV_LIST, .number = 10 } };
+    struct kv_op ops[] = { { .type = KV_GUARD, .aspect = ASPECT_VERSION, .relation = RELATION_LT, .number = 3 },
+                           { .type = KV_ADD, .number = about(h, h->last) },
+                           { .type = KV_GET, .scope = SCOPE_PREFIX, .number = 10 } };
     for (int i = 0; i < 3; i++)
         ops[i].key = slice_text(keys[hostile_random(h, 4)]);
-    struct blob *blob = blob_new(command_txn_size(ops, 3));
-    command_encode_txn(ops, 1, 1, 1, blob->data);
-    return blob;
+    return command_encode_txn(ops, 1, 1, 1);
 }
 
 static struct blob *an_announcement(struct hostile *h)

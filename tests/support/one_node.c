@@ -169,5 +169,5 @@ void one_node_hold_disk(struct one_node *one, bool held)
 
 bool one_node_corrupt(struct one_node *one, const char *key)
 {
-    return memory_disk_corrupt_state(one->disk, TABLE_KV, slice_text(key), 100);
+    return memory_disk_corrupt_state(one->disk, TABLE_KEYS, slice_text(key), 100);
 }

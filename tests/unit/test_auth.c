@@ -126,7 +126,7 @@ static struct blob *sample(int which)
     case 4:
         return command_encode_time();
     default:
-        inner = which == 5 ? batch_of(&op, 1) : command_encode_role(&role);
+        inner = which == 5 ? command_encode_program(&op, 1) : command_encode_role(&role);
         as = command_encode_as_user(7, 0, blob_slice(inner));
         blob_unref(inner);
         return as;
@@ -138,7 +138,7 @@ START_TEST(auth_commands_round_trip_and_invalid_ones_are_refused)
     static const enum command_type types[] = { COMMAND_SET_ROLE, COMMAND_SET_TOKEN, COMMAND_DELETE_ROLE,
                                                COMMAND_DELETE_TOKEN, COMMAND_TIME, COMMAND_PROGRAM,
                                                COMMAND_SET_ROLE };
-    static struct kv_op ops[BATCH_OPS_MAX];
+    static struct kv_op ops[PROGRAM_OPS_MAX];
     struct command command;
     for (int i = 0; i < 7; i++) {
         struct blob *blob = sample(i);
@@ -154,13 +154,14 @@ END_TEST
 
 START_TEST(an_identity_cannot_impersonate_another_or_a_member)
 {
-    static struct kv_op ops[BATCH_OPS_MAX];
+    static struct kv_op ops[PROGRAM_OPS_MAX];
     struct command command;
     struct member_info member = { 1, slice_text("n1"), slice_text("a:1"), slice_text("a:2") };
     struct blob *inner[] = { sample(5), sample(4), command_encode_announce(&member) };
     for (int i = 0; i < 3; i++) {
         struct blob *as = command_encode_as_user(8, 0, blob_slice(inner[i]));
-        ck_assert_int_eq(command_decode(blob_slice(as), ops, &command), ERR_CORRUPT);
+        ck_assert_int_eq(command_decode(blob_slice(as), ops, &command), i == 0 ? OK : ERR_CORRUPT);
+        ck_assert(i > 0 || command.as == 8); /* the earlier identity is replaced */
         blob_unref(as);
         blob_unref(inner[i]);
     }
