@@ -189,7 +189,8 @@ uint64_t program_run_revision(const struct program_run *run); /* 0: not begun */
 uint64_t statemachine_compacted(const struct statemachine *sm);
 /* The same for those that are under way: the revision of this node's latest sweep. */
 uint64_t statemachine_horizon(const struct statemachine *sm);
-/* Bytes of the changes after the compaction revision, and of those from the horizon up to it. */
+/* Bytes of the changes after the compaction revision, and of those compacted since the latest sweep
+ * began. */
 uint64_t statemachine_history_bytes(const struct statemachine *sm);
 uint64_t statemachine_unswept_bytes(const struct statemachine *sm);
 /* The latest revision to compact at that keeps `bytes` of changes; or, if that is later, the last

@@ -216,6 +216,9 @@ enum {
 /* Rows of a state's `meta`.  In `format` the word identifies our files, the number the layout. */
 #define STATE_FORMAT "holdfast-state " FORMAT_VERSION_TEXT
 #define META_CLUSTER_VERSION "cluster_version"
+/* What the tables hold, if that includes part of the entry after the applied one. */
+#define META_UNFINISHED_KEYS "unfinished_keys"
+#define META_UNFINISHED_DIGEST "unfinished_digest"
 
 enum snapshot_job_type {
     SNAPSHOT_COPY,   /* -> info, file (a number that names it until SNAPSHOT_DROP) */

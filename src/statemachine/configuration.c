@@ -55,14 +55,14 @@ static void put_row(struct statemachine *sm, const char *row, raft_index index,
     for (uint32_t i = 0; i < members->n; i++)
         size += write_member(configuration, i, text + size, sizeof text - (size_t)size);
     ASSERT(size > 0 && (size_t)size < sizeof text);
-    memcpy(pending_put(&sm->open, TABLE_META, slice_text(row), (size_t)size), text, (size_t)size);
+    tables_put_text(&sm->mvcc.tables, row, slice_of(text, (size_t)size));
 }
 
 static void put_configuration(struct statemachine *sm)
 {
     char text[8];
     size_t size = (size_t)snprintf(text, sizeof text, "%u", sm->configuration.members.version);
-    memcpy(pending_put(&sm->open, TABLE_META, slice_text(META_CLUSTER_VERSION), size), text, size);
+    tables_put_text(&sm->mvcc.tables, META_CLUSTER_VERSION, slice_of(text, size));
     put_row(sm, ROW, sm->configuration_index, &sm->configuration);
 }
 
@@ -73,8 +73,7 @@ static void put_removed(struct statemachine *sm)
     for (uint32_t i = 0; i < sm->n_removed; i++)
         size += snprintf(text + size, sizeof text - (size_t)size, "%s%016" PRIx64,
                          i > 0 ? " " : "", sm->removed[i]);
-    memcpy(pending_put(&sm->open, TABLE_META, slice_text(ROW_REMOVED), (size_t)size), text,
-           (size_t)size);
+    tables_put_text(&sm->mvcc.tables, ROW_REMOVED, slice_of(text, (size_t)size));
 }
 
 /* ---- from text */
@@ -157,18 +156,16 @@ static uint16_t load_version(struct statemachine *sm)
 {
     struct slice text;
     uint64_t version;
-    enum err err =
-        sm->store->ops->get(sm->store, TABLE_META, slice_text(META_CLUSTER_VERSION), &text);
+    enum err err = tables_get_text(&sm->mvcc.tables, META_CLUSTER_VERSION, &text);
     bool valid = err == OK && text_read_number(text, &version);
     return valid && version <= cluster_version_supported() ? (uint16_t)version : 0;
 }
 
 enum err configuration_load(struct statemachine *sm)
 {
-    const struct state_store_ops *ops = sm->store->ops;
     struct slice text;
     uint16_t version = load_version(sm);
-    enum err err = ops->get(sm->store, TABLE_META, slice_text(ROW), &text);
+    enum err err = tables_get_text(&sm->mvcc.tables, ROW, &text);
     if (err == ERR_NOT_FOUND)
         return OK;
     if (err == OK &&
@@ -178,11 +175,11 @@ enum err configuration_load(struct statemachine *sm)
         return err;
     sm->configured = true;
     raft_index index;
-    err = ops->get(sm->store, TABLE_META, slice_text(ROW_FIRST), &text);
+    err = tables_get_text(&sm->mvcc.tables, ROW_FIRST, &text);
     sm->first_known = err == OK && parse_configuration(text, version, &index, &sm->first);
     if (err != ERR_NOT_FOUND && !sm->first_known)
         return err == OK ? ERR_CORRUPT : err;
-    err = ops->get(sm->store, TABLE_META, slice_text(ROW_REMOVED), &text);
+    err = tables_get_text(&sm->mvcc.tables, ROW_REMOVED, &text);
     if (err == ERR_NOT_FOUND)
         return OK;
     return err == OK && !parse_removed(sm, text) ? ERR_CORRUPT : err;
@@ -247,7 +244,7 @@ void statemachine_bootstrap(struct statemachine *sm, const struct configuration 
 {
     ASSERT(!sm->configured && configuration_valid(configuration));
     sm->configuration = sm->first = *configuration;
-    sm->configured = sm->bootstrapped = sm->first_known = true;
+    sm->configured = sm->first_known = true;
     /* A restored state still holds the announcements of its original cluster. */
     for (uint32_t i = sm->n_members; i-- > 0;)
         if (configuration_slot(configuration, sm->members[i].id) < 0)

@@ -1,8 +1,8 @@
 /* idempotency.c - stores the results of commands with an idempotency key, and returns them for
  * retries.
  *
- * All results are in memory as well as in TABLE_AUTH (wire.h).  A result is dropped when its client
- * acknowledges it or its window has passed; it is never evicted.
+ * All results are in memory as well as in TABLE_IDEMPOTENCY (wire.h).  A result is dropped when its
+ * client acknowledges it or its window has passed; it is never evicted.
  *
  * Windows are measured by a separate clock, which adds up the time between entries of the same
  * term.  So a new leader whose wall clock is an hour ahead ends no window.
@@ -19,7 +19,6 @@ enum { TICK_MS = 1000, EXPIRED_PER_ENTRY = 64 };
 struct saved_result {
     RB_ENTRY(saved_result) by_key, by_end;
     uint64_t owner, end_ms;
-    raft_index unsaved_since; /* until this entry is sealed, deleting needs no tombstone; or 0 */
     struct blob *row;
     uint8_t key_size;
     unsigned char key[IDEMPOTENCY_ROW_KEY_MAX];
@@ -53,7 +52,7 @@ static int compare_ends(const struct saved_result *a, const struct saved_result 
     return a->end_ms != b->end_ms ? (a->end_ms > b->end_ms ? 1 : -1) : compare_keys(a, b);
 }
 
-#define OWN static __attribute__((unused)) /* see pending.c */
+#define OWN static __attribute__((unused)) /* see write_buffer.c */
 RB_GENERATE_INTERNAL(answer_keys, saved_result, by_key, compare_keys, OWN)
 RB_GENERATE_INTERNAL(answer_ends, saved_result, by_end, compare_ends, OWN)
 
@@ -66,13 +65,11 @@ static uint64_t time_at(const struct saved_results *all, const struct record *en
     return clock->elapsed_ms + (runs ? entry->time_ms - clock->stamp_ms : 0);
 }
 
-static uint64_t clock_item(const struct saved_results *all)
+static struct slice clock_row(const struct saved_results *all,
+                              unsigned char out[IDEMPOTENCY_CLOCK_SIZE])
 {
-    unsigned char value[IDEMPOTENCY_CLOCK_SIZE];
-    if (!all->has_clock)
-        return 0;
-    idempotency_clock_encode(&all->clock, value);
-    return digest_item(TABLE_AUTH, slice_of(&clock_key, 1), slice_of(value, sizeof value));
+    idempotency_clock_encode(&all->clock, out);
+    return all->has_clock ? slice_of(out, IDEMPOTENCY_CLOCK_SIZE) : NO_ROW;
 }
 
 /* Once a second is enough: what a change of the term loses only makes windows longer. */
@@ -81,13 +78,12 @@ static void tick(struct statemachine *sm, const struct record *entry, uint64_t n
     struct saved_results *all = sm->saved_results;
     if (entry->term == all->clock.term && now_ms - all->clock.elapsed_ms < TICK_MS)
         return;
-    sm->sum -= clock_item(all);
+    unsigned char before[IDEMPOTENCY_CLOCK_SIZE], after[IDEMPOTENCY_CLOCK_SIZE];
+    struct slice old = clock_row(all, before);
     all->clock = (struct idempotency_clock){ now_ms, entry->term, entry->time_ms };
     all->has_clock = true;
-    sm->sum += clock_item(all);
-    idempotency_clock_encode(
-        &all->clock,
-        pending_put(&sm->open, TABLE_AUTH, slice_of(&clock_key, 1), IDEMPOTENCY_CLOCK_SIZE));
+    tables_replace(&sm->mvcc.tables, TABLE_IDEMPOTENCY, slice_of(&clock_key, 1), old,
+                   clock_row(all, after));
 }
 
 /* ---- in memory */
@@ -144,24 +140,16 @@ static void forget(struct saved_results *all, struct saved_result *saved_result)
 
 static void store(struct statemachine *sm, struct saved_result *saved_result)
 {
-    struct slice row = blob_slice(saved_result->row);
-    struct pending_node probe = pending_probe(TABLE_AUTH, key_of(saved_result));
-    struct pending_node *tombstone = pending_find(&sm->open, &probe);
-    saved_result->unsaved_since = tombstone == NULL ? sm->applied : 0;
-    memcpy(pending_put_found(&sm->open, &probe, tombstone, row.size), row.data, row.size);
-    sm->sum += digest_item(TABLE_AUTH, key_of(saved_result), row);
+    tables_replace(&sm->mvcc.tables, TABLE_IDEMPOTENCY, key_of(saved_result), NO_ROW,
+                   blob_slice(saved_result->row));
     keep(sm->saved_results, saved_result);
 }
 
 /* Most results are acknowledged before the next flush, and never reach the store. */
 static void drop(struct statemachine *sm, struct saved_result *saved_result)
 {
-    struct pending_node probe = pending_probe(TABLE_AUTH, key_of(saved_result));
-    if (saved_result->unsaved_since > sm->sealed_applied)
-        pending_remove(&sm->open, pending_find(&sm->open, &probe));
-    else
-        pending_delete(&sm->open, TABLE_AUTH, key_of(saved_result));
-    sm->sum -= digest_item(TABLE_AUTH, key_of(saved_result), blob_slice(saved_result->row));
+    tables_replace(&sm->mvcc.tables, TABLE_IDEMPOTENCY, key_of(saved_result),
+                   blob_slice(saved_result->row), NO_ROW);
     forget(sm->saved_results, saved_result);
 }
 
@@ -176,7 +164,7 @@ static void replay(struct statemachine *sm, struct saved_result *saved_result,
         result_decode(row.result, sm->results, &first) != OK) {
         result->err = ERR_KEY_REUSED;
     } else {
-        sm->result_blobs[sm->n_result_blobs++] = blob_ref(saved_result->row);
+        sm->replayed = blob_ref(saved_result->row);
         *result = first;
         result->replayed = true;
     }
@@ -188,7 +176,7 @@ bool idempotency_find(struct statemachine *sm, const struct record *entry,
     struct saved_results *all = sm->saved_results;
     sm->idempotency = command->idempotency;
     sm->idempotency_owner = command->as;
-    if (command->idempotency.key.size == 0 || sm->batch.paused)
+    if (command->idempotency.key.size == 0)
         return false;
     struct saved_result *saved_result = find(all, command->as, command->idempotency.key);
     if (saved_result != NULL && saved_result->end_ms >= time_at(all, entry)) {
@@ -258,40 +246,29 @@ uint64_t statemachine_idempotency_keys(const struct statemachine *sm)
     return sm->saved_results->n;
 }
 
-uint64_t idempotency_sum(const struct statemachine *sm)
+static enum err load_one(void *arg, struct slice key, struct slice value)
 {
-    struct saved_result *saved_result;
-    uint64_t sum = clock_item(sm->saved_results);
-    RB_FOREACH (saved_result, answer_keys, &sm->saved_results->by_key)
-        sum += digest_item(TABLE_AUTH, key_of(saved_result), blob_slice(saved_result->row));
-    return sum;
-}
-
-void idempotency_init(struct statemachine *sm)
-{
-    sm->saved_results = memory_new(sizeof *sm->saved_results);
-    RB_INIT(&sm->saved_results->by_key);
-    RB_INIT(&sm->saved_results->by_end);
-}
-
-bool idempotency_load(struct statemachine *sm, struct slice key, struct slice value)
-{
-    struct saved_results *all = sm->saved_results;
+    struct saved_results *all = arg;
     struct idempotency_row row;
-    if (key.size == 1) {
+    if (slice_equal(key, slice_of(&clock_key, 1))) {
         all->has_clock = true;
-        return idempotency_clock_decode(value, &all->clock);
+        return idempotency_clock_decode(value, &all->clock) ? OK : ERR_CORRUPT;
     }
     if (!idempotency_row_decode(key, value, &row) || find(all, row.owner, row.key) != NULL)
-        return false;
+        return ERR_CORRUPT;
     keep(all, saved_result_new(&row));
-    return true;
+    return OK;
+}
+
+enum err idempotency_load(struct statemachine *sm)
+{
+    sm->saved_results = memory_new(sizeof *sm->saved_results);
+    return tables_for_each(&sm->mvcc.tables, TABLE_IDEMPOTENCY, load_one, sm->saved_results);
 }
 
 void idempotency_fini(struct statemachine *sm)
 {
-    for (struct saved_result *saved_result;
-         (saved_result = RB_ROOT(&sm->saved_results->by_key)) != NULL;)
-        forget(sm->saved_results, saved_result);
+    while (sm->saved_results != NULL && !RB_EMPTY(&sm->saved_results->by_key))
+        forget(sm->saved_results, RB_ROOT(&sm->saved_results->by_key));
     free(sm->saved_results);
 }

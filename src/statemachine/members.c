@@ -43,41 +43,20 @@ static bool remember(struct statemachine *sm, raft_id id, struct slice command)
     return true;
 }
 
-/* The digest of the member's row; 0 if it is not at index i. */
-static uint64_t item_at(const struct statemachine *sm, uint32_t i, raft_id id)
-{
-    unsigned char key[MEMBER_KEY_SIZE];
-    if (i == sm->n_members || sm->members[i].id != id)
-        return 0;
-    member_key(id, key);
-    return digest_item(TABLE_MEMBERS, slice_of(key, sizeof key),
-                       blob_slice(sm->members[i].announcement));
-}
-
-uint64_t members_sum(const struct statemachine *sm)
-{
-    uint64_t sum = 0;
-    for (uint32_t i = 0; i < sm->n_members; i++)
-        sum += item_at(sm, i, sm->members[i].id);
-    return sum;
-}
-
 enum err members_announce(struct statemachine *sm, const struct member_info *member,
                           struct slice command)
 {
-    uint32_t i = member_index(sm, member->id);
-    if (i < sm->n_members && sm->members[i].id == member->id &&
-        slice_equal(blob_slice(sm->members[i].announcement), command))
-        return OK;
-    uint64_t before = item_at(sm, i, member->id);
-    if (!remember(sm, member->id, command))
-        return ERR_TOO_LARGE;
-
     unsigned char key[MEMBER_KEY_SIZE];
+    uint32_t i = member_index(sm, member->id);
+    bool known = i < sm->n_members && sm->members[i].id == member->id;
+    struct slice old = known ? blob_slice(sm->members[i].announcement) : NO_ROW;
+    if (!known && sm->n_members == MEMBERS_MAX)
+        return ERR_TOO_LARGE;
+    if (slice_equal(old, command))
+        return OK;
     member_key(member->id, key);
-    sm->sum += item_at(sm, i, member->id) - before;
-    memcpy(pending_put(&sm->open, TABLE_MEMBERS, slice_of(key, sizeof key), command.size),
-           command.data, command.size);
+    tables_replace(&sm->mvcc.tables, TABLE_MEMBERS, slice_of(key, sizeof key), old, command);
+    remember(sm, member->id, command);
     return OK;
 }
 
@@ -86,17 +65,18 @@ void members_forget(struct statemachine *sm, raft_id id)
     uint32_t i = member_index(sm, id);
     if (i == sm->n_members || sm->members[i].id != id)
         return;
-    sm->sum -= item_at(sm, i, id);
+    unsigned char key[MEMBER_KEY_SIZE];
+    member_key(id, key);
+    tables_replace(&sm->mvcc.tables, TABLE_MEMBERS, slice_of(key, sizeof key),
+                   blob_slice(sm->members[i].announcement), NO_ROW);
     blob_unref(sm->members[i].announcement);
     sm->n_members--;
     memmove(&sm->members[i], &sm->members[i + 1], (sm->n_members - i) * sizeof sm->members[0]);
-    unsigned char key[MEMBER_KEY_SIZE];
-    member_key(id, key);
-    pending_delete(&sm->open, TABLE_MEMBERS, slice_of(key, sizeof key));
 }
 
-static enum err load_one(struct statemachine *sm, struct slice key, struct slice value)
+static enum err load_one(void *arg, struct slice key, struct slice value)
 {
+    struct statemachine *sm = arg;
     struct command command;
     unsigned char wanted[MEMBER_KEY_SIZE];
     if (command_decode(value, sm->ops, &command) != OK || command.type != COMMAND_ANNOUNCE)
@@ -109,17 +89,7 @@ static enum err load_one(struct statemachine *sm, struct slice key, struct slice
 
 enum err members_load(struct statemachine *sm)
 {
-    const struct state_store_ops *ops = sm->store->ops;
-    struct slice key, value;
-    struct state_cursor *cursor = ops->cursor_open(sm->store, TABLE_MEMBERS);
-    enum err err = ops->seek(cursor, slice_of(NULL, 0), false, &key, &value);
-    while (err == OK) {
-        err = load_one(sm, key, value);
-        if (err == OK)
-            err = ops->step(cursor, false, &key, &value);
-    }
-    ops->cursor_close(cursor);
-    return err == ERR_NOT_FOUND ? OK : err;
+    return tables_for_each(&sm->mvcc.tables, TABLE_MEMBERS, load_one, sm);
 }
 
 void members_fini(struct statemachine *sm)

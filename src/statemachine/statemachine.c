@@ -2,7 +2,7 @@
  *
  * The meta rows go with every batch, in the same transaction as the changes of the entries up to
  * the applied index that they record: never one without the other. */
-#include "statemachine_private.h"
+#include "txn/program.h"
 
 #include <holdfast/text.h>
 
@@ -12,37 +12,77 @@
 
 /* ---- meta: readable text; numbers are decimal, the digest is hexadecimal */
 
-enum { META_TEXT_SIZE = 48, META_ROWS = 4 };
+enum { META_TEXT_SIZE = 48, META_NUMBERS = 10 };
 
-static const char *const meta_names[META_ROWS] = { "applied_index", "applied_term", "revision",
-                                                   "keys" };
+struct meta_number {
+    const char *name;
+    uint64_t *number;
+};
+
 static const char *const divergence_names[] = { [DIVERGENCE_UNDECIDED] = "undecided ",
-                                           [DIVERGENCE_CONFIRMED] = "differs " };
+                                                [DIVERGENCE_CONFIRMED] = "differs " };
 
-static enum err get_text(struct statemachine *sm, const char *name, struct slice *text)
+/* "keys" and "digest" are those at the applied index.  With an unfinished entry the tables hold
+ * something else, and three more rows say what. */
+static const char KEYS_ROW[] = "keys", DIGEST_ROW[] = "digest";
+static const char CHANGES_ROW[] = "unfinished_changes";
+
+static void list_numbers(struct statemachine *sm, struct meta_number out[META_NUMBERS])
 {
-    return sm->store->ops->get(sm->store, TABLE_META, slice_text(name), text);
+    struct mvcc *mvcc = &sm->mvcc;
+    const struct meta_number all[META_NUMBERS] = {
+        { "applied_index", &sm->applied },
+        { "applied_term", &sm->applied_term },
+        { "revision", &mvcc->revision },
+        { KEYS_ROW, &sm->applied_keys },
+        { "key_bytes", &mvcc->key_bytes },
+        { "appended_bytes", &mvcc->offset },
+        { "compacted", &mvcc->compacted },
+        { "compacted_bytes", &mvcc->compacted_offset },
+        { "horizon", &mvcc->horizon },
+        { "swept", &mvcc->swept },
+    };
+    memcpy(out, all, sizeof all);
 }
 
-/* Call after load_meta. */
-static enum err load_digest(struct statemachine *sm)
+static enum err get_number(struct statemachine *sm, const char *name, uint64_t *number)
 {
     struct slice text;
-    uint64_t digest;
-    enum err err = get_text(sm, "digest", &text);
-    if (err == ERR_NOT_FOUND)
-        return sm->applied == 0 ? OK : ERR_CORRUPT;
-    if (err == OK && !text_read_id(text, &digest))
-        err = ERR_CORRUPT;
-    if (err == OK)
-        sm->sum = digest - digest_counts(sm->revision, sm->keys);
-    return err;
+    enum err err = tables_get_text(&sm->mvcc.tables, name, &text);
+    return err != OK || text_read_number(text, number) ? err : ERR_CORRUPT;
+}
+
+/* Derives the sum of the rows from a digest. */
+static enum err get_sum(struct statemachine *sm, const char *name, uint64_t keys, uint64_t *sum)
+{
+    struct slice text;
+    enum err err = tables_get_text(&sm->mvcc.tables, name, &text);
+    if (err != OK || !text_read_id(text, sum))
+        return err != OK ? err : ERR_CORRUPT;
+    *sum -= state_digest(0, sm->mvcc.revision, sm->mvcc.compacted, keys);
+    return OK;
+}
+
+static enum err load_unfinished(struct statemachine *sm)
+{
+    struct mvcc *mvcc = &sm->mvcc;
+    uint64_t changes;
+    mvcc->keys = sm->applied_keys;
+    mvcc->tables.sum = sm->applied_sum;
+    enum err err = get_number(sm, CHANGES_ROW, &changes);
+    if (err != OK)
+        return err == ERR_NOT_FOUND ? OK : err;
+    if (changes == 0 || changes > UINT32_MAX)
+        return ERR_CORRUPT;
+    mvcc->sub = (uint32_t)changes;
+    err = get_number(sm, META_UNFINISHED_KEYS, &mvcc->keys);
+    return err == OK ? get_sum(sm, META_UNFINISHED_DIGEST, mvcc->keys, &mvcc->tables.sum) : err;
 }
 
 static enum err load_divergence(struct statemachine *sm)
 {
     struct slice text;
-    enum err err = get_text(sm, "divergence", &text);
+    enum err err = tables_get_text(&sm->mvcc.tables, "divergence", &text);
     if (err != OK)
         return err == ERR_NOT_FOUND ? OK : err;
     for (int divergence = DIVERGENCE_UNDECIDED; divergence <= DIVERGENCE_CONFIRMED; divergence++) {
@@ -60,59 +100,76 @@ static enum err load_divergence(struct statemachine *sm)
 /* All rows are there, or none in a store that has never seen a batch. */
 static enum err load_meta(struct statemachine *sm)
 {
-    uint64_t numbers[META_ROWS] = { 0, 0, 1, 0 };
+    struct mvcc *mvcc = &sm->mvcc;
+    struct meta_number rows[META_NUMBERS];
     unsigned found = 0;
-    for (unsigned i = 0; i < META_ROWS; i++) {
-        struct slice text;
-        enum err err = get_text(sm, meta_names[i], &text);
-        if (err == ERR_NOT_FOUND)
-            continue;
-        if (err != OK)
+    list_numbers(sm, rows);
+    for (unsigned i = 0; i < META_NUMBERS; i++) {
+        enum err err = get_number(sm, rows[i].name, rows[i].number);
+        if (err != OK && err != ERR_NOT_FOUND)
             return err;
-        if (!text_read_number(text, &numbers[i]))
-            return ERR_CORRUPT;
-        found++;
+        found += err == OK;
     }
-    if ((found != 0 && found != META_ROWS) || numbers[2] == 0)
+    if (found == 0)
+        return OK;
+    if (found != META_NUMBERS || mvcc->revision == 0 || mvcc->revision > INT64_MAX ||
+        mvcc->swept > mvcc->horizon || mvcc->horizon > mvcc->compacted ||
+        mvcc->compacted > mvcc->revision)
         return ERR_CORRUPT;
-    sm->applied = sm->durable = numbers[0];
-    sm->applied_term = numbers[1];
-    sm->revision = numbers[2];
-    sm->keys = numbers[3];
-    return OK;
+    enum err err = get_sum(sm, DIGEST_ROW, sm->applied_keys, &sm->applied_sum);
+    if (err == OK)
+        err = load_unfinished(sm);
+    sm->durable = sm->applied;
+    mvcc->last_delete = mvcc_end(mvcc);
+    mvcc->sweep_at = (struct kv_position){ mvcc->swept, 0 };
+    return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
-static void put_text(struct statemachine *sm, const char *name, const char *text)
+static void put_number(struct statemachine *sm, const char *name, uint64_t number, bool is_digest)
 {
-    size_t size = strlen(text);
-    memcpy(pending_put(&sm->open, TABLE_META, slice_text(name), size), text, size);
+    char text[META_TEXT_SIZE];
+    snprintf(text, sizeof text, is_digest ? "%016" PRIx64 : "%" PRIu64, number);
+    tables_put_text(&sm->mvcc.tables, name, slice_text(text));
+}
+
+static void put_unfinished(struct statemachine *sm)
+{
+    struct mvcc *mvcc = &sm->mvcc;
+    if (mvcc->sub == 0) {
+        tables_put_text(&mvcc->tables, CHANGES_ROW, NO_ROW);
+        tables_put_text(&mvcc->tables, META_UNFINISHED_KEYS, NO_ROW);
+        tables_put_text(&mvcc->tables, META_UNFINISHED_DIGEST, NO_ROW);
+        return;
+    }
+    put_number(sm, CHANGES_ROW, mvcc->sub, false);
+    put_number(sm, META_UNFINISHED_KEYS, mvcc->keys, false);
+    put_number(sm, META_UNFINISHED_DIGEST,
+               state_digest(mvcc->tables.sum, mvcc->revision, mvcc->compacted, mvcc->keys), true);
 }
 
 static void put_divergence(struct statemachine *sm)
 {
     char text[META_TEXT_SIZE];
-    sm->divergence_unsaved = false;
-    if (sm->divergence == DIVERGENCE_NONE) {
-        pending_delete(&sm->open, TABLE_META, slice_text("divergence"));
-        return;
+    struct slice row = NO_ROW;
+    if (sm->divergence != DIVERGENCE_NONE) {
+        snprintf(text, sizeof text, "%s%" PRIu64, divergence_names[sm->divergence],
+                 sm->divergence_index);
+        row = slice_text(text);
     }
-    snprintf(text, sizeof text, "%s%" PRIu64, divergence_names[sm->divergence],
-             sm->divergence_index);
-    put_text(sm, "divergence", text);
+    tables_put_text(&sm->mvcc.tables, "divergence", row);
+    sm->divergence_unsaved = false;
 }
 
 static void put_meta(struct statemachine *sm)
 {
-    char text[META_TEXT_SIZE];
-    const uint64_t numbers[META_ROWS] = { sm->applied, sm->applied_term, sm->revision, sm->keys };
-    for (unsigned i = 0; i < META_ROWS; i++) {
-        snprintf(text, sizeof text, "%" PRIu64, numbers[i]);
-        put_text(sm, meta_names[i], text);
-    }
-    snprintf(text, sizeof text, "%016" PRIx64, statemachine_digest(sm));
-    put_text(sm, "digest", text);
+    struct meta_number rows[META_NUMBERS];
+    sm->applied_keys = statemachine_keys(sm);
+    list_numbers(sm, rows);
+    for (unsigned i = 0; i < META_NUMBERS; i++)
+        put_number(sm, rows[i].name, *rows[i].number, false);
+    put_number(sm, DIGEST_ROW, statemachine_digest(sm), true);
+    put_unfinished(sm);
     identities_save_clock(sm);
-    history_prepare(sm);
     if (sm->divergence_unsaved)
         put_divergence(sm);
 }
@@ -121,33 +178,19 @@ static void put_meta(struct statemachine *sm)
 
 enum err statemachine_new(struct state_store *store, struct statemachine **out)
 {
+    enum err (*const loaders[])(struct statemachine *) = {
+        load_meta,   load_divergence,  members_load,       identities_load,
+        leases_load, idempotency_load, configuration_load,
+    };
     struct statemachine *sm = memory_new(sizeof *sm);
-    sm->store = store;
+    enum err err = OK;
+    sm->mvcc.tables.store = store;
+    sm->mvcc.revision = 1;
     sm->job.owner = sm;
-    pending_init(&sm->stage);
-    pending_init(&sm->open);
-    pending_init(&sm->sealed);
-
-    enum err err = view_open_store(sm);
-    if (err == OK)
-        err = load_meta(sm);
-    if (err == OK)
-        err = history_load_compacted(sm);
-    if (err == OK)
-        err = load_digest(sm);
-    if (err == OK)
-        err = load_divergence(sm);
-    if (err == OK)
-        err = history_load(sm);
-    if (err == OK)
-        err = members_load(sm);
-    leases_init(sm);
-    idempotency_init(sm);
-    if (err == OK)
-        err = identities_load(sm);
-    if (err == OK)
-        err = configuration_load(sm);
-    view_close_store(sm);
+    sm->run = program_run_new();
+    for (size_t i = 0; err == OK && i < sizeof loaders / sizeof loaders[0]; i++)
+        err = loaders[i](sm);
+    tables_end_read(&sm->mvcc.tables);
     if (err != OK) {
         statemachine_free(sm);
         sm = NULL;
@@ -160,17 +203,13 @@ void statemachine_free(struct statemachine *sm)
 {
     if (sm == NULL)
         return;
-    ASSERT(!sm->reading);
-    apply_fini(sm);
+    program_run_free(sm->run);
+    blob_unref(sm->replayed);
     members_fini(sm);
     identities_fini(sm);
     leases_fini(sm);
     idempotency_fini(sm);
-    history_fini(&sm->history);
-    past_fini(sm);
-    pending_clear(&sm->stage);
-    pending_clear(&sm->open);
-    pending_clear(&sm->sealed);
+    mvcc_fini(&sm->mvcc);
     free(sm->job.changes);
     free(sm);
 }
@@ -182,29 +221,44 @@ raft_index statemachine_applied(const struct statemachine *sm)
     return sm->applied;
 }
 
-uint64_t statemachine_revision(const struct statemachine *sm)
+raft_index statemachine_readable(const struct statemachine *sm)
 {
-    return sm->revision;
+    return sm->applied + (sm->mvcc.doomed_lower != NULL);
+}
+
+uint64_t statemachine_applied_revision(const struct statemachine *sm)
+{
+    return sm->mvcc.revision;
 }
 
 uint64_t statemachine_keys(const struct statemachine *sm)
 {
-    return sm->keys;
+    return sm->mvcc.sub > 0 ? sm->applied_keys : sm->mvcc.keys;
 }
 
-size_t statemachine_pending_bytes(const struct statemachine *sm)
+uint64_t statemachine_digest(const struct statemachine *sm)
 {
-    return sm->open.bytes + sm->sealed.bytes;
+    const struct mvcc *mvcc = &sm->mvcc;
+    return state_digest(mvcc->sub > 0 ? sm->applied_sum : mvcc->tables.sum, mvcc->revision,
+                        mvcc->compacted, statemachine_keys(sm));
+}
+
+void statemachine_buffer_usage(const struct statemachine *sm, struct buffer_usage *open,
+                               struct buffer_usage *sealed)
+{
+    *open = buffer_usage_of(&sm->mvcc.tables.open);
+    *sealed = buffer_usage_of(&sm->mvcc.tables.sealed);
 }
 
 size_t statemachine_unsaved_bytes(const struct statemachine *sm)
 {
-    return statemachine_pending_bytes(sm) + sm->history.open_bytes + sm->history.sealed_bytes;
+    return sm->mvcc.tables.open.bytes + sm->mvcc.tables.sealed.bytes;
 }
 
-size_t statemachine_pending_rows(const struct statemachine *sm)
+/* A key's row in TABLE_DELETED takes the place of its row in the index, but its tombstone is new. */
+uint64_t statemachine_tombstone_bytes(const struct statemachine *sm)
 {
-    return sm->open.n + sm->sealed.n;
+    return sm->mvcc.keys * change_row_weight(&(struct change_row){ 0 }) + sm->mvcc.key_bytes;
 }
 
 raft_index statemachine_durable(const struct statemachine *sm)
@@ -214,8 +268,8 @@ raft_index statemachine_durable(const struct statemachine *sm)
 
 bool statemachine_unsaved(const struct statemachine *sm)
 {
-    return !sm->failed && (sm->applied != sm->durable || sm->bootstrapped ||
-                           sm->divergence_unsaved || sm->history.excess);
+    return !sm->failed && (sm->applied != sm->durable || sm->mvcc.tables.open.n > 0 ||
+                           sm->divergence_unsaved);
 }
 
 bool statemachine_urgent(const struct statemachine *sm)
@@ -250,32 +304,27 @@ bool statemachine_sealed(const struct statemachine *sm)
 
 struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied)
 {
-    ASSERT(!sm->sealed_out && !sm->reading);
+    struct tables *tables = &sm->mvcc.tables;
+    ASSERT(!sm->sealed_out);
     if (!statemachine_unsaved(sm))
         return NULL;
     sm->urgent = false;
-    sm->bootstrapped = false;
-    past_forget(sm);
     put_meta(sm);
-    sm->sealed = sm->open;
-    pending_init(&sm->open);
+    tables->sealed = tables->open;
+    tables->open = (struct write_buffer){ 0 };
     sm->sealed_applied = sm->applied;
     sm->sealed_out = true;
-
-    sm->job.n = sm->sealed.n;
-    sm->job.changes =
-        memory_grow(sm->job.changes, sm->job.n + sm->history.n_open, sizeof *sm->job.changes);
-    pending_changes(&sm->sealed, sm->job.changes);
-    history_seal(&sm->history, &sm->job);
+    sm->job.n = tables->sealed.n;
+    sm->job.changes = memory_grow(NULL, sm->job.n, sizeof *sm->job.changes);
+    buffer_changes(&tables->sealed, sm->job.changes);
     *applied = sm->sealed_applied;
     return &sm->job;
 }
 
 void statemachine_flushed(struct statemachine *sm, struct state_job *job)
 {
-    ASSERT(sm->sealed_out && job == &sm->job && !sm->reading);
-    pending_clear(&sm->sealed);
-    history_flushed(&sm->history, job);
+    ASSERT(sm->sealed_out && job == &sm->job);
+    buffer_clear(&sm->mvcc.tables.sealed);
     free(sm->job.changes);
     sm->job.changes = NULL;
     sm->job.n = 0;

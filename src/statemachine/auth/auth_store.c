@@ -7,12 +7,10 @@
  *     t<id, 8 bytes, big-endian>      COMMAND_SET_TOKEN
  *     c                               the clock, 8 bytes, big-endian
  *     e                               COMMAND_EDIT_AUTH, while auth is enabled
- *     i...                            idempotency keys (idempotency.c)
- *     l...                            leases (leases.c)
  *
  * The clock changes with every entry, so its row is written with each batch only; in the digest it
  * counts immediately. */
-#include "statemachine_private.h"
+#include "../statemachine_private.h"
 
 #include <holdfast/text.h>
 
@@ -63,44 +61,27 @@ static uint64_t clock_item(const struct identities *all)
     if (all->clock_ms == 0)
         return 0;
     big_endian_put(value, all->clock_ms, 8);
-    return digest_item(TABLE_AUTH, slice_of("c", 1), slice_of(value, sizeof value));
+    return row_checksum(TABLE_AUTH, slice_of("c", 1), slice_of(value, sizeof value));
 }
 
-static void put_row(struct statemachine *sm, struct slice key, struct slice value)
+/* The key has no row, or has had it deleted. */
+static void put_row(struct statemachine *sm, struct slice key, struct slice row)
 {
-    sm->sum += digest_item(TABLE_AUTH, key, value);
     sm->identities->changes++;
-    memcpy(pending_put(&sm->open, TABLE_AUTH, key, value.size), value.data, value.size);
+    tables_replace(&sm->mvcc.tables, TABLE_AUTH, key, NO_ROW, row);
 }
 
-static void delete_row(struct statemachine *sm, struct slice key, const struct blob *value)
+static void delete_row(struct statemachine *sm, struct slice key, const struct blob *old)
 {
-    sm->sum -= digest_item(TABLE_AUTH, key, blob_slice(value));
     sm->identities->changes++;
-    pending_delete(&sm->open, TABLE_AUTH, key);
+    tables_replace(&sm->mvcc.tables, TABLE_AUTH, key, blob_slice(old), NO_ROW);
 }
 
 void identities_save_clock(struct statemachine *sm)
 {
     if (sm->identities->clock_ms != 0)
-        big_endian_put(pending_put(&sm->open, TABLE_AUTH, slice_of("c", 1), 8),
+        big_endian_put(buffer_put(&sm->mvcc.tables.open, TABLE_AUTH, slice_of("c", 1), 8, false),
                        sm->identities->clock_ms, 8);
-}
-
-uint64_t identities_sum(const struct statemachine *sm)
-{
-    const struct identities *all = sm->identities;
-    unsigned char key[AUTH_KEY_MAX];
-    uint64_t sum = clock_item(all);
-    if (all->enabled != NULL)
-        sum += digest_item(TABLE_AUTH, slice_of("e", 1), blob_slice(all->enabled));
-    for (uint32_t i = 0; i < all->n_roles; i++)
-        sum += digest_item(TABLE_AUTH, role_key(all->roles[i]->role.name, key),
-                           blob_slice(all->roles[i]->row));
-    for (uint32_t i = 0; i < all->n_tokens; i++)
-        sum += digest_item(TABLE_AUTH, token_key(all->tokens[i]->token.id, key),
-                           blob_slice(all->tokens[i]->row));
-    return sum;
 }
 
 /* ---- lookups: the index of the match, or the insertion point */
@@ -200,10 +181,10 @@ uint64_t statemachine_auth_version(const struct statemachine *sm)
     return sm->identities->changes;
 }
 
-static uint64_t clock_at(const struct statemachine *sm, const struct record *entry)
+static uint64_t clock_at(const struct statemachine *sm, uint64_t time_ms)
 {
     uint64_t clock_ms = sm->identities->clock_ms;
-    return entry->time_ms > clock_ms ? entry->time_ms : clock_ms;
+    return time_ms > clock_ms ? time_ms : clock_ms;
 }
 
 void identities_applied(struct statemachine *sm, const struct record *entry)
@@ -213,9 +194,9 @@ void identities_applied(struct statemachine *sm, const struct record *entry)
         return;
     if (entry->time_ms <= all->clock_ms)
         return;
-    sm->sum -= clock_item(all);
+    sm->mvcc.tables.sum -= clock_item(all);
     all->clock_ms = entry->time_ms;
-    sm->sum += clock_item(all);
+    sm->mvcc.tables.sum += clock_item(all);
     if (all->next_expiry_ms != 0 && all->next_expiry_ms <= all->clock_ms)
         find_next_expiry(all);
 }
@@ -326,7 +307,7 @@ static enum err edit_token(struct statemachine *sm, struct token *token,
         return err;
     struct blob *row = command_encode_token(&edited);
     ASSERT(row != NULL); /* a valid edit keeps it valid */
-    sm->sum -= digest_item(TABLE_AUTH, token_key(edited.id, key), blob_slice(token->row));
+    delete_row(sm, token_key(edited.id, key), token->row);
     blob_unref(token->row);
     token->row = row;
     bool valid = token_decode(blob_slice(row), &token->token);
@@ -359,7 +340,7 @@ static enum err delete_role(struct statemachine *sm, struct slice name, struct k
     free_role(all->roles[i]);
     all->n_roles--;
     memmove(&all->roles[i], &all->roles[i + 1], (all->n_roles - i) * sizeof all->roles[0]);
-    *result = (struct kv_result){ .type = KV_DELETE, .found = true, .deleted = 1 };
+    *result = (struct kv_result){ .type = KV_DELETE, .deleted = 1 };
     return OK;
 }
 
@@ -425,7 +406,7 @@ static enum err delete_token(struct statemachine *sm, struct slice name, struct 
         return ERR_BAD_REQUEST;
     drop_token(sm, i);
     find_next_expiry(all);
-    *result = (struct kv_result){ .type = KV_DELETE, .found = true, .deleted = 1 };
+    *result = (struct kv_result){ .type = KV_DELETE, .deleted = 1 };
     return OK;
 }
 
@@ -511,7 +492,8 @@ void identities_apply(struct statemachine *sm, const struct record *entry,
         result->err = delete_role(sm, command->subject, result->results);
         break;
     case COMMAND_SET_TOKEN:
-        result->err = set_token(sm, command->subject, clock_at(sm, entry), result->results);
+        result->err =
+            set_token(sm, command->subject, clock_at(sm, entry->time_ms), result->results);
         break;
     case COMMAND_DELETE_TOKEN:
         result->err = delete_token(sm, command->subject, result->results);
@@ -583,35 +565,34 @@ static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
     bool reveals = op->type == KV_ADD || op->condition != CONDITION_NONE;
     if (reveals && !auth_allows_key(rights, ACCESS_READ, op->key))
         return false;
-    if (op->ranged)
+    if (op->scope == SCOPE_RANGE)
         return auth_allows_range(rights, access, op->key, op->end);
-    return kv_op_has_prefix(op) ? auth_allows_prefix(rights, access, op->key)
-                                : auth_allows_key(rights, access, op->key);
+    return op->scope == SCOPE_PREFIX ? auth_allows_prefix(rights, access, op->key)
+                                     : auth_allows_key(rights, access, op->key);
 }
 
 bool statemachine_permits(const struct statemachine *sm, const struct command *command)
 {
-    const struct record now = { .time_ms = sm->identities->clock_ms };
     uint32_t failed_op;
     return statemachine_admits(sm, command) &&
-           (command->as == 0 || identities_authorize(sm, &now, command, &failed_op) == OK);
+           (command->as == 0 || identities_authorize(sm, 0, command, &failed_op) == OK);
 }
 
-enum err identities_authorize(const struct statemachine *sm, const struct record *entry,
+enum err identities_authorize(const struct statemachine *sm, uint64_t time_ms,
                               const struct command *command, uint32_t *failed_op)
 {
     const struct identities *all = sm->identities;
     struct auth_identity identity;
     bool found;
     uint32_t at = token_index(all, command->as, &found);
-    if (!found || has_expired(&all->tokens[at]->token, clock_at(sm, entry)))
+    if (!found || has_expired(&all->tokens[at]->token, clock_at(sm, time_ms)))
         return ERR_UNAUTHENTICATED;
     fill_identity(all, &all->tokens[at]->token, &identity);
-    if (command->type == COMMAND_SET_LEASE)
+    if (command->type == COMMAND_SET_LEASE || command->type == COMMAND_END_LEASE)
         return OK;
     if (command->type == COMMAND_COMPACT)
         return auth_allows_areas(&identity.rights, AREA_OPERATE) ? OK : ERR_FORBIDDEN;
-    if (!command_has_ops(command))
+    if (command->type != COMMAND_PROGRAM)
         return auth_allows_areas(&identity.rights, AREA_AUTH) ? OK : ERR_FORBIDDEN;
     /* Check the comparisons and both branches: the branch taken reveals what the keys hold. */
     for (uint32_t i = 0; i < command->n; i++) {
@@ -666,9 +647,9 @@ static bool load_clock(struct identities *all, struct slice key, struct slice va
     return true;
 }
 
-static enum err load_one(struct statemachine *sm, struct slice key, struct slice value)
+static enum err load_one(void *arg, struct slice key, struct slice value)
 {
-    struct identities *all = sm->identities;
+    struct identities *all = arg;
     unsigned char wanted[AUTH_KEY_MAX];
     struct auth_role role;
     struct auth_token token;
@@ -691,31 +672,16 @@ static enum err load_one(struct statemachine *sm, struct slice key, struct slice
     case KEY_CLOCK:
         valid = load_clock(all, key, value);
         break;
-    case IDEMPOTENCY_ROW:
-        valid = idempotency_load(sm, key, value);
-        break;
-    case LEASE_ROW:
-        valid = leases_load(sm, key, value);
-        break;
     }
     return valid ? OK : ERR_CORRUPT;
 }
 
 enum err identities_load(struct statemachine *sm)
 {
-    const struct state_store_ops *ops = sm->store->ops;
-    struct slice key, value;
     sm->identities = memory_new(sizeof *sm->identities);
-    struct state_cursor *cursor = ops->cursor_open(sm->store, TABLE_AUTH);
-    enum err err = ops->seek(cursor, slice_of(NULL, 0), false, &key, &value);
-    while (err == OK) {
-        err = load_one(sm, key, value);
-        if (err == OK)
-            err = ops->step(cursor, false, &key, &value);
-    }
-    ops->cursor_close(cursor);
+    enum err err = tables_for_each(&sm->mvcc.tables, TABLE_AUTH, load_one, sm->identities);
     find_next_expiry(sm->identities);
-    return err == ERR_NOT_FOUND ? OK : err;
+    return err;
 }
 
 void identities_fini(struct statemachine *sm)

@@ -1,0 +1,360 @@
+/* leases.c - leases, and which keys are bound to them.
+ *
+ *     TABLE_LEASES        <id>         time to live, owner, grant, number of keys, single
+ *     TABLE_LEASE_KEYS    <id><key>    nothing: this key is bound to it
+ *
+ * The leases are also kept in memory; their keys are not, so there may be any number.  A key's own
+ * row names its lease, too.
+ *
+ * A *single* lease is made for one key with a time to live.  When the key leaves it, it is unused.
+ * It is dropped only after the entry, because a rollback would need it again. */
+#include "../fair_share.h"
+#include "../statemachine_private.h"
+
+#include <stdlib.h>
+
+struct entry {
+    struct lease lease; /* first: a lease that was passed on is its entry */
+    RB_ENTRY(entry) by_id, by_due, unused;
+};
+RB_HEAD(entries, entry);
+RB_HEAD(due_entries, entry);
+RB_HEAD(unused_entries, entry);
+
+struct leases {
+    struct entries all;
+    struct due_entries due;
+    struct unused_entries unused;
+    uint32_t n;
+    struct shares own_n;
+    uint64_t n_keys;
+};
+
+enum { ID_SIZE = 8, ROW_SIZE = 33, DROPPED_PER_ENTRY = BATCH_OPS_MAX };
+
+static int compare_ids(const struct entry *a, const struct entry *b)
+{
+    return (a->lease.info.id > b->lease.info.id) - (a->lease.info.id < b->lease.info.id);
+}
+
+static int compare_due(const struct entry *a, const struct entry *b)
+{
+    int order = (a->lease.due_ms > b->lease.due_ms) - (a->lease.due_ms < b->lease.due_ms);
+    return order != 0 ? order : compare_ids(a, b);
+}
+
+#define OWN static __attribute__((unused)) /* see write_buffer.c */
+RB_GENERATE_INTERNAL(entries, entry, by_id, compare_ids, OWN)
+RB_GENERATE_INTERNAL(due_entries, entry, by_due, compare_due, OWN)
+RB_GENERATE_INTERNAL(unused_entries, entry, unused, compare_ids, OWN)
+
+/* ---- rows */
+
+/* `out` has ID_SIZE + key.size bytes. */
+static struct slice row_key(uint64_t id, struct slice key, unsigned char *out)
+{
+    big_endian_put(out, id, ID_SIZE);
+    slice_copy(out + ID_SIZE, key);
+    return slice_of(out, ID_SIZE + key.size);
+}
+
+static struct slice encode(const struct lease *lease, unsigned char out[ROW_SIZE])
+{
+    if (lease == NULL)
+        return NO_ROW;
+    little_endian_put(out, lease->info.ttl_ms, 8);
+    little_endian_put(out + 8, lease->info.owner, 8);
+    little_endian_put(out + 16, lease->info.granted, 8);
+    little_endian_put(out + 24, lease->n_keys, 8);
+    out[32] = lease->info.single;
+    return slice_of(out, ROW_SIZE);
+}
+
+static bool decode(struct slice key, struct slice row, struct lease *out)
+{
+    const unsigned char *bytes = row.data;
+    if (key.size != ID_SIZE || row.size != ROW_SIZE || bytes[32] > 1)
+        return false;
+    *out = (struct lease){ .info = { .id = big_endian_get(key.data, ID_SIZE),
+                                     .ttl_ms = little_endian_get(bytes, 8),
+                                     .owner = little_endian_get(bytes + 8, 8),
+                                     .granted = little_endian_get(bytes + 16, 8),
+                                     .single = bytes[32] },
+                           .n_keys = little_endian_get(bytes + 24, 8) };
+    return out->info.id != 0 && out->info.ttl_ms >= LEASE_TTL_MIN_MS &&
+           out->info.ttl_ms <= LEASE_TTL_MAX_MS;
+}
+
+/* Either may be NULL. */
+static void save(struct statemachine *sm, const struct lease *before, const struct lease *after)
+{
+    unsigned char key[ID_SIZE], old[ROW_SIZE], row[ROW_SIZE];
+    uint64_t id = (before != NULL ? before : after)->info.id;
+    tables_replace(&sm->mvcc.tables, TABLE_LEASES, row_key(id, NO_ROW, key), encode(before, old),
+                   encode(after, row));
+}
+
+/* ---- in memory */
+
+static struct entry *find(const struct statemachine *sm, uint64_t id)
+{
+    struct entry probe = { .lease.info.id = id };
+    return RB_FIND(entries, &sm->leases->all, &probe);
+}
+
+static bool is_unused(const struct entry *entry)
+{
+    return entry->lease.info.single && entry->lease.n_keys == 0;
+}
+
+/* It must not be there. */
+static void keep(struct leases *leases, const struct lease *lease)
+{
+    struct entry *entry = memory_new(sizeof *entry);
+    entry->lease = *lease;
+    RB_INSERT(entries, &leases->all, entry);
+    RB_INSERT(due_entries, &leases->due, entry);
+    if (is_unused(entry))
+        RB_INSERT(unused_entries, &leases->unused, entry);
+    leases->n++;
+    leases->n_keys += lease->n_keys;
+    shares_add(&leases->own_n, lease->info.owner, 1);
+}
+
+static void forget(struct leases *leases, struct entry *entry)
+{
+    leases->n--;
+    leases->n_keys -= entry->lease.n_keys;
+    shares_add(&leases->own_n, entry->lease.info.owner, -1);
+    RB_REMOVE(entries, &leases->all, entry);
+    RB_REMOVE(due_entries, &leases->due, entry);
+    if (is_unused(entry))
+        RB_REMOVE(unused_entries, &leases->unused, entry);
+    free(entry);
+}
+
+/* ---- with their rows */
+
+/* ERR_TOO_LARGE: there are too many. */
+static enum err create(struct statemachine *sm, const struct lease_info *info)
+{
+    const struct lease lease = { .info = *info };
+    if (sm->leases->n + shares_get(&sm->leases->own_n, info->owner) >= LEASES_MAX)
+        return ERR_TOO_LARGE;
+    save(sm, NULL, &lease);
+    keep(sm->leases, &lease);
+    return OK;
+}
+
+void leases_drop(struct statemachine *sm, uint64_t id)
+{
+    struct entry *entry = find(sm, id);
+    if (entry == NULL)
+        return;
+    save(sm, &entry->lease, NULL);
+    forget(sm->leases, entry);
+}
+
+/* Adds the key to the lease (1), or removes it (-1). */
+static void bind_key(struct statemachine *sm, uint64_t id, struct slice key, int change)
+{
+    unsigned char buf[ID_SIZE + KEY_SIZE_MAX];
+    const struct slice empty = slice_of("", 0);
+    struct entry *entry = find(sm, id);
+    if (entry == NULL) /* only in a state that was tampered with */
+        return;
+    const struct lease before = entry->lease;
+    if (is_unused(entry))
+        RB_REMOVE(unused_entries, &sm->leases->unused, entry);
+    entry->lease.n_keys += (uint64_t)change;
+    sm->leases->n_keys += (uint64_t)change;
+    if (is_unused(entry))
+        RB_INSERT(unused_entries, &sm->leases->unused, entry);
+    save(sm, &before, &entry->lease);
+    tables_replace(&sm->mvcc.tables, TABLE_LEASE_KEYS, row_key(id, key, buf),
+                   change > 0 ? NO_ROW : empty, change > 0 ? empty : NO_ROW);
+}
+
+/* ---- for programs */
+
+enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t as)
+{
+    const struct entry *entry = find(sm, op->lease);
+    if (op->ttl_ms == 0) {
+        bool usable = entry != NULL && !entry->lease.info.single &&
+                      statemachine_owns_lease(&entry->lease, as);
+        return usable ? OK : ERR_NO_LEASE;
+    }
+    if (entry != NULL) /* only a repeated entry can have this id */
+        return ERR_BAD_REQUEST;
+    return create(sm, &(struct lease_info){ .id = op->lease, .ttl_ms = op->ttl_ms, .owner = as,
+                                            .single = true });
+}
+
+void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to)
+{
+    if (from != to && from != 0)
+        bind_key(sm, from, key, -1);
+    if (from != to && to != 0)
+        bind_key(sm, to, key, 1);
+}
+
+/* A key enters a single lease only by the change that creates it. */
+void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
+{
+    struct statemachine *sm = arg;
+    leases_move(sm, key, had, has);
+    const struct entry *entry = had != 0 ? find(sm, had) : NULL;
+    if (entry != NULL && is_unused(entry))
+        leases_drop(sm, had);
+}
+
+void leases_applied(struct statemachine *sm)
+{
+    for (int i = 0; i < DROPPED_PER_ENTRY && !RB_EMPTY(&sm->leases->unused); i++)
+        leases_drop(sm, RB_MIN(unused_entries, &sm->leases->unused)->lease.info.id);
+}
+
+static enum err list_walked(struct walk *walk, size_t bytes_max, struct list_result *result,
+                            uint64_t *work)
+{
+    while (!walk->ended) {
+        if (walk->key.size <= ID_SIZE || walk->key.size > ID_SIZE + KEY_SIZE_MAX)
+            return ERR_CORRUPT;
+        const struct kv_item item = { .key = slice_of((const char *)walk->key.data + ID_SIZE,
+                                                      walk->key.size - ID_SIZE) };
+        if (!walk->is_tombstone && result->n > 0 &&
+            (result->n == PAGE_KEYS_MAX ||
+             result->items.size + KV_ITEM_OVERHEAD + item.key.size > bytes_max)) {
+            list_result_end_with_more(result);
+            return OK;
+        }
+        if (!walk->is_tombstone) {
+            kv_page_add(&result->items, &item);
+            result->n++;
+        }
+        enum err err = walk_next(walk);
+        work_spend(work, 2 + item.key.size / WORK_READ_BYTES);
+        if (err != OK || (*work == 0 && !walk->ended)) {
+            list_result_set_last(result, item.key);
+            return err;
+        }
+    }
+    result->complete = true;
+    return OK;
+}
+
+enum err leases_list_keys(struct statemachine *sm, uint64_t id, struct slice after,
+                          size_t bytes_max, struct list_result *result, uint64_t *work)
+{
+    unsigned char lower[ID_SIZE], upper[ID_SIZE], cursor[ID_SIZE + KEY_SIZE_MAX];
+    struct walk_range range = {
+        .lower = row_key(id, NO_ROW, lower),
+        .after = row_key(id, result->last != NULL ? blob_slice(result->last) : after, cursor),
+    };
+    struct walk walk;
+    range.upper = slice_prefix_end(range.lower, upper);
+    work_spend(work, WORK_LOOKUP);
+    enum err err = walk_open(&walk, &sm->mvcc.tables, TABLE_LEASE_KEYS, &range);
+    if (err == OK)
+        err = list_walked(&walk, bytes_max, result, work);
+    walk_close(&walk);
+    return err;
+}
+
+/* ---- commands */
+
+void leases_grant(struct statemachine *sm, const struct command *command,
+                  struct command_result *result)
+{
+    struct lease_info info = command->lease;
+    const struct entry *entry = find(sm, info.id);
+    info.owner = command->as;
+    info.single = false;
+    info.granted = result->index;
+    if (entry == NULL)
+        result->err = create(sm, &info);
+    else if (entry->lease.info.owner != info.owner || entry->lease.info.ttl_ms != info.ttl_ms)
+        result->err = ERR_BAD_REQUEST;
+    if (result->err != OK)
+        return;
+    result->results[0] = (struct kv_result){ .type = KV_SET, .created = entry == NULL };
+    result->results[0].revision = info.id; /* a repeated request has generated another id */
+    result->n = 1;
+}
+
+enum err leases_check_end(const struct statemachine *sm, const struct command *command)
+{
+    const struct entry *entry = find(sm, command->lease.id);
+    if (entry == NULL || !statemachine_owns_lease(&entry->lease, command->as))
+        return ERR_NO_LEASE;
+    if (command->if_unused && entry->lease.n_keys > 0)
+        return ERR_CONDITION_FAILED;
+    if (command->lease.granted != 0 && command->lease.granted != entry->lease.info.granted)
+        return ERR_NO_LEASE;
+    return OK;
+}
+
+/* ---- for the node */
+
+struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id)
+{
+    struct entry *entry = find(sm, id);
+    return entry != NULL ? &entry->lease : NULL;
+}
+
+uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys)
+{
+    *keys = sm->leases->n_keys;
+    return sm->leases->n;
+}
+
+struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id)
+{
+    struct entry probe = { .lease.info.id = id + 1 };
+    struct entry *entry = id < UINT64_MAX ? RB_NFIND(entries, &sm->leases->all, &probe) : NULL;
+    return entry != NULL ? &entry->lease : NULL;
+}
+
+struct lease *statemachine_first_due(const struct statemachine *sm)
+{
+    struct entry *entry = RB_MIN(due_entries, &sm->leases->due);
+    return entry != NULL ? &entry->lease : NULL;
+}
+
+void statemachine_lease_due(struct statemachine *sm, struct lease *lease, uint64_t due_ms)
+{
+    struct entry *entry = (struct entry *)lease;
+    RB_REMOVE(due_entries, &sm->leases->due, entry);
+    lease->due_ms = due_ms;
+    RB_INSERT(due_entries, &sm->leases->due, entry);
+}
+
+bool statemachine_owns_lease(const struct lease *lease, uint64_t token)
+{
+    return token == 0 || lease->info.owner == 0 || lease->info.owner == token;
+}
+
+/* ---- load and free */
+
+static enum err load_one(void *leases, struct slice key, struct slice row)
+{
+    struct lease lease;
+    if (!decode(key, row, &lease))
+        return ERR_CORRUPT;
+    keep(leases, &lease);
+    return OK;
+}
+
+enum err leases_load(struct statemachine *sm)
+{
+    sm->leases = memory_new(sizeof *sm->leases);
+    return tables_for_each(&sm->mvcc.tables, TABLE_LEASES, load_one, sm->leases);
+}
+
+void leases_fini(struct statemachine *sm)
+{
+    while (sm->leases != NULL && !RB_EMPTY(&sm->leases->all))
+        forget(sm->leases, RB_ROOT(&sm->leases->all));
+    free(sm->leases);
+}

@@ -1,0 +1,81 @@
+/* changes.c - reads changes in the order in which they were made.  This is all that a watch is: a
+ * position in TABLE_REVISIONS. */
+#include "mvcc.h"
+
+enum { WORK_CHANGE = 4 }; /* to step to a change and decode it */
+
+/* Adds the size of the previous version, if it reads that, to *examined. */
+static enum err add_change(struct mvcc *mvcc, const struct changes_query *query,
+                           const struct change_row *row, struct kv_page *out, uint64_t *examined,
+                           uint64_t *work)
+{
+    struct version version = version_of(row);
+    uint64_t revision = row->at.revision;
+    struct kv_change change = {
+        .item = version_item(row->key, &version, !query->keys_only),
+        .deleted = row->version == 0,
+        .has_previous = row->replaces && query->previous_from != 0 &&
+                        revision >= query->previous_from && revision > mvcc->horizon,
+    };
+    if (change.has_previous) {
+        struct change_row previous;
+        enum err err = mvcc_read_change(mvcc, row->previous, row->key, &previous, work);
+        if (err != OK)
+            return err;
+        *examined += change_row_weight(&previous);
+        version = version_of(&previous);
+        change.previous = version_item(row->key, &version, !query->keys_only);
+    }
+    kv_page_add_change(out, &change);
+    return OK;
+}
+
+static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct changes_query *query,
+                            struct kv_position *at, struct kv_page *out, uint64_t *work)
+{
+    uint64_t revision = 0, examined = 0; /* bytes of that revision */
+    enum err err;
+    while ((err = walk_skip_tombstones(walk)) == OK && !walk->ended) {
+        struct change_row row;
+        if (!change_row_decode(walk->key, walk->row, &row))
+            return ERR_CORRUPT;
+        bool has_enough = row.at.revision == revision
+                              ? examined >= query->revision_bytes_max
+                              : revision != 0 && (*work == 0 || out->size >= query->bytes_max);
+        if (has_enough) {
+            *at = row.at;
+            return OK;
+        }
+        if (row.at.revision != revision)
+            examined = 0;
+        revision = row.at.revision;
+        examined += change_row_weight(&row);
+        work_spend(work, WORK_CHANGE + walk->row.size / WORK_READ_BYTES);
+        if (kv_range_contains(query->lower, query->upper, row.key))
+            err = add_change(mvcc, query, &row, out, &examined, work);
+        if (err != OK || (err = walk_next(walk)) != OK)
+            return err;
+    }
+    if (err == OK)
+        *at = kv_view_at(mvcc->revision);
+    return err;
+}
+
+enum err mvcc_changes(struct mvcc *mvcc, const struct changes_query *query, struct kv_position *at,
+                      struct kv_page *out, uint64_t *work)
+{
+    unsigned char lower[POSITION_SIZE], upper[POSITION_SIZE];
+    const struct walk_range range = { .lower = position_encode(*at, lower),
+                                      .upper = position_encode(kv_view_at(mvcc->revision), upper) };
+    struct walk walk;
+    if (at->revision < mvcc->horizon)
+        return ERR_COMPACTED;
+    if (at->revision > mvcc->revision)
+        return OK;
+    work_spend(work, WORK_LOOKUP);
+    enum err err = walk_open(&walk, &mvcc->tables, TABLE_REVISIONS, &range);
+    if (err == OK)
+        err = read_walked(mvcc, &walk, query, at, out, work);
+    walk_close(&walk);
+    return err;
+}

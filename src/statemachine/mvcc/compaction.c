@@ -1,0 +1,160 @@
+/* compaction.c - the compaction revision, and the sweep that deletes what it has made unreadable.
+ *
+ * A sweep to revision C reads the changes up to C.  Each of them has replaced the key's previous
+ * change, which therefore goes; so does a tombstone itself.  All changes *of* C stay, because a
+ * watch may start there.  That is why the next sweep begins with C again.  Deleting is idempotent,
+ * so after a crash a sweep simply starts over. */
+#include "mvcc.h"
+
+#include <holdfast/panic.h>
+
+enum { WORK_SWEEP = 16 }; /* the deletes for one change */
+
+/* The first change of this revision or a later one.  ERR_NOT_FOUND. */
+static enum err first_change_from(struct mvcc *mvcc, uint64_t revision, struct change_row *out)
+{
+    unsigned char lower[POSITION_SIZE], upper[POSITION_SIZE];
+    const struct walk_range range = {
+        .lower = position_encode((struct kv_position){ revision, 0 }, lower),
+        .upper = position_encode(mvcc_end(mvcc), upper),
+    };
+    struct walk walk;
+    enum err err = walk_open(&walk, &mvcc->tables, TABLE_REVISIONS, &range);
+    if (err == OK)
+        err = walk_skip_tombstones(&walk);
+    if (err == OK && walk.ended)
+        err = ERR_NOT_FOUND;
+    if (err == OK && !change_row_decode(walk.key, walk.row, out))
+        err = ERR_CORRUPT;
+    walk_close(&walk);
+    return err;
+}
+
+static enum err offset_after(struct mvcc *mvcc, uint64_t revision, uint64_t *offset)
+{
+    struct change_row change;
+    enum err err = first_change_from(mvcc, revision + 1, &change);
+    *offset = err == OK ? change.offset : mvcc->offset;
+    return err == ERR_NOT_FOUND ? OK : err;
+}
+
+enum err mvcc_compact(struct mvcc *mvcc, uint64_t revision)
+{
+    uint64_t offset;
+    if (revision > mvcc->revision)
+        return ERR_OUT_OF_RANGE;
+    if (mvcc->compacted > 0 && revision <= mvcc->compacted)
+        return ERR_COMPACTED;
+    enum err err = offset_after(mvcc, revision, &offset);
+    if (err != OK)
+        return err;
+    mvcc->unswept_bytes += offset - mvcc->compacted_offset;
+    mvcc->compacted = revision;
+    mvcc->compacted_offset = offset;
+    return OK;
+}
+
+static enum err is_expendable(struct mvcc *mvcc, uint64_t revision, uint64_t bytes,
+                              uint64_t time_ms, bool *expendable)
+{
+    struct change_row change;
+    uint64_t offset;
+    enum err err = offset_after(mvcc, revision, &offset);
+    *expendable = mvcc->offset - offset >= bytes;
+    if (err != OK || *expendable || time_ms == 0)
+        return err;
+    err = first_change_from(mvcc, revision, &change);
+    *expendable = err == OK && change.time_ms < time_ms;
+    return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
+}
+
+enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_ms,
+                              uint64_t *revision)
+{
+    uint64_t low = mvcc->compacted > 0 ? mvcc->compacted + 1 : 2, high = mvcc->revision + 1;
+    *revision = mvcc->compacted;
+    /* The oldest revision usually has to stay, so it is tried first. */
+    for (uint64_t middle = low; low < high; middle = low + (high - low) / 2) {
+        bool expendable;
+        enum err err = is_expendable(mvcc, middle, bytes, time_ms, &expendable);
+        if (err != OK)
+            return err;
+        if (expendable) {
+            *revision = middle;
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return OK;
+}
+
+/* ---- sweeping */
+
+void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision)
+{
+    ASSERT(mvcc->swept == mvcc->horizon);
+    revision = revision < mvcc->compacted ? revision : mvcc->compacted;
+    if (revision <= mvcc->horizon)
+        return;
+    mvcc->horizon = revision;
+    mvcc->sweep_at = (struct kv_position){ mvcc->swept, 0 };
+    mvcc->unswept_bytes = 0;
+}
+
+/* Unless the key has been created since. */
+static enum err forget_deleted(struct mvcc *mvcc, const struct change_row *tombstone)
+{
+    unsigned char buf[POSITION_SIZE];
+    struct slice row;
+    enum err err = tables_get(&mvcc->tables, TABLE_DELETED, tombstone->key, &row);
+    if (err == OK && slice_equal(row, position_encode(tombstone->at, buf)))
+        buffer_delete(&mvcc->tables.open, TABLE_DELETED, tombstone->key);
+    return err == ERR_NOT_FOUND ? OK : err;
+}
+
+/* Sweeps for the walk's current change, and advances the walk. */
+static enum err sweep_change(struct mvcc *mvcc, struct walk *walk, uint64_t *work)
+{
+    unsigned char buf[VERSION_KEY_MAX];
+    struct write_buffer *open = &mvcc->tables.open;
+    struct change_row change;
+    if (!change_row_decode(walk->key, walk->row, &change))
+        return ERR_CORRUPT;
+    work_spend(work, WORK_SWEEP + change.key.size / WORK_BUFFER_BYTES +
+                         change.value.size / WORK_READ_BYTES);
+    if (change.replaces && change.previous.revision < mvcc->horizon)
+        buffer_delete(open, TABLE_REVISIONS, position_encode(change.previous, buf));
+    if (change_row_is_indexed(&change))
+        buffer_delete(open, TABLE_VERSIONS, version_key(change.key, change.at, buf));
+    bool goes_itself = change.version == 0 && change.at.revision < mvcc->horizon;
+    open->dense = change.at.sub > 0; /* many tombstones in a revision are those of a range */
+    enum err err = goes_itself ? forget_deleted(mvcc, &change) : OK;
+    open->dense = false;
+    if (err == OK)
+        err = walk_next(walk);
+    if (err == OK && goes_itself)
+        buffer_delete(open, TABLE_REVISIONS, position_encode(change.at, buf));
+    return err;
+}
+
+enum err mvcc_sweep(struct mvcc *mvcc, uint64_t *work)
+{
+    unsigned char lower[POSITION_SIZE], upper[POSITION_SIZE];
+    const struct walk_range range = { .lower = position_encode(mvcc->sweep_at, lower),
+                                      .upper = position_encode(kv_view_at(mvcc->horizon), upper) };
+    struct walk walk;
+    if (mvcc->swept == mvcc->horizon)
+        return OK;
+    enum err err = walk_open(&walk, &mvcc->tables, TABLE_REVISIONS, &range);
+    while (err == OK && !walk.ended && *work > 0) {
+        work_spend(work, 1);
+        err = walk.is_tombstone ? walk_next(&walk) : sweep_change(mvcc, &walk, work);
+    }
+    if (err == OK && walk.ended)
+        mvcc->swept = mvcc->horizon;
+    else if (err == OK && !position_decode(walk.key, &mvcc->sweep_at))
+        err = ERR_CORRUPT;
+    walk_close(&walk);
+    return err;
+}

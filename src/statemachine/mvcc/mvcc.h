@@ -1,0 +1,130 @@
+/* mvcc.h - the keys and their history (docs/internals/MVCC.md).
+ *
+ * Every change is appended to TABLE_REVISIONS, with a link to the key's change before it.  Each key
+ * that has changes there is in one of two indexes, which point at the latest one.  After
+ *
+ *     revision 2: put a=1, put b=1     revision 3: put a=2     revision 4: delete b
+ *
+ *     revisions   (2,0) a=1                      keys      a -> (3,0)
+ *                 (2,1) b=1
+ *                 (3,0) a=2, previous (2,0)      deleted   b -> (4,0)
+ *                 (4,0) b deleted, previous (2,1)
+ *
+ * A read follows the links back until it reaches a change before its view.  So a writer never has
+ * to hide what it does: readers of revision 3 get the same answers before, during and after
+ * revision 4.  The same links let an unfinished revision be rolled back.
+ *
+ * Functions with a `work` argument charge what they do to it.  They leave the store's read open. */
+#ifndef STATEMACHINE_MVCC_MVCC_H
+#define STATEMACHINE_MVCC_MVCC_H
+
+#include "rows.h"
+#include "tables.h"
+
+struct mvcc {
+    struct tables tables;
+
+    /* Equal on all nodes.  The first five include the unfinished revision. */
+    uint32_t sub;             /* its changes so far */
+    uint64_t keys, key_bytes; /* live keys, and the sum of their sizes */
+    uint64_t offset;          /* change_row_weight of all changes ever made */
+    uint64_t time_ms;         /* of its entry */
+    uint64_t revision;        /* the last finished one */
+    uint64_t compacted, compacted_offset; /* `offset` at the end of that revision */
+
+    /* Local: no answer depends on these. */
+    struct kv_position last_delete; /* later views need not look at TABLE_DELETED */
+    struct blob *doomed_lower, *doomed_upper; /* see mvcc_doom; or NULL */
+    uint64_t horizon, swept;     /* targets of the latest sweep, and of the last one to finish */
+    struct kv_position sweep_at; /* the next change that it looks at */
+    uint64_t unswept_bytes;
+};
+
+enum {
+    WORK_LOOKUP = 16,      /* one search in a table */
+    WORK_READ_BYTES = 256, /* verified and copied in one unit */
+};
+
+static inline void work_spend(uint64_t *work, uint64_t amount)
+{
+    *work -= amount < *work ? amount : *work;
+}
+
+/* The view with all changes so far, and the position of the next one. */
+static inline struct kv_position mvcc_end(const struct mvcc *mvcc)
+{
+    return (struct kv_position){ mvcc->revision + 1, mvcc->sub };
+}
+
+static inline uint64_t mvcc_readable_revision(const struct mvcc *mvcc)
+{
+    return mvcc->revision + (mvcc->doomed_lower != NULL);
+}
+
+/* ---- versions.c: one key */
+
+/* A key in some view.  Only the latest version has its `row.value_checksum`. */
+struct version {
+    struct index_row row;
+    struct slice value; /* data NULL: not read yet */
+};
+
+/* ERR_KEY_NOT_FOUND. */
+MUST_CHECK enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct slice key,
+                              struct version *out, uint64_t *work);
+/* The same, from a change of the key that the view does not include. */
+MUST_CHECK enum err mvcc_find_before(struct mvcc *mvcc, struct kv_position view, struct slice key,
+                                     struct kv_position from, struct version *out, uint64_t *work);
+MUST_CHECK enum err mvcc_read_value(struct mvcc *mvcc, struct slice key, struct version *version,
+                                    uint64_t *work);
+/* A change that must be there, and must be one of `key` unless that is empty. */
+MUST_CHECK enum err mvcc_read_change(struct mvcc *mvcc, struct kv_position at, struct slice key,
+                                     struct change_row *out, uint64_t *work);
+struct version version_of(const struct change_row *change);
+struct kv_item version_item(struct slice key, const struct version *version, bool with_value);
+
+bool mvcc_is_doomed(const struct mvcc *mvcc, struct kv_position view, struct slice key);
+/* ERR_COMPACTED if the view is before the horizon. */
+MUST_CHECK enum err mvcc_check_view(const struct mvcc *mvcc, struct kv_position view);
+
+/* ---- ranges.c, changes.c: see statemachine_list and statemachine_changes */
+
+MUST_CHECK enum err mvcc_list(struct mvcc *mvcc, struct kv_position view,
+                              const struct list_query *query, struct list_result *result,
+                              uint64_t *work);
+/* Drops the items so far.  The next call then continues after them, even if it was `complete`. */
+void list_result_continue(struct list_result *result);
+void list_result_set_last(struct list_result *result, struct slice key);
+/* Completes a page that is full. */
+void list_result_end_with_more(struct list_result *result);
+
+MUST_CHECK enum err mvcc_changes(struct mvcc *mvcc, const struct changes_query *query,
+                                 struct kv_position *at, struct kv_page *out, uint64_t *work);
+
+/* ---- updates.c: the unfinished revision.  `before` is the key's latest version, or NULL. */
+
+/* `value` may point into the tables. */
+MUST_CHECK enum err mvcc_put(struct mvcc *mvcc, struct slice key, const struct index_row *before,
+                             struct slice value, uint64_t lease, struct index_row *after,
+                             uint64_t *work);
+void mvcc_delete(struct mvcc *mvcc, struct slice key, const struct index_row *before,
+                 uint64_t *work);
+/* Takes back its last change.  `fn` learns which lease the key had, and which it has again. */
+typedef void lease_undo_fn(void *arg, struct slice key, uint64_t had, uint64_t has);
+MUST_CHECK enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *work);
+/* Promises that all that is left of it is to delete this range.  From now on the revision can be
+ * read, by leaving the range out. */
+void mvcc_doom(struct mvcc *mvcc, struct slice lower, struct slice upper);
+void mvcc_commit(struct mvcc *mvcc); /* without a change, there is no new revision */
+void mvcc_fini(struct mvcc *mvcc);
+
+/* ---- compaction.c */
+
+/* ERR_COMPACTED: not above the last one; ERR_OUT_OF_RANGE: a future one; or the store's error. */
+MUST_CHECK enum err mvcc_compact(struct mvcc *mvcc, uint64_t revision);
+MUST_CHECK enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_ms,
+                                         uint64_t *revision);
+void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision);
+MUST_CHECK enum err mvcc_sweep(struct mvcc *mvcc, uint64_t *work);
+
+#endif

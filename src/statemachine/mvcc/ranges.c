@@ -1,0 +1,190 @@
+/* ranges.c - the range engine: the keys of a range in a view, in order, or their number.
+ *
+ * It walks the index of live keys.  Only if a key has been deleted since the view does it merge in
+ * the index of deleted keys, so the tombstones of a queue do not lie in front of its first entry.
+ * Values are read only for the items that are returned. */
+#include "mvcc.h"
+
+#include <holdfast/panic.h>
+
+enum { WORK_ITEM = 3 }; /* to verify, decode and copy an index row */
+
+struct listing {
+    struct mvcc *mvcc;
+    struct kv_position view;
+    const struct list_query *query;
+    struct list_result *result;
+    uint64_t *work;
+    struct walk live, deleted;
+};
+
+/* ---- queries and results */
+
+void list_query_range(const struct list_query *query, unsigned char *buf, struct slice *lower,
+                      struct slice *upper)
+{
+    ASSERT(query->start.size <= KEY_SIZE_MAX && query->end.size <= KEY_SIZE_MAX + 1 &&
+           query->prefix.size <= KEY_SIZE_MAX && query->after.size <= KEY_SIZE_MAX);
+    *lower = slice_compare(query->prefix, query->start) > 0 ? query->prefix : query->start;
+    *upper = slice_prefix_end(query->prefix, buf);
+    if (query->end.size > 0 && kv_range_contains(NO_ROW, *upper, query->end))
+        *upper = query->end;
+}
+
+struct list_query list_query_of(const struct kv_op *op)
+{
+    if (op->scope == SCOPE_PREFIX)
+        return (struct list_query){ .prefix = op->key };
+    return (struct list_query){ .start = op->key, .end = op->end };
+}
+
+void list_result_clear(struct list_result *result)
+{
+    kv_page_clear(&result->items);
+    blob_unref(result->last);
+    *result = (struct list_result){ 0 };
+}
+
+void list_result_continue(struct list_result *result)
+{
+    result->items.size = 0;
+    result->n = 0;
+    result->complete = result->more = false;
+}
+
+void list_result_set_last(struct list_result *result, struct slice key)
+{
+    struct blob *last = blob_copy(key);
+    blob_unref(result->last);
+    result->last = last;
+}
+
+/* The cursor is the last item, not the last key passed, which depends on the sweep. */
+void list_result_end_with_more(struct list_result *result)
+{
+    struct kv_item item = { 0 };
+    for (size_t at = 0; kv_page_next(&result->items, &at, &item);)
+        ;
+    list_result_set_last(result, item.key);
+    result->complete = result->more = true;
+}
+
+/* ---- one key */
+
+static bool is_full(const struct listing *listing, size_t item_size)
+{
+    const struct list_query *query = listing->query;
+    const struct list_result *result = listing->result;
+    size_t bytes_max = query->bytes_max > 0 ? query->bytes_max : PAGE_BYTES_MAX;
+    return result->n > 0 &&
+           (result->n == query->limit || result->items.size + item_size > bytes_max);
+}
+
+static enum err add_item(struct listing *listing, struct slice key, struct version *version)
+{
+    bool with_value = !listing->query->keys_only;
+    size_t size = KV_ITEM_OVERHEAD + key.size + (with_value ? version->row.value_size : 0);
+    if (is_full(listing, size)) {
+        list_result_end_with_more(listing->result);
+        return OK;
+    }
+    enum err err = with_value ? mvcc_read_value(listing->mvcc, key, version, listing->work) : OK;
+    if (err != OK)
+        return err;
+    const struct kv_item item = version_item(key, version, with_value);
+    kv_page_add(&listing->result->items, &item);
+    listing->result->n++;
+    work_spend(listing->work, WORK_ITEM + key.size / WORK_READ_BYTES);
+    return OK;
+}
+
+static enum err visit(struct listing *listing, const struct walk *walk)
+{
+    struct version version = { .value = NO_ROW };
+    bool is_live = walk == &listing->live;
+    enum err err = OK;
+    if (walk->is_tombstone || mvcc_is_doomed(listing->mvcc, listing->view, walk->key))
+        return OK;
+    if (walk->range.keys_only) {
+        listing->result->n++;
+        return OK;
+    }
+    if (walk->key.size > KEY_SIZE_MAX || !(is_live ? index_row_decode(walk->row, &version.row)
+                                                   : position_decode(walk->row, &version.row.at)))
+        return ERR_CORRUPT;
+    if (!kv_position_before(version.row.at, listing->view))
+        err = mvcc_find_before(listing->mvcc, listing->view, walk->key, version.row.at, &version,
+                               listing->work);
+    else if (!is_live)
+        return OK;
+    if (err != OK)
+        return err == ERR_KEY_NOT_FOUND ? OK : err;
+    if (!listing->query->count_only)
+        return add_item(listing, walk->key, &version);
+    listing->result->n++;
+    return OK;
+}
+
+/* ---- the range */
+
+/* Negative: the next key is in `live`; positive: in `deleted`; 0: in both, once as a tombstone. */
+static int merge_order(const struct listing *listing)
+{
+    if (listing->deleted.ended || listing->live.ended)
+        return listing->deleted.ended ? -1 : 1;
+    int order = slice_compare(listing->live.key, listing->deleted.key);
+    return listing->query->descending ? (order < 0) - (order > 0) : order;
+}
+
+static enum err merge(struct listing *listing)
+{
+    struct walk *live = &listing->live, *deleted = &listing->deleted;
+    struct list_result *result = listing->result;
+    while (!live->ended || !deleted->ended) {
+        int order = merge_order(listing);
+        struct walk *walk = order < 0 || (order == 0 && !live->is_tombstone) ? live : deleted;
+        struct slice key = walk->key;
+        enum err err = visit(listing, walk);
+        if (err != OK || result->complete)
+            return err;
+        if (order <= 0)
+            err = walk_next(live);
+        if (err == OK && order >= 0)
+            err = walk_next(deleted);
+        if (err != OK)
+            return err;
+        work_spend(listing->work, 1);
+        if (*listing->work == 0 && (!live->ended || !deleted->ended)) {
+            list_result_set_last(result, key);
+            return OK;
+        }
+    }
+    result->complete = true;
+    return OK;
+}
+
+enum err mvcc_list(struct mvcc *mvcc, struct kv_position view, const struct list_query *query,
+                   struct list_result *result, uint64_t *work)
+{
+    unsigned char buf[KEY_SIZE_MAX];
+    struct listing listing = { mvcc, view, query, result, work, .deleted.ended = true };
+    bool is_latest = !kv_position_before(view, mvcc_end(mvcc));
+    struct walk_range range = {
+        .after = result->last != NULL ? blob_slice(result->last) : query->after,
+        .backward = query->descending,
+        .keys_only = query->count_only && is_latest,
+    };
+    enum err err = mvcc_check_view(mvcc, view);
+    if (err != OK)
+        return err;
+    list_query_range(query, buf, &range.lower, &range.upper);
+    work_spend(work, WORK_LOOKUP);
+    err = walk_open(&listing.live, &mvcc->tables, TABLE_KEYS, &range);
+    if (err == OK && !is_latest && !kv_position_before(mvcc->last_delete, view))
+        err = walk_open(&listing.deleted, &mvcc->tables, TABLE_DELETED, &range);
+    if (err == OK)
+        err = merge(&listing);
+    walk_close(&listing.live);
+    walk_close(&listing.deleted);
+    return err;
+}

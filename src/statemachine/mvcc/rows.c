@@ -1,0 +1,164 @@
+/* rows.c - codecs of the multi-version tables.  Numbers in keys are big-endian, so that they sort;
+ * the others are little-endian. */
+#include "rows.h"
+
+enum {
+    INDEX_ROW_MIN = INDEX_ROW_MAX - 8, /* without a lease */
+    CHANGE_HEAD_SIZE = 19,             /* flags, size of the key, time, offset */
+    CHANGE_WEIGHT_MIN = 80,
+    FLAG_PUT = 1 << 0,      /* create revision and version follow */
+    FLAG_LEASE = 1 << 1,
+    FLAG_PREVIOUS = 1 << 2,
+    FLAG_REPLACES = 1 << 3,
+};
+
+static void put(unsigned char **at, uint64_t number, size_t size)
+{
+    little_endian_put(*at, number, size);
+    *at += size;
+}
+
+static uint64_t take(const unsigned char **at, size_t size)
+{
+    *at += size;
+    return little_endian_get(*at - size, size);
+}
+
+struct slice position_encode(struct kv_position at, unsigned char out[POSITION_SIZE])
+{
+    big_endian_put(out, at.revision, 8);
+    big_endian_put(out + 8, at.sub, 4);
+    return slice_of(out, POSITION_SIZE);
+}
+
+static struct kv_position take_position(const unsigned char **at)
+{
+    const unsigned char *bytes = *at;
+    *at += POSITION_SIZE;
+    return (struct kv_position){ big_endian_get(bytes, 8), (uint32_t)big_endian_get(bytes + 8, 4) };
+}
+
+bool position_decode(struct slice bytes, struct kv_position *out)
+{
+    const unsigned char *at = bytes.data;
+    if (bytes.size != POSITION_SIZE)
+        return false;
+    *out = take_position(&at);
+    return true;
+}
+
+/* ---- the index */
+
+struct slice index_row_encode(const struct index_row *row, unsigned char out[INDEX_ROW_MAX])
+{
+    unsigned char *at = out + position_encode(row->at, out).size;
+    put(&at, row->create_revision, 8);
+    put(&at, row->version, 8);
+    put(&at, row->value_size, 4);
+    put(&at, row->value_checksum, 8);
+    if (row->lease != 0)
+        put(&at, row->lease, 8);
+    return slice_of(out, (size_t)(at - out));
+}
+
+bool index_row_decode(struct slice bytes, struct index_row *out)
+{
+    const unsigned char *at = bytes.data;
+    bool has_lease = bytes.size == INDEX_ROW_MAX;
+    if (!has_lease && bytes.size != INDEX_ROW_MIN)
+        return false;
+    out->at = take_position(&at);
+    out->create_revision = take(&at, 8);
+    out->version = take(&at, 8);
+    out->value_size = (uint32_t)take(&at, 4);
+    out->value_checksum = take(&at, 8);
+    out->lease = has_lease ? take(&at, 8) : 0;
+    return has_lease == (out->lease != 0) && out->version > 0 && out->value_size <= VALUE_SIZE_MAX;
+}
+
+/* ---- changes */
+
+static unsigned flags_of(const struct change_row *change)
+{
+    return (change->version != 0 ? FLAG_PUT : 0u) | (change->lease != 0 ? FLAG_LEASE : 0u) |
+           (change->previous.revision != 0 ? FLAG_PREVIOUS : 0u) |
+           (change->replaces ? FLAG_REPLACES : 0u);
+}
+
+static size_t head_size(unsigned flags)
+{
+    return CHANGE_HEAD_SIZE + (flags & FLAG_PUT ? 16u : 0) + (flags & FLAG_LEASE ? 8u : 0) +
+           (flags & FLAG_PREVIOUS ? POSITION_SIZE : 0u);
+}
+
+size_t change_row_size(const struct change_row *change)
+{
+    return head_size(flags_of(change)) + change->key.size + change->value.size;
+}
+
+uint64_t change_row_weight(const struct change_row *change)
+{
+    return CHANGE_WEIGHT_MIN + change->key.size + change->value.size;
+}
+
+void change_row_encode(const struct change_row *change, unsigned char *out)
+{
+    unsigned flags = flags_of(change);
+    put(&out, flags, 1);
+    put(&out, change->key.size, 2);
+    put(&out, change->time_ms, 8);
+    put(&out, change->offset, 8);
+    if (flags & FLAG_PUT) {
+        put(&out, change->create_revision, 8);
+        put(&out, change->version, 8);
+    }
+    if (flags & FLAG_LEASE)
+        put(&out, change->lease, 8);
+    if (flags & FLAG_PREVIOUS)
+        out += position_encode(change->previous, out).size;
+    slice_copy(slice_copy(out, change->key), change->value);
+}
+
+bool change_row_decode(struct slice key, struct slice row, struct change_row *out)
+{
+    const unsigned char *at = row.data;
+    *out = (struct change_row){ 0 };
+    if (!position_decode(key, &out->at) || row.size < CHANGE_HEAD_SIZE)
+        return false;
+    unsigned flags = (unsigned)take(&at, 1);
+    size_t key_size = take(&at, 2), value_at = head_size(flags) + key_size;
+    if (row.size < value_at)
+        return false;
+    out->time_ms = take(&at, 8);
+    out->offset = take(&at, 8);
+    if (flags & FLAG_PUT) {
+        out->create_revision = take(&at, 8);
+        out->version = take(&at, 8);
+    }
+    if (flags & FLAG_LEASE)
+        out->lease = take(&at, 8);
+    if (flags & FLAG_PREVIOUS)
+        out->previous = take_position(&at);
+    out->replaces = flags & FLAG_REPLACES;
+    out->key = slice_of(at, key_size);
+    out->value = slice_of(at + key_size, row.size - value_at);
+    /* A chain that only leads backward cannot loop. */
+    return flags == flags_of(out) && kv_position_before(out->previous, out->at) && key_size > 0 &&
+           key_size <= KEY_SIZE_MAX && out->value.size <= VALUE_SIZE_MAX;
+}
+
+/* ---- shortcuts */
+
+struct slice version_key(struct slice key, struct kv_position at,
+                         unsigned char out[VERSION_KEY_MAX])
+{
+    big_endian_put(out, key.size, 2);
+    position_encode(at, slice_copy(out + 2, key));
+    return slice_of(out, 2 + key.size + POSITION_SIZE);
+}
+
+bool change_row_is_indexed(const struct change_row *change)
+{
+    bool recreates = change->version == 1 && change->previous.revision != 0;
+    return recreates || (change->version != 0 && change->version % VERSION_STRIDE == 0);
+}

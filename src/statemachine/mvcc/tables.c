@@ -1,0 +1,182 @@
+/* tables.c - reads through the two write buffers and the store.
+ *
+ * A walk positions each of the three at its next key.  The first of those keys is the current one;
+ * among equals the newest layer counts, and all of them advance together. */
+#include "tables.h"
+
+#include <holdfast/panic.h>
+
+enum { BUFFERS = 2, IN_STORE = 1 << BUFFERS };
+
+static enum err begin_read(struct tables *tables)
+{
+    enum err err = tables->store_reading ? OK : tables->store->ops->read_begin(tables->store);
+    tables->store_reading = err == OK;
+    return err;
+}
+
+void tables_end_read(struct tables *tables)
+{
+    if (tables->store_reading)
+        tables->store->ops->read_end(tables->store);
+    tables->store_reading = false;
+}
+
+enum err tables_get(struct tables *tables, enum state_table table, struct slice key,
+                    struct slice *row)
+{
+    const struct buffer_node *node = buffer_find(&tables->open, table, key);
+    if (node == NULL)
+        node = buffer_find(&tables->sealed, table, key);
+    if (node != NULL) {
+        *row = buffer_row(node);
+        return node->tombstone ? ERR_NOT_FOUND : OK;
+    }
+    enum err err = begin_read(tables);
+    return err == OK ? tables->store->ops->get(tables->store, table, key, row) : err;
+}
+
+void tables_replace(struct tables *tables, enum state_table table, struct slice key,
+                    struct slice old, struct slice row)
+{
+    ASSERT(state_table_is_replicated(table));
+    if (old.data != NULL)
+        tables->sum -= row_checksum(table, key, old);
+    if (row.data == NULL) {
+        buffer_delete(&tables->open, table, key);
+        return;
+    }
+    tables->sum += row_checksum(table, key, row);
+    slice_copy(buffer_put(&tables->open, table, key, row.size, old.data == NULL), row);
+}
+
+void tables_put_text(struct tables *tables, const char *name, struct slice text)
+{
+    if (text.data == NULL)
+        buffer_delete(&tables->open, TABLE_META, slice_text(name));
+    else
+        slice_copy(buffer_put(&tables->open, TABLE_META, slice_text(name), text.size, false), text);
+}
+
+enum err tables_get_text(struct tables *tables, const char *name, struct slice *text)
+{
+    return tables_get(tables, TABLE_META, slice_text(name), text);
+}
+
+/* ---- walks */
+
+static bool is_beyond(const struct walk_range *range, struct slice key)
+{
+    if (range->backward)
+        return slice_compare(key, range->lower) < 0;
+    return range->upper.size > 0 && slice_compare(key, range->upper) >= 0;
+}
+
+static void take_node(struct walk *walk, int i, struct buffer_node *node)
+{
+    walk->nodes[i] = node != NULL && !is_beyond(&walk->range, buffer_key(node)) ? node : NULL;
+}
+
+/* Takes what a seek or a step of the store's cursor has returned. */
+static enum err take_store(struct walk *walk, enum err err)
+{
+    walk->store_has = err == OK && !is_beyond(&walk->range, walk->store_key);
+    return err == ERR_NOT_FOUND ? OK : err;
+}
+
+static void choose_current(struct walk *walk)
+{
+    walk->sources = walk->store_has ? IN_STORE : 0;
+    walk->key = walk->store_key;
+    walk->row = walk->store_row;
+    walk->is_tombstone = false;
+    for (int i = BUFFERS - 1; i >= 0; i--) {
+        const struct buffer_node *node = walk->nodes[i];
+        if (node == NULL)
+            continue;
+        int order = walk->sources == 0 ? 0 : slice_compare(buffer_key(node), walk->key);
+        if (walk->range.backward ? order < 0 : order > 0)
+            continue;
+        walk->sources = (order == 0 ? walk->sources : 0) | 1u << i;
+        walk->key = buffer_key(node);
+        walk->row = buffer_row(node);
+        walk->is_tombstone = node->tombstone;
+    }
+    walk->ended = walk->sources == 0;
+}
+
+enum err walk_next(struct walk *walk)
+{
+    enum err err = OK;
+    for (int i = 0; i < BUFFERS; i++)
+        if (walk->sources & 1u << i)
+            take_node(walk, i, buffer_step(walk->nodes[i], walk->range.backward));
+    if (walk->sources & IN_STORE)
+        err = take_store(walk, walk->ops->step(walk->cursor, walk->range.backward, &walk->store_key,
+                                               walk->range.keys_only ? NULL : &walk->store_row));
+    choose_current(walk);
+    return err;
+}
+
+enum err walk_skip_tombstones(struct walk *walk)
+{
+    enum err err = OK;
+    while (err == OK && !walk->ended && walk->is_tombstone)
+        err = walk_next(walk);
+    return err;
+}
+
+/* Where to seek; size 0: at the table's end.  True: that key itself is not part of the walk. */
+static bool find_start(const struct walk_range *range, struct slice *start)
+{
+    struct slice after = range->after;
+    if (!range->backward) {
+        bool resumes = after.size > 0 && slice_compare(after, range->lower) >= 0;
+        *start = resumes ? after : range->lower;
+        return resumes;
+    }
+    *start = after.size > 0 && kv_range_contains(NO_ROW, range->upper, after) ? after
+                                                                              : range->upper;
+    return true;
+}
+
+enum err walk_open(struct walk *walk, struct tables *tables, enum state_table table,
+                   const struct walk_range *range)
+{
+    struct slice start;
+    bool excluded = find_start(range, &start);
+    *walk = (struct walk){ .ended = true, .range = *range, .ops = tables->store->ops };
+    enum err err = begin_read(tables);
+    if (err != OK)
+        return err;
+    take_node(walk, 0, buffer_seek(&tables->open, table, start, range->backward));
+    take_node(walk, 1, buffer_seek(&tables->sealed, table, start, range->backward));
+    walk->cursor = walk->ops->cursor_open(tables->store, table);
+    err = take_store(walk, walk->ops->seek(walk->cursor, start, range->backward, &walk->store_key,
+                                           range->keys_only ? NULL : &walk->store_row));
+    choose_current(walk);
+    if (err == OK && excluded && !walk->ended && slice_equal(walk->key, start))
+        err = walk_next(walk);
+    return err;
+}
+
+void walk_close(struct walk *walk)
+{
+    if (walk->cursor != NULL)
+        walk->ops->cursor_close(walk->cursor);
+    walk->cursor = NULL;
+}
+
+enum err tables_for_each(struct tables *tables, enum state_table table, row_fn *fn, void *arg)
+{
+    struct walk walk;
+    enum err err = walk_open(&walk, tables, table, &(struct walk_range){ 0 });
+    while (err == OK && !walk.ended) {
+        if (!walk.is_tombstone)
+            err = fn(arg, walk.key, walk.row);
+        if (err == OK)
+            err = walk_next(&walk);
+    }
+    walk_close(&walk);
+    return err;
+}

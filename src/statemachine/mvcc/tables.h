@@ -1,0 +1,70 @@
+/* tables.h - the state's tables as the state machine sees them: the open write buffer over the
+ * sealed one over the store.  Which of the three has a row must never affect a result, because
+ * nodes flush at different times.
+ *
+ * A row that was read is valid until tables_end_read, or until its key is written. */
+#ifndef STATEMACHINE_MVCC_TABLES_H
+#define STATEMACHINE_MVCC_TABLES_H
+
+#include "write_buffer.h"
+
+struct tables {
+    struct state_store *store;
+    struct write_buffer open, sealed;
+    bool store_reading; /* the first access begins a read of the store */
+    uint64_t sum;       /* of the checksums of all rows in replicated tables, modulo 2^64 */
+};
+
+#define NO_ROW ((struct slice){ NULL, 0 })
+
+/* OK, ERR_NOT_FOUND, or the store's error. */
+MUST_CHECK enum err tables_get(struct tables *tables, enum state_table table, struct slice key,
+                               struct slice *row);
+/* Due before control returns to the node: an open read pins pages. */
+void tables_end_read(struct tables *tables);
+
+/* Replaces a row and keeps `sum`.  `old` is what the key has now; either may be NO_ROW. */
+void tables_replace(struct tables *tables, enum state_table table, struct slice key,
+                    struct slice old, struct slice row);
+/* Rows of TABLE_META. */
+void tables_put_text(struct tables *tables, const char *name, struct slice text);
+MUST_CHECK enum err tables_get_text(struct tables *tables, const char *name, struct slice *text);
+
+/* ---- walking over a table in order */
+
+struct walk_range {
+    struct slice lower, upper; /* see kv_range_contains */
+    struct slice after;        /* start after this key, in the walk's direction; size 0: none */
+    bool backward;
+    bool keys_only; /* rows are neither read nor verified */
+};
+
+struct walk {
+    bool ended;
+    struct slice key, row; /* the current one, unless ended */
+    bool is_tombstone;     /* the key is absent.  The walk stops here so that its user can pause */
+
+    /* private */
+    struct walk_range range;
+    const struct state_store_ops *ops;
+    struct buffer_node *nodes[2]; /* the next of each buffer, the open one first; or NULL */
+    struct state_cursor *cursor;
+    bool store_has; /* a next row: */
+    struct slice store_key, store_row;
+    unsigned sources; /* bits: which of these three are at `key` */
+};
+
+/* The range is borrowed until walk_close, which is due even if this fails.  Meanwhile only keys
+ * that the walk has left behind may be written. */
+MUST_CHECK enum err walk_open(struct walk *walk, struct tables *tables, enum state_table table,
+                              const struct walk_range *range);
+MUST_CHECK enum err walk_next(struct walk *walk);
+MUST_CHECK enum err walk_skip_tombstones(struct walk *walk);
+void walk_close(struct walk *walk);
+
+/* Calls `fn` for all rows of a table, until it returns an error. */
+typedef enum err row_fn(void *arg, struct slice key, struct slice row);
+MUST_CHECK enum err tables_for_each(struct tables *tables, enum state_table table, row_fn *fn,
+                                    void *arg);
+
+#endif

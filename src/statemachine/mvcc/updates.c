@@ -1,0 +1,180 @@
+/* updates.c - appends the changes of the next revision, and takes them back if it fails.
+ *
+ * A value is stored once, in its change.  An update reads and writes only the key's index row. */
+#include "mvcc.h"
+
+#include <holdfast/panic.h>
+
+/* A change adds up to four nodes to the write buffer, each with the key. */
+static void charge(const struct change_row *change, uint64_t *work)
+{
+    enum { NODES = 4, NODE_BYTES = 160 };
+    work_spend(work, (NODES * (NODE_BYTES + change->key.size) + change->value.size) /
+                         WORK_BUFFER_BYTES);
+}
+
+/* ---- the indexes */
+
+static void set_live(struct mvcc *mvcc, struct slice key, const struct index_row *before,
+                     const struct index_row *after)
+{
+    unsigned char old[INDEX_ROW_MAX], row[INDEX_ROW_MAX];
+    uint64_t created = (uint64_t)((after != NULL) - (before != NULL));
+    mvcc->keys += created;
+    mvcc->key_bytes += created * key.size;
+    tables_replace(&mvcc->tables, TABLE_KEYS, key,
+                   before != NULL ? index_row_encode(before, old) : NO_ROW,
+                   after != NULL ? index_row_encode(after, row) : NO_ROW);
+}
+
+static void add_deleted(struct mvcc *mvcc, struct slice key, struct kv_position tombstone)
+{
+    position_encode(tombstone,
+                    buffer_put(&mvcc->tables.open, TABLE_DELETED, key, POSITION_SIZE, true));
+}
+
+/* Takes the key out of the index of deleted keys, if it is there. */
+static enum err take_deleted(struct mvcc *mvcc, struct slice key, struct kv_position *tombstone)
+{
+    struct slice row;
+    enum err err = tables_get(&mvcc->tables, TABLE_DELETED, key, &row);
+    if (err != OK)
+        return err == ERR_NOT_FOUND ? OK : err;
+    if (!position_decode(row, tombstone))
+        return ERR_CORRUPT;
+    buffer_delete(&mvcc->tables.open, TABLE_DELETED, key);
+    return OK;
+}
+
+static struct index_row index_row_of(const struct change_row *change)
+{
+    struct index_row row = version_of(change).row;
+    row.value_checksum = checksum(0, change->value);
+    return row;
+}
+
+/* ---- changes */
+
+static void append(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
+{
+    unsigned char buf[VERSION_KEY_MAX];
+    struct write_buffer *open = &mvcc->tables.open;
+    change->at = mvcc_end(mvcc);
+    change->time_ms = mvcc->time_ms;
+    change->offset = mvcc->offset;
+    change_row_encode(change, buffer_put(open, TABLE_REVISIONS, position_encode(change->at, buf),
+                                         change_row_size(change), true));
+    if (change_row_is_indexed(change))
+        buffer_put(open, TABLE_VERSIONS, version_key(change->key, change->at, buf), 0, true);
+    mvcc->offset += change_row_weight(change);
+    mvcc->sub++;
+    charge(change, work);
+}
+
+enum err mvcc_put(struct mvcc *mvcc, struct slice key, const struct index_row *before,
+                  struct slice value, uint64_t lease, struct index_row *after, uint64_t *work)
+{
+    struct change_row change = { .key = key, .value = value, .lease = lease,
+                                 .create_revision = mvcc->revision + 1, .version = 1 };
+    if (before != NULL) {
+        change.create_revision = before->create_revision;
+        change.version = before->version + 1;
+        change.previous = before->at;
+        change.replaces = true;
+    }
+    enum err err = before == NULL ? take_deleted(mvcc, key, &change.previous) : OK;
+    if (err != OK)
+        return err;
+    append(mvcc, &change, work);
+    *after = index_row_of(&change);
+    set_live(mvcc, key, before, after);
+    return OK;
+}
+
+void mvcc_delete(struct mvcc *mvcc, struct slice key, const struct index_row *before,
+                 uint64_t *work)
+{
+    struct change_row change = { .key = key, .previous = before->at, .replaces = true };
+    append(mvcc, &change, work);
+    set_live(mvcc, key, before, NULL);
+    add_deleted(mvcc, key, change.at);
+    mvcc->last_delete = change.at;
+}
+
+/* ---- rolling back */
+
+/* The tombstone may have been swept since the key was created again. */
+static enum err restore_deleted(struct mvcc *mvcc, const struct change_row *change)
+{
+    unsigned char buf[POSITION_SIZE];
+    struct slice row;
+    if (change->replaces || change->previous.revision == 0)
+        return OK;
+    enum err err =
+        tables_get(&mvcc->tables, TABLE_REVISIONS, position_encode(change->previous, buf), &row);
+    if (err == OK)
+        add_deleted(mvcc, change->key, change->previous);
+    return err == ERR_NOT_FOUND ? OK : err;
+}
+
+enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *work)
+{
+    unsigned char buf[VERSION_KEY_MAX];
+    struct write_buffer *open = &mvcc->tables.open;
+    struct change_row change, previous = { 0 };
+    ASSERT(mvcc->sub > 0 && mvcc->doomed_lower == NULL);
+    mvcc->sub--;
+    enum err err = mvcc_read_change(mvcc, mvcc_end(mvcc), NO_ROW, &change, work);
+    if (err == OK && change.replaces)
+        err = mvcc_read_change(mvcc, change.previous, change.key, &previous, work);
+    if (err == OK)
+        err = restore_deleted(mvcc, &change);
+    if (err != OK)
+        return err;
+
+    const struct index_row undone = index_row_of(&change), restored = index_row_of(&previous);
+    set_live(mvcc, change.key, change.version != 0 ? &undone : NULL,
+             change.replaces ? &restored : NULL);
+    if (change.version == 0)
+        buffer_delete(open, TABLE_DELETED, change.key);
+    if (change_row_is_indexed(&change))
+        buffer_delete(open, TABLE_VERSIONS, version_key(change.key, change.at, buf));
+    fn(arg, change.key, change.lease, previous.lease);
+    mvcc->offset = change.offset;
+    charge(&change, work);
+    /* Last, because `change` points into this row. */
+    buffer_delete(open, TABLE_REVISIONS, position_encode(change.at, buf));
+    return OK;
+}
+
+/* ---- finishing */
+
+static void forget_doomed(struct mvcc *mvcc)
+{
+    blob_unref(mvcc->doomed_lower);
+    blob_unref(mvcc->doomed_upper);
+    mvcc->doomed_lower = mvcc->doomed_upper = NULL;
+}
+
+void mvcc_doom(struct mvcc *mvcc, struct slice lower, struct slice upper)
+{
+    ASSERT(mvcc->sub > 0);
+    forget_doomed(mvcc);
+    mvcc->doomed_lower = blob_copy(lower);
+    mvcc->doomed_upper = blob_copy(upper);
+}
+
+void mvcc_commit(struct mvcc *mvcc)
+{
+    mvcc->revision += mvcc->sub > 0;
+    mvcc->sub = 0;
+    if (mvcc->doomed_lower != NULL)
+        forget_doomed(mvcc);
+}
+
+void mvcc_fini(struct mvcc *mvcc)
+{
+    forget_doomed(mvcc);
+    buffer_clear(&mvcc->tables.open);
+    buffer_clear(&mvcc->tables.sealed);
+}

@@ -1,0 +1,141 @@
+/* versions.c - finds the version that a key has in a view.
+ *
+ * The cost does not depend on changes to other keys.  In a long history of the key itself,
+ * TABLE_VERSIONS leads to within VERSION_STRIDE changes of the view. */
+#include "mvcc.h"
+
+#include <holdfast/panic.h>
+
+enum { STEPS_BEFORE_SHORTCUT = 2 }; /* most reads of the past end earlier */
+
+struct version version_of(const struct change_row *change)
+{
+    return (struct version){ .row = { change->at, change->create_revision, change->version,
+                                      change->lease, (uint32_t)change->value.size, 0 },
+                             .value = change->value };
+}
+
+struct kv_item version_item(struct slice key, const struct version *version, bool with_value)
+{
+    const struct index_row *row = &version->row;
+    return (struct kv_item){ .key = key,
+                             .value = with_value ? version->value : slice_of(NULL, 0),
+                             .revision = row->at.revision,
+                             .create_revision = row->create_revision,
+                             .version = row->version,
+                             .lease = row->lease,
+                             .value_size = row->value_size };
+}
+
+enum err mvcc_check_view(const struct mvcc *mvcc, struct kv_position view)
+{
+    ASSERT(view.revision <= mvcc_readable_revision(mvcc) + 1);
+    return view.revision <= mvcc->horizon ? ERR_COMPACTED : OK;
+}
+
+bool mvcc_is_doomed(const struct mvcc *mvcc, struct kv_position view, struct slice key)
+{
+    return view.revision > mvcc->revision + 1 &&
+           kv_range_contains(blob_slice(mvcc->doomed_lower), blob_slice(mvcc->doomed_upper), key);
+}
+
+enum err mvcc_read_change(struct mvcc *mvcc, struct kv_position at, struct slice key,
+                          struct change_row *out, uint64_t *work)
+{
+    unsigned char buf[POSITION_SIZE];
+    struct slice position = position_encode(at, buf), row;
+    enum err err = tables_get(&mvcc->tables, TABLE_REVISIONS, position, &row);
+    if (err != OK)
+        return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
+    work_spend(work, WORK_LOOKUP + row.size / WORK_READ_BYTES);
+    bool valid = change_row_decode(position, row, out);
+    return valid && (key.size == 0 || slice_equal(key, out->key)) ? OK : ERR_CORRUPT;
+}
+
+enum err mvcc_read_value(struct mvcc *mvcc, struct slice key, struct version *version,
+                         uint64_t *work)
+{
+    struct change_row change;
+    if (version->value.data != NULL)
+        return OK;
+    enum err err = mvcc_read_change(mvcc, version->row.at, key, &change, work);
+    if (err != OK)
+        return err;
+    version->value = change.value;
+    return change.value.size == version->row.value_size ? OK : ERR_CORRUPT;
+}
+
+/* Moves *at back to the key's first indexed change that the view does not include. */
+static enum err take_shortcut(struct mvcc *mvcc, struct kv_position view, struct slice key,
+                              struct kv_position *at, uint64_t *work)
+{
+    unsigned char lower[VERSION_KEY_MAX], upper[VERSION_KEY_MAX];
+    const struct walk_range range = { .lower = version_key(key, view, lower),
+                                      .upper = version_key(key, *at, upper) };
+    struct walk walk;
+    enum err err = walk_open(&walk, &mvcc->tables, TABLE_VERSIONS, &range);
+    if (err == OK)
+        err = walk_skip_tombstones(&walk);
+    if (err == OK && !walk.ended) {
+        size_t skip = range.lower.size - POSITION_SIZE;
+        if (walk.key.size != range.lower.size ||
+            !position_decode(slice_of((const char *)walk.key.data + skip, POSITION_SIZE), at))
+            err = ERR_CORRUPT;
+    }
+    walk_close(&walk);
+    work_spend(work, WORK_LOOKUP);
+    return err;
+}
+
+enum err mvcc_find_before(struct mvcc *mvcc, struct kv_position view, struct slice key,
+                          struct kv_position from, struct version *out, uint64_t *work)
+{
+    struct change_row change = { .previous = from };
+    enum err err = OK;
+    for (int steps = 0; err == OK && !kv_position_before(change.previous, view); steps++) {
+        struct kv_position at = change.previous;
+        if (steps == STEPS_BEFORE_SHORTCUT)
+            err = take_shortcut(mvcc, view, key, &at, work);
+        if (err == OK)
+            err = mvcc_read_change(mvcc, at, key, &change, work);
+    }
+    if (err != OK || !change.replaces) /* a tombstone there may have been swept */
+        return err != OK ? err : ERR_KEY_NOT_FOUND;
+    err = mvcc_read_change(mvcc, change.previous, key, &change, work);
+    if (err != OK)
+        return err;
+    *out = version_of(&change);
+    return change.version != 0 ? OK : ERR_CORRUPT;
+}
+
+static enum err find_deleted(struct mvcc *mvcc, struct kv_position view, struct slice key,
+                             struct version *out, uint64_t *work)
+{
+    struct kv_position at;
+    struct slice row;
+    if (kv_position_before(mvcc->last_delete, view) || !kv_position_before(view, mvcc_end(mvcc)))
+        return ERR_KEY_NOT_FOUND;
+    enum err err = tables_get(&mvcc->tables, TABLE_DELETED, key, &row);
+    if (err != OK)
+        return err == ERR_NOT_FOUND ? ERR_KEY_NOT_FOUND : err;
+    return position_decode(row, &at) ? mvcc_find_before(mvcc, view, key, at, out, work)
+                                     : ERR_CORRUPT;
+}
+
+enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct slice key,
+                   struct version *out, uint64_t *work)
+{
+    struct slice row;
+    work_spend(work, WORK_LOOKUP);
+    if (mvcc_is_doomed(mvcc, view, key))
+        return ERR_KEY_NOT_FOUND;
+    enum err err = tables_get(&mvcc->tables, TABLE_KEYS, key, &row);
+    if (err != OK)
+        return err == ERR_NOT_FOUND ? find_deleted(mvcc, view, key, out, work) : err;
+    if (!index_row_decode(row, &out->row))
+        return ERR_CORRUPT;
+    out->value = NO_ROW;
+    return kv_position_before(out->row.at, view)
+               ? OK
+               : mvcc_find_before(mvcc, view, key, out->row.at, out, work);
+}

@@ -1,0 +1,98 @@
+/* reads.c - the public face of src/statemachine/mvcc.  Results are copies, so the read of the store
+ * ends with each call. */
+#include "statemachine_private.h"
+
+static enum err end_read(struct statemachine *sm, enum err err)
+{
+    tables_end_read(&sm->mvcc.tables);
+    return err;
+}
+
+uint64_t statemachine_revision(const struct statemachine *sm)
+{
+    return mvcc_readable_revision(&sm->mvcc);
+}
+
+enum err statemachine_get(struct statemachine *sm, struct kv_position view, struct slice key,
+                          size_t value_max, struct kv_item *out, struct blob **buffer)
+{
+    struct version version;
+    uint64_t work = 0;
+    ASSERT(key.size > 0 && key.size <= KEY_SIZE_MAX);
+    *buffer = NULL;
+    enum err err = mvcc_check_view(&sm->mvcc, view);
+    if (err == OK)
+        err = mvcc_find(&sm->mvcc, view, key, &version, &work);
+    bool with_value = err == OK && version.row.value_size <= value_max;
+    if (with_value)
+        err = mvcc_read_value(&sm->mvcc, key, &version, &work);
+    if (err == OK && with_value) {
+        *buffer = blob_copy(version.value);
+        version.value = blob_slice(*buffer);
+    }
+    if (err == OK)
+        *out = version_item(key, &version, with_value);
+    return end_read(sm, err);
+}
+
+enum err statemachine_list(struct statemachine *sm, struct kv_position view,
+                           const struct list_query *query, struct list_result *result,
+                           uint64_t *work)
+{
+    return end_read(sm, mvcc_list(&sm->mvcc, view, query, result, work));
+}
+
+enum err statemachine_changes(struct statemachine *sm, const struct changes_query *query,
+                              struct kv_position *at, struct kv_page *out, uint64_t *work)
+{
+    return end_read(sm, mvcc_changes(&sm->mvcc, query, at, out, work));
+}
+
+enum err statemachine_lease_keys(struct statemachine *sm, uint64_t id, struct slice after,
+                                 struct list_result *result, uint64_t *work)
+{
+    return end_read(sm, leases_list_keys(sm, id, after, PAGE_BYTES_MAX, result, work));
+}
+
+/* ---- compaction */
+
+uint64_t statemachine_compacted(const struct statemachine *sm)
+{
+    return sm->mvcc.compacted;
+}
+
+uint64_t statemachine_horizon(const struct statemachine *sm)
+{
+    return sm->mvcc.horizon;
+}
+
+uint64_t statemachine_history_bytes(const struct statemachine *sm)
+{
+    return sm->mvcc.offset - sm->mvcc.compacted_offset;
+}
+
+uint64_t statemachine_unswept_bytes(const struct statemachine *sm)
+{
+    return sm->mvcc.unswept_bytes;
+}
+
+enum err statemachine_find_compaction(struct statemachine *sm, uint64_t bytes, uint64_t time_ms,
+                                      uint64_t *revision)
+{
+    return end_read(sm, mvcc_find_compaction(&sm->mvcc, bytes, time_ms, revision));
+}
+
+void statemachine_begin_sweep(struct statemachine *sm, uint64_t revision)
+{
+    mvcc_begin_sweep(&sm->mvcc, revision);
+}
+
+bool statemachine_is_sweeping(const struct statemachine *sm)
+{
+    return sm->mvcc.swept != sm->mvcc.horizon;
+}
+
+enum err statemachine_sweep(struct statemachine *sm, uint64_t *work)
+{
+    return end_read(sm, mvcc_sweep(&sm->mvcc, work));
+}

@@ -1,0 +1,271 @@
+/* operations.c - sets, adds, deletes, gets and guards, on one key or on a range.
+ *
+ * Ranges are read from the range engine, a page at a time.  Limits count only what every node sees
+ * alike: live keys and their values, not the work, which depends on flushes and sweeps. */
+#include "operations.h"
+
+#include "values.h"
+
+enum {
+    PAGE_BYTES = 16 * 1024,       /* of the keys that are compared or deleted in one go */
+    INLINE_BYTES_MAX = 64 * 1024, /* of results; further gets are deferred if they may be */
+    COMPARED_BYTES = 4096,        /* of a value count as one more key */
+};
+
+static struct kv_position current_view(const struct program_run *run)
+{
+    return (struct kv_position){ run->revision + 1, run->changes };
+}
+
+/* The next items of the operation's range, into run->page. */
+static enum err read_page(const struct step *step, struct kv_position view, bool keys_only)
+{
+    struct list_query query = list_query_of(step->op);
+    query.keys_only = keys_only;
+    query.bytes_max = PAGE_BYTES;
+    list_result_continue(&step->run->page);
+    enum err err = mvcc_list(&step->sm->mvcc, view, &query, &step->run->page, step->work);
+    step->run->in_range = !step->run->page.complete || step->run->page.more;
+    return err;
+}
+
+/* Accounts for what was appended to run->values since it had this size. */
+static enum err add_value(const struct step *step, size_t before)
+{
+    step->result->value.size = step->run->values.size - before;
+    return step->run->values.size > BATCH_RESULT_MAX ? ERR_TOO_LARGE : OK;
+}
+
+/* ---- writes.  `before`: the key's latest version, or NULL. */
+
+static enum err put(const struct step *step, const struct version *before, struct slice value,
+                    uint64_t lease)
+{
+    struct index_row row;
+    enum err err = mvcc_put(&step->sm->mvcc, step->op->key, before != NULL ? &before->row : NULL,
+                            value, lease, &row, step->work);
+    if (err != OK)
+        return err;
+    leases_move(step->sm, step->op->key, before != NULL ? before->row.lease : 0, lease);
+    step->run->changes++;
+    step->result->created = before == NULL;
+    step->result->revision = row.at.revision;
+    step->result->create_revision = row.create_revision;
+    step->result->version = row.version;
+    return OK;
+}
+
+static enum err set(const struct step *step, struct version *before)
+{
+    const struct kv_op *op = step->op;
+    enum err err = op->lease != 0 ? leases_prepare(step->sm, op, step->as) : OK;
+    if (err == OK && op->keep_value)
+        err = mvcc_read_value(&step->sm->mvcc, op->key, before, step->work);
+    if (err != OK)
+        return err;
+    return put(step, before, op->keep_value ? before->value : op->value,
+               op->keep_lease ? before->row.lease : op->lease);
+}
+
+/* The key keeps its lease. */
+static enum err add(const struct step *step, struct version *before)
+{
+    char text[INTEGER_TEXT_MAX + 1];
+    size_t size = step->run->values.size;
+    enum err err =
+        before != NULL ? mvcc_read_value(&step->sm->mvcc, step->op->key, before, step->work) : OK;
+    if (err == OK)
+        err = integer_add(before != NULL ? &before->value : NULL, (int64_t)step->op->number, text);
+    if (err != OK)
+        return err;
+    kv_page_append(&step->run->values, slice_text(text));
+    err = add_value(step, size);
+    return err == OK ? put(step, before, slice_text(text), before != NULL ? before->row.lease : 0)
+                     : err;
+}
+
+static void delete_key(const struct step *step, struct slice key, const struct version *before)
+{
+    mvcc_delete(&step->sm->mvcc, key, &before->row, step->work);
+    leases_move(step->sm, key, before->row.lease, 0);
+    step->run->changes++;
+    step->result->deleted++;
+}
+
+static enum err may_delete(const struct step *step, struct slice key)
+{
+    struct kv_op op = { .type = KV_DELETE, .key = key };
+    const struct command command = { .type = COMMAND_PROGRAM, .as = step->as, .n = 1, .ops = &op };
+    uint32_t failed_op;
+    return step->as == 0 ? OK : identities_authorize(step->sm, 0, &command, &failed_op);
+}
+
+/* The keys in run->page.  Those of a lease have not been authorized yet. */
+static enum err delete_page(const struct step *step, bool of_lease)
+{
+    struct mvcc *mvcc = &step->sm->mvcc;
+    struct kv_item item;
+    struct version before;
+    enum err err = OK;
+    mvcc->tables.open.dense = !of_lease;
+    for (size_t at = 0; err == OK && kv_page_next(&step->run->page.items, &at, &item);) {
+        err = of_lease ? may_delete(step, item.key) : OK;
+        if (err == OK)
+            err = mvcc_find(mvcc, mvcc_end(mvcc), item.key, &before, step->work);
+        if (err == OK)
+            delete_key(step, item.key, &before);
+    }
+    mvcc->tables.open.dense = false;
+    return err == ERR_KEY_NOT_FOUND ? ERR_CORRUPT : err;
+}
+
+static enum err delete_range(const struct step *step)
+{
+    enum err err = read_page(step, current_view(step->run), true);
+    return err == OK ? delete_page(step, false) : err;
+}
+
+enum err operation_end_lease(const struct step *step, uint64_t lease)
+{
+    struct list_result *page = &step->run->page;
+    list_result_continue(page);
+    enum err err = leases_list_keys(step->sm, lease, NO_ROW, PAGE_BYTES, page, step->work);
+    step->run->in_range = !page->complete || page->more;
+    return err == OK ? delete_page(step, true) : err;
+}
+
+/* ---- gets */
+
+static enum err defer(const struct step *step)
+{
+    uint64_t as_of = step->op->as_of;
+    if (as_of > step->run->revision)
+        return ERR_OUT_OF_RANGE;
+    if (as_of != 0 && as_of < step->sm->mvcc.compacted)
+        return ERR_COMPACTED;
+    step->result->deferred = true;
+    step->result->view = as_of != 0 ? kv_view_at(as_of) : current_view(step->run);
+    return OK;
+}
+
+static enum err get(const struct step *step, struct version *version)
+{
+    struct slice key = step->op->key;
+    size_t size = step->run->values.size;
+    if (step->op->deferrable && size + key.size + version->row.value_size > INLINE_BYTES_MAX)
+        return defer(step);
+    enum err err = mvcc_read_value(&step->sm->mvcc, key, version, step->work);
+    if (err != OK)
+        return err;
+    const struct kv_item item = version_item(key, version, true);
+    kv_page_add(&step->run->values, &item);
+    return add_value(step, size);
+}
+
+static enum err get_range(const struct step *step)
+{
+    struct program_run *run = step->run;
+    struct list_query query = list_query_of(step->op);
+    size_t size = run->values.size;
+    query.limit = (uint32_t)step->op->number;
+    enum err err = mvcc_list(&step->sm->mvcc, current_view(run), &query, &run->page, step->work);
+    run->in_range = !run->page.complete;
+    if (err != OK || run->in_range)
+        return err;
+    step->result->more = run->page.more;
+    kv_page_append(&run->values, kv_page_slice(&run->page.items));
+    return add_value(step, size);
+}
+
+/* ---- guards */
+
+static enum err guard(const struct step *step, struct version *version)
+{
+    bool with_value = step->op->aspect == ASPECT_VALUE;
+    enum err err = version != NULL && with_value
+                       ? mvcc_read_value(&step->sm->mvcc, step->op->key, version, step->work)
+                       : OK;
+    struct kv_item item;
+    if (err == OK && version != NULL)
+        item = version_item(step->op->key, version, with_value);
+    step->result->holds = err == OK && guard_holds(step->op, version != NULL ? &item : NULL);
+    return err;
+}
+
+static enum err guard_range(const struct step *step)
+{
+    struct program_run *run = step->run;
+    struct kv_item item;
+    enum err err = read_page(step, kv_view_at(run->revision), step->op->aspect != ASPECT_VALUE);
+    if (err != OK)
+        return err;
+    for (size_t at = 0; kv_page_next(&run->page.items, &at, &item); run->range_keys++) {
+        run->compared += 1 + item.value.size / COMPARED_BYTES;
+        if (run->compared > PROGRAM_COMPARED_MAX)
+            return ERR_TOO_LARGE;
+        if (!guard_holds(step->op, &item)) {
+            run->in_range = false;
+            return OK;
+        }
+    }
+    step->result->holds = !run->in_range && (run->range_keys > 0 || step->op->holds_if_empty ||
+                                             guard_holds(step->op, NULL));
+    return OK;
+}
+
+/* ---- any operation */
+
+static enum err check_condition(const struct step *step, const struct version *version)
+{
+    const struct kv_op *op = step->op;
+    uint64_t revision = version != NULL ? version->row.at.revision : 0;
+    if (op->condition == CONDITION_NONE ||
+        (op->condition == CONDITION_EXISTS ? version != NULL : op->revision == revision))
+        return OK;
+    step->run->outcome.failed_revision = revision;
+    return ERR_CONDITION_FAILED;
+}
+
+static enum err run_on_key(const struct step *step)
+{
+    const struct kv_op *op = step->op;
+    struct kv_position view =
+        op->type == KV_GUARD ? kv_view_at(step->run->revision) : current_view(step->run);
+    struct version found;
+    enum err err = mvcc_find(&step->sm->mvcc, view, op->key, &found, step->work);
+    struct version *version = err == OK ? &found : NULL;
+    if (err == OK || err == ERR_KEY_NOT_FOUND)
+        err = check_condition(step, version);
+    if (err != OK)
+        return err;
+    switch (op->type) {
+    case KV_SET:
+        return set(step, version);
+    case KV_ADD:
+        return add(step, version);
+    case KV_GUARD:
+        return guard(step, version);
+    case KV_GET:
+        return version != NULL ? get(step, version) : OK;
+    default:
+        if (version != NULL)
+            delete_key(step, op->key, version);
+        return OK;
+    }
+}
+
+enum err operation_run(const struct step *step)
+{
+    const struct kv_op *op = step->op;
+    if (op->type == KV_SKIP)
+        return OK;
+    if (op->deferrable && (op->scope != SCOPE_KEY || op->as_of != 0))
+        return defer(step);
+    if (op->scope == SCOPE_KEY)
+        return run_on_key(step);
+    if (!step->run->in_range && ++step->run->ranges > PROGRAM_RANGES_MAX)
+        return ERR_TOO_LARGE;
+    if (op->type == KV_GUARD)
+        return guard_range(step);
+    return op->type == KV_GET ? get_range(step) : delete_range(step);
+}

@@ -1,0 +1,23 @@
+/* operations.h - the single operations of a program.
+ *
+ * Each returns OK, the reason why the program fails, or the store's error.  One that covers a range
+ * does a part of it, and leaves run->in_range set if it has to be called again. */
+#ifndef STATEMACHINE_TXN_OPERATIONS_H
+#define STATEMACHINE_TXN_OPERATIONS_H
+
+#include "program.h"
+
+struct step {
+    struct statemachine *sm;
+    struct program_run *run;
+    uint64_t as; /* the token that asks for it; 0: none */
+    const struct kv_op *op;
+    struct kv_result *result; /* zeroed before the first call, except for its type */
+    uint64_t *work;
+};
+
+MUST_CHECK enum err operation_run(const struct step *step);
+/* Deletes the keys of a lease, like a KV_DELETE of a range. */
+MUST_CHECK enum err operation_end_lease(const struct step *step, uint64_t lease);
+
+#endif

@@ -1,0 +1,158 @@
+/* program.c - the control flow of a program: from one operation to the next, pausing when the work
+ * is used up, and rolling back after a failure. */
+#include "program.h"
+
+#include "operations.h"
+
+#include <stdlib.h>
+
+enum { VALUES_KEPT_MAX = 64 * 1024 }; /* a larger buffer is not kept for the next program */
+
+struct program_run *program_run_new(void)
+{
+    return memory_new(sizeof(struct program_run));
+}
+
+void program_run_free(struct program_run *run)
+{
+    if (run == NULL)
+        return;
+    list_result_clear(&run->page);
+    kv_page_clear(&run->values);
+    free(run->outcome.results);
+    free(run);
+}
+
+uint64_t program_run_revision(const struct program_run *run)
+{
+    return run->revision;
+}
+
+static void begin(struct program_run *run, uint64_t revision, uint32_t n)
+{
+    struct kv_result *results = run->outcome.results;
+    if (n > run->capacity || results == NULL) {
+        run->capacity = n > 0 ? n : 1;
+        results = memory_grow(results, run->capacity, sizeof *results);
+    }
+    if (run->values.capacity > VALUES_KEPT_MAX)
+        kv_page_clear(&run->values);
+    run->values.size = 0;
+    run->revision = revision;
+    run->changes = run->next = 0;
+    run->ranges = run->compared = 0;
+    run->outcome = (struct command_result){ .n = n, .results = results };
+}
+
+static void end_range(struct program_run *run)
+{
+    list_result_clear(&run->page);
+    run->in_range = false;
+    run->range_keys = 0;
+}
+
+/* Goes on to the next operation that is not skipped. */
+static void advance(struct program_run *run, const struct kv_op *op)
+{
+    const struct kv_result *result = &run->outcome.results[run->next++];
+    if (op->scope != SCOPE_KEY)
+        end_range(run);
+    if (op->type != KV_SKIP && (op->type != KV_GUARD || result->holds))
+        return;
+    run->outcome.otherwise |= op->type == KV_GUARD;
+    for (uint32_t i = 0; i < op->skip; i++)
+        run->outcome.results[run->next++] = (struct kv_result){ .type = KV_SKIP };
+}
+
+static enum err run_next(struct statemachine *sm, struct program_run *run,
+                         const struct command *command, uint64_t *work)
+{
+    static const struct kv_op lease_keys = { .type = KV_DELETE, .scope = SCOPE_RANGE };
+    bool is_program = command->type == COMMAND_PROGRAM;
+    const struct kv_op *op = is_program ? &command->ops[run->next] : &lease_keys;
+    const struct step step = { sm, run, command->as, op, &run->outcome.results[run->next], work };
+    if (!run->in_range)
+        *step.result = (struct kv_result){ .type = op->type };
+    enum err err = is_program ? operation_run(&step)
+                              : operation_end_lease(&step, command->lease.id);
+    if (err == OK && !run->in_range)
+        advance(run, op);
+    return err;
+}
+
+/* A linearizable read has to see this entry, and a million deletes take seconds.  If nothing can
+ * fail any more, their effect is known in advance. */
+static void show_early(struct statemachine *sm, const struct program_run *run,
+                       const struct command *command)
+{
+    unsigned char buf[KEY_SIZE_MAX];
+    struct slice lower, upper;
+    if (command->type != COMMAND_PROGRAM || !run->in_range || run->changes == 0 ||
+        command->ops[run->next].type != KV_DELETE)
+        return;
+    for (uint32_t i = run->next + 1; i < command->n; i += 1u + command->ops[i].skip)
+        if (command->ops[i].type != KV_SKIP)
+            return;
+    const struct list_query query = list_query_of(&command->ops[run->next]);
+    list_query_range(&query, buf, &lower, &upper);
+    mvcc_doom(&sm->mvcc, lower, upper);
+}
+
+enum err program_roll_back(struct statemachine *sm, uint64_t *work)
+{
+    enum err err = OK;
+    while (err == OK && sm->mvcc.sub > 0 && *work > 0)
+        err = mvcc_undo(&sm->mvcc, leases_undo_move, sm, work);
+    return err;
+}
+
+static void finish(struct program_run *run, struct command_result *result)
+{
+    const struct command_result *outcome = &run->outcome;
+    bool succeeded = outcome->err == OK;
+    size_t at = 0;
+    for (uint32_t i = 0; succeeded && i < outcome->n; i++) {
+        struct slice *value = &outcome->results[i].value;
+        value->data = value->size > 0 ? run->values.bytes + at : NULL;
+        at += value->size;
+    }
+    result->err = outcome->err;
+    result->revision = run->revision + (run->changes > 0);
+    result->otherwise = succeeded && outcome->otherwise;
+    result->failed_op = succeeded ? 0 : run->next;
+    result->failed_revision = outcome->failed_revision;
+    result->n = succeeded ? outcome->n : 0;
+    result->results = outcome->results;
+    run->revision = 0;
+}
+
+enum err program_continue(struct statemachine *sm, struct program_run *run,
+                          const struct command *command, uint64_t *work,
+                          struct command_result *result)
+{
+    struct command_result *outcome = &run->outcome;
+    if (run->revision == 0)
+        begin(run, mvcc_readable_revision(&sm->mvcc),
+              command->type == COMMAND_PROGRAM ? command->n : 1);
+    enum err err = mvcc_check_view(&sm->mvcc, kv_view_at(run->revision));
+    if (err != OK)
+        return err;
+    while (outcome->err == OK && run->next < outcome->n) {
+        if (*work == 0) {
+            show_early(sm, run, command);
+            return OK;
+        }
+        outcome->err = run_next(sm, run, command, work);
+    }
+    if (is_store_error(outcome->err))
+        return outcome->err;
+    if (outcome->err != OK) {
+        end_range(run);
+        err = run->changes > 0 ? program_roll_back(sm, work) : OK;
+        run->changes = run->changes > 0 ? sm->mvcc.sub : 0;
+        if (err != OK || run->changes > 0)
+            return err;
+    }
+    finish(run, result);
+    return OK;
+}

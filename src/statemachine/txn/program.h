@@ -1,0 +1,34 @@
+/* program.h - runs a program (wire.h), or the end of a lease, in slices.
+ *
+ * Its changes go straight into the next revision, which readers do not see yet.  If an operation
+ * fails, they are rolled back.  So a program needs no memory in proportion to what it changes. */
+#ifndef STATEMACHINE_TXN_PROGRAM_H
+#define STATEMACHINE_TXN_PROGRAM_H
+
+#include "../statemachine_private.h"
+
+struct program_run {
+    uint64_t revision; /* of the state before it; 0: it is not under way */
+    uint32_t changes;  /* that it has made */
+    uint32_t next;     /* the current operation, */
+    bool in_range;     /* which is part of the way through its keys: */
+    struct list_result page;
+    uint64_t range_keys;        /* of that range, so far */
+    uint64_t ranges, compared;  /* against PROGRAM_RANGES_MAX and PROGRAM_COMPARED_MAX */
+    struct command_result outcome; /* so far.  With an error, it is being rolled back */
+    uint32_t capacity;             /* of outcome.results */
+    struct kv_page values;         /* of the results, back to back */
+};
+
+/* Begins or continues a COMMAND_PROGRAM or COMMAND_END_LEASE whose permissions have been checked.
+ * When it is done, run->revision is 0 and `result` has the outcome, borrowed from `run`; the caller
+ * commits the revision.  Returns only the errors of the store, and ERR_COMPACTED if the horizon has
+ * passed a read-only program. */
+MUST_CHECK enum err program_continue(struct statemachine *sm, struct program_run *run,
+                                     const struct command *command, uint64_t *work,
+                                     struct command_result *result);
+
+/* Takes back changes of the unfinished revision until there are none, or no work is left. */
+MUST_CHECK enum err program_roll_back(struct statemachine *sm, uint64_t *work);
+
+#endif

@@ -1,0 +1,83 @@
+/* verify_state.c - reads the whole state, and checks that its parts agree with each other.
+ *
+ * The digest is kept up to date change by change, so it shows that nodes have applied the same
+ * entries.  That the store still holds what was applied shows only here. */
+#include "statemachine_private.h"
+
+struct check {
+    struct statemachine *sm;
+    enum state_table table;
+    uint64_t sum, keys, key_bytes;
+    uint64_t offset; /* that the next change must have */
+};
+
+static enum err check_key(struct check *check, struct slice key, struct slice bytes)
+{
+    struct index_row row;
+    struct change_row change;
+    uint64_t work = 0;
+    check->keys++;
+    check->key_bytes += key.size;
+    if (key.size > KEY_SIZE_MAX || !index_row_decode(bytes, &row) ||
+        !kv_position_before(row.at, mvcc_end(&check->sm->mvcc)))
+        return ERR_CORRUPT;
+    enum err err = mvcc_read_change(&check->sm->mvcc, row.at, key, &change, &work);
+    if (err != OK)
+        return err;
+    bool agree = change.create_revision == row.create_revision && change.version == row.version &&
+                 change.lease == row.lease && change.value.size == row.value_size &&
+                 checksum(0, change.value) == row.value_checksum;
+    return agree ? OK : ERR_CORRUPT;
+}
+
+static enum err check_replicated(void *arg, struct slice key, struct slice row)
+{
+    struct check *check = arg;
+    check->sum += row_checksum(check->table, key, row);
+    return check->table == TABLE_KEYS ? check_key(check, key, row) : OK;
+}
+
+/* A tombstone must be where reads of the past look for it, unless the key was created again. */
+static enum err check_tombstone(struct mvcc *mvcc, const struct change_row *change)
+{
+    struct slice row;
+    enum err err = tables_get(&mvcc->tables, TABLE_DELETED, change->key, &row);
+    return err == ERR_NOT_FOUND ? tables_get(&mvcc->tables, TABLE_KEYS, change->key, &row) : err;
+}
+
+/* The offsets of the changes after the compaction leave no gap if none is missing. */
+static enum err check_change(void *arg, struct slice key, struct slice row)
+{
+    struct check *check = arg;
+    struct mvcc *mvcc = &check->sm->mvcc;
+    struct change_row change, previous;
+    uint64_t work = 0;
+    if (!change_row_decode(key, row, &change) || !kv_position_before(change.at, mvcc_end(mvcc)))
+        return ERR_CORRUPT;
+    if (change.at.revision <= mvcc->compacted)
+        return OK;
+    if (change.offset != check->offset)
+        return ERR_CORRUPT;
+    check->offset += change_row_weight(&change);
+    enum err err = change.version == 0 ? check_tombstone(mvcc, &change) : OK;
+    if (err == OK && change.replaces && change.previous.revision <= mvcc->compacted)
+        err = mvcc_read_change(mvcc, change.previous, change.key, &previous, &work);
+    return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
+}
+
+enum err statemachine_verify(struct statemachine *sm)
+{
+    struct mvcc *mvcc = &sm->mvcc;
+    struct check check = { .sm = sm, .offset = mvcc->compacted_offset };
+    enum err err = OK;
+    identities_save_clock(sm);
+    for (check.table = 0; err == OK && check.table < STATE_TABLES; check.table++)
+        if (state_table_is_replicated(check.table))
+            err = tables_for_each(&mvcc->tables, check.table, check_replicated, &check);
+    if (err == OK)
+        err = tables_for_each(&mvcc->tables, TABLE_REVISIONS, check_change, &check);
+    tables_end_read(&mvcc->tables);
+    bool agree = check.sum == mvcc->tables.sum && check.keys == mvcc->keys &&
+                 check.key_bytes == mvcc->key_bytes && check.offset == mvcc->offset;
+    return err != OK || agree ? err : ERR_CORRUPT;
+}
