@@ -133,6 +133,7 @@ struct read_point {
     /* private */
     enum read_stage stage;
     raft_index index;           /* to be applied first */
+    struct kv_position view;    /* GET, LIST: chosen when the read begins; until then revision 0 */
     uint64_t saved_deadline_ms; /* the op's own, during a recheck */
 };
 

@@ -176,7 +176,8 @@ void program_run_free(struct program_run *run); /* NULL is fine */
 MUST_CHECK enum err statemachine_query(struct statemachine *sm, struct program_run *run,
                                        struct slice command, uint64_t *work,
                                        struct command_result *result, bool *done);
-uint64_t program_run_revision(const struct program_run *run); /* 0: not begun */
+uint64_t program_run_revision(const struct program_run *run); /* 0: not under way */
+size_t program_run_bytes(const struct program_run *run);      /* of its results so far */
 
 /* ---- compaction (src/statemachine/mvcc/compaction.c)
  *

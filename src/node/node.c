@@ -2,6 +2,7 @@
  * passes events between the modules. */
 #include "requests/authorization.h"
 #include "replication/apply_log.h"
+#include "requests/history_retention.h"
 #include "requests/requests.h"
 #include "replication/log_compaction.h"
 #include "membership/configs.h"
@@ -88,15 +89,12 @@ static void on_applied(struct node *node, const struct record *record,
     configs_applied(node, record->index);
     if (record->kind == RAFT_MEMBERS)
         check_removed(node);
-    watches_applied(node);
     writes_applied(node, record, result);
 }
 
 static void on_installed(void *arg)
 {
     struct node *node = arg;
-    uint64_t revision = statemachine_revision(node->sm);
-    reads_release_state(node);
     fetch_installed(node);
     configs_installed(node);
     check_removed(node);
@@ -105,7 +103,7 @@ static void on_installed(void *arg)
     compact_start(node, raft_first_index(node->raft) - 1);
     writes_on_snapshot(node, statemachine_applied(node->sm));
     reads_applied(node);
-    watches_on_snapshot(node, revision);
+    watches_on_snapshot(node);
     node_wake(node);
 }
 
@@ -136,12 +134,14 @@ static void dispatch(struct node *node, struct op *op)
     switch (op->type) {
     case OP_WRITE:
     case OP_KEEPALIVE:
-        writes_submit(node, op);
+        if (command_is_readonly(blob_slice(op->write.command)))
+            reads_submit(node, op);
+        else
+            writes_submit(node, op);
         break;
     case OP_BARRIER:
     case OP_GET:
     case OP_LIST:
-    case OP_COUNT:
     case OP_AUTH_LIST:
     case OP_LEASE_GET:
     case OP_LEASE_LIST:
@@ -244,6 +244,7 @@ static void start_modules(struct node *node, const struct log_boot *log)
     writes_start(node);
     reads_start(node);
     leases_start(node);
+    retention_start(node);
     watches_start(node);
     TAILQ_INIT(&node->infos);
     TAILQ_INIT(&node->changes);
@@ -502,7 +503,6 @@ void node_run(struct node *node)
         info_applied(node);
     }
     watches_run(node);
-    reads_count(node);
     if (node->host.read_later == NULL)
         node_read_large(node);
     if (now_ms >= node->timers->sweep_ms)
@@ -517,6 +517,7 @@ void node_run(struct node *node)
     announce(node, now_ms);
     advance_state_clock(node, now_ms);
     leases_run(node, now_ms);
+    retention_run(node, now_ms);
     compact_run(node);
     if (!apply_is_flushing(node) && fetch_begins_install(node))
         node->state->ops->install(node->state, on_installed, node);
@@ -634,7 +635,7 @@ void node_free(struct node *node)
     void *rest[] = { node->peers,   node->raft,       node->core,     node->outbox,  node->space,
                      node->probes,  node->compaction, node->applying, node->digests, node->writes,
                      node->reads,   node->leases,     node->stamp,    node->promise, node->receipts,
-                     node->promotion, node->timers };
+                     node->promotion, node->retention, node->timers };
     for (size_t i = 0; i < sizeof rest / sizeof rest[0]; i++)
         free(rest[i]);
     free(node);

@@ -95,6 +95,7 @@ struct node {
     struct reads *reads;
     struct watches *watches;
     struct lease_times *leases;
+    struct retention *retention;
     struct stamp *stamp;
     struct promise *promise;
     struct receipts *receipts;

@@ -3,70 +3,22 @@
 
 #include <stdlib.h>
 
-enum { PAGE_BYTES_MIN = 4096 };
-
-/* ---- pages of items */
-
-/* Each item is stored as its struct, whose slices mean nothing there, then its key, then its
- * value. */
-void kv_page_add(void *arg, const struct kv_item *item)
+static void continue_after(struct blob **after, const struct list_result *page)
 {
-    struct kv_page *page = arg;
-    size_t size = sizeof *item + item->key.size + item->value.size;
-    if (page->capacity - page->size < size) {
-        while (page->capacity - page->size < size)
-            page->capacity = page->capacity == 0 ? PAGE_BYTES_MIN : page->capacity * 2;
-        page->bytes = memory_grow(page->bytes, page->capacity, 1);
-    }
-    unsigned char *to = page->bytes + page->size;
-    memcpy(to, item, sizeof *item);
-    memcpy(to + sizeof *item, item->key.data, item->key.size);
-    slice_copy(to + sizeof *item + item->key.size, item->value);
-    page->size += size;
-}
-
-bool kv_page_next(const struct kv_page *page, size_t *at, struct kv_item *out)
-{
-    if (*at == page->size)
-        return false;
-    const unsigned char *from = page->bytes + *at;
-    memcpy(out, from, sizeof *out);
-    out->key.data = from + sizeof *out;
-    out->value.data = from + sizeof *out + out->key.size;
-    *at += sizeof *out + out->key.size + out->value.size;
-    return true;
+    blob_unref(*after);
+    *after = blob_ref(page->last);
 }
 
 void op_next_page(struct op *op)
 {
-    blob_unref(op->list.after);
-    op->list.after = blob_ref(op->list.last);
-    op->list.query.after = blob_slice(op->list.after);
+    if (op->type == OP_LEASE_GET) {
+        continue_after(&op->lease.after, &op->lease.keys);
+    } else {
+        continue_after(&op->list.after, &op->list.page);
+        op->list.query.after = blob_slice(op->list.after);
+        op_read_at(op, (struct kv_position){ op->read.seen_revision + 1, op->read.sub });
+    }
     op_clear_result(op);
-}
-
-/* ---- changes */
-
-bool watch_contains(const struct watch_cursor *cursor, struct slice key)
-{
-    return slice_compare(key, cursor->lower) >= 0 &&
-           (cursor->upper.size == 0 || slice_compare(key, cursor->upper) < 0);
-}
-
-void watch_parts_add(struct watch_parts *parts, struct blob *part)
-{
-    if ((parts->n & (parts->n - 1)) == 0) /* capacity is the next power of two */
-        parts->at =
-            memory_grow(parts->at, parts->n > 0 ? 2 * (size_t)parts->n : 1, sizeof *parts->at);
-    parts->at[parts->n++] = blob_ref(part);
-}
-
-void watch_parts_clear(struct watch_parts *parts)
-{
-    while (parts->n > 0)
-        blob_unref(parts->at[--parts->n]);
-    free(parts->at);
-    parts->at = NULL;
 }
 
 /* ---- results */
@@ -103,6 +55,8 @@ static void clear_write_result(struct write_op *write)
         free(write->stored.results);
     write->stored.results = NULL;
     write->result = NULL;
+    program_run_free(write->run);
+    write->run = NULL;
     write->timing = (struct write_timing) { 0 };
     write->confirming_term = 0;
 }
@@ -121,13 +75,7 @@ void op_clear_result(struct op *op)
         op->get = (struct get_op) { .key = op->get.key };
         break;
     case OP_LIST:
-        free(op->list.items.bytes);
-        blob_unref(op->list.last);
-        op->list = (struct list_op) { .query = op->list.query, .after = op->list.after };
-        break;
-    case OP_COUNT:
-        free(op->count.progress);
-        op->count = (struct count_op) { .query = op->count.query };
+        list_result_clear(&op->list.page);
         break;
     case OP_AUTH_LIST:
         if (op->auth.list != NULL)
@@ -136,8 +84,8 @@ void op_clear_result(struct op *op)
         op->auth.list = NULL;
         break;
     case OP_LEASE_GET:
-        free(op->lease.keys.bytes);
-        op->lease = (struct lease_get_op) { .id = op->lease.id };
+        list_result_clear(&op->lease.keys);
+        op->lease = (struct lease_get_op) { .id = op->lease.id, .after = op->lease.after };
         break;
     case OP_LEASE_LIST:
         free(op->leases.at);
@@ -145,7 +93,7 @@ void op_clear_result(struct op *op)
             (struct lease_list_op) { .after = op->leases.after, .limit = op->leases.limit };
         break;
     case OP_WATCH:
-        watch_parts_clear(&op->watch.parts);
+        kv_page_clear(&op->watch.changes);
         break;
     case OP_INFO:
         free(op->info.view);
@@ -171,5 +119,7 @@ void op_clear(struct op *op)
         blob_unref(op->write.command);
     else if (op->type == OP_LIST)
         blob_unref(op->list.after);
+    else if (op->type == OP_LEASE_GET)
+        blob_unref(op->lease.after);
     memset((char *)op + offsetof(struct op, write), 0, sizeof *op - offsetof(struct op, write));
 }

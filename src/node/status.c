@@ -90,8 +90,9 @@ void node_stats(struct node *node, struct node_stats *out)
     out->pending_bytes = statemachine_unsaved_bytes(node->sm);
     out->watches = watches_count(node);
     out->leases = statemachine_count_leases(node->sm, &out->leased_keys);
-    out->history_revisions =
-        statemachine_revision(node->sm) + 1 - statemachine_first_change(node->sm);
+    uint64_t compacted = statemachine_compacted(node->sm);
+    out->history_revisions = statemachine_revision(node->sm) - (compacted > 0 ? compacted : 1);
+    out->history_bytes = statemachine_history_bytes(node->sm);
     node->log->ops->stats(node->log, &out->log);
     node->state->ops->stats(node->state, &out->state);
 }

@@ -18,9 +18,8 @@ enum {
     ALARM_HOLD_MS = 5000, /* the alarm clears after this long with enough space */
     PAGE_BYTES = 4096,
     FLUSH_BYTES_MIN = 4 * 1024 * 1024,
-    HISTORY_FLUSH_BYTES = 8 * 1024 * 1024,
-    HISTORY_PART = 8,                      /* the history uses at most 1/HISTORY_PART of capacity */
-    HISTORY_CAPACITY_MIN = 512 * 1024 * 1024, /* below this capacity no history is stored */
+    APPENDED_FLUSH_BYTES = 8 * 1024 * 1024,
+    WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES, /* what a unit of work may add to a flush, with pages */
     /* LMDB writes a transaction of more pages in several pieces. */
     FLUSH_BYTES_MAX = 400 * 1024 * 1024,
     /* Pages that a small write takes while those that it replaces are kept. */
@@ -39,8 +38,8 @@ struct space {
     long pinned_by;           /* ...and was the reason when it was full last */
     long logged;              /* the pinned_by that was last logged */
     uint64_t unchecked_bytes; /* accepted since the last check */
-    uint64_t data_bytes;      /* pages in use in the state store, without the history */
-    uint64_t flush_bytes;     /* the state is flushed before that needs more */
+    uint64_t index_bytes, revisions_bytes; /* pages in use in the state store */
+    uint64_t flush_bytes;     /* the state is flushed before its pages take more */
     struct space_sample sample;
 };
 
@@ -148,31 +147,27 @@ static void check_members(struct node *node)
 
 /* ---- space checks */
 
-/* What a flush of the applied state needs, in memory as well as in the map: a page for each row, or
- * all pages that there are, and twice the rows themselves; the history takes new pages only. */
-static uint64_t flush_bytes(const struct node *node)
+/* The pages that a flush rewrites for rows that are not appended. */
+static uint64_t rewritten_bytes(const struct space *space, const struct buffer_usage *buffer)
 {
-    uint64_t pages = statemachine_pending_rows(node->sm) * (uint64_t)PAGE_BYTES;
-    return (uint64_t)statemachine_pending_bytes(node->sm) + statemachine_unsaved_bytes(node->sm) +
-           min_u64(pages, node->space->data_bytes);
+    return min_u64(buffer->index_pages * PAGE_BYTES, space->index_bytes) +
+           min_u64(buffer->swept_pages * PAGE_BYTES, space->revisions_bytes);
 }
 
-/* The history never takes space that the data needs. */
-static void limit_history(struct node *node, const struct state_stats *state)
+/* All pages of a flush.  They take this much memory, and as much in the map.  A value that is just
+ * larger than a page takes two. */
+static uint64_t dirty_bytes(const struct space *space, const struct buffer_usage *buffer)
 {
-    uint64_t capacity = state->used_bytes + state->space.bytes, bytes = node->config.history_bytes;
-    if (node->config.quota > 0)
-        capacity = min_u64(capacity, node->config.quota);
-    bool lack = node->space->full || node->space->at_quota;
-    if (capacity < HISTORY_CAPACITY_MIN)
-        bytes = 0;
-    if (bytes > 0)
-        bytes = lack ? 1 : min_u64(bytes, capacity / HISTORY_PART + 1);
-    statemachine_keep_history(node->sm, bytes, node->config.history_age_ms);
+    return buffer->bytes + buffer->appended_bytes + rewritten_bytes(space, buffer);
 }
 
-/* Data in flight to the stores must fit too.  Pending data counts twice, because the pages that a
- * flush replaces are freed only after the next one.  So does the write being checked. */
+static uint64_t subtract_or_zero(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
+/* Data in flight to the stores must fit too.  Values count twice, for the unused part of their
+ * pages.  A delete frees nothing at first, and needs space for its tombstones: that is reserved. */
 static void check(struct node *node)
 {
     struct space *space = node->space;
@@ -180,29 +175,34 @@ static void check(struct node *node)
     struct state_stats state;
     node->log->ops->stats(node->log, &log);
     node->state->ops->stats(node->state, &state);
-    uint64_t need = node->writes_bytes +
-                    2 * (space->unchecked_bytes + statemachine_pending_bytes(node->sm));
-    space->data_bytes = state.used_bytes - min_u64(state.history_bytes, state.used_bytes);
-    uint64_t flush = node->writes_bytes + 2 * space->unchecked_bytes + flush_bytes(node);
+    struct buffer_usage open, sealed;
+    statemachine_buffer_usage(node->sm, &open, &sealed);
+    uint64_t incoming = node->writes_bytes + 2 * space->unchecked_bytes;
+    uint64_t need = incoming + 2 * (open.appended_bytes + sealed.appended_bytes);
+    space->revisions_bytes = state.revisions_bytes;
+    space->index_bytes = subtract_or_zero(state.used_bytes, state.revisions_bytes);
+    uint64_t flush = incoming + dirty_bytes(space, &open) + dirty_bytes(space, &sealed);
     flush += min_u64(node->idempotency_bytes, IDEMPOTENCY_BYTES_MAX);
+    uint64_t reserved = flush + statemachine_tombstone_bytes(node->sm);
     check_quota(node, state.used_bytes + need);
     /* Zero free bytes means full, even with nothing in flight. */
-    space->full = log.space.bytes <= need || state.space.bytes <= flush;
+    space->full = log.space.bytes <= need || state.space.bytes <= reserved;
     if (space->full) {
         long by_log = pinned_by(&log.space, need);
-        space->pinned_by = by_log != 0 ? by_log : pinned_by(&state.space, flush);
+        space->pinned_by = by_log != 0 ? by_log : pinned_by(&state.space, reserved);
     }
     space->pinned = log.space.pinned_bytes != 0 || state.space.pinned_bytes != 0;
-    uint64_t memory = min_u64(node->config.cache_bytes, FLUSH_BYTES_MAX);
-    uint64_t most = min_u64(memory, min_u64(log.space.bytes, state.space.bytes) / 2);
+    uint64_t most = min_u64(FLUSH_BYTES_MAX, min_u64(log.space.bytes, state.space.bytes) / 2);
     space->flush_bytes = most < FLUSH_BYTES_MIN ? FLUSH_BYTES_MIN : most;
     space->members_full = false;
     if (node->role == RAFT_LEADER)
         check_members(node);
     raise_alarm(node, &log, &state, need);
-    limit_history(node, &state);
     bool changed = space->unchecked_bytes >= CHECK_BYTES ||
                    space->full != (space->sample.free_bytes == 0);
+    uint64_t free_bytes =
+        space->full ? 0 : min_u64(log.space.bytes - need, state.space.bytes - reserved);
+    uint64_t quota = node->config.quota > 0 ? node->config.quota : UINT64_MAX;
     space->unchecked_bytes = 0;
     space->sample = (struct space_sample){
         .at_ms = node_now(node),
@@ -210,7 +210,9 @@ static void check(struct node *node)
         .log_used_bytes = log.used_bytes,
         .log_free_bytes = log.space.bytes + log.space.pinned_bytes,
         .needed_bytes = need,
-        .free_bytes = space->full ? 0 : min_u64(log.space.bytes - need, state.space.bytes - flush),
+        .free_bytes = free_bytes,
+        .spare_bytes = min_u64(free_bytes, subtract_or_zero(quota, state.used_bytes + need)),
+        .state_used_bytes = state.used_bytes,
         .last = raft_last_index(node->raft),
         .changes = space->sample.changes + changed,
     };
@@ -237,7 +239,7 @@ enum space_for space_for_write(struct node *node, uint64_t bytes)
 }
 
 /* As for a follower that is far behind: what does not fit is sent again later.  A new leader's
- * first entry and changes of the members are small, and needed for all else. */
+ * first entry, changes of the members and compactions are small, and needed for all else. */
 bool space_accepts_entries(struct node *node, const struct record *records,
                            const struct slice *bytes, uint32_t n)
 {
@@ -245,7 +247,9 @@ bool space_accepts_entries(struct node *node, const struct record *records,
     bool data = false;
     for (uint32_t i = 0; i < n; i++) {
         size += bytes[i].size;
-        data = data || records[i].kind == RAFT_DATA;
+        struct slice body = command_body(records[i].payload);
+        bool compacts = body.size > 0 && *(const unsigned char *)body.data == COMMAND_COMPACT;
+        data = data || (records[i].kind == RAFT_DATA && !compacts);
     }
     if (n > 0)
         account(node, size);
@@ -289,17 +293,49 @@ const struct space_sample *space_last_sample(const struct node *node)
     return &node->space->sample;
 }
 
-/* Waiting helps with keys, which may be written again, but not for the history: once that is most
- * of a flush, waiting only makes the flush longer.  Half of the cache stays free for the writes
- * that arrive during the flush. */
+uint64_t space_least_free(struct node *node)
+{
+    struct raft_progress members[RAFT_MEMBERS_MAX];
+    uint32_t n = raft_progress(node->raft, members);
+    uint64_t least = node->space->sample.spare_bytes;
+    for (uint32_t i = 0; i < n; i++) {
+        const struct peer *peer = peers_find(node, members[i].id);
+        if (peer != NULL && peer->space.known && is_responsive(node, &members[i]))
+            least = min_u64(least, peer->space.bytes);
+    }
+    return least;
+}
+
+/* ---- the write buffer.  --cache-size covers both of its parts, and the pages of the flush. */
+
+/* The open part, with its pages, may take 3/4.  So there is room for writes during its flush. */
+uint64_t space_buffer_work(const struct node *node, uint64_t work)
+{
+    const struct space *space = node->space;
+    uint64_t cache = node->config.cache_bytes;
+    struct buffer_usage open, sealed;
+    statemachine_buffer_usage(node->sm, &open, &sealed);
+    uint64_t dirty = dirty_bytes(space, &open);
+    uint64_t left = min_u64(subtract_or_zero(cache - cache / 4, open.bytes + dirty),
+                            subtract_or_zero(cache, open.bytes + sealed.bytes +
+                                                        dirty_bytes(space, &sealed)));
+    left = min_u64(left, subtract_or_zero(space->flush_bytes + space->flush_bytes / 2, dirty));
+    return left == 0 ? 0 : min_u64(work, 1 + left / WORK_FLUSH_BYTES);
+}
+
+/* Waiting helps with pages that are rewritten, which may change again, but not with appended ones:
+ * once those are most of a flush, waiting only makes the flush longer. */
 bool space_wants_flush(const struct node *node)
 {
-    uint64_t flush = flush_bytes(node), unsaved = statemachine_unsaved_bytes(node->sm);
-    uint64_t history = unsaved - statemachine_pending_bytes(node->sm);
+    const struct space *space = node->space;
+    struct buffer_usage open, sealed;
+    statemachine_buffer_usage(node->sm, &open, &sealed);
+    uint64_t dirty = dirty_bytes(space, &open), cache = node->config.cache_bytes;
     /* Differs between nodes, so that a majority is rarely flushing concurrently. */
-    uint64_t jitter = node->config.identity.id % HISTORY_FLUSH_BYTES;
-    return flush >= node->space->flush_bytes || unsaved >= node->config.cache_bytes / 2 ||
-           (history >= HISTORY_FLUSH_BYTES + jitter && history >= flush / 2 + jitter / 2);
+    uint64_t jitter = node->config.identity.id % APPENDED_FLUSH_BYTES;
+    return dirty >= space->flush_bytes || open.bytes + dirty >= cache / 8 * 5 ||
+           (open.appended_bytes >= APPENDED_FLUSH_BYTES + jitter &&
+            open.appended_bytes >= rewritten_bytes(space, &open) + jitter);
 }
 
 void space_status(const struct node *node, struct node_status *out)

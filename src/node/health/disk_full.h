@@ -12,6 +12,8 @@ struct space_sample {
     uint64_t log_used_bytes, log_free_bytes; /* free: within both the map and the disk */
     uint64_t needed_bytes; /* for writes in flight */
     uint64_t free_bytes;   /* for client writes; 0: they are refused */
+    uint64_t spare_bytes;  /* the same within the quota */
+    uint64_t state_used_bytes;
     raft_index last;       /* of the log */
     uint32_t changes;      /* counts the checks whose result the leader needs immediately */
 };
@@ -29,6 +31,10 @@ bool space_accepts_entries(struct node *node, const struct record *records,
 void space_on_report(struct node *node, raft_id from, const struct frame *frame);
 
 const struct space_sample *space_last_sample(const struct node *node);
+/* On the leader: the least of its own spare bytes and of those that other members have free. */
+uint64_t space_least_free(struct node *node);
+/* How much of this work, of applying or sweeping, fits into the write buffer; 0: wait for a flush. */
+uint64_t space_buffer_work(const struct node *node, uint64_t work);
 /* Whether to flush now, because a later flush would need too much memory or disk space. */
 bool space_wants_flush(const struct node *node);
 void space_status(const struct node *node, struct node_status *out);

@@ -8,7 +8,7 @@
 #include "log_writer.h"
 
 enum {
-    WORK_PER_ITERATION = 8 * 1024, /* keys changed or visited, see statemachine_apply_part */
+    WORK_PER_ITERATION = 8 * WORK_SLICE,
     IDLE_FLUSH_PART = 10, /* nothing applied for a tenth of the flush interval, */
     IDLE_FLUSH_MS = 500,  /* or for this long: flush what there is */
     /* After a crash, the entries since the last flush are applied again: about a second of work. */
@@ -57,8 +57,8 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
 {
     struct node *node = arg;
     struct applying *applying = node->applying;
-    if (index > node->commit || applying->work == 0 ||
-        statemachine_unsaved_bytes(node->sm) >= node->config.cache_bytes)
+    uint64_t granted = space_buffer_work(node, applying->work), work = granted;
+    if (index > node->commit || granted == 0)
         return false;
     bool done;
     struct record record;
@@ -66,7 +66,8 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
     if (err != OK)
         storage_failed(err, "a log entry is damaged");
     struct command_result result = { 0 };
-    err = statemachine_apply_part(node->sm, &record, &applying->work, &result, &done);
+    err = statemachine_apply_part(node->sm, &record, &work, &result, &done);
+    applying->work -= granted - work;
     if (err != OK)
         storage_failed(err, "the state cannot be read");
     if (done) {
@@ -74,6 +75,8 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
         node->stats.applied_entries++;
         applying->replay_bytes += bytes.size;
         applying->fn(node, &record, &result);
+    } else {
+        node_wake(node);
     }
     return done;
 }
@@ -81,10 +84,11 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
 bool apply_run(struct node *node, apply_fn *fn)
 {
     struct applying *applying = node->applying;
-    raft_index applied = statemachine_applied(node->sm);
+    raft_index applied = statemachine_applied(node->sm), readable = statemachine_readable(node->sm);
     if (applied >= node->commit || node->installing)
         return false;
-    if (applying->work > 0) /* else this continues an earlier iteration's work */
+    bool continues = applying->work == 0 || statemachine_is_applying(node->sm);
+    if (!continues)
         node->committed_us = node_now_us(node);
     bool saved = !statemachine_unsaved(node->sm);
     applying->work = WORK_PER_ITERATION;
@@ -92,12 +96,12 @@ bool apply_run(struct node *node, apply_fn *fn)
     log_writer_read(node, applied + 1, apply_one, node);
     if (applying->work == 0)
         node_wake(node);
-    if (statemachine_applied(node->sm) == applied)
+    if (applying->work == WORK_PER_ITERATION)
         return false;
     applying->applied_ms = node_now(node);
     if (saved)
         applying->unsaved_ms = applying->applied_ms;
-    return true;
+    return statemachine_applied(node->sm) > applied || statemachine_readable(node->sm) > readable;
 }
 
 /* ---- flushing */
@@ -115,9 +119,11 @@ uint64_t apply_deadline(const struct node *node)
         applying->replay_bytes >= REPLAY_BYTES_MAX ||
         statemachine_applied(node->sm) - statemachine_durable(node->sm) >= REPLAY_ENTRIES_MAX)
         return 0;
-    return min_u64(applying->applied_ms +
-                       min_u64(node->config.flush_ms / IDLE_FLUSH_PART, IDLE_FLUSH_MS),
-                   applying->unsaved_ms + node->config.flush_ms);
+    uint64_t latest_ms = applying->unsaved_ms + node->config.flush_ms;
+    uint64_t idle_ms = min_u64(node->config.flush_ms / IDLE_FLUSH_PART, IDLE_FLUSH_MS);
+    if (statemachine_is_sweeping(node->sm)) /* the node is not idle */
+        return latest_ms;
+    return min_u64(applying->applied_ms + idle_ms, latest_ms);
 }
 
 /* The state never gets ahead of the local log: a leader may apply what is durable on a majority
@@ -147,7 +153,7 @@ void apply_flushed(struct node *node, struct state_job *job)
     applying->unsaved_ms = node_now(node); /* what was applied meanwhile */
     node->stats.flushes++;
     histogram_add(&node->stats.flush_us, node_now_us(node) - applying->submitted_us);
-    node_wake(node); /* writes that waited for space in the pending table */
+    node_wake(node); /* writes that waited for space in the write buffer */
 }
 
 bool apply_is_flushing(const struct node *node)

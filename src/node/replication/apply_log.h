@@ -1,12 +1,12 @@
 /* apply_log.h - applies committed entries and flushes the resulting state (docs/ARCHITECTURE.md,
- * "The pending table"). */
+ * "The write buffer"). */
 #ifndef NODE_REPLICATION_APPLY_LOG_H
 #define NODE_REPLICATION_APPLY_LOG_H
 
 #include "../node_private.h"
 
 void apply_start(struct node *node); /* also when the state was replaced */
-/* Applies some committed entries and calls `fn` for each.  True if any were applied. */
+/* Applies some committed entries and calls `fn` for each.  True if reads now see more. */
 typedef void apply_fn(struct node *node, const struct record *record,
                       const struct command_result *result);
 bool apply_run(struct node *node, apply_fn *fn);

@@ -53,9 +53,8 @@ static enum err authorize_keys(const struct auth_rights *rights, const struct op
         auth_describe_key(ACCESS_READ, op->get.key, why);
         return ERR_FORBIDDEN;
     }
-    if (op->type == OP_LIST || op->type == OP_COUNT) {
-        list_query_range(op->type == OP_LIST ? &op->list.query : &op->count.query, buf, &lower,
-                         &upper);
+    if (op->type == OP_LIST) {
+        list_query_range(&op->list.query, buf, &lower, &upper);
         return authorize_range(rights, lower, upper, why);
     }
     if (op->type == OP_WATCH)
@@ -63,16 +62,12 @@ static enum err authorize_keys(const struct auth_rights *rights, const struct op
     return OK;
 }
 
-/* A lease may have keys that other identities have bound to it. */
-static enum err authorize_lease(struct node *node, const struct auth_rights *rights,
-                                const struct op *op, char *why)
+/* The keys that the op has read so far. */
+static enum err authorize_lease(const struct auth_rights *rights, const struct op *op, char *why)
 {
-    const struct lease *lease = statemachine_lease(node->sm, op->lease.id);
-    struct slice key = { 0 };
-    if (lease == NULL || !statemachine_owns_lease(lease, op->credential.id))
-        return OK;
-    while ((key = statemachine_lease_key(lease, key)).size > 0) {
-        if (auth_allows_key(rights, ACCESS_READ, key))
+    struct kv_item item;
+    for (size_t at = 0; kv_page_next(&op->lease.keys.items, &at, &item);) {
+        if (auth_allows_key(rights, ACCESS_READ, item.key))
             continue;
         snprintf(why, AUTH_WHY_MAX + 1, "read on all keys of the lease");
         return ERR_FORBIDDEN;
@@ -110,7 +105,7 @@ enum err access_check(struct node *node, struct op *op)
         auth_describe_areas(areas, why);
         err = ERR_FORBIDDEN;
     } else if (op->type == OP_LEASE_GET) {
-        err = authorize_lease(node, &identity.rights, op, why);
+        err = authorize_lease(&identity.rights, op, why);
     } else {
         err = authorize_keys(&identity.rights, op, why);
     }
@@ -122,29 +117,25 @@ enum err access_check(struct node *node, struct op *op)
 /* ---- writes */
 
 /* The command carries the identity from now on, also to the leader. */
-static enum err attach_identity(struct op *op, uint64_t token)
+static void attach_identity(struct op *op, uint64_t token)
 {
-    if (op->write.command->size > COMMAND_SIZE_MAX - COMMAND_AS_SIZE)
-        return ERR_TOO_LARGE;
-    struct blob *wrapped =
+    struct blob *command =
         command_encode_as_user(token, op->credential.generation, blob_slice(op->write.command));
     blob_unref(op->write.command);
-    op->write.command = wrapped;
-    return OK;
+    op->write.command = command;
 }
 
 static enum err authorize_write(struct node *node, struct op *op)
 {
-    bool checked = op->credential.kind != CREDENTIAL_UNCHECKED && !is_trusted(op);
     enum err err = access_check(node, op);
-    if (err == OK && is_trusted(op))
-        return attach_identity(op, 0);
-    return err == OK && checked ? attach_identity(op, op->credential.id) : err;
+    if (err == OK && op->credential.kind != CREDENTIAL_UNCHECKED)
+        attach_identity(op, is_trusted(op) ? 0 : op->credential.id);
+    return err;
 }
 
 void access_explain(struct op *op, uint32_t failed_op)
 {
-    static struct kv_op ops[BATCH_OPS_MAX];
+    static struct kv_op ops[PROGRAM_OPS_MAX];
     struct command command;
     if (command_decode(blob_slice(op->write.command), ops, &command) != OK)
         return;
@@ -153,13 +144,13 @@ void access_explain(struct op *op, uint32_t failed_op)
     enum auth_access access = kv_op_writes(failed) ? ACCESS_WRITE : ACCESS_READ;
     if (command.type == COMMAND_END_LEASE)
         snprintf(why, sizeof why, "write on all keys of the lease");
-    else if (!command_has_ops(&command))
+    else if (command.type != COMMAND_PROGRAM)
         auth_describe_areas(command.type == COMMAND_COMPACT ? AREA_OPERATE : AREA_AUTH, why);
     else if (failed_op >= command.n)
         return;
-    else if (failed->ranged)
+    else if (failed->scope == SCOPE_RANGE)
         auth_describe_range(access, failed->key, failed->end, why);
-    else if (kv_op_has_prefix(failed))
+    else if (failed->scope == SCOPE_PREFIX)
         auth_describe_prefix(access, failed->key, why);
     else
         auth_describe_key(access, failed->key, why);
@@ -198,8 +189,6 @@ enum access access_submit(struct node *node, struct op *op)
         kind == CREDENTIAL_UNCHECKED ? statemachine_has_identities(node->sm) : !is_trusted(op);
     if (err == OK)
         return op->type == OP_CHANGE && may_change ? ACCESS_LATER : ACCESS_GRANTED;
-    if (err != ERR_UNAUTHENTICATED && err != ERR_FORBIDDEN)
-        return ACCESS_LATER;
     return is_final(node, op) ? refuse(op, err) : ACCESS_RECHECK;
 }
 

@@ -23,10 +23,12 @@ enum write_cost {
     NOT_EXPENSIVE,
 };
 
-/* Both estimate from the current state. */
-enum write_cost write_cost_of(struct statemachine *sm, const struct command *batch);
-/* The bytes that its results need if they are stored with an idempotency key. */
-uint32_t idempotency_reserve_bytes(struct statemachine *sm, const struct command *batch);
+struct write_estimate {
+    enum write_cost cost;
+    uint32_t saved_bytes; /* that its results need if they are stored with an idempotency key */
+};
+/* From the index of the current state; reads no values, and at most EXPENSIVE_KEYS keys. */
+struct write_estimate write_estimate_of(struct statemachine *sm, const struct command *command);
 
 /* The pause after an expensive write.  Ordinary writes extend it, but the extension holds no
  * request for more than a second.  Starts zeroed. */
@@ -37,8 +39,8 @@ struct cost_pause {
     uint64_t ordinary_us; /* when ordinary writes were last proposed; set by the caller */
 };
 
-void cost_pause_begin(struct cost_pause *pause, const struct command_result *result,
-                      uint64_t proposed_us, uint64_t committed_us, uint64_t now_us);
+void cost_pause_begin(struct cost_pause *pause, uint64_t proposed_us, uint64_t committed_us,
+                      uint64_t now_us);
 /* For the next expensive write, which was submitted at `submitted_us`. */
 bool cost_pause_is_over(const struct cost_pause *pause, uint64_t submitted_us, uint64_t now_us);
 

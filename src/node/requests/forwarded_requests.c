@@ -53,6 +53,14 @@ static void refuse(struct node *node, struct op *op)
     node->complete(node, op);
 }
 
+static bool has_deferred_reads(const struct command_result *result)
+{
+    for (uint32_t i = 0; result != NULL && i < result->n; i++)
+        if (result->results[i].deferred)
+            return true;
+    return false;
+}
+
 static void on_write_done(struct op *op)
 {
     struct remote *remote = op->user;
@@ -63,6 +71,8 @@ static void on_write_done(struct op *op)
     if (result != NULL)
         frame.forward_reply.result = blob_slice(result);
     peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
+    if (has_deferred_reads(op->write.result)) /* the follower needs the entry for those */
+        pace_flush(remote->node, remote->from);
     const struct node_host *host = &remote->node->host;
     if (op->write.trace.size > 0 && host->traced != NULL)
         host->traced(host->arg, op, node_now_us(remote->node) - remote->arrived_us);

@@ -70,7 +70,7 @@ void leases_decode_keepalive(struct op *op)
 
 bool leases_is_keepalive(const struct op *op)
 {
-    struct slice command = command_without_as(blob_slice(op->write.command));
+    struct slice command = command_body(blob_slice(op->write.command));
     return command.size > 0 && *(const unsigned char *)command.data == COMMAND_KEEP_LEASE;
 }
 
@@ -108,7 +108,6 @@ static enum err renew(struct node *node, const struct command *command, struct k
 
 bool leases_confirmed(struct node *node, struct op *op)
 {
-    struct kv_op none[1];
     struct kv_result renewed = { 0 };
     struct command command;
     struct command_result result = { .revision = statemachine_revision(node->sm),
@@ -122,7 +121,7 @@ bool leases_confirmed(struct node *node, struct op *op)
         return true;
     }
     op->write.confirming_term = 0;
-    op->err = command_decode(blob_slice(op->write.command), none, &command) != OK ||
+    op->err = command_decode(blob_slice(op->write.command), NULL, &command) != OK ||
                       command.type != COMMAND_KEEP_LEASE
                   ? ERR_BAD_REQUEST
                   : renew(node, &command, &renewed);

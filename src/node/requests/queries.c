@@ -1,78 +1,86 @@
 /* queries.c - reads the state for a client and copies the result into its op.
  *
- * Copying and sending a value of 1 MiB, or a page of a list, takes about as long as a hundred small
- * requests.  So each loop iteration does one such read: many of them delay each other, not small
- * requests. */
+ * A small value is read at once.  Everything else is read in slices of bounded work, between which
+ * entries are applied.  That needs no care, because the op keeps its view. */
 #include "requests.h"
+
+#include "authorization.h"
+#include "history_retention.h"
 
 enum {
     LARGE_VALUE = 64 * 1024,
     LEASES_SCANNED_MAX = 16 * 1024, /* leases, for one page of a list */
-    GATHER_WORK = 32 * 1024,        /* changes, for a historical read */
 };
 
-/* ---- historical reads */
+/* ---- keys */
 
-static struct past *acquire_historical_read(struct node *node, const struct op *op)
+static enum err choose_view(struct node *node, struct read_point *read)
 {
-    unsigned char buf[KEY_SIZE_MAX + 1];
-    struct slice lower, upper;
-    if (op->type == OP_GET) { /* the next possible key is this one plus a zero byte */
-        memcpy(buf, op->get.key.data, op->get.key.size);
-        buf[op->get.key.size] = 0;
-        return statemachine_past_take(node->sm, op->read.revision, op->get.key,
-                                      slice_of(buf, op->get.key.size + 1), false);
-    }
-    const struct list_query *query = &op->list.query;
-    list_query_range(query, buf, &lower, &upper);
-    if (query->after.size > 0)
-        *(query->descending ? &upper : &lower) = query->after;
-    return statemachine_past_take(node->sm, op->read.revision, lower, upper, query->descending);
+    if (read->view.revision != 0)
+        return OK;
+    read->seen_revision = read->revision != 0 ? read->revision : statemachine_revision(node->sm);
+    read->view = (struct kv_position){ read->seen_revision + 1, read->sub };
+    bool is_gone = !read->resumed && read->seen_revision < statemachine_compacted(node->sm);
+    return is_gone ? ERR_COMPACTED : OK;
 }
 
-/* Reconstructs the state at op->read.revision.  False: not finished yet. */
-static bool build_historical_read(struct node *node, struct op *op, enum err *err)
+static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
-    uint64_t oldest;
-    bool ready;
-    if (op->read.past == NULL)
-        op->read.past = acquire_historical_read(node, op);
-    if (op->read.past == NULL)
+    struct get_op *get = &op->get;
+    *err = statemachine_get(node->sm, op->read.view, get->key,
+                            work != NULL ? SIZE_MAX : LARGE_VALUE, &get->item, &get->buffer);
+    get->item.key = slice_of(NULL, 0);
+    if (work != NULL)
+        *work = 0;
+    return *err != OK || get->buffer != NULL;
+}
+
+static bool list(struct node *node, struct op *op, uint64_t *work, enum err *err)
+{
+    if (work == NULL)
         return false;
-    *err = statemachine_past_gather(node->sm, op->read.past, GATHER_WORK, &ready, &oldest);
+    *err = statemachine_list(node->sm, op->read.view, &op->list.query, &op->list.page, work);
+    return *err != OK || op->list.page.complete;
+}
+
+static bool read_keys(struct node *node, struct op *op, uint64_t *work, enum err *err)
+{
+    *err = choose_view(node, &op->read);
+    bool done = *err != OK || (op->type == OP_GET ? get : list)(node, op, work, err);
     if (*err == ERR_COMPACTED)
-        op->read.seen_revision = oldest;
-    return *err != OK || ready;
+        op->read.seen_revision = statemachine_compacted(node->sm);
+    else if (op->read.resumed || (!done && work != NULL))
+        retention_hold(node, op->read.seen_revision);
+    return done;
 }
 
-/* ---- the state */
-
-static enum err get(struct node *node, struct op *op, bool large, bool *later)
+static bool run_program(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
-    struct kv_item item;
-    enum err err = statemachine_get(node->sm, op->get.key, &item);
-    *later = err == OK && item.value.size > LARGE_VALUE && !large;
-    if (err != OK || *later)
-        return err;
-    op->get.buffer = blob_copy(item.value);
-    op->get.item = item;
-    op->get.item.key = slice_of(NULL, 0);
-    op->get.item.value = blob_slice(op->get.buffer);
-    return OK;
+    struct command_result result;
+    bool done;
+    if (work == NULL)
+        return false;
+    if (op->write.run == NULL)
+        op->write.run = program_run_new();
+    *err = statemachine_query(node->sm, op->write.run, blob_slice(op->write.command), work, &result,
+                              &done);
+    if (*err == OK && !done) {
+        retention_hold(node, program_run_revision(op->write.run));
+        return false;
+    }
+    if (*err == OK) {
+        op_set_write_result(op, &result);
+        *err = result.err;
+        op->outcome = result.err == OK ? OUTCOME_APPLIED : OUTCOME_NOT_APPLIED;
+    }
+    if (*err == ERR_FORBIDDEN)
+        access_explain(op, result.failed_op);
+    program_run_free(op->write.run);
+    op->write.run = NULL;
+    return true;
 }
 
-static enum err list(struct node *node, struct list_op *list)
-{
-    struct list_result result;
-    enum err err = statemachine_list(node->sm, &list->query, kv_page_add, &list->items, &result);
-    if (err != OK)
-        return err;
-    list->n = result.count;
-    list->more = result.more;
-    if (result.more)
-        list->last = blob_copy(slice_of(result.last, result.last_size));
-    return OK;
-}
+/* ---- roles, tokens and leases */
 
 /* The caller's token; 0 if it may see everything. */
 static uint64_t token_of(const struct op *op)
@@ -89,16 +97,21 @@ static void list_auth(struct node *node, struct auth_list_op *auth, uint64_t tok
     statemachine_list_auth(node->sm, token, auth->list);
 }
 
-static void get_lease(struct node *node, struct lease_get_op *get, uint64_t token)
+/* Other identities may have bound keys to the lease, so the page is authorized once it is read. */
+static bool get_lease(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
+    struct lease_get_op *get = &op->lease;
     const struct lease *lease = statemachine_lease(node->sm, get->id);
-    struct kv_item item = { 0 };
-    get->found = lease != NULL && statemachine_owns_lease(lease, token);
-    if (!get->found)
-        return;
+    get->found = lease != NULL && statemachine_owns_lease(lease, token_of(op));
+    if (!get->found || work == NULL)
+        return !get->found;
     get->entry = (struct lease_entry) { lease->info, lease->n_keys };
-    while ((item.key = statemachine_lease_key(lease, item.key)).size > 0)
-        kv_page_add(&get->keys, &item);
+    *err = statemachine_lease_keys(node->sm, get->id,
+                                   get->after != NULL ? blob_slice(get->after) : slice_of(NULL, 0),
+                                   &get->keys, work);
+    if (*err == OK && get->keys.complete)
+        *err = access_check(node, op);
+    return *err != OK || get->keys.complete;
 }
 
 static void list_leases(struct node *node, struct lease_list_op *page, uint64_t token)
@@ -117,38 +130,35 @@ static void list_leases(struct node *node, struct lease_list_op *page, uint64_t 
     }
 }
 
-static enum err read_state(struct node *node, struct op *op, bool large, bool *later)
+/* ---- any read */
+
+bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
-    enum err err = statemachine_read_begin(node->sm);
-    if (err != OK)
-        return err;
-    if (op->read.past != NULL)
-        statemachine_past_show(node->sm, op->read.past);
-    err = op->type == OP_GET ? get(node, op, large, later) : list(node, &op->list);
-    statemachine_read_end(node->sm);
-    return err;
+    *err = OK;
+    switch (op->type) {
+    case OP_GET:
+    case OP_LIST:
+        return read_keys(node, op, work, err);
+    case OP_WRITE:
+        return run_program(node, op, work, err);
+    case OP_LEASE_GET:
+        return get_lease(node, op, work, err);
+    case OP_LEASE_LIST:
+        list_leases(node, &op->leases, token_of(op));
+        return true;
+    case OP_AUTH_LIST:
+        list_auth(node, &op->auth, token_of(op));
+        return true;
+    default:
+        return true;
+    }
 }
 
-bool query_state(struct node *node, struct op *op, bool large, enum err *err)
+size_t query_bytes(const struct op *op)
 {
-    bool later = op->type == OP_LIST && !large;
-    if (op->type == OP_AUTH_LIST)
-        list_auth(node, &op->auth, token_of(op));
-    else if (op->type == OP_LEASE_GET)
-        get_lease(node, &op->lease, token_of(op));
-    else if (op->type == OP_LEASE_LIST)
-        list_leases(node, &op->leases, token_of(op));
-    if ((op->type != OP_GET && op->type != OP_LIST) || later)
-        return !later;
-    uint64_t latest = statemachine_revision(node->sm);
-    bool is_past = op->read.revision != 0 && op->read.revision < latest;
-    if (is_past && (!large || !build_historical_read(node, op, err)))
-        return false;
-    if (*err != OK)
-        return true;
-    *err = read_state(node, op, large, &later);
-    op->read.seen_revision = is_past ? op->read.revision : latest;
-    return !later;
+    if (op->type == OP_WRITE)
+        return op->write.run != NULL ? program_run_bytes(op->write.run) : 0;
+    return op->type == OP_LIST ? op->list.page.items.size : 0;
 }
 
 void node_damaged(struct node *node, enum err err)

@@ -12,7 +12,8 @@ enum {
     ROUNDS_MAX = 2,           /* in flight; reads that come meanwhile share the next */
     RECHECK_ELECTIONS = 2,    /* election timeouts that a locally denied op may wait */
     RETRY_MS = 20,            /* after a leader that cannot be reached, or does not lead */
-    COUNT_WORK = 4 * 1024,    /* keys counted in one iteration */
+    RESULT_BYTES_MAX = 64 * 1024, /* of an unfinished read that goes to the back of the queue */
+    WORK_PER_READ = 1024,     /* to complete a large read, besides reading the state */
     EVICTIONS_PER_SWEEP = 16, /* in each sweep, while more than WAITS_MAX wait */
 };
 
@@ -32,8 +33,8 @@ struct reads {
     struct op_list behind;    /* wait for a revision */
     uint32_t n_behind;
     uint32_t n_rechecks;      /* ops in READ_AUTH_RECHECK, in any list */
-    struct op_list counting;  /* wait for their count; the first one's is under way */
     struct op_list large;     /* large reads waiting for their turn */
+    uint64_t work;            /* left for the one whose turn it is */
     uint64_t ask_ms;          /* the leader is not asked before this */
 
     /* how fresh the applied state is */
@@ -49,7 +50,6 @@ void reads_start(struct node *node)
     TAILQ_INIT(&r->asking);
     TAILQ_INIT(&r->applying);
     TAILQ_INIT(&r->behind);
-    TAILQ_INIT(&r->counting);
     TAILQ_INIT(&r->large);
     for (int i = 0; i < ROUNDS_MAX; i++)
         TAILQ_INIT(&r->rounds[i].ops);
@@ -67,12 +67,8 @@ static void leave(struct node *node, struct op *op)
 static void done(struct node *node, struct op *op, enum err err, uint64_t staleness_ms)
 {
     leave(node, op);
-    if (op->type == OP_COUNT && statemachine_followed(node->sm) == op->count.progress)
-        statemachine_follow(node->sm, NULL);
     op->err = err;
     op->read.staleness_ms = staleness_ms;
-    statemachine_past_release(op->read.past);
-    op->read.past = NULL;
     node->complete(node, op);
     node_damaged(node, err);
 }
@@ -102,43 +98,6 @@ static uint64_t staleness_of(struct node *node)
     return now > node->reads->fresh_ms ? now - node->reads->fresh_ms : 0;
 }
 
-/* ---- counts: small ones immediately, others one after the other, a part in each iteration */
-
-/* False: the op is done with an error. */
-static bool continue_count(struct node *node, struct op *op)
-{
-    enum err err = statemachine_read_begin(node->sm);
-    if (err == OK) {
-        err = statemachine_count(node->sm, op->count.progress, COUNT_WORK);
-        statemachine_read_end(node->sm);
-    }
-    if (err != OK)
-        done(node, op, err, 0);
-    return err == OK;
-}
-
-/* True: the op may be served. */
-static bool counted(struct node *node, struct op *op)
-{
-    if (op->type != OP_COUNT)
-        return true;
-    struct kv_count *progress = op->count.progress;
-    if (progress == NULL) {
-        progress = op->count.progress = memory_new(sizeof *progress);
-        kv_count_begin(progress, &op->count.query);
-    }
-    if (!progress->complete && !continue_count(node, op))
-        return false;
-    if (!progress->complete) {
-        TAILQ_INSERT_TAIL(&node->reads->counting, op, link);
-        node_wake(node);
-        return false;
-    }
-    op->count.keys = progress->keys;
-    op->count.more = progress->more;
-    return true;
-}
-
 /* ---- serving */
 
 static void stop_revision_wait(struct node *node, struct op *op)
@@ -153,6 +112,26 @@ static void read_later(struct node *node)
         node->host.read_later(node->host.arg);
     else
         node_wake(node);
+}
+
+/* Of the entries that a read has to see, the last may still be deleting a range. */
+static raft_index visible_index(const struct node *node, const struct op *op)
+{
+    bool needs_all = op->type == OP_LEASE_GET ||
+                     (op->type == OP_BARRIER && op->read.stage == READ_STATE);
+    return needs_all ? statemachine_applied(node->sm) : statemachine_readable(node->sm);
+}
+
+/* Reads take turns, but those that hold much memory finish first, at most two at a time. */
+static void queue_large(struct node *node, struct op *op)
+{
+    struct op_list *large = &node->reads->large;
+    if (TAILQ_EMPTY(large) && op->read.stage != READ_LARGE)
+        read_later(node);
+    if (!TAILQ_EMPTY(large) && query_bytes(op) > RESULT_BYTES_MAX)
+        TAILQ_INSERT_AFTER(large, TAILQ_FIRST(large), op, link);
+    else
+        TAILQ_INSERT_TAIL(large, op, link);
 }
 
 static void serve(struct node *node, struct op *op)
@@ -176,8 +155,12 @@ static void serve(struct node *node, struct op *op)
         done(node, op, err, 0);
         return;
     }
-    if (!counted(node, op))
+    if (op->type == OP_LEASE_GET && statemachine_is_applying(node->sm)) { /* it has no view */
+        op->read.stage = READ_STATE;
+        op->read.index = statemachine_applied(node->sm) + 1;
+        TAILQ_INSERT_TAIL(&node->reads->applying, op, link);
         return;
+    }
     uint64_t staleness = 0;
     if (op->read.consistency == CONSISTENCY_STALE) {
         staleness = staleness_of(node);
@@ -186,59 +169,30 @@ static void serve(struct node *node, struct op *op)
             return;
         }
     }
-    if (query_state(node, op, op->read.stage == READ_LARGE, &err)) {
+    if (query_state(node, op, op->read.stage == READ_LARGE ? &node->reads->work : NULL, &err))
         done(node, op, err, staleness);
-        return;
-    }
-    if (TAILQ_EMPTY(&node->reads->large))
-        read_later(node);
-    TAILQ_INSERT_TAIL(&node->reads->large, op, link);
+    else
+        queue_large(node, op);
 }
 
+/* About one slice of work in all, however many reads wait. */
 void node_read_large(struct node *node)
 {
-    struct op *op = op_list_pop(&node->reads->large);
-    if (op == NULL)
-        return;
-    op->read.stage = READ_LARGE;
-    if (node_now(node) >= op->deadline_ms)
-        done(node, op, ERR_TIMEOUT, 0);
-    else if (atomic_load_explicit(&op->cancelled, memory_order_relaxed))
-        done(node, op, ERR_OVERLOADED, 0);
-    else
-        serve(node, op);
-    if (!TAILQ_EMPTY(&node->reads->large))
-        read_later(node);
-}
-
-/* Answer all requests for the same range with this count: it holds for this moment. */
-static void serve_counted(struct node *node, const struct kv_count *count)
-{
-    struct kv_count result = *count;
-    struct op *op, *next;
-    TAILQ_FOREACH_SAFE (op, &node->reads->counting, link, next) {
-        if (!kv_count_same(op->count.progress, &result))
-            continue;
-        TAILQ_REMOVE(&node->reads->counting, op, link);
-        *op->count.progress = result;
-        serve(node, op);
+    struct reads *r = node->reads;
+    struct op *op;
+    for (uint64_t spent = 0; spent < WORK_SLICE / 4 && (op = op_list_pop(&r->large)) != NULL;
+         spent += WORK_SLICE - r->work + WORK_PER_READ) {
+        r->work = WORK_SLICE;
+        op->read.stage = READ_LARGE;
+        if (node_now(node) >= op->deadline_ms)
+            done(node, op, ERR_TIMEOUT, 0);
+        else if (atomic_load_explicit(&op->cancelled, memory_order_relaxed))
+            done(node, op, ERR_OVERLOADED, 0);
+        else
+            serve(node, op);
     }
-}
-
-void reads_count(struct node *node)
-{
-    struct op *op = TAILQ_FIRST(&node->reads->counting);
-    if (op == NULL)
-        return;
-    node_wake(node);
-    if (statemachine_followed(node->sm) != op->count.progress)
-        statemachine_follow(node->sm, op->count.progress);
-    TAILQ_REMOVE(&node->reads->counting, op, link);
-    if (!continue_count(node, op))
-        return;
-    TAILQ_INSERT_HEAD(&node->reads->counting, op, link);
-    if (op->count.progress->complete)
-        serve_counted(node, op->count.progress);
+    if (!TAILQ_EMPTY(&r->large))
+        read_later(node);
 }
 
 static void gather(struct node *node, struct op *op)
@@ -252,8 +206,9 @@ void reads_submit(struct node *node, struct op *op)
     node->n_reads++;
     node->stats.reads++;
     op->read.stage = READ_STATE;
-    if (op->read.min_revision < op->read.revision)
-        op->read.min_revision = op->read.revision;
+    op->read.view.revision = 0;
+    if (op->read.min_revision < op->read.revision + (op->read.sub > 0))
+        op->read.min_revision = op->read.revision + (op->read.sub > 0);
     if (node->stopping || node->removed)
         done(node, op, ERR_SHUTTING_DOWN, 0);
     else if (node_is_diverged(node))
@@ -377,7 +332,7 @@ void reads_run(struct node *node)
 static void set_read_index(struct node *node, struct op *op, raft_index index)
 {
     op->read.index = index;
-    if (op->read.stage == READ_INDEX_ONLY || index <= statemachine_applied(node->sm))
+    if (op->read.stage == READ_INDEX_ONLY || index <= visible_index(node, op))
         serve(node, op);
     else
         TAILQ_INSERT_TAIL(&node->reads->applying, op, link);
@@ -422,7 +377,7 @@ void reads_applied(struct node *node)
     }
     struct op *op, *next;
     TAILQ_FOREACH_SAFE (op, &node->reads->applying, link, next) {
-        if (op->read.index > applied)
+        if (op->read.index > visible_index(node, op))
             continue;
         TAILQ_REMOVE(&node->reads->applying, op, link);
         serve(node, op);
@@ -432,17 +387,6 @@ void reads_applied(struct node *node)
             continue;
         stop_revision_wait(node, op);
         serve(node, op);
-    }
-}
-
-/* A count needs nothing here: reads_count restarts one that the state machine does not follow. */
-void reads_release_state(struct node *node)
-{
-    struct op *op;
-    TAILQ_FOREACH(op, &node->reads->large, link)
-    {
-        statemachine_past_release(op->read.past);
-        op->read.past = NULL;
     }
 }
 
@@ -508,7 +452,6 @@ void reads_sweep(struct node *node, uint64_t now_ms)
                  statemachine_applied(node->sm) == raft_last_index(node->raft);
     expire(node, &r->applying, stuck ? UINT64_MAX : now_ms, stuck ? ERR_NO_SPACE : waiting);
     expire(node, &r->behind, now_ms, waiting);
-    expire(node, &r->counting, now_ms, waiting);
     expire(node, &r->large, now_ms, waiting);
     evict_oldest_waiters(node);
 }
@@ -521,6 +464,5 @@ void reads_refuse_all(struct node *node, enum err err)
         expire(node, &r->rounds[i].ops, UINT64_MAX, err); /* leaves the round empty */
     expire(node, &r->applying, UINT64_MAX, err);
     expire(node, &r->behind, UINT64_MAX, err);
-    expire(node, &r->counting, UINT64_MAX, err);
     expire(node, &r->large, UINT64_MAX, err);
 }

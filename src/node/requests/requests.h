@@ -67,7 +67,6 @@ void reads_submit_admission(struct node *node, struct op *op);
 /* The same for a locally denied op, with a short deadline and at most AUTH_RECHECKS_MAX. */
 void reads_submit_auth_recheck(struct node *node, struct op *op);
 void reads_run(struct node *node);
-void reads_count(struct node *node); /* this loop iteration's part of the counts */
 void reads_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
 void reads_refuse_all(struct node *node, enum err err);
 
@@ -75,9 +74,7 @@ void reads_refuse_all(struct node *node, enum err err);
 void reads_on_index(struct node *node, uint64_t tag, bool ok, raft_index index);
 /* The same, from the leader's reply. */
 void reads_on_reply(struct node *node, raft_id from, const struct frame *frame);
-void reads_applied(struct node *node); /* the applied index or the revision has grown */
-/* Call before the state machine is replaced: unfinished reads start again in the new one. */
-void reads_release_state(struct node *node);
+void reads_applied(struct node *node); /* the applied or the readable index has grown */
 void reads_new_leader(struct node *node);
 void reads_peer_lost(struct node *node, raft_id peer);
 
@@ -87,8 +84,10 @@ void reads_note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit);
 
 /* ---- queries.c: reads the state */
 
-/* Performs an authorized op's read.  False: not done yet; call again later with `large`. */
-bool query_state(struct node *node, struct op *op, bool large, enum err *err);
+/* Performs an authorized op's read.  `work` NULL: only if it is small.  False: not done yet; call
+ * again later, with a slice of work. */
+bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err);
+size_t query_bytes(const struct op *op); /* of the result of one that is not done yet */
 
 /* ---- leader_info.c: the cluster as the leader sees it (OP_INFO) */
 

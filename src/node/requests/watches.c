@@ -1,12 +1,13 @@
 /* watches.c - delivers changes to watches.
  *
- * Watches on the same range share a *topic*.  When a key in the range changes, the topic leaves the
- * index as a whole and records the position of that change, so a change costs as much for one watch
- * as for ten thousand.  Its watches are answered one after the other, WORK_PER_ITERATION at a time;
- * each is submitted again for what follows. */
+ * Watches on the same range share a *topic*.  One cursor reads the keys of all new changes.  When
+ * it finds one in a topic's range, the topic leaves the index as a whole and records that revision,
+ * so a change costs as much for one watch as for ten thousand.  Its watches then read from there,
+ * one after the other; each is submitted again for what follows. */
 #include "watches.h"
 
 #include "authorization.h"
+#include "history_retention.h"
 #include "range_index.h"
 
 #include <stdlib.h>
@@ -15,19 +16,19 @@ enum {
     SWEEP_MS = 200,            /* deadline resolution; a sweep scans all watches */
     SWEPT_PER_MS = 1000,       /* a sweep that is asked for waits 1 ms for this many watches */
     CUT_OFF_MS = 3000,         /* without a leader: longer than an election takes */
-    WORK_PER_ITERATION = 32 * 1024, /* changes examined */
-    SENT_PER_WORK = 32,        /* bytes that take as long to send as a change takes to look at */
+    WORK_PER_ITERATION = 4 * WORK_SLICE,
+    WORK_COMPLETE = 256,       /* to complete a watch, */
+    SENT_PER_WORK = 8,         /* and bytes that it takes one unit to format and send */
     FIRST_CHANGE = 2,          /* revision 1 is the empty store */
-    WORK_COMPLETE = 64,        /* cost of completing a watch, in changes examined */
 };
 
 struct topic {
     struct range_node range; /* first: the index knows only this */
     struct op_list watches;  /* by watch.link */
     bool has_changes;
-    struct change_position first_change; /* the first change since it entered the index */
-    TAILQ_ENTRY(topic) link;             /* in `topics`, if has_changes */
-    unsigned char bytes[];               /* of the bounds */
+    uint64_t first_change;   /* the revision of the first one since it entered the index */
+    TAILQ_ENTRY(topic) link; /* in `topics`, if has_changes */
+    unsigned char bytes[];   /* of the bounds */
 };
 
 struct watches {
@@ -36,6 +37,7 @@ struct watches {
     struct op_list behind;                /* watches catching up, in no topic */
     struct op_list ops;                   /* of all watches */
     uint32_t n;
+    struct kv_position dispatched; /* no idle topic has a change before this that is news to it */
     uint64_t sweep_ms;
     uint64_t cut_off_ms; /* when watches end, unless there is a leader by then */
     uint64_t auth_version; /* at the last permission check of all watches */
@@ -47,6 +49,7 @@ void watches_start(struct node *node)
     TAILQ_INIT(&all->topics);
     TAILQ_INIT(&all->behind);
     TAILQ_INIT(&all->ops);
+    all->dispatched = kv_view_at(statemachine_applied_revision(node->sm));
 }
 
 uint32_t watches_count(const struct node *node)
@@ -73,8 +76,11 @@ static struct topic *topic_of(struct watches *all, const struct watch_cursor *cu
 }
 
 /* Parks a watch that has caught up. */
-static void park(struct watches *all, struct op *op)
+static void park(struct node *node, struct op *op)
 {
+    struct watches *all = node->watches;
+    if (all->idle.root == NULL)
+        all->dispatched = kv_view_at(statemachine_applied_revision(node->sm));
     struct topic *topic = op->watch.topic = topic_of(all, op->watch.cursor);
     TAILQ_INSERT_TAIL(&topic->watches, op, watch.link);
 }
@@ -97,7 +103,7 @@ static void leave(struct watches *all, struct op *op)
     free(topic);
 }
 
-static void wake_topic(struct node *node, struct topic *topic, struct change_position first_change)
+static void wake_topic(struct node *node, struct topic *topic, uint64_t first_change)
 {
     struct watches *all = node->watches;
     ranges_remove(&all->idle, &topic->range);
@@ -114,86 +120,74 @@ static void done(struct node *node, struct op *op, enum err err)
     if (err == OK)
         err = access_check(node, op);
     if (err != OK)
-        watch_parts_clear(&op->watch.parts);
+        kv_page_clear(&op->watch.changes);
     TAILQ_REMOVE(&node->watches->ops, op, link);
     node->watches->n--;
     op->err = err;
+    op->watch.oldest = statemachine_compacted(node->sm);
     node->complete(node, op);
+    node_damaged(node, err);
+}
+
+/* ---- finding the topics that have news */
+
+static void dispatch(struct node *node, uint64_t *work)
+{
+    const struct changes_query query = { .keys_only = true, .bytes_max = WATCH_BYTES,
+                                         .revision_bytes_max = WATCH_BYTES };
+    struct watches *all = node->watches;
+    struct kv_page page = { 0 };
+    struct kv_change change;
+    struct range_node *range;
+    enum err err = statemachine_changes(node->sm, &query, &all->dispatched, &page, work);
+    for (size_t at = 0; kv_page_next_change(&page, &at, &change);)
+        while ((range = ranges_find_containing(&all->idle, change.item.key)) != NULL)
+            wake_topic(node, (struct topic *)(void *)range, change.item.revision);
+    kv_page_clear(&page);
+    while (err != OK && all->idle.root != NULL) /* each of the watches will meet the error */
+        wake_topic(node, (struct topic *)(void *)all->idle.root, all->dispatched.revision);
+}
+
+static bool has_undispatched(const struct node *node)
+{
+    return node->watches->idle.root != NULL &&
+           node->watches->dispatched.revision <= statemachine_applied_revision(node->sm);
 }
 
 /* ---- catching up */
 
-static bool affects(const struct watch_cursor *cursor, struct slice part, uint64_t *work)
+/* A watch that must not wait still reaches the revision that reads show. */
+static bool is_at_end(const struct node *node, const struct watch_cursor *cursor)
 {
-    struct kv_change change;
-    for (size_t at = 0; changes_next(part, &at, &change); *work -= *work > 0)
-        if (watch_contains(cursor, change.key))
-            return true;
-    return false;
-}
-
-struct reading {
-    struct statemachine *sm;
-    struct op *op;
-    size_t bytes;
-    uint64_t work; /* left for this iteration */
-};
-
-static bool find_replaced(void *arg, const struct kv_change *change, struct slice *value)
-{
-    struct reading *reading = arg;
-    return watch_contains(reading->op->watch.cursor, change->key) &&
-           statemachine_replaced_value(reading->sm, change, value, &reading->work);
-}
-
-/* Takes a part if it concerns the watch.  False: it has enough, or the iteration's work is done. */
-static bool take_part(void *arg, const struct changes_head *head, struct slice part,
-                      struct blob *shared)
-{
-    struct reading *reading = arg;
-    struct watch_cursor *cursor = reading->op->watch.cursor;
-    struct watch_parts *parts = &reading->op->watch.parts;
-    bool is_begun = head->at.part > 0 && parts->n > 0; /* a revision comes whole if it fits */
-    if ((reading->work == 0 && !is_begun) ||
-        reading->bytes >= (head->at.part == 0 ? WATCH_BYTES : WATCH_REVISION_BYTES))
-        return false;
-    cursor->revision = head->last ? head->at.revision + 1 : head->at.revision;
-    cursor->part = head->last ? 0 : head->at.part + 1;
-    if (affects(cursor, part, &reading->work)) {
-        struct blob *bytes = shared != NULL ? blob_ref(shared) : blob_copy(part);
-        if (cursor->previous) {
-            struct blob *whole = changes_complete(bytes, find_replaced, reading);
-            blob_unref(bytes);
-            bytes = whole;
-        }
-        watch_parts_add(parts, bytes);
-        reading->bytes += bytes->size;
-        reading->work -= min_u64(reading->work, bytes->size / SENT_PER_WORK);
-        blob_unref(bytes);
-    }
-    return true;
+    return cursor->no_wait && cursor->next.revision > statemachine_revision(node->sm);
 }
 
 /* It is in no list. */
 static void catch_up(struct node *node, struct op *op, uint64_t *work)
 {
-    struct watches *all = node->watches;
     struct watch_cursor *cursor = op->watch.cursor;
-    struct reading reading = { .sm = node->sm,
-                               .op = op,
-                               .work = *work > WORK_COMPLETE ? *work - WORK_COMPLETE : 1 };
-    struct change_position from = { cursor->revision, cursor->part };
-    enum err err = statemachine_read_changes(node->sm, from, take_part, &reading);
-    *work = *work > WORK_COMPLETE ? reading.work : 0;
-    bool ended = cursor->revision > statemachine_revision(node->sm);
-    if (err != OK || op->watch.parts.n > 0 || (ended && cursor->no_wait)) {
-        op->watch.oldest = statemachine_first_change(node->sm);
+    const struct changes_query query = {
+        .lower = cursor->lower, .upper = cursor->upper, .keys_only = cursor->keys_only,
+        .previous_from = cursor->previous ? cursor->previous_from : 0,
+        .bytes_max = WATCH_BYTES, .revision_bytes_max = WATCH_REVISION_BYTES,
+    };
+    enum err err = statemachine_changes(node->sm, &query, &cursor->next, &op->watch.changes, work);
+    bool is_behind = cursor->next.revision <= statemachine_applied_revision(node->sm);
+    *work -= min_u64(*work, WORK_COMPLETE + op->watch.changes.size / SENT_PER_WORK);
+    if (err == OK && is_behind)
+        retention_hold(node, cursor->next.revision - 1);
+    if (err != OK || op->watch.changes.size > 0 || is_at_end(node, cursor))
         done(node, op, err);
-    } else if (ended) {
-        park(all, op);
-    } else {
-        TAILQ_INSERT_TAIL(&all->behind, op, watch.link);
-    }
+    else if (is_behind)
+        TAILQ_INSERT_TAIL(&node->watches->behind, op, watch.link);
+    else
+        park(node, op);
+}
+
+static void skip_to(struct watch_cursor *cursor, uint64_t revision)
+{
+    if (cursor->next.revision < revision)
+        cursor->next = (struct kv_position){ revision, 0 };
 }
 
 static struct op *next_ready(struct watches *all)
@@ -202,11 +196,7 @@ static struct op *next_ready(struct watches *all)
     if (topic == NULL)
         return NULL;
     struct op *op = TAILQ_FIRST(&topic->watches);
-    struct watch_cursor *cursor = op->watch.cursor;
-    if (cursor->revision <= topic->first_change.revision) {
-        cursor->revision = topic->first_change.revision;
-        cursor->part = topic->first_change.part;
-    }
+    skip_to(op->watch.cursor, topic->first_change);
     return op;
 }
 
@@ -215,12 +205,17 @@ void watches_run(struct node *node)
     struct watches *all = node->watches;
     uint64_t work = WORK_PER_ITERATION;
     struct op *op;
+    if (statemachine_readable(node->sm) > statemachine_applied(node->sm))
+        return; /* reads show a revision whose changes are not all there yet */
+    while (work > 0 && has_undispatched(node))
+        dispatch(node, &work);
+    work = WORK_PER_ITERATION;
     while (work > 0 &&
            ((op = next_ready(all)) != NULL || (op = TAILQ_FIRST(&all->behind)) != NULL)) {
         leave(all, op);
         catch_up(node, op, &work);
     }
-    if (!TAILQ_EMPTY(&all->topics) || !TAILQ_EMPTY(&all->behind))
+    if (has_undispatched(node) || !TAILQ_EMPTY(&all->topics) || !TAILQ_EMPTY(&all->behind))
         node_wake(node);
 }
 
@@ -230,47 +225,31 @@ void watches_submit(struct node *node, struct op *op)
 {
     struct watches *all = node->watches;
     struct watch_cursor *cursor = op->watch.cursor;
-    if (cursor->revision < FIRST_CHANGE)
-        cursor->revision = FIRST_CHANGE;
+    uint64_t compacted = statemachine_compacted(node->sm);
+    bool is_gone = cursor->previous_from == 0 && cursor->next.revision < compacted;
+    if (cursor->previous_from == 0 && !is_gone) {
+        cursor->previous_from = compacted + 1;
+        skip_to(cursor, FIRST_CHANGE);
+    }
     op->watch.topic = NULL;
     all->n++;
     TAILQ_INSERT_TAIL(&all->ops, op, link);
     if (node->stopping || node_is_diverged(node) || all->n > WATCHES_MAX) {
         enum err refusal = node_is_diverged(node) ? ERR_STATE_DIFFERS : ERR_OVERLOADED;
         done(node, op, node->stopping ? ERR_SHUTTING_DOWN : refusal);
-    } else if (cursor->revision > statemachine_revision(node->sm) && cursor->no_wait) {
-        done(node, op, OK);
-    } else if (cursor->revision > statemachine_revision(node->sm)) {
-        park(all, op);
+    } else if (is_gone || is_at_end(node, cursor)) {
+        done(node, op, is_gone ? ERR_COMPACTED : OK);
+    } else if (cursor->next.revision > statemachine_revision(node->sm)) {
+        park(node, op);
     } else {
         TAILQ_INSERT_TAIL(&all->behind, op, watch.link);
         node_wake(node);
     }
 }
 
-void watches_applied(struct node *node)
+void watches_on_snapshot(struct node *node)
 {
-    struct watches *all = node->watches;
-    const struct change_list *list = statemachine_changes(node->sm);
-    if (list->n == 0)
-        return;
-    for (uint32_t i = 0; i < list->n && all->idle.root != NULL; i++) {
-        struct kv_change change;
-        struct range_node *range;
-        for (size_t at = 0; changes_next(blob_slice(list->parts[i]), &at, &change);)
-            while ((range = ranges_find_containing(&all->idle, change.key)) != NULL)
-                wake_topic(node, (struct topic *)(void *)range,
-                           (struct change_position) { list->revision, i });
-    }
-}
-
-void watches_on_snapshot(struct node *node, uint64_t revision)
-{
-    struct watches *all = node->watches;
-    all->auth_version = UINT64_MAX;
-    while (all->idle.root != NULL)
-        wake_topic(node, (struct topic *)(void *)all->idle.root,
-                   (struct change_position) { revision + 1, 0 });
+    node->watches->auth_version = UINT64_MAX;
 }
 
 /* ---- timeouts and cancellation */
@@ -281,15 +260,11 @@ static bool has_changes(const struct op *op)
     return topic != NULL && topic->has_changes;
 }
 
-/* Completes a watch without changes.  A parked watch advances past the current revision. */
+/* Completes a watch without changes.  A parked watch advances past all that was dispatched. */
 static void expire(struct node *node, struct op *op, enum err err)
 {
-    struct watch_cursor *cursor = op->watch.cursor;
-    uint64_t revision = statemachine_revision(node->sm);
-    if (op->watch.topic != NULL && cursor->revision <= revision) {
-        cursor->revision = revision + 1;
-        cursor->part = 0;
-    }
+    if (op->watch.topic != NULL && !has_changes(op))
+        skip_to(op->watch.cursor, node->watches->dispatched.revision);
     leave(node->watches, op);
     done(node, op, err);
 }

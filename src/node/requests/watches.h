@@ -15,9 +15,7 @@
 void watches_start(struct node *node);
 void watches_fini(struct node *node);
 void watches_submit(struct node *node, struct op *op);
-void watches_applied(struct node *node);   /* after each entry */
-void watches_on_snapshot(struct node *node, uint64_t revision); /* a snapshot replaced the state at
-                                                            * `revision` */
+void watches_on_snapshot(struct node *node); /* a snapshot has replaced the state */
 void watches_run(struct node *node);
 void watches_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
 void watches_sweep_soon(struct node *node);             /* brings the next sweep forward */

@@ -85,7 +85,7 @@ static bool only_deletes(const struct command *command)
     for (uint32_t i = 0; i < command->n; i++)
         if (command->ops[i].type == KV_SET || command->ops[i].type == KV_ADD)
             return false;
-    return command_has_ops(command) || command->type == COMMAND_DELETE_ROLE ||
+    return command->type == COMMAND_PROGRAM || command->type == COMMAND_DELETE_ROLE ||
            command->type == COMMAND_DELETE_TOKEN || command->type == COMMAND_TIME ||
            command->type == COMMAND_END_LEASE || command->type == COMMAND_COMPACT;
 }
@@ -123,21 +123,25 @@ static bool is_full(const struct op_list *expensive)
 /* Every write passes here before it is proposed, also one that arrived under another leader. */
 static void admit(struct node *node, struct op *op)
 {
-    static struct kv_op steps[BATCH_OPS_MAX];
+    static struct kv_op steps[PROGRAM_OPS_MAX];
     struct writes *w = node->writes;
     struct command command;
     bool known = command_decode(blob_slice(op->write.command), steps, &command) == OK;
-    /* The queue of a forbidden batch must not reveal what its keys hold.  Applying refuses it. */
-    bool batch = known && command_has_ops(&command) && statemachine_permits(node->sm, &command);
-    enum write_cost cost = batch ? write_cost_of(node->sm, &command) : NOT_EXPENSIVE;
+    /* The queue of a forbidden program must not reveal what its keys hold.  Applying refuses it. */
+    struct write_estimate estimate = { NOT_EXPENSIVE, 0 };
+    if (known && statemachine_permits(node->sm, &command))
+        estimate = write_estimate_of(node->sm, &command);
+    enum write_cost cost = estimate.cost;
     node->idempotency_bytes -= op->write.reserved_bytes;
-    op->write.reserved_bytes = batch ? idempotency_reserve_bytes(node->sm, &command) : 0;
+    op->write.reserved_bytes = estimate.saved_bytes;
     node->idempotency_bytes += op->write.reserved_bytes;
     node->writes_bytes -= op->write.command->size; /* space_for_write adds it */
     enum space_for space = space_for_write(
         node, op->write.command->size + min_u64(op->write.reserved_bytes, EXPENSIVE_RESULT_BYTES));
     node->writes_bytes += op->write.command->size;
-    if (space == SPACE_FOR_NONE ||
+    /* The leader's own compaction is what frees space. */
+    bool is_vital = known && command.type == COMMAND_COMPACT && op->write.only_term != 0;
+    if ((space == SPACE_FOR_NONE && !is_vital) ||
         (space == SPACE_FOR_DELETES && !(known && only_deletes(&command)))) {
         done(node, op, ERR_NO_SPACE, OUTCOME_NOT_APPLIED);
     } else if (cost != NOT_EXPENSIVE && is_full(&w->queues[cost])) {
@@ -326,7 +330,10 @@ static void run_as_leader(struct node *node)
     for (int i = 0; i < NOT_EXPENSIVE && node->stopping; i++) /* they would delay the transfer */
         refuse_queue(node, i, ERR_SHUTTING_DOWN);
     /* Group commit: while the log writes, proposals gather, and the next batch takes them all. */
-    if (node->n_log_writes > 0 || statemachine_unsaved_bytes(node->sm) >= node->config.cache_bytes)
+    if (node->n_log_writes > 0 || space_buffer_work(node, 1) == 0)
+        return;
+    /* Entries after a large delete would wait for it anyway, and linearizable reads for them. */
+    if (statemachine_applied(node->sm) < w->expensive[EXPENSIVE_READS].index)
         return;
     if (expensive_is_due(node, EXPENSIVE_READS))
         propose(node, EXPENSIVE_READS);
@@ -420,7 +427,7 @@ void writes_applied(struct node *node, const struct record *record,
     resolve_proposed(node, record->index, record->term, result);
     for (int i = 0; i < NOT_EXPENSIVE; i++) /* with the time that writing a large answer took */
         if (w->expensive[i].index == record->index)
-            cost_pause_begin(&w->expensive[i].pause, result, w->expensive[i].proposed_us,
+            cost_pause_begin(&w->expensive[i].pause, w->expensive[i].proposed_us,
                              node->committed_us, node_now_us(node));
 }
 
@@ -452,7 +459,7 @@ void writes_on_unsent(struct node *node, raft_id to, uint64_t request)
 
 void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
 {
-    static struct kv_result results[BATCH_OPS_MAX];
+    static struct kv_result results[PROGRAM_OPS_MAX];
     struct command_result result;
     enum err err = frame->forward_reply.err;
     enum outcome outcome = frame->forward_reply.outcome;

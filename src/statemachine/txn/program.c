@@ -28,6 +28,11 @@ uint64_t program_run_revision(const struct program_run *run)
     return run->revision;
 }
 
+size_t program_run_bytes(const struct program_run *run)
+{
+    return run->values.size + run->page.items.size;
+}
+
 static void begin(struct program_run *run, uint64_t revision, uint32_t n)
 {
     struct kv_result *results = run->outcome.results;

@@ -1,0 +1,170 @@
+/* history_retention.c - proposes compactions, and schedules this node's sweeps.
+ *
+ * The history is as long as configured, but never larger than the space that is left on the member
+ * that has least.  So it shrinks gradually as a disk fills, and is gone when it is full.
+ *
+ * Nothing here is urgent to the second, so it has no timer: the check of the free space wakes the
+ * node often enough. */
+#include "history_retention.h"
+
+#include "../health/disk_full.h"
+#include "requests.h"
+
+#include <inttypes.h>
+
+enum {
+    STEPS = 8, /* a compaction drops about 1/STEPS of the history, a sweep 1/STEPS of the state */
+    CHECK_MS = 100,
+    PROPOSAL_MS = 1000,
+    WARN_MS = 60 * 1000,
+    SWEEP_DELAY_MIN_MS = 1000, /* reads that have just begun get to hold their revision */
+    SWEEP_DELAY_MS = 5000,     /* for each GiB of the state, begun */
+    HOLD_MS = 30 * 1000,       /* a hold lasts one to two of these periods, */
+    HOLD_MAX_MS = 5 * 60 * 1000, /* and holds delay a sweep by no more than this */
+};
+
+struct retention {
+    uint64_t check_ms, age_check_ms, warn_ms; /* not before these */
+    uint64_t held[2];   /* the oldest revision read in this period and the last; UINT64_MAX: none */
+    uint64_t period_ms; /* when this one ends */
+    uint64_t target, target_ms; /* the compaction revision to sweep to, and since when it is known */
+};
+
+void retention_start(struct node *node)
+{
+    node->retention = memory_new(sizeof *node->retention);
+    node->retention->held[0] = node->retention->held[1] = UINT64_MAX;
+}
+
+/* ---- compacting, on the leader */
+
+static void on_compacted(struct op *op)
+{
+    struct node *node = op->user;
+    node->retention->check_ms = node_now(node) + CHECK_MS;
+    internal_write_done(op);
+}
+
+static void propose(struct node *node, uint64_t revision, uint64_t now_ms)
+{
+    struct op *op = memory_new(sizeof *op);
+    struct blob *plain = command_encode_compact(revision);
+    *op = (struct op){ .type = OP_WRITE,
+                       .deadline_ms = now_ms + PROPOSAL_MS,
+                       .write.local_only = true,
+                       .write.only_term = node->term,
+                       .write.command = command_encode_as_user(0, 0, blob_slice(plain)),
+                       .done = on_compacted,
+                       .user = node };
+    blob_unref(plain);
+    node->retention->check_ms = UINT64_MAX;
+    writes_submit(node, op);
+}
+
+static void warn_of_shortage(struct node *node, uint64_t revision, uint64_t free_bytes,
+                             uint64_t now_ms)
+{
+    if (now_ms < node->retention->warn_ms)
+        return;
+    node->retention->warn_ms = now_ms + WARN_MS;
+    log_warn("a member is short of space, compacting the history early",
+             "revision=%" PRIu64 " history=%" PRIu64 " free=%" PRIu64 " see=\"holdfast doctor\"",
+             revision, statemachine_history_bytes(node->sm), free_bytes);
+}
+
+/* Revisions made before this time are too old; 0: none are, or it is not time to look. */
+static uint64_t age_limit(struct node *node, uint64_t now_ms)
+{
+    uint64_t age_ms = node->config.history_age_ms, wall_ms = node->host.wall_ms(node->host.arg);
+    if (age_ms == 0 || age_ms >= wall_ms || now_ms < node->retention->age_check_ms)
+        return 0;
+    node->retention->age_check_ms = now_ms + min_u64(age_ms / STEPS, HOLD_MAX_MS);
+    return wall_ms - age_ms;
+}
+
+static void compact(struct node *node, uint64_t now_ms)
+{
+    uint64_t history = statemachine_history_bytes(node->sm), wanted = node->config.history_bytes;
+    uint64_t free_bytes = space_least_free(node), before_ms = age_limit(node, now_ms);
+    uint64_t compacted = statemachine_compacted(node->sm), revision;
+    bool is_short = history > free_bytes;
+    node->retention->check_ms = now_ms + CHECK_MS;
+    if (is_short)
+        wanted = min_u64(wanted, free_bytes - free_bytes / STEPS);
+    else if (history - history / STEPS <= wanted && before_ms == 0)
+        return;
+    enum err err = statemachine_find_compaction(node->sm, wanted, before_ms, &revision);
+    node_damaged(node, err);
+    if (err == OK && is_short && revision == compacted) /* the oldest revision alone is too large */
+        revision = min_u64((compacted > 0 ? compacted : 1) + 1,
+                           statemachine_applied_revision(node->sm));
+    if (err != OK || revision <= compacted)
+        return;
+    if (is_short && wanted < node->config.history_bytes)
+        warn_of_shortage(node, revision, free_bytes, now_ms);
+    propose(node, revision, now_ms);
+}
+
+/* ---- sweeping, on every node */
+
+void retention_hold(struct node *node, uint64_t revision)
+{
+    node->retention->held[0] = min_u64(node->retention->held[0], revision);
+}
+
+static void expire_holds(struct retention *retention, uint64_t now_ms)
+{
+    if (now_ms < retention->period_ms)
+        return;
+    retention->period_ms = now_ms + HOLD_MS;
+    retention->held[1] = retention->held[0];
+    retention->held[0] = UINT64_MAX;
+}
+
+/* A sweep rewrites pages all over the file, so it waits until it has enough to delete. */
+static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
+{
+    struct retention *retention = node->retention;
+    const struct space_sample *space = space_last_sample(node);
+    uint64_t unswept = statemachine_unswept_bytes(node->sm);
+    if (retention->target <= statemachine_horizon(node->sm)) {
+        retention->target = statemachine_compacted(node->sm);
+        retention->target_ms = now_ms;
+    }
+    uint64_t waited_ms = now_ms - retention->target_ms;
+    uint64_t held = min_u64(retention->held[0], retention->held[1]);
+    bool is_worthwhile = unswept >= min_u64(space->state_used_bytes / STEPS, space->spare_bytes);
+    if (space->spare_bytes == 0)
+        statemachine_begin_sweep(node->sm, UINT64_MAX);
+    else if (waited_ms >= HOLD_MAX_MS)
+        statemachine_begin_sweep(node->sm, retention->target);
+    else if (waited_ms >= (is_worthwhile ? SWEEP_DELAY_MIN_MS
+                                         : SWEEP_DELAY_MS * (1 + (space->state_used_bytes >> 30))))
+        statemachine_begin_sweep(node->sm, min_u64(retention->target, held));
+}
+
+static void sweep(struct node *node)
+{
+    uint64_t work = space_buffer_work(node, WORK_SLICE);
+    if (work == 0) /* the end of the flush wakes the node */
+        return;
+    enum err err = statemachine_sweep(node->sm, &work);
+    node_damaged(node, err);
+    if (err == OK)
+        node_wake(node);
+}
+
+void retention_run(struct node *node, uint64_t now_ms)
+{
+    if (node->installing || node->stopping)
+        return;
+    expire_holds(node->retention, now_ms);
+    if (node->role == RAFT_LEADER && now_ms >= node->retention->check_ms &&
+        !statemachine_is_applying(node->sm))
+        compact(node, now_ms);
+    if (statemachine_compacted(node->sm) > statemachine_horizon(node->sm) &&
+        !statemachine_is_sweeping(node->sm))
+        begin_sweep_if_due(node, now_ms);
+    if (statemachine_is_sweeping(node->sm))
+        sweep(node);
+}
