@@ -81,7 +81,9 @@ MUST_CHECK enum err readonly_verify(struct readonly *readonly, struct verifier *
 struct readonly_stats {
     uint64_t map_bytes, file_bytes, used_bytes, page_bytes;
     uint64_t transaction;    /* the last one */
-    uint64_t entries[STATE_TABLES]; /* of the state, by table; of the log: [0] meta, [1] log */
+    /* LMDB's rows: of the state, by table; of the log: [0] meta, [1] log.  Long keys that share
+     * their first 448 bytes count as one. */
+    uint64_t entries[STATE_TABLES];
 };
 MUST_CHECK enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out);
 

@@ -123,13 +123,16 @@ enum state_table {
     STATE_TABLES
 };
 
+/* Keys of every table have 1..STATE_KEY_MAX bytes: a client's key, and some bytes around it. */
+enum { STATE_KEY_MAX = 8192 + 32 };
+
 struct state_change {
     enum state_table table;
     struct slice key;
     struct slice value; /* data NULL: delete the key */
 };
 
-/* Deletes the first rows of a table. */
+/* Deletes the first rows of a table whose keys have at most 448 bytes. */
 struct state_trim {
     enum state_table table;
     struct slice below; /* only rows with smaller keys */

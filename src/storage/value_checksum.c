@@ -54,7 +54,7 @@ void value_check_job(const struct state_job *job)
     for (size_t i = 0; i < job->n; i++) {
         const struct state_change *change = &job->changes[i];
         ASSERT((unsigned)change->table < STATE_TABLES);
-        ASSERT(change->key.size >= 1 && change->key.size <= KEY_SIZE_MAX);
+        ASSERT(change->key.size >= 1 && change->key.size <= STATE_KEY_MAX);
         if (i > 0 && change[-1].table == change->table)
             ASSERT(slice_compare(change[-1].key, change->key) < 0);
         else

@@ -22,7 +22,7 @@ MUST_CHECK enum err value_load_sum(enum state_table table, struct slice key, str
                                    struct slice *content, uint64_t *sum);
 
 /* Asserts that the changes are sorted by table and key, without repetition, with keys of
- * 1 .. KEY_SIZE_MAX bytes. */
+ * 1 .. STATE_KEY_MAX bytes. */
 void value_check_job(const struct state_job *job);
 
 #endif

@@ -243,7 +243,7 @@ END_TEST
 START_TEST(the_longest_key_and_value_fit)
 {
     harness_init(&h, (enum kind)_i);
-    unsigned char key[KEY_SIZE_MAX];
+    unsigned char key[STATE_KEY_MAX];
     memset(key, 0xff, sizeof key);
     struct blob *value = blob_new(VALUE_SIZE_MAX + 64);
     for (size_t i = 0; i < value->size; i++)

@@ -68,7 +68,7 @@ static void write_state(struct lmdb_txn *txn, const struct creation *creation)
     for (unsigned i = 0; creation->adopt && i < sizeof membership_rows / sizeof *membership_rows;
          i++)
         lmdb_txn_delete(txn, meta, slice_text(membership_rows[i]));
-    for (unsigned i = 0; i < STATE_TABLES; i++)
+    for (unsigned i = 0; i < STATE_DATABASES; i++)
         lmdb_txn_database(txn, state_table_names[i], MDB_CREATE);
 }
 

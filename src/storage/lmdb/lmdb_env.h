@@ -9,7 +9,10 @@
 /* Disk space reserved for essential writes: votes, deletions and rewritten pages. */
 enum { DISK_RESERVE_BYTES = 16 * 1024 * 1024 };
 
-enum { ENV_DBS_MAX = 8, ENV_READERS_MAX = 64, ENV_PATH_MAX = 4096 };
+/* The named databases of the state: its tables, then the one that long_keys.c shares among them. */
+enum { DATABASE_LONG_KEYS = STATE_TABLES, STATE_DATABASES };
+
+enum { ENV_DBS_MAX = STATE_DATABASES, ENV_READERS_MAX = 64, ENV_PATH_MAX = 4096 };
 
 /* In addition to LMDB's own codes and errno. */
 enum { LMDB_TRUNCATED = -30700 };

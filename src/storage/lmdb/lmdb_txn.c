@@ -61,6 +61,20 @@ void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key)
     check(txn, code == MDB_NOTFOUND ? 0 : code);
 }
 
+bool lmdb_txn_has_prefix(struct lmdb_txn *txn, MDB_dbi dbi, struct slice prefix)
+{
+    MDB_cursor *cursor = NULL;
+    MDB_val key = val_of(prefix), value;
+    if (txn->code == 0)
+        check(txn, mdb_cursor_open(txn->txn, dbi, &cursor));
+    if (txn->code != 0)
+        return false;
+    int code = mdb_cursor_get(cursor, &key, &value, MDB_SET_RANGE);
+    mdb_cursor_close(cursor);
+    check(txn, code == MDB_NOTFOUND ? 0 : code);
+    return code == 0 && slice_has_prefix(slice_of_val(key), prefix);
+}
+
 size_t lmdb_txn_trim(struct lmdb_txn *txn, MDB_dbi dbi, struct slice below, size_t max_rows)
 {
     MDB_cursor *cursor;

@@ -27,6 +27,8 @@ void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct sl
 unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
                                 bool last);
 void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key); /* need not exist */
+/* Whether a key starts with `prefix`; false after a failure. */
+bool lmdb_txn_has_prefix(struct lmdb_txn *txn, MDB_dbi dbi, struct slice prefix);
 /* Deletes up to `max_rows` of the first rows with keys less than `below`; returns their number. */
 size_t lmdb_txn_trim(struct lmdb_txn *txn, MDB_dbi dbi, struct slice below, size_t max_rows);
 void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi); /* deletes all its keys */

@@ -2,7 +2,7 @@
  * trusts little: keys must ascend, and a bad checksum is reported to the callback without ending
  * the scan. */
 #include "../format_version.h"
-#include "lmdb_env.h"
+#include "long_keys.h"
 #include "../meta_rows.h"
 #include "state_env.h"
 #include "../value_checksum.h"
@@ -22,7 +22,7 @@ struct readonly {
     MDB_env *env;
     MDB_txn *txn; /* NULL outside of begin and end */
     size_t n;     /* databases to open: only `meta` until the format is known */
-    MDB_dbi dbis[STATE_TABLES];
+    MDB_dbi dbis[STATE_DATABASES];
 };
 
 /* In the order of readonly_stats.entries. */
@@ -64,7 +64,7 @@ static enum err check_format(struct readonly *readonly, char *message)
     else
         err = format_check(readonly->path, known, format, version, message);
     readonly_end(readonly);
-    readonly->n = readonly->which == READONLY_LOG ? 2 : STATE_TABLES;
+    readonly->n = readonly->which == READONLY_LOG ? 2 : STATE_DATABASES;
     return err;
 }
 
@@ -144,13 +144,14 @@ typedef bool visit_fn(void *arg, MDB_val key, MDB_val value);
 static enum err visit_all(struct readonly *readonly, MDB_dbi dbi, struct slice first,
                           visit_fn *visit, void *arg)
 {
-    MDB_cursor *cursor;
-    MDB_val key = val_of(first), value, before = { 0, NULL };
-    int code = mdb_cursor_open(readonly->txn, dbi, &cursor);
+    struct table_cursor cursor;
+    MDB_val before = { 0, NULL };
+    int code = table_cursor_open(&cursor, readonly->txn, dbi, readonly->dbis[DATABASE_LONG_KEYS]);
     if (code != 0)
         return lmdb_err(code);
-    code = mdb_cursor_get(cursor, &key, &value, first.size > 0 ? MDB_SET_RANGE : MDB_FIRST);
+    code = table_cursor_seek(&cursor, first, false);
     while (code == 0) {
+        MDB_val key = val_of(cursor.key), value = val_of(cursor.stored);
         if (!ascends(readonly, dbi, before, key)) {
             code = MDB_CORRUPTED;
             break;
@@ -158,9 +159,9 @@ static enum err visit_all(struct readonly *readonly, MDB_dbi dbi, struct slice f
         before = key;
         if (!visit(arg, key, value))
             break;
-        code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT);
+        code = table_cursor_step(&cursor, false);
     }
-    mdb_cursor_close(cursor);
+    table_cursor_close(&cursor);
     return code == MDB_NOTFOUND ? OK : lmdb_err(code);
 }
 
@@ -313,7 +314,7 @@ enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out)
     out->page_bytes = stat.ms_psize;
     out->file_bytes = (uint64_t)file.st_size;
     out->used_bytes = lmdb_used_bytes(readonly->txn, readonly->dbis, readonly->n);
-    for (size_t i = 0; code == 0 && i < readonly->n; i++) {
+    for (size_t i = 0; code == 0 && i < readonly->n && i < STATE_TABLES; i++) {
         code = mdb_stat(readonly->txn, readonly->dbis[i], &stat);
         out->entries[i] = stat.ms_entries;
     }

@@ -6,9 +6,10 @@
 
 #include <stdlib.h>
 
-const char *const state_table_names[STATE_TABLES] = {
+const char *const state_table_names[STATE_DATABASES] = {
     [TABLE_META] = "meta", [TABLE_KV] = "kv", [TABLE_MEMBERS] = "members",
-    [TABLE_AUTH] = "auth", [TABLE_HISTORY] = "history"
+    [TABLE_AUTH] = "auth", [TABLE_HISTORY] = "history",
+    [DATABASE_LONG_KEYS] = "long_keys",
 };
 
 static void put_cluster(struct lmdb_txn *txn, MDB_dbi meta, uint64_t cluster)
@@ -32,10 +33,10 @@ enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,
     env->env = lmdb;
     struct lmdb_txn txn;
     lmdb_txn_begin(&txn, lmdb);
-    for (unsigned i = 0; i < STATE_TABLES; i++)
+    for (unsigned i = 0; i < STATE_DATABASES; i++)
         env->dbis[i] = lmdb_txn_database(&txn, state_table_names[i], 0);
     put_cluster(&txn, env->dbis[TABLE_META], cluster);
-    env->used_bytes = lmdb_txn_used_bytes(&txn, env->dbis, STATE_TABLES);
+    env->used_bytes = lmdb_txn_used_bytes(&txn, env->dbis, STATE_DATABASES);
     int code = lmdb_txn_commit(&txn);
     if (code != 0) {
         state_env_unref(env);

@@ -10,11 +10,11 @@
 struct state_env {
     atomic_uint references;
     MDB_env *env;
-    MDB_dbi dbis[STATE_TABLES];
+    MDB_dbi dbis[STATE_DATABASES];
     uint64_t used_bytes; /* when it was opened */
 };
 
-extern const char *const state_table_names[STATE_TABLES];
+extern const char *const state_table_names[STATE_DATABASES];
 
 /* The environment in directory `path`, with one reference.  `cluster` is written into its `meta` if
  * that row is missing, as after a recovery. */

@@ -6,7 +6,7 @@
  * replaces the whole environment; the loop reads the old one until it receives the completion. */
 #include "commit_stats.h"
 #include "paced_flush.h"
-#include "lmdb_txn.h"
+#include "long_keys.h"
 #include "state_env.h"
 #include "../crash_point.h"
 #include "../snapshot/snapshot_swap.h"
@@ -21,8 +21,6 @@
 #include <stdlib.h>
 
 enum { PAGE_BYTES = 4096, COMMIT_BYTES = 256 * 1024, LARGE_FLUSH_BYTES = 2 * 1024 * 1024 };
-
-_Static_assert(TABLE_HISTORY == STATE_TABLES - 1, "the tables before it are the data");
 
 struct install {
     struct storage_link link; /* in the writer's queue; at most one at a time */
@@ -55,7 +53,7 @@ struct state_lmdb {
 struct state_cursor {
     struct state_lmdb *store;
     enum state_table table;
-    MDB_cursor *at;
+    struct table_cursor at;
     bool positioned;
 };
 
@@ -69,41 +67,43 @@ static struct state_lmdb *self(struct state_store *store)
 static void write_change(struct state_lmdb *state, struct lmdb_txn *txn,
                          const struct state_change *change)
 {
-    MDB_dbi dbi = state->writing->dbis[change->table];
+    const MDB_dbi *dbis = state->writing->dbis;
     if (change->value.data == NULL) {
-        lmdb_txn_delete(txn, dbi, change->key);
+        table_delete(txn, dbis, change->table, change->key);
         return;
     }
     size_t size = change->value.size + value_overhead(change->table);
     unsigned char *buf =
-        lmdb_txn_reserve(txn, dbi, change->key, size, change->table == TABLE_HISTORY);
+        table_reserve(txn, dbis, change->table, change->key, size, change->table == TABLE_HISTORY);
     if (buf != NULL)
         value_store(change->table, change->key, change->value, buf);
 }
 
 /* Pages that a flush rewrites: one for each row, or all that there are; and the values. */
-static uint64_t pages_of(const struct state_job *job, uint64_t bytes, uint64_t used)
+static uint64_t pages_of(uint64_t rows, uint64_t bytes, uint64_t used)
 {
-    uint64_t pages = job->n * (uint64_t)PAGE_BYTES;
+    uint64_t pages = rows * PAGE_BYTES;
     return (pages < used ? pages : used) + 2 * bytes + COMMIT_BYTES;
 }
 
 /* False: there is no space now, and nothing was written. */
 static bool write_job(struct state_lmdb *state, struct state_job *job)
 {
-    uint64_t bytes = 0;
+    uint64_t rows = 0, bytes = 0;
     struct lmdb_txn txn;
     lmdb_txn_begin(&txn, state->writing->env);
     job->trim.done = lmdb_txn_trim(&txn, state->writing->dbis[job->trim.table], job->trim.below,
                                    job->trim.max_rows);
     for (size_t i = 0; i < job->n; i++) {
         write_change(state, &txn, &job->changes[i]);
+        rows += key_segments(job->changes[i].key);
         bytes += job->changes[i].key.size + job->changes[i].value.size;
         crash_point("state: change put");
     }
-    uint64_t used = lmdb_txn_used_bytes(&txn, state->writing->dbis, STATE_TABLES);
-    uint64_t data = lmdb_txn_used_bytes(&txn, state->writing->dbis, TABLE_HISTORY);
-    uint64_t rewritten = pages_of(job, bytes, data);
+    uint64_t used = lmdb_txn_used_bytes(&txn, state->writing->dbis, STATE_DATABASES);
+    uint64_t data = used - lmdb_txn_used_bytes(&txn, &state->writing->dbis[TABLE_HISTORY], 1) +
+                    lmdb_txn_used_bytes(&txn, NULL, 0);
+    uint64_t rewritten = pages_of(rows, bytes + (rows - job->n) * KEY_SEGMENT_SIZE, data);
     lmdb_txn_preallocate(&txn, &state->space, used, rewritten);
     paced_flush_enable(rewritten >= LARGE_FLUSH_BYTES);
     crash_point("state: before commit");
@@ -258,7 +258,7 @@ static enum err load(struct state_lmdb *state, enum state_table table, struct sl
     enum err err = value_load(table, key, stored, value);
     if (err == OK)
         return OK;
-    char printed[KEY_SIZE_MAX * 3 + 1];
+    char printed[512];
     print_key(key, printed, sizeof printed);
     log_error("a stored value does not match its checksum", "path=%s table=%s key=%s", state->path,
               state_table_names[table], printed);
@@ -272,11 +272,11 @@ static enum err state_get(struct state_store *store, enum state_table table, str
     ASSERT(state->reading);
     if (key.size == 0) /* LMDB would call it an error */
         return ERR_NOT_FOUND;
-    MDB_val k = val_of(key), v;
-    int code = mdb_get(state->reader.txn, state->env->dbis[table], &k, &v);
+    struct slice stored;
+    int code = table_get(state->reader.txn, state->env->dbis, table, key, &stored);
     if (code != 0)
         return lmdb_err(code);
-    return load(state, table, key, slice_of_val(v), value);
+    return load(state, table, key, stored, value);
 }
 
 static struct state_cursor *state_cursor_open(struct state_store *store, enum state_table table)
@@ -287,7 +287,8 @@ static struct state_cursor *state_cursor_open(struct state_store *store, enum st
     cursor->store = state;
     cursor->table = table;
     /* Fails only if memory runs out. */
-    int code = mdb_cursor_open(state->reader.txn, state->env->dbis[table], &cursor->at);
+    int code = table_cursor_open(&cursor->at, state->reader.txn, state->env->dbis[table],
+                                 state->env->dbis[DATABASE_LONG_KEYS]);
     if (code != 0)
         panic(EXIT_STATUS_IO, "cannot read %s: %s", state->path, mdb_strerror(code));
     state->cursors++;
@@ -298,38 +299,27 @@ static void state_cursor_close(struct state_cursor *cursor)
 {
     if (cursor == NULL)
         return;
-    mdb_cursor_close(cursor->at);
+    table_cursor_close(&cursor->at);
     cursor->store->cursors--;
     free(cursor);
 }
 
-static enum err finish(struct state_cursor *cursor, int code, MDB_val key, MDB_val found,
-                       struct slice *found_key, struct slice *value)
+static enum err finish(struct state_cursor *cursor, int code, struct slice *found_key,
+                       struct slice *value)
 {
     cursor->positioned = code == 0;
     if (code != 0)
         return lmdb_err(code);
-    *found_key = slice_of_val(key);
+    *found_key = cursor->at.key;
     if (value == NULL)
         return OK;
-    return load(cursor->store, cursor->table, *found_key, slice_of_val(found), value);
+    return load(cursor->store, cursor->table, *found_key, cursor->at.stored, value);
 }
 
 static enum err state_seek(struct state_cursor *cursor, struct slice key, bool backward,
                            struct slice *found_key, struct slice *value)
 {
-    MDB_val k = val_of(key), v = { 0 };
-    int code;
-    if (key.size == 0) {
-        code = mdb_cursor_get(cursor->at, &k, &v, backward ? MDB_LAST : MDB_FIRST);
-    } else {
-        code = mdb_cursor_get(cursor->at, &k, &v, MDB_SET_RANGE);
-        if (backward && code == MDB_NOTFOUND)
-            code = mdb_cursor_get(cursor->at, &k, &v, MDB_LAST);
-        else if (backward && code == 0 && !slice_equal(slice_of_val(k), key))
-            code = mdb_cursor_get(cursor->at, &k, &v, MDB_PREV);
-    }
-    return finish(cursor, code, k, v, found_key, value);
+    return finish(cursor, table_cursor_seek(&cursor->at, key, backward), found_key, value);
 }
 
 static enum err state_step(struct state_cursor *cursor, bool backward, struct slice *found_key,
@@ -337,9 +327,7 @@ static enum err state_step(struct state_cursor *cursor, bool backward, struct sl
 {
     if (!cursor->positioned)
         return ERR_NOT_FOUND;
-    MDB_val k = { 0 }, v = { 0 };
-    int code = mdb_cursor_get(cursor->at, &k, &v, backward ? MDB_PREV : MDB_NEXT);
-    return finish(cursor, code, k, v, found_key, value);
+    return finish(cursor, table_cursor_step(&cursor->at, backward), found_key, value);
 }
 
 static void state_stats_get(struct state_store *store, struct state_stats *out)
@@ -429,7 +417,7 @@ enum err state_lmdb_trial_load(MDB_env *lmdb, enum err (*load_state)(struct stat
     int code = mdb_txn_begin(lmdb, NULL, MDB_RDONLY, &txn);
     if (code != 0)
         return lmdb_err(code);
-    for (unsigned i = 0; code == 0 && i < STATE_TABLES; i++)
+    for (unsigned i = 0; code == 0 && i < STATE_DATABASES; i++)
         code = mdb_dbi_open(txn, state_table_names[i], 0, &env.dbis[i]);
     int committed = mdb_txn_commit(txn); /* keeps the handles open */
     enum err err = lmdb_err(code != 0 ? code : committed);

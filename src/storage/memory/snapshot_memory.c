@@ -70,7 +70,7 @@ static bool decode(struct slice bytes, struct memory_table tables[STATE_TABLES])
         if (rest < ROW_HEAD || at[0] >= STATE_TABLES)
             return false;
         size_t key = little_endian_get(at + 1, 4), stored = little_endian_get(at + 5, 4);
-        if (key == 0 || key > KEY_SIZE_MAX || rest - ROW_HEAD < key ||
+        if (key == 0 || key > STATE_KEY_MAX || rest - ROW_HEAD < key ||
             rest - ROW_HEAD - key < stored)
             return false;
         struct memory_row *row = memory_row_new(slice_of(at + ROW_HEAD, key), stored);

@@ -100,7 +100,7 @@ static uint64_t snapshot_bytes(struct state_env *state)
     MDB_txn *txn;
     if (mdb_txn_begin(state->env, NULL, MDB_RDONLY, &txn) != 0)
         return 0; /* let the copy fail */
-    uint64_t bytes = lmdb_used_bytes(txn, state->dbis, STATE_TABLES);
+    uint64_t bytes = lmdb_used_bytes(txn, state->dbis, STATE_DATABASES);
     mdb_txn_abort(txn);
     return bytes;
 }

@@ -9,6 +9,7 @@
 #include "../format_version.h"
 #include "page_check.h"
 #include "snapshot_info.h"
+#include "../lmdb/long_keys.h"
 #include "../lmdb/state_env.h"
 #include "../value_checksum.h"
 #include "verify_lmdb.h"
@@ -115,25 +116,28 @@ enum err verifier_match(struct verifier *verifier, const struct snapshot_info *a
 
 struct scan {
     struct verifier *verifier;
-    enum state_table table; /* the current one; STATE_TABLES: an unknown database */
+    unsigned table; /* the current database; STATE_DATABASES: an unknown one */
     unsigned n_tables;
+    struct long_keys_check long_keys;
 };
 
 static bool on_database(void *arg, struct slice name)
 {
     struct scan *scan = arg;
     scan->table = 0;
-    while (scan->table < STATE_TABLES && !is(name, state_table_names[scan->table]))
+    while (scan->table < STATE_DATABASES && !is(name, state_table_names[scan->table]))
         scan->table++;
-    scan->n_tables += scan->table < STATE_TABLES;
+    scan->n_tables += scan->table < STATE_DATABASES;
     return scan->table == TABLE_META || !scan->verifier->meta_only;
 }
 
 static void on_row(void *arg, struct slice key, struct slice stored)
 {
     struct scan *scan = arg;
-    if (scan->table < STATE_TABLES)
-        verifier_add(scan->verifier, scan->table, key, stored);
+    struct table_row row;
+    if (scan->table < STATE_DATABASES &&
+        long_keys_check_row(&scan->long_keys, scan->table, key, stored, &row))
+        verifier_add(scan->verifier, row.table, row.key, row.stored);
 }
 
 enum err verify_pages(struct verifier *verifier, int fd)
@@ -151,8 +155,10 @@ enum err verify_pages(struct verifier *verifier, int fd)
                                          verifier->cluster_version, refusal) != OK;
     if (verifier->unsupported)
         return FAULT(verifier, ERR_CORRUPT, "%s", refusal + strlen("it "));
-    if (scan.n_tables != STATE_TABLES)
+    if (scan.n_tables != STATE_DATABASES)
         return FAULT(verifier, ERR_CORRUPT, "lacks one of its databases");
+    if (!verifier->meta_only && !long_keys_are_intact(&scan.long_keys))
+        return FAULT(verifier, ERR_CORRUPT, "has a long key whose rows are damaged or missing");
     return verifier_compare(verifier);
 }
 

@@ -1,0 +1,377 @@
+/* long_keys.c - stores a long key as a path of segments, which keeps the order of keys however many
+ * of them share a prefix.
+ *
+ * With segments of 4 bytes instead of 448, the keys "abcd", "abcdef" and "abcdefghi" would be:
+ *
+ *     the table    abcd           -> value
+ *                  abcd +         -> A = SHA-256(table, "abcd")      a link
+ *     long_keys    A ef           -> table, "abcdef", value          a leaf
+ *                  A efgh +       -> B = SHA-256(A, "efgh")          a link
+ *                  B i            -> table, "abcdefghi", value       a leaf
+ *
+ * A link is one byte longer than any segment, so it sorts directly after its own segment, where
+ * the keys that continue it belong.  A cursor follows the links.  A get computes the ids and reads
+ * only the leaf.  A leaf repeats the whole key, so that readers get it in one piece without a copy.
+ * A link exists exactly as long as it has children. */
+#include "long_keys.h"
+
+#include <sha256.h>
+
+enum {
+    ID_SIZE = KEY_PREFIX_ID_SIZE,
+    LINK_SIZE = KEY_SEGMENT_SIZE + 1,
+    LINK_MARKER = '+',
+    ROW_KEY_MAX = ID_SIZE + LINK_SIZE,
+    LEAF_HEADER_SIZE = 3, /* table (1), size of the key (2) */
+};
+
+_Static_assert(ROW_KEY_MAX <= 511 && ID_SIZE == SHA256_DIGEST_LENGTH, "LMDB's limit; an id");
+_Static_assert(STATE_KEY_MAX <= UINT16_MAX && STATE_TABLES <= UINT8_MAX, "a leaf's header");
+
+/* ---- rows */
+
+/* `parent` is an id, or the number of the table for the first segment. */
+static void derive_id(struct slice parent, const void *segment, unsigned char id[ID_SIZE])
+{
+    SHA256_CTX context;
+    SHA256_Init(&context);
+    SHA256_Update(&context, parent.data, parent.size);
+    SHA256_Update(&context, segment, KEY_SEGMENT_SIZE);
+    SHA256_Final(id, &context);
+}
+
+/* The LMDB key for segment number `depth` of `key`: a link if more follows.  `id` is that of the
+ * parent, and unused at depth 0. */
+static struct slice row_key(const void *id, struct slice key, size_t depth,
+                            unsigned char out[ROW_KEY_MAX])
+{
+    size_t at = depth > 0 ? ID_SIZE : 0, rest = key.size - depth * KEY_SEGMENT_SIZE;
+    size_t size = rest < LINK_SIZE ? rest : LINK_SIZE;
+    slice_copy(out, slice_of(id, at));
+    memcpy(out + at, (const char *)key.data + depth * KEY_SEGMENT_SIZE, size);
+    if (size == LINK_SIZE)
+        out[at + KEY_SEGMENT_SIZE] = LINK_MARKER;
+    return slice_of(out, at + size);
+}
+
+/* The rows that lead to one long key. */
+struct path {
+    struct slice key;
+    size_t leaf;                                  /* its depth */
+    unsigned char ids[KEY_SEGMENTS_MAX][ID_SIZE]; /* of the parent at each depth, from 1 on */
+    unsigned char buf[ROW_KEY_MAX];
+};
+
+static void path_init(struct path *path, enum state_table table, struct slice key)
+{
+    unsigned char number = (unsigned char)table;
+    struct slice parent = slice_of(&number, 1);
+    path->key = key;
+    path->leaf = key_segments(key) - 1;
+    for (size_t depth = 0; depth < path->leaf; depth++) {
+        derive_id(parent, (const char *)key.data + depth * KEY_SEGMENT_SIZE, path->ids[depth + 1]);
+        parent = slice_of(path->ids[depth + 1], ID_SIZE);
+    }
+}
+
+/* Valid until the next call. */
+static struct slice path_row(struct path *path, size_t depth)
+{
+    return row_key(path->ids[depth], path->key, depth, path->buf);
+}
+
+static bool decode_leaf(struct slice leaf, struct table_row *out)
+{
+    const unsigned char *bytes = leaf.data;
+    if (leaf.size < LEAF_HEADER_SIZE || bytes[0] >= STATE_TABLES)
+        return false;
+    size_t size = little_endian_get(bytes + 1, 2), rest = leaf.size - LEAF_HEADER_SIZE;
+    if (size <= KEY_SEGMENT_SIZE || size > STATE_KEY_MAX || size > rest)
+        return false;
+    out->table = (enum state_table)bytes[0];
+    out->key = slice_of(bytes + LEAF_HEADER_SIZE, size);
+    out->stored = slice_of(bytes + LEAF_HEADER_SIZE + size, rest - size);
+    return true;
+}
+
+static bool is_child(MDB_val key, const void *id)
+{
+    return key.mv_size > ID_SIZE && memcmp(key.mv_data, id, ID_SIZE) == 0;
+}
+
+/* ---- single keys */
+
+static int get_long(MDB_txn *txn, MDB_dbi long_keys, enum state_table table, struct slice key,
+                    struct slice *stored)
+{
+    struct path path;
+    struct table_row row;
+    if (key.size > STATE_KEY_MAX)
+        return MDB_NOTFOUND;
+    path_init(&path, table, key);
+    MDB_val k = val_of(path_row(&path, path.leaf)), v;
+    int code = mdb_get(txn, long_keys, &k, &v);
+    if (code != 0)
+        return code;
+    if (!decode_leaf(slice_of_val(v), &row) || !slice_equal(row.key, key))
+        return MDB_CORRUPTED;
+    *stored = row.stored;
+    return 0;
+}
+
+int table_get(MDB_txn *txn, const MDB_dbi *dbis, enum state_table table, struct slice key,
+              struct slice *stored)
+{
+    if (key.size > KEY_SEGMENT_SIZE)
+        return get_long(txn, dbis[DATABASE_LONG_KEYS], table, key, stored);
+    MDB_val k = val_of(key), v = { 0 };
+    int code = mdb_get(txn, dbis[table], &k, &v);
+    *stored = slice_of_val(v);
+    return code;
+}
+
+static MDB_dbi database_at(const MDB_dbi *dbis, enum state_table table, size_t depth)
+{
+    return depth == 0 ? dbis[table] : dbis[DATABASE_LONG_KEYS];
+}
+
+static bool has_children(struct lmdb_txn *txn, const MDB_dbi *dbis, const unsigned char *id)
+{
+    return lmdb_txn_has_prefix(txn, dbis[DATABASE_LONG_KEYS], slice_of(id, ID_SIZE));
+}
+
+unsigned char *table_reserve(struct lmdb_txn *txn, const MDB_dbi *dbis, enum state_table table,
+                             struct slice key, size_t size, bool last)
+{
+    if (key.size <= KEY_SEGMENT_SIZE)
+        return lmdb_txn_reserve(txn, dbis[table], key, size, last);
+    struct path path;
+    path_init(&path, table, key);
+    size_t depth = path.leaf;
+    while (depth > 0 && !has_children(txn, dbis, path.ids[depth]))
+        depth--;
+    for (; depth < path.leaf; depth++) /* the missing links */
+        lmdb_txn_put(txn, database_at(dbis, table, depth), path_row(&path, depth),
+                     slice_of(path.ids[depth + 1], ID_SIZE), 0);
+    unsigned char *leaf = lmdb_txn_reserve(txn, dbis[DATABASE_LONG_KEYS], path_row(&path, depth),
+                                           LEAF_HEADER_SIZE + key.size + size, false);
+    if (leaf == NULL)
+        return NULL;
+    leaf[0] = (unsigned char)table;
+    little_endian_put(leaf + 1, key.size, 2);
+    slice_copy(leaf + LEAF_HEADER_SIZE, key);
+    return leaf + LEAF_HEADER_SIZE + key.size;
+}
+
+void table_delete(struct lmdb_txn *txn, const MDB_dbi *dbis, enum state_table table,
+                  struct slice key)
+{
+    if (key.size <= KEY_SEGMENT_SIZE) {
+        lmdb_txn_delete(txn, dbis[table], key);
+        return;
+    }
+    struct path path;
+    path_init(&path, table, key);
+    for (size_t depth = path.leaf;; depth--) {
+        lmdb_txn_delete(txn, database_at(dbis, table, depth), path_row(&path, depth));
+        if (depth == 0 || has_children(txn, dbis, path.ids[depth]))
+            return;
+    }
+}
+
+/* ---- cursors */
+
+int table_cursor_open(struct table_cursor *cursor, MDB_txn *txn, MDB_dbi table, MDB_dbi long_keys)
+{
+    cursor->long_keys = NULL;
+    cursor->long_keys_dbi = long_keys;
+    cursor->depth = 0;
+    return mdb_cursor_open(txn, table, &cursor->table);
+}
+
+void table_cursor_close(struct table_cursor *cursor)
+{
+    if (cursor->long_keys != NULL)
+        mdb_cursor_close(cursor->long_keys);
+    mdb_cursor_close(cursor->table);
+}
+
+/* The LMDB row that a cursor has reached at its depth, if `code` is 0. */
+struct position {
+    int code;
+    MDB_val key, value;
+};
+
+static MDB_cursor *lmdb_cursor(const struct table_cursor *cursor)
+{
+    return cursor->depth == 0 ? cursor->table : cursor->long_keys;
+}
+
+static const void *parent_id(const struct table_cursor *cursor)
+{
+    return cursor->depth == 0 ? NULL : cursor->links[cursor->depth - 1].id;
+}
+
+static void move(struct table_cursor *cursor, struct position *at, MDB_cursor_op op)
+{
+    at->code = mdb_cursor_get(lmdb_cursor(cursor), &at->key, &at->value, op);
+}
+
+/* To the first row >= `row`, or the last row <= `row`. */
+static void move_to(struct table_cursor *cursor, struct position *at, struct slice row,
+                    bool backward)
+{
+    at->key = val_of(row);
+    move(cursor, at, MDB_SET_RANGE);
+    if (backward && at->code == MDB_NOTFOUND)
+        move(cursor, at, MDB_LAST);
+    else if (backward && at->code == 0 && !slice_equal(slice_of_val(at->key), row))
+        move(cursor, at, MDB_PREV);
+}
+
+/* Goes one level down from the link at `at`.  The caller then moves to one of its children. */
+static int enter_link(struct table_cursor *cursor, const struct position *at)
+{
+    if (cursor->depth == KEY_SEGMENTS_MAX - 1 || at->value.mv_size != ID_SIZE ||
+        cursor->long_keys_dbi == 0)
+        return MDB_CORRUPTED;
+    cursor->links[cursor->depth].key = at->key;
+    cursor->links[cursor->depth++].id = at->value.mv_data;
+    if (cursor->long_keys != NULL)
+        return 0;
+    return mdb_cursor_open(mdb_cursor_txn(cursor->table), cursor->long_keys_dbi,
+                           &cursor->long_keys);
+}
+
+/* From the link at `at` to its first or last child. */
+static void descend(struct table_cursor *cursor, struct position *at, bool backward)
+{
+    unsigned char bound[ROW_KEY_MAX];
+    at->code = enter_link(cursor, at);
+    if (at->code != 0)
+        return;
+    memcpy(bound, parent_id(cursor), ID_SIZE);
+    memset(bound + ID_SIZE, 0xff, LINK_SIZE);
+    move_to(cursor, at, slice_of(bound, backward ? ROW_KEY_MAX : ID_SIZE), backward);
+    if (at->code == MDB_NOTFOUND || (at->code == 0 && !is_child(at->key, parent_id(cursor))))
+        at->code = MDB_CORRUPTED;
+}
+
+/* From beyond the children of a link to the row next to that link. */
+static void ascend(struct table_cursor *cursor, struct position *at, bool backward)
+{
+    at->key = cursor->links[--cursor->depth].key;
+    at->code = 0;
+    if (cursor->depth > 0) /* the table's own cursor has stayed on its link */
+        move(cursor, at, MDB_SET);
+    if (at->code == 0)
+        move(cursor, at, backward ? MDB_PREV : MDB_NEXT);
+    else
+        at->code = MDB_CORRUPTED;
+}
+
+/* Continues from `at` to the nearest row that holds a key. */
+static int settle(struct table_cursor *cursor, struct position *at, bool backward)
+{
+    while (cursor->depth > 0 &&
+           (at->code == MDB_NOTFOUND || (at->code == 0 && !is_child(at->key, parent_id(cursor)))))
+        ascend(cursor, at, backward);
+    while (at->code == 0 && at->key.mv_size >= (cursor->depth == 0 ? LINK_SIZE : ROW_KEY_MAX))
+        descend(cursor, at, backward);
+    if (at->code != 0)
+        return at->code;
+    struct table_row row = { .key = slice_of_val(at->key), .stored = slice_of_val(at->value) };
+    if (cursor->depth > 0 &&
+        (!decode_leaf(row.stored, &row) ||
+         row.key.size != cursor->depth * KEY_SEGMENT_SIZE + at->key.mv_size - ID_SIZE))
+        return MDB_CORRUPTED;
+    cursor->key = row.key;
+    cursor->stored = row.stored;
+    return 0;
+}
+
+int table_cursor_seek(struct table_cursor *cursor, struct slice key, bool backward)
+{
+    unsigned char buf[ROW_KEY_MAX];
+    struct position at = { 0 };
+    cursor->depth = 0;
+    if (key.size == 0)
+        move(cursor, &at, backward ? MDB_LAST : MDB_FIRST);
+    while (key.size > 0 && at.code == 0) { /* follows the links that the key itself would have */
+        struct slice row = row_key(parent_id(cursor), key, cursor->depth, buf);
+        move_to(cursor, &at, row, backward);
+        if (at.code != 0 || cursor->depth + 1 == key_segments(key) ||
+            !slice_equal(slice_of_val(at.key), row))
+            break;
+        at.code = enter_link(cursor, &at);
+    }
+    return settle(cursor, &at, backward);
+}
+
+int table_cursor_step(struct table_cursor *cursor, bool backward)
+{
+    struct position at;
+    move(cursor, &at, backward ? MDB_PREV : MDB_NEXT);
+    if (at.code != 0 || cursor->depth > 0 || at.key.mv_size > KEY_SEGMENT_SIZE)
+        return settle(cursor, &at, backward);
+    cursor->key = slice_of_val(at.key);
+    cursor->stored = slice_of_val(at.value);
+    return 0;
+}
+
+/* ---- verification
+ *
+ * Each link and each leaf must be where its hash says.  The ids that links name must be those that
+ * have rows: comparing their sums needs no memory. */
+
+static void check_link(struct long_keys_check *check, struct slice parent,
+                       const unsigned char *link, struct slice value)
+{
+    unsigned char id[ID_SIZE];
+    derive_id(parent, link, id);
+    check->malformed |=
+        link[KEY_SEGMENT_SIZE] != LINK_MARKER || !slice_equal(value, slice_of(id, ID_SIZE));
+    check->balance += little_endian_get(id, 8);
+}
+
+static bool check_leaf(struct long_keys_check *check, struct slice key, struct slice value,
+                       struct table_row *out)
+{
+    struct path path;
+    if (!decode_leaf(value, out)) {
+        check->malformed = true;
+        return false;
+    }
+    path_init(&path, out->table, out->key);
+    check->malformed |= !slice_equal(path_row(&path, path.leaf), key);
+    return true;
+}
+
+bool long_keys_check_row(struct long_keys_check *check, unsigned database, struct slice key,
+                         struct slice value, struct table_row *out)
+{
+    const unsigned char *bytes = key.data, number = (unsigned char)database;
+    size_t id_size = database == DATABASE_LONG_KEYS ? ID_SIZE : 0;
+    if (key.size <= id_size || key.size > id_size + LINK_SIZE) {
+        check->malformed = true;
+        return false;
+    }
+    if (id_size > 0 && memcmp(bytes, check->last_id, ID_SIZE) != 0) {
+        memcpy(check->last_id, bytes, ID_SIZE);
+        check->balance -= little_endian_get(bytes, 8);
+    }
+    if (key.size == id_size + LINK_SIZE) {
+        check_link(check, id_size > 0 ? slice_of(bytes, ID_SIZE) : slice_of(&number, 1),
+                   bytes + id_size, value);
+        return false;
+    }
+    if (id_size > 0)
+        return check_leaf(check, key, value, out);
+    *out = (struct table_row){ (enum state_table)database, key, value };
+    return true;
+}
+
+bool long_keys_are_intact(const struct long_keys_check *check)
+{
+    return !check->malformed && check->balance == 0;
+}
