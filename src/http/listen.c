@@ -18,16 +18,18 @@
 
 enum { BACKLOG = 1024, PORT_TRIES = 16 };
 
+/* `host` NULL: the wildcard address of each family. */
 static struct addrinfo *resolve(const char *host, char *message)
 {
     struct addrinfo hints = { .ai_family = AF_UNSPEC,
                               .ai_socktype = SOCK_STREAM,
                               .ai_flags = AI_PASSIVE };
     struct addrinfo *found = NULL;
-    int error = getaddrinfo(host, NULL, &hints, &found);
+    int error = getaddrinfo(host, "0", &hints, &found);
     if (error == 0)
         return found;
-    snprintf(message, HTTP_MESSAGE_MAX, "the host '%s' cannot be resolved: %s", host,
+    snprintf(message, HTTP_MESSAGE_MAX, "the host '%s' cannot be resolved: %s",
+             host != NULL ? host : "::",
              error == EAI_SYSTEM ? strerror(errno) : gai_strerror(error));
     return NULL;
 }
@@ -114,7 +116,10 @@ enum err address_listen(const char *address, struct listeners *out, char *messag
     uint16_t port;
     if (!address_parse(address, true, host, &port, message))
         return ERR_IO;
-    struct addrinfo *infos = resolve(host, message);
+    /* [::] gets a socket for each family.  That also works where IPv6 is disabled, and IPv4 clients
+     * keep their own addresses in logs and limits. */
+    bool both_families = address[0] == '[' && address_is_any(address);
+    struct addrinfo *infos = resolve(both_families ? NULL : host, message);
     if (infos == NULL)
         return ERR_IO;
     int error = listen_on_all(infos, port, out);
