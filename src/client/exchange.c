@@ -17,6 +17,7 @@ struct sending {
     size_t answer_max;
     unsigned times; /* requests that curl began to send */
     bool too_big;
+    bool needs_lookup; /* there is no open connection to reuse */
 };
 
 static int on_send(void *arg, char *remote_ip, char *local_ip, int remote_port, int local_port)
@@ -24,6 +25,13 @@ static int on_send(void *arg, char *remote_ip, char *local_ip, int remote_port, 
     struct sending *sending = arg;
     (void)remote_ip, (void)local_ip, (void)remote_port, (void)local_port;
     return sending->times++ == 0 ? CURL_PREREQFUNC_OK : CURL_PREREQFUNC_ABORT;
+}
+
+static int on_lookup(void *resolver, void *reserved, void *arg)
+{
+    (void)resolver, (void)reserved;
+    ((struct sending *)arg)->needs_lookup = true;
+    return 1; /* ends the transfer */
 }
 
 static int on_progress(void *request, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
@@ -242,6 +250,35 @@ static void record_outcome(const struct holdfast *db, const char *node, CURLcode
     }
 }
 
+/* A name is looked up only for a new connection, and anew each time. */
+static CURLcode perform(const char *node, struct sending *sending)
+{
+    struct exchange *out = sending->exchange;
+    CURL *curl = sending->curl;
+    if (!resolve_is_needed(node))
+        return curl_easy_perform(curl);
+    struct curl_slist *forget = resolve_forget(node), *addresses = NULL;
+    curl_easy_setopt(curl, CURLOPT_RESOLVE, forget);
+    curl_easy_setopt(curl, CURLOPT_RESOLVER_START_FUNCTION, on_lookup);
+    curl_easy_setopt(curl, CURLOPT_RESOLVER_START_DATA, sending);
+    CURLcode code = forget != NULL ? curl_easy_perform(curl) : CURLE_OUT_OF_MEMORY;
+    if (sending->needs_lookup && sending->times > 0) { /* curl wanted to send it again */
+        snprintf(out->error, sizeof(out->error), "connection closed");
+    } else if (sending->needs_lookup) {
+        uint64_t began_ms = monotonic_ms();
+        code = resolve_node(node, &addresses, out->error, sizeof(out->error));
+        if (code == CURLE_OK) {
+            out->lookup_ms = monotonic_ms() - began_ms;
+            curl_easy_setopt(curl, CURLOPT_RESOLVE, addresses);
+            curl_easy_setopt(curl, CURLOPT_RESOLVER_START_FUNCTION, NULL);
+            code = curl_easy_perform(curl);
+        }
+    }
+    curl_slist_free_all(forget);
+    curl_slist_free_all(addresses);
+    return code;
+}
+
 void exchange_run(struct holdfast *db, struct connection *connection, const struct request *request,
                   const char *node, uint32_t timeout_ms, uint32_t connect_ms, struct exchange *out)
 {
@@ -273,7 +310,7 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
             curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, (long)SILENCE_MAX_S);
         }
         curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)connect_ms);
-        record_outcome(db, node, curl_easy_perform(curl), &sending, out);
+        record_outcome(db, node, perform(node, &sending), &sending, out);
         /* A later call must not see this call's data. */
         curl_easy_reset(curl);
     }

@@ -186,6 +186,7 @@ struct exchange {
     char location[HOLDFAST_URL_MAX]; /* scheme and authority alone */
     uint64_t revision;
     uint32_t retry_after_ms;
+    uint64_t lookup_ms; /* that a successful lookup of the node's name took */
     struct holdfast_snapshot snapshot;
     bool sink_begun; /* it received part of the body */
     bool sink_ended; /* it refused more data */
@@ -196,6 +197,15 @@ struct exchange {
 void exchange_run(struct holdfast *db, struct connection *connection, const struct request *request,
                   const char *node, uint32_t timeout_ms, uint32_t connect_ms, struct exchange *out);
 void exchange_fini(struct exchange *exchange);
+
+/* ---- resolve.c; `node` is a URL from url_parse, and the lists are for CURLOPT_RESOLVE */
+
+/* Whether its host is a name. */
+bool resolve_is_needed(const char *node);
+/* Blocks.  After CURLE_OK, *out has the node's addresses, or is NULL. */
+CURLcode resolve_node(const char *node, struct curl_slist **out, char *error, size_t error_size);
+/* Removes those addresses again.  NULL: out of memory. */
+struct curl_slist *resolve_forget(const char *node);
 
 /* ---- handle.c */
 

@@ -30,6 +30,16 @@ struct call {
 
 enum verdict { CALL_DONE, CALL_TRY_NEXT };
 
+/* Passing a dead name server takes as long as the default timeout, so the lookups of the first
+ * round do not count.  Once a write may have been applied, its idempotency window is running. */
+static void exclude_lookup(struct call *call, uint64_t lookup_ms)
+{
+    if (call->rounds > 0 || call->key.outcome_unknown)
+        return;
+    call->deadline_ms += lookup_ms;
+    call->last_resort_ms += lookup_ms;
+}
+
 /* Updates the node list after an exchange.  `ready`: a response other than 503 means
  * that the node can serve. */
 static void learn_from(struct call *call, const char *node, const struct exchange *exchange,
@@ -38,6 +48,7 @@ static void learn_from(struct call *call, const char *node, const struct exchang
     struct holdfast *db = call->db;
     char url[HOLDFAST_URL_MAX];
     call->next[0] = '\0';
+    exclude_lookup(call, exchange->lookup_ms);
     uint64_t now = monotonic_ms();
     pthread_mutex_lock(&db->lock);
     if (exchange->end != EXCHANGE_COMPLETED) {
@@ -415,9 +426,9 @@ void learn_members(struct holdfast *db, struct result *info)
 }
 
 /* Refreshes the member list when due, but not on the first call, so a single-use handle makes one
- * request.  Errors are ignored. */
-static void refresh_members(struct holdfast *db, struct connection *connection,
-                            uint64_t deadline_ms)
+ * request.  Errors are ignored.  Returns the time spent on a lookup. */
+static uint64_t refresh_members(struct holdfast *db, struct connection *connection,
+                                uint64_t deadline_ms)
 {
     static const struct request request = { .method = "GET", .target = "/cluster/info" };
     uint64_t now = monotonic_ms();
@@ -428,7 +439,7 @@ static void refresh_members(struct holdfast *db, struct connection *connection,
     pthread_mutex_unlock(&db->lock);
     struct result *result = due && deadline_ms > now + 40 ? result_new() : NULL;
     if (result == NULL)
-        return;
+        return 0;
     uint64_t most_ms = (deadline_ms - now) / 4 < LEARN_MS ? (deadline_ms - now) / 4 : LEARN_MS;
     struct call call = { .db = db,
                          .request = &request,
@@ -444,6 +455,7 @@ static void refresh_members(struct holdfast *db, struct connection *connection,
         learn_members(db, result);
     }
     holdfast_result_free(&result->public);
+    return call.deadline_ms - (now + most_ms);
 }
 
 static bool call_init(struct call *call, const struct holdfast_call *asked,
@@ -499,7 +511,7 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
     if (!call_init(&call, asked, only))
         return;
     if (call.only == NULL)
-        refresh_members(db, call.connection, call.deadline_ms);
+        exclude_lookup(&call, refresh_members(db, call.connection, call.deadline_ms));
     run(&call);
     if (call.key.outcome_unknown && result->public.error != HOLDFAST_OK &&
         request_is_cancelled(request))

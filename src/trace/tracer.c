@@ -16,7 +16,8 @@
 enum {
     RING = 4096, /* spans */
     EVERY_S = 1,
-    TIMEOUT_MS = 5000,
+    CONNECT_TIMEOUT_MS = 30 * 1000, /* includes the lookup, which may pass dead name servers */
+    SILENCE_MAX_S = 5,
     LAST_TIMEOUT_MS = 1000,
     LOG_AGAIN_MS = 60 * 1000,
 };
@@ -30,6 +31,7 @@ struct tracer {
     struct trace_span ring[RING];
     size_t first, n;
     bool stopping;
+    uint64_t stop_ms; /* when an export is cut short, if stopping */
     struct tracer_stats stats;
 
     /* the thread's */
@@ -45,8 +47,18 @@ static size_t discard(char *data, size_t size, size_t n, void *arg)
     return size * n;
 }
 
+static int is_out_of_time(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
+{
+    struct tracer *tracer = arg;
+    (void)a, (void)b, (void)c, (void)d;
+    pthread_mutex_lock(&tracer->mutex);
+    bool over = tracer->stopping && clock_monotonic_ms() >= tracer->stop_ms;
+    pthread_mutex_unlock(&tracer->mutex);
+    return over;
+}
+
 /* NULL: the collector has them. */
-static const char *post(const struct tracer *tracer, struct slice body, bool last, char *why)
+static const char *post(struct tracer *tracer, struct slice body, bool last, char *why)
 {
     CURL *curl = curl_easy_init();
     struct curl_slist *headers = curl_slist_append(NULL, "Content-Type: application/json");
@@ -57,7 +69,13 @@ static const char *post(const struct tracer *tracer, struct slice body, bool las
     curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE, (long)body.size);
     curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-    curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)(last ? LAST_TIMEOUT_MS : TIMEOUT_MS));
+    curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)(last ? LAST_TIMEOUT_MS : 0));
+    curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)CONNECT_TIMEOUT_MS);
+    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
+    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, (long)SILENCE_MAX_S);
+    curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, is_out_of_time);
+    curl_easy_setopt(curl, CURLOPT_XFERINFODATA, tracer);
+    curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
     curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, discard);
     CURLcode end = curl_easy_perform(curl);
     curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
@@ -148,6 +166,7 @@ void tracer_free(struct tracer *tracer)
         return;
     pthread_mutex_lock(&tracer->mutex);
     tracer->stopping = true;
+    tracer->stop_ms = clock_monotonic_ms() + 2 * LAST_TIMEOUT_MS; /* for two exports */
     pthread_cond_signal(&tracer->wake);
     pthread_mutex_unlock(&tracer->mutex);
     pthread_join(tracer->thread, NULL);

@@ -1,0 +1,65 @@
+/* resolve.c - looks up a node's name for libcurl, before the timeouts of an exchange begin.
+ *
+ * libcurl counts the lookup as part of connecting.  At the timeout it still waits for the resolver,
+ * and then discards the answer.  With a dead first name server every attempt would end that way.
+ * It also caches addresses for a minute, in which a node that has moved cannot be reached. */
+#include "internal.h"
+
+#include <arpa/inet.h>
+#include <netdb.h>
+#include <stdio.h>
+
+/* "host:port" of a node's URL. */
+static const char *authority_of(const char *node)
+{
+    return strstr(node, "://") + 3;
+}
+
+static void copy_host(const char *node, char host[HOLDFAST_URL_MAX])
+{
+    const char *authority = authority_of(node);
+    snprintf(host, HOLDFAST_URL_MAX, "%.*s", (int)strcspn(authority, ":"), authority);
+}
+
+bool resolve_is_needed(const char *node)
+{
+    char host[HOLDFAST_URL_MAX];
+    struct in_addr ignored;
+    copy_host(node, host);
+    return host[0] != '[' && inet_pton(AF_INET, host, &ignored) != 1 &&
+           strcmp(host, "localhost") != 0; /* which libcurl knows */
+}
+
+struct curl_slist *resolve_forget(const char *node)
+{
+    char entry[HOLDFAST_URL_MAX + 1];
+    snprintf(entry, sizeof(entry), "-%s", authority_of(node));
+    return curl_slist_append(NULL, entry);
+}
+
+CURLcode resolve_node(const char *node, struct curl_slist **out, char *error, size_t error_size)
+{
+    char host[HOLDFAST_URL_MAX], number[NI_MAXHOST];
+    struct addrinfo hints = { .ai_socktype = SOCK_STREAM }, *found;
+    struct buffer entry = { 0 };
+    const char *separator = ":";
+    copy_host(node, host);
+    int code = getaddrinfo(host, NULL, &hints, &found);
+    if (code != 0) {
+        snprintf(error, error_size, "cannot resolve the name %s: %s", host, gai_strerror(code));
+        return CURLE_COULDNT_RESOLVE_HOST;
+    }
+    buffer_text(&entry, authority_of(node));
+    for (const struct addrinfo *i = found; i != NULL; i = i->ai_next) {
+        if (getnameinfo(i->ai_addr, i->ai_addrlen, number, sizeof(number), NULL, 0,
+                        NI_NUMERICHOST) != 0 || strchr(number, '%') != NULL)
+            continue; /* libcurl's entries cannot hold a zone */
+        buffer_format(&entry, i->ai_family == AF_INET6 ? "%s[%s]" : "%s%s", separator, number);
+        separator = ",";
+    }
+    freeaddrinfo(found);
+    bool any = separator[0] == ','; /* if not, libcurl resolves the name itself */
+    *out = any && !entry.failed ? curl_slist_append(NULL, entry.data) : NULL;
+    buffer_free(&entry);
+    return any && *out == NULL ? CURLE_OUT_OF_MEMORY : CURLE_OK;
+}
