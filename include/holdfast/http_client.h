@@ -4,14 +4,28 @@
 
 #include <holdfast/blob.h>
 
+#include <sys/socket.h>
+
 struct bufferevent;
-struct evdns_base;
 struct event_base;
 struct tls;
 
+struct socket_address {
+    struct sockaddr_storage storage;
+    socklen_t size; /* 0: none */
+};
+
+/* The outcome of the last connection to the same host; zero if there was none.  An address that
+ * worked is tried first, before the name is resolved.  One that accepted the connection but was of
+ * no use is tried last. */
+struct http_client_hint {
+    struct socket_address remote;
+    bool worked;
+};
+
 struct http_client_request {
-    const char *address;    /* host:port */
-    struct evdns_base *dns; /* NULL: looking up a name blocks */
+    const char *address; /* host:port; all addresses of the host are tried */
+    struct http_client_hint hint;
     struct tls *tls;        /* NULL: plain HTTP */
     unsigned key;           /* as for tls_connect */
     bool any_host;          /* the caller checks the certificate, with tls_matches_host */
@@ -20,7 +34,8 @@ struct http_client_request {
     struct slice body;
     size_t response_max; /* bytes of the body */
     size_t upgrade_size; /* bytes of the new protocol to await after status 101, as its body */
-    uint32_t connect_timeout_ms, response_timeout_ms; /* the first includes DNS and TLS */
+    uint32_t connect_timeout_ms;  /* for TCP, to each address; the resolver has its own timeouts */
+    uint32_t response_timeout_ms; /* for the TLS handshake, and for each part of the response */
 };
 
 enum http_client_failure {
@@ -32,10 +47,11 @@ enum http_client_failure {
     HTTP_CLIENT_RESPONSE,  /* none, or an invalid one */
 };
 
-/* Valid during the callback.  After a failure only the first two members are set. */
+/* Valid during the callback.  After a failure only the first three members are set. */
 struct http_client_response {
     enum http_client_failure failure;
     char why[256]; /* the step that failed, and the reason */
+    struct socket_address remote; /* that accepted the connection, if any */
     int status;
     struct blob *body;
     struct bufferevent *connection; /* with status 101 the callback owns it */

@@ -201,6 +201,8 @@ struct node_member {
     uint32_t round_trip_us;  /* from this node */
     int64_t clock_ahead_ms;  /* relative to this node's clock */
     struct member_health health;
+    bool receiving;           /* a large message from it is arriving */
+    struct link_failure link; /* why this node cannot connect to it */
     char name[NODE_NAME_MAX + 1];
     char raft_addr[ADDRESS_MAX + 1], http_addr[ADDRESS_MAX + 1];
 };
@@ -217,6 +219,9 @@ struct node_cluster {
 bool node_first_members(const struct node *node, struct configuration *out);
 /* The address of a node, member or not; NULL if unknown. */
 const char *node_address(const struct node *node, raft_id id);
+/* The member `id` has reported this address, outside the peer links.  They check its identity when
+ * they connect there. */
+void node_member_moved(struct node *node, raft_id id, const char *raft_addr);
 
 const struct identity *node_identity(const struct node *node);
 

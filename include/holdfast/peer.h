@@ -20,6 +20,18 @@ enum lane {
 
 struct network;
 
+/* Why this node has no connection to a peer. */
+struct link_failure {
+    const char *step; /* "resolve", "connect", "tls", "response" or "refused"; NULL: no failure */
+    char why[256];
+};
+
+struct link_status {
+    uint64_t backlog_bytes; /* on the bulk lane: queued for the peer, and not yet in the kernel */
+    bool receiving;         /* a part of a body has arrived from the peer within the last second */
+    const struct link_failure *failure; /* or NULL; valid until the loop continues */
+};
+
 struct network_ops {
     /* Queues one encoded frame (takes the reference).  A full queue drops its oldest frame.
      * An `urgent` frame does not linger. */
@@ -33,6 +45,8 @@ struct network_ops {
     void (*set_peer)(struct network *, raft_id id, const char *address);
     /* Drops its queued frames.  An unknown id is fine. */
     void (*forget_peer)(struct network *, raft_id id);
+    /* Fills in what it knows; `out` is zeroed.  NULL if frames arrive whole and never queue. */
+    void (*status)(struct network *, raft_id id, struct link_status *out);
 };
 
 struct network {
@@ -81,9 +95,8 @@ struct transport_config {
     uint64_t cluster;
     raft_id self;
     unsigned char incarnation[INCARNATION_SIZE];
-    uint32_t connect_timeout_ms; /* of a peer connection */
-    uint32_t
-        response_timeout_ms;     /* closes a connection if the peer answers nothing for this long */
+    uint32_t connect_timeout_ms;  /* for TCP, to each address of a peer */
+    uint32_t response_timeout_ms; /* closes a connection that makes no progress for this long */
     uint32_t connections_max;    /* from other nodes to this one; 0: 256 */
     struct tls *tls;             /* of all connections; NULL: they are plain.  Borrowed */
 };

@@ -1,10 +1,13 @@
 /* client.c - the HTTP client for all requests between nodes: discovery, joining, and the greeting
  * that opens a peer link.  It resolves, connects, shakes hands, sends one request and reads the
- * response, or reports the step that failed.
+ * response, or reports the step that failed.  Each step has a timeout of its own, so round trips do
+ * not add up.
  *
  * evhttp's client cannot give up its connection after an upgrade, and has one timeout for all
  * steps.  Only nodes are at the other end, so a body is expected to have a Content-Length. */
 #include <holdfast/http_client.h>
+
+#include "dial.h"
 
 #include <holdfast/address.h>
 #include <holdfast/http.h>
@@ -24,8 +27,10 @@
 enum { HEAD_MAX = 8 * 1024 };
 
 struct http_client {
+    struct dial *dial; /* until TCP is connected */
+    struct socket_address remote;
     struct bufferevent *bev;
-    struct evbuffer *request; /* until it is connected */
+    struct evbuffer *request; /* until it is sent */
     struct event *timer;
     size_t response_max, upgrade_size;
     uint32_t response_timeout_ms;
@@ -37,6 +42,7 @@ void http_client_cancel(struct http_client *client)
 {
     if (client == NULL)
         return;
+    dial_cancel(client->dial);
     if (client->bev != NULL) {
         tls_close_notify(client->bev);
         bufferevent_free(client->bev);
@@ -51,37 +57,35 @@ static void set_timer(struct http_client *client, uint32_t ms)
     event_add(client->timer, &(struct timeval) { ms / 1000, ms % 1000 * 1000 });
 }
 
-static enum http_client_failure current_step(const struct http_client *client, bool timed_out)
-{
-    struct bufferevent *bev = client->bev;
-    if (evbuffer_get_length(client->request) == 0)
-        return HTTP_CLIENT_RESPONSE;
-    if (bufferevent_socket_get_dns_error(bev) != 0 || (timed_out && bufferevent_getfd(bev) < 0))
-        return HTTP_CLIENT_RESOLVE;
-    return tls_is_secure(bev) && tls_written(bev) > 0 ? HTTP_CLIENT_HANDSHAKE : HTTP_CLIENT_CONNECT;
-}
-
-/* `reason` is NULL for a timeout. */
-static void fail(struct http_client *client, const char *reason)
+static void fail_step(struct http_client *client, enum http_client_failure step, const char *reason)
 {
     static const char *const steps[] = { [HTTP_CLIENT_RESOLVE] = "cannot resolve the name",
                                          [HTTP_CLIENT_CONNECT] = "cannot connect",
                                          [HTTP_CLIENT_HANDSHAKE] = "no TLS handshake",
+                                         [HTTP_CLIENT_UNTRUSTED] = "TLS failed",
                                          [HTTP_CLIENT_RESPONSE] = "no response" };
-    struct http_client_response response = { .failure = HTTP_CLIENT_UNTRUSTED };
-    tls_why_failed(client->bev, response.why, sizeof response.why);
-    if (response.why[0] == '\0') {
-        response.failure = current_step(client, reason == NULL);
-        snprintf(response.why, sizeof response.why, "%s: %s", steps[response.failure],
-                 reason != NULL ? reason : "timed out");
-    }
+    struct http_client_response response = { .failure = step, .remote = client->remote };
+    snprintf(response.why, sizeof response.why, "%s: %s", steps[step], reason);
     client->done(client->arg, &response);
     http_client_cancel(client);
 }
 
+/* After TCP has connected. */
+static void fail(struct http_client *client, const char *reason)
+{
+    char tls_reason[128];
+    bool sent = evbuffer_get_length(client->request) == 0;
+    tls_why_failed(client->bev, tls_reason, sizeof tls_reason);
+    if (tls_reason[0] != '\0')
+        fail_step(client, HTTP_CLIENT_UNTRUSTED, tls_reason);
+    else
+        fail_step(client, sent ? HTTP_CLIENT_RESPONSE : HTTP_CLIENT_HANDSHAKE, reason);
+}
+
 static void succeed(struct http_client *client, int status, size_t size)
 {
-    struct http_client_response response = { .status = status,
+    struct http_client_response response = { .remote = client->remote,
+                                             .status = status,
                                              .body = blob_new(size),
                                              .connection = client->bev };
     evbuffer_remove(bufferevent_get_input(client->bev), response.body->data, size);
@@ -99,6 +103,7 @@ static void on_read(struct bufferevent *bev, void *arg)
     struct evbuffer *in = bufferevent_get_input(bev);
     char head[HEAD_MAX + 1] = "";
     int status = 0;
+    set_timer(client, client->response_timeout_ms);
     evbuffer_copyout(in, head, HEAD_MAX);
     char *end = strstr(head, "\r\n\r\n");
     if (end == NULL && evbuffer_get_length(in) < HEAD_MAX)
@@ -123,12 +128,10 @@ static void on_read(struct bufferevent *bev, void *arg)
     }
 }
 
-static void on_connected(struct http_client *client)
+static void send_request(struct http_client *client)
 {
     struct bufferevent *bev = client->bev;
-    /* Without it a second small write waits 40 ms for a delayed acknowledgement. */
-    (void)setsockopt(bufferevent_getfd(bev), IPPROTO_TCP, TCP_NODELAY, &(int) { 1 }, sizeof(int));
-    bufferevent_priority_set(bev, 0); /* a new descriptor has reset it */
+    bufferevent_priority_set(bev, 0); /* the end of a handshake has reset it */
     bufferevent_disable(bev, EV_WRITE);
     bufferevent_enable(bev, EV_READ);
     require_memory(bufferevent_write_buffer(bev, client->request) == 0);
@@ -138,19 +141,40 @@ static void on_connected(struct http_client *client)
 
 static void on_event(struct bufferevent *bev, short what, void *arg)
 {
-    int error = errno, dns_error = bufferevent_socket_get_dns_error(bev);
+    int error = errno;
+    (void)bev;
     if (what & BEV_EVENT_CONNECTED)
-        on_connected(arg);
-    else if (dns_error != 0)
-        fail(arg, evutil_gai_strerror(dns_error));
+        send_request(arg);
     else
         fail(arg, (what & BEV_EVENT_EOF) || error == 0 ? "connection closed" : strerror(error));
+}
+
+static void on_dialed(void *arg, const struct dial_result *result)
+{
+    struct http_client *client = arg;
+    client->dial = NULL;
+    if (result->failure != HTTP_CLIENT_OK) {
+        fail_step(client, result->failure, result->reason);
+        return;
+    }
+    client->remote = result->remote;
+    /* Without it a second small write waits 40 ms for a delayed acknowledgement. */
+    (void)setsockopt(result->fd, IPPROTO_TCP, TCP_NODELAY, &(int) { 1 }, sizeof(int));
+    require_memory(bufferevent_setfd(client->bev, result->fd) == 0); /* starts the handshake */
+    bufferevent_priority_set(client->bev, 0);
+    if (tls_is_secure(client->bev))
+        set_timer(client, client->response_timeout_ms);
+    else
+        send_request(client);
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *arg)
 {
     (void)fd;
-    fail(arg, what == EV_TIMEOUT ? NULL : "invalid address");
+    if (what == EV_TIMEOUT)
+        fail(arg, "timed out");
+    else
+        fail_step(arg, HTTP_CLIENT_CONNECT, "invalid address");
 }
 
 struct http_client *http_client_start(struct event_base *base,
@@ -184,9 +208,9 @@ struct http_client *http_client_start(struct event_base *base,
         evbuffer_add(client->request, request->body.data, request->body.size) == 0);
     event_priority_set(client->timer, 0);
     bufferevent_setcb(client->bev, on_read, NULL, on_event, client);
-    if (valid &&
-        bufferevent_socket_connect_hostname(client->bev, request->dns, AF_UNSPEC, host, port) == 0)
-        set_timer(client, request->connect_timeout_ms);
+    if (valid)
+        client->dial = dial_start(base, host, port, &request->hint, request->connect_timeout_ms,
+                                  on_dialed, client);
     else
         event_active(client->timer, EV_READ, 0);
     return client;

@@ -434,6 +434,15 @@ static void advance_state_clock(struct node *node, uint64_t now_ms)
     writes_submit(node, op);
 }
 
+void node_member_moved(struct node *node, raft_id id, const char *raft_addr)
+{
+    struct peer *peer = peers_find(node, id);
+    if (peer == NULL)
+        return;
+    peers_note_address(node, peer, raft_addr);
+    peers_greet(node, id);
+}
+
 /* A non-voter does not campaign.  It greets the others to find the leader, or to learn that it was
  * removed. */
 static void find_leader(struct node *node, uint64_t now_ms)

@@ -124,6 +124,14 @@ void peers_send(struct node *node, raft_id to, enum lane lane, bool answer,
     node->network->ops->send(node->network, to, lane, answer, frame_encode(frame));
 }
 
+struct link_status peers_link_status(const struct node *node, raft_id id)
+{
+    struct link_status status = { 0 };
+    if (node->network->ops->status != NULL)
+        node->network->ops->status(node->network, id, &status);
+    return status;
+}
+
 void peers_greet(struct node *node, raft_id to)
 {
     peers_send(node, to, LANE_CONTROL, false, &(struct frame){ .type = FRAME_INFO, .request = 0 });

@@ -95,6 +95,8 @@ void peers_sweep(struct node *node, uint64_t now_ms);
 /* Queues a frame.  `answer`: see struct network_ops. */
 void peers_send(struct node *node, raft_id to, enum lane lane, bool answer,
                 const struct frame *frame);
+/* The state of the connections to and from a peer; zero for an unknown one. */
+struct link_status peers_link_status(const struct node *node, raft_id id);
 /* Lets the peer see this node's envelope: it may know that this node was removed, or has lost
  * writes. */
 void peers_greet(struct node *node, raft_id to);

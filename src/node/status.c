@@ -124,6 +124,10 @@ uint32_t node_members(const struct node *node, struct node_member *out)
                                         .silence_ms = silence_of(node, at->id),
                                         .acknowledge_us = acknowledge_us(node, at->id) };
         probes_member(node, member);
+        struct link_status link = peers_link_status(node, at->id);
+        member->receiving = link.receiving;
+        if (link.failure != NULL)
+            member->link = *link.failure;
         snprintf(member->raft_addr, sizeof member->raft_addr, "%s", current->raft_addr[i]);
         for (uint32_t j = 0; j < n; j++) {
             if (announced[j].id != member->id)

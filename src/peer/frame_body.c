@@ -10,7 +10,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { LOG_INTERVAL_MS = 10 * 1000 };
+enum {
+    LOG_INTERVAL_MS = 10 * 1000,
+    /* A peer handles only whole bodies, so on a slow link a large one delays its first frames. */
+    BODY_BYTES = 1024 * 1024,
+};
 
 void endpoint_wake(struct endpoint *endpoint)
 {
@@ -33,7 +37,7 @@ size_t body_size(const struct frame_queue *queue, uint32_t *n_frames)
     size_t size = ENVELOPE_SIZE;
     for (*n_frames = 0; *n_frames < queue->n; ++*n_frames) {
         size_t more = frame_queue_at(queue, *n_frames)->size;
-        if (size + more > PEER_BODY_MAX)
+        if (*n_frames > 0 && size + more > BODY_BYTES)
             break;
         size += more;
     }

@@ -23,7 +23,6 @@ struct endpoint {
     struct transport_config config;
     char raft_addr[ADDRESS_MAX + 1]; /* where peers reach this node */
     struct event_base *base;
-    struct evdns_base *dns;
     struct network_events events;
     bool started;           /* events is valid; frames may leave */
     struct event *iteration_end; /* activated manually */
@@ -43,7 +42,7 @@ struct sender {
     char raft_addr[ADDRESS_MAX + 1]; /* "": unknown */
 };
 
-/* The size of a body with as many frames of the queue as fit, and their number. */
+/* The size of the next body from the queue, and the number of its frames: at least one. */
 size_t body_size(const struct frame_queue *queue, uint32_t *n_frames);
 /* Appends an envelope to `to` and the first n_frames of the queue, which leave it. */
 void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue, uint32_t n_frames,

@@ -7,6 +7,7 @@
 #include "inbound.h"
 
 #include <holdfast/address.h>
+#include <holdfast/clock.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 
@@ -15,7 +16,10 @@
 #include <stdlib.h>
 #include <strings.h>
 
-enum { LENGTH_PREFIX_SIZE = 4 }; /* of the length before each body of a stream */
+enum {
+    LENGTH_PREFIX_SIZE = 4,  /* of the length before each body of a stream */
+    ANSWERS_PER_TIMEOUT = 8, /* while bytes arrive */
+};
 
 static const char json[] = "application/json";
 static const char octets[] = "application/octet-stream";
@@ -23,10 +27,12 @@ static const char octets[] = "application/octet-stream";
 struct stream {
     TAILQ_ENTRY(stream) link;
     struct endpoint *endpoint;
+    const struct peer_table *peers;
     struct http_tunnel *tunnel;
     struct sender sender;
     bool pinged; /* an answer is due */
     size_t held; /* bytes of a body that is not whole yet */
+    uint64_t answered_ms;
 };
 
 /* Messages are our own text: nothing in them needs escaping. */
@@ -109,6 +115,19 @@ static struct blob *next_body(struct stream *stream, struct evbuffer *input, boo
     return NULL;
 }
 
+/* Any byte shows the sender that its stream is being read.  One answers all pings of an iteration;
+ * and since pings may wait behind large bodies, other input is answered from time to time, too. */
+static void report_progress(struct stream *stream)
+{
+    uint64_t now_ms = clock_monotonic_ms();
+    uint32_t every_ms = stream->endpoint->config.response_timeout_ms / ANSWERS_PER_TIMEOUT;
+    if (stream->pinged || now_ms >= stream->answered_ms + every_ms) {
+        http_tunnel_write(stream->tunnel, slice_of("", 1));
+        stream->answered_ms = now_ms;
+    }
+    stream->pinged = false;
+}
+
 static bool on_input(void *arg, struct evbuffer *input)
 {
     struct stream *stream = arg;
@@ -119,12 +138,14 @@ static bool on_input(void *arg, struct evbuffer *input)
     while ((body = next_body(stream, input, &invalid)) != NULL)
         if (body_deliver(stream->endpoint, body, &stream->sender, &from, why) != VERDICT_ACCEPTED)
             return false; /* the peer's next greeting gets the reason */
-    /* One reply to all pings of this iteration: any byte shows that this node is alive. */
-    if (stream->pinged && !invalid)
-        http_tunnel_write(stream->tunnel, slice_of("", 1));
-    stream->pinged = false;
+    if (invalid)
+        return false;
+    report_progress(stream);
     stream->held = evbuffer_get_length(input);
-    return !invalid;
+    struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
+    if (peer != NULL && stream->held > 0)
+        peer->partial_read_ms = clock_monotonic_ms();
+    return true;
 }
 
 static void on_close(void *arg)
@@ -171,8 +192,9 @@ static bool certificate_matches(const struct peer_table *peers, struct http_requ
             http_request_matches_host(request, host));
 }
 
-static void open_stream(struct endpoint *endpoint, struct http_request *request,
-                        const struct sender *sender, struct slice envelope)
+static void open_stream(struct endpoint *endpoint, const struct peer_table *peers,
+                        struct http_request *request, const struct sender *sender,
+                        struct slice envelope)
 {
     static const struct http_header headers[] = { { "Connection", "Upgrade" },
                                                   { "Upgrade", STREAM_PROTOCOL } };
@@ -180,7 +202,9 @@ static void open_stream(struct endpoint *endpoint, struct http_request *request,
     struct stream *stream = memory_new(sizeof *stream);
     struct http_tunnel_events events = { on_input, on_close, stream };
     stream->endpoint = endpoint;
+    stream->peers = peers;
     stream->sender = *sender;
+    stream->answered_ms = clock_monotonic_ms();
     stream->tunnel = http_reply_tunnel(request, headers, 2, envelope,
                                        LENGTH_PREFIX_SIZE + PEER_BODY_MAX, &events);
     if (stream->tunnel == NULL)
@@ -191,9 +215,10 @@ static void open_stream(struct endpoint *endpoint, struct http_request *request,
 
 /* ---- requests */
 
-static void accept_body(struct endpoint *endpoint, struct peer_links *peer,
+static void accept_body(struct endpoint *endpoint, const struct peer_table *peers,
                         struct http_request *request, const struct sender *sender)
 {
+    struct peer_links *peer = peer_table_find(peers, sender->expected);
     const char *upgrade = http_request_header(request, "Upgrade");
     struct evbuffer *body = evbuffer_new();
     require_memory(body != NULL);
@@ -203,7 +228,7 @@ static void accept_body(struct endpoint *endpoint, struct peer_links *peer,
         link_end_backoff(&peer->links[i]);
     http_request_trust(request);
     if (upgrade != NULL && strcasecmp(upgrade, STREAM_PROTOCOL) == 0)
-        open_stream(endpoint, request, sender, envelope);
+        open_stream(endpoint, peers, request, sender, envelope);
     else
         http_reply(request, 200, octets, NULL, 0, envelope);
     evbuffer_free(body);
@@ -232,13 +257,12 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
     }
     enum verdict verdict = body_deliver(endpoint, body, &sender, &from, why);
     sender.expected = from; /* of all that follows on this connection */
-    struct peer_links *peer = peer_table_find(peers, from);
     if (verdict == VERDICT_REFUSED)
         http_reply(request, 409, "text/plain", NULL, 0, slice_text(why));
     else if (verdict == VERDICT_LATER)
         reply_error(request, 503, "later", "this node is not ready yet");
-    else if (peer == NULL) /* the node accepts it, but has named no address for it */
+    else if (peer_table_find(peers, from) == NULL) /* accepted, but without an address */
         reply_error(request, 503, "later", "this node does not know the sender yet");
     else
-        accept_body(endpoint, peer, request, &sender);
+        accept_body(endpoint, peers, request, &sender);
 }

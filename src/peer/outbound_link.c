@@ -4,14 +4,14 @@
  * The first request greets the peer with an envelope.  If the peer accepts, HTTP ends there (101)
  * and the connection carries bodies, each prefixed with its size.  No frame leaves before that, so
  * frames queued when a connection fails or is refused have certainly not left.  A size of 0 is a
- * ping; a peer that leaves several unanswered is given up.
+ * ping.  The peer answers pings, and also answers while it receives a body, behind which pings wait
+ * on a slow link.  A peer that stays silent for several pings is given up.
  *
  * When certificates or keys have changed, the connection is replaced: it ends once all that was
  * written has reached the peer, and frames wait meanwhile.  So none is lost. */
 #include "outbound_link.h"
 
 #include <holdfast/http.h>
-#include <holdfast/http_client.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 #include <holdfast/tls.h>
@@ -26,7 +26,7 @@ enum {
     CONTROL_FRAMES_MAX = 256,
     CONTROL_BYTES_MAX = 1024 * 1024,
     BULK_FRAMES_MAX = 16 * 1024, /* as many as a node has writes waiting */
-    BULK_BYTES_MAX = 16 * 1024 * 1024,
+    BULK_BYTES_MAX = 2 * PEER_BODY_MAX,
     UNWRITTEN_MAX = 1024 * 1024, /* above this in the connection's buffer, frames stay queued */
     LINGER_BYTES = 64 * 1024,    /* a queue above this does not linger */
     BACKOFF_MIN_MS = 50,         /* doubled with each failure */
@@ -89,14 +89,33 @@ static void enter(struct link *link, enum link_state state, uint32_t ms)
     event_add(link->timer, &delay);
 }
 
-static void set_reachable(struct address *peer, bool reachable, const char *why)
+static void note_reachable(struct address *peer)
 {
-    if (reachable && !peer->reachable)
+    if (!peer->reachable)
         log_info("peer reachable", "peer=%016" PRIx64 " address=%s", peer->id, peer->text);
-    if (!reachable && peer->reachable)
-        log_info("peer unreachable", "peer=%016" PRIx64 " address=%s why=\"%s\"", peer->id,
-                 peer->text, why);
-    peer->reachable = reachable;
+    peer->reachable = true;
+}
+
+static void note_failure(struct address *peer, const char *step, const char *why)
+{
+    peer->failure.step = step;
+    snprintf(peer->failure.why, sizeof peer->failure.why, "%.*s", (int)sizeof peer->failure.why - 1,
+             why);
+}
+
+/* Logs the loss of a peer, and later each new reason. */
+static void note_unreachable(struct address *peer, const char *step, const char *why)
+{
+    note_failure(peer, step, why);
+    if (peer->reachable ||
+        (strcmp(peer->logged_why, why) != 0 && log_due(&peer->unreachable_logged_ms))) {
+        log_info("peer unreachable", "peer=%016" PRIx64 " address=%s step=%s why=\"%s\"", peer->id,
+                 peer->text, step, why);
+        memcpy(peer->logged_why, peer->failure.why, sizeof peer->logged_why);
+    }
+    if (peer->reachable)
+        peer->unreachable_logged_ms = 0;
+    peer->reachable = false;
 }
 
 /* ---- how a connection ends */
@@ -128,9 +147,9 @@ static void fail(struct link *link)
         report_unsent(link);
 }
 
-static void fail_unreachable(struct link *link, const char *why)
+static void fail_unreachable(struct link *link, const char *step, const char *why)
 {
-    set_reachable(link->to, false, why);
+    note_unreachable(link->to, step, why);
     fail(link);
 }
 
@@ -192,13 +211,15 @@ static void on_written(struct bufferevent *bev, void *arg)
 
 /* ---- reading */
 
-/* Only the answers to pings arrive. */
+/* Any byte is a sign of progress. */
 static void on_read(struct bufferevent *bev, void *arg)
 {
     struct link *link = arg;
     struct evbuffer *in = bufferevent_get_input(bev);
     evbuffer_drain(in, evbuffer_get_length(in));
     link->pings = 0;
+    if (link->state == LINK_RENEWING)
+        enter(link, LINK_RENEWING, link->endpoint->config.response_timeout_ms);
 }
 
 static void on_event(struct bufferevent *bev, short what, void *arg)
@@ -210,7 +231,7 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
         endpoint_wake(link->endpoint);
     } else {
         link->key = 0;
-        fail_unreachable(link, "connection closed");
+        fail_unreachable(link, "response", "connection closed");
     }
 }
 
@@ -221,10 +242,11 @@ static void on_refused(struct link *link, const struct blob *body)
     const struct network_events *events = &link->endpoint->events;
     char why[REFUSAL_MAX];
     snprintf(why, sizeof why, "%.*s", (int)body->size, (const char *)body->data);
-    for (char *c = why; *c != '\0'; c++) /* it goes to a log */
-        if ((unsigned char)*c < ' ')
+    for (char *c = why; *c != '\0'; c++) /* it goes to the log and into JSON */
+        if (*c < ' ' || *c > '~')
             *c = ' ';
     link->endpoint->stats.refused_out++;
+    note_failure(link->to, "refused", why);
     if (log_due(&link->to->refused_logged_ms))
         log_warn("a peer refused this node", "peer=%016" PRIx64 " address=%s why=\"%s\"",
                  link->to->id, link->to->text, why);
@@ -246,8 +268,19 @@ static bool upgrade(struct link *link, const struct http_client_response *respon
            VERDICT_REFUSED;
 }
 
+static void update_hint(struct link *link, const struct http_client_response *response, bool worked)
+{
+    if (response->remote.size > 0)
+        link->to->hint = (struct http_client_hint) { response->remote, worked };
+}
+
 static void on_no_response(struct link *link, const struct http_client_response *response)
 {
+    static const char *const steps[] = { [HTTP_CLIENT_RESOLVE] = "resolve",
+                                         [HTTP_CLIENT_CONNECT] = "connect",
+                                         [HTTP_CLIENT_HANDSHAKE] = "tls",
+                                         [HTTP_CLIENT_UNTRUSTED] = "tls",
+                                         [HTTP_CLIENT_RESPONSE] = "response" };
     bool untrusted = response->failure == HTTP_CLIENT_UNTRUSTED;
     /* While a new cluster key is handed out, a peer may not have it yet. */
     if ((untrusted || response->failure == HTTP_CLIENT_HANDSHAKE) &&
@@ -262,7 +295,34 @@ static void on_no_response(struct link *link, const struct http_client_response 
                  "cluster key, or valid certificates of one CA that name their hosts\"",
                  link->to->id, link->to->text, response->why);
     link->key = 0;
-    fail_unreachable(link, response->why);
+    update_hint(link, response, false);
+    fail_unreachable(link, steps[response->failure], response->why);
+}
+
+/* The peer has answered the greeting, but not with 101. */
+static void on_rejected(struct link *link, const struct http_client_response *response)
+{
+    struct address *peer = link->to;
+    char why[64];
+    if (response->status == 409) {
+        on_refused(link, response->body);
+    } else if (response->status == 403) {
+        note_failure(peer, "tls", "this node's certificate does not name its raft address");
+        if (log_due(&peer->refused_logged_ms))
+            log_warn("a peer refused this node's certificate",
+                     "peer=%016" PRIx64 " address=%s check=\"does it name the host of --raft-addr, "
+                     "and after a move also the previous host\"", peer->id, peer->text);
+    } else if (response->status == 400 && link->endpoint->config.tls == NULL) {
+        note_failure(peer, "tls", "the peer accepts only TLS");
+        if (log_due(&peer->refused_logged_ms))
+            log_warn("a peer accepts only TLS",
+                     "peer=%016" PRIx64 " address=%s check=\"does this node lack "
+                     "--cluster-key-file, or --peer-cert, which the others have\"",
+                     peer->id, peer->text);
+    } else {
+        snprintf(why, sizeof why, "the greeting was answered with status %d", response->status);
+        note_failure(peer, "response", why);
+    }
 }
 
 static void on_response(void *arg, const struct http_client_response *response)
@@ -273,18 +333,15 @@ static void on_response(void *arg, const struct http_client_response *response)
         on_no_response(link, response);
         return;
     }
-    set_reachable(link->to, true, NULL);
-    if (response->status == 409)
-        on_refused(link, response->body);
-    if (response->status == 400 && link->endpoint->config.tls == NULL &&
-        log_due(&link->to->refused_logged_ms))
-        log_warn("a peer accepts only TLS", "peer=%016" PRIx64 " address=%s check=\"does this node "
-                 "lack --cluster-key-file, or --peer-cert, which the others have\"",
-                 link->to->id, link->to->text);
+    note_reachable(link->to);
+    if (response->status != 101)
+        on_rejected(link, response);
     bool accepted = response->status == 101 && upgrade(link, response);
     if (link->state != LINK_CONNECTING || link->greeting != NULL)
         return; /* the node has changed the address meanwhile */
+    update_hint(link, response, accepted);
     if (accepted) {
+        link->to->failure.step = NULL;
         link->backoff_ms = BACKOFF_MIN_MS;
         enter(link, LINK_OPEN, link->endpoint->config.response_timeout_ms / PINGS_MAX);
         endpoint_wake(link->endpoint);
@@ -306,7 +363,7 @@ static void connect_link(struct link *link)
              endpoint->raft_addr);
     struct http_client_request request = {
         .address = link->to->text,
-        .dns = endpoint->dns,
+        .hint = link->to->hint,
         .tls = endpoint->config.tls,
         .key = link->key,
         .method = "POST",
@@ -346,7 +403,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     } else if (must_renew(link)) {
         renew(link);
     } else if (link->state != LINK_OPEN || link->pings == PINGS_MAX) {
-        fail_unreachable(link, "no response: timed out");
+        fail_unreachable(link, "response", "no response: timed out");
     } else {
         ping(link);
     }
@@ -397,6 +454,12 @@ void link_linger(struct link *link, uint32_t ms)
     link->linger_ms = ms;
     if (ms == 0)
         link_flush(link);
+}
+
+uint64_t link_backlog(const struct link *link)
+{
+    return link->queue.bytes +
+           (link->bev != NULL ? evbuffer_get_length(bufferevent_get_output(link->bev)) : 0);
 }
 
 void link_end_backoff(struct link *link)

@@ -11,6 +11,8 @@
 
 #include "frame_body.h"
 
+#include <holdfast/http_client.h>
+
 struct bufferevent;
 
 enum link_state {
@@ -29,7 +31,7 @@ struct link {
     struct http_client *greeting; /* CONNECTING */
     struct bufferevent *bev;      /* OPEN and RENEWING */
     struct event *timer; /* the state's deadline; OPEN: the next ping */
-    uint32_t pings;      /* sent since the peer last answered one */
+    uint32_t pings;      /* sent since the peer last answered */
     uint32_t backoff_ms; /* of the next failure */
     unsigned tls_version; /* of the certificates or keys that the connection was made with */
     unsigned key;         /* the index of the cluster key */
@@ -47,8 +49,11 @@ struct address {
     raft_id id;
     char text[ADDRESS_MAX + 1];
     char host[256];
-    bool reachable; /* as last logged */
-    uint64_t refused_logged_ms;
+    struct http_client_hint hint;
+    struct link_failure failure; /* the last one, until a greeting is accepted */
+    bool reachable;              /* as last logged */
+    char logged_why[sizeof((struct link_failure *)0)->why];
+    uint64_t unreachable_logged_ms, refused_logged_ms;
 };
 
 void link_init(struct link *link, struct endpoint *endpoint, struct address *to, enum lane lane);
@@ -59,6 +64,8 @@ void link_push(struct link *link, struct blob *frame, bool urgent);
 void link_flush(struct link *link);
 /* How long small amounts may wait for more; with 0 what waits leaves now. */
 void link_linger(struct link *link, uint32_t ms);
+/* The bytes that are queued, or in the connection's buffer. */
+uint64_t link_backlog(const struct link *link);
 /* Ends a backoff early: the peer was heard from. */
 void link_end_backoff(struct link *link);
 /* Closes the connection: the address has changed. */

@@ -7,6 +7,7 @@
 struct peer_links {
     struct address address;
     struct link links[LANES];
+    uint64_t partial_read_ms; /* when a part of a body last arrived from it; 0: never */
     struct peer_links *next_gone;
 };
 

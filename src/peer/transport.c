@@ -4,10 +4,10 @@
 
 #include "inbound.h"
 
+#include <holdfast/clock.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 
-#include <event2/dns.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,6 +18,7 @@ enum {
     SERVER_HEADERS_MAX = 8 * 1024,
     SERVER_HEADERS_TIMEOUT_MS = 5000,
     SERVER_IDLE_TIMEOUT_MS = 600 * 1000,
+    RECEIVING_MS = 1000,
 };
 
 static void on_request(void *arg, struct http_request *request)
@@ -98,24 +99,27 @@ static void forget_peer(struct network *network, raft_id id)
     endpoint_wake(&transport->endpoint);
 }
 
+static void get_status(struct network *network, raft_id id, struct link_status *out)
+{
+    const struct peer_links *peer = peer_table_find(&transport_of(network)->peers, id);
+    if (peer == NULL)
+        return;
+    out->backlog_bytes = link_backlog(&peer->links[LANE_BULK]);
+    out->receiving =
+        peer->partial_read_ms != 0 && clock_monotonic_ms() < peer->partial_read_ms + RECEIVING_MS;
+    /* The control lane is always in use, so its failure is never out of date. */
+    if (peer->links[LANE_CONTROL].state != LINK_OPEN && peer->address.failure.step != NULL)
+        out->failure = &peer->address.failure;
+}
+
 static const struct network_ops ops = { .send = send_frame,
                                         .flush = flush_now,
                                         .linger = linger,
                                         .set_peer = set_peer,
-                                        .forget_peer = forget_peer };
+                                        .forget_peer = forget_peer,
+                                        .status = get_status };
 
 /* ---- setup and teardown */
-
-/* Names are looked up without stopping the loop: /etc/hosts first, then the name servers. */
-static struct evdns_base *new_resolver(struct event_base *base)
-{
-    struct evdns_base *dns = evdns_base_new(base, EVDNS_BASE_DISABLE_WHEN_INACTIVE);
-    require_memory(dns != NULL);
-    /* A machine without either file still has numeric addresses. */
-    (void)evdns_base_resolv_conf_parse(dns, DNS_OPTIONS_ALL, "/etc/resolv.conf");
-    (void)evdns_base_load_hosts(dns, "/etc/hosts");
-    return dns;
-}
 
 enum err transport_new(struct event_base *base, const struct transport_config *config,
                        const char *raft_addr, struct transport **out, char *message)
@@ -149,7 +153,6 @@ enum err transport_new(struct event_base *base, const struct transport_config *c
         return ERR_IO;
     }
     http_server_pause(transport->server);
-    endpoint->dns = new_resolver(base);
     endpoint->iteration_end = event_new(base, -1, 0, on_iteration_end, transport);
     require_memory(endpoint->iteration_end != NULL);
     event_priority_set(endpoint->iteration_end, 0);
@@ -193,7 +196,6 @@ void transport_free(struct transport *transport)
         return;
     peer_table_fini(&transport->peers);
     http_server_free(transport->server);
-    evdns_base_free(transport->endpoint.dns, 1);
     event_free(transport->endpoint.iteration_end);
     free(transport);
 }

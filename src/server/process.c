@@ -7,6 +7,7 @@
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/panic.h>
+#include <holdfast/text.h>
 #include <holdfast/tls.h>
 
 #include <errno.h>
@@ -19,8 +20,8 @@
 #include <unistd.h>
 
 enum {
-    PEER_CONNECT_TIMEOUT_MS = 500,
-    PEER_ANSWER_TIMEOUT_MS = 5000, /* enough for a full body on a slow line */
+    PEER_CONNECT_TIMEOUT_MS = 2000, /* the kernel repeats a lost SYN after one second */
+    PEER_ANSWER_TIMEOUT_MS = 5000,  /* without any progress */
     STOP_POLL_MS = 10,
     IDLE_CHECKS = 3, /* the last responses may still be on their way at the first */
     REMOVED_STOP_MS = 1000,
@@ -142,11 +143,14 @@ static int open_stores(struct process *process)
 static int refuse_move(const struct process *process)
 {
     const struct options *options = &process->options;
+    char others[MEMBERS_MAX * (ADDRESS_MAX + 1)] = ""; /* all, since they may have moved too */
+    for (uint32_t i = 0; i < options->peers.n; i++)
+        text_append(others, sizeof others, ",", options->peers.at[i]);
     return usage_error(
         "the data directory %s/%s belongs to the node with the raft address %s, not %s; if it "
         "has moved there, start it with --join=%s instead of --peers",
         options->data_dir, options->id, process->stored_raft_addr, options->raft_addr,
-        options->peers.n > 0 ? options->peers.at[0] : options->raft_addr);
+        options->peers.n > 0 ? others : options->raft_addr);
 }
 
 /* A removed node does not start.  The node object exists already, and knows the members to join. */
@@ -449,6 +453,7 @@ static void run(struct process *process)
     transport_start(process->transport, &events);
     loop_start(&process->loop, process->node);
     server_watch_start(process);
+    server_locator_start(process);
     systemd_notify("READY=1");
     if (event_base_dispatch(process->loop.base) < 0)
         panic(EXIT_STATUS_IO, "the event loop failed");
@@ -462,6 +467,7 @@ static void free_event(struct event *event)
 
 static void close_all(struct process *process)
 {
+    server_locator_free(process->locator);
     loop_stop(&process->loop);
     if (process->api != NULL) /* its operations use the node and the stores */
         api_detach(process->api);

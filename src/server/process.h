@@ -29,6 +29,7 @@ struct process {
     struct admission *admission;
     struct api *api;
     struct tracer *tracer; /* NULL: without --trace-collector */
+    struct locator *locator;
 
     struct tls *client_tls, *peer_tls; /* NULL: that port is plain */
     struct event *tls_timer;           /* polls their files for changes */
@@ -70,6 +71,9 @@ bool server_discover(struct process *process, bool *stopped, char *why);
 /* --join: asks until a member accepts this node, and fills in cluster, id (unless it is set) and
  * members. False with a message in `why` if the cluster refuses. */
 bool server_join(struct process *process, char *why);
+/* From now on, looks for silent members at the addresses that the flags name. */
+void server_locator_start(struct process *process);
+void server_locator_free(struct locator *locator); /* NULL is fine */
 /* Reads a JSON member that holds an id: 16 hexadecimal digits. */
 bool server_read_id(const struct cJSON *object, const char *name, uint64_t *out);
 /* This data directory is that of a node that joined. */

@@ -92,7 +92,7 @@ static void forget_no_peer(struct network *net, raft_id id)
 
 static void start_node(void)
 {
-    static const struct network_ops ops = { send_nothing, flush_nothing, linger_nothing, set_no_peer, forget_no_peer };
+    static const struct network_ops ops = { send_nothing, flush_nothing, linger_nothing, set_no_peer, forget_no_peer, NULL };
     struct node_host host = { .now_ms = now_ms, .now_us = now_us, .wall_ms = now_ms, .wake = wake,
                               .refused = refused };
     struct storage_options storage = { .wake = storage_wake };

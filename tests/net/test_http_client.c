@@ -1,12 +1,13 @@
 /* test_http_client.c - the client for requests between nodes, against a socket that replies with
  * given bytes, one at a time. */
 #include <holdfast/http_client.h>
+#include <holdfast/lookup.h>
 
 #include <arpa/inet.h>
 #include <check.h>
 #include <event2/bufferevent.h>
-#include <event2/dns.h>
 #include <event2/event.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -56,6 +57,8 @@ static void exchange(const char *reply)
     calls = 0;
     ck_assert_int_eq(listen(listener, 1), 0);
     http_client_start(base, &request, on_done, NULL);
+    while (poll(&(struct pollfd){ .fd = listener, .events = POLLIN }, 1, 0) == 0)
+        event_base_loop(base, EVLOOP_NONBLOCK);
     int fd = accept(listener, NULL, NULL);
     ssize_t n;
     while ((n = recv(fd, received, sizeof received - 1, MSG_DONTWAIT)) <= 0)
@@ -137,16 +140,52 @@ START_TEST(the_failed_step_is_named)
     expect_failure(HTTP_CLIENT_RESPONSE, "no response: timed out");
     request.address = "no port";
     expect_failure(HTTP_CLIENT_CONNECT, "cannot connect: invalid address");
+    request.address = "a..b:1"; /* rejected without asking a name server */
+    expect_failure(HTTP_CLIENT_RESOLVE, "cannot resolve the name: Name or service not known");
+}
+END_TEST
 
-    request.dns = evdns_base_new(base, EVDNS_BASE_DISABLE_WHEN_INACTIVE);
-    evdns_base_set_option(request.dns, "timeout", "0.2");
-    evdns_base_set_option(request.dns, "attempts", "1");
-    ck_assert_int_eq(evdns_base_nameserver_ip_add(request.dns, address), 0); /* no UDP there */
-    request.address = "node.invalid:1";
-    request.connect_timeout_ms = 20;
-    expect_failure(HTTP_CLIENT_RESOLVE, "cannot resolve the name: timed out");
-    event_base_dispatch(base); /* until the abandoned lookup has ended */
-    evdns_base_free(request.dns, 1);
+START_TEST(an_address_that_worked_is_used_without_resolving_the_name)
+{
+    exchange("HTTP/1.1 200 OK\r\n\r\n");
+    request.hint = (struct http_client_hint){ result.remote, true };
+    request.address = "a..b:1";
+    exchange("HTTP/1.1 204 No Content\r\n\r\n");
+    ck_assert_int_eq(result.status, 204);
+    request.hint.worked = false;
+    expect_failure(HTTP_CLIENT_RESOLVE, "cannot resolve the name: Name or service not known");
+}
+END_TEST
+
+/* Blocks until the pipe is closed. */
+static void read_pipe(void *query)
+{
+    ck_assert_int_eq(read(*(int *)query, &(char){ 0 }, 1), 0);
+}
+
+static void on_looked_up(void *arg, const void *query)
+{
+    (void)arg, (void)query;
+    calls++;
+}
+
+START_TEST(blocked_lookups_are_limited_and_can_be_cancelled)
+{
+    int fds[2];
+    ck_assert_int_eq(pipe(fds), 0);
+    calls = 0;
+    for (int i = 0; i < LOOKUPS_MAX; i++) {
+        struct lookup *lookup = lookup_start(base, read_pipe, fds, sizeof fds, on_looked_up, NULL);
+        ck_assert_ptr_nonnull(lookup);
+        if (i > 0)
+            lookup_cancel(lookup);
+    }
+    request.address = "localhost:1";
+    expect_failure(HTTP_CLIENT_RESOLVE, "cannot resolve the name: too many lookups, threads or open files");
+    calls = 0;
+    close(fds[1]);
+    event_base_dispatch(base);
+    ck_assert_uint_eq(calls, 1);
 }
 END_TEST
 
@@ -170,6 +209,8 @@ int main(void)
     tcase_add_test(tcase, invalid_responses_fail);
     tcase_add_test(tcase, headers_have_a_limit);
     tcase_add_test(tcase, the_failed_step_is_named);
+    tcase_add_test(tcase, an_address_that_worked_is_used_without_resolving_the_name);
+    tcase_add_test(tcase, blocked_lookups_are_limited_and_can_be_cancelled);
     tcase_add_test(tcase, a_cancelled_request_does_not_call_back);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

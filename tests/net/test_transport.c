@@ -331,6 +331,43 @@ START_TEST(a_peer_that_stops_answering_pings_times_out)
 }
 END_TEST
 
+static struct link_status status_of(struct node *node, const struct node *peer)
+{
+    struct network *network = transport_network(node->transport);
+    struct link_status status = { 0 };
+    network->ops->status(network, peer->id, &status);
+    return status;
+}
+
+/* The test relays the connection, and passes on the frame so slowly that no ping gets through. */
+START_TEST(a_body_may_take_longer_than_the_timeout_while_its_bytes_arrive)
+{
+    struct network *network = transport_network(nodes[0].transport);
+    char bytes[1024];
+    uint16_t port;
+    int listener = tool_listen(&port);
+    set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", port);
+    network->ops->send(network, nodes[1].id, LANE_BULK, false, frame_of("slow", 100 * sizeof bytes));
+    ck_assert_uint_ge(status_of(&nodes[0], &nodes[1]).backlog_bytes, 100 * sizeof bytes);
+    int near = accept_one(listener), far = tool_connect(nodes[1].port);
+    bool receiving = false;
+    while (nodes[1].frames == 0) {
+        ssize_t n = recv(near, bytes, sizeof bytes, MSG_DONTWAIT);
+        ck_assert(n <= 0 || tool_send(base, far, bytes, (size_t)n));
+        n = recv(far, bytes, sizeof bytes, MSG_DONTWAIT);
+        ck_assert(n <= 0 || tool_send(base, near, bytes, (size_t)n));
+        tool_turn(base, 25);
+        receiving = receiving || status_of(&nodes[1], &nodes[0]).receiving;
+        ck_assert_uint_eq(nodes[0].unreachable[LANE_BULK], 0);
+    }
+    ck_assert(receiving && !status_of(&nodes[0], &nodes[1]).receiving);
+    ck_assert_uint_eq(status_of(&nodes[0], &nodes[1]).backlog_bytes, 0);
+    close(near);
+    close(far);
+    close(listener);
+}
+END_TEST
+
 START_TEST(another_node_at_the_address_is_not_taken_for_the_peer)
 {
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", nodes[2].port);
@@ -382,7 +419,7 @@ START_TEST(large_frames_arrive_intact_in_messages_within_the_size_limit)
     WAIT(nodes[1].frames, 13);
     ck_assert_str_eq(nodes[1].last, "last");
     ck_assert_uint_eq(nodes[1].bytes, 12 * 1024 * 1024 + 4);
-    ck_assert_uint_eq(stats_of(&nodes[1]).bodies_in, 2);
+    ck_assert_uint_eq(stats_of(&nodes[1]).bodies_in, 13);
 }
 END_TEST
 
@@ -555,6 +592,7 @@ int main(void)
     tcase_add_test(tcase, unsent_frames_are_reported_to_the_node);
     tcase_add_test(tcase, a_peer_that_never_responds_times_out);
     tcase_add_test(tcase, a_peer_that_stops_answering_pings_times_out);
+    tcase_add_test(tcase, a_body_may_take_longer_than_the_timeout_while_its_bytes_arrive);
     tcase_add_test(tcase, another_node_at_the_address_is_not_taken_for_the_peer);
     tcase_add_test(tcase, a_peer_may_change_its_address);
     tcase_add_test(tcase, names_in_the_hosts_file_are_resolved);

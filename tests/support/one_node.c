@@ -83,7 +83,7 @@ static void forget_no_peer(struct network *network, raft_id id)
 
 struct one_node *one_node_new(void)
 {
-    static const struct network_ops ops = { send_nothing, flush_nothing, linger_nothing, set_no_peer, forget_no_peer };
+    static const struct network_ops ops = { send_nothing, flush_nothing, linger_nothing, set_no_peer, forget_no_peer, NULL };
     struct one_node *one = memory_new(sizeof *one);
     struct node_host host = { .now_ms = now_ms,
                               .now_us = now_us,

@@ -105,6 +105,37 @@ START_TEST(a_node_that_only_the_doctor_command_cannot_reach_is_a_warning)
 }
 END_TEST
 
+static void fail_link(unsigned from, struct observed_link link)
+{
+    cluster.nodes[from].unreachable[cluster.nodes[from].n_unreachable++] = link;
+}
+
+START_TEST(a_failed_link_between_followers_is_reported_with_its_step)
+{
+    fail_link(1, (struct observed_link){ "3", "resolve", "cannot resolve the name: no such host" });
+    ck_assert(!doctor_views_agree(&cluster));
+    expect(1, 0, "problem  n3: answers here, but n2 cannot reach it at h:9003: cannot resolve the name: no such "
+                 "host; check the name");
+}
+END_TEST
+
+START_TEST(a_follower_behind_a_thin_link_is_not_stuck)
+{
+    cluster.members[1].lag = 40;
+    cluster.members[1].stuck = cluster.nodes[1].receiving = true;
+    expect(0, 2, "warning  n2: is 40 entries behind, and is receiving them slowly");
+}
+END_TEST
+
+START_TEST(refused_connections_to_a_node_that_is_down_are_no_further_finding)
+{
+    take_down(1);
+    fail_link(0, (struct observed_link){ "2", "connect", "cannot connect: Connection refused" });
+    ck_assert(doctor_views_agree(&cluster));
+    expect(1, 1, "problem  n2: does not answer at h:8002");
+}
+END_TEST
+
 START_TEST(a_node_that_the_leader_cannot_reach_is_a_problem)
 {
     cluster.members[2].silence_ms = UINT64_MAX;
@@ -368,6 +399,9 @@ int main(void)
     tcase_add_test(tcase, without_a_majority_there_is_no_leader);
     tcase_add_test(tcase, a_node_that_only_the_doctor_command_cannot_reach_is_a_warning);
     tcase_add_test(tcase, a_node_that_the_leader_cannot_reach_is_a_problem);
+    tcase_add_test(tcase, a_failed_link_between_followers_is_reported_with_its_step);
+    tcase_add_test(tcase, a_follower_behind_a_thin_link_is_not_stuck);
+    tcase_add_test(tcase, refused_connections_to_a_node_that_is_down_are_no_further_finding);
     tcase_add_test(tcase, a_stale_leader_is_a_problem);
     tcase_add_test(tcase, nodes_of_other_clusters_and_non_members_are_reported);
     tcase_add_test(tcase, an_unused_endpoint_is_not_a_problem);

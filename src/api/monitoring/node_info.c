@@ -68,6 +68,27 @@ static void write_waiting(struct json *out, const struct node_cluster *cluster)
     json_close(out, ']');
 }
 
+/* Whether a large message is arriving, and the members that this node cannot connect to. */
+static void write_links(struct json *out, const struct node_cluster *cluster)
+{
+    bool receiving = false;
+    for (uint32_t i = 0; i < cluster->n; i++)
+        receiving = receiving || cluster->at[i].receiving;
+    json_bool(out, "receiving", receiving);
+    json_open(out, "unreachable", '[');
+    for (uint32_t i = 0; i < cluster->n; i++) {
+        const struct node_member *member = &cluster->at[i];
+        if (member->link.step == NULL)
+            continue;
+        json_open(out, NULL, '{');
+        json_id(out, "id", member->id);
+        json_text(out, "step", member->link.step);
+        json_text(out, "why", member->link.why);
+        json_close(out, '}');
+    }
+    json_close(out, ']');
+}
+
 /* The progress of a snapshot fetch. */
 static void write_fetch(struct json *out, const struct node_status *status)
 {
@@ -132,6 +153,7 @@ static void status_done(struct call *call)
     json_bool(&out, "stopping", status->stopping);
     if (status->bootstrapping)
         write_waiting(&out, call->op.cluster);
+    write_links(&out, call->op.cluster);
     write_fetch(&out, status);
     tls_status_write(&out, api, status->wall_ms);
     info_write_alarms(&out, api, status);

@@ -11,6 +11,7 @@
 enum {
     HELD_MAX = 1024, /* messages that wait for their ticket; beyond, the oldest is dropped */
     FRAME_BYTES_MAX = 1024 * 1024, /* of one append frame, but at least one entry */
+    PROBE_BYTES = 64 * 1024,       /* a probe that has as many gets no further frame */
 };
 
 struct outbox {
@@ -49,19 +50,35 @@ static void append_flush(struct append *append)
     append->frame_bytes = 0;
 }
 
+/* The core resumes after the first frame of a probe that is acknowledged, and sends the rest again.
+ * On a slow link that matters, so a probe ends early. */
+static bool is_large_probe(const struct append *append)
+{
+    struct raft_progress members[RAFT_MEMBERS_MAX];
+    if (append->bytes < PROBE_BYTES)
+        return false;
+    uint32_t n = raft_progress(append->node->raft, members);
+    for (uint32_t i = 0; i < n; i++)
+        if (members[i].id == append->frame.raft.msg.to)
+            return members[i].probing;
+    return false;
+}
+
 /* A record that comes from the log lives only while the log is being read, so a frame never mixes
  * entries of the log with those of the tail, and is sent before the read ends. */
 static bool append_add(void *arg, raft_index index, struct slice record)
 {
     struct append *append = arg;
     struct raft_msg *msg = &append->frame.raft.msg;
-    if (append->bytes > 0 && append->bytes + record.size > APPEND_BYTES_MAX) {
+    bool frame_full = msg->append.n == append->node->config.batch_entries ||
+                      (msg->append.n > 0 && append->frame_bytes + record.size > FRAME_BYTES_MAX);
+    if ((append->bytes > 0 && append->bytes + record.size > APPEND_BYTES_MAX) ||
+        (frame_full && is_large_probe(append))) {
         if (msg->append.n > 0)
             append_flush(append);
         return false;
     }
-    if (msg->append.n == append->node->config.batch_entries ||
-        (msg->append.n > 0 && append->frame_bytes + record.size > FRAME_BYTES_MAX))
+    if (frame_full)
         append_flush(append);
     append->frame.raft.record_bytes[msg->append.n++] = record;
     append->frame_bytes += record.size;
@@ -72,6 +89,15 @@ static bool append_add(void *arg, raft_index index, struct slice record)
     return append->left > 0;
 }
 
+/* The core's window counts messages, not bytes.  On a slow link the queue would overflow, and all
+ * that follows a dropped frame would be sent in vain.  So entries wait in the log until the link
+ * has caught up.  (truncated_at cannot hold back the first entry.) */
+static bool is_congested(const struct node *node, const struct raft_msg *msg)
+{
+    return msg->append.prev > 0 &&
+           peers_link_status(node, msg->to).backlog_bytes >= APPEND_BYTES_MAX;
+}
+
 static void send_append(struct node *node, const struct raft_msg *msg)
 {
     static struct slice records[RAFT_BATCH_MAX];
@@ -80,19 +106,21 @@ static void send_append(struct node *node, const struct raft_msg *msg)
     append.frame.raft.msg = *msg;
     append.frame.raft.record_bytes = records;
     append.frame.raft.msg.append.n = 0;
+    struct peer *peer = peers_find(node, msg->to);
+    if (peer == NULL)
+        return; /* forgotten since this message was held */
+    if (peer->truncated_at != 0 && msg->append.prev >= peer->truncated_at)
+        return; /* the previous append was cut short */
     if (msg->append.n == 0) {
         append_flush(&append);
         return;
     }
     if (msg->append.prev + 1 < raft_first_index(node->raft))
         return; /* it waited while its entries were dropped; the core knows of that */
-    struct peer *peer = peers_find(node, msg->to);
-    if (peer == NULL)
-        return; /* forgotten since this message was held */
-    if (peer->truncated_at != 0 && msg->append.prev >= peer->truncated_at)
-        return; /* the previous append was cut short */
-    log_writer_read(node, msg->append.prev + 1, append_add, &append);
-    pace_sent(node, peer, msg->append.prev + msg->append.n - append.left);
+    if (!is_congested(node, msg)) {
+        log_writer_read(node, msg->append.prev + 1, append_add, &append);
+        pace_sent(node, peer, msg->append.prev + msg->append.n - append.left);
+    }
     if (append.left > 0) { /* after this step, RAFT_SENT makes the core resend the rest */
         peer->truncated_at = msg->append.prev + msg->append.n - append.left;
         node_wake(node);

@@ -201,6 +201,14 @@ static void request_chunk(struct node *node, uint64_t offset, uint64_t size)
     peers_send(node, fetch->from, LANE_BULK, true, &frame);
 }
 
+/* On a slow link a chunk waits behind the others.  It counts as lost only when nothing arrives. */
+static uint64_t retry_deadline(const struct node *node, const struct window_slot *slot)
+{
+    uint64_t progress_ms = node->fetch->progress_ms;
+    return (slot->asked_ms > progress_ms ? slot->asked_ms : progress_ms) +
+           timeouts(node, RETRY_TIMEOUTS);
+}
+
 static void request_chunks(struct node *node)
 {
     struct fetch *fetch = node->fetch;
@@ -208,7 +216,7 @@ static void request_chunks(struct node *node)
     for (int i = 0; i < WINDOW && offset < fetch->info.size; i++, offset += chunk_size(node)) {
         struct window_slot *slot = &fetch->window[i];
         bool asked = slot->asked_ms != 0;
-        if (slot->bytes != NULL || (asked && now < slot->asked_ms + timeouts(node, RETRY_TIMEOUTS)))
+        if (slot->bytes != NULL || (asked && now < retry_deadline(node, slot)))
             continue;
         node->stats.snapshot_chunks_repeated += asked;
         slot->asked_ms = now;
@@ -402,6 +410,11 @@ void fetch_run(struct node *node)
     }
     if ((fetch->phase != OPENING && fetch->phase != READING) || node->stopping)
         return;
+    /* Part of a chunk, or of what was queued before it, is progress too. */
+    if (fetch->phase == READING && peers_link_status(node, fetch->from).receiving) {
+        fetch->progress_ms = now;
+        send_keepalive(node, now);
+    }
     if (is_obsolete(node, now)) {
         log_info("no longer needs a snapshot", "applied=%" PRIu64, statemachine_applied(node->sm));
         reset(node);
@@ -427,7 +440,7 @@ uint64_t fetch_deadline(const struct node *node)
     for (int i = 0; i < WINDOW; i++) {
         const struct window_slot *slot = &fetch->window[i];
         if (slot->asked_ms != 0 && slot->bytes == NULL)
-            due = min_u64(due, slot->asked_ms + late);
+            due = min_u64(due, retry_deadline(node, slot));
     }
     return due;
 }

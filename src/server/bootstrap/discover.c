@@ -9,13 +9,11 @@
 #include <holdfast/http_client.h>
 #include <holdfast/json.h>
 #include <holdfast/panic.h>
-#include <holdfast/thread.h>
 #include <holdfast/tls.h>
 
 #include <cjson/cJSON.h>
 #include <event2/event.h>
 #include <signal.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -41,6 +39,8 @@ struct discoverer {
     struct http_server *server;
     struct event *sigterm, *sigint;
     bool ending;
+    struct lookup *lookup; /* NULL: `query` has the answer */
+    struct discover_query query;
     struct discovery discovery;
     struct round round;
     struct whois_request requests[REPLIES_MAX];
@@ -207,33 +207,25 @@ static void send_whois(struct discoverer *discoverer, const char *contact)
 
 /* ---- a lookup, on its own thread so that requests are answered meanwhile */
 
-struct lookup_job {
-    const struct options *options;
-    struct contacts *found;
-    char *why;
-    bool good;
-    atomic_bool done;
-};
-
-static void *run_lookup(void *arg)
+static void on_resolved(void *arg, const void *query)
 {
-    struct lookup_job *job = arg;
-    job->good =
-        discover_resolve(&job->options->discover, job->options->dns_server, job->found, job->why);
-    atomic_store(&job->done, true);
-    return NULL;
+    struct discoverer *discoverer = arg;
+    discoverer->lookup = NULL;
+    discoverer->query = *(const struct discover_query *)query;
 }
 
 static bool resolve(struct discoverer *discoverer, struct contacts *out, char *why)
 {
-    struct lookup_job job = { .options = discoverer->options, .found = out, .why = why };
-    pthread_t thread;
-    if (!thread_start(&thread, "lookup", run_lookup, &job))
-        panic(EXIT_STATUS_IO, "cannot create a thread");
-    while (!atomic_load(&job.done))
+    const struct options *options = discoverer->options;
+    discoverer->lookup = discover_lookup(discoverer->base, &options->discover, options->dns_server,
+                                         on_resolved, discoverer);
+    if (discoverer->lookup == NULL)
+        return reject(why, "cannot start a lookup: too many threads or open files");
+    while (discoverer->lookup != NULL)
         run_loop_for(discoverer, POLL_MS);
-    pthread_join(thread, NULL);
-    return job.good;
+    *out = discoverer->query.found;
+    memcpy(why, discoverer->query.why, WHY_MAX);
+    return discoverer->query.good;
 }
 
 /* ---- rounds */

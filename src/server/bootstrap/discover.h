@@ -13,6 +13,7 @@
 #ifndef SERVER_BOOTSTRAP_DISCOVER_H
 #define SERVER_BOOTSTRAP_DISCOVER_H
 
+#include <holdfast/lookup.h>
 #include <holdfast/values.h>
 
 enum { CONTACTS_MAX = 32 };
@@ -29,6 +30,17 @@ struct contacts {
  * DNS could not be asked. */
 bool discover_resolve(const struct discover_source *source, const char *server,
                       struct contacts *out, char *why);
+
+/* The same off the event loop; `done` gets a struct discover_query.  Returns as lookup_start. */
+struct discover_query {
+    struct discover_source source;
+    char server[ADDRESS_MAX + 1];
+    bool good;
+    struct contacts found;
+    char why[WHY_MAX];
+};
+struct lookup *discover_lookup(struct event_base *base, const struct discover_source *source,
+                               const char *server, lookup_done_fn *done, void *arg);
 
 enum whois_kind {
     WHOIS_NONE,    /* none, or not that of a Holdfast node */

@@ -18,7 +18,7 @@
 
 enum { DNS_ANSWER_MAX = 16 * 1024, DNS_TIMEOUT_S = 2, DNS_TRIES = 2 };
 
-struct lookup {
+struct dns_client {
     struct __res_state resolver;
     unsigned char reply[DNS_ANSWER_MAX];
     ns_msg message;
@@ -26,23 +26,23 @@ struct lookup {
 };
 
 /* The number of records in the answer; 0 as well if there is no such name; -1: see `why`. */
-static int query(struct lookup *lookup, const char *name, ns_type type)
+static int query(struct dns_client *client, const char *name, ns_type type)
 {
     int size =
-        res_nsearch(&lookup->resolver, name, ns_c_in, (int)type, lookup->reply, DNS_ANSWER_MAX);
-    int problem = lookup->resolver.res_h_errno;
+        res_nsearch(&client->resolver, name, ns_c_in, (int)type, client->reply, DNS_ANSWER_MAX);
+    int problem = client->resolver.res_h_errno;
     if (size < 0 && (problem == HOST_NOT_FOUND || problem == NO_DATA))
         return 0;
     if (size < 0) {
-        snprintf(lookup->why, WHY_MAX, "no DNS response for %.250s: %s", name,
+        snprintf(client->why, WHY_MAX, "no DNS response for %.250s: %s", name,
                  hstrerror(problem));
         return -1;
     }
-    if (size > DNS_ANSWER_MAX || ns_initparse(lookup->reply, size, &lookup->message) != 0) {
-        snprintf(lookup->why, WHY_MAX, "cannot parse the DNS response for %.250s", name);
+    if (size > DNS_ANSWER_MAX || ns_initparse(client->reply, size, &client->message) != 0) {
+        snprintf(client->why, WHY_MAX, "cannot parse the DNS response for %.250s", name);
         return -1;
     }
-    return ns_msg_count(lookup->message, ns_s_an);
+    return ns_msg_count(client->message, ns_s_an);
 }
 
 static void add(struct contacts *out, int family, const void *ip, uint16_t port)
@@ -61,7 +61,7 @@ static void add(struct contacts *out, int family, const void *ip, uint16_t port)
 }
 
 /* Adds at most `max` addresses of the name; false: see `why`. */
-static bool add_addresses(struct lookup *lookup, const char *name, uint16_t port, uint32_t max,
+static bool add_addresses(struct dns_client *client, const char *name, uint16_t port, uint32_t max,
                           struct contacts *out)
 {
     static const struct {
@@ -71,12 +71,12 @@ static bool add_addresses(struct lookup *lookup, const char *name, uint16_t port
     } kinds[] = { { ns_t_a, AF_INET, 4 }, { ns_t_aaaa, AF_INET6, 16 } };
     uint32_t added = 0;
     for (size_t k = 0; k < 2 && added == 0; k++) {
-        int n = query(lookup, name, kinds[k].type);
+        int n = query(client, name, kinds[k].type);
         if (n < 0)
             return false;
         for (int i = 0; i < n && added < max; i++) {
             ns_rr record;
-            if (ns_parserr(&lookup->message, ns_s_an, i, &record) != 0 ||
+            if (ns_parserr(&client->message, ns_s_an, i, &record) != 0 ||
                 ns_rr_type(record) != kinds[k].type || ns_rr_rdlen(record) != kinds[k].size)
                 continue; /* such as the CNAME on the way */
             add(out, kinds[k].family, ns_rr_rdata(record), port);
@@ -86,64 +86,78 @@ static bool add_addresses(struct lookup *lookup, const char *name, uint16_t port
     return true;
 }
 
-static bool add_services(struct lookup *lookup, const char *name, struct contacts *out)
+static bool add_services(struct dns_client *client, const char *name, struct contacts *out)
 {
     struct {
         char name[NS_MAXDNAME];
         uint16_t port;
     } targets[CONTACTS_MAX];
     uint32_t n_targets = 0;
-    int n = query(lookup, name, ns_t_srv);
+    int n = query(client, name, ns_t_srv);
     for (int i = 0; i < n && n_targets < CONTACTS_MAX; i++) {
         ns_rr record;
-        if (ns_parserr(&lookup->message, ns_s_an, i, &record) != 0 ||
+        if (ns_parserr(&client->message, ns_s_an, i, &record) != 0 ||
             ns_rr_type(record) != ns_t_srv || ns_rr_rdlen(record) < 7)
             continue;
         const unsigned char *data = ns_rr_rdata(record); /* priority, weight, port, target */
-        if (dn_expand(ns_msg_base(lookup->message), ns_msg_end(lookup->message), data + 6,
+        if (dn_expand(ns_msg_base(client->message), ns_msg_end(client->message), data + 6,
                       targets[n_targets].name, sizeof targets[0].name) < 0)
             continue;
         targets[n_targets++].port = (uint16_t)ns_get16(data + 4);
     }
     for (uint32_t i = 0; i < n_targets; i++)
-        if (!add_addresses(lookup, targets[i].name, targets[i].port, 1, out))
+        if (!add_addresses(client, targets[i].name, targets[i].port, 1, out))
             return false;
     return n >= 0;
 }
 
-static void use_server(struct lookup *lookup, const char *server)
+static void use_server(struct dns_client *client, const char *server)
 {
     char host[256], why[ADDRESS_WHY_MAX];
-    struct sockaddr_in *address = &lookup->resolver.nsaddr_list[0];
+    struct sockaddr_in *address = &client->resolver.nsaddr_list[0];
     uint16_t port = 0;
     ASSERT(address_parse(server, false, host, &port, why)); /* read_dns_server */
     *address = (struct sockaddr_in) { .sin_family = AF_INET, .sin_port = htons(port) };
     ASSERT(inet_pton(AF_INET, host, &address->sin_addr) == 1);
-    lookup->resolver.nscount = 1;
+    client->resolver.nscount = 1;
     /* Without this flag the resolver reads resolv.conf again when the file changes. */
-    lookup->resolver.options |= RES_NORELOAD;
+    client->resolver.options |= RES_NORELOAD;
 }
 
 bool discover_resolve(const struct discover_source *source, const char *server,
                       struct contacts *out, char *why)
 {
-    struct lookup *lookup = calloc(1, sizeof *lookup);
+    struct dns_client *client = calloc(1, sizeof *client);
     memset(out, 0, sizeof *out);
-    if (lookup == NULL || res_ninit(&lookup->resolver) != 0) {
+    if (client == NULL || res_ninit(&client->resolver) != 0) {
         snprintf(why, WHY_MAX, "cannot set up the resolver");
-        free(lookup);
+        free(client);
         return false;
     }
-    lookup->why = why;
-    lookup->resolver.retrans = DNS_TIMEOUT_S;
-    lookup->resolver.retry = DNS_TRIES;
+    client->why = why;
+    client->resolver.retrans = DNS_TIMEOUT_S;
+    client->resolver.retry = DNS_TRIES;
     if (server[0] != '\0')
-        use_server(lookup, server);
+        use_server(client, server);
     bool good = source->kind == DISCOVER_SRV
-                    ? add_services(lookup, source->name, out)
-                    : add_addresses(lookup, source->name, source->port, UINT32_MAX, out);
-    res_nclose(&lookup->resolver);
-    free(lookup);
+                    ? add_services(client, source->name, out)
+                    : add_addresses(client, source->name, source->port, UINT32_MAX, out);
+    res_nclose(&client->resolver);
+    free(client);
     qsort(out->at, out->n, sizeof out->at[0], text_compare);
     return good;
+}
+
+static void run_query(void *arg)
+{
+    struct discover_query *job = arg;
+    job->good = discover_resolve(&job->source, job->server, &job->found, job->why);
+}
+
+struct lookup *discover_lookup(struct event_base *base, const struct discover_source *source,
+                               const char *server, lookup_done_fn *done, void *arg)
+{
+    struct discover_query job = { .source = *source };
+    snprintf(job.server, sizeof job.server, "%s", server);
+    return lookup_start(base, run_query, &job, sizeof job, done, arg);
 }

@@ -74,6 +74,10 @@ extern const char doctor_replace[]; /* what to do about a node whose data is dam
 
 /* ---- online: observations of a cluster, and their diagnosis */
 
+struct observed_link { /* from a node to a member that it cannot connect to */
+    char id[20], step[16], why[256];
+};
+
 struct observed_node {
     char url[HOLDFAST_URL_MAX];
     bool responds;
@@ -84,7 +88,9 @@ struct observed_node {
     uint64_t heartbeat_ms;
     uint64_t log_write_us; /* 0, UINT64_MAX: not known */
     double round_trip_us, clock_ahead_ms; /* compared with a majority, as it has measured */
-    bool stopping, fetching;
+    uint32_t n_unreachable;
+    struct observed_link unreachable[MEMBERS_MAX];
+    bool stopping, fetching, receiving;
     bool bootstrapping; /* waits for the other initial members */
     bool clock_known;
     int64_t clock_ms;     /* ahead of ours, */
@@ -124,8 +130,8 @@ bool doctor_prefers(const struct observed_cluster *one, const struct observed_cl
 bool doctor_in_cluster(const struct observed_cluster *cluster, const struct observed_node *node);
 /* A member silent for longer counts as unreachable. */
 uint64_t doctor_silence_limit_ms(const struct observed_cluster *cluster);
-/* The leader reaches exactly the members that we reach.  If not, a member may just have
- * started or stopped. */
+/* The leader reaches exactly the members that we reach, and so do the other nodes.  If not, a
+ * member may just have started or stopped. */
 bool doctor_views_agree(const struct observed_cluster *cluster);
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster);
 

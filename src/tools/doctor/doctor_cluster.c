@@ -37,6 +37,21 @@ static void join_alarms(const cJSON *list, char *out, size_t size)
     }
 }
 
+static void read_unreachable(const cJSON *list, struct observed_node *out)
+{
+    const cJSON *item;
+    out->n_unreachable = 0;
+    cJSON_ArrayForEach(item, list)
+    {
+        if (out->n_unreachable == MEMBERS_MAX)
+            break;
+        struct observed_link *link = &out->unreachable[out->n_unreachable++];
+        copy_text(item, "id", link->id, sizeof link->id);
+        copy_text(item, "step", link->step, sizeof link->step);
+        copy_text(item, "why", link->why, sizeof link->why);
+    }
+}
+
 bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_t after_ms,
                         struct observed_node *out)
 {
@@ -50,6 +65,7 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     copy_text(json, "digest", out->digest, sizeof out->digest);
     copy_text(json, "version", out->version, sizeof out->version);
     join_alarms(cJSON_GetObjectItemCaseSensitive(json, "alarms"), out->alarms, sizeof out->alarms);
+    read_unreachable(cJSON_GetObjectItemCaseSensitive(json, "unreachable"), out);
     out->term = number(json, "term");
     out->heartbeat_ms = number(json, "heartbeat_ms");
     out->log_write_us = number(json, "log_write_us");
@@ -58,6 +74,7 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     out->commit = number(json, "commit_index");
     out->applied = number(json, "applied_index");
     out->stopping = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "stopping"));
+    out->receiving = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "receiving"));
     out->bootstrapping = cJSON_IsArray(cJSON_GetObjectItemCaseSensitive(json, "waiting_for"));
     out->fetching = cJSON_IsObject(cJSON_GetObjectItemCaseSensitive(json, "snapshot_fetch"));
     uint64_t time_ms = number(json, "time_ms");

@@ -68,12 +68,36 @@ static bool is_reachable(const struct observed_cluster *cluster,
             member->silence_ms <= doctor_silence_limit_ms(cluster));
 }
 
+/* Why a node cannot connect to this member, and that node in *from: the leader, if it is one of
+ * them.  NULL: none reports a failure. */
+static const struct observed_link *failed_link(const struct observed_cluster *cluster,
+                                               const struct observed_member *member,
+                                               const struct observed_node **from)
+{
+    const struct observed_link *found = NULL;
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        for (uint32_t j = 0; doctor_in_cluster(cluster, node) && j < node->n_unreachable; j++) {
+            if (strcmp(node->unreachable[j].id, member->id) != 0 ||
+                (found != NULL && strcmp(node->state, "leader") != 0))
+                continue;
+            found = &node->unreachable[j];
+            *from = node;
+        }
+    }
+    return found;
+}
+
 bool doctor_views_agree(const struct observed_cluster *cluster)
 {
-    for (uint32_t i = 0; i < cluster->n_members; i++)
-        if (is_reachable(cluster, &cluster->members[i]) !=
-            (node_of(cluster, cluster->members[i].id) != NULL))
+    for (uint32_t i = 0; i < cluster->n_members; i++) {
+        const struct observed_member *member = &cluster->members[i];
+        const struct observed_node *from;
+        bool responds = node_of(cluster, member->id) != NULL;
+        if (is_reachable(cluster, member) != responds ||
+            (responds && failed_link(cluster, member, &from) != NULL))
             return false;
+    }
     return true;
 }
 
@@ -192,6 +216,40 @@ static void advise_recovery(const struct observed_cluster *cluster,
                  member_label(gone));
 }
 
+static const char *advise_link(const struct observed_link *link)
+{
+    static const struct {
+        const char *step, *todo;
+    } known[] = {
+        { "resolve", "check the name on that node's machine: getent hosts NAME" },
+        { "connect", "check the firewall and --raft-listen; if the members have new addresses, "
+                     "start each with --join and the new addresses" },
+        { "tls", "give both nodes the same cluster key, or certificates of one CA that name the "
+                 "hosts of their raft addresses" },
+    };
+    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
+        if (strcmp(link->step, known[i].step) == 0)
+            return known[i].todo;
+    return "check its log and the network between the nodes";
+}
+
+/* Reports the step at which connections to a member fail.  For a member that is down, that is news
+ * only if they fail before or after TCP.  False: there is nothing to report. */
+static bool check_links(struct report *report, const struct observed_cluster *cluster,
+                        const struct observed_member *member, bool responds)
+{
+    const struct observed_node *from;
+    const struct observed_link *link = failed_link(cluster, member, &from);
+    if (link == NULL ||
+        (!responds && strcmp(link->step, "resolve") != 0 && strcmp(link->step, "tls") != 0))
+        return false;
+    problem(report, member_label(member), advise_link(link), "%s%s cannot reach it at %s: %s",
+            responds ? "answers here, but " : "",
+            strcmp(from->state, "leader") == 0 ? "the leader" : node_label(from), member->raft_addr,
+            link->why);
+    return true;
+}
+
 static void check_member(struct report *report, const struct observed_cluster *cluster,
                          const struct observed_member *member)
 {
@@ -201,6 +259,8 @@ static void check_member(struct report *report, const struct observed_cluster *c
     char todo[2 * ADDRESS_MAX + 200];
     const char *at = member->http_addr[0] != '\0' ? member->http_addr : member->raft_addr;
     advise_recovery(cluster, member, todo, sizeof todo);
+    if (check_links(report, cluster, member, node != NULL) && node != NULL)
+        return;
     if (!reachable && !is_voter(member)) {
         snprintf(todo, sizeof todo, "start it, or remove it: holdfast member remove %s",
                  name);
@@ -475,6 +535,9 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
         return;
     if (node != NULL && node->fetching)
         warning(report, name, "", "is fetching a snapshot from the leader");
+    else if (member->stuck && node != NULL && node->receiving)
+        warning(report, name, "if this persists, check the bandwidth between it and the leader",
+                "is %" PRIu64 " entries behind, and is receiving them slowly", member->lag);
     else if (member->stuck)
         problem(report, name, "check its log and its disk",
                 "%s %" PRIu64 " entries behind, and is not catching up",

@@ -56,6 +56,18 @@ def clusters(nodes):
 
 
 class Discover(unittest.TestCase):
+    def test_all_members_return_on_new_addresses(self):
+        with Dns() as dns, empty_cluster(dns) as cluster:
+            for addresses in hosts(1, 2, 3), hosts(4, 5, 6):
+                for node in cluster.running():
+                    node.kill()
+                cluster.nodes.clear()
+                dns.addresses[NAME] = addresses
+                for number, host in enumerate(addresses, 1):
+                    DiscoveringNode(cluster, f"node{number}", host, dns).start()
+                self.assertEqual(cluster.wait_ready(40).put(addresses[0], b"").status, 200)
+            self.assertEqual(cluster.wait_leader().get(hosts(1)[0]).status, 200)
+
     def test_three_nodes_bootstrap_a_fourth_joins_and_all_restart_without_dns(self):
         with Dns() as dns, empty_cluster(dns) as cluster:
             dns.addresses[NAME] = hosts(1, 2, 3)

@@ -18,6 +18,12 @@ def run(*words, **more):
                           timeout=120 * PATIENCE, **more)
 
 
+def doctor_problems(node):
+    """The lines of holdfast doctor that report a problem."""
+    lines = run("doctor", f"--endpoints={node.url}").stdout.splitlines(True)
+    return "".join(line for line in lines if line.startswith("problem"))
+
+
 def backup(node, file, *flags):
     return run("backup", file, f"--endpoints={node.http_addr}", "--only-endpoints",
                "--output=json", *flags)

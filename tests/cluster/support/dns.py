@@ -17,12 +17,12 @@ def packed_name(name):
 
 
 class Dns(threading.Thread):
-    def __init__(self):
+    def __init__(self, address=("127.0.0.1", 0)):
         super().__init__(daemon=True)
         self.addresses, self.services, self.asked = {}, {}, 0
         self.silent = False
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        self.socket.bind(("127.0.0.1", 0))
+        self.socket.bind(address)
         self.flag = f"--dns-server=127.0.0.1:{self.socket.getsockname()[1]}"
 
     def __enter__(self):

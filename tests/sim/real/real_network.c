@@ -51,7 +51,7 @@ static void net_linger(struct network *network, raft_id to, uint32_t ms)
     }
 }
 
-static const struct network_ops net_ops = { net_send, net_flush, net_linger, net_set_peer, net_forget_peer };
+static const struct network_ops net_ops = { net_send, net_flush, net_linger, net_set_peer, net_forget_peer, NULL };
 
 void real_net_init(struct real_node *m)
 {

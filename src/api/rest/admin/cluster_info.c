@@ -151,7 +151,8 @@ void cluster_members(struct call *call)
 }
 
 /* ---- /raft/whois: a node without a data directory (--discover) learns that this one belongs to a
- * cluster, its initial members, and which members never started */
+ * cluster, its initial members, and which members never started.  A member learns where another
+ * one has moved to */
 
 static void whois_done(struct call *call)
 {
@@ -161,6 +162,7 @@ static void whois_done(struct call *call)
 
     json_init_object(&out);
     json_id(&out, "cluster_id", identity->cluster);
+    json_id(&out, "id", identity->id);
     json_text(&out, "raft_addr", identity->raft_addr);
     json_open(&out, "first_members", '[');
     for (uint32_t i = 0; cluster->knows_first && i < cluster->first.members.n; i++)

@@ -1,0 +1,251 @@
+/* dial.c - resolves a host and tries all its addresses, as in RFC 8305 ("Happy Eyeballs").
+ *
+ * A new attempt starts when the previous one fails or has been pending for ATTEMPT_DELAY_MS, and
+ * the first connection wins.  The address that worked last is tried before the name is resolved, so
+ * a slow or dead name server does not delay a reconnect.
+ *
+ * Names go through getaddrinfo, which follows nsswitch.conf and notices changes to resolv.conf and
+ * the hosts file.  It has timeouts of its own; a shorter one here would cut it off before it asks
+ * the second name server. */
+#include "dial.h"
+
+#include <holdfast/lookup.h>
+#include <holdfast/panic.h>
+
+#include <errno.h>
+#include <event2/event.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { ADDRESSES_MAX = 16, ATTEMPT_DELAY_MS = 250 };
+
+struct query {
+    char host[256], port[8];
+    int error, system_error; /* of getaddrinfo, and errno */
+    unsigned n;
+    struct socket_address found[ADDRESSES_MAX];
+};
+
+struct attempt {
+    struct dial *dial;
+    struct socket_address remote;
+    struct event *event; /* NULL: not pending */
+};
+
+struct dial {
+    struct event_base *base;
+    struct query query;
+    struct http_client_hint hint;
+    struct lookup *lookup;
+    bool resolved;                              /* all addresses are in `attempts` */
+    struct attempt attempts[1 + ADDRESSES_MAX]; /* the hint's, and those found */
+    unsigned n_attempts, n_started, n_pending;
+    struct event *timer; /* starts the next attempt */
+    uint32_t timeout_ms;
+    struct dial_result result; /* the last failure */
+    dial_fn *done;
+    void *arg;
+};
+
+static void advance(struct dial *dial);
+
+static struct timeval timeval_of(uint32_t ms)
+{
+    return (struct timeval) { ms / 1000, ms % 1000 * 1000 };
+}
+
+/* Returns the attempt's socket. */
+static int end_attempt(struct attempt *attempt)
+{
+    int fd = event_get_fd(attempt->event);
+    event_free(attempt->event);
+    attempt->event = NULL;
+    attempt->dial->n_pending--;
+    return fd;
+}
+
+void dial_cancel(struct dial *dial)
+{
+    if (dial == NULL)
+        return;
+    for (unsigned i = 0; i < dial->n_started; i++)
+        if (dial->attempts[i].event != NULL)
+            close(end_attempt(&dial->attempts[i]));
+    lookup_cancel(dial->lookup);
+    event_free(dial->timer);
+    free(dial);
+}
+
+static void finish(struct dial *dial)
+{
+    dial->done(dial->arg, &dial->result);
+    dial_cancel(dial);
+}
+
+static void note_failure(struct dial *dial, enum http_client_failure step, const char *reason)
+{
+    dial->result = (struct dial_result) { .failure = step, .reason = reason, .fd = -1 };
+}
+
+/* ---- resolving */
+
+static void find_addresses(struct query *query, int flags)
+{
+    struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = flags | AI_NUMERICSERV };
+    struct addrinfo *found;
+    query->error = getaddrinfo(query->host, query->port, &hints, &found);
+    query->system_error = errno;
+    if (query->error != 0)
+        return;
+    for (const struct addrinfo *i = found; i != NULL && query->n < ADDRESSES_MAX; i = i->ai_next) {
+        struct socket_address *address = &query->found[query->n++];
+        address->size = i->ai_addrlen;
+        memcpy(&address->storage, i->ai_addr, i->ai_addrlen);
+    }
+    freeaddrinfo(found);
+}
+
+static void run_query(void *query)
+{
+    find_addresses(query, 0);
+}
+
+static bool is_hinted(const struct dial *dial, const struct socket_address *address)
+{
+    return address->size == dial->hint.remote.size &&
+           memcmp(&address->storage, &dial->hint.remote.storage, address->size) == 0;
+}
+
+static void add_attempt(struct dial *dial, const struct socket_address *address)
+{
+    dial->attempts[dial->n_attempts++] = (struct attempt) { .dial = dial, .remote = *address };
+}
+
+/* Begins after the hint's address: that one was either tried first, or is the least promising. */
+static void add_found(struct dial *dial, const struct query *query)
+{
+    unsigned first = 0;
+    for (unsigned i = 0; i < query->n; i++)
+        if (is_hinted(dial, &query->found[i]))
+            first = i + 1;
+    for (unsigned i = 0; i < query->n; i++) {
+        const struct socket_address *address = &query->found[(first + i) % query->n];
+        /* After a slow lookup the hint's address deserves a second try. */
+        if (!is_hinted(dial, address) || dial->n_pending == 0)
+            add_attempt(dial, address);
+    }
+    if (query->error != 0)
+        note_failure(dial, HTTP_CLIENT_RESOLVE,
+                     query->error == EAI_SYSTEM ? strerror(query->system_error)
+                                                : gai_strerror(query->error));
+    dial->resolved = true;
+}
+
+static void on_resolved(void *arg, const void *query)
+{
+    struct dial *dial = arg;
+    dial->lookup = NULL;
+    add_found(dial, query);
+    advance(dial);
+}
+
+static void start_lookup(struct dial *dial)
+{
+    dial->lookup =
+        lookup_start(dial->base, run_query, &dial->query, sizeof dial->query, on_resolved, dial);
+    if (dial->lookup != NULL)
+        return;
+    note_failure(dial, HTTP_CLIENT_RESOLVE, "too many lookups, threads or open files");
+    dial->resolved = true;
+}
+
+/* ---- connecting */
+
+static void on_attempt_ended(evutil_socket_t fd, short what, void *arg)
+{
+    struct attempt *attempt = arg;
+    struct dial *dial = attempt->dial;
+    int error = ETIMEDOUT;
+    if ((what & EV_WRITE) &&
+        getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &(socklen_t) { sizeof error }) != 0)
+        error = errno;
+    if (error == 0) {
+        dial->result = (struct dial_result) { .fd = end_attempt(attempt),
+                                              .remote = attempt->remote };
+        finish(dial);
+        return;
+    }
+    close(end_attempt(attempt));
+    note_failure(dial, HTTP_CLIENT_CONNECT, strerror(error));
+    advance(dial);
+}
+
+static bool start_attempt(struct dial *dial, struct attempt *attempt)
+{
+    const struct sockaddr *remote = (const struct sockaddr *)&attempt->remote.storage;
+    struct timeval timeout = timeval_of(dial->timeout_ms);
+    int fd = socket(remote->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0 || (connect(fd, remote, attempt->remote.size) != 0 && errno != EINPROGRESS)) {
+        /* A missing route, typically for IPv6, says less than another address's answer. */
+        if (dial->result.failure != HTTP_CLIENT_CONNECT)
+            note_failure(dial, HTTP_CLIENT_CONNECT, strerror(errno));
+        if (fd >= 0)
+            close(fd);
+        return false;
+    }
+    attempt->event = event_new(dial->base, fd, EV_WRITE, on_attempt_ended, attempt);
+    require_memory(attempt->event != NULL);
+    event_priority_set(attempt->event, 0);
+    require_memory(event_add(attempt->event, &timeout) == 0);
+    dial->n_pending++;
+    return true;
+}
+
+/* Takes the next step: another address, the lookup, or giving up. */
+static void advance(struct dial *dial)
+{
+    struct timeval delay = timeval_of(ATTEMPT_DELAY_MS);
+    while (dial->n_started < dial->n_attempts) {
+        if (start_attempt(dial, &dial->attempts[dial->n_started++])) {
+            event_add(dial->timer, &delay);
+            return;
+        }
+    }
+    if (!dial->resolved && dial->lookup == NULL)
+        start_lookup(dial);
+    if (dial->resolved && dial->n_pending == 0)
+        finish(dial);
+}
+
+static void on_timer(evutil_socket_t fd, short what, void *arg)
+{
+    (void)fd, (void)what;
+    advance(arg);
+}
+
+struct dial *dial_start(struct event_base *base, const char *host, uint16_t port,
+                        const struct http_client_hint *hint, uint32_t timeout_ms, dial_fn *done,
+                        void *arg)
+{
+    struct dial *dial = memory_new(sizeof *dial);
+    dial->base = base;
+    dial->hint = *hint;
+    dial->timeout_ms = timeout_ms;
+    dial->done = done;
+    dial->arg = arg;
+    snprintf(dial->query.host, sizeof dial->query.host, "%s", host);
+    snprintf(dial->query.port, sizeof dial->query.port, "%u", port);
+    find_addresses(&dial->query, AI_NUMERICHOST); /* does not block */
+    if (dial->query.error == 0)
+        add_found(dial, &dial->query);
+    else if (hint->worked)
+        add_attempt(dial, &hint->remote);
+    dial->timer = evtimer_new(base, on_timer, dial);
+    require_memory(dial->timer != NULL);
+    event_priority_set(dial->timer, 0);
+    event_active(dial->timer, EV_TIMEOUT, 0);
+    return dial;
+}

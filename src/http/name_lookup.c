@@ -1,0 +1,93 @@
+/* name_lookup.c - name lookups off the event loop.
+ *
+ * The C library's resolver blocks and cannot be interrupted.  So each lookup has a detached thread,
+ * and is freed by the thread or the loop, whichever finishes last.  With a pool, one slow name
+ * would delay the others. */
+#include <holdfast/lookup.h>
+
+#include <holdfast/blob.h>
+#include <holdfast/panic.h>
+#include <holdfast/thread.h>
+
+#include <event2/event.h>
+#include <stdalign.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+struct lookup {
+    atomic_uint references;
+    atomic_bool answered; /* publishes `query` to the loop */
+    int fd;               /* wakes the loop */
+    struct event *event;
+    lookup_run_fn *run;
+    lookup_done_fn *done;
+    void *arg;
+    alignas(max_align_t) unsigned char query[];
+};
+
+static atomic_uint n_lookups;
+
+static void release(struct lookup *lookup)
+{
+    if (atomic_fetch_sub(&lookup->references, 1) > 1)
+        return;
+    if (lookup->fd >= 0)
+        close(lookup->fd);
+    free(lookup);
+    n_lookups--;
+}
+
+static void *run_thread(void *arg)
+{
+    struct lookup *lookup = arg;
+    lookup->run(lookup->query);
+    lookup->answered = true;
+    (void)eventfd_write(lookup->fd, 1);
+    release(lookup);
+    return NULL;
+}
+
+static void on_answered(evutil_socket_t fd, short what, void *arg)
+{
+    struct lookup *lookup = arg;
+    (void)fd, (void)what;
+    ASSERT(lookup->answered);
+    lookup->done(lookup->arg, lookup->query);
+    lookup_cancel(lookup);
+}
+
+struct lookup *lookup_start(struct event_base *base, lookup_run_fn *run, const void *query,
+                            size_t size, lookup_done_fn *done, void *arg)
+{
+    struct lookup *lookup = memory_new(sizeof *lookup + size);
+    pthread_t thread;
+    lookup->references = 2;
+    lookup->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    lookup->run = run;
+    lookup->done = done;
+    lookup->arg = arg;
+    memcpy(lookup->query, query, size);
+    if (++n_lookups > LOOKUPS_MAX || lookup->fd < 0 ||
+        !thread_start(&thread, "lookup", run_thread, lookup)) {
+        lookup->references = 1;
+        release(lookup);
+        return NULL;
+    }
+    pthread_detach(thread);
+    lookup->event = event_new(base, lookup->fd, EV_READ, on_answered, lookup);
+    require_memory(lookup->event != NULL);
+    event_priority_set(lookup->event, 0);
+    require_memory(event_add(lookup->event, NULL) == 0);
+    return lookup;
+}
+
+void lookup_cancel(struct lookup *lookup)
+{
+    if (lookup == NULL)
+        return;
+    event_free(lookup->event);
+    release(lookup);
+}

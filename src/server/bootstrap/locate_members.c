@@ -1,0 +1,188 @@
+/* locate_members.c - finds members that have moved to other addresses.
+ *
+ * A member that moves tells the others when it connects to them.  If they have moved too, it knows
+ * none of their addresses, and the log cannot help without a leader.  So while a member is silent,
+ * the addresses from --join, --peers and --discover are asked for GET /raft/whois.
+ *
+ * An answer only changes where this node looks for a member.  Ids, incarnations and the
+ * configuration stay, and the peer links check them as always (RULE: identity). */
+#include "../process.h"
+#include "discover.h"
+
+#include <holdfast/address.h>
+#include <holdfast/http_client.h>
+#include <holdfast/panic.h>
+#include <holdfast/tls.h>
+
+#include <cjson/cJSON.h>
+#include <event2/event.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    FIRST_ROUND_MS = 250,
+    ROUND_MS = 1000,
+    SILENT_MS = 3000, /* members send each other a report every second */
+    REQUEST_TIMEOUT_MS = 5000,
+    WHOIS_MAX = 16 * 1024,
+    LOG_AGAIN_ROUNDS = 10,
+    REQUESTS_MAX = 2 * MEMBERS_MAX + CONTACTS_MAX,
+};
+
+struct locator {
+    struct process *process;
+    struct event *timer;
+    unsigned round, log_from_round;
+    struct lookup *lookup; /* for --discover; NULL: none is pending */
+    struct locate_request {
+        struct locator *locator;
+        struct http_client *client; /* NULL: a free slot */
+        char contact[ADDRESS_MAX + 1];
+    } requests[REQUESTS_MAX];
+};
+
+/* Whether a member with this id (0: any) is silent. */
+static bool is_silent(const struct node *node, raft_id id)
+{
+    struct node_member members[MEMBERS_MAX];
+    uint32_t n = node_members(node, members);
+    for (uint32_t i = 0; i < n; i++)
+        if ((id == 0 || members[i].id == id) && members[i].silence_ms > SILENT_MS)
+            return true;
+    return false;
+}
+
+/* Whether this node, or a member that it hears from, has this address. */
+static bool is_accounted_for(const struct node *node, const char *contact)
+{
+    struct node_member members[MEMBERS_MAX];
+    uint32_t n = node_members(node, members);
+    for (uint32_t i = 0; i < n; i++) {
+        const char *address = node_address(node, members[i].id);
+        if (address != NULL && members[i].silence_ms <= SILENT_MS && strcmp(address, contact) == 0)
+            return true;
+    }
+    return strcmp(node_identity(node)->raft_addr, contact) == 0;
+}
+
+static bool certificate_names(struct bufferevent *connection, const char *address)
+{
+    char host[256], why[ADDRESS_WHY_MAX];
+    uint16_t port;
+    return address_parse(address, false, host, &port, why) && tls_matches_host(connection, host);
+}
+
+/* As for a greeting, a certificate must name both hosts: no member can pass for another one. */
+static void note_address(struct locator *locator, struct bufferevent *connection, raft_id id,
+                         const char *raft_addr)
+{
+    struct node *node = locator->process->node;
+    const char *known = node_address(node, id);
+    if (known == NULL || strcmp(known, raft_addr) == 0 || !is_silent(node, id))
+        return;
+    if (certificate_names(connection, known) && certificate_names(connection, raft_addr)) {
+        node_member_moved(node, id, raft_addr);
+    } else if (locator->round >= locator->log_from_round) {
+        locator->log_from_round = locator->round + LOG_AGAIN_ROUNDS;
+        log_warn("a member has moved, but its certificate does not name both hosts",
+                 "peer=%016" PRIx64 " from=%s to=%s advice=\"give it one that does: holdfast cert "
+                 "issue NAME OLD_HOST NEW_HOST\"", id, known, raft_addr);
+    }
+}
+
+static void on_reply(void *arg, const struct http_client_response *response)
+{
+    struct locate_request *request = arg;
+    struct locator *locator = request->locator;
+    uint64_t cluster, id;
+    request->client = NULL;
+    if (response->status != 200)
+        return;
+    cJSON *json = cJSON_ParseWithLength((const char *)response->body->data, response->body->size);
+    const char *raft_addr =
+        cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "raft_addr"));
+    if (server_read_id(json, "cluster_id", &cluster) && server_read_id(json, "id", &id) &&
+        cluster == node_identity(locator->process->node)->cluster && raft_addr != NULL &&
+        address_valid(slice_text(raft_addr)))
+        note_address(locator, response->connection, id, raft_addr);
+    cJSON_Delete(json);
+}
+
+static void send_whois(struct locator *locator, const char *contact)
+{
+    struct process *process = locator->process;
+    struct locate_request *slot = NULL;
+    for (int i = 0; i < REQUESTS_MAX; i++) {
+        if (locator->requests[i].client == NULL)
+            slot = &locator->requests[i];
+        else if (strcmp(locator->requests[i].contact, contact) == 0)
+            return;
+    }
+    if (slot == NULL || is_accounted_for(process->node, contact))
+        return;
+    struct http_client_request request = {
+        .address = contact,
+        .tls = process->peer_tls,
+        .key = locator->round,
+        .any_host = true, /* note_address checks the certificate */
+        .method = "GET",
+        .path = "/raft/whois",
+        .headers = "",
+        .response_max = WHOIS_MAX,
+        .connect_timeout_ms = REQUEST_TIMEOUT_MS,
+        .response_timeout_ms = REQUEST_TIMEOUT_MS,
+    };
+    slot->locator = locator;
+    snprintf(slot->contact, sizeof slot->contact, "%s", contact);
+    slot->client = http_client_start(process->loop.base, &request, on_reply, slot);
+}
+
+static void on_resolved(void *arg, const void *query)
+{
+    struct locator *locator = arg;
+    const struct contacts *found = &((const struct discover_query *)query)->found;
+    locator->lookup = NULL;
+    for (uint32_t i = 0; i < found->n; i++)
+        send_whois(locator, found->at[i]);
+}
+
+static void on_timer(int fd, short what, void *arg)
+{
+    struct locator *locator = arg;
+    struct process *process = locator->process;
+    const struct options *options = &process->options;
+    struct node_status status;
+    (void)fd, (void)what;
+    loop_event_add_ms(locator->timer, ROUND_MS);
+    node_status(process->node, &status);
+    if (status.bootstrapping || status.stopping || !is_silent(process->node, 0))
+        return;
+    locator->round++;
+    for (uint32_t i = 0; i < options->join.n; i++)
+        send_whois(locator, options->join.at[i]);
+    for (uint32_t i = 0; i < options->peers.n; i++)
+        send_whois(locator, options->peers.at[i]);
+    if (options->discover.kind != DISCOVER_NONE && locator->lookup == NULL)
+        locator->lookup = discover_lookup(process->loop.base, &options->discover,
+                                          options->dns_server, on_resolved, locator);
+}
+
+void server_locator_start(struct process *process)
+{
+    struct locator *locator = process->locator = memory_new(sizeof *locator);
+    locator->process = process;
+    locator->timer = loop_event_new(&process->loop, -1, 0, LOOP_PRIORITY_PEERS, on_timer, locator);
+    loop_event_add_ms(locator->timer, FIRST_ROUND_MS);
+}
+
+void server_locator_free(struct locator *locator)
+{
+    if (locator == NULL)
+        return;
+    for (int i = 0; i < REQUESTS_MAX; i++)
+        http_client_cancel(locator->requests[i].client);
+    lookup_cancel(locator->lookup);
+    event_free(locator->timer);
+    free(locator);
+}

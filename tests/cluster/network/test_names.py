@@ -1,0 +1,135 @@
+"""Names resolve as for other programs, and all their addresses are tried. Each node has a hosts file of its own, in a
+mount namespace. Needs root."""
+import contextlib
+import os
+import socket
+import subprocess
+import threading
+import unittest
+
+from support import namespaces
+from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, Connection, main, wait_for
+from support.commands import doctor_problems
+from support.dns import Dns
+from support.otlp_collector import Collector
+
+
+def write(path, text):
+    """In place, since the file may be mounted."""
+    with open(path, "w", encoding="ascii") as file:
+        file.write(text)
+
+
+def with_files(prefix, hosts, resolv_conf):
+    """The words that run a command with these files in /etc."""
+    files = {"hosts": hosts, "resolv.conf": resolv_conf, "nsswitch.conf": "hosts: files dns\n"}
+    for name, text in files.items():
+        write(f"{prefix}.{name}", text)
+    mounts = "".join(f'mount --bind "$0.{name}" /etc/{name} && ' for name in files)
+    return ["unshare", "--mount", "sh", "-c", mounts + 'exec "$@"', prefix]
+
+
+def named_cluster(n, hosts, resolv_conf="nameserver 127.0.0.1\n"):
+    """Node N is nodeN.test and listens on 127.0.8.N. `hosts` are the lines for the names of the others."""
+    cluster = Cluster(n, "--insecure", "--allow-host=store.test", environment=STABLE_LEADER)
+    for number, node in enumerate(cluster.nodes, 1):
+        node.raft_addr = f"{node.name}.test:{node.raft_port}"
+        others = "".join(line for line in hosts if node.name not in line)
+        node.inside = with_files(node.log_path, f"127.0.8.{number} {node.name}.test\n{others}", resolv_conf)
+    return cluster
+
+
+def lines(*addresses):
+    return [f"{address} node{number}.test\n" for number, address in enumerate(addresses, 1)]
+
+
+def has_ipv6():
+    with contextlib.suppress(OSError), socket.create_server(("::1", 0), family=socket.AF_INET6):
+        return True
+    return False
+
+
+def close_connections(listener):
+    with contextlib.suppress(OSError):
+        while True:
+            listener.accept()[0].close()
+
+
+class Names(unittest.TestCase):
+    def test_nodes_and_clients_pass_a_dead_first_name_server(self):
+        resolv_conf = "nameserver 127.0.9.1\nnameserver 127.0.9.2\noptions timeout:2\n"
+        with Dns(("127.0.9.1", 53)) as dead, Dns(("127.0.9.2", 53)) as dns:
+            dead.silent = True
+            dns.addresses = {"node1.test": ["127.0.8.1"], "node2.test": ["127.0.8.2"], "store.test": ["127.0.0.1"]}
+            with named_cluster(2, [], resolv_conf) as cluster:
+                leader = cluster.wait_ready(40)
+                ran = subprocess.run([*with_files(os.path.join(cluster.directory, "client"), "", resolv_conf), PROGRAM,
+                                      "get", "ready", f"--endpoints=store.test:{leader.http_port}",
+                                      f"--timeout={1500 * PATIENCE:.0f}ms"], capture_output=True, text=True, check=False)
+                self.assertEqual(ran.returncode, 0, ran.stderr)
+
+    def test_spans_are_exported_past_a_dead_first_name_server(self):
+        with Dns(("127.0.9.1", 53)) as dead, Dns(("127.0.9.2", 53)) as dns, Collector() as collector:
+            dead.silent = True
+            dns.addresses = {"collector.test": ["127.0.0.1"]}
+            cluster = Cluster(1, "--trace-collector=" + collector.url.replace("127.0.0.1", "collector.test"),
+                              "--trace-rate=1000000")
+            node = cluster.nodes[0]
+            node.inside = with_files(node.log_path, "", "nameserver 127.0.9.1\nnameserver 127.0.9.2\n")
+            with cluster:
+                cluster.wait_ready()
+                wait_for("spans arrive", lambda: collector.spans, 30)
+
+    def test_a_changed_hosts_file_is_noticed_and_an_unknown_name_is_reported(self):
+        addresses = ["127.0.8.1", "127.0.8.2", "127.0.8.3"]
+        with named_cluster(3, lines(*addresses)) as cluster:
+            cluster.wait_ready()
+            cluster.wait_applied()
+            mover = cluster.followers()[0]
+            others = [node for node in cluster.nodes if node is not mover]
+            mover.kill()
+            for node in others:
+                write(node.log_path + ".hosts", "".join(line for line in lines(*addresses) if mover.name not in line))
+            addresses[cluster.nodes.index(mover)] = "127.0.8.9"
+            write(mover.log_path + ".hosts", "".join(lines(*addresses)))
+            mover.start()
+            wait_for("the log names the step", lambda: all("step=resolve" in node.log() for node in others))
+            self.assertIn(f"cannot reach it at {mover.raft_addr}: cannot resolve the name", doctor_problems(others[0]))
+
+            for node in others:
+                write(node.log_path + ".hosts", "".join(lines(*addresses)))
+            cluster.wait_ready()
+            wait_for("all links are up", lambda: not any(node.status()["unreachable"] for node in cluster.nodes))
+
+    def test_the_one_address_of_a_name_that_works_is_found(self):
+        if not has_ipv6():
+            self.skipTest("IPv6 is disabled")
+        cluster = named_cluster(3, lines("::1", "::1", "::1") + lines("127.0.8.1", "127.0.8.2", "127.0.8.3"))
+        # At ::1, the first node's port refuses connections, the second's drops them, the third's closes them.
+        _, dropping, closing = (("::1", node.raft_port) for node in cluster.nodes)
+        with socket.create_server(dropping, family=socket.AF_INET6, backlog=0), socket.create_connection(dropping), \
+                socket.create_server(closing, family=socket.AF_INET6) as listener:
+            threading.Thread(target=close_connections, args=(listener,), daemon=True).start()
+            with cluster:
+                cluster.wait_ready()
+                wait_for("all links are up", lambda: not any(node.status()["unreachable"] for node in cluster.nodes))
+
+    def test_the_ipv6_wildcard_serves_both_families(self):
+        for threads in 0, 2:
+            cluster = Cluster(1)
+            port = cluster.nodes[0].http_port
+            cluster.extra = (f"--http-listen=[::]:{port}", f"--http-threads={threads}")
+            with cluster:
+                cluster.wait_ready()
+                for host in ["127.0.0.1"] + ["::1"] * has_ipv6():
+                    with contextlib.closing(Connection(port, host=host)) as connection:
+                        self.assertEqual(connection.request("GET", "/status").status, 200)
+
+
+if __name__ == "__main__":
+    WHY_NOT = namespaces.enter()
+    if WHY_NOT or subprocess.run(["unshare", "--mount", "mount", "--bind", "/dev/null", "/etc/resolv.conf"],
+                                 check=False).returncode != 0:
+        print(f"SKIPPED: no namespaces here: {WHY_NOT or 'cannot mount'}")
+        raise SystemExit(77)
+    main()
