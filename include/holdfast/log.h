@@ -6,6 +6,8 @@
 #ifndef HOLDFAST_LOG_H
 #define HOLDFAST_LOG_H
 
+#include <stdint.h>
+
 enum log_level {
     LOG_LEVEL_ERROR, /* someone must act */
     LOG_LEVEL_WARN,
@@ -19,6 +21,13 @@ enum log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
 void log_setup(enum log_level level, enum log_format format, const char *name);
 void log_set_level(enum log_level level);
 enum log_level log_get_level(void);
+
+/* From now on, logging never blocks: lines that standard error does not accept are dropped. */
+void log_start_thread(void);
+/* Both wait up to a second for the lines that are not written yet. */
+void log_stop_thread(void);
+void log_flush(void);
+uint64_t log_dropped_lines(void);
 
 void log_write(enum log_level level, const char *sentence, const char *pairs, ...)
     __attribute__((format(printf, 3, 4)));

@@ -57,7 +57,7 @@ struct options {
     uint64_t linger_ms;
     uint64_t flush_ms;
     uint64_t history_bytes, history_age_ms; /* of past changes */
-    uint64_t cache_bytes;                /* for applied changes on their way to the state file */
+    uint64_t cache_bytes;                /* for changes not yet in the state file; 0: by memory */
     uint64_t log_keep;                   /* entries */
     uint64_t quota;                      /* bytes of the state; 0: none */
     uint64_t snapshot_rate;              /* bytes a second; 0: unlimited */
@@ -68,7 +68,8 @@ struct options {
     uint64_t trace_per_million;      /* requests that begin a trace */
     uint64_t degraded_after_ms;
     uint64_t slow_ms; /* requests that take this long are logged */
-    uint64_t connections_max;
+    uint64_t memory_bytes;    /* that the node may use; 0: what it detects */
+    uint64_t connections_max; /* 0: as many as memory and descriptors allow */
     uint64_t http_threads;
     uint64_t log_map_bytes, state_map_bytes; /* 0: storage's default */
     size_t log_level;                        /* enum log_level */

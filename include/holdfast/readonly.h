@@ -14,7 +14,7 @@ struct directory_scan {
     bool creating, old_state, incoming, copies; /* temporary files and directories */
     char other[256];           /* one unexpected file name, or "" */
     bool running;              /* a process holds the lock */
-    long holder;               /* its pid, from the LOCK file; 0: unknown */
+    long holder;               /* its pid; 0: it runs in another pid namespace */
     bool incoming_known;       /* the incoming snapshot's info could be read */
     bool incoming_verified;
     struct snapshot_info incoming_info;
@@ -87,8 +87,15 @@ struct readonly_stats {
 };
 MUST_CHECK enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out);
 
-/* Called for each reader; `reads` false: it holds a slot but is idle. */
-typedef void readonly_reader_fn(void *arg, long pid, bool reads, uint64_t transaction);
+struct readonly_reader {
+    long id;  /* of its process in LMDB's table */
+    long pid; /* 0: it is dead, or runs in another pid namespace */
+    bool alive;
+    bool reads; /* false: it holds a slot but is idle */
+    uint64_t transaction;
+};
+/* Called for each reader in another process. */
+typedef void readonly_reader_fn(void *arg, const struct readonly_reader *reader);
 void readonly_readers(struct readonly *readonly, readonly_reader_fn *fn, void *arg);
 
 #endif

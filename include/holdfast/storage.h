@@ -27,7 +27,7 @@ struct store_space {
     uint64_t bytes;        /* excludes a reserve for essential writes: votes, deletes... */
     uint64_t emergency_bytes;   /* includes half of that reserve */
     uint64_t pinned_bytes; /* freed pages that an open reader still pins */
-    long pinned_by;        /* pid of the oldest reader; 0: none, or our own snapshot thread */
+    long pinned_by;        /* pid of the oldest reader; 0: none, ours, or in another container */
 };
 
 /* ---- the log: entries, term and vote, and readable meta */
@@ -305,6 +305,9 @@ struct storage_options {
     storage_wake_fn *wake;
     void *wake_arg;
 };
+
+/* ERR_IO with advice in `message`: under `ulimit -v`, a node with these maps would fail later. */
+MUST_CHECK enum err storage_check_maps(const struct storage_options *options, char *message);
 
 MUST_CHECK enum err log_lmdb_open(struct data_directory *dir, const struct storage_options *options,
                                   struct log_store **out, char *message);

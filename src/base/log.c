@@ -1,14 +1,15 @@
 /* log.c - one line per event, written whole to standard error. */
 #include "log_json.h"
+#include "log_queue.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
 #include <holdfast/text.h>
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
-#include <unistd.h>
 
 static _Atomic int current_level = LOG_LEVEL_INFO;
 static enum log_format current_format = LOG_FORMAT_TEXT;
@@ -47,12 +48,15 @@ static size_t format_text(char line[LOG_LINE_MAX], const char *when, enum log_le
     return used;
 }
 
-/* In one write, so that lines of several threads or processes do not mix.  If standard error is
- * gone there is nothing to be done. */
-static void write_line(const char *line, size_t size)
+static void report_dropped(uint64_t n)
 {
-    ssize_t written = write(STDERR_FILENO, line, size);
-    (void)written;
+    log_error("log lines were dropped because standard error did not accept them", "lines=%" PRIu64,
+              n);
+}
+
+void log_start_thread(void)
+{
+    log_queue_start(report_dropped);
 }
 
 void log_write(enum log_level level, const char *sentence, const char *pairs, ...)
@@ -71,10 +75,10 @@ void log_write(enum log_level level, const char *sentence, const char *pairs, ..
         struct json json;
         json_init(&json);
         log_json(&json, when, level_names[level], node_name, sentence, pairs, detail);
-        write_line(json.data, json.size);
+        log_queue_add(json.data, json.size);
         json_fini(&json);
     } else {
         char line[LOG_LINE_MAX];
-        write_line(line, format_text(line, when, level, sentence, detail));
+        log_queue_add(line, format_text(line, when, level, sentence, detail));
     }
 }

@@ -10,6 +10,7 @@
 _Noreturn void assert_failed(const char *file, int line, const char *what)
 {
     log_error("assertion failed, this is a bug", "file=%s line=%d what=\"%s\"", file, line, what);
+    log_flush();
 #ifdef HOLDFAST_ABORT_ON_BUG
     abort();
 #else
@@ -25,5 +26,6 @@ _Noreturn void panic(enum exit_status status, const char *format, ...)
     vsnprintf(sentence, sizeof sentence, format, args);
     va_end(args);
     log_error(sentence, "exit=%d", (int)status);
+    log_flush();
     _exit((int)status);
 }

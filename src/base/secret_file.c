@@ -6,9 +6,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 enum { PATH_SIZE_MAX = 4096 };
@@ -30,11 +33,27 @@ static ssize_t read_all(int fd, char *out, size_t max)
     return (ssize_t)size;
 }
 
-/* A root-owned file may be group-readable, so that a non-root server can read its key. */
-static bool others_may_read(const struct stat *about)
+/* Kubernetes gives the pod's group access to all files of a volume, whenever it mounts it. */
+static bool is_on_group_volume(const char *path, const struct stat *about)
 {
-    bool by_group = about->st_uid == 0 && geteuid() != 0;
-    return S_ISREG(about->st_mode) && (about->st_mode & (by_group ? 027 : 077)) != 0;
+    char copy[PATH_SIZE_MAX];
+    struct stat folder;
+    snprintf(copy, sizeof copy, "%s", path);
+    return stat(dirname(copy), &folder) == 0 && folder.st_gid == about->st_gid &&
+           (folder.st_mode & (S_ISGID | S_IRWXG)) == (S_ISGID | S_IRWXG);
+}
+
+/* Containers get their secrets on read-only mounts, by default with mode 0644 or 0444.  There the
+ * mount decides who sees them.  Elsewhere a root-owned file may be group-readable, so that a
+ * non-root server can read its key. */
+static bool others_may_read(int fd, const char *path, const struct stat *about)
+{
+    struct statvfs mount;
+    if (!S_ISREG(about->st_mode) || (fstatvfs(fd, &mount) == 0 && (mount.f_flag & ST_RDONLY) != 0))
+        return false;
+    if (is_on_group_volume(path, about))
+        return (about->st_mode & 007) != 0;
+    return (about->st_mode & (about->st_uid == 0 && geteuid() != 0 ? 027 : 077)) != 0;
 }
 
 static bool read_open(int fd, const char *path, size_t max, char *out, size_t *size, char *why)
@@ -44,7 +63,7 @@ static bool read_open(int fd, const char *path, size_t max, char *out, size_t *s
         return reject(why, "cannot read %s: %s", path, strerror(errno));
     if (S_ISDIR(about.st_mode))
         return reject(why, "%s is a directory, not a file", path);
-    if (others_may_read(&about))
+    if (others_may_read(fd, path, &about))
         return reject(why, "%s holds a secret, but others may read it: chmod 600 %s", path, path);
     ssize_t got = read_all(fd, out, max + 1);
     if (got < 0)
@@ -91,9 +110,9 @@ bool file_write_whole(const char *path, const void *data, size_t size, unsigned 
                       char *why)
 {
     char draft[PATH_SIZE_MAX];
-    if (snprintf(draft, sizeof draft, "%s.%ld.new", path, (long)getpid()) >= (int)sizeof draft)
+    if (snprintf(draft, sizeof draft, "%s.new.XXXXXX", path) >= (int)sizeof draft)
         return reject(why, "the path %.100s... is too long", path);
-    int fd = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int fd = mkostemp(draft, O_CLOEXEC);
     if (fd < 0)
         return reject(why, "cannot create %s: %s", draft, strerror(errno));
     bool ok =

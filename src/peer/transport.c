@@ -6,6 +6,7 @@
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
+#include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
 
 #include <inttypes.h>
@@ -132,7 +133,7 @@ enum err transport_new(struct event_base *base, const struct transport_config *c
         .connections_max =
             config->connections_max > 0 ? config->connections_max : SERVER_CONNECTIONS_MAX,
         .evict_after_ms = SERVER_EVICT_AFTER_MS,
-        .buffered_max = PEER_BUFFERED_MAX,
+        .buffered_max = memory_budget(PEER_BUFFERED_MAX),
         .headers_timeout_ms = SERVER_HEADERS_TIMEOUT_MS,
         .body_timeout_ms = config->response_timeout_ms,
         .idle_timeout_ms = SERVER_IDLE_TIMEOUT_MS,

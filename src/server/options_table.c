@@ -1,6 +1,7 @@
 /* options_table.c - the options of the server: their names, what they take, and their defaults. */
 #include <holdfast/address.h>
 #include <holdfast/http.h>
+#include <holdfast/memory_limit.h>
 #include <holdfast/options.h>
 
 #include <arpa/inet.h>
@@ -216,8 +217,8 @@ const struct flag options_table[] = {
     { "flush-interval", "DURATION", "maximum time before changes are written to the state file",
       flag_duration, AT(flush_ms), .fallback = "20s", .min = 1, .max = 60 * 1000,
       .groups = OPTION_LIVE },
-    { "cache-size", "SIZE", "memory for changes that are not yet in the state file", flag_size,
-      AT(cache_bytes), .fallback = "128MiB", .min = 8 * MIB, .max = TIB, .groups = OPTION_LIVE },
+    { "cache-size", "SIZE", "memory for changes not yet in the state file (default: by --memory)",
+      flag_size, AT(cache_bytes), .min = 8 * MIB, .max = TIB, .groups = OPTION_LIVE },
     { "history-size", "SIZE", "maximum history for watches and historical reads; 0: none",
       flag_size, AT(history_bytes), .fallback = "256MiB", .max = TIB, .groups = OPTION_LIVE },
     { "history-age", "DURATION", "how long past changes are kept", flag_duration,
@@ -244,8 +245,10 @@ const struct flag options_table[] = {
       AT(trace_per_million), .fallback = "0", .max = 1000000 },
     { "slow-request", "DURATION", "log requests that take at least this long; 0: none",
       flag_duration, AT(slow_ms), .fallback = "1s", .max = HOUR_MS, .groups = OPTION_LIVE },
-    { "max-connections", "N", "maximum number of client connections", flag_count,
-      AT(connections_max), .fallback = "4096", .min = 1, .max = 1000000 },
+    { "memory", "SIZE", "memory that buffers are sized for (default: what is available)", flag_size,
+      AT(memory_bytes), .min = MEMORY_MIN, .max = 64 * TIB },
+    { "max-connections", "N", "maximum number of client connections (default: by --memory)",
+      flag_count, AT(connections_max), .min = 1, .max = 1000000 },
     { "http-threads", "N", "threads for client HTTP; 0: the node's own thread", flag_count,
       AT(http_threads), .fallback = "0", .max = HTTP_THREADS_MAX },
     { "log-map-size", "SIZE", "maximum size of the log file (default: 64GiB)", flag_size,

@@ -6,6 +6,7 @@
 #include <holdfast/address.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
+#include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
@@ -17,11 +18,13 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 enum {
     PEER_CONNECT_TIMEOUT_MS = 2000, /* the kernel repeats a lost SYN after one second */
     PEER_ANSWER_TIMEOUT_MS = 5000,  /* without any progress */
+    CONNECTIONS_DEFAULT = 64 * 1024, /* with enough memory and descriptors */
     STOP_POLL_MS = 10,
     IDLE_CHECKS = 3, /* the last responses may still be on their way at the first */
     REMOVED_STOP_MS = 1000,
@@ -62,6 +65,7 @@ static void on_stop_signal(int number, short what, void *arg)
     struct process *process = arg;
     if (process->stop_deadline_ms != 0) {
         log_warn("stopped at once by a second signal", "");
+        log_flush();
         _exit(EXIT_STATUS_OK); /* what was acknowledged is durable; the rest is as in a crash */
     }
     uint64_t timeout_ms = process->options.stop_timeout_ms;
@@ -117,8 +121,9 @@ static int open_lmdb(struct process *process, struct storage_options *options)
 
     options->log_map_bytes = asked->log_map_bytes;
     options->state_map_bytes = asked->state_map_bytes;
-    enum err err =
-        data_directory_open(path, &process->config.identity, &process->directory, message);
+    enum err err = storage_check_maps(options, message);
+    if (err == OK)
+        err = data_directory_open(path, &process->config.identity, &process->directory, message);
     if (err == OK)
         err = log_lmdb_open(process->directory, options, &process->log, message);
     if (err == OK)
@@ -193,6 +198,8 @@ static bool budget_descriptors(struct process *process)
     if (process->options.http_plain[0] != '\0' && limit > PROBES_MAX)
         limit -= PROBES_MAX;
     uint32_t wanted = (uint32_t)process->options.connections_max;
+    if (wanted == 0)
+        wanted = (uint32_t)MIN(process->memory_bytes / MEMORY_PER_CONNECTION, CONNECTIONS_DEFAULT);
     struct descriptors *share = &process->descriptors;
     /* Members may be added later: reserve for the maximum, if the limit allows. */
     uint32_t known = process->config.n_members > 0 ? process->config.n_members - 1 : 0;
@@ -208,7 +215,7 @@ static bool budget_descriptors(struct process *process)
     }
     uint64_t most = share->needed + share->from_peers + share->clients;
     descriptors_reserve(most < limit ? most : limit - 1);
-    if (share->clients < wanted)
+    if (share->clients < process->options.connections_max)
         log_warn("fewer client connections than max-connections: the limit on file descriptors is "
                  "too low",
                  "connections=%u max_connections=%u descriptors=%" PRIu64, share->clients, wanted,
@@ -445,6 +452,8 @@ static void run(struct process *process)
     log_info("listening for peers", "raft=%s listen=%s cluster=%016" PRIx64 " members=%s",
              identity->raft_addr, process->options.raft_listen, identity->cluster,
              server_has_joined(identity) ? strchr(identity->members, ' ') + 1 : identity->members);
+    log_info("resources", "memory=%" PRIu64 " cache_size=%" PRIu64 " max_connections=%u",
+             process->memory_bytes, process->config.cache_bytes, process->descriptors.clients);
     server_warn_if_alone(process);
     warn_of_insecure_settings(process);
     watch_signals(process);
@@ -514,17 +523,22 @@ int server_command(int argc, char **argv)
     process->argc = argc;
     process->argv = argv;
     int status = options_read(&usage, &argc, argv, &process->options);
+    uint64_t asked_bytes = process->options.memory_bytes;
+    process->memory_bytes = asked_bytes > 0 ? asked_bytes : memory_detect();
+    memory_set_limit(process->memory_bytes);
     if (status == COMMAND_CONTINUE && !server_identity(process, why))
         status = refuse_start(why);
     if (status == COMMAND_CONTINUE) {
         log_setup((enum log_level)process->options.log_level,
                   (enum log_format)process->options.log_format, process->options.id);
+        log_start_thread();
         status = open_all(process);
         if (status == EXIT_STATUS_OK && !process->stopped_early)
             run(process);
         close_all(process);
         if (status == EXIT_STATUS_OK)
             log_info("stopped", "");
+        log_stop_thread();
     }
     free(process);
     return status;

@@ -16,6 +16,7 @@ struct process {
     struct options options;
     struct node_config config;
     struct descriptors descriptors;
+    uint64_t memory_bytes; /* --memory, or what was detected */
     struct loop loop;
 
     struct data_directory *directory; /* NULL with --storage=memory */

@@ -25,7 +25,8 @@ void systemd_notify(const char *state)
     socklen_t length = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + size);
     /* A lost report changes nothing: the watchdog reports again, and the manager has its timeouts.
      */
-    (void)!sendto(fd, state, strlen(state), MSG_NOSIGNAL, (struct sockaddr *)&address, length);
+    (void)!sendto(fd, state, strlen(state), MSG_NOSIGNAL | MSG_DONTWAIT,
+                  (struct sockaddr *)&address, length);
     close(fd);
 }
 

@@ -14,10 +14,24 @@
 
 enum { CHECKSUM_PIECE = 1024 * 1024 };
 
+static bool is_shared;
+
 int files_join(char *out, const char *path, const char *name)
 {
     int size = snprintf(out, ENV_PATH_MAX, "%s/%s", path, name);
     return size < ENV_PATH_MAX ? 0 : ENAMETOOLONG;
+}
+
+void files_share_with_group(bool shared)
+{
+    is_shared = shared;
+    if (shared)
+        umask(S_IRWXO);
+}
+
+unsigned files_mode(unsigned owner_mode)
+{
+    return is_shared ? owner_mode | owner_mode >> 3 : owner_mode;
 }
 
 void files_make_directory(int *code, const char *path, const char *name)
@@ -25,7 +39,7 @@ void files_make_directory(int *code, const char *path, const char *name)
     char full[ENV_PATH_MAX];
     if (*code == 0)
         *code = files_join(full, path, name);
-    if (*code == 0 && mkdir(full, 0700) != 0)
+    if (*code == 0 && mkdir(full, files_mode(0700)) != 0)
         *code = errno;
     crash_point("files: directory made");
 }

@@ -12,6 +12,11 @@
 /* "<path>/<name>" in ENV_PATH_MAX bytes. 0 or ENAMETOOLONG. */
 int files_join(char *out, const char *path, const char *name);
 
+/* Whether the group may use the files of the data directory too.  Changes the umask if so. */
+void files_share_with_group(bool shared);
+/* The mode for a new file (0600) or directory (0700) in the data directory. */
+unsigned files_mode(unsigned owner_mode);
+
 void files_make_directory(int *code, const char *path, const char *name);
 /* Opens, flushes to disk, closes; a file or a directory ("." for `path` itself). */
 void files_sync(int *code, const char *path, const char *name);

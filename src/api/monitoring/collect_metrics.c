@@ -3,6 +3,8 @@
 #include "metrics.h"
 #include "tls_status.h"
 
+#include <holdfast/log.h>
+
 static void add_http(struct http_stats *sum, const struct http_stats *more)
 {
     sum->connections_open += more->connections_open;
@@ -62,6 +64,7 @@ static void visit_main(struct call *call)
         if (config->tracer != NULL)
             tracer_stats(config->tracer, &collected->tracer);
         collected->certificate_expiry_s = (uint64_t)tls_status_expiry(api);
+        collected->log_lines_dropped = log_dropped_lines();
         collected->loop_cpu_us = config->cpu_us(config->arg);
         call_from_main(call, call->worker, collected->finish);
     } else {

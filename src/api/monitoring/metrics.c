@@ -207,6 +207,8 @@ const struct metric metrics_table[] = {
     { NULL, NULL, "certificate_expiry_timestamp_seconds",
       "Earliest expiry time of this node's certificates; 0: it has none.", METRIC_GAUGE, UNIT_ONE,
       AT(certificate_expiry_s) },
+    { NULL, NULL, "stderr_dropped_lines_total", "Log lines that standard error did not accept.",
+      METRIC_COUNTER, UNIT_ONE, AT(log_lines_dropped) },
     { NULL, NULL, "trace_spans_sent_total", "Spans that the collector has accepted.",
       METRIC_COUNTER, UNIT_ONE, AT(tracer.spans) },
     { NULL, NULL, "trace_spans_dropped_total",

@@ -20,7 +20,7 @@ struct collected {
     struct route_counts counts[ROUTES_MAX + 1];
     struct histogram latency[ROUTE_CLASSES];
     struct http_stats http;
-    uint64_t errors[ERR_COUNT], rate_limited, certificate_expiry_s;
+    uint64_t errors[ERR_COUNT], rate_limited, certificate_expiry_s, log_lines_dropped;
     struct tracer_stats tracer;
     /* of collect_metrics.c */
     unsigned next_worker;

@@ -4,6 +4,8 @@
  * sent and applied meanwhile, and of the durable ones as many as the bounds allow. */
 #include "log_writer.h"
 
+#include <holdfast/memory_limit.h>
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -103,7 +105,7 @@ static void tail_truncate(struct tail *tail, raft_index first)
 static void tail_trim(struct tail *tail, raft_index durable)
 {
     while (tail->n > 0 && tail->first <= durable &&
-           (tail->bytes > TAIL_BYTES_MAX || tail->n > TAIL_ENTRIES_MAX))
+           (tail->bytes > memory_budget(TAIL_BYTES_MAX) || tail->n > TAIL_ENTRIES_MAX))
         drop_oldest(tail);
 }
 

@@ -17,6 +17,8 @@
 #include "batching.h"
 #include "expensive_writes.h"
 
+#include <holdfast/memory_limit.h>
+
 enum {
     SMALL_BATCH_BYTES = 128 * 1024, /* up to here, a commit's time hardly grows with its size */
     ADMISSIONS_PER_ITERATION = 64,       /* each may read from the state */
@@ -103,7 +105,7 @@ static enum err check(const struct node *node, const struct op *op)
         return ERR_STATE_DIFFERS;
     if (op->write.command->size > COMMAND_SIZE_MAX)
         return ERR_TOO_LARGE;
-    if (node->n_writes >= PROPOSALS_MAX || node->writes_bytes >= PROPOSALS_BYTES_MAX)
+    if (node->n_writes >= PROPOSALS_MAX || node->writes_bytes >= memory_budget(PROPOSALS_BYTES_MAX))
         return ERR_OVERLOADED;
     return op->write.local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
 }

@@ -3,9 +3,12 @@
 #include "../process.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/memory_limit.h>
 
 #include <stdlib.h>
 #include <string.h>
+
+enum { CACHE_BYTES_DEFAULT = 128 * 1024 * 1024 };
 
 static int by_address(const void *a, const void *b)
 {
@@ -62,7 +65,8 @@ void server_live_settings(const struct options *options, struct node_config *con
     config->log_keep = options->log_keep;
     config->quota = options->quota;
     config->snapshot_rate = options->snapshot_rate;
-    config->cache_bytes = options->cache_bytes;
+    config->cache_bytes =
+        options->cache_bytes > 0 ? options->cache_bytes : memory_budget(CACHE_BYTES_DEFAULT);
     config->history_bytes = options->history_bytes;
     config->history_age_ms = options->history_age_ms;
 }

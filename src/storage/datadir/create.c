@@ -89,7 +89,7 @@ static enum err create_one(const char *path, fill_fn *fill, const struct creatio
     crash_point("create: before commit");
     int code = lmdb_txn_commit(&txn);
     crash_point("create: after commit");
-    mdb_env_close(env);
+    lmdb_env_close(env);
     files_sync(&code, path, "data.mdb");
     files_sync(&code, path, ".");
     return code == 0 ? OK : storage_fail_code(message, code, "create", path);
@@ -104,12 +104,13 @@ static enum err copy_snapshot(const char *state, const char *snapshot, char *mes
     if (code != 0)
         return storage_fail_code(message, code, "read", snapshot);
     code = files_join(file, state, "data.mdb");
-    int fd = code == 0 ? open(file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600) : -1;
+    int fd =
+        code == 0 ? open(file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, files_mode(0600)) : -1;
     if (fd < 0 && code == 0)
         code = errno;
     if (code == 0)
         code = lmdb_copy(env, fd);
-    mdb_env_close(env);
+    lmdb_env_close(env);
     if (fd >= 0)
         close(fd);
     return code == 0 ? OK : storage_fail_code(message, code, "write", state);

@@ -2,6 +2,7 @@
  * permissions, and locks it until it is closed.  Under the lock it cleans up after an interrupted
  * creation or snapshot installation.  A directory with foreign contents is refused untouched. */
 #include "create.h"
+#include "directory_lock.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 #include "../meta_rows.h"
@@ -21,17 +22,33 @@
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 /* ---- the path */
 
+static bool our_group_may_write(const struct stat *folder)
+{
+    return (folder->st_mode & (S_IRWXG | S_ISVTX)) == S_IRWXG &&
+           (folder->st_gid == getegid() || group_member(folder->st_gid));
+}
+
+/* A volume that is ours through its group: the next container may have another user id. */
+static bool is_group_volume(const char *path)
+{
+    struct stat folder;
+    return stat(path, &folder) == 0 && our_group_may_write(&folder) &&
+           (folder.st_uid != geteuid() || (folder.st_mode & S_ISGID) != 0);
+}
+
 /* Makes one directory, durably; one that exists is fine. */
 static int make_directory(const char *path)
 {
     char copy[ENV_PATH_MAX];
-    if (mkdir(path, 0700) != 0) {
+    snprintf(copy, sizeof copy, "%s", path);
+    const char *parent = dirname(copy);
+    files_share_with_group(access(path, F_OK) != 0 && is_group_volume(parent));
+    if (mkdir(path, files_mode(0700)) != 0) {
         int code = errno;
         struct stat found;
         /* mkdir may return EROFS or EACCES for a directory that exists */
@@ -40,9 +57,8 @@ static int make_directory(const char *path)
         return code;
     }
     crash_point("directory: made");
-    snprintf(copy, sizeof copy, "%s", path);
     int code = 0;
-    files_sync(&code, dirname(copy), "."); /* its name must survive, too */
+    files_sync(&code, parent, "."); /* its name must survive, too */
     return code;
 }
 
@@ -152,14 +168,15 @@ static const char *user_name(uid_t user, char number[16])
 }
 
 /* Refuses a world-writable directory, and removes other users' read access.  Group permissions are
- * up to the operator. */
+ * up to the operator: if our group may write to the directory, it may also use the new files. */
 static enum err check_access(const char *path, char *message)
 {
     struct stat found;
     char owner[16], self[16];
     if (stat(path, &found) != 0)
         return storage_fail_code(message, errno, "read", path);
-    if (found.st_uid != geteuid())
+    files_share_with_group(our_group_may_write(&found));
+    if (found.st_uid != geteuid() && !our_group_may_write(&found))
         return storage_fail(message, ERR_FOREIGN,
                             "the data directory %.150s belongs to the user %.32s; start this node "
                             "as that user, or give it the directory: chown -R %.32s '%.150s'",
@@ -169,52 +186,11 @@ static enum err check_access(const char *path, char *message)
                             "every user of this machine can write to the data directory %.150s; "
                             "if you trust what is in it: chmod -R o= '%.150s'",
                             path, path);
-    if ((found.st_mode & S_IRWXO) == 0)
+    if ((found.st_mode & S_IRWXO) == 0 || found.st_uid != geteuid()) /* only the owner may chmod */
         return OK;
     if (chmod(path, found.st_mode & 07777 & ~(mode_t)S_IRWXO) != 0)
         return storage_fail_code(message, errno, "change the mode of", path);
     log_info("removed other users' access to the data directory", "path=%s", path);
-    return OK;
-}
-
-/* ---- the lock */
-
-static enum err report_locked(int fd, const char *path, char *message)
-{
-    char pid[16] = "";
-    ssize_t size = pread(fd, pid, sizeof pid - 1, 0);
-    pid[size > 0 ? size : 0] = '\0';
-    pid[strspn(pid, "0123456789")] = '\0';
-    return storage_fail(message, ERR_LOCKED,
-                        "the data directory %.300s is in use by process %s; stop that process, or "
-                        "choose another --data-dir",
-                        path, pid[0] != '\0' ? pid : "(unknown)");
-}
-
-static enum err lock(const char *path, int *out, char *message)
-{
-    char file[ENV_PATH_MAX], pid[16];
-    if (snprintf(file, sizeof file, "%s/LOCK", path) >= (int)sizeof file)
-        return storage_fail_code(message, ENAMETOOLONG, "open", path);
-    int fd = open(file, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (fd < 0)
-        return storage_fail_code(message, errno, "write", file);
-    if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
-        int code = errno;
-        enum err err = code == EWOULDBLOCK ? report_locked(fd, path, message)
-                                           : storage_fail_code(message, code, "lock", file);
-        close(fd);
-        return err;
-    }
-    /* For operators and report_locked.  Overwritten in place, so it works on a full disk. */
-    int size = snprintf(pid, sizeof pid, "%ld\n", (long)getpid());
-    if (pwrite(fd, pid, (size_t)size, 0) != size || ftruncate(fd, size) != 0) {
-        int code = errno;
-        close(fd);
-        return storage_fail_code(message, code, "write", file);
-    }
-    crash_point("directory: locked");
-    *out = fd;
     return OK;
 }
 
@@ -267,7 +243,7 @@ enum err data_directory_open(const char *path, struct identity *identity,
     dir->path = memory_strdup(path);
     err = check_access(path, message);
     if (err == OK)
-        err = lock(path, &dir->lock_fd, message);
+        err = directory_lock(path, &dir->lock_fd, message);
     if (err == OK)
         err = recover_or_create(path, identity, &dir->created, message);
     if (err == OK)
@@ -298,7 +274,7 @@ enum err data_directory_clear_unused(const char *path, char *message)
 {
     struct meta_put term;
     int fd = -1;
-    enum err err = lock(path, &fd, message);
+    enum err err = directory_lock(path, &fd, message);
     meta_put_text(&term, "term", "0");
     if (err == OK)
         err = meta_read(path, "log", &term, 1, message);
@@ -351,7 +327,7 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
     if (err == OK)
         err = check_access(path, message);
     if (err == OK)
-        err = lock(path, &fd, message);
+        err = directory_lock(path, &fd, message);
     creation.info = *info;
     if (err == OK)
         err = create_from_snapshot(path, identity, &creation, message);

@@ -1,6 +1,7 @@
 /* directory_scan.c - lists the contents of a data directory, and finds the process that holds its
- * lock, without opening or locking anything. */
+ * lock, without changing or locking anything. */
 #include "create.h"
+#include "directory_lock.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 #include "../snapshot/snapshot_info.h"
@@ -14,7 +15,6 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
-#include <sys/sysmacros.h>
 #include <unistd.h>
 
 static bool has_files(const char *path, const char *name)
@@ -50,37 +50,6 @@ static void classify_entry(struct directory_scan *out, const char *path, const c
         snprintf(out->other, sizeof out->other, "%s", name);
 }
 
-/* Reads /proc/locks, because even a brief attempt to lock could keep a node from starting. */
-static void find_holder(const char *path, struct directory_scan *out)
-{
-    char file[ENV_PATH_MAX], line[256], pid[16] = "";
-    struct stat lock;
-    if (files_join(file, path, "LOCK") != 0 || stat(file, &lock) != 0)
-        return;
-    FILE *text = fopen(file, "re");
-    if (text != NULL) {
-        if (fgets(pid, sizeof pid, text) != NULL)
-            out->holder = strtol(pid, NULL, 10);
-        fclose(text);
-    }
-    FILE *locks = fopen("/proc/locks", "re");
-    while (locks != NULL && fgets(line, sizeof line, locks) != NULL) {
-        long holder;
-        unsigned major, minor;
-        unsigned long inode;
-        /* Some file systems report another device than stat does; then compare the pid. */
-        if (sscanf(line, "%*s FLOCK %*s WRITE %ld %x:%x:%lu", &holder, &major, &minor, &inode) ==
-                4 &&
-            inode == (unsigned long)lock.st_ino &&
-            (makedev(major, minor) == lock.st_dev || holder == out->holder))
-            out->running = true;
-    }
-    if (locks != NULL)
-        fclose(locks);
-    if (!out->running)
-        out->holder = 0;
-}
-
 static void find_incoming(const char *path, struct directory_scan *out)
 {
     char incoming[ENV_PATH_MAX];
@@ -108,7 +77,7 @@ enum err directory_scan(const char *path, struct directory_scan *out, char *mess
     while ((entry = readdir(dir)) != NULL)
         classify_entry(out, path, entry->d_name);
     closedir(dir);
-    find_holder(path, out);
+    out->running = directory_is_locked(path, &out->holder);
     find_incoming(path, out);
     if (statvfs(path, &disk) == 0) {
         out->disk_free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;

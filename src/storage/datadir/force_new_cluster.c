@@ -75,7 +75,7 @@ static enum err clear_state_cluster(const char *path, char *message)
     MDB_dbi meta = lmdb_txn_database(&txn, state_table_names[TABLE_META], 0);
     lmdb_txn_delete(&txn, meta, slice_text("cluster"));
     int code = lmdb_txn_commit(&txn);
-    mdb_env_close(env);
+    lmdb_env_close(env);
     crash_point("recover: state's cluster id cleared");
     return code == 0 ? OK : storage_fail_code(message, code, "write", full);
 }

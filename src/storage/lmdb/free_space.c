@@ -30,21 +30,21 @@ struct readers {
     bool others;      /* other processes hold reader slots */
     bool dead;        /* slots of dead readers were cleared */
     size_t oldest;    /* as in struct free_space */
-    long oldest_pid;
+    long oldest_id;
 };
 
-/* A line of LMDB's list: pid, thread, and the transaction or "-". */
+/* A line of LMDB's list: process, thread, and the transaction or "-". */
 static int note_reader(const char *line, void *arg)
 {
     struct readers *readers = arg;
     size_t transaction;
-    long pid;
-    int n = sscanf(line, "%ld %*s %zu", &pid, &transaction);
-    if (n >= 1 && pid != (long)getpid())
+    long id;
+    int n = sscanf(line, "%ld %*s %zu", &id, &transaction);
+    if (n >= 1 && id != reader_own_id())
         readers->others = true;
     if (n == 2 && (readers->oldest == 0 || transaction < readers->oldest)) {
         readers->oldest = transaction;
-        readers->oldest_pid = pid;
+        readers->oldest_id = id;
     }
     return 0;
 }
@@ -115,6 +115,24 @@ static uint64_t disk_bytes(MDB_env *env, uint64_t used)
     return (uint64_t)disk.f_bavail * disk.f_frsize + remaining((uint64_t)file.st_size, used);
 }
 
+/* The node can only name a process that has a pid in its namespace. */
+static void name_pinning_process(struct free_space *space, long id, struct store_space *out)
+{
+    MDB_env *env = space->reader.env;
+    const char *path = "?";
+    if (id != space->pinning_id && reader_find_process(env, id, &space->pinning_pid))
+        space->pinning_id = id;
+    out->pinned_by = space->pinning_pid;
+    if (id != space->pinning_id || out->pinned_by != 0 || out->pinned_bytes < out->bytes ||
+        space->logged)
+        return;
+    space->logged = true;
+    mdb_env_get_path(env, &path);
+    log_warn("a process in another container is reading the data directory and pinning free pages; "
+             "stop it before the storage is full",
+             "path=%s pinned=%llu", path, (unsigned long long)out->pinned_bytes);
+}
+
 void free_space_measure(struct free_space *space, uint64_t used, struct store_space *out)
 {
     MDB_env *env = space->reader.env;
@@ -127,6 +145,7 @@ void free_space_measure(struct free_space *space, uint64_t used, struct store_sp
         space->oldest = readers.oldest;
         space->counted = readers.oldest - 1;
         space->pinned_pages = 0;
+        space->logged = false;
     }
     if (readers.oldest != 0)
         count_pinned(space);
@@ -139,8 +158,9 @@ void free_space_measure(struct free_space *space, uint64_t used, struct store_sp
         .emergency_bytes =
             smaller(remaining(map / 20 * 19, used), remaining(disk, DISK_RESERVE_BYTES / 2)),
         .pinned_bytes = pinned,
-        .pinned_by = pinned > 0 && readers.oldest_pid != (long)getpid() ? readers.oldest_pid : 0,
     };
+    if (pinned > 0 && readers.oldest_id != reader_own_id())
+        name_pinning_process(space, readers.oldest_id, out);
 }
 
 int free_space_preallocate(const struct free_space *space, MDB_env *env, uint64_t used,

@@ -20,6 +20,8 @@ struct free_space {
     size_t oldest;         /* the oldest transaction with a reader; 0: no readers */
     size_t counted;        /* the last transaction included in `pinned_pages` */
     uint64_t pinned_pages;
+    long pinning_id, pinning_pid; /* of the last other process that pinned pages */
+    bool logged;                  /* that it runs in another container */
     atomic_uint_fast64_t pinned_bytes; /* the same, for the writer's thread */
 };
 

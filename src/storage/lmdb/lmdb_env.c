@@ -1,24 +1,54 @@
 /* lmdb_env.c - opens LMDB environments with fully synchronous commits, detects truncated files, and
  * translates LMDB's error codes into ours, with advice for the operator. */
 #include "lmdb_env.h"
+#include "../files.h"
 
 #include <holdfast/log.h>
 #include <holdfast/mapped_files.h>
+#include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Address space, not memory and not disk.  Sanitizers and `ulimit -v` may give less (ENOMEM), and
- * so does valgrind (EINVAL). */
-static const uint64_t map_default = (uint64_t)64 << 30;
+/* Address space, not memory and not disk.  Sanitizers may give less (ENOMEM), and so does valgrind
+ * (EINVAL). */
+static const uint64_t map_unlimited = (uint64_t)64 << 30;
 static const uint64_t map_min = (uint64_t)64 << 20;
+
+enum { LOCK_FILE_BYTES = 8192 };
+
+/* A node maps its log, its state, and a snapshot that it verifies or installs.  Under `ulimit -v`
+ * each gets a fifth by default; the rest is for the heap, stacks and libraries. */
+uint64_t lmdb_map_default(void)
+{
+    return MIN(map_unlimited, memory_address_space() / 5 >> 20 << 20);
+}
+
+enum err storage_check_maps(const struct storage_options *options, char *message)
+{
+    uint64_t log = options->log_map_bytes > 0 ? options->log_map_bytes : lmdb_map_default();
+    uint64_t state = options->state_map_bytes > 0 ? options->state_map_bytes : lmdb_map_default();
+    uint64_t needed = (MAX(log, map_min) + 2 * MAX(state, map_min)) / 3 * 5;
+    if (needed > memory_address_space())
+        return storage_fail(message, ERR_IO,
+                            "the address space is limited to %" PRIu64 " KiB, too little for the "
+                            "maps of the log, the state and a snapshot: raise it with ulimit -v "
+                            "%" PRIu64 ", or lower --log-map-size and --state-map-size",
+                            memory_address_space() / 1024, needed / 1024 + 1);
+    if (lmdb_map_default() < map_unlimited)
+        log_info("the address space is limited, and so is the size of the files",
+                 "log_map_size=%" PRIu64 " state_map_size=%" PRIu64, log, state);
+    return OK;
+}
 
 enum err lmdb_err(int code)
 {
@@ -129,10 +159,28 @@ static int close_on_exec(MDB_env *env)
     return code;
 }
 
+/* LMDB maps a sparse lock.mdb, which on a full disk ends in SIGBUS.  An existing one is left alone:
+ * closing it would drop this process's locks. */
+static int allocate_lock_file(const char *path)
+{
+    char file[ENV_PATH_MAX];
+    if (files_join(file, path, "lock.mdb") != 0)
+        return ENAMETOOLONG;
+    int fd = open(file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, files_mode(0600));
+    if (fd < 0)
+        return 0; /* LMDB reports any real error */
+    bool is_full = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_FILE_BYTES) != 0 &&
+                   (errno == ENOSPC || errno == EDQUOT);
+    close(fd);
+    if (is_full)
+        unlink(file);
+    return is_full ? ENOSPC : 0;
+}
+
 static int try_open(const char *path, uint64_t map_bytes, MDB_env **out)
 {
     MDB_env *env;
-    int code = mdb_env_create(&env);
+    int code = lmdb_env_create(&env);
     if (code != 0)
         return code;
     code = mdb_env_set_mapsize(env, (size_t)map_bytes);
@@ -141,7 +189,9 @@ static int try_open(const char *path, uint64_t map_bytes, MDB_env **out)
     if (code == 0)
         code = mdb_env_set_maxreaders(env, ENV_READERS_MAX);
     if (code == 0)
-        code = mdb_env_open(env, path, MDB_NOTLS, 0600);
+        code = allocate_lock_file(path);
+    if (code == 0)
+        code = mdb_env_open(env, path, MDB_NOTLS, files_mode(0600));
     if (code == 0)
         code = close_on_exec(env);
     if (code == 0)
@@ -153,7 +203,7 @@ static int try_open(const char *path, uint64_t map_bytes, MDB_env **out)
             log_info("cleared stale reader slots", "path=%s readers=%d", path, dead);
     }
     if (code != 0) {
-        mdb_env_close(env);
+        lmdb_env_close(env);
         return code;
     }
     *out = env;
@@ -163,19 +213,21 @@ static int try_open(const char *path, uint64_t map_bytes, MDB_env **out)
 int lmdb_open_existing(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out)
 {
     MDB_env *env;
-    int code = mdb_env_create(&env);
+    int code = lmdb_env_create(&env);
     if (code != 0)
         return code;
     if (map_bytes > 0)
         code = mdb_env_set_mapsize(env, map_bytes);
     if (code == 0)
         code = mdb_env_set_maxdbs(env, ENV_DBS_MAX);
+    if (code == 0 && (flags & MDB_NOLOCK) == 0)
+        code = allocate_lock_file(path);
     if (code == 0)
-        code = mdb_env_open(env, path, MDB_NOTLS | flags, 0600);
+        code = mdb_env_open(env, path, MDB_NOTLS | flags, files_mode(0600));
     if (code == 0)
         code = lmdb_check_length(env);
     if (code != 0) {
-        mdb_env_close(env);
+        lmdb_env_close(env);
         return code;
     }
     *out = env;
@@ -207,7 +259,7 @@ enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_en
         if (err != OK)
             return err;
     }
-    uint64_t want = map_bytes > 0 ? map_bytes : map_default;
+    uint64_t want = map_bytes > 0 ? map_bytes : lmdb_map_default();
     int code = try_open(path, want, out);
     while ((code == ENOMEM || code == EINVAL) && map_bytes == 0 && want / 2 >= map_min) {
         want /= 2;
@@ -215,7 +267,7 @@ enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_en
     }
     if (code != 0)
         return storage_fail_code(message, code, "open", path);
-    if (map_bytes == 0 && want < map_default)
+    if (map_bytes == 0 && want < lmdb_map_default())
         log_warn("address space is limited; using a smaller map", "path=%s map_bytes=%llu",
                  path, (unsigned long long)want);
     return OK;

@@ -2,6 +2,8 @@
 #ifndef STORAGE_LMDB_LMDB_ENV_H
 #define STORAGE_LMDB_LMDB_ENV_H
 
+#include "reader_table.h"
+
 #include <holdfast/storage.h>
 
 #include <lmdb.h>
@@ -25,6 +27,9 @@ enum err storage_fail(char *message, enum err err, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* The same for a code of LMDB or errno: "cannot <what> <path>: <why>; <what to do>". */
 enum err storage_fail_code(char *message, int code, const char *what, const char *path);
+
+/* The size of a map that the operator has not chosen. */
+uint64_t lmdb_map_default(void);
 
 /* Opens the environment in directory `path`, which must hold one already unless `create`. Full
  * synchronous commits, read transactions not tied to threads. `map_bytes` 0: the default; less if

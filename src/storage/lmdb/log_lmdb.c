@@ -12,6 +12,7 @@
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
+#include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
 
@@ -154,7 +155,7 @@ static void write_jobs(void *arg, struct storage_queue *jobs, struct storage_que
         entries += job->n;
         STAILQ_INSERT_TAIL(done, link, next);
         /* Blocked jobs are retried one by one: together they may not fit. */
-    } while (!STAILQ_EMPTY(jobs) && !log->blocked && bytes < TRANSACTION_BYTES_MAX);
+    } while (!STAILQ_EMPTY(jobs) && !log->blocked && bytes < memory_budget(TRANSACTION_BYTES_MAX));
     uint64_t used = lmdb_txn_used_bytes(&txn, (MDB_dbi[]){ log->log, log->meta }, 2);
     lmdb_txn_preallocate(&txn, &log->space, used, 2 * bytes + COMMIT_BYTES);
     crash_point("log: before commit");
@@ -392,7 +393,7 @@ static void log_close(struct log_store *store)
     lmdb_reader_fini(&log->reader);
     free_space_fini(&log->space);
     if (log->env != NULL)
-        mdb_env_close(log->env);
+        lmdb_env_close(log->env);
     free(log);
 }
 

@@ -43,7 +43,7 @@ enum err meta_read(const char *path, const char *name, struct meta_put *rows, si
     }
     if (txn != NULL)
         mdb_txn_abort(txn);
-    mdb_env_close(env);
+    lmdb_env_close(env);
     if (code == MDB_NOTFOUND) /* a valid file, but not one of ours */
         return meta_fail_foreign(full, message);
     return code == 0 ? OK : storage_fail_code(message, code, "read", full);

@@ -1,6 +1,7 @@
 /* readonly.c - opens a log or a state read-only, for inspect and doctor.  It reads through LMDB and
  * trusts little: keys must ascend, and a bad checksum is reported to the callback without ending
  * the scan. */
+#include "../files.h"
 #include "../format_version.h"
 #include "long_keys.h"
 #include "../meta_rows.h"
@@ -12,6 +13,7 @@
 #include <holdfast/text.h>
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -24,6 +26,10 @@ struct readonly {
     size_t n;     /* databases to open: only `meta` until the format is known */
     MDB_dbi dbis[STATE_DATABASES];
 };
+
+/* Only the file is mapped, and this much for a running node to append: the node's own map may not
+ * fit into this process. */
+enum { GROWTH_BYTES = 64 * 1024 * 1024 };
 
 /* In the order of readonly_stats.entries. */
 static const char *const log_databases[] = { "meta", "log" };
@@ -39,9 +45,8 @@ static enum err open_env(struct readonly *readonly, char *message)
         return storage_fail(message, ERR_NOT_FOUND, "there is no %.300s", file);
     if (stat(file, &found) == 0 && found.st_size == 0)
         return storage_fail(message, ERR_CORRUPT, "%.300s is empty", file);
-    int code = lmdb_open_existing(readonly->path, MDB_RDONLY, 0, &readonly->env);
-    if (code == ENOMEM || code == EINVAL) /* little address space: as much as the file needs */
-        code = lmdb_open_existing(readonly->path, MDB_RDONLY, 1, &readonly->env);
+    int code = lmdb_open_existing(readonly->path, MDB_RDONLY,
+                                  (uint64_t)found.st_size + GROWTH_BYTES, &readonly->env);
     return code == 0 ? OK : storage_fail_code(message, code, "read", readonly->path);
 }
 
@@ -95,7 +100,7 @@ void readonly_close(struct readonly *readonly)
         return;
     readonly_end(readonly);
     if (readonly->env != NULL)
-        mdb_env_close(readonly->env);
+        lmdb_env_close(readonly->env);
     free(readonly);
 }
 
@@ -105,8 +110,8 @@ enum err readonly_begin(struct readonly *readonly)
 {
     const char *const *names = readonly->which == READONLY_LOG ? log_databases : state_table_names;
     int code = mdb_txn_begin(readonly->env, NULL, MDB_RDONLY, &readonly->txn);
-    if (code == MDB_MAP_RESIZED) { /* the node has enlarged its map */
-        code = mdb_env_set_mapsize(readonly->env, 0);
+    while (code == MDB_MAP_RESIZED) { /* the file has outgrown our map */
+        code = mdb_env_set_mapsize(readonly->env, lmdb_map_bytes(readonly->env) + GROWTH_BYTES);
         if (code == 0)
             code = mdb_txn_begin(readonly->env, NULL, MDB_RDONLY, &readonly->txn);
     }
@@ -293,6 +298,18 @@ enum err readonly_verify(struct readonly *readonly, struct verifier *verifier)
 
 /* ---- statistics */
 
+/* The node's map, as the two meta pages record it: after the page's header, the magic number, the
+ * version and an address. */
+static uint64_t stored_map_bytes(int fd, unsigned page_bytes)
+{
+    size_t sizes[2] = { 0, 0 }, got;
+    for (unsigned i = 0; i < 2; i++)
+        if (files_read(fd, &sizes[i], sizeof sizes[i], i * page_bytes + 2 * sizeof(size_t) + 16,
+                       &got) != 0)
+            return 0;
+    return sizes[0] > sizes[1] ? sizes[0] : sizes[1];
+}
+
 enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out)
 {
     MDB_envinfo info;
@@ -309,7 +326,7 @@ enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out)
         code = errno;
     if (code != 0)
         return lmdb_err(code);
-    out->map_bytes = info.me_mapsize;
+    out->map_bytes = stored_map_bytes(fd, stat.ms_psize);
     out->transaction = info.me_last_txnid;
     out->page_bytes = stat.ms_psize;
     out->file_bytes = (uint64_t)file.st_size;
@@ -322,6 +339,7 @@ enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out)
 }
 
 struct readers_visit {
+    MDB_env *env;
     readonly_reader_fn *fn;
     void *arg;
 };
@@ -330,17 +348,18 @@ struct readers_visit {
 static int visit_reader(const char *line, void *arg)
 {
     struct readers_visit *visit = arg;
-    long pid;
-    char transaction[24];
-    if (sscanf(line, "%ld %*s %23s", &pid, transaction) == 2) {
-        bool reads = transaction[0] != '-';
-        visit->fn(visit->arg, pid, reads, reads ? strtoull(transaction, NULL, 10) : 0);
+    struct readonly_reader reader = { 0 };
+    int n = sscanf(line, "%ld %*s %" SCNu64, &reader.id, &reader.transaction);
+    if (n >= 1 && reader.id != reader_own_id()) {
+        reader.reads = n == 2;
+        reader.alive = reader_find_process(visit->env, reader.id, &reader.pid);
+        visit->fn(visit->arg, &reader);
     }
     return 0;
 }
 
 void readonly_readers(struct readonly *readonly, readonly_reader_fn *fn, void *arg)
 {
-    struct readers_visit visit = { fn, arg };
+    struct readers_visit visit = { readonly->env, fn, arg };
     mdb_reader_list(readonly->env, visit_reader, &visit);
 }

@@ -56,6 +56,6 @@ void state_env_unref(struct state_env *env)
 {
     if (env == NULL || atomic_fetch_sub_explicit(&env->references, 1, memory_order_acq_rel) > 1)
         return;
-    mdb_env_close(env->env);
+    lmdb_env_close(env->env);
     free(env);
 }

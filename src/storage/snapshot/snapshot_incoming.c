@@ -24,7 +24,6 @@ static const uint64_t sync_every_bytes = (uint64_t)32 << 20;
 /* Write back in small steps, because a log flush on the same disk waits for each. */
 static const uint64_t step_bytes = (uint64_t)1 << 20;
 
-static const uint64_t map_default_bytes = (uint64_t)64 << 30; /* as lmdb_env.c */
 static const uint64_t commit_reserve_bytes = (uint64_t)16 << 20; /* for write_identity */
 
 static int incoming_path(const struct incoming *in, char out[ENV_PATH_MAX])
@@ -68,7 +67,7 @@ static enum err open_data(struct incoming *in, int flags)
     int code = files_join(file, in->directory->path, INCOMING_DIRECTORY "/data.mdb");
     if (code != 0)
         return lmdb_err(code);
-    in->fd = open(file, O_RDWR | O_CLOEXEC | O_NOFOLLOW | flags, 0600);
+    in->fd = open(file, O_RDWR | O_CLOEXEC | O_NOFOLLOW | flags, files_mode(0600));
     return in->fd >= 0 ? OK : lmdb_err(errno);
 }
 
@@ -100,7 +99,7 @@ static enum err resume(struct incoming *in, const struct snapshot_info *info)
 
 static enum err check_space(const struct incoming *in, const struct snapshot_info *info)
 {
-    uint64_t map = in->map_bytes > 0 ? in->map_bytes : map_default_bytes;
+    uint64_t map = in->map_bytes > 0 ? in->map_bytes : lmdb_map_default();
     if (info->size == 0)
         return ERR_CORRUPT;
     return info->size > map / 10 * 9 || info->size > files_free_bytes(in->directory->path)
@@ -225,7 +224,7 @@ static enum err adopt(struct incoming *in)
     }
     if (err == OK)
         err = write_identity(in, env);
-    mdb_env_close(env);
+    lmdb_env_close(env);
     files_sync(&code, path, "data.mdb");
     files_sync(&code, path, ".");
     return err == OK ? lmdb_err(code) : err;

@@ -50,7 +50,7 @@ int snapshot_info_write(const char *path, const struct snapshot_progress *progre
     int code = files_join(file, path, "info.new");
     if (code != 0)
         return code;
-    int fd = open(file, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
+    int fd = open(file, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, files_mode(0600));
     if (fd < 0)
         return errno;
     code = files_write(fd, text, print(progress, text), 0);

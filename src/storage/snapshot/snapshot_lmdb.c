@@ -114,7 +114,7 @@ static enum err copy_into(struct snapshot_lmdb *store, struct state_env *state,
     file_name(name, file->number);
     int code = files_join(path, store->path, name);
     if (code == 0) {
-        file->fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+        file->fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, files_mode(0600));
         code = file->fd >= 0 ? 0 : errno;
     }
     if (code != 0)

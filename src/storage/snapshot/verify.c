@@ -180,7 +180,7 @@ enum err verify_snapshot(struct verifier *verifier, const char *file)
     if (code == 0 && err == OK && verifier->checks != NULL &&
         (code = lmdb_open_snapshot(file, &env)) == 0) {
         err = verify_load(verifier, env);
-        mdb_env_close(env);
+        lmdb_env_close(env);
     }
     if (code != 0)
         return FAULT(verifier, code == ENOENT ? ERR_NOT_FOUND : lmdb_err(code),

@@ -15,7 +15,9 @@ static void check_leftovers(struct directory_check *check)
     struct report *report = check->report;
     const struct directory_scan *found = &check->directory;
     const struct snapshot_info *info = &found->incoming_info;
-    if (found->running)
+    if (found->running && found->holder == 0)
+        passed(report, "directory", "a node is running here, in another container");
+    else if (found->running)
         passed(report, "directory", "a node is running here, process %ld", found->holder);
     else
         passed(report, "directory", "no node is running here");

@@ -2,10 +2,8 @@
  * earlier faults, free space, and processes that hold read transactions. */
 #include "doctor.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
-#include <signal.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -113,24 +111,20 @@ enum { READERS_MAX = 128, RESAMPLE_MS = 300 };
 
 struct readers {
     size_t n;
-    struct reader {
-        long pid;
-        uint64_t transaction;
-        bool reads;
-    } at[READERS_MAX];
+    struct readonly_reader at[READERS_MAX];
 };
 
-static void note_reader(void *arg, long pid, bool reads, uint64_t transaction)
+static void note_reader(void *arg, const struct readonly_reader *reader)
 {
     struct readers *readers = arg;
-    if (readers->n < READERS_MAX && pid != (long)getpid())
-        readers->at[readers->n++] = (struct reader) { pid, transaction, reads };
+    if (readers->n < READERS_MAX)
+        readers->at[readers->n++] = *reader;
 }
 
-static bool has_reader(const struct readers *readers, const struct reader *reader)
+static bool has_reader(const struct readers *readers, const struct readonly_reader *reader)
 {
     for (size_t i = 0; i < readers->n; i++)
-        if (readers->at[i].pid == reader->pid && readers->at[i].reads &&
+        if (readers->at[i].id == reader->id && readers->at[i].reads &&
             readers->at[i].transaction == reader->transaction)
             return true;
     return false;
@@ -156,12 +150,11 @@ static void check_readers(struct directory_check *check, struct readonly *readon
     readonly_readers(readonly, note_reader, &before);
     uint64_t last = last_transaction(readonly);
     for (size_t i = 0; i < before.n; i++) {
-        const struct reader *reader = &before.at[i];
-        if (kill((pid_t)reader->pid, 0) != 0 && errno == ESRCH)
+        const struct readonly_reader *reader = &before.at[i];
+        if (!reader->alive)
             passed(check->report, name,
-                   "process %ld has exited but is still registered as a reader; the next start of "
-                   "the node clears that",
-                   reader->pid);
+                   "a process has exited but is still registered as a reader; the node "
+                   "clears that");
         else
             suspect = suspect || (reader->reads && reader->transaction < last);
     }
@@ -169,13 +162,18 @@ static void check_readers(struct directory_check *check, struct readonly *readon
         return;
     poll(NULL, 0, RESAMPLE_MS);
     readonly_readers(readonly, note_reader, &after);
-    for (size_t i = 0; i < before.n; i++)
-        if (before.at[i].reads && before.at[i].transaction < last &&
-            has_reader(&after, &before.at[i]))
+    for (size_t i = 0; i < before.n; i++) {
+        const struct readonly_reader *reader = &before.at[i];
+        char process[48] = "a process in another container";
+        if (reader->pid != 0)
+            snprintf(process, sizeof process, "process %ld", reader->pid);
+        if (reader->alive && reader->reads && reader->transaction < last &&
+            has_reader(&after, reader))
             warning(check->report, name, "stop that process if it hangs",
-                    "process %ld has been reading since transaction %" PRIu64 " of %" PRIu64
+                    "%s has been reading since transaction %" PRIu64 " of %" PRIu64
                     ": the file grows meanwhile",
-                    before.at[i].pid, before.at[i].transaction, last);
+                    process, reader->transaction, last);
+    }
 }
 
 void doctor_check_meta(struct directory_check *check)

@@ -1,0 +1,73 @@
+/* directory_lock.c - locks two bytes of the file LOCK, which has no contents.
+ *
+ * The first lock belongs to the descriptor, so it also excludes the same process.  The second
+ * belongs to the process and only names it: the kernel translates its pid into the namespace of the
+ * process that asks, where a pid stored in the file would name some other process. */
+#include "directory_lock.h"
+#include "../crash_point.h"
+#include "../files.h"
+#include "../lmdb/lmdb_env.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+enum { BYTE_EXCLUSIVE, BYTE_HOLDER };
+
+static struct flock lock_on(off_t byte)
+{
+    return (struct flock) { .l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = byte, .l_len = 1 };
+}
+
+static long find_holder(int fd)
+{
+    struct flock lock = lock_on(BYTE_HOLDER);
+    return fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_pid > 0 ? lock.l_pid : 0;
+}
+
+static enum err fail_locked(int fd, const char *path, char *message)
+{
+    char holder[48] = "a process in another container";
+    long pid = find_holder(fd);
+    if (pid != 0)
+        snprintf(holder, sizeof holder, "process %ld", pid);
+    return storage_fail(message, ERR_LOCKED,
+                        "the data directory %.300s is in use by %s; stop that process, or choose "
+                        "another --data-dir",
+                        path, holder);
+}
+
+enum err directory_lock(const char *path, int *out, char *message)
+{
+    char file[ENV_PATH_MAX];
+    struct flock exclusive = lock_on(BYTE_EXCLUSIVE), holder = lock_on(BYTE_HOLDER);
+    if (files_join(file, path, "LOCK") != 0)
+        return storage_fail_code(message, ENAMETOOLONG, "open", path);
+    int fd = open(file, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, files_mode(0600));
+    if (fd < 0)
+        return storage_fail_code(message, errno, "write", file);
+    if (fcntl(fd, F_OFD_SETLK, &exclusive) != 0) {
+        enum err err = errno == EAGAIN || errno == EACCES
+                           ? fail_locked(fd, path, message)
+                           : storage_fail_code(message, errno, "lock", file);
+        close(fd);
+        return err;
+    }
+    (void)fcntl(fd, F_SETLK, &holder);
+    crash_point("directory: locked");
+    *out = fd;
+    return OK;
+}
+
+bool directory_is_locked(const char *path, long *pid)
+{
+    char file[ENV_PATH_MAX];
+    struct flock lock = lock_on(BYTE_EXCLUSIVE);
+    int fd = files_join(file, path, "LOCK") == 0 ? open(file, O_RDONLY | O_CLOEXEC) : -1;
+    bool is_locked = fd >= 0 && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+    *pid = is_locked ? find_holder(fd) : 0;
+    if (fd >= 0)
+        close(fd);
+    return is_locked;
+}

@@ -1,0 +1,13 @@
+/* directory_lock.h - the lock that keeps a second process out of a data directory. */
+#ifndef STORAGE_DATADIR_DIRECTORY_LOCK_H
+#define STORAGE_DATADIR_DIRECTORY_LOCK_H
+
+#include <holdfast/storage.h>
+
+/* Closing `*fd` unlocks.  ERR_LOCKED names the holder in `message`. */
+MUST_CHECK enum err directory_lock(const char *path, int *fd, char *message);
+
+/* Takes no lock itself.  `pid` is the holder's in our pid namespace; 0 if it has none there. */
+bool directory_is_locked(const char *path, long *pid);
+
+#endif

@@ -1,0 +1,88 @@
+/* reader_table.c - gives this process an id in LMDB's reader table that no other process has.
+ *
+ * LMDB names a reader by its pid, and locks the byte at that offset of lock.mdb to show that it is
+ * alive.  In containers a node and a tool are often both process 1.  The second could then not read
+ * at all, and a restarted node would take the slots of its dead predecessor for its own and never
+ * clear them.  LMDB has no option for the id, so this file overrides getpid: while an environment
+ * is created or closed, it returns a random number above all real pids. */
+#include "reader_table.h"
+
+#include <holdfast/clock.h>
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+enum { ID_MIN = 1 << 30 };
+
+static _Thread_local volatile bool in_lmdb;
+static uint32_t seed;
+
+static void draw_seed(void)
+{
+    random_bytes(&seed, sizeof seed);
+}
+
+long reader_own_id(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, draw_seed);
+    return ID_MIN + (seed + syscall(SYS_getpid)) % ID_MIN; /* a forked child has another id */
+}
+
+pid_t getpid(void)
+{
+    return (pid_t)(in_lmdb ? reader_own_id() : syscall(SYS_getpid));
+}
+
+int lmdb_env_create(MDB_env **out)
+{
+    in_lmdb = true;
+    int code = mdb_env_create(out);
+    in_lmdb = false;
+    return code;
+}
+
+void lmdb_env_close(MDB_env *env)
+{
+    in_lmdb = true;
+    mdb_env_close(env);
+    in_lmdb = false;
+}
+
+/* LMDB's own descriptor of lock.mdb, or -1.  Closing another one would drop our locks. */
+static int find_lock_descriptor(MDB_env *env)
+{
+    const char *path;
+    struct stat lock, other;
+    struct dirent *entry;
+    int fd = -1;
+    int folder = mdb_env_get_path(env, &path) == 0 ? open(path, O_PATH | O_CLOEXEC) : -1;
+    if (folder < 0)
+        return -1;
+    DIR *all = fstatat(folder, "lock.mdb", &lock, 0) == 0 ? opendir("/proc/self/fd") : NULL;
+    close(folder);
+    while (all != NULL && fd < 0 && (entry = readdir(all)) != NULL)
+        if (fstatat(dirfd(all), entry->d_name, &other, 0) == 0 && other.st_ino == lock.st_ino &&
+            other.st_dev == lock.st_dev)
+            fd = atoi(entry->d_name);
+    if (all != NULL)
+        closedir(all);
+    return fd;
+}
+
+/* The kernel translates the pid of a lock's holder into the caller's namespace. */
+bool reader_find_process(MDB_env *env, long id, long *pid)
+{
+    struct flock lock = { .l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = id, .l_len = 1 };
+    *pid = 0;
+    if (fcntl(find_lock_descriptor(env), F_GETLK, &lock) != 0)
+        return true; /* not known */
+    if (lock.l_pid > 0)
+        *pid = lock.l_pid;
+    return lock.l_type != F_UNLCK;
+}

@@ -1,0 +1,78 @@
+/* test_memory_limit.c - the limit of a cgroup, in the layouts that hosts and containers have. */
+#include <holdfast/memory_limit.h>
+
+#include <check.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { MIB = 1024 * 1024 };
+
+/* Each script runs in an empty directory that stands for /proc/self, with the mounts below it. */
+static const struct {
+    const char *name, *script;
+    uint64_t expected;
+} layouts[] = {
+    { "version 2 in a cgroup namespace",
+      "mount / 'cgroup2 cgroup2 rw'; echo 0::/ > cgroup; echo 1000 > m/memory.max", 1000 },
+    { "version 2, limited by an ancestor",
+      "mount / 'cgroup2 cgroup2 rw'; echo 0::/a/b > cgroup; echo max > m/a/b/memory.max;"
+      "echo 2000 > m/a/memory.max", 2000 },
+    { "version 2, throttled below its maximum",
+      "mount / 'cgroup2 cgroup2 rw'; echo 0::/a > cgroup; echo 900 > m/a/memory.high;"
+      "echo 2000 > m/a/memory.max", 900 },
+    { "version 2 without a limit",
+      "mount / 'cgroup2 cgroup2 rw'; echo 0::/a > cgroup; echo max > m/a/memory.max", UINT64_MAX },
+    { "version 1 on a host",
+      "mount / 'cgroup cgroup rw,memory'; printf '5:cpu:/\\n4:memory:/a/b\\n0::/\\n' > cgroup;"
+      "echo 9223372036854771712 > m/memory.limit_in_bytes; echo 3000 > m/a/b/memory.limit_in_bytes",
+      3000 },
+    { "version 1 in a container that sees only its own group",
+      "mount /docker/1 'cgroup cgroup rw,memory'; echo 4:memory:/docker/1 > cgroup;"
+      "echo 4000 > m/memory.limit_in_bytes", 4000 },
+    { "a mount of another group",
+      "mount /docker/1 'cgroup cgroup rw,memory'; echo 4:memory:/docker/12 > cgroup;"
+      "echo 4000 > m/memory.limit_in_bytes", UINT64_MAX },
+    { "no cgroups", "true", UINT64_MAX },
+};
+
+START_TEST(the_limit_of_the_cgroup_is_found)
+{
+    char folder[] = "/tmp/holdfast-cgroup-XXXXXX", command[1024];
+    ck_assert_ptr_nonnull(mkdtemp(folder));
+    snprintf(command, sizeof command,
+             "cd %s && mkdir -p m/a/b && "
+             "mount() { echo \"30 23 0:26 $1 $PWD/m rw shared:4 - $2\" > mountinfo; } && %s",
+             folder, layouts[_i].script);
+    ck_assert_int_eq(system(command), 0);
+    uint64_t found = memory_of_cgroup(folder);
+    snprintf(command, sizeof command, "rm -r %s", folder);
+    ck_assert_int_eq(system(command), 0);
+    ck_assert_msg(found == layouts[_i].expected, "%s: %llu", layouts[_i].name,
+                  (unsigned long long)found);
+}
+END_TEST
+
+START_TEST(budgets_shrink_only_below_ample_memory)
+{
+    ck_assert_uint_eq(memory_budget(128 * MIB), 128 * MIB);
+    memory_set_limit((uint64_t)64 * MEMORY_AMPLE);
+    ck_assert_uint_eq(memory_budget(128 * MIB), 128 * MIB);
+    memory_set_limit(128 * MIB);
+    ck_assert_uint_eq(memory_budget(128 * MIB), 16 * MIB);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("memory_limit");
+    TCase *tcase = tcase_create("limits");
+    suite_add_tcase(suite, tcase);
+    tcase_add_loop_test(tcase, the_limit_of_the_cgroup_is_found, 0,
+                        sizeof layouts / sizeof layouts[0]);
+    tcase_add_test(tcase, budgets_shrink_only_below_ample_memory);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_NORMAL);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
