@@ -14,7 +14,7 @@ struct directory_scan {
     bool creating, old_state, incoming, copies; /* temporary files and directories */
     char other[256];           /* one unexpected file name, or "" */
     bool running;              /* a process holds the lock */
-    long holder;               /* its pid, from the LOCK file; 0: unknown */
+    long holder;               /* its pid; 0: it runs in another pid namespace */
     bool incoming_known;       /* the incoming snapshot's info could be read */
     bool incoming_verified;
     struct snapshot_info incoming_info;
@@ -84,12 +84,21 @@ MUST_CHECK enum err readonly_verify(struct readonly *readonly, struct verifier *
 struct readonly_stats {
     uint64_t map_bytes, file_bytes, used_bytes, page_bytes;
     uint64_t transaction;    /* the last one */
-    uint64_t entries[STATE_TABLES]; /* of the state, by table; of the log: [0] meta, [1] log */
+    /* LMDB's rows: of the state, by table; of the log: [0] meta, [1] log.  Long keys that share
+     * their first 448 bytes count as one. */
+    uint64_t entries[STATE_TABLES];
 };
 MUST_CHECK enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out);
 
-/* Called for each reader; `reads` false: it holds a slot but is idle. */
-typedef void readonly_reader_fn(void *arg, long pid, bool reads, uint64_t transaction);
+struct readonly_reader {
+    long id;  /* of its process in LMDB's table */
+    long pid; /* 0: it is dead, or runs in another pid namespace */
+    bool alive;
+    bool reads; /* false: it holds a slot but is idle */
+    uint64_t transaction;
+};
+/* Called for each reader in another process. */
+typedef void readonly_reader_fn(void *arg, const struct readonly_reader *reader);
 void readonly_readers(struct readonly *readonly, readonly_reader_fn *fn, void *arg);
 
 #endif

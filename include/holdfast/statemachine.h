@@ -66,6 +66,8 @@ uint64_t statemachine_digest(const struct statemachine *sm);
 /* Reads the whole state, in one call.  ERR_CORRUPT unless the rows add up to the digest, each key
  * has its value, and no change since the compaction is missing. */
 MUST_CHECK enum err statemachine_verify(struct statemachine *sm);
+/* Whether a row of the keys or their history is well-formed; loading checks the other tables. */
+bool statemachine_row_decodes(enum state_table table, struct slice key, struct slice row);
 
 /* How this state compares with the other nodes'.  Stored with the state, so copies include it. */
 enum state_divergence {

@@ -27,7 +27,7 @@ struct store_space {
     uint64_t bytes;        /* excludes a reserve for essential writes: votes, deletes... */
     uint64_t emergency_bytes;   /* includes half of that reserve */
     uint64_t pinned_bytes; /* freed pages that an open reader still pins */
-    long pinned_by;        /* pid of the oldest reader; 0: none, or our own snapshot thread */
+    long pinned_by;        /* pid of the oldest reader; 0: none, ours, or in another container */
 };
 
 /* ---- the log: entries, term and vote, and readable meta */
@@ -138,6 +138,9 @@ static inline bool state_table_is_replicated(enum state_table table)
     return table >= TABLE_KEYS && table <= TABLE_IDEMPOTENCY;
 }
 
+/* Keys of every table have 1..STATE_KEY_MAX bytes: a client's key, and some bytes around it. */
+enum { STATE_KEY_MAX = 8192 + 32 };
+
 struct state_change {
     enum state_table table;
     struct slice key;
@@ -155,7 +158,7 @@ struct state_job {
 struct state_stats {
     uint64_t commits, changes_written, commit_us_total, commit_us_max;
     uint64_t map_bytes, used_bytes;
-    uint64_t revisions_bytes; /* of used_bytes: TABLE_REVISIONS; 0 until the first flush */
+    uint64_t revisions_bytes; /* of used_bytes: TABLE_REVISIONS; 0: not known */
     struct store_space space;
 };
 
@@ -310,6 +313,9 @@ struct storage_options {
     storage_wake_fn *wake;
     void *wake_arg;
 };
+
+/* ERR_IO with advice in `message`: under `ulimit -v`, a node with these maps would fail later. */
+MUST_CHECK enum err storage_check_maps(const struct storage_options *options, char *message);
 
 MUST_CHECK enum err log_lmdb_open(struct data_directory *dir, const struct storage_options *options,
                                   struct log_store **out, char *message);

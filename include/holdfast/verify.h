@@ -34,8 +34,10 @@ struct verifier {
     char fault[STORAGE_MESSAGE_MAX];
     bool unsupported; /* the fault is a version that this program cannot read */
 
-    const struct state_checks *checks; /* private, like the next */
-    uint64_t sum;
+    const struct state_checks *checks; /* private, like the rest */
+    uint64_t sum, compacted;
+    bool is_unfinished; /* the tables include part of an entry, and these totals apply: */
+    uint64_t unfinished_keys, unfinished_digest;
 };
 
 /* A verifier is used once.  `checks` NULL: the contents of rows may be anything. */

@@ -6,19 +6,14 @@
 #include <holdfast/statemachine.h>
 #include <holdfast/verify.h>
 
-/* Loading does not read the keys, so they are decoded here. */
-static bool row_decodes(enum state_table table, struct slice key, struct slice content)
-{
-    struct kv_item item;
-    return table != TABLE_KV || statemachine_decode_item(key, content, &item) == OK;
-}
-
 static enum err load(struct state_store *store)
 {
     struct statemachine *sm;
     enum err err = statemachine_new(store, &sm);
+    if (err == OK)
+        err = statemachine_verify(sm);
     statemachine_free(sm);
     return err;
 }
 
-const struct state_checks node_state_checks = { row_decodes, load };
+const struct state_checks node_state_checks = { statemachine_row_decodes, load };

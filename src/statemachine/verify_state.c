@@ -11,6 +11,20 @@ struct check {
     uint64_t offset; /* that the next change must have */
 };
 
+bool statemachine_row_decodes(enum state_table table, struct slice key, struct slice row)
+{
+    switch (table) {
+    case TABLE_KEYS:
+        return key.size <= KEY_SIZE_MAX && index_row_decode(row, &(struct index_row){ 0 });
+    case TABLE_DELETED:
+        return key.size <= KEY_SIZE_MAX && position_decode(row, &(struct kv_position){ 0 });
+    case TABLE_REVISIONS:
+        return change_row_decode(key, row, &(struct change_row){ 0 });
+    default:
+        return true;
+    }
+}
+
 static enum err check_key(struct check *check, struct slice key, struct slice bytes)
 {
     struct index_row row;

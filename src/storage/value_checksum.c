@@ -9,18 +9,13 @@ size_t value_overhead(enum state_table table)
     return table == TABLE_META ? 0 : VALUE_CHECKSUM_SIZE;
 }
 
-static uint64_t value_checksum(enum state_table table, struct slice key, struct slice content)
-{
-    return checksum(checksum((uint64_t)table, key), content);
-}
-
 void value_store(enum state_table table, struct slice key, struct slice content,
                  unsigned char *out)
 {
     slice_copy(out, content);
     if (table == TABLE_META)
         return;
-    little_endian_put(out + content.size, value_checksum(table, key, content), VALUE_CHECKSUM_SIZE);
+    little_endian_put(out + content.size, row_checksum(table, key, content), VALUE_CHECKSUM_SIZE);
 }
 
 enum err value_load_sum(enum state_table table, struct slice key, struct slice stored,
@@ -36,7 +31,7 @@ enum err value_load_sum(enum state_table table, struct slice key, struct slice s
     struct slice bytes = slice_of(stored.data, stored.size - VALUE_CHECKSUM_SIZE);
     const unsigned char *tail = (const unsigned char *)stored.data + bytes.size;
     *sum = little_endian_get(tail, VALUE_CHECKSUM_SIZE);
-    if (*sum != value_checksum(table, key, bytes))
+    if (*sum != row_checksum(table, key, bytes))
         return ERR_CORRUPT;
     *content = bytes;
     return OK;
@@ -54,7 +49,7 @@ void value_check_job(const struct state_job *job)
     for (size_t i = 0; i < job->n; i++) {
         const struct state_change *change = &job->changes[i];
         ASSERT((unsigned)change->table < STATE_TABLES);
-        ASSERT(change->key.size >= 1 && change->key.size <= KEY_SIZE_MAX);
+        ASSERT(change->key.size >= 1 && change->key.size <= STATE_KEY_MAX);
         if (i > 0 && change[-1].table == change->table)
             ASSERT(slice_compare(change[-1].key, change->key) < 0);
         else

@@ -179,7 +179,7 @@ static void check(struct node *node)
     statemachine_buffer_usage(node->sm, &open, &sealed);
     uint64_t incoming = node->writes_bytes + 2 * space->unchecked_bytes;
     uint64_t need = incoming + 2 * (open.appended_bytes + sealed.appended_bytes);
-    space->revisions_bytes = state.revisions_bytes;
+    space->revisions_bytes = state.revisions_bytes > 0 ? state.revisions_bytes : state.used_bytes;
     space->index_bytes = subtract_or_zero(state.used_bytes, state.revisions_bytes);
     uint64_t flush = incoming + dirty_bytes(space, &open) + dirty_bytes(space, &sealed);
     flush += min_u64(node->idempotency_bytes, IDEMPOTENCY_BYTES_MAX);

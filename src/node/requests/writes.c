@@ -17,6 +17,8 @@
 #include "batching.h"
 #include "expensive_writes.h"
 
+#include <holdfast/memory_limit.h>
+
 enum {
     SMALL_BATCH_BYTES = 128 * 1024, /* up to here, a commit's time hardly grows with its size */
     ADMISSIONS_PER_ITERATION = 64,       /* each may read from the state */
@@ -103,7 +105,7 @@ static enum err check(const struct node *node, const struct op *op)
         return ERR_STATE_DIFFERS;
     if (op->write.command->size > COMMAND_SIZE_MAX)
         return ERR_TOO_LARGE;
-    if (node->n_writes >= PROPOSALS_MAX || node->writes_bytes >= PROPOSALS_BYTES_MAX)
+    if (node->n_writes >= PROPOSALS_MAX || node->writes_bytes >= memory_budget(PROPOSALS_BYTES_MAX))
         return ERR_OVERLOADED;
     return op->write.local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
 }
@@ -333,7 +335,7 @@ static void run_as_leader(struct node *node)
     if (node->n_log_writes > 0 || space_buffer_work(node, 1) == 0)
         return;
     /* Entries after a large delete would wait for it anyway, and linearizable reads for them. */
-    if (statemachine_applied(node->sm) < w->expensive[EXPENSIVE_READS].index)
+    if (statemachine_applied(node->sm) < node->writes->expensive[EXPENSIVE_READS].index)
         return;
     if (expensive_is_due(node, EXPENSIVE_READS))
         propose(node, EXPENSIVE_READS);

@@ -123,6 +123,7 @@ static enum err sweep_change(struct mvcc *mvcc, struct walk *walk, uint64_t *wor
         return ERR_CORRUPT;
     work_spend(work, WORK_SWEEP + change.key.size / WORK_BUFFER_BYTES +
                          change.value.size / WORK_READ_BYTES);
+    open->swept_bytes = walk->row.size; /* versions of a key are similar */
     if (change.replaces && change.previous.revision < mvcc->horizon)
         buffer_delete(open, TABLE_REVISIONS, position_encode(change.previous, buf));
     if (change_row_is_indexed(&change))

@@ -11,6 +11,7 @@
 enum {
     NODE_OVERHEAD = 16 + sizeof(struct state_change), /* malloc's, and its place in the batch */
     PAGE_SHARES = 16,
+    INLINE_ROW_MAX = 2048,   /* LMDB gives a larger row pages of its own, which are only freed */
     NEIGHBOUR_REVISIONS = 4, /* changes that are this close are probably in the same page */
 };
 
@@ -117,7 +118,10 @@ static uint8_t page_share_of(const struct write_buffer *buffer, enum state_table
         return buffer->dense ? 1 : PAGE_SHARES;
     if (!node->tombstone)
         return 0;
-    return has_neighbour(node) ? 1 : PAGE_SHARES;
+    if (!has_neighbour(node))
+        return PAGE_SHARES;
+    size_t bytes = buffer->swept_bytes < INLINE_ROW_MAX ? buffer->swept_bytes : 0;
+    return (uint8_t)(1 + bytes * PAGE_SHARES / INLINE_ROW_MAX);
 }
 
 struct buffer_usage buffer_usage_of(const struct write_buffer *buffer)

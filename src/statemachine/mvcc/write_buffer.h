@@ -39,7 +39,9 @@ struct write_buffer { /* zeros: empty */
     struct buffer_table tables[STATE_TABLES];
     size_t n;
     uint64_t bytes, appended_bytes;
-    bool dense; /* set by the writer while it changes neighbouring keys, which share pages */
+    /* Hints for the estimate of pages, set by the writer: */
+    bool dense;         /* it changes neighbouring keys, which share pages */
+    size_t swept_bytes; /* about the size of the changes that it deletes */
 };
 
 void buffer_clear(struct write_buffer *buffer); /* frees every node */

@@ -61,24 +61,32 @@ void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key)
     check(txn, code == MDB_NOTFOUND ? 0 : code);
 }
 
-size_t lmdb_txn_trim(struct lmdb_txn *txn, MDB_dbi dbi, struct slice below, size_t max_rows)
+bool lmdb_txn_has_prefix(struct lmdb_txn *txn, MDB_dbi dbi, struct slice prefix)
 {
-    MDB_cursor *cursor;
-    MDB_val key, value;
-    size_t n = 0;
-    if (txn->code != 0 || max_rows == 0)
-        return 0;
-    int code = mdb_cursor_open(txn->txn, dbi, &cursor);
-    if (code != 0) {
-        check(txn, code);
-        return 0;
-    }
-    while (n < max_rows && (code = mdb_cursor_get(cursor, &key, &value, MDB_FIRST)) == 0 &&
-           slice_compare(slice_of_val(key), below) < 0 && (code = mdb_cursor_del(cursor, 0)) == 0)
-        n++;
+    MDB_cursor *cursor = NULL;
+    MDB_val key = val_of(prefix), value;
+    if (txn->code == 0)
+        check(txn, mdb_cursor_open(txn->txn, dbi, &cursor));
+    if (txn->code != 0)
+        return false;
+    int code = mdb_cursor_get(cursor, &key, &value, MDB_SET_RANGE);
     mdb_cursor_close(cursor);
     check(txn, code == MDB_NOTFOUND ? 0 : code);
-    return n;
+    return code == 0 && slice_has_prefix(slice_of_val(key), prefix);
+}
+
+bool lmdb_txn_is_in_page(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, uintptr_t *page)
+{
+    enum { PAGE_BYTES = 4096 };
+    MDB_cursor *cursor;
+    MDB_val found = val_of(key);
+    uintptr_t before = *page;
+    if (txn->code != 0 || mdb_cursor_open(txn->txn, dbi, &cursor) != 0)
+        return false;
+    if (mdb_cursor_get(cursor, &found, NULL, MDB_SET_KEY) == 0)
+        *page = (uintptr_t)found.mv_data / PAGE_BYTES;
+    mdb_cursor_close(cursor);
+    return *page == before;
 }
 
 void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi)

@@ -27,8 +27,11 @@ void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct sl
 unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
                                 bool last);
 void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key); /* need not exist */
-/* Deletes up to `max_rows` of the first rows with keys less than `below`; returns their number. */
-size_t lmdb_txn_trim(struct lmdb_txn *txn, MDB_dbi dbi, struct slice below, size_t max_rows);
+/* Whether a key starts with `prefix`; false after a failure. */
+bool lmdb_txn_has_prefix(struct lmdb_txn *txn, MDB_dbi dbi, struct slice prefix);
+/* True if the key is absent, or in the same page as the one before; *page (initially 0) remembers
+ * that.  Only while the transaction has not changed this database. */
+bool lmdb_txn_is_in_page(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, uintptr_t *page);
 void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi); /* deletes all its keys */
 void lmdb_txn_put_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row);
 uint64_t lmdb_txn_used_bytes(struct lmdb_txn *txn, const MDB_dbi *dbis, size_t n);

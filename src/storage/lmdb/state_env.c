@@ -6,9 +6,18 @@
 
 #include <stdlib.h>
 
-const char *const state_table_names[STATE_TABLES] = {
-    [TABLE_META] = "meta", [TABLE_KV] = "kv", [TABLE_MEMBERS] = "members",
-    [TABLE_AUTH] = "auth", [TABLE_HISTORY] = "history"
+const char *const state_table_names[STATE_DATABASES] = {
+    [TABLE_META] = "meta",
+    [TABLE_KEYS] = "keys",
+    [TABLE_MEMBERS] = "members",
+    [TABLE_AUTH] = "auth",
+    [TABLE_LEASES] = "leases",
+    [TABLE_LEASE_KEYS] = "lease_keys",
+    [TABLE_IDEMPOTENCY] = "idempotency",
+    [TABLE_DELETED] = "deleted",
+    [TABLE_VERSIONS] = "versions",
+    [TABLE_REVISIONS] = "revisions",
+    [DATABASE_LONG_KEYS] = "long_keys",
 };
 
 static void put_cluster(struct lmdb_txn *txn, MDB_dbi meta, uint64_t cluster)
@@ -32,10 +41,10 @@ enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,
     env->env = lmdb;
     struct lmdb_txn txn;
     lmdb_txn_begin(&txn, lmdb);
-    for (unsigned i = 0; i < STATE_TABLES; i++)
+    for (unsigned i = 0; i < STATE_DATABASES; i++)
         env->dbis[i] = lmdb_txn_database(&txn, state_table_names[i], 0);
     put_cluster(&txn, env->dbis[TABLE_META], cluster);
-    env->used_bytes = lmdb_txn_used_bytes(&txn, env->dbis, STATE_TABLES);
+    env->used_bytes = lmdb_txn_used_bytes(&txn, env->dbis, STATE_DATABASES);
     int code = lmdb_txn_commit(&txn);
     if (code != 0) {
         state_env_unref(env);
@@ -55,6 +64,6 @@ void state_env_unref(struct state_env *env)
 {
     if (env == NULL || atomic_fetch_sub_explicit(&env->references, 1, memory_order_acq_rel) > 1)
         return;
-    mdb_env_close(env->env);
+    lmdb_env_close(env->env);
     free(env);
 }

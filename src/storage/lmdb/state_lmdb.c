@@ -1,12 +1,11 @@
-/* state_lmdb.c - the applied state in an LMDB environment: the databases `meta`, `kv`, `members`,
- * `auth` and `history`.
+/* state_lmdb.c - the applied state in an LMDB environment: a named database for each table.
  *
  * A batch is one transaction that includes the applied index, so the index always matches the data.
  * All values except those of `meta` carry a checksum (value_checksum.h).  Installing a snapshot
  * replaces the whole environment; the loop reads the old one until it receives the completion. */
 #include "commit_stats.h"
 #include "paced_flush.h"
-#include "lmdb_txn.h"
+#include "long_keys.h"
 #include "state_env.h"
 #include "../crash_point.h"
 #include "../snapshot/snapshot_swap.h"
@@ -19,10 +18,9 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 enum { PAGE_BYTES = 4096, COMMIT_BYTES = 256 * 1024, LARGE_FLUSH_BYTES = 2 * 1024 * 1024 };
-
-_Static_assert(TABLE_HISTORY == STATE_TABLES - 1, "the tables before it are the data");
 
 struct install {
     struct storage_link link; /* in the writer's queue; at most one at a time */
@@ -37,7 +35,7 @@ struct state_lmdb {
     struct writer *writer;
     struct state_env *writing; /* the writer's; differs from `env` during an installation */
     struct commit_stats stats;
-    atomic_uint_fast64_t history_bytes;
+    atomic_uint_fast64_t revisions_bytes;
     bool blocked; /* the writer waits for free space */
 
     struct free_space space;   /* of `env` */
@@ -55,7 +53,7 @@ struct state_lmdb {
 struct state_cursor {
     struct state_lmdb *store;
     enum state_table table;
-    MDB_cursor *at;
+    struct table_cursor at;
     bool positioned;
 };
 
@@ -69,41 +67,55 @@ static struct state_lmdb *self(struct state_store *store)
 static void write_change(struct state_lmdb *state, struct lmdb_txn *txn,
                          const struct state_change *change)
 {
-    MDB_dbi dbi = state->writing->dbis[change->table];
+    const MDB_dbi *dbis = state->writing->dbis;
     if (change->value.data == NULL) {
-        lmdb_txn_delete(txn, dbi, change->key);
+        table_delete(txn, dbis, change->table, change->key);
         return;
     }
     size_t size = change->value.size + value_overhead(change->table);
-    unsigned char *buf =
-        lmdb_txn_reserve(txn, dbi, change->key, size, change->table == TABLE_HISTORY);
+    bool is_appended = change->table == TABLE_REVISIONS;
+    unsigned char *buf = table_reserve(txn, dbis, change->table, change->key, size, is_appended);
     if (buf != NULL)
         value_store(change->table, change->key, change->value, buf);
 }
 
-/* Pages that a flush rewrites: one for each row, or all that there are; and the values. */
-static uint64_t pages_of(const struct state_job *job, uint64_t bytes, uint64_t used)
+/* The pages of TABLE_REVISIONS from which the job deletes.  A sweep deletes too many rows to assume
+ * a page for each. */
+static uint64_t swept_pages(struct state_lmdb *state, struct lmdb_txn *txn,
+                            const struct state_job *job)
 {
-    uint64_t pages = job->n * (uint64_t)PAGE_BYTES;
-    return (pages < used ? pages : used) + 2 * bytes + COMMIT_BYTES;
+    uint64_t pages = 0;
+    uintptr_t page = 0;
+    for (size_t i = 0; i < job->n; i++)
+        if (job->changes[i].table == TABLE_REVISIONS && job->changes[i].value.data == NULL)
+            pages += !lmdb_txn_is_in_page(txn, state->writing->dbis[TABLE_REVISIONS],
+                                          job->changes[i].key, &page);
+    return pages;
 }
 
 /* False: there is no space now, and nothing was written. */
 static bool write_job(struct state_lmdb *state, struct state_job *job)
 {
-    uint64_t bytes = 0;
+    const MDB_dbi *dbis = state->writing->dbis;
+    uint64_t index_rows = 0, bytes = 0, link_bytes = 0;
     struct lmdb_txn txn;
     lmdb_txn_begin(&txn, state->writing->env);
-    job->trim.done = lmdb_txn_trim(&txn, state->writing->dbis[job->trim.table], job->trim.below,
-                                   job->trim.max_rows);
+    uint64_t swept = 2 * swept_pages(state, &txn, job); /* each may be merged with a neighbour */
     for (size_t i = 0; i < job->n; i++) {
-        write_change(state, &txn, &job->changes[i]);
-        bytes += job->changes[i].key.size + job->changes[i].value.size;
+        const struct state_change *change = &job->changes[i];
+        write_change(state, &txn, change);
+        index_rows += change->table != TABLE_REVISIONS ? key_segments(change->key) : 0;
+        link_bytes += (key_segments(change->key) - 1) * KEY_SEGMENT_SIZE;
+        bytes += change->key.size + change->value.size;
         crash_point("state: change put");
     }
-    uint64_t used = lmdb_txn_used_bytes(&txn, state->writing->dbis, STATE_TABLES);
-    uint64_t data = lmdb_txn_used_bytes(&txn, state->writing->dbis, TABLE_HISTORY);
-    uint64_t rewritten = pages_of(job, bytes, data);
+    uint64_t used = lmdb_txn_used_bytes(&txn, dbis, STATE_DATABASES);
+    uint64_t revisions =
+        lmdb_txn_used_bytes(&txn, &dbis[TABLE_REVISIONS], 1) - lmdb_txn_used_bytes(&txn, NULL, 0);
+    /* A page for each row, or all that there are; and the new bytes, in pages that are half full. */
+    uint64_t rewritten = MIN(index_rows * PAGE_BYTES, used - revisions) +
+                         MIN(swept * PAGE_BYTES, revisions) + 2 * (bytes + link_bytes) +
+                         COMMIT_BYTES;
     lmdb_txn_preallocate(&txn, &state->space, used, rewritten);
     paced_flush_enable(rewritten >= LARGE_FLUSH_BYTES);
     crash_point("state: before commit");
@@ -119,7 +131,7 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
         lmdb_txn_panic(state->writing->env, code, "state");
     crash_point("state: after commit");
     commit_stats_add(&state->stats, job->n, bytes, clock_monotonic_us() - began_us, used);
-    atomic_store(&state->history_bytes, used - data);
+    atomic_store(&state->revisions_bytes, revisions);
     state->blocked = false;
     return true;
 }
@@ -137,7 +149,7 @@ static void swap_state(struct state_lmdb *state)
     if (err != OK)
         panic(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_IO, "%s", message);
     atomic_store(&state->stats.used_bytes, state->writing->used_bytes);
-    atomic_store(&state->history_bytes, 0);
+    atomic_store(&state->revisions_bytes, 0);
     code = swap_clear(state->directory);
     if (code != 0)
         log_warn("the replaced state was not removed", "path=%s why=\"%s\"", state->directory,
@@ -251,14 +263,10 @@ static void print_key(struct slice key, char *out, size_t size)
 static enum err load(struct state_lmdb *state, enum state_table table, struct slice key,
                      struct slice stored, struct slice *value)
 {
-    if (state->base.estimating && stored.size >= value_overhead(table)) {
-        *value = slice_of(stored.data, stored.size - value_overhead(table));
-        return OK;
-    }
     enum err err = value_load(table, key, stored, value);
     if (err == OK)
         return OK;
-    char printed[KEY_SIZE_MAX * 3 + 1];
+    char printed[512];
     print_key(key, printed, sizeof printed);
     log_error("a stored value does not match its checksum", "path=%s table=%s key=%s", state->path,
               state_table_names[table], printed);
@@ -272,11 +280,11 @@ static enum err state_get(struct state_store *store, enum state_table table, str
     ASSERT(state->reading);
     if (key.size == 0) /* LMDB would call it an error */
         return ERR_NOT_FOUND;
-    MDB_val k = val_of(key), v;
-    int code = mdb_get(state->reader.txn, state->env->dbis[table], &k, &v);
+    struct slice stored;
+    int code = table_get(state->reader.txn, state->env->dbis, table, key, &stored);
     if (code != 0)
         return lmdb_err(code);
-    return load(state, table, key, slice_of_val(v), value);
+    return load(state, table, key, stored, value);
 }
 
 static struct state_cursor *state_cursor_open(struct state_store *store, enum state_table table)
@@ -287,7 +295,8 @@ static struct state_cursor *state_cursor_open(struct state_store *store, enum st
     cursor->store = state;
     cursor->table = table;
     /* Fails only if memory runs out. */
-    int code = mdb_cursor_open(state->reader.txn, state->env->dbis[table], &cursor->at);
+    int code = table_cursor_open(&cursor->at, state->reader.txn, state->env->dbis[table],
+                                 state->env->dbis[DATABASE_LONG_KEYS]);
     if (code != 0)
         panic(EXIT_STATUS_IO, "cannot read %s: %s", state->path, mdb_strerror(code));
     state->cursors++;
@@ -298,38 +307,27 @@ static void state_cursor_close(struct state_cursor *cursor)
 {
     if (cursor == NULL)
         return;
-    mdb_cursor_close(cursor->at);
+    table_cursor_close(&cursor->at);
     cursor->store->cursors--;
     free(cursor);
 }
 
-static enum err finish(struct state_cursor *cursor, int code, MDB_val key, MDB_val found,
-                       struct slice *found_key, struct slice *value)
+static enum err finish(struct state_cursor *cursor, int code, struct slice *found_key,
+                       struct slice *value)
 {
     cursor->positioned = code == 0;
     if (code != 0)
         return lmdb_err(code);
-    *found_key = slice_of_val(key);
+    *found_key = cursor->at.key;
     if (value == NULL)
         return OK;
-    return load(cursor->store, cursor->table, *found_key, slice_of_val(found), value);
+    return load(cursor->store, cursor->table, *found_key, cursor->at.stored, value);
 }
 
 static enum err state_seek(struct state_cursor *cursor, struct slice key, bool backward,
                            struct slice *found_key, struct slice *value)
 {
-    MDB_val k = val_of(key), v = { 0 };
-    int code;
-    if (key.size == 0) {
-        code = mdb_cursor_get(cursor->at, &k, &v, backward ? MDB_LAST : MDB_FIRST);
-    } else {
-        code = mdb_cursor_get(cursor->at, &k, &v, MDB_SET_RANGE);
-        if (backward && code == MDB_NOTFOUND)
-            code = mdb_cursor_get(cursor->at, &k, &v, MDB_LAST);
-        else if (backward && code == 0 && !slice_equal(slice_of_val(k), key))
-            code = mdb_cursor_get(cursor->at, &k, &v, MDB_PREV);
-    }
-    return finish(cursor, code, k, v, found_key, value);
+    return finish(cursor, table_cursor_seek(&cursor->at, key, backward), found_key, value);
 }
 
 static enum err state_step(struct state_cursor *cursor, bool backward, struct slice *found_key,
@@ -337,9 +335,7 @@ static enum err state_step(struct state_cursor *cursor, bool backward, struct sl
 {
     if (!cursor->positioned)
         return ERR_NOT_FOUND;
-    MDB_val k = { 0 }, v = { 0 };
-    int code = mdb_cursor_get(cursor->at, &k, &v, backward ? MDB_PREV : MDB_NEXT);
-    return finish(cursor, code, k, v, found_key, value);
+    return finish(cursor, table_cursor_step(&cursor->at, backward), found_key, value);
 }
 
 static void state_stats_get(struct state_store *store, struct state_stats *out)
@@ -351,7 +347,7 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
     out->commit_us_max = commit_stats_get(&state->stats.commit_us_max);
     out->map_bytes = lmdb_map_bytes(state->env->env);
     out->used_bytes = commit_stats_get(&state->stats.used_bytes);
-    out->history_bytes = atomic_load(&state->history_bytes);
+    out->revisions_bytes = atomic_load(&state->revisions_bytes);
     free_space_measure(&state->space, out->used_bytes, &out->space);
 }
 
@@ -474,7 +470,7 @@ enum err state_lmdb_trial_load(MDB_env *lmdb, enum err (*load_state)(struct stat
     int code = mdb_txn_begin(lmdb, NULL, MDB_RDONLY, &txn);
     if (code != 0)
         return lmdb_err(code);
-    for (unsigned i = 0; code == 0 && i < STATE_TABLES; i++)
+    for (unsigned i = 0; code == 0 && i < STATE_DATABASES; i++)
         code = mdb_dbi_open(txn, state_table_names[i], 0, &env.dbis[i]);
     struct state_store *view = state_lmdb_view_new(&env);
     state_lmdb_view_set(view, txn);

@@ -37,20 +37,8 @@ static struct state_memory *self(struct state_store *store)
     return (struct state_memory *)store;
 }
 
-static void trim(struct memory_disk *disk, struct state_trim *trim)
-{
-    struct memory_row *row;
-    for (trim->done = 0; trim->done < trim->max_rows; trim->done++) {
-        row = memory_table_first(&disk->tables[trim->table]);
-        if (row == NULL || slice_compare(row->key, trim->below) >= 0)
-            return;
-        memory_table_delete(disk, trim->table, row->key);
-    }
-}
-
 static void write_job(struct state_memory *state, struct state_job *job)
 {
-    trim(state->disk, &job->trim);
     for (size_t i = 0; i < job->n; i++) {
         const struct state_change *change = &job->changes[i];
         if (change->value.data == NULL)
@@ -258,7 +246,7 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
     out->map_bytes = state->options.state_map_bytes > 0 ? state->options.state_map_bytes
                                                         : (uint64_t)1 << DEFAULT_BYTES_LOG2;
     out->used_bytes = state->disk->state_bytes;
-    out->history_bytes = 0;
+    out->revisions_bytes = 0;
     out->space = memory_space(out->map_bytes, out->used_bytes);
 }
 

@@ -100,7 +100,7 @@ static uint64_t snapshot_bytes(struct state_env *state)
     MDB_txn *txn;
     if (mdb_txn_begin(state->env, NULL, MDB_RDONLY, &txn) != 0)
         return 0; /* let the copy fail */
-    uint64_t bytes = lmdb_used_bytes(txn, state->dbis, STATE_TABLES);
+    uint64_t bytes = lmdb_used_bytes(txn, state->dbis, STATE_DATABASES);
     mdb_txn_abort(txn);
     return bytes;
 }
@@ -114,7 +114,7 @@ static enum err copy_into(struct snapshot_lmdb *store, struct state_env *state,
     file_name(name, file->number);
     int code = files_join(path, store->path, name);
     if (code == 0) {
-        file->fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+        file->fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, files_mode(0600));
         code = file->fd >= 0 ? 0 : errno;
     }
     if (code != 0)

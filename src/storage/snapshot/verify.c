@@ -9,6 +9,7 @@
 #include "../format_version.h"
 #include "page_check.h"
 #include "snapshot_info.h"
+#include "../lmdb/long_keys.h"
 #include "../lmdb/state_env.h"
 #include "../value_checksum.h"
 #include "verify_lmdb.h"
@@ -48,6 +49,12 @@ static bool read_meta(struct verifier *verifier, struct slice key, struct slice 
         return text_read_number(text, &info->keys);
     if (is(key, "digest"))
         return verifier->has_digest = text_read_id(text, &info->digest);
+    if (is(key, "compacted"))
+        return text_read_number(text, &verifier->compacted);
+    if (is(key, META_UNFINISHED_KEYS))
+        return verifier->is_unfinished = text_read_number(text, &verifier->unfinished_keys);
+    if (is(key, META_UNFINISHED_DIGEST))
+        return text_read_id(text, &verifier->unfinished_digest);
     if (is(key, "cluster"))
         return verifier->has_cluster = text_read_id(text, &verifier->cluster);
     char *copy = is(key, "format")               ? verifier->format
@@ -70,8 +77,8 @@ void verifier_add(struct verifier *verifier, enum state_table table, struct slic
     else if (table == TABLE_META ? !read_meta(verifier, key, content)
                                  : checks != NULL && !checks->row_decodes(table, key, content))
         damage = "is malformed";
-    verifier->sum += table == TABLE_HISTORY ? 0 : sum; /* each node trims its own history */
-    verifier->keys += table == TABLE_KV;
+    verifier->sum += state_table_is_replicated(table) ? sum : 0;
+    verifier->keys += table == TABLE_KEYS;
     verifier->damaged_rows += damage != NULL;
     if (verifier->on_row != NULL)
         verifier->on_row(verifier->arg, table, key, damage);
@@ -79,24 +86,25 @@ void verifier_add(struct verifier *verifier, enum state_table table, struct slic
 
 enum err verifier_compare(struct verifier *verifier)
 {
-    const struct snapshot_info *recorded = &verifier->info;
-    unsigned char keys[8];
-    little_endian_put(keys, verifier->keys, sizeof keys); /* as in src/statemachine/digest.c */
-    verifier->digest = verifier->sum + checksum(recorded->revision, slice_of(keys, sizeof keys));
+    const struct snapshot_info *info = &verifier->info;
+    uint64_t keys = verifier->is_unfinished ? verifier->unfinished_keys : info->keys;
+    uint64_t digest = verifier->is_unfinished ? verifier->unfinished_digest : info->digest;
+    verifier->digest =
+        state_digest(verifier->sum, info->revision, verifier->compacted, verifier->keys);
     if (verifier->damaged_rows > 0)
         return FAULT(verifier, ERR_CORRUPT, "has %" PRIu64 " damaged row%s", verifier->damaged_rows,
                      verifier->damaged_rows > 1 ? "s" : "");
     if (verifier->meta_only)
         return OK;
-    if (verifier->keys != recorded->keys)
+    if (verifier->keys != keys)
         return FAULT(verifier, ERR_CORRUPT,
                      "holds %" PRIu64 " keys, but the recorded count is %" PRIu64, verifier->keys,
-                     recorded->keys);
-    if (verifier->has_digest && verifier->digest != recorded->digest)
+                     keys);
+    if (verifier->has_digest && verifier->digest != digest)
         return FAULT(verifier, ERR_CORRUPT,
                      "has the digest %016" PRIx64 ", but %016" PRIx64 " was recorded: data has "
                      "changed or is missing",
-                     verifier->digest, recorded->digest);
+                     verifier->digest, digest);
     return OK;
 }
 
@@ -115,25 +123,28 @@ enum err verifier_match(struct verifier *verifier, const struct snapshot_info *a
 
 struct scan {
     struct verifier *verifier;
-    enum state_table table; /* the current one; STATE_TABLES: an unknown database */
+    unsigned table; /* the current database; STATE_DATABASES: an unknown one */
     unsigned n_tables;
+    struct long_keys_check long_keys;
 };
 
 static bool on_database(void *arg, struct slice name)
 {
     struct scan *scan = arg;
     scan->table = 0;
-    while (scan->table < STATE_TABLES && !is(name, state_table_names[scan->table]))
+    while (scan->table < STATE_DATABASES && !is(name, state_table_names[scan->table]))
         scan->table++;
-    scan->n_tables += scan->table < STATE_TABLES;
+    scan->n_tables += scan->table < STATE_DATABASES;
     return scan->table == TABLE_META || !scan->verifier->meta_only;
 }
 
 static void on_row(void *arg, struct slice key, struct slice stored)
 {
     struct scan *scan = arg;
-    if (scan->table < STATE_TABLES)
-        verifier_add(scan->verifier, scan->table, key, stored);
+    struct table_row row;
+    if (scan->table < STATE_DATABASES &&
+        long_keys_check_row(&scan->long_keys, scan->table, key, stored, &row))
+        verifier_add(scan->verifier, row.table, row.key, row.stored);
 }
 
 enum err verify_pages(struct verifier *verifier, int fd)
@@ -151,8 +162,10 @@ enum err verify_pages(struct verifier *verifier, int fd)
                                          verifier->cluster_version, refusal) != OK;
     if (verifier->unsupported)
         return FAULT(verifier, ERR_CORRUPT, "%s", refusal + strlen("it "));
-    if (scan.n_tables != STATE_TABLES)
+    if (scan.n_tables != STATE_DATABASES)
         return FAULT(verifier, ERR_CORRUPT, "lacks one of its databases");
+    if (!verifier->meta_only && !long_keys_are_intact(&scan.long_keys))
+        return FAULT(verifier, ERR_CORRUPT, "has a long key whose rows are damaged or missing");
     return verifier_compare(verifier);
 }
 
@@ -174,7 +187,7 @@ enum err verify_snapshot(struct verifier *verifier, const char *file)
     if (code == 0 && err == OK && verifier->checks != NULL &&
         (code = lmdb_open_snapshot(file, &env)) == 0) {
         err = verify_load(verifier, env);
-        mdb_env_close(env);
+        lmdb_env_close(env);
     }
     if (code != 0)
         return FAULT(verifier, code == ENOENT ? ERR_NOT_FOUND : lmdb_err(code),
