@@ -2,7 +2,7 @@
  *
  * Jobs accumulate during a commit, and the next commit takes them all: this is group commit.  The
  * mutex is held only to move list pointers, never during a write.  The queues need no bound of
- * their own, because proposals and the pending table, which feed them, are bounded. */
+ * their own, because proposals and the write buffer, which feed them, are bounded. */
 #include "writer_thread.h"
 
 #include <holdfast/panic.h>
