@@ -132,7 +132,7 @@ enum err walk_state(struct walk *walk, enum state_table table, struct slice pref
     return err;
 }
 
-enum err walk_statemachine(struct walk *walk, walk_page_fn *fn)
+enum err walk_statemachine(struct walk *walk, walk_page_fn *fn, void *arg)
 {
     struct view view = { .walk = walk };
     struct statemachine *sm = NULL;
@@ -147,9 +147,53 @@ enum err walk_statemachine(struct walk *walk, walk_page_fn *fn)
             loaded = transaction;
         }
         if (err == OK)
-            err = fn(walk->arg, sm, &view.ended);
+            err = fn(arg, sm, &view.ended);
         end_view(&view);
     }
     statemachine_free(sm);
+    return err;
+}
+
+struct keys_walk {
+    struct walk *walk;
+    walk_key_fn *fn;
+    struct list_query query;
+    struct blob *after; /* holds query.after */
+};
+
+/* Reads each value by itself, so that a damaged one does not hide the others. */
+static enum err read_keys(void *arg, struct statemachine *sm, bool *done)
+{
+    struct keys_walk *keys = arg;
+    const struct kv_position view = kv_view_at(statemachine_revision(sm));
+    struct list_result page = { 0 };
+    struct kv_item listed = { 0 }, item;
+    uint64_t work = UINT64_MAX;
+    size_t at = 0, bytes = 0;
+    enum err err = statemachine_list(sm, view, &keys->query, &page, &work);
+    while (!*done && bytes < VIEW_BYTES && kv_page_next(&page.items, &at, &listed)) {
+        struct blob *buffer = NULL;
+        bool is_damaged = statemachine_get(sm, view, listed.key, SIZE_MAX, &item, &buffer) != OK;
+        *done = !keys->fn(keys->walk->arg, is_damaged ? &listed : &item, is_damaged);
+        blob_unref(buffer);
+        bytes += listed.value_size;
+    }
+    *done = *done || (at == page.items.size && !page.more);
+    blob_unref(keys->after);
+    keys->after = blob_copy(listed.key);
+    keys->query.after = blob_slice(keys->after);
+    list_result_clear(&page);
+    return err;
+}
+
+enum err walk_keys(struct walk *walk, struct slice prefix, walk_key_fn *fn)
+{
+    struct keys_walk keys = {
+        .walk = walk,
+        .fn = fn,
+        .query = { .prefix = prefix, .keys_only = true, .limit = PAGE_KEYS_MAX },
+    };
+    enum err err = walk_statemachine(walk, read_keys, &keys);
+    blob_unref(keys.after);
     return err;
 }

@@ -30,6 +30,11 @@ MUST_CHECK enum err walk_state(struct walk *walk, enum state_table table, struct
 /* Reads the next part of the state, about PAGE_BYTES_MAX, and sets *done after the last. */
 typedef enum err walk_page_fn(void *arg, struct statemachine *sm, bool *done);
 /* Calls `fn` once in each view, with a state machine that shows the state of that view. */
-MUST_CHECK enum err walk_statemachine(struct walk *walk, walk_page_fn *fn);
+MUST_CHECK enum err walk_statemachine(struct walk *walk, walk_page_fn *fn, void *arg);
+
+/* Returns false to end the walk.  `is_damaged`: the value cannot be read, and is left out. */
+typedef bool walk_key_fn(void *arg, const struct kv_item *item, bool is_damaged);
+/* The live keys that begin with `prefix`, which has at most KEY_SIZE_MAX bytes. */
+MUST_CHECK enum err walk_keys(struct walk *walk, struct slice prefix, walk_key_fn *fn);
 
 #endif

@@ -142,6 +142,22 @@ START_TEST(an_idempotency_key_is_acknowledged_only_with_no_attempt_in_flight)
 }
 END_TEST
 
+START_TEST(json_that_only_reads_is_sent_without_an_idempotency_key)
+{
+    static const char *const bodies[] = {
+        "{\"if\":[{\"key\":\"a\",\"exists\":true}],\"then\":[{\"type\":\"get\",\"key\":\"a\"}]}",
+        "{\"then\":[{\"type\":\"list\",\"prefix\":\"\"}],\"else\":[{\"type\":\"add\",\"key\":\"a\"}]}",
+        "no JSON",
+    };
+    open_a(20000);
+    for (unsigned i = 0; i < 3; i++) {
+        fake_respond(a, 200, NULL, "{\"succeeded\":true,\"revision\":1,\"results\":[]}");
+        holdfast_result_free(holdfast_txn_json(db, holdfast_text(bodies[i]), NULL));
+        ck_assert_int_eq(sent(i, "Idempotency-Key")[0] != '\0', i > 0);
+    }
+}
+END_TEST
+
 START_TEST(a_refused_idempotency_key_is_dropped_only_if_that_is_safe)
 {
     open_a(20000);
@@ -583,6 +599,7 @@ int main(void)
     tcase_add_loop_test(retries, a_write_answered_with_garbage_has_an_unknown_outcome, 0,
                         2 * COUNT(garbage));
     tcase_add_test(retries, an_idempotency_key_is_acknowledged_only_with_no_attempt_in_flight);
+    tcase_add_test(retries, json_that_only_reads_is_sent_without_an_idempotency_key);
     tcase_add_test(retries, a_refused_idempotency_key_is_dropped_only_if_that_is_safe);
     tcase_add_test(retries, a_response_over_the_size_limit_is_aborted);
     tcase_add_test(retries, retries_stop_at_the_deadline);

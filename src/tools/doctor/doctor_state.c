@@ -2,18 +2,33 @@
  * findings. */
 #include "doctor.h"
 
+#include "../readonly_walk.h"
+
 #include <holdfast/node.h>
 
 #include <inttypes.h>
 #include <stdlib.h>
 
-enum { DAMAGE_SHOWN_MAX = 10, KEY_SHOWN_MAX = 128 };
+enum { DAMAGE_SHOWN_MAX = 10, KEY_SHOWN_MAX = 128, VIEW_US = 50 * 1000 };
 
 struct state_check {
     struct report *report;
     struct verifier verifier;
     uint64_t expected_keys;
+    uint64_t damaged_changes, damaged_values; /* the latter are the changes of live keys */
 };
+
+static void report_row(struct state_check *check, const char *what, struct slice key,
+                       const char *damage)
+{
+    char *quoted = NULL;
+    size_t size;
+    FILE *text = open_memstream(&quoted, &size);
+    text_quote(text, key, KEY_SHOWN_MAX);
+    fclose(text);
+    problem(check->report, "state", doctor_replace, "the %s %s %s", what, quoted, damage);
+    free(quoted);
+}
 
 static void on_row(void *arg, enum state_table table, struct slice key, const char *damage)
 {
@@ -27,21 +42,33 @@ static void on_row(void *arg, enum state_table table, struct slice key, const ch
         [TABLE_IDEMPOTENCY] = "idempotency key",
         [TABLE_DELETED] = "index row of deleted key",
         [TABLE_VERSIONS] = "index row of version",
-        [TABLE_REVISIONS] = "change",
     };
     struct state_check *check = arg;
-    char *quoted = NULL;
-    size_t size;
     if (table == TABLE_KEYS)
         report_progress(check->report, "state", check->verifier.keys, check->expected_keys);
-    if (damage == NULL || check->verifier.damaged_rows > DAMAGE_SHOWN_MAX)
-        return;
-    FILE *text = open_memstream(&quoted, &size);
-    text_quote(text, key, KEY_SHOWN_MAX);
-    fclose(text);
-    problem(check->report, "state", doctor_replace, "the %s %s %s", row_names[table], quoted,
-            damage);
-    free(quoted);
+    if (damage != NULL && table == TABLE_REVISIONS)
+        check->damaged_changes++;
+    else if (damage != NULL && check->verifier.damaged_rows <= DAMAGE_SHOWN_MAX)
+        report_row(check, row_names[table], key, damage);
+}
+
+static bool on_key(void *arg, const struct kv_item *item, bool is_damaged)
+{
+    struct state_check *check = arg;
+    if (is_damaged && check->damaged_values++ < DAMAGE_SHOWN_MAX)
+        report_row(check, "value of key", item->key, "does not match its checksum");
+    return check->damaged_values < check->damaged_changes;
+}
+
+/* A damaged change cannot be trusted to name its key, so this finds the keys that refer to one. */
+static void report_damaged_changes(struct state_check *check, struct readonly *state)
+{
+    struct walk walk = { .readonly = state, .view_us = VIEW_US, .arg = check };
+    if (walk_keys(&walk, slice_of(NULL, 0), on_key) == OK &&
+        check->damaged_values < check->damaged_changes)
+        problem(check->report, "state", doctor_replace,
+                "the history is damaged in %" PRIu64 " of its changes",
+                check->damaged_changes - check->damaged_values);
 }
 
 void doctor_check_state(struct directory_check *directory)
@@ -57,7 +84,10 @@ void doctor_check_state(struct directory_check *directory)
     verifier_init(verifier, &node_state_checks);
     verifier->on_row = on_row;
     verifier->arg = &check;
-    if (readonly_verify(directory->state, verifier) != OK)
+    enum err err = readonly_verify(directory->state, verifier);
+    if (check.damaged_changes > 0)
+        report_damaged_changes(&check, directory->state);
+    if (err != OK)
         problem(check.report, "state", doctor_replace, "%s", verifier->fault);
     else
         passed(check.report, "state",

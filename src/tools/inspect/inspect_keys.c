@@ -12,7 +12,7 @@ struct keys_walk {
     struct inspect *inspect;
     uint64_t shown;
     struct json json;           /* the line that is being written */
-    struct blob *after;         /* keys, and keys of a lease: the last one shown; or NULL */
+    struct blob *after;         /* the last key shown of a lease that has more; or NULL */
     uint64_t lease;             /* the last one shown */
     struct kv_position at, end; /* history: the next change; the first that is too new */
 };
@@ -66,19 +66,9 @@ static void write_item_json(struct json *json, const struct kv_item *item)
 
 /* ---- keys */
 
-static struct slice cursor_of(const struct keys_walk *walk)
+static bool show_key(void *arg, const struct kv_item *item, bool is_damaged)
 {
-    return walk->after != NULL ? blob_slice(walk->after) : slice_of(NULL, 0);
-}
-
-static void set_cursor(struct keys_walk *walk, struct slice key)
-{
-    blob_unref(walk->after);
-    walk->after = key.size > 0 ? blob_copy(key) : NULL;
-}
-
-static void show_key(struct keys_walk *walk, const struct kv_item *item, bool is_damaged)
-{
+    struct keys_walk *walk = arg;
     FILE *out = walk->inspect->out;
     struct json *json = begin_line(walk);
     if (json != NULL) {
@@ -90,41 +80,14 @@ static void show_key(struct keys_walk *walk, const struct kv_item *item, bool is
             write_item_json(json, item);
     } else {
         text_quote(out, item->key, KEY_SHOWN_MAX);
-        fprintf(out, "  revision %" PRIu64, item->revision);
-        if (is_damaged)
-            fputs("  damaged: its value is missing or does not match its checksum", out);
-        else
+        fputs(is_damaged ? "  damaged: cannot read the value of" : " ", out);
+        fprintf(out, " revision %" PRIu64, item->revision);
+        if (!is_damaged)
             write_item(out, item);
     }
     end_line(walk);
     walk->inspect->damaged += is_damaged;
-}
-
-/* Reads each value by itself, so that a damaged one does not hide the others. */
-static enum err show_keys(void *arg, struct statemachine *sm, bool *done)
-{
-    struct keys_walk *walk = arg;
-    const struct kv_position view = kv_view_at(statemachine_revision(sm));
-    const struct list_query query = { .prefix = walk->inspect->prefix,
-                                      .after = cursor_of(walk),
-                                      .keys_only = true,
-                                      .limit = PAGE_KEYS_MAX };
-    struct list_result page = { 0 };
-    struct kv_item listed, item;
-    uint64_t work = UINT64_MAX;
-    size_t at = 0, bytes = 0;
-    enum err err = statemachine_list(sm, view, &query, &page, &work);
-    while (bytes < PAGE_BYTES_MAX && wants_more(walk) && kv_page_next(&page.items, &at, &listed)) {
-        struct blob *buffer = NULL;
-        bool is_damaged = statemachine_get(sm, view, listed.key, SIZE_MAX, &item, &buffer) != OK;
-        show_key(walk, is_damaged ? &listed : &item, is_damaged);
-        blob_unref(buffer);
-        set_cursor(walk, listed.key);
-        bytes += listed.value_size;
-    }
-    *done = !wants_more(walk) || (at == page.items.size && !page.more);
-    list_result_clear(&page);
-    return err;
+    return wants_more(walk);
 }
 
 /* ---- the history */
@@ -194,11 +157,13 @@ static enum err show_leased_keys(struct keys_walk *walk, struct statemachine *sm
     struct list_result page = { 0 };
     struct kv_item item;
     uint64_t work = UINT64_MAX;
-    enum err err = statemachine_lease_keys(sm, walk->lease, cursor_of(walk), &page, &work);
+    struct slice after = walk->after != NULL ? blob_slice(walk->after) : slice_of(NULL, 0);
+    enum err err = statemachine_lease_keys(sm, walk->lease, after, &page, &work);
     for (size_t at = 0; wants_more(walk) && kv_page_next(&page.items, &at, &item);)
         if (slice_has_prefix(item.key, walk->inspect->prefix))
             show_leased_key(walk, item.key);
-    set_cursor(walk, page.more ? blob_slice(page.last) : slice_of(NULL, 0));
+    blob_unref(walk->after);
+    walk->after = page.more ? blob_ref(page.last) : NULL;
     list_result_clear(&page);
     return err;
 }
@@ -235,14 +200,14 @@ static void print_view(void *arg)
 
 enum err inspect_walk_keys(struct inspect *inspect, struct readonly *readonly)
 {
-    static walk_page_fn *const show[] = { [INSPECT_KV] = show_keys,
-                                          [INSPECT_HISTORY] = show_changes,
-                                          [INSPECT_LEASES] = show_leases };
     struct keys_walk keys = { .inspect = inspect, .at = { .revision = 1 } };
     struct walk walk = { readonly, INSPECT_VIEW_US, &keys, NULL, print_view };
     if (inspect->prefix.size > KEY_SIZE_MAX)
         return OK; /* no key is this long */
-    enum err err = walk_statemachine(&walk, show[inspect->table]);
+    if (inspect->table == INSPECT_KV)
+        return walk_keys(&walk, inspect->prefix, show_key);
+    enum err err = walk_statemachine(
+        &walk, inspect->table == INSPECT_HISTORY ? show_changes : show_leases, &keys);
     blob_unref(keys.after);
     return err;
 }

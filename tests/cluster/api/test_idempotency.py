@@ -145,7 +145,7 @@ class SeparateClusters(unittest.TestCase):
                 output_of("restore", file, *each.flags())
         node = restored.nodes[0]
         self.assertIn("idempotency key increment: ok",
-                      output_of("inspect", "state", "--data-dir", node.data, "--table=auth"))
+                      output_of("inspect", "state", "--data-dir", node.data, "--table=idempotency"))
         with restored:
             restored.wait_ready()
             self.assertEqual([ask(node, *request).json() for request in requests], first)

@@ -160,7 +160,10 @@ class Watching(SharedCluster):
             listed = node.request("GET", f"/kv?prefix=then/&revision={second}").json()
             self.assertEqual(([(kv["key"], kv["value"]) for kv in listed["kvs"]], listed["revision"]),
                              ([("then/a", "2"), ("then/b", "1")], second))
-        self.assertEqual(nodes[0].request("GET", "/kv?revision=2&count_only").status, 400)
+            counts = [node.request("GET", f"/kv?prefix=then/&count_only&revision={revision}").json()
+                      for revision in (first, second, third)]
+            self.assertEqual([(each["count"], each["revision"]) for each in counts],
+                             [(1, first), (2, second), (0, third)])
         self.assertEqual(nodes[0].request("GET", f"/kv/a?revision={third + 1000}&timeout=100ms").status, 504)
 
     def test_the_pages_of_a_list_show_one_revision(self):
@@ -264,7 +267,7 @@ class History(unittest.TestCase):
         with Cluster(1, "--history-size=20000", "--flush-interval=100ms") as cluster:
             node = cluster.wait_ready()
             written = [put(node, "a", "x" * 100) for _ in range(300)]
-            time.sleep(0.5)
+            wait_for("the history is compacted", lambda: node.status()["compacted_revision"] > written[100])
             node.stop()
             node.start()
             cluster.wait_ready()
@@ -272,8 +275,11 @@ class History(unittest.TestCase):
             self.assertEqual((response.status, response.code()), (410, "compacted"))
             oldest = response.json()["error"]["oldest_revision"]
             self.assertTrue(written[100] < oldest < written[-1], oldest)
-            with Watch(node, from_revision=oldest, key="a") as watch:
-                self.assertEqual(watch.next()[0], oldest)
+            self.assertEqual(node.status()["compacted_revision"], oldest)
+            self.assertEqual(node.request("GET", f"/kv?count_only&revision={oldest - 1}").status, 410)
+            with Watch(node, from_revision=oldest, key="a", previous="") as watch:
+                self.assertEqual([(revision, events[0]["previous"]) for revision, events in watch.take(2)],
+                                 [(oldest, None), (oldest + 1, "x" * 100)])
 
 
 class Failover(unittest.TestCase):

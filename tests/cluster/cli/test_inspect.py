@@ -8,6 +8,7 @@ import tempfile
 import unittest
 
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, main, wait_for
+from support.overload import put_leased
 from support.disk_faults import flip
 
 BINARY = b'\x00\xff"key'
@@ -75,12 +76,35 @@ class StoppedNode(NodeWithKeys):
         self.assertIn("1 damaged", shown)
 
 
+class Tables(NodeWithKeys):
+    def test_keys_history_and_leases_are_read_in_pages(self):
+        keys, value = [f"many/{i:04}{'k' * 400}" for i in range(3000)], "v" * 600
+        with self.node.client() as db:
+            lease = db.request("POST", "/leases", {"ttl": "1h"})["lease"]
+            unused = db.request("POST", "/leases", {"ttl": "1h"})["lease"]
+            put_leased(self.node, keys, lease, value)
+            db.delete("key1")
+        wait_for("all is on the disk", lambda: self.on_disk(self.node))
+        shown = lambda *flags: lines("inspect", "state", self.where, *flags)
+        self.assertEqual([(item["key"], item["value"], item["lease"]) for item in shown("--prefix=many/")],
+                         [(key, value, lease) for key in keys])
+        self.assertEqual([change["key"] for change in shown("--table=history", "--prefix=many/")], keys)
+        self.assertEqual([(change["type"], change.get("value")) for change in shown("--table=history", "--prefix=key1")],
+                         [("put", "value-0001"), ("delete", None)])
+        rows = shown("--table=leases")
+        self.assertEqual([row["lease"] for row in rows if "ttl_ms" in row], sorted([lease, unused]))
+        self.assertEqual([(row["lease"], row["key"]) for row in rows if "key" in row], [(lease, key) for key in keys])
+        for table in ("kv", "history", "leases"):
+            self.assertEqual(len(holdfast("inspect", "state", self.where, f"--table={table}", "--limit=1500").splitlines()),
+                             1500)
+
+
 class Inspect(NodeWithKeys):
     def test_every_entry_of_a_running_node_is_shown(self):
         entries = lines("inspect", "log", self.where)
         self.assertEqual([entry["index"] for entry in entries],
                          list(range(self.status["log_first_index"], self.status["log_last_index"] + 1)))
-        self.assertEqual({entry["kind"] for entry in entries}, {"members", "announce", "batch"})
+        self.assertEqual({entry["kind"] for entry in entries}, {"members", "announce", "program"})
         sets = {op.get("key", op.get("key_b64")): op for entry in entries for op in entry.get("ops", ())}
         self.assertEqual(sets["key3"], {"op": "set", "key": "key3", "value": "value-0003"})
         binary = sets[base64.b64encode(BINARY).decode()]

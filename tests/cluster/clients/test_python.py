@@ -53,6 +53,16 @@ class Requests(SharedCluster):
         self.assertEqual(db.delete_prefix("t/"), 2)
         self.assertEqual(db.get("t/a", revision=first).text, "x")
 
+    def test_reads_in_a_batch_or_transaction_need_no_log_entry(self):
+        db, entries = self.db, lambda: self.cluster.wait_leader().status()["log_last_index"]
+        db.put("read/a", "1")
+        before = entries()
+        self.assertEqual(db.batch([op.get("read/a"), op.list("read/")]).results[0].value, b"1")
+        self.assertTrue(db.txn([op.compare("read/a", version=1)], [op.get("read/a")]))
+        self.assertEqual(entries(), before)
+        db.batch([op.get("read/a")], idempotency_key="read-a")
+        self.assertGreater(entries(), before)
+
     def test_lists_and_watches_reassemble_pages(self):
         db, keys = self.db, [f"many/{i:04}{'k' * 480}" for i in range(3000)]
         for i in range(0, len(keys), 1000):

@@ -116,6 +116,8 @@ class Metrics(unittest.TestCase):
             wait_for("one lease expires", lambda: value("leases") == value("leased_keys") == 1)
             self.assertGreater(value("leases_expired_total"), 0)
             self.assertEqual(value("history_revisions"), value("revision") - 1)
+            self.assertGreater(value("history_bytes"), 0)
+            self.assertEqual(value("compacted_revision"), 0)
             reload("request-bytes = 1KiB\n", "request-bytes")
             node.put("large", bytes(500000))
             self.assertEqual(node.get("long").status, 429)
@@ -123,6 +125,7 @@ class Metrics(unittest.TestCase):
             self.assertEqual(node.get("long").status, 200)
             self.assertEqual(value("http_rate_limited_total"), 1)
             self.assertEqual(value('http_errors_total{error="overloaded"}'), 1)
+            wait_for("old changes are compacted", lambda: value("compacted_revision") > 0)
 
     def test_each_alert_has_a_runbook(self):
         with open(f"{EXAMPLES}/holdfast-alerts.yml", encoding="utf-8") as rules, \

@@ -3,6 +3,7 @@
 Each attack is a context manager that takes a node and a number of connections and lasts as long as its `with`.
 `ATTACKS` lists them with their full number of connections, for test_overload.py and for the fault `overload` of
 chaos.py.  To add one: a function and a line in the table."""
+import base64
 import contextlib
 import json
 import threading
@@ -24,6 +25,18 @@ def fill(connection, prefix, n):
         response = connection.request("POST", "/batch", json.dumps({"operations": operations}))
         if response.status != 200:
             raise AssertionError(f"a batch of {len(operations)} keys: {response}")
+
+
+def put_leased(node, keys, lease, value="v"):
+    """Binds many keys to a lease, with transactions of etcd's API: a batch cannot name a lease."""
+    coded = lambda text: base64.b64encode(text.encode()).decode()
+    number = int.from_bytes(bytes.fromhex(lease), "big", signed=True)
+    for first in range(0, len(keys), 500):
+        puts = [{"request_put": {"key": coded(key), "value": coded(value), "lease": str(number)}}
+                for key in keys[first:first + 500]]
+        response = node.request("POST", "/v3/kv/txn", json.dumps({"success": puts}))
+        if response.status != 200:
+            raise AssertionError(f"a transaction of {len(puts)} keys: {response}")
 
 
 @contextlib.contextmanager
