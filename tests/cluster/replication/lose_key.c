@@ -1,5 +1,5 @@
-/* Simulates a diverged node. `lose-key DIRECTORY KEY` deletes the key from the state of a
- * stopped node, and updates the key count and the digest to match. */
+/* Simulates a diverged node. `lose-key DIRECTORY KEY` deletes the key from the index of a
+ * stopped node, and updates the counters and the digest to match. */
 #include <holdfast/statemachine.h>
 
 #include <inttypes.h>
@@ -21,21 +21,21 @@ static struct state_store *open_store(const char *directory)
     exit(1);
 }
 
-/* Computes the digest from the data, ignoring the stored one. */
-static uint64_t digest_of(struct state_store *store, uint64_t *keys)
+static struct slice get(struct state_store *store, enum state_table table, const char *key)
 {
-    struct statemachine *sm;
-    uint64_t digest = 0;
-    enum err err = statemachine_new(store, &sm);
-    if (err == OK)
-        err = statemachine_walk_digest(sm, &digest);
-    if (err != OK) {
-        fprintf(stderr, "lose-key: the state cannot be read: %s\n", err_text(err));
-        exit(1);
-    }
-    *keys = statemachine_keys(sm);
-    statemachine_free(sm);
-    return digest;
+    struct slice row;
+    if (store->ops->get(store, table, slice_text(key), &row) == OK)
+        return row;
+    fprintf(stderr, "lose-key: there is no row %s\n", key);
+    exit(1);
+}
+
+static uint64_t get_number(struct state_store *store, const char *name)
+{
+    struct slice row = get(store, TABLE_META, name);
+    char text[32];
+    snprintf(text, sizeof text, "%.*s", (int)row.size, (const char *)row.data);
+    return strtoull(text, NULL, 10);
 }
 
 static struct state_change change_of(enum state_table table, const char *key, const char *value)
@@ -44,40 +44,38 @@ static struct state_change change_of(enum state_table table, const char *key, co
                                   value != NULL ? slice_text(value) : slice_of(NULL, 0) };
 }
 
-static void write_all(const char *directory, struct state_change *changes, size_t n)
-{
-    struct state_store *store = open_store(directory);
-    struct state_job job = { .changes = changes, .n = n };
-    store->ops->submit(store, &job);
-    store->ops->close(store); /* writes it */
-}
-
 int main(int argc, char **argv)
 {
     if (argc != 3) {
         fprintf(stderr, "usage: lose-key DIRECTORY KEY\n");
         return 2;
     }
-    char text[32];
-    uint64_t keys;
+    const char *key = argv[2];
+    char keys_text[32], bytes_text[32], digest_text[32];
     struct state_store *store = open_store(argv[1]);
-    uint64_t before = digest_of(store, &keys);
-    store->ops->close(store);
-
-    snprintf(text, sizeof text, "%" PRIu64, keys - 1);
-    struct state_change lose[] = { change_of(TABLE_META, "keys", text),
-                                   change_of(TABLE_KV, argv[2], NULL) };
-    write_all(argv[1], lose, 2);
-
-    store = open_store(argv[1]);
-    uint64_t digest = digest_of(store, &keys);
-    store->ops->close(store);
-    if (digest == before) {
-        fprintf(stderr, "lose-key: there is no key %s\n", argv[2]);
+    struct statemachine *sm;
+    if (statemachine_new(store, &sm) != OK || store->ops->read_begin(store) != OK) {
+        fprintf(stderr, "lose-key: the state cannot be read\n");
         return 1;
     }
-    snprintf(text, sizeof text, "%016" PRIx64, digest);
-    struct state_change new_digest = change_of(TABLE_META, "digest", text);
-    write_all(argv[1], &new_digest, 1);
+    uint64_t revision = statemachine_revision(sm), compacted = statemachine_compacted(sm);
+    uint64_t keys = statemachine_keys(sm);
+    uint64_t sum = statemachine_digest(sm) - state_digest(0, revision, compacted, keys) -
+                   row_checksum(TABLE_KEYS, slice_text(key), get(store, TABLE_KEYS, key));
+    snprintf(keys_text, sizeof keys_text, "%" PRIu64, keys - 1);
+    snprintf(bytes_text, sizeof bytes_text, "%" PRIu64,
+             get_number(store, "key_bytes") - strlen(key));
+    snprintf(digest_text, sizeof digest_text, "%016" PRIx64,
+             state_digest(sum, revision, compacted, keys - 1));
+    store->ops->read_end(store);
+    statemachine_free(sm);
+
+    struct state_change changes[] = { change_of(TABLE_META, "digest", digest_text),
+                                      change_of(TABLE_META, "key_bytes", bytes_text),
+                                      change_of(TABLE_META, "keys", keys_text),
+                                      change_of(TABLE_KEYS, key, NULL) };
+    struct state_job job = { .changes = changes, .n = sizeof changes / sizeof changes[0] };
+    store->ops->submit(store, &job);
+    store->ops->close(store); /* writes it */
     return 0;
 }
