@@ -50,6 +50,10 @@ class Bench(unittest.TestCase):
         table = self.check(run("idle.py", *self.flags, "--idle", "0,50"))
         self.assertRegex(table, r"(?m)^\s+50 .* 50$")
 
+    def test_the_history_benchmark_runs(self):
+        table = self.check(run("history.py", *self.flags, "--rows", "ranges,past", "--shrink", "100"))
+        self.assertRegex(table, r"(?m)^first key of a queue: CPU, ms +\d")
+
     def test_the_watch_benchmark_runs(self):
         table = self.check(run("watches.py", *self.flags, "--watchers", "20+5", "--nodes", "1"))
         self.assertRegex(table, r"(?m)^20\+5 +holdfast +\d")
