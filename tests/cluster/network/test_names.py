@@ -101,6 +101,23 @@ class Names(unittest.TestCase):
             cluster.wait_ready()
             wait_for("all links are up", lambda: not any(node.status()["unreachable"] for node in cluster.nodes))
 
+    def test_a_client_that_stays_open_follows_a_name_to_its_new_address(self):
+        with Cluster(1, "--allow-host=store.test") as cluster:
+            node = cluster.wait_ready()
+            prefix = os.path.join(cluster.directory, "client")
+            with subprocess.Popen([*with_files(prefix, "127.0.0.1 store.test\n", ""), PROGRAM, "shell", "--only-endpoints",
+                                   f"--endpoints=store.test:{node.http_port}", f"--timeout={10 * PATIENCE:.0f}s"],
+                                  stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True) as shell:
+                print("put before 1", file=shell.stdin, flush=True)
+                wait_for("the first write", lambda: node.get("before").status == 200)
+                node.stop()
+                node.host = "127.0.8.1"
+                node.start(f"--http-listen={node.host}:{node.http_port}")
+                cluster.wait_ready()
+                write(prefix + ".hosts", f"{node.host} store.test\n")
+                print("put after 1", file=shell.stdin, flush=True)
+                wait_for("the second write", lambda: node.get("after").status == 200)
+
     def test_the_one_address_of_a_name_that_works_is_found(self):
         if not has_ipv6():
             self.skipTest("IPv6 is disabled")
