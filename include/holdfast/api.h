@@ -31,6 +31,7 @@ struct api_config {
     uint32_t idempotency_window_ms;
     uint32_t slow_ms;                /* requests that take this long are logged; 0: none */
     uint32_t connections_max;
+    uint32_t request_size_max;       /* up to REQUEST_SIZE_MAX; 0: REQUEST_SIZE_DEFAULT */
     uint32_t http_threads;           /* up to HTTP_THREADS_MAX; 0: the main loop serves HTTP */
     /* The next three are called on any of the server's threads. */
     uint64_t (*now_ms)(void *arg);   /* the node's clock */

@@ -21,7 +21,7 @@
  * when out of memory; the caller frees it with holdfast_result_free, which also frees everything it
  * points to.
  *
- * UNITS.  Sizes are bytes, times milliseconds.  Keys (1 to 511 bytes) and values (0 bytes to 1 MiB)
+ * UNITS.  Sizes are bytes, times milliseconds.  Keys (1 to 8192 bytes) and values (up to 10 MiB)
  * are bytes of any kind.  Bytes in a result are followed by a NUL that is not counted.
  *
  * BLOCKING.  A call returns at its deadline at the latest (5 s by default).  Until then it tries
@@ -59,9 +59,9 @@ enum {
     HOLDFAST_URL_MAX = 280,     /* of a node's base URL, NUL included */
     HOLDFAST_NODES_MAX = 64,    /* nodes that a handle remembers; the first 32 are endpoints */
     HOLDFAST_ENDPOINTS_MAX = 32,
-    HOLDFAST_KEY_MAX = 511,
+    HOLDFAST_KEY_MAX = 8192,
     HOLDFAST_IDEMPOTENCY_KEY_MAX = 64,
-    HOLDFAST_VALUE_MAX = 1024 * 1024,
+    HOLDFAST_VALUE_MAX = 10 * 1024 * 1024, /* nodes accept 1.5 MiB, unless --max-request-size */
 };
 
 /* ---- errors */
@@ -140,7 +140,7 @@ struct holdfast;
 struct holdfast_options {
     size_t size;
     uint32_t timeout_ms;    /* of a call; 0: 5,000 */
-    size_t answer_max;      /* bytes of one answer; 0: 32 MiB */
+    size_t answer_max;      /* bytes of one answer; 0: 128 MiB */
     bool only_endpoints;    /* connect only to the endpoints (tunnels, port forwarding) */
     const char *user_agent; /* put before the library's own; NULL: nothing */
     const char *token;      /* the credential; NULL: none, or the client certificate */
@@ -309,7 +309,7 @@ struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes 
 struct holdfast_result *holdfast_delete(struct holdfast *db, struct holdfast_bytes key,
                                         const struct holdfast_call *call);
 
-/* Deletes all keys that begin with `prefix` (1 to 511 bytes), atomically. */
+/* Deletes all keys that begin with `prefix` (1 to 8192 bytes), atomically. */
 struct holdfast_result *holdfast_delete_prefix(struct holdfast *db, struct holdfast_bytes prefix,
                                                const struct holdfast_call *call);
 
@@ -428,7 +428,7 @@ struct holdfast_lease;
 /* For the defaults, pass NULL or zero everything but `size`. */
 struct holdfast_lease_options {
     size_t size;
-    uint64_t ttl_ms;             /* 1 s to 14 days; 0: 15,000 */
+    uint64_t ttl_ms;             /* 1 s to 9,000,000,000 s; 0: 15,000 */
     uint64_t wait_ms;            /* lock: how long to wait in the queue; below 100: not at all */
     struct holdfast_bytes value; /* lock: what others see as its holder */
     /* Called at most once, on the lease's thread; renewals end with it.  `revoked`: the lease is

@@ -35,7 +35,7 @@ struct http_config {
     /* If not NULL, listens on that server's port instead of `address`; the kernel distributes the
      * connections. */
     const struct http_server *port_owner;
-    size_t headers_max, body_max;     /* bytes */
+    size_t headers_max, body_max;     /* bytes; the request line has a limit of its own */
     uint32_t connections_max; /* at this limit idle connections are closed, or accepting pauses */
     uint32_t evict_after_ms;  /* a connection idle for this long may be closed at a limit */
     size_t buffered_max;          /* total bytes of large bodies and unsent large responses */
@@ -47,7 +47,8 @@ struct http_config {
     int priority;                /* libevent priority of its connections */
     bool large_io;               /* peer connections: 1 MiB reads and writes */
     const char *grpc_too_large; /* if not NULL, gRPC is served too (grpc.h), and this is the error
-                                   text for a message above body_max */
+                                   text for a message above grpc_message_max */
+    size_t grpc_message_max;
     struct tls *tls; /* if not NULL, only TLS is accepted; the handshake has headers_timeout_ms */
 };
 

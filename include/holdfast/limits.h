@@ -5,25 +5,28 @@
 #define HOLDFAST_LIMITS_H
 
 enum {
-    KEY_SIZE_MAX = 511, /* LMDB's limit; the minimum is 1 */
-    VALUE_SIZE_MAX = 1024 * 1024,
-    REQUEST_BODY_MAX = 1536 * 1024,     /* client HTTP */
-    REQUEST_HEADERS_MAX = 16 * 1024,    /* request line included */
+    KEY_SIZE_MAX = 8192, /* the minimum is 1 */
+    /* --max-request-size, which only the APIs check.  All limits behind them carry its maximum, so
+     * that nodes with different settings work together. */
+    REQUEST_SIZE_DEFAULT = 1536 * 1024,
+    REQUEST_SIZE_MAX = 10 * 1024 * 1024,
+    VALUE_SIZE_MAX = REQUEST_SIZE_MAX,
+    REQUEST_HEADERS_MAX = 16 * 1024,    /* without the request line */
     BATCH_OPS_MAX = 1024,               /* per batch or transaction, comparisons included */
-    BATCH_RESULT_MAX = 4 * 1024 * 1024, /* total returned by its gets and lists */
+    BATCH_RESULT_MAX = VALUE_SIZE_MAX + 1024 * 1024, /* total returned by its gets and lists */
     BATCH_PREFIXES_MAX = 16,            /* its deletes, lists and comparisons by prefix */
     BATCH_PREFIX_KEYS_MAX = 100 * 1000, /* total keys these deletes and comparisons touch */
     PROGRAM_RANGES_MAX = 128,           /* range operations in one etcd transaction */
     PAGE_KEYS_MAX = 1000,               /* keys in one page of a list */
     PAGE_BYTES_MAX = 1024 * 1024,       /* per page, which has at least one key */
     RANGE_BYTES_MAX = 64 * 1024 * 1024, /* one response to etcd's Range */
-    COMMAND_SIZE_MAX = 2 * 1024 * 1024, /* one encoded command; a full batch body fits */
+    COMMAND_SIZE_MAX = REQUEST_SIZE_MAX + 1024 * 1024, /* one encoded command */
     HTTP_THREADS_MAX = 16,              /* in addition to the main loop */
     HTTP_BUFFERED_MAX = 128 * 1024 * 1024,  /* total of bodies and responses above 16 KiB */
     GRPC_STREAMS_MAX = 4096,            /* calls at a time on one connection */
     PEER_STREAMS_MAX = 4,               /* from one node; each may hold most of a body */
     PEER_BUFFERED_MAX = 64 * 1024 * 1024,   /* HTTP_BUFFERED_MAX for non-members on the raft port */
-    PEER_BODY_MAX = 8 * 1024 * 1024,    /* one exchange between nodes */
+    PEER_BODY_MAX = COMMAND_SIZE_MAX + 1024 * 1024, /* one exchange between nodes */
     MEMBERS_MAX = 16,                   /* voters and learners */
     VOTERS_MAX = 7,
     NODE_NAME_MAX = 64,     /* the human name of a node */
@@ -37,11 +40,9 @@ enum {
     LEASES_MAX = 256 * 1024,       /* keys with a time to live count, too */
     LEASE_KEYS_MAX = 1000,         /* per lease; they are deleted in one revision */
     LEASED_KEYS_MAX = 1024 * 1024, /* across all leases */
-    LEASED_KEY_SIZE_MAX = 500,     /* of a key that is bound to a lease */
-    LOCK_NAME_MAX = 256,
+    LOCK_NAME_MAX = KEY_SIZE_MAX - 32,   /* its keys add a prefix and a lease */
     LOCK_VALUE_MAX = VALUE_SIZE_MAX / 2, /* one command may hold it twice */
     LEASE_TTL_MIN_MS = 1000,
-    LEASE_TTL_MAX_MS = 14 * 24 * 3600 * 1000, /* 14 days */
     IDEMPOTENCY_KEY_MAX = 64,
     IDEMPOTENCY_DONE_MAX = 16,                /* keys that one write acknowledges */
     IDEMPOTENCY_KEYS_MAX = 256 * 1024,        /* stored with their results, by number */
@@ -71,5 +72,11 @@ enum {
     RECENT_PARTS_MAX = 64 * 1024,        /* and by number */
     WAITS_MAX = 1024,                    /* reads waiting for a future revision */
 };
+
+#define LEASE_TTL_MAX_MS 9000000000000ULL /* as in etcd: 285 years */
+
+/* The HTTP body that carries a request of `size`: a JSON escape takes six bytes for one, and the
+ * rest is for names and punctuation. */
+#define REQUEST_BODY_MAX(size) (6 * (size) + 512 * 1024)
 
 #endif

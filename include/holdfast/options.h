@@ -70,6 +70,7 @@ struct options {
     uint64_t slow_ms; /* requests that take this long are logged */
     uint64_t memory_bytes;    /* that the node may use; 0: what it detects */
     uint64_t connections_max; /* 0: as many as memory and descriptors allow */
+    uint64_t request_size_max;
     uint64_t http_threads;
     uint64_t log_map_bytes, state_map_bytes; /* 0: storage's default */
     size_t log_level;                        /* enum log_level */

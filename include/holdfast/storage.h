@@ -124,7 +124,7 @@ enum state_table {
 };
 
 /* Keys of every table have 1..STATE_KEY_MAX bytes: a client's key, and some bytes around it. */
-enum { STATE_KEY_MAX = 8192 + 32 };
+enum { STATE_KEY_MAX = KEY_SIZE_MAX + 32 };
 
 struct state_change {
     enum state_table table;

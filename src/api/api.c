@@ -37,6 +37,8 @@ enum err api_new(struct event_base *base, const struct api_config *config, struc
     struct api *api = memory_new(sizeof *api);
 
     api->config = *config;
+    if (config->request_size_max == 0)
+        api->config.request_size_max = REQUEST_SIZE_DEFAULT;
     api->base = base;
     api->node = node;
     api->identity = *node_identity(node);

@@ -67,6 +67,12 @@ bool kv_accepts(const struct http_request *request, const char *type);
 /* A GET or a list did not succeed. */
 void kv_fail_read(struct call *call);
 bool kv_body_is_plain(const struct call *call, struct problem *problem); /* not compressed */
+/* Checks decoded bytes against --max-request-size.  `subject` begins the message: "the value has".
+ * Operations that pass also fit into a command. */
+bool kv_request_fits(const struct call *call, const char *subject, size_t size,
+                     struct problem *problem);
+bool kv_operations_fit(const struct call *call, const struct kv_op *ops, uint32_t n,
+                       struct problem *problem);
 /* Responds with the results of a batch or, with call->is_txn, of a transaction. */
 void batch_reply(struct call *call);
 /* Answers a DELETE of a role or token. */

@@ -75,7 +75,7 @@ static struct http_config listen_config(const struct worker *worker)
     unsigned parts = config->http_threads > 0 ? config->http_threads : 1;
     return (struct http_config) {
         .headers_max = REQUEST_HEADERS_MAX,
-        .body_max = REQUEST_BODY_MAX,
+        .body_max = REQUEST_BODY_MAX(config->request_size_max),
         .connections_max = (config->connections_max + parts - 1) / parts,
         .evict_after_ms = EVICT_AFTER_MS,
         .buffered_max = HTTP_BUFFERED_MAX / parts,
@@ -109,6 +109,7 @@ enum err worker_listen(struct worker *worker, const struct worker *port_owner, c
     http.port_owner = port_owner != NULL ? port_owner->http : NULL;
     http.tls = worker->api->config.tls;
     http.grpc_too_large = ETCD_TOO_LARGE_TEXT;
+    http.grpc_message_max = worker->api->config.request_size_max;
     return listen_with(worker, &http, on_request, &worker->http, message);
 }
 

@@ -4,6 +4,7 @@
  * out regularly, to renew the lease and to check the deadline. */
 #include "lock_queue.h"
 
+#include <stdlib.h>
 #include <sys/param.h>
 
 enum {
@@ -65,7 +66,8 @@ static void watch_predecessor(struct call *call)
     struct lock_waiter *waiter = call->ctx;
     uint64_t now_ms = call_now_ms(call);
     if (waiter->ttl_ms != 0)
-        call->parameters.timeout_ms = (uint32_t)(waiter->ttl_ms / RENEWALS_PER_TTL);
+        call->parameters.timeout_ms =
+            (uint32_t)MIN(waiter->ttl_ms / RENEWALS_PER_TTL, WATCH_WAIT_MAX_MS);
     if (waiter->deadline_ms != 0 && waiter->deadline_ms < now_ms + call->parameters.timeout_ms)
         call->parameters.timeout_ms =
             waiter->deadline_ms > now_ms ? (uint32_t)(waiter->deadline_ms - now_ms) : 1;
@@ -84,6 +86,7 @@ static void examine_key(struct lock_waiter *waiter, const struct kv_item *item)
         waiter->found_own = true;
     } else if (position < waiter->position && position >= waiter->predecessor_position) {
         waiter->predecessor_position = position;
+        waiter->predecessor = memory_grow(waiter->predecessor, item->key.size + 1, 1);
         *(char *)mempcpy(waiter->predecessor, item->key.data, item->key.size) = '\0';
         waiter->watch.lower = slice_of(waiter->predecessor, item->key.size);
         waiter->watch.upper = slice_of(waiter->predecessor, item->key.size + 1);
@@ -128,9 +131,15 @@ void lock_queue_list(struct call *call, bool keys_only, void (*finish)(struct ca
     call_list(call, &query, 0, finish);
 }
 
+static void free_predecessor(void *waiter)
+{
+    free(((struct lock_waiter *)waiter)->predecessor);
+}
+
 void lock_queue_wait(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
+    call->clear_ctx = free_predecessor;
     waiter->watch = (struct watch_cursor) { 0 };
     waiter->found_own = waiter->found_held = false;
     waiter->predecessor_position = 0;

@@ -48,7 +48,7 @@ struct lock_waiter {
     /* private: what the pages that were read so far contain */
     bool found_own, found_held;
     uint64_t predecessor_position;
-    unsigned char predecessor[KEY_SIZE_MAX + 1];
+    unsigned char *predecessor; /* freed through call->clear_ctx */
 };
 
 /* Waits for the waiter's turn, then calls `done`, once.  The key stays, whatever the result. */

@@ -119,7 +119,7 @@ static bool read_ttl(const struct reading *r)
     uint64_t *ms = r->to;
     return (parameters_parse_duration(r->value, ms) && *ms >= LEASE_TTL_MIN_MS &&
             *ms <= LEASE_TTL_MAX_MS) ||
-           fail_invalid(r, "a duration from 1s to 336h, such as 30s");
+           fail_invalid(r, "a duration from 1s to 9000000000s, such as 30s");
 }
 
 static bool read_lease(const struct reading *r)

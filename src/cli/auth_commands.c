@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { PERMISSION_TEXT_MAX = KEY_SIZE_MAX + 64 };
+enum { PERMISSION_TEXT_MAX = 2 * KEY_SIZE_MAX + 64 };
 
 /* Splits comma-separated names into an array. */
 static cJSON *names_of(const char *list)

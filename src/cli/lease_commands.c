@@ -53,12 +53,13 @@ int client_lease(struct session *session, const struct client_flags *flags, int 
                                   holdfast_document(session->db, "/leases", &session->call),
                                   print_leases);
     if (strcmp(what, "grant") == 0 && argc == 2) {
-        char why[WHY_MAX];
+        char why[WHY_MAX], ttl[32];
         uint64_t ms;
         if (!value_duration(argv[1], LEASE_TTL_MIN_MS, LEASE_TTL_MAX_MS, &ms, why))
             return usage_error("%s", why);
         cJSON *body = cJSON_CreateObject();
-        cJSON_AddStringToObject(body, "ttl", argv[1]);
+        snprintf(ttl, sizeof ttl, "%llums", (unsigned long long)ms); /* the API has no unit "d" */
+        cJSON_AddStringToObject(body, "ttl", ttl);
         return client_show_parsed(session, flags, client_request(session, "POST", "/leases", body),
                                   print_id);
     }

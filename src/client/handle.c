@@ -90,7 +90,7 @@ enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_o
     pthread_once(&curl_once, init_curl);
     db->timeout_ms = o.timeout_ms == 0 ? DEFAULT_TIMEOUT_MS : o.timeout_ms;
     db->keyless = (o.flags & HOLDFAST_NO_IDEMPOTENCY_KEYS) != 0;
-    db->answer_max = o.answer_max == 0 ? (size_t)32 << 20 : o.answer_max;
+    db->answer_max = o.answer_max == 0 ? (size_t)128 << 20 : o.answer_max;
     if (getrandom(&db->random, sizeof(db->random), GRND_NONBLOCK) != sizeof(db->random))
         db->random = monotonic_ms() ^ (uint64_t)(uintptr_t)db;
     db->random |= 1;

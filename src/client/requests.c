@@ -93,8 +93,8 @@ static struct holdfast_result *refuse_key(struct holdfast_bytes key)
 {
     if (key.size <= HOLDFAST_KEY_MAX)
         return result_failure(HOLDFAST_BAD_ARGUMENT,
-                              "the key is empty, it must have 1 to 511 bytes");
-    return result_failure(HOLDFAST_TOO_LARGE, "the key is longer than 511 bytes");
+                              "the key is empty, it must have 1 to 8192 bytes");
+    return result_failure(HOLDFAST_TOO_LARGE, "the key is longer than 8192 bytes");
 }
 
 /* Runs the request whose target (and body) were written; frees both. */
@@ -146,7 +146,7 @@ struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes 
     if (value.data == NULL && value.size > 0)
         return result_failure(HOLDFAST_BAD_ARGUMENT, "the value has a size but no bytes");
     if (value.size > HOLDFAST_VALUE_MAX)
-        return result_failure(HOLDFAST_TOO_LARGE, "the value is larger than 1 MiB");
+        return result_failure(HOLDFAST_TOO_LARGE, "the value is larger than 10 MiB");
     add_key(&target, key);
     add_param(&target, "raw");
     add_condition(&target, &c);
@@ -311,7 +311,7 @@ static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n
     for (size_t i = 0; i < n_ops; i++) {
         if (!op_is_valid(&ops[i], strcmp(of, "the batch") != 0)) {
             snprintf(why, HOLDFAST_MESSAGE_MAX,
-                     "operation %zu of %s has no key of 1 to 511 bytes, or its type, value "
+                     "operation %zu of %s has no key of 1 to 8192 bytes, or its type, value "
                      "or condition is wrong",
                      i, of);
             return false;
@@ -378,7 +378,7 @@ static bool add_comparisons(struct buffer *body, const struct holdfast_txn *txn,
     for (size_t i = 0; i < txn->n_comparisons; i++) {
         if (add_comparison(body, &txn->comparisons[i], i == 0))
             continue;
-        snprintf(why, HOLDFAST_MESSAGE_MAX, "comparison %zu has no key of 1 to 511 bytes, or what "
+        snprintf(why, HOLDFAST_MESSAGE_MAX, "comparison %zu has no key of 1 to 8192 bytes, or what "
                                             "it compares is wrong", i);
         return false;
     }

@@ -15,6 +15,7 @@ enum {
     EVICT_FRACTION = 16, /* at most 1 in this many connections is closed at a time */
     QUIET_MS = 10 * 1000,
     QUIET_REQUESTS = 10 * 1000,
+    BORROW_BYTES = HTTP_BUFFERED_MAX / HTTP_THREADS_MAX / 2,
     TRIM_BYTES = 8 * 1024 * 1024, /* give memory back only after a burst above this */
 };
 
@@ -116,8 +117,8 @@ bool evict_for_bytes(struct connection *connection, size_t bytes)
 {
     struct http_server *server = connection->server;
     struct wanted wanted = { .bytes = true, .except = connection };
-    /* A thread's share may be too small for the largest responses: they borrow from the others. */
-    if (bytes > BATCH_RESULT_MAX &&
+    /* A thread's share may be too small for the largest messages: they borrow from the others. */
+    if (connection->buffered + bytes > BORROW_BYTES &&
         connection_buffered_by_all() + bytes <= server->config.buffered_max_all)
         return true;
     while (server->buffered + bytes > server->config.buffered_max && !connection->trusted)

@@ -138,7 +138,8 @@ static void set_up_evhttp(struct http_server *server)
 {
     server->evhttp = evhttp_new(server->base);
     require_memory(server->evhttp != NULL);
-    evhttp_set_max_headers_size(server->evhttp, (ev_ssize_t)server->config.headers_max + 1024);
+    evhttp_set_max_headers_size(server->evhttp,
+                                (ev_ssize_t)server->config.headers_max + REQUEST_LINE_MAX + 1024);
     evhttp_set_max_body_size(server->evhttp, (ev_ssize_t)server->config.body_max + 1024);
     evhttp_set_allowed_methods(server->evhttp, UINT16_MAX); /* the handler answers 405 */
     evhttp_set_bevcb(server->evhttp, on_accepted, server);

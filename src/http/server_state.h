@@ -69,7 +69,7 @@ struct connection {
     struct head head;            /* of the current request; head.target is not valid */
     uint64_t body_left;          /* BODY, with a length */
     struct chunk_scanner chunks; /* BODY, chunked */
-    uint64_t body_size;          /* received so far */
+    uint64_t body_size;          /* received so far, plus a large head */
     size_t buffered;                 /* its bytes in server->buffered */
     bool trusted;                /* http_request_trust */
     bool streaming;                /* it carries a live stream, or gRPC calls */

@@ -26,7 +26,7 @@ enum {
     CONTROL_FRAMES_MAX = 256,
     CONTROL_BYTES_MAX = 1024 * 1024,
     BULK_FRAMES_MAX = 16 * 1024, /* as many as a node has writes waiting */
-    BULK_BYTES_MAX = 2 * PEER_BODY_MAX,
+    BULK_BYTES_MAX = 3 * PEER_BODY_MAX, /* the largest entry, result and forwarded write */
     UNWRITTEN_MAX = 1024 * 1024, /* above this in the connection's buffer, frames stay queued */
     LINGER_BYTES = 64 * 1024,    /* a queue above this does not linger */
     BACKOFF_MIN_MS = 50,         /* doubled with each failure */

@@ -363,6 +363,7 @@ static int open_server(struct process *process)
         .idempotency_window_ms = (uint32_t)options->idempotency_window_ms,
         .slow_ms = (uint32_t)options->slow_ms,
         .connections_max = process->descriptors.clients,
+        .request_size_max = (uint32_t)options->request_size_max,
         .now_ms = clocks.now_ms,
         .now_us = clocks.now_us,
         .cpu_us = cpu_us,

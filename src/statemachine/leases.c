@@ -43,8 +43,8 @@ struct leases {
     uint32_t n_bound, n_new; /* by these */
 };
 
-enum { LEASE_KEY_SIZE = 9, ROW_KEY_MAX = LEASE_KEY_SIZE + LEASED_KEY_SIZE_MAX };
-_Static_assert(sizeof(char[ROW_KEY_MAX]) <= sizeof(char[KEY_SIZE_MAX]),
+enum { LEASE_KEY_SIZE = 9, ROW_KEY_MAX = LEASE_KEY_SIZE + KEY_SIZE_MAX };
+_Static_assert(sizeof(char[ROW_KEY_MAX]) <= sizeof(char[STATE_KEY_MAX]),
                "the row of a bound key has a key of its own");
 
 static int compare_keys(const struct bound_key *a, const struct bound_key *b)
@@ -229,8 +229,7 @@ enum err leases_check(struct statemachine *sm, const struct kv_op *op, bool is_b
 {
     const struct leases *leases = sm->leases;
     const struct entry *entry = find(sm, op->lease);
-    if (op->key.size > LEASED_KEY_SIZE_MAX ||
-        (!is_bound && leases->n_keys + leases->n_bound >= LEASED_KEYS_MAX))
+    if (!is_bound && leases->n_keys + leases->n_bound >= LEASED_KEYS_MAX)
         return ERR_TOO_LARGE;
     if (op->ttl_ms != 0) /* only a repeated entry can have this id */
         return entry != NULL ? ERR_BAD_REQUEST

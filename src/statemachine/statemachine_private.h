@@ -92,7 +92,7 @@ struct statemachine {
     uint64_t idempotency_owner;
     struct change_list changes; /* complete once the entry is applied */
     struct history history;
-    unsigned char passed[KEY_SIZE_MAX];
+    unsigned char passed[STATE_KEY_MAX];
     struct kv_op ops[BATCH_OPS_MAX];
     struct kv_result results[BATCH_OPS_MAX];
     struct blob *result_blobs[BATCH_OPS_MAX]; /* values that results point at */
@@ -167,7 +167,7 @@ struct walk {
     struct slice key;                    /* the current one, unless ended */
     struct row row;
     size_t passed_size;
-    unsigned char passed[KEY_SIZE_MAX];
+    unsigned char passed[STATE_KEY_MAX];
 };
 
 /* The keys of TABLE_KV in the range.  Its slices are borrowed until walk_close, which is due even

@@ -29,9 +29,9 @@ def contents(ctl):
 
 
 class Import(unittest.TestCase):
-    def start_etcd(self):
+    def start_etcd(self, *flags):
         """The channel ignores flow control, so it is only for requests below 64 KiB."""
-        ctl = Etcdctl(self.enterContext(real_etcd("--max-txn-ops=2000"))).wait_ready()
+        ctl = Etcdctl(self.enterContext(real_etcd("--max-txn-ops=2000", *flags))).wait_ready()
         channel = Channel(("127.0.0.1", int(ctl.url.split(":")[2])))
         return ctl, self.enterContext(contextlib.closing(channel))
 
@@ -55,7 +55,7 @@ class Import(unittest.TestCase):
                          lease=(0, -5, (1 << 62) + 1)[i % 3])
         channel.call(TXN, success=[{"request_put": {"key": b"t%d" % i}} for i in range(900)])
         channel.call(PUT, key=b"\0", value=b"\0\xff")
-        etcd("put", b"\xff" * 511, stdin=os.urandom(1 << 19).hex())
+        etcd("put", b"\xff" * 8192, stdin=os.urandom(1 << 19).hex())
         with Cluster(3, "--timeout=30s", environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_leader()
             wait_for("it has caught up", lambda: leader.request("GET", "/readyz").status == 200)
@@ -93,14 +93,23 @@ class Import(unittest.TestCase):
         channel.call(GRANT, ID=7, TTL=2_000_000)
         channel.call(TXN, success=[{"request_put": {"key": b"%d" % i, "lease": 7}}
                                    for i in range(1000)])
-        channel.call(PUT, key=b"l" * 501, lease=7)
-        channel.call(PUT, key=b"k" * 512)
-        etcd("put", "big", stdin="x" * ((1 << 20) + 1))
+        channel.call(PUT, key=b"l" * 8192, lease=7)
+        channel.call(PUT, key=b"k" * 8193)
         with single_node() as node:
             self.check(holdfast("etcd-import", etcd.url, f"--endpoints={node.url}",
-                                "--timeout=60s"), 1, "has 501 bytes", "has 512 bytes",
-                       '"big" has 1048577 bytes', "has 1001 keys", "has 2000000 seconds")
+                                "--timeout=60s"), 1, "has 8193 bytes", "has 1001 keys")
             self.assertEqual(Etcdctl(node.url)("get", "", "--prefix"), "")
+
+    def test_a_value_above_the_default_limit_needs_a_higher_one(self):
+        etcd, _ = self.start_etcd("--max-request-bytes=3000000")
+        etcd("put", "a", "small")
+        etcd("put", "big", stdin="x" * 2_000_000)
+        for flags, status, text in ([], 1, "--max-request-size"), (["--max-request-size=2MiB"], 0, "imported 2 keys"):
+            with Cluster(1, *flags) as cluster:
+                cluster.wait_ready()
+                node = cluster.nodes[0]
+                self.check(holdfast("etcd-import", etcd.url, f"--endpoints={node.url}", "--timeout=60s"), status, text)
+                self.assertEqual(node.get("a").status, 404 if status else 200)
 
     def test_the_import_works_with_tls_and_credentials(self):
         folder = self.enterContext(tempfile.TemporaryDirectory())

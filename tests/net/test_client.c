@@ -118,12 +118,12 @@ END_TEST
 
 START_TEST(invalid_keys_are_rejected_before_sending)
 {
-    static const char long_key[512] = "x";
+    static const char long_key[HOLDFAST_KEY_MAX + 1] = "x";
     open_a(1000);
     struct holdfast_result *r = get("");
     expect_end(r, HOLDFAST_BAD_ARGUMENT, HOLDFAST_NOT_APPLIED);
     holdfast_result_free(r);
-    r = holdfast_delete(db, holdfast_bytes(long_key, 512), NULL);
+    r = holdfast_delete(db, holdfast_bytes(long_key, sizeof long_key), NULL);
     expect_end(r, HOLDFAST_TOO_LARGE, HOLDFAST_NOT_APPLIED);
     holdfast_result_free(r);
     r = holdfast_delete_prefix(db, holdfast_text(""), NULL);

@@ -159,10 +159,10 @@ END_TEST
 
 START_TEST(put_refuses_a_value_that_is_too_large)
 {
-    char *large = calloc(1, 1024 * 1024 + 1);
-    ck_assert_int_eq(run_with(large, 1024 * 1024 + 1, "put", "k", "-", NULL), 2);
+    char *large = calloc(1, 10 * 1024 * 1024 + 1);
+    ck_assert_int_eq(run_with(large, 10 * 1024 * 1024 + 1, "put", "k", "-", NULL), 2);
     expect_sentence();
-    ck_assert_ptr_nonnull(strstr(err, "1048576"));
+    ck_assert_ptr_nonnull(strstr(err, "10485760"));
     free(large);
 }
 END_TEST
@@ -487,7 +487,7 @@ static const char *const wrong[][6] = {
     { "bench", "--load=delete", NULL },
     { "bench", "--load=mixed", "--reads=101", NULL },
     { "bench", "--load=batch", "--value-size=64KiB", NULL },
-    { "bench", "--value-size=2MiB", NULL },
+    { "bench", "--value-size=11MiB", NULL },
     { "bench", "--prefix=", NULL },
 };
 

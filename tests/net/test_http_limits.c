@@ -24,10 +24,11 @@ START_TEST(an_oversized_request_is_refused_with_the_limit)
     static char text[BODY_MAX + 2048];
     memset(text, 'a', sizeof text);
     memcpy(text, "GET /", 5);
-    check_refused(text, HEADERS_MAX + 100, 431); /* one long line, but within a URI's limit */
+    check_refused(text, 97 * 1024, 414);
+    ck_assert_ptr_nonnull(strstr(got, "98304"));
     memset(text, 'a', sizeof text);
     memcpy(text, GET("/a"), strlen(GET("/a")) - 2);
-    check_refused(text, HEADERS_MAX + 1, 431);
+    check_refused(text, strlen("GET /a HTTP/1.1\r\n") + HEADERS_MAX + 1, 431);
     ck_assert_ptr_nonnull(strstr(got, "4096"));
     check_refused_text("PUT /a HTTP/1.1\r\n" HOST "Content-Length: 1572865\r\n\r\n", 413);
     ck_assert_ptr_nonnull(strstr(got, "1572864"));

@@ -291,31 +291,23 @@ END_TEST
 
 START_TEST(long_headers_and_a_long_uri_get_different_errors)
 {
-    static char text[64 * 1024];
-    size_t end;
+    static unsigned char text[REQUEST_LINE_MAX + 1];
+    size_t end, most = strcspn(GET, "\n") + 1 + HEADERS_MAX;
     struct refusal refusal;
     memset(text, 'a', sizeof text);
-    ck_assert_int_eq(
-        head_scan((unsigned char *)text, HEADERS_MAX + 1, 0, HEADERS_MAX, &end, &refusal),
-        SCAN_REFUSED);
+    ck_assert_int_eq(head_scan(text, sizeof text - 1, 0, HEADERS_MAX, &end, &refusal), SCAN_MORE);
+    ck_assert_int_eq(head_scan(text, sizeof text, 0, HEADERS_MAX, &end, &refusal), SCAN_REFUSED);
     ck_assert_int_eq(refusal.status, 414);
     memcpy(text, GET, strlen(GET));
-    ck_assert_int_eq(head_scan((unsigned char *)text, HEADERS_MAX, 0, HEADERS_MAX, &end, &refusal),
-                     SCAN_MORE);
-    ck_assert_int_eq(
-        head_scan((unsigned char *)text, HEADERS_MAX + 1, 0, HEADERS_MAX, &end, &refusal),
-        SCAN_REFUSED);
+    ck_assert_int_eq(head_scan(text, most, 0, HEADERS_MAX, &end, &refusal), SCAN_MORE);
+    ck_assert_int_eq(head_scan(text, most + 1, 0, HEADERS_MAX, &end, &refusal), SCAN_REFUSED);
     ck_assert_int_eq(refusal.status, 431);
     ck_assert_ptr_nonnull(strstr(refusal.message, "16384"));
     /* One byte too many, and the empty line within the same read. */
-    memcpy(text + HEADERS_MAX - 3, "\r\n\r\n", 4);
-    ck_assert_int_eq(
-        head_scan((unsigned char *)text, HEADERS_MAX + 1, 0, HEADERS_MAX, &end, &refusal),
-        SCAN_REFUSED);
-    memcpy(text + HEADERS_MAX - 4, "\r\n\r\n", 4);
-    ck_assert_int_eq(
-        head_scan((unsigned char *)text, HEADERS_MAX + 1, 0, HEADERS_MAX, &end, &refusal),
-        SCAN_END);
+    memcpy(text + most - 3, "\r\n\r\n", 4);
+    ck_assert_int_eq(head_scan(text, most + 1, 0, HEADERS_MAX, &end, &refusal), SCAN_REFUSED);
+    memcpy(text + most - 4, "\r\n\r\n", 4);
+    ck_assert_int_eq(head_scan(text, most + 1, 0, HEADERS_MAX, &end, &refusal), SCAN_END);
 }
 END_TEST
 

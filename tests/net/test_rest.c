@@ -117,8 +117,8 @@ START_TEST(values_round_trip_byte_for_byte)
     char all[256];
     for (unsigned i = 0; i < 256; i++)
         all[i] = (char)i;
-    char *large = malloc(VALUE_SIZE_MAX);
-    for (size_t i = 0; i < VALUE_SIZE_MAX; i++)
+    char *large = malloc(REQUEST_SIZE_DEFAULT);
+    for (size_t i = 0; i < REQUEST_SIZE_DEFAULT; i++)
         large[i] = (char)(i * 31 + (i >> 8));
     const struct slice values[] = { slice_of("", 0),
                                     slice_text("x"),
@@ -126,7 +126,7 @@ START_TEST(values_round_trip_byte_for_byte)
                                     slice_text("gr\xc3\xbc\xc3\x9f \xf0\x9f\xa6\x8a"),
                                     slice_text("{\"value\":\"looks like JSON\"}"),
                                     slice_of("a\0b", 3),
-                                    slice_of(large, VALUE_SIZE_MAX) };
+                                    slice_of(large, REQUEST_SIZE_DEFAULT) };
     for (size_t i = 0; i < sizeof values / sizeof values[0]; i++) {
         rest_expect(rest_request(&rest, "PUT", "/kv/v", stream, values[i]), 200);
         const struct rest_response *response = rest_get(&rest, "/kv/v?raw");
@@ -216,9 +216,9 @@ START_TEST(a_key_may_contain_any_bytes)
 }
 END_TEST
 
-START_TEST(the_longest_key_has_511_bytes)
+START_TEST(the_longest_key_has_8192_bytes)
 {
-    char target[4 + 3 * 512 + 1] = "/kv/";
+    char target[4 + 3 * KEY_SIZE_MAX + 2] = "/kv/";
     char *at = target + 4;
     for (unsigned i = 0; i < KEY_SIZE_MAX; i++)
         at += sprintf(at, "%%%02x", 0x80 + i % 0x80);
@@ -227,7 +227,7 @@ START_TEST(the_longest_key_has_511_bytes)
     rest_expect(rest_delete(&rest, target), 200);
     sprintf(at, "x");
     rest_expect_error(rest_put(&rest, target, "{\"value\":\"1\"}"), 413, "too_large", "not_applied",
-                      "512 bytes; at most 511", NULL);
+                      "8193 bytes; at most 8192", NULL);
 }
 END_TEST
 
@@ -746,7 +746,7 @@ int main(void)
     tcase_add_test(tcase, raw_mode_is_selected_by_parameter_or_header);
     tcase_add_test(tcase, json_is_accepted_with_any_content_type);
     tcase_add_test(tcase, a_key_may_contain_any_bytes);
-    tcase_add_test(tcase, the_longest_key_has_511_bytes);
+    tcase_add_test(tcase, the_longest_key_has_8192_bytes);
     tcase_add_test(tcase, conditions_guard_put_and_delete);
     tcase_add_test(tcase, a_list_shows_keys_in_order);
     tcase_add_test(tcase, pages_follow_each_other_without_gap_or_repeat);

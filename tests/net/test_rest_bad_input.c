@@ -48,7 +48,7 @@ static void expect_bad(const struct rest_response *response, const char *message
 
 START_TEST(an_empty_key_is_refused)
 {
-    expect_bad(rest_put(&rest, "/kv/", "{\"value\":\"1\"}"), "key is empty; a key must have 1 to 511");
+    expect_bad(rest_put(&rest, "/kv/", "{\"value\":\"1\"}"), "key is empty; a key must have 1 to 8192");
     expect_bad(rest_get(&rest, "/kv/"), "key is empty");
     expect_bad(rest_delete(&rest, "/kv/"), "key is empty");
     expect_bad(rest_get(&rest, "/kv?key="), "key is empty");
@@ -58,47 +58,47 @@ START_TEST(an_empty_key_is_refused)
 }
 END_TEST
 
-START_TEST(a_key_of_512_bytes_is_refused)
+START_TEST(a_key_of_8193_bytes_is_refused)
 {
-    char target[600] = "/kv/";
-    memset(target + 4, 'k', 512);
+    char target[8300] = "/kv/";
+    memset(target + 4, 'k', 8193);
     static const char *const methods[] = { "GET", "DELETE", "PUT" };
     for (size_t i = 0; i < 3; i++)
         rest_expect_error(rest_request(&rest, methods[i], target, NULL,
                                    slice_text(i == 2 ? "{\"value\":\"1\"}" : "")),
-                          413, "too_large", "not_applied", "512 bytes; at most 511", NULL);
+                          413, "too_large", "not_applied", "8193 bytes; at most 8192", NULL);
     memcpy(target, "/kv?key=", 8);
-    target[8 + 512] = '\0';
-    memset(target + 8, 'k', 512);
-    rest_expect_error(rest_get(&rest, target), 413, "too_large", "not_applied", "at most 511",
+    target[8 + 8193] = '\0';
+    memset(target + 8, 'k', 8193);
+    rest_expect_error(rest_get(&rest, target), 413, "too_large", "not_applied", "at most 8192",
                       NULL);
 }
 END_TEST
 
 START_TEST(a_value_over_the_limit_is_refused)
 {
-    size_t size = VALUE_SIZE_MAX + 1;
+    size_t size = REQUEST_SIZE_DEFAULT + 1;
     char *body = malloc(size + 16);
     memset(body, 'v', size);
     rest_expect_error(rest_request(&rest, "PUT", "/kv/a?raw", NULL, slice_of(body, size)), 413,
-                      "too_large", "not_applied", "1048577 bytes; at most 1048576", NULL);
+                      "too_large", "not_applied", "1572865 bytes; at most 1572864", NULL);
     memcpy(body, "{\"value\":\"", 10);
     memset(body + 10, 'v', size);
     memcpy(body + 10 + size, "\"}", 2);
     rest_expect_error(rest_request(&rest, "PUT", "/kv/a", NULL, slice_of(body, size + 12)), 413,
-                      "too_large", "not_applied", "at most 1048576", NULL);
+                      "too_large", "not_applied", "at most 1572864", NULL);
     free(body);
 }
 END_TEST
 
 START_TEST(a_body_over_the_limit_is_refused)
 {
-    size_t size = REQUEST_BODY_MAX + 1;
+    size_t size = REQUEST_BODY_MAX(REQUEST_SIZE_DEFAULT) + 1;
     char *bytes = malloc(size + 256);
     int head = sprintf(bytes, "PUT /kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n", size);
     memset(bytes + head, 'v', size);
     rest_expect_error(rest_raw(&rest, slice_of(bytes, (size_t)head + size)), 413, "too_large",
-                      "not_applied", "1572864", NULL);
+                      "not_applied", "9961472", NULL);
     free(bytes);
 }
 END_TEST
@@ -239,12 +239,12 @@ START_TEST(an_invalid_batch_is_refused)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         expect_bad(rest_post(&rest, "/batch", rows[i].body), rows[i].message);
-    char body[700] = "{\"operations\":[{\"type\":\"get\",\"key\":\"";
+    char body[8300] = "{\"operations\":[{\"type\":\"get\",\"key\":\"";
     size_t used = strlen(body);
-    memset(body + used, 'k', 512);
-    strcpy(body + used + 512, "\"}]}");
+    memset(body + used, 'k', 8193);
+    strcpy(body + used + 8193, "\"}]}");
     rest_expect_error(rest_post(&rest, "/batch", body), 413, "too_large", "not_applied",
-                      "operation 0: the key has 512 bytes", NULL);
+                      "operation 0: the key has 8193 bytes", NULL);
 }
 END_TEST
 
@@ -421,10 +421,10 @@ START_TEST(malformed_http_gets_the_usual_error_object)
         rest_expect_error(response, rows[i].status, rows[i].code, "not_applied", NULL, NULL);
         ck_assert_str_eq(rest_header(response, "Holdfast-Node"), "node1");
     }
-    char *target = malloc(20 * 1024);
+    char *target = malloc(100 * 1024);
     int used = sprintf(target, "GET /kv/");
-    memset(target + used, 'k', 17 * 1024);
-    strcpy(target + used + 17 * 1024, " HTTP/1.1\r\nHost: x\r\n\r\n");
+    memset(target + used, 'k', 97 * 1024);
+    strcpy(target + used + 97 * 1024, " HTTP/1.1\r\nHost: x\r\n\r\n");
     rest_expect_error(rest_raw(&rest, slice_text(target)), 414, "uri_too_long", "not_applied", NULL,
                       NULL);
     free(target);
@@ -438,7 +438,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, an_empty_key_is_refused);
-    tcase_add_test(tcase, a_key_of_512_bytes_is_refused);
+    tcase_add_test(tcase, a_key_of_8193_bytes_is_refused);
     tcase_add_test(tcase, a_value_over_the_limit_is_refused);
     tcase_add_test(tcase, a_body_over_the_limit_is_refused);
     tcase_add_test(tcase, invalid_json_is_refused);

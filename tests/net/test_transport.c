@@ -114,7 +114,7 @@ START_TEST(a_queue_is_bounded_by_bytes_too)
 {
     struct network *network = transport_network(nodes[0].transport);
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1); /* a closed port */
-    for (int i = 0; i < 40; i++)
+    for (int i = 0; i < 60; i++)
         network->ops->send(network, nodes[1].id, LANE_BULK, false, frame_of("x", 1024 * 1024));
     uint64_t dropped = stats_of(&nodes[0]).frames_dropped;
     ck_assert_msg(dropped >= 24 && dropped <= 25, "%llu", (unsigned long long)dropped);
@@ -478,7 +478,7 @@ START_TEST(clients_on_the_raft_port_get_an_explanation)
     ck_assert_ptr_nonnull(strstr(got, "Allow: POST\r\n"));
     ask("POST /raft/bulk HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx", got, sizeof got);
     ck_assert_ptr_nonnull(strstr(got, "HTTP/1.1 415 "));
-    ask("POST /raft/bulk HTTP/1.1\r\nHost: a\r\nContent-Length: 8388609\r\n\r\n", got, sizeof got);
+    ask("POST /raft/bulk HTTP/1.1\r\nHost: a\r\nContent-Length: 12582913\r\n\r\n", got, sizeof got);
     ck_assert_ptr_nonnull(strstr(got, "HTTP/1.1 413 "));
     int fd = tool_connect(nodes[0].port);
     ck_assert(tool_send_text(base, fd,

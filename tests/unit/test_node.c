@@ -433,7 +433,7 @@ START_TEST(entries_larger_than_one_append_reach_a_follower)
     uint32_t leader = must_lead(cluster), lame = (leader + 1) % 3;
     cluster_crash(cluster, lame, 0);
     enum { N = 24 };
-    static char big[VALUE_SIZE_MAX];
+    static char big[1024 * 1024];
     memset(big, 'x', sizeof big - 1);
     static struct client_op ops[N];
     for (int i = 0; i < N; i++)

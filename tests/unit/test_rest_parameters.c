@@ -146,7 +146,7 @@ START_TEST(invalid_values_are_named_in_the_error)
         { "max_stale", "1", "must be a duration" },
         { "min_revision", "x", "must be a revision" },
         { "if_revision", "\"58\"", "must be a revision" },
-        { "key", "", "1 to 511 bytes" },
+        { "key", "", "1 to 8192 bytes" },
         { "limit", "0", "a number from 1 to 1000" },
         { "limit", "1001", "a number from 1 to 1000" },
         { "limit", "ten", "a number from 1 to 1000" },
@@ -167,18 +167,18 @@ START_TEST(invalid_values_are_named_in_the_error)
 }
 END_TEST
 
-START_TEST(keys_and_bounds_have_at_most_511_bytes)
+START_TEST(keys_and_bounds_have_at_most_8192_bytes)
 {
     static const char *const names[] = { "key", "prefix", "start", "end" };
-    char bytes[512];
+    char bytes[8193];
     struct parameters parameters;
     struct problem problem;
     memset(bytes, 'k', sizeof bytes);
     for (size_t i = 0; i < 4; i++) {
-        ck_assert(parse_one(names[i], slice_of(bytes, 511), &parameters, &problem));
-        ck_assert(!parse_one(names[i], slice_of(bytes, 512), &parameters, &problem));
+        ck_assert(parse_one(names[i], slice_of(bytes, 8192), &parameters, &problem));
+        ck_assert(!parse_one(names[i], slice_of(bytes, 8193), &parameters, &problem));
         ck_assert_int_eq(problem.err, ERR_TOO_LARGE);
-        ck_assert_ptr_nonnull(strstr(problem.message, "511"));
+        ck_assert_ptr_nonnull(strstr(problem.message, "8192"));
     }
 }
 END_TEST
@@ -335,11 +335,11 @@ START_TEST(a_cursor_holds_any_key)
     struct problem problem;
     for (unsigned i = 0; i < KEY_SIZE_MAX; i++)
         bytes[i] = (unsigned char)i;
-    for (size_t size = 1; size <= KEY_SIZE_MAX; size++) {
+    for (size_t size = 1; size <= KEY_SIZE_MAX; size += size < 600 || size > 8000 ? 1 : 7) {
         size_t length = cursor_encode(digest, 7, slice_of(bytes, size), text);
         ck_assert_uint_le(length, CURSOR_TEXT_MAX);
-        for (size_t i = 0; i < length; i++) /* needs no escape in a query */
-            ck_assert(strchr("+/=&%? ", text[i]) == NULL);
+        for (const char *c = "+/=&%? "; *c != '\0'; c++) /* needs no escape in a query */
+            ck_assert_ptr_null(memchr(text, *c, length));
         ck_assert(cursor_decode(digest, slice_of(text, length), key, &after, &revision, &problem));
         ck_assert(slice_equal(after, slice_of(bytes, size)));
     }
@@ -398,7 +398,7 @@ int main(void)
     tcase_add_test(tcase, numbers_are_digits_and_fit_64_bits);
     tcase_add_test(tcase, durations_have_a_unit);
     tcase_add_test(tcase, invalid_values_are_named_in_the_error);
-    tcase_add_test(tcase, keys_and_bounds_have_at_most_511_bytes);
+    tcase_add_test(tcase, keys_and_bounds_have_at_most_8192_bytes);
     tcase_add_test(tcase, a_flag_without_value_is_on);
     tcase_add_test(tcase, parameters_unknown_to_the_route_are_refused);
     tcase_add_test(tcase, a_bound_on_staleness_means_a_stale_read);

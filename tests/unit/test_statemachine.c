@@ -194,7 +194,7 @@ END_TEST
 
 START_TEST(a_batch_returns_no_more_than_its_size_limit)
 {
-    static char value[VALUE_SIZE_MAX];
+    static char value[BATCH_RESULT_MAX / 4];
     struct machine m;
     machine_init(&m);
     struct kv_op large = { .type = KV_SET, .key = slice_text("large"),
@@ -204,7 +204,7 @@ START_TEST(a_batch_returns_no_more_than_its_size_limit)
     gets[0] = op_set("a", "1");
     for (int i = 1; i < 6; i++)
         gets[i] = op_get("large");
-    ck_assert_int_eq(apply_ops(&m, gets, 5)->err, OK); /* 4 MiB */
+    ck_assert_int_eq(apply_ops(&m, gets, 5)->err, OK);
     ck_assert_uint_eq(m.result.results[4].value.size, sizeof value);
     gets[0] = op_set("a", "2");
     ck_assert_int_eq(apply_ops(&m, gets, 6)->err, ERR_TOO_LARGE);

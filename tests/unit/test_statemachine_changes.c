@@ -135,10 +135,10 @@ END_TEST
 
 START_TEST(replaced_values_are_omitted_above_the_size_limit)
 {
-    enum { VALUES = CHANGES_OLD_BYTES_MAX / VALUE_SIZE_MAX + 2 };
+    enum { LARGE = 1024 * 1024, VALUES = CHANGES_OLD_BYTES_MAX / LARGE + 2 };
     struct machine m;
-    char *value = memory_new(VALUE_SIZE_MAX + 1);
-    memset(value, 'x', VALUE_SIZE_MAX);
+    char *value = memory_new(LARGE + 1);
+    memset(value, 'x', LARGE);
     machine_init(&m);
     for (int i = 0; i < VALUES; i++)
         set(&m, (char[]){ 'k', (char)('a' + i), '\0' }, value);
@@ -150,7 +150,7 @@ START_TEST(replaced_values_are_omitted_above_the_size_limit)
     for (uint32_t i = 0; i < list->n; i++) {
         struct kv_change change;
         for (size_t at = 0; changes_next(blob_slice(list->parts[i]), &at, &change);) {
-            kept += change.before.value.size == VALUE_SIZE_MAX && !change.old_omitted;
+            kept += change.before.value.size == LARGE && !change.old_omitted;
             omitted += change.before.value.size == 0 && change.old_omitted;
         }
     }

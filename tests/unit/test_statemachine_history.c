@@ -135,15 +135,16 @@ END_TEST
 START_TEST(a_flush_in_flight_survives_switching_the_history_off)
 {
     struct machine m;
-    char *large = memory_new(VALUE_SIZE_MAX + 1);
+    enum { LARGE = 1024 * 1024 };
+    char *large = memory_new(LARGE + 1);
     raft_index applied;
     machine_init(&m);
     write_more(&m, 100);
     struct state_job *job = statemachine_seal(m.sm, &applied);
     statemachine_keep_history(m.sm, 0, 1);
     write_more(&m, 100);
-    memset(large, 'x', VALUE_SIZE_MAX);
-    for (int i = 0; i < RECENT_BYTES_MAX / VALUE_SIZE_MAX + 2; i++)
+    memset(large, 'x', LARGE);
+    for (int i = 0; i < RECENT_BYTES_MAX / LARGE + 2; i++)
         set(&m, "large", large);
     write_more(&m, 100);
     m.store->ops->submit(m.store, job);

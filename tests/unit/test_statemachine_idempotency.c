@@ -126,7 +126,7 @@ static void fill(size_t size, uint64_t expected)
 START_TEST(at_the_limit_new_idempotency_keys_are_refused_and_none_is_dropped)
 {
     fill(1, IDEMPOTENCY_KEYS_MAX);
-    fill(VALUE_SIZE_MAX, IDEMPOTENCY_BYTES_MAX / VALUE_SIZE_MAX);
+    fill(IDEMPOTENCY_BYTES_MAX / 64, 64);
 }
 END_TEST
 

@@ -197,11 +197,10 @@ START_TEST(keys_per_lease_are_limited)
     ck_assert_int_eq(end(&m, 7)->err, OK);
     ck_assert_uint_eq(statemachine_keys(m.sm), 0);
 
-    char longest[LEASED_KEY_SIZE_MAX + 2];
+    char longest[KEY_SIZE_MAX + 1];
     memset(longest, 'k', sizeof longest - 1);
     longest[sizeof longest - 1] = '\0';
-    ck_assert_int_eq(attach(&m, longest, 51, 5000), ERR_TOO_LARGE);
-    ck_assert_int_eq(attach(&m, longest + 1, 52, 5000), OK);
+    ck_assert_int_eq(attach(&m, longest, 52, 5000), OK);
     machine_flush(&m);
     machine_crash(&m, 1);
     ck_assert_uint_eq(n_keys(&m, 52), 1);

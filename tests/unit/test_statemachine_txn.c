@@ -296,7 +296,7 @@ END_TEST
 
 START_TEST(lists_are_bounded)
 {
-    static char value[600 * 1024 + 1];
+    static char value[BATCH_RESULT_MAX / 7 + 1];
     struct machine m;
     machine_init(&m);
     memset(value, 'v', sizeof value - 1);

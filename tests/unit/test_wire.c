@@ -148,15 +148,14 @@ START_TEST(invalid_batches_are_refused)
 }
 END_TEST
 
-START_TEST(a_key_of_512_bytes_is_refused_by_the_decoder)
+START_TEST(a_key_of_8193_bytes_is_refused_by_the_decoder)
 {
-    static unsigned char bytes[16 + 512] = { COMMAND_BATCH, 0, 0, 0, 1, 0, 0, 0, KV_GET };
+    static unsigned char bytes[16 + 8193] = { COMMAND_BATCH, 0, 0, 0, 1, 0, 0, 0, KV_GET };
     struct command back;
-    bytes[11] = 2; /* 512 */
-    ck_assert_int_eq(command_decode(slice_of(bytes, 16 + 512), ops_out, &back), ERR_CORRUPT);
-    bytes[10] = 0xff;
-    bytes[11] = 1; /* 511 */
-    ck_assert_int_eq(command_decode(slice_of(bytes, 16 + 511), ops_out, &back), OK);
+    little_endian_put(bytes + 10, 8193, 2);
+    ck_assert_int_eq(command_decode(slice_of(bytes, 16 + 8193), ops_out, &back), ERR_CORRUPT);
+    little_endian_put(bytes + 10, 8192, 2);
+    ck_assert_int_eq(command_decode(slice_of(bytes, 16 + 8192), ops_out, &back), OK);
 }
 END_TEST
 
@@ -377,8 +376,8 @@ START_TEST(results_hold_as_much_as_a_batch_may_return)
     struct command_result result = { .err = OK, .n = BATCH_OPS_MAX, .results = results };
     for (int i = 0; i < BATCH_OPS_MAX; i++)
         results[i] = (struct kv_result){ .type = KV_GET, .found = true, .revision = UINT64_MAX };
-    for (int i = 0; i < 4; i++)
-        results[i].value = slice_of(value, sizeof value);
+    results[0].value = slice_of(value, sizeof value);
+    results[1].value = slice_of(value, BATCH_RESULT_MAX - sizeof value);
     expect_result(&result);
 
     results[5].value = slice_of(value, 1); /* one byte above BATCH_RESULT_MAX */
@@ -576,7 +575,7 @@ int main(void)
     tcase_add_test(tcase, the_largest_batches_round_trip);
     tcase_add_test(tcase, invalid_batches_are_refused);
     tcase_add_test(tcase, encoders_reject_invalid_input_without_asserting);
-    tcase_add_test(tcase, a_key_of_512_bytes_is_refused_by_the_decoder);
+    tcase_add_test(tcase, a_key_of_8193_bytes_is_refused_by_the_decoder);
     tcase_add_test(tcase, transactions_round_trip);
     tcase_add_test(tcase, invalid_transactions_are_refused);
     tcase_add_test(tcase, published_member_attributes_round_trip);

@@ -8,7 +8,7 @@ import re
 
 from ._io import Stream
 
-_SIZE_MAX = 64 << 20  # of a response, or of a line of a watch
+_SIZE_MAX = 128 << 20  # of a response, or of a line of a watch
 
 
 class Connection:

@@ -28,6 +28,11 @@ def _left(deadline: float) -> float:
     return max(deadline - now(), 0.001)
 
 
+def _socket_timeout(deadline: float) -> float:
+    """A lease's renewal may have years, but sockets count milliseconds in 32 bits."""
+    return min(_left(deadline), 86400.0)
+
+
 def run(coroutine: Coroutine[Any, Any, T]) -> T:
     try:
         coroutine.send(None)
@@ -62,11 +67,11 @@ class _BlockingStream:
         self._socket = sock
 
     async def send(self, data: bytes, deadline: float) -> None:
-        self._socket.settimeout(_left(deadline))
+        self._socket.settimeout(_socket_timeout(deadline))
         self._socket.sendall(data)
 
     async def receive(self, deadline: float) -> bytes:
-        self._socket.settimeout(_left(deadline))
+        self._socket.settimeout(_socket_timeout(deadline))
         return self._socket.recv(_READ_SIZE)
 
     def close(self) -> None:
@@ -83,7 +88,7 @@ class _BlockingFlag(threading.Event):
 class BlockingIo:
     async def connect(self, host: str, port: int, tls: ssl.SSLContext | None,
                       deadline: float) -> Stream:
-        sock = socket.create_connection((host, port), _left(deadline))
+        sock = socket.create_connection((host, port), _socket_timeout(deadline))
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return _BlockingStream(tls.wrap_socket(sock, server_hostname=host) if tls else sock)
 

@@ -199,13 +199,24 @@ void rpc_begin(struct call *call, const struct method *method)
     call->dialect = &etcd;
 }
 
+/* The limit applies to the message as gRPC would carry it, not to its JSON. */
+static void *decode_json(struct call *call, struct arena *arena, struct problem *problem)
+{
+    void *message = message_read_json(arena, call->rpc->method->request, &call->rpc->json, problem);
+    if (message == NULL ||
+        protobuf_c_message_get_packed_size(message) <= call->worker->api->config.request_size_max)
+        return message;
+    problem_set(problem, ERR_TOO_LARGE, "", ETCD_TOO_LARGE_TEXT);
+    return NULL;
+}
+
 void *rpc_decode(struct call *call, struct arena *arena, struct problem *problem)
 {
     struct rpc *rpc = call->rpc;
     struct slice bytes;
     problem->err = OK;
     if (rpc->grpc == NULL)
-        return message_read_json(arena, rpc->method->request, &rpc->json, problem);
+        return decode_json(call, arena, problem);
     if (!grpc_receive(rpc->grpc, &bytes))
         return NULL;
     return message_unpack(arena, rpc->method->request, bytes, problem);

@@ -9,7 +9,7 @@
 enum {
     LEADERLESS_MAX_MS = 2000, /* longer than an ordinary election */
     MESSAGES_PER_ITERATION = 64,
-    BODY_MAX = 16 * 1024, /* in the gateway; it stays in memory as long as the stream */
+    BODY_MAX = 4 * KEY_SIZE_MAX, /* in the gateway: a range fits.  Kept as long as the stream */
 };
 
 struct rpc_stream {

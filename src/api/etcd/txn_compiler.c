@@ -37,9 +37,8 @@ static struct rpc_error check_put(const Etcd__PutRequest *put)
         return ETCD_ERROR(INVALID_ARGUMENT, "value is provided");
     if (put->ignore_lease && put->lease != 0)
         return ETCD_ERROR(INVALID_ARGUMENT, "lease is provided");
-    if (put->key.len > (put->lease != 0 ? LEASED_KEY_SIZE_MAX : KEY_SIZE_MAX))
-        return (struct rpc_error){ GRPC_INVALID_ARGUMENT,
-                                   "a key is limited to 511 bytes, or 500 if it has a lease" };
+    if (put->key.len > KEY_SIZE_MAX)
+        return (struct rpc_error){ GRPC_INVALID_ARGUMENT, "a key is limited to 8192 bytes" };
     return put->value.len > VALUE_SIZE_MAX ? ETCD_TOO_LARGE : ETCD_OK;
 }
 

@@ -111,12 +111,7 @@ void batch_post(struct call *call)
     struct cJSON *tree;
     bool good =
         batch_read_body(http_request_body(call->http), &tree, call->worker->ops, &n, &problem);
-    size_t size =
-        good ? command_txn_size(call->worker->ops, n) : 0; /* also that of a plain batch */
-    if (size > COMMAND_SIZE_MAX)
-        good = problem_set(&problem, ERR_TOO_LARGE, "split the batch",
-                           "the operations take %zu bytes; at most %d are allowed", size,
-                           COMMAND_SIZE_MAX);
+    good = good && kv_operations_fit(call, call->worker->ops, n, &problem);
     if (!good && problem.hint[0] == '\0' && problem.err == ERR_BAD_REQUEST)
         snprintf(problem.hint, sizeof problem.hint, "%s", example);
     if (good)

@@ -22,8 +22,8 @@ uint64_t cursor_digest(uint64_t cluster, const struct list_query *query);
 size_t cursor_encode(uint64_t digest, uint64_t revision, struct slice last_key,
                      char out[CURSOR_TEXT_MAX]);
 
-/* `key` must hold KEY_SIZE_MAX bytes; *after is set to the part that is used.  All pages show
- * the same revision. */
+/* `key` must hold KEY_SIZE_MAX or text.size bytes; *after is set to the part that is used.  All
+ * pages show the same revision. */
 bool cursor_decode(uint64_t digest, struct slice text, unsigned char *key, struct slice *after,
                    uint64_t *revision, struct problem *problem);
 

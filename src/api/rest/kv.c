@@ -156,6 +156,27 @@ bool kv_body_is_plain(const struct call *call, struct problem *problem)
                        "Content-Encoding is not supported");
 }
 
+bool kv_request_fits(const struct call *call, const char *subject, size_t size,
+                     struct problem *problem)
+{
+    uint32_t max = call->worker->api->config.request_size_max;
+    return size <= max ||
+           problem_set(problem, ERR_TOO_LARGE,
+                       max < REQUEST_SIZE_MAX
+                           ? "send less at a time, or start the nodes with --max-request-size=10MiB"
+                           : "send less at a time",
+                       "%s %zu bytes; at most %u are allowed", subject, size, max);
+}
+
+bool kv_operations_fit(const struct call *call, const struct kv_op *ops, uint32_t n,
+                       struct problem *problem)
+{
+    size_t size = 0;
+    for (uint32_t i = 0; i < n; i++)
+        size += ops[i].key.size + ops[i].value.size;
+    return kv_request_fits(call, "the keys and values have", size, problem);
+}
+
 /* The value that the body carries.  False: `problem` says why not. */
 static bool read_value(struct call *call, struct cJSON **tree, struct slice *value,
                        struct problem *problem)
@@ -180,21 +201,7 @@ static bool read_value(struct call *call, struct cJSON **tree, struct slice *val
             hint_put_example(call, problem);
         return false;
     }
-    if (value->size > VALUE_SIZE_MAX)
-        return problem_set(problem, ERR_TOO_LARGE, "split the value over several keys",
-                           "the value has %zu bytes; at most %d are allowed", value->size,
-                           VALUE_SIZE_MAX);
-    return true;
-}
-
-/* Leased keys have a slightly lower size limit. */
-static bool lease_fits(const struct kv_op *op, struct problem *problem)
-{
-    return op->lease == 0 || op->key.size <= LEASED_KEY_SIZE_MAX ||
-           problem_set(problem, ERR_TOO_LARGE, "",
-                       "the key has %zu bytes; at most %d are allowed with a time to live or a "
-                       "lease",
-                       op->key.size, LEASED_KEY_SIZE_MAX);
+    return kv_request_fits(call, "the value has", value->size, problem);
 }
 
 void kv_put(struct call *call)
@@ -211,7 +218,7 @@ void kv_put(struct call *call)
     if (op.ttl_ms != 0)
         op.lease = random_id();
     if (!parameters_condition(call->http, &call->parameters, &op, &problem) ||
-        !lease_fits(&op, &problem) || !read_value(call, &tree, &op.value, &problem))
+        !read_value(call, &tree, &op.value, &problem))
         call_fail(call, &problem);
     else
         call_write(call, command_new_batch(&op, 1), put_done);

@@ -168,7 +168,7 @@ void lease_grant(struct call *call)
     if (good && (!ttl.present || !parameters_parse_duration(ttl.text, &lease.ttl_ms) ||
                  lease.ttl_ms < LEASE_TTL_MIN_MS || lease.ttl_ms > LEASE_TTL_MAX_MS))
         good = problem_set(&problem, ERR_BAD_REQUEST, example,
-                           "member \"ttl\" must be a duration from 1s to 336h");
+                           "member \"ttl\" must be a duration from 1s to 9000000000s");
     json_free(tree);
     if (good) {
         call_write(call, command_encode_lease(&lease), on_granted);

@@ -5,7 +5,7 @@
 
 struct list {
     uint64_t digest; /* of the query, for cursors */
-    unsigned char after[KEY_SIZE_MAX];
+    unsigned char after[]; /* a key is shorter than its cursor */
 };
 
 static void on_listed(struct call *call)
@@ -68,7 +68,7 @@ static bool check_cursor(const struct list_query *query, struct problem *problem
 static void get_page(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
-    struct list *list = call->ctx = memory_new(sizeof *list);
+    struct list *list = call->ctx = memory_new(sizeof *list + parameters->cursor.size);
     uint64_t revision = parameters->revision;
     struct problem problem;
     struct list_query query = {

@@ -33,9 +33,8 @@ struct lock_request {
     struct slice name, value;
     struct slice waiters_prefix;
     uint64_t token;
-    bool is_last_attempt;                                         /* leave the queue if it fails */
-    char key[PREFIX_SIZE + LOCK_NAME_MAX + 1 + LEASE_DIGITS + 1]; /* the waiter's, and a NUL */
-    unsigned char upper[KEY_SIZE_MAX];
+    bool is_last_attempt; /* leave the queue if it fails */
+    char key[];           /* the waiter's and a NUL, then the end of the lock's range */
 };
 
 /* NULL: the call has failed. */
@@ -49,13 +48,15 @@ static struct lock_request *lock_request_new(struct call *call)
         return NULL;
     }
     /* The holder key and the waiters' prefix are both prefixes of the waiter's key. */
-    struct lock_request *lock = call->ctx = memory_new(sizeof *lock);
+    size_t key_size = PREFIX_SIZE + size + 1 + LEASE_DIGITS + 1;
+    struct lock_request *lock = call->ctx = memory_new(sizeof *lock + 2 * key_size);
     memcpy(mempcpy(lock->key, KEY_PREFIX, PREFIX_SIZE), name.data, size);
     lock->name = slice_of(lock->key + PREFIX_SIZE, size);
     lock->waiters_prefix = slice_of(lock->key, PREFIX_SIZE + size + 1);
     lock->waiter.key = slice_of(lock->key, lock->waiters_prefix.size + LEASE_DIGITS);
     lock->waiter.lower = lock->waiter.holder_key = slice_of(lock->key, PREFIX_SIZE + size);
-    lock->waiter.upper = slice_prefix_end(lock->waiters_prefix, lock->upper);
+    lock->waiter.upper =
+        slice_prefix_end(lock->waiters_prefix, (unsigned char *)lock->key + key_size);
     return lock;
 }
 
@@ -333,7 +334,8 @@ void lock_take(struct call *call)
     struct lock_request *lock = lock_request_new(call);
     if (lock == NULL)
         return;
-    if (body.size > 0 && !json_read_value(body, &tree, &value, &problem)) {
+    if ((body.size > 0 && !json_read_value(body, &tree, &value, &problem)) ||
+        !kv_request_fits(call, "the value has", value.size, &problem)) {
         call_fail(call, &problem);
     } else if (value.size > LOCK_VALUE_MAX) {
         call_reject(call, ERR_TOO_LARGE, "store it in a key of its own",

@@ -18,14 +18,9 @@ void txn_post(struct call *call)
     struct cJSON *tree = kv_body_is_plain(call, &problem)
                              ? json_parse(http_request_body(call->http), &problem)
                              : NULL;
-    bool good = tree != NULL && txn_read(tree, &txn, &problem);
-    uint32_t n = txn.n_if + txn.n_then + txn.n_else;
-    size_t size = good ? command_txn_size(txn.ops, n) : 0;
+    bool good = tree != NULL && txn_read(tree, &txn, &problem) &&
+                kv_operations_fit(call, txn.ops, txn.n_if + txn.n_then + txn.n_else, &problem);
 
-    if (size > COMMAND_SIZE_MAX)
-        good = problem_set(&problem, ERR_TOO_LARGE, "split the transaction",
-                           "the transaction takes %zu bytes; at most %d are allowed", size,
-                           COMMAND_SIZE_MAX);
     if (!good && problem.hint[0] == '\0' && problem.err == ERR_BAD_REQUEST)
         snprintf(problem.hint, sizeof problem.hint, "%s", example);
     if (good) {

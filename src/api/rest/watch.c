@@ -8,7 +8,7 @@
 
 enum {
     HEARTBEAT_MS = 15 * 1000,
-    POLLED_BYTES_MAX = 8 * 1024 * 1024, /* of one revision in a single response */
+    POLLED_BYTES_MAX = 2 * COMMAND_SIZE_MAX, /* of one revision in a single response */
 };
 
 /* What to send next.  With ?initial: the existing keys by page, a "synced" line, then changes. */

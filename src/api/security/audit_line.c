@@ -19,6 +19,8 @@
 #include <time.h>
 
 enum { TRUNCATED_SIZE = 128, TRUNCATED_OPERATIONS = 8 }; /* for refused requests */
+/* Keys are truncated, too, once a line has this size: it must fit into the writer's queue. */
+enum { LONG_LINE_SIZE = 2 * 1024 * 1024 };
 
 static bool is_refusal(int status)
 {
@@ -66,7 +68,8 @@ static void write_identity(struct json *out, const struct op *op)
 
 void audit_bytes(struct audit_line *line, const char *name, struct slice bytes)
 {
-    size_t size = bytes.size, max = line->refused ? TRUNCATED_SIZE : KEY_SIZE_MAX;
+    bool truncates = line->refused || json_slice(&line->json).size > LONG_LINE_SIZE;
+    size_t size = bytes.size, max = truncates ? TRUNCATED_SIZE : KEY_SIZE_MAX;
     if (size > max)
         for (size = max;
              size > max - 4 && (((const unsigned char *)bytes.data)[size] & 0xc0) == 0x80;)

@@ -59,12 +59,12 @@ uint64_t bench_batch_max(const struct bench *bench)
 {
     uint64_t one = JSON_OF_BATCH + JSON_OF_BYTE * bench->prefix.size + BENCH_KEY_DIGITS +
                    bench->plan.value_size;
-    uint64_t max = (REQUEST_BODY_MAX - JSON_OF_BATCH) / one;
-    return max < BATCH_OPS_MAX ? max : BATCH_OPS_MAX;
+    uint64_t max = (REQUEST_SIZE_DEFAULT - JSON_OF_BATCH) / one;
+    return max == 0 ? 1 : max < BATCH_OPS_MAX ? max : BATCH_OPS_MAX;
 }
 
-static struct holdfast_bytes make_key(struct bench *bench, uint64_t number, bool write,
-                                      char out[BENCH_KEY_MAX])
+/* `out` has space for the prefix, the digits and a NUL. */
+static struct holdfast_bytes make_key(struct bench *bench, uint64_t number, bool write, char *out)
 {
     slice_copy(out, slice_of(bench->prefix.data, bench->prefix.size));
     snprintf(out + bench->prefix.size, BENCH_KEY_DIGITS + 1, "%08u",
@@ -79,14 +79,17 @@ struct holdfast_result *bench_send_batch(struct holdfast *db, struct bench *benc
                                          enum holdfast_op_type type)
 {
     struct holdfast_op ops[BATCH_OPS_MAX];
-    char keys[BATCH_OPS_MAX][BENCH_KEY_MAX];
+    size_t key_size = bench->prefix.size + BENCH_KEY_DIGITS + 1;
+    char *keys = memory_new_array(n + 1, key_size);
     for (size_t i = 0; i < n; i++) {
         ops[i] = (struct holdfast_op) { .type = type };
-        ops[i].key = make_key(bench, numbers[i], type == HOLDFAST_OP_SET, keys[i]);
+        ops[i].key = make_key(bench, numbers[i], type == HOLDFAST_OP_SET, keys + i * key_size);
         if (type == HOLDFAST_OP_SET)
             ops[i].value = bench->value;
     }
-    return holdfast_batch(db, ops, n, &bench->call);
+    struct holdfast_result *result = holdfast_batch(db, ops, n, &bench->call);
+    free(keys);
+    return result;
 }
 
 static struct holdfast_result *send_request(struct holdfast *db, struct bench *bench,

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { OPERATIONS_INPUT_MAX = 1536 * 1024 };
+enum { OPERATIONS_INPUT_MAX = REQUEST_BODY_MAX(REQUEST_SIZE_MAX) };
 
 /* ---- one operation */
 

@@ -249,7 +249,7 @@ void grpc_on_data(struct grpc_stream *stream, struct slice bytes)
     size_t waiting = evbuffer_get_length(stream->input) - stream->taken;
     if (stream->ended)
         return;
-    if (waiting > 2 * server_of(stream)->config.body_max) {
+    if (waiting > 2 * server_of(stream)->config.grpc_message_max) {
         refuse_memory_limit(stream);
         return;
     }
@@ -268,7 +268,7 @@ static bool peek(struct grpc_stream *stream, struct slice *message)
     size_t size = big_endian_get(prefix + 1, PREFIX_SIZE - 1);
     if (prefix[0] != 0)
         grpc_refuse(stream, GRPC_UNIMPLEMENTED, "compressed messages are not supported");
-    else if (size > server_of(stream)->config.body_max)
+    else if (size > server_of(stream)->config.grpc_message_max)
         grpc_refuse(stream, GRPC_INVALID_ARGUMENT, server_of(stream)->config.grpc_too_large);
     if (stream->ended || evbuffer_get_length(stream->input) < PREFIX_SIZE + size)
         return false;

@@ -38,18 +38,23 @@ static bool is_token_character(unsigned char c)
            (c != '\0' && strchr("!#$%&'*+-.^_`|~", c) != NULL);
 }
 
-static enum scan too_long(const unsigned char *data, size_t size, size_t headers_max,
-                          struct refusal *refusal)
+/* `size`: of the head so far. */
+static bool is_too_long(const unsigned char *data, size_t size, size_t headers_max,
+                        struct refusal *refusal)
 {
+    if (size <= headers_max)
+        return false;
     const unsigned char *line_end = memchr(data, '\n', size);
-    size_t line = line_end != NULL ? (size_t)(line_end - data) : size;
-    if (line > TARGET_SIZE_MAX)
+    size_t line = line_end != NULL ? (size_t)(line_end - data) + 1 : size;
+    if (line > REQUEST_LINE_MAX)
         refusal_set(refusal, 414, "uri_too_long", "the path and query are limited to %d bytes",
                     TARGET_SIZE_MAX);
+    else if (size - line > headers_max)
+        refusal_set(refusal, 431, "headers_too_large", "the headers are limited to %zu bytes",
+                    headers_max);
     else
-        refusal_set(refusal, 431, "headers_too_large",
-                    "the request line and headers are limited to %zu bytes", headers_max);
-    return SCAN_REFUSED;
+        return false;
+    return true;
 }
 
 enum scan head_scan(const unsigned char *data, size_t size, size_t seen, size_t headers_max,
@@ -76,15 +81,15 @@ enum scan head_scan(const unsigned char *data, size_t size, size_t seen, size_t 
             return SCAN_REFUSED;
         }
         size_t here = (size_t)(line_feed - data) + 1;
-        if (here > headers_max)
-            return too_long(data, size, headers_max, refusal);
+        if (is_too_long(data, here, headers_max, refusal))
+            return SCAN_REFUSED;
         if (here >= 4 && line_feed[-2] == '\n') {
             *end = here;
             return SCAN_END;
         }
         at = line_feed;
     }
-    return size > headers_max ? too_long(data, size, headers_max, refusal) : SCAN_MORE;
+    return is_too_long(data, size, headers_max, refusal) ? SCAN_REFUSED : SCAN_MORE;
 }
 
 /* ---- the request line */

@@ -4,7 +4,10 @@
 
 #include <holdfast/http.h>
 
-enum { TARGET_SIZE_MAX = 8 * 1024 };
+enum {
+    TARGET_SIZE_MAX = 96 * 1024, /* a list's query: three percent-encoded keys and a cursor */
+    REQUEST_LINE_MAX = TARGET_SIZE_MAX + 32,
+};
 
 /* Why a request is refused; `status` 0: it is not. */
 struct refusal {
@@ -32,8 +35,8 @@ struct head {
 enum scan { SCAN_MORE, SCAN_END, SCAN_REFUSED };
 
 /* Searches data[0..size) for the empty line that ends a head; the first `seen` bytes were searched
- * before.  Refuses a NUL, a line feed without a carriage return, and a head that is too long.  At
- * SCAN_END *end is the size of the head. */
+ * before.  Refuses a NUL, a line feed without a carriage return, and a request line or headers
+ * that are too long.  At SCAN_END *end is the size of the head. */
 enum scan head_scan(const unsigned char *data, size_t size, size_t seen, size_t headers_max,
                     size_t *end, struct refusal *refusal);
 

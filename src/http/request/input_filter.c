@@ -42,14 +42,13 @@ static void hide_input(struct connection *connection)
     connection->partial_size += size;
 }
 
-/* Counts the received bytes of a body that is no longer small. */
-static bool count_body(struct connection *connection, size_t added)
+/* Counts a head or a body that is no longer small; `size` is the total so far. */
+static bool count_input(struct connection *connection, size_t size)
 {
     struct refusal refusal;
-    connection->body_size += added;
-    if (connection->body_size <= SMALL_BODY_MAX)
+    if (size <= SMALL_BODY_MAX || size <= connection->buffered)
         return true;
-    size_t more = (size_t)connection->body_size - connection->buffered;
+    size_t more = size - connection->buffered;
     if (evict_for_bytes(connection, more)) {
         connection_reserve(connection, more);
         return true;
@@ -59,6 +58,12 @@ static bool count_body(struct connection *connection, size_t added)
                 connection->server->config.buffered_max);
     refuse(connection, &refusal);
     return false;
+}
+
+static bool count_body(struct connection *connection, size_t added)
+{
+    connection->body_size += added;
+    return count_input(connection, (size_t)connection->body_size);
 }
 
 /* The last `added` bytes of the input belong to a body. */
@@ -127,7 +132,7 @@ static void head_passed(struct connection *connection, size_t size)
     }
     connection->chunks = (struct chunk_scanner){ 0 };
     connection->body_left = head->content_length;
-    connection->body_size = 0;
+    connection->body_size = connection->buffered; /* a large head */
     connection_limit_input(connection, head->chunked
                                            ? connection->server->config.body_max + CHUNK_SLACK
                                            : head->content_length);
@@ -153,6 +158,7 @@ static void filter_head(struct connection *connection)
             hide_input(connection);
         if (connection->phase == PHASE_IDLE)
             connection_set_phase(connection, PHASE_HEAD);
+        count_input(connection, size);
         return;
     case SCAN_REFUSED:
         refuse(connection, &refusal);
@@ -160,6 +166,8 @@ static void filter_head(struct connection *connection)
     case SCAN_END:
         break;
     }
+    if (!count_input(connection, end))
+        return;
     bool is_h2 = h2_is_preface(connection, slice_of(data, end));
     if (!is_h2 && !head_parse(data, end, config->body_max, &connection->head, &refusal)) {
         refuse(connection, &refusal);

@@ -154,7 +154,7 @@ static struct pending_node *reuse_or_allocate(struct pending *pending,
         old->row_size = (uint32_t)row_size;
         return old;
     }
-    ASSERT(key_size > 0 && key_size <= KEY_SIZE_MAX && row_size <= UINT32_MAX / 2);
+    ASSERT(key_size > 0 && key_size <= STATE_KEY_MAX && row_size <= UINT32_MAX / 2);
     struct pending_node *node = memory_grow(NULL, 1, sizeof *node + key_size + row_size);
     *node = *probe;
     node->existed = old != NULL ? old->existed : probe->existed;

@@ -74,6 +74,8 @@ struct import_target {
 };
 
 bool import_is_empty(struct import_target *target, bool *empty);
+/* False: the largest value exceeds the node's --max-request-size.  Writes nothing. */
+bool import_target_fits(struct import_target *target, const struct import_data *data);
 bool import_write(struct import_target *target, struct import_data *data);
 
 #endif

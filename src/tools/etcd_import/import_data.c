@@ -55,14 +55,15 @@ void import_progress(const char *what, size_t done, size_t total)
 
 /* ---- limits */
 
-static bool is_within(const char *kind, struct slice name, uint64_t n, const char *unit, int max)
+static bool is_within(const char *kind, struct slice name, uint64_t n, const char *unit,
+                      uint64_t max)
 {
-    if (n <= (uint64_t)max)
+    if (n <= max)
         return true;
     fputs(kind, stderr);
     if (name.size > 0)
         text_quote(stderr, name, KEY_SHOWN_MAX);
-    fprintf(stderr, " has %" PRIu64 " %s; the limit is %d\n", n, unit, max);
+    fprintf(stderr, " has %" PRIu64 " %s; the limit is %" PRIu64 "\n", n, unit, max);
     return false;
 }
 
@@ -73,8 +74,7 @@ bool import_fits(struct import_data *data)
     for (size_t i = 0; i < data->n_keys; i++) {
         const struct import_key *key = &data->keys[i];
         struct import_lease *lease = import_lease_of(data, key);
-        fits &= is_within("the key ", blob_slice(key->key), key->key->size, "bytes",
-                          lease != NULL ? LEASED_KEY_SIZE_MAX : KEY_SIZE_MAX);
+        fits &= is_within("the key ", blob_slice(key->key), key->key->size, "bytes", KEY_SIZE_MAX);
         fits &= is_within("the value of ", blob_slice(key->key), key->value->size, "bytes",
                           VALUE_SIZE_MAX);
         if (lease != NULL)

@@ -131,6 +131,11 @@ static int write_target(struct import *import)
 {
     struct import_data *data = &import->data;
     size_t expired = 0;
+    if (!import_target_fits(&import->target, data)) {
+        fputs("holdfast: a value in etcd is too large for these nodes; start them with "
+              "--max-request-size=10MiB; nothing was written\n", stderr);
+        return IMPORT_REFUSED;
+    }
     if (!import_write(&import->target, data)) {
         fprintf(stderr, "holdfast: %s; the import is incomplete: repeat it with an empty cluster\n",
                 import->target.gateway.error);

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 enum { RETRY_FOR_MS = 60 * 1000, RETRY_PAUSE_US = 100 * 1000, PUTS_MAX = 1000 };
+enum { GROUP_BYTES_MAX = 1024 * 1024 }; /* with its framing, fits every --max-request-size */
 
 struct put {
     int64_t revision;
@@ -123,12 +124,14 @@ static void write_guard(struct json *out, const struct put *put)
     json_close(out, ']');
 }
 
-static bool transact(struct import_target *target, const struct put *puts, size_t n)
+/* The puts go into `branch`. */
+static bool transact(struct import_target *target, const char *branch, const struct put *puts,
+                     size_t n)
 {
     struct json request;
     json_init_object(&request);
     write_guard(&request, &puts[0]);
-    json_open(&request, "success", '[');
+    json_open(&request, branch, '[');
     for (size_t i = 0; i < n; i++) {
         json_open(&request, NULL, '{');
         json_open(&request, "request_put", '{');
@@ -140,6 +143,22 @@ static bool transact(struct import_target *target, const struct put *puts, size_
     }
     json_close(&request, ']');
     return submit(target, "kv/txn", &request);
+}
+
+bool import_target_fits(struct import_target *target, const struct import_data *data)
+{
+    struct put largest = { 0 };
+    size_t most = GROUP_BYTES_MAX;
+    for (const struct import_key *key = data->keys; key < data->keys + data->n_keys; key++) {
+        size_t size = 2 * key->key->size + key->value->size; /* the guard repeats the key */
+        if (size > most) {
+            most = size;
+            largest = (struct put){ key->created, key };
+        }
+    }
+    /* The guard holds in an empty cluster, so this branch is not applied. */
+    return largest.key == NULL || transact(target, "failure", &largest, 1) ||
+           !failed_with(target, "request is too large");
 }
 
 /* Returns how many are left. */
@@ -159,7 +178,7 @@ static bool write_group(struct import_target *target, struct import_data *data, 
         if (!grant(target, import_lease_of(data, puts[i].key)))
             return false;
     for (size_t tried = n + 1; (n = drop_expired(data, puts, n)) < tried; tried = n) {
-        if (n == 0 || transact(target, puts, n))
+        if (n == 0 || transact(target, "success", puts, n))
             return true;
         if (!failed_with(target, "lease not found") || !note_expired(target, data))
             return false;
@@ -173,7 +192,7 @@ static size_t group_size(const struct put *puts, size_t n)
     size_t size = 0, bytes = 0;
     for (; size < n && size < PUTS_MAX && puts[size].revision == puts[0].revision; size++) {
         bytes += puts[size].key->key->size + puts[size].key->value->size;
-        if (size > 0 && bytes > VALUE_SIZE_MAX)
+        if (size > 0 && bytes > GROUP_BYTES_MAX)
             break;
     }
     return size;

@@ -23,6 +23,10 @@ def read_limits():
     limits = {}
     for name, formula in re.findall(r"^ +(\w+) = ([\w */+-]+),", source("include/holdfast/limits.h"), re.M):
         limits[name] = int(eval(formula, {}, limits)) # pylint: disable=eval-used
+    for name, number in re.findall(r"^#define (\w+) (\d+)ULL", source("include/holdfast/limits.h"), re.M):
+        limits[name] = int(number)
+    formula = re.search(r"^#define REQUEST_BODY_MAX\(size\) (.*)", source("include/holdfast/limits.h"), re.M)[1]
+    limits["REQUEST_BODY_MAX"] = eval(formula, {"size": limits["REQUEST_SIZE_DEFAULT"]}) # pylint: disable=eval-used
     return limits
 
 
@@ -42,9 +46,10 @@ MISSING = object()
 Value = collections.namedtuple("Value", "label value verdict query", defaults=(None, None))
 
 
-def text(limit, enforced=True):
-    """Not `enforced`: longer text is valid too, or the field is ignored."""
-    far = 65537 if limit < 65536 else MAX["VALUE_SIZE_MAX"] + 1 # 65,537 is 1 in 16 bits
+def text(limit, enforced=True, others=0):
+    """Not `enforced`: longer text is valid too, or the field is ignored.  `others`: bytes that the rest of the request may
+    take of the same limit."""
+    far = 65537 if limit < 65536 else limit + 1 # 65,537 is 1 in 16 bits
 
     def values(_base, in_body):
         yield Value("empty", "")
@@ -54,7 +59,7 @@ def text(limit, enforced=True):
             yield Value("0xff above the limit", "\xff" * (limit + 1))
         else:
             yield Value("0xff", "\xff")
-        yield Value("at the limit", fresh(limit), ACCEPTED if enforced else None)
+        yield Value("at the limit", fresh(limit - others), ACCEPTED if enforced else None)
         yield Value("above the limit", fresh(limit + 1), REFUSED if enforced else None)
         if in_body and far > limit + 1:
             yield Value("far above the limit", fresh(far), REFUSED if enforced else None)
@@ -93,9 +98,9 @@ def count(limit, enforced=True):
 
 
 KEY, ANY_KEY = text(MAX["KEY_SIZE_MAX"]), text(MAX["KEY_SIZE_MAX"], enforced=False)
-VALUE, LOCK_VALUE = text(MAX["VALUE_SIZE_MAX"]), text(MAX["LOCK_VALUE_MAX"])
+VALUE = text(MAX["REQUEST_SIZE_DEFAULT"], others=1024)
 NAME, ANY_NAME = text(MAX["IDENTITY_NAME_MAX"]), text(MAX["IDENTITY_NAME_MAX"], enforced=False)
-LOCK_NAME = text(MAX["LEASED_KEY_SIZE_MAX"] - len("/-0123456789abcdef"))
+LOCK_NAME = text(MAX["KEY_SIZE_MAX"] - len("/-0123456789abcdef"))
 ID = choice(["f" * 16], ["", "f" * 17], ["0" * 16])
 TTL = duration(MAX["LEASE_TTL_MIN_MS"], MAX["LEASE_TTL_MAX_MS"])
 WAIT = duration(MAX["WATCH_HEARTBEAT_MIN_MS"], MAX["WATCH_WAIT_MAX_MS"])
@@ -110,7 +115,7 @@ IDEMPOTENCY_KEY = "k" * MAX["IDEMPOTENCY_KEY_MAX"]
 # The first of OPERATION.FIELD, TYPE.FIELD, TYPE.* and FIELD applies.  FIELD[] is an array's element.
 FIELDS = {
     "key": KEY, "prefix": KEY, "start": KEY, "end": KEY, "value": VALUE, "TextRelation.*": VALUE,
-    "lock": text(MAX["LOCK_NAME_MAX"]), "acquireLock.value": LOCK_VALUE,
+    "lock": text(MAX["LOCK_NAME_MAX"]),
     "name": NAME, "role": NAME, "user": NAME, "token": NAME, "roles[]": NAME,
     "member": ANY_NAME, "to": ANY_NAME, "replace": ANY_NAME, "file": ANY_NAME, "cursor": ANY_KEY,
     "addMember.name": ANY_NAME, "http_addr": ANY_KEY, "raft_addr": address(), "id": choice(refused=["", "0" * 16, "f" * 17], others=["f" * 16]),
@@ -145,8 +150,7 @@ FIELDS = {
     "TTL": choice([0, -2**63, MAX["LEASE_TTL_MAX_MS"] // 1000], [MAX["LEASE_TTL_MAX_MS"] // 1000 + 1, 2**63 - 1]),
     "peerURLs": count(MAX["MEMBERS_MAX"], enforced=False), "peerURLs[]": address("http://"),
     "MemberRemove.peerURLs[]": ANY_KEY, "MemberPromote.peerURLs[]": ANY_KEY,
-    "LockRequest.name": LOCK_NAME, "Lock.value": LOCK_VALUE, "Campaign.value": LOCK_VALUE,
-    "LockRequest.value": text(MAX["LOCK_VALUE_MAX"], enforced=False), "LeaderKey.name": ANY_KEY,
+    "LockRequest.name": LOCK_NAME, "LeaderKey.name": ANY_KEY,
     "password": sizes(MAX["PASSWORD_SIZE_MAX"]), "service": ANY_NAME,
     "UserAdd.password": text(MAX["PASSWORD_SIZE_MAX"]), "Authenticate.name": sizes(MAX["IDENTITY_NAME_MAX"]),
     "UserChangePassword.password": text(MAX["PASSWORD_SIZE_MAX"]),

@@ -76,9 +76,9 @@ class Leases(SharedCluster):
 
     def test_invalid_ttls_and_leases_are_rejected(self):
         node = self.cluster.nodes[0]
-        for query in "?ttl=10ms", "?ttl=400h", "?ttl=x", "?lease=x", "?lease=0123456789abcdef&ttl=3s":
+        for query in "?ttl=10ms", "?ttl=9000000001s", "?ttl=x", "?lease=x", "?lease=0123456789abcdef&ttl=3s":
             self.assertEqual(node.put("wrong", b"1", query).status, 400, query)
-        self.assertEqual(node.put("k" * 501, b"1", "?ttl=30s").status, 413)
+        self.assertEqual(node.put("k" * 8193, b"1", "?ttl=30s").status, 413)
         for body in "{}", '{"ttl":5}', '{"ttl":"0s"}', "":
             response = node.request("POST", "/leases", body)
             self.assertEqual(response.status, 400, body)

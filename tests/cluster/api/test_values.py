@@ -5,7 +5,7 @@ import random
 
 from support.cluster import SharedCluster, env_int, main
 
-MIB = 1024 * 1024
+VALUE_MAX = 1536 * 1024
 
 
 class Values(SharedCluster):
@@ -30,8 +30,8 @@ class Values(SharedCluster):
         self.round_trip("empty", b"")
         self.assertEqual(self.cluster.nodes[0].get("empty", query="").json()["value"], "")
 
-    def test_a_value_of_one_mebibyte_round_trips(self):
-        self.round_trip("large", random.randbytes(MIB))
+    def test_the_largest_value_round_trips(self):
+        self.round_trip("large", random.randbytes(VALUE_MAX))
 
     def test_all_256_byte_values_round_trip(self):
         self.round_trip("bytes", bytes(range(256)))
@@ -50,21 +50,21 @@ class Values(SharedCluster):
 
     def test_keys_with_special_bytes_round_trip(self):
         for key in (b"a", b"a/b/c", b"/", b"//", b"with space", b"100%", b"%41", b"a+b", b"?x=1&y#z",
-                    "schlüssel".encode(), b"\x00", b"\xff\xfe", b"k" * 511, bytes(range(1, 256)),
+                    "schlüssel".encode(), b"\x00", b"\xff\xfe", b"k" * 8192, bytes(range(1, 256)),
                     b".", b"..", b"a/../b", b"{\"value\"}"):
             with self.subTest(key=key[:20]):
                 self.round_trip(key, b"value of " + key)
 
-    def test_a_key_of_512_bytes_is_refused(self):
-        response = self.cluster.nodes[0].put("k" * 512, b"x")
+    def test_a_key_of_8193_bytes_is_refused(self):
+        response = self.cluster.nodes[0].put("k" * 8193, b"x")
         self.assertIn(response.status, (400, 413), response)
-        self.assertIn("511", response.json()["error"]["message"])
+        self.assertIn("8192", response.json()["error"]["message"])
 
     def test_an_empty_key_is_refused(self):
         self.assertEqual(self.cluster.nodes[0].request("PUT", "/kv/", b"x").status, 400)
 
     def test_a_value_over_the_limit_is_refused(self):
-        for size in (MIB + 1, 2 * MIB):
+        for size in (VALUE_MAX + 1, 2 * VALUE_MAX):
             response = self.cluster.nodes[0].put("too-large", b"x" * size)
             self.assertEqual((response.status, response.code()), (413, "too_large"), response)
         self.assertEqual(self.cluster.nodes[0].get("too-large").status, 404)
@@ -78,7 +78,7 @@ class Values(SharedCluster):
 
     def test_many_random_values_round_trip(self):
         for i in range(40):
-            key = random.randbytes(random.choice((1, 2, 17, 200, 511)))
+            key = random.randbytes(random.choice((1, 2, 17, 200, 448, 449, 8192)))
             self.round_trip(key, random.randbytes(random.choice((0, 1, 15, 4096, 70000))))
 
 

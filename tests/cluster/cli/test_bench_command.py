@@ -222,7 +222,7 @@ class Loads(SharedCluster, ResultChecks):
         for flags, output in ((["--clients=0"], "--clients"), (["--keys=10000001"], "--keys"),
                             (["--nonsense"], 'has no flag --nonsense'), (["--load=x"], "--load"),
                             (["--seconds=now"], "--seconds"), (["--prefix="], "an empty prefix"),
-                            (["--prefix=" + 504 * "p"], "--prefix has more than 503 bytes"),
+                            (["--prefix=" + 8185 * "p"], "--prefix has more than 8184 bytes"),
                             (["--load=batch", "--batch=100", "--value-size=1MiB"], "it is at most 1")):
             with self.subTest(flags=flags):
                 ran = bench(self.cluster, *flags)

@@ -187,8 +187,8 @@ class OneNode(WithChannels, SharedCluster):
         self.assert_ends(channel.start(g.PUT._replace(path="/kv/a")), 12, "no such method")
         self.assert_ends(channel.open(g.PUT, token="a\nb"), 3, "headers")
         self.assert_ends(channel.open(g.PUT, **{"content-type": "text/plain"}), -1, "505")
-        self.assert_ends(channel.start(g.PUT, key=b"k" * 512), 3, "511 bytes")
-        self.assertNotIn("kvs", channel.call(g.RANGE, key=b"k" * 512))
+        self.assert_ends(channel.start(g.PUT, key=b"k" * 8193), 3, "8192 bytes")
+        self.assertNotIn("kvs", channel.call(g.RANGE, key=b"k" * 8193))
 
     def test_many_cancelled_calls_and_dropped_connections_are_tolerated(self):
         channel = self.connect()

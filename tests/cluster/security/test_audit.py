@@ -200,7 +200,7 @@ class Audit(SharedCluster):
         self.expect(operations=[{**get, "type": "read"} for get in gets], cut=True, needs='read on key "k"')
 
     def test_long_names_are_truncated(self):
-        for token, limit in (None, 128), (ROOT, 511):
+        for token, limit in (None, 128), (ROOT, 8192):
             for size in limit, limit + 1:
                 by_grpc(self.node, "Put", token, {"key": b"k" * size})
                 self.assertEqual("cut" in self.expect(key="k" * limit), size > limit)

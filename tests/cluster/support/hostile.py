@@ -23,7 +23,7 @@ MIB = 1 << 20
 OWN_BYTES = 256 * MIB
 HTTP_BYTES = 128 * MIB
 CONNECTION_BYTES = 64 * 1024
-BODY_MAX = 1536 * 1024
+BODY_MAX = 1536 * 1024 # of the largest raw value
 
 # A busy machine can exceed ten times the usual p99, so latencies below one election timeout always pass.
 NOISE_S = 1.0 * PATIENCE # the longest election timeout of STABLE_LEADER

@@ -7,7 +7,7 @@ import ctypes.util
 
 ENVELOPE, FRAME_HEADER = 64, 24
 FORMAT_VERSION, CLUSTER_VERSION = 4, 1
-BODY_MAX = 8 * 1024 * 1024
+BODY_MAX = 12 * 1024 * 1024
 
 xxhash = ctypes.CDLL(ctypes.util.find_library("xxhash") or "libxxhash.so.0")
 xxhash.XXH3_64bits_withSeed.restype = ctypes.c_uint64

@@ -105,7 +105,7 @@ static Etcd__Permission *permission_of(struct arena *arena, const struct auth_pe
     Etcd__Permission *permission = MESSAGE_NEW(arena, permission);
     struct slice no_bound = slice_of("", 1), end = ours->end;
     if (ours->scope == SCOPE_PREFIX)
-        end = slice_prefix_end(ours->key, arena_take(arena, KEY_SIZE_MAX));
+        end = slice_prefix_end(ours->key, arena_take(arena, ours->key.size + 1));
     permission->permtype = types[ours->access];
     permission->key = field_of(ours->key.size > 0 || end.size > 0 ? ours->key : no_bound);
     if (ours->scope != SCOPE_KEY)

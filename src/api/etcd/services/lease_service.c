@@ -30,7 +30,7 @@ static void on_granted(struct call *call)
 void etcd_lease_grant(struct call *call)
 {
     const Etcd__GrantRequest *request = call->rpc->request;
-    if (request->ttl > LEASE_TTL_MAX_MS / 1000) {
+    if (request->ttl > (int64_t)(LEASE_TTL_MAX_MS / 1000)) {
         rpc_fail(call, ETCD_ERROR(OUT_OF_RANGE, "too large lease TTL"));
         return;
     }

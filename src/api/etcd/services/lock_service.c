@@ -10,7 +10,8 @@
 #include <inttypes.h>
 
 enum {
-    NAME_MAX_SIZE = LEASED_KEY_SIZE_MAX - sizeof "/-0123456789abcdef" + 1,
+    LEASE_TEXT_MAX = sizeof "-0123456789abcdef" - 1,
+    NAME_MAX_SIZE = KEY_SIZE_MAX - 1 - LEASE_TEXT_MAX,
     DEFAULT_TTL_MS = 60 * 1000, /* of the lease for a candidate without one */
 };
 
@@ -33,7 +34,7 @@ static ProtobufCBinaryData name_with(struct call *call, ProtobufCBinaryData name
 static bool check_request(struct call *call)
 {
     const Etcd__LockRequest *request = call->rpc->request;
-    bool valid = request->name.len <= NAME_MAX_SIZE && request->value.len <= LOCK_VALUE_MAX;
+    bool valid = request->name.len <= NAME_MAX_SIZE;
     if (!valid)
         rpc_fail(call, ETCD_TOO_LARGE);
     return valid;
@@ -98,7 +99,7 @@ static void enqueue(struct call *call)
     const Etcd__LockRequest *request = call->rpc->request;
     struct lock_waiter *waiter = call->ctx;
     uint64_t lease = waiter->lease;
-    char *key = arena_take(&call->rpc->arena, KEY_SIZE_MAX + 1);
+    char *key = arena_take(&call->rpc->arena, waiter->lower.size + LEASE_TEXT_MAX + 1);
     char *end = mempcpy(key, waiter->lower.data, waiter->lower.size);
     end += (int64_t)lease < 0 ? sprintf(end, "-%" PRIx64, -lease) : sprintf(end, "%" PRIx64, lease);
     waiter->key = slice_of(key, (size_t)(end - key));
