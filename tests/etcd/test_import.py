@@ -106,8 +106,7 @@ class Import(unittest.TestCase):
         etcd("put", "big", stdin="x" * 2_000_000)
         for flags, status, text in ([], 1, "--max-request-size"), (["--max-request-size=2MiB"], 0, "imported 2 keys"):
             with Cluster(1, *flags) as cluster:
-                cluster.wait_ready()
-                node = cluster.nodes[0]
+                node = cluster.wait_leader()
                 self.check(holdfast("etcd-import", etcd.url, f"--endpoints={node.url}", "--timeout=60s"), status, text)
                 self.assertEqual(node.get("a").status, 404 if status else 200)
 

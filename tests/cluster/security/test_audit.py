@@ -205,6 +205,11 @@ class Audit(SharedCluster):
                 by_grpc(self.node, "Put", token, {"key": b"k" * size})
                 self.assertEqual("cut" in self.expect(key="k" * limit), size > limit)
 
+    def test_a_request_with_many_long_keys_still_gets_its_line(self):
+        keys = [f"{i:03}" + "\1" * 8189 for i in range(190)] # 9 MB as JSON
+        expect_status(self.send(ROOT, "POST", "/batch", {"operations": [{"type": "delete", "key": key} for key in keys]}), 200)
+        self.assertEqual([operation["key"][:3] for operation in self.expect(cut=True)["operations"]], [key[:3] for key in keys])
+
     def test_each_refused_watcher_of_a_stream_is_logged(self):
         with contextlib.closing(Channel(("127.0.0.1", self.node.http_port))) as channel:
             stream = channel.open(WATCH, token=self.tokens["guest"])
