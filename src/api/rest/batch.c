@@ -115,10 +115,8 @@ void batch_post(struct call *call)
     struct cJSON *tree;
     bool good =
         batch_read_body(http_request_body(call->http), &tree, call->worker->ops, &n, &problem);
+    good = good && kv_operations_fit(call, call->worker->ops, n, &problem);
     struct blob *command = good ? command_encode_program(call->worker->ops, n) : NULL;
-    if (good && command == NULL)
-        good = problem_set(&problem, ERR_TOO_LARGE, "split the batch",
-                           "the operations take more than %d bytes", COMMAND_SIZE_MAX);
     if (!good && problem.hint[0] == '\0' && problem.err == ERR_BAD_REQUEST)
         snprintf(problem.hint, sizeof problem.hint, "%s", example);
     if (good)

@@ -18,13 +18,11 @@ void txn_post(struct call *call)
     struct cJSON *tree = kv_body_is_plain(call, &problem)
                              ? json_parse(http_request_body(call->http), &problem)
                              : NULL;
-    bool good = tree != NULL && txn_read(tree, &txn, &problem);
+    bool good = tree != NULL && txn_read(tree, &txn, &problem) &&
+                kv_operations_fit(call, txn.ops, txn.n_if + txn.n_then + txn.n_else, &problem);
     struct blob *command =
         good ? command_encode_txn(txn.ops, txn.n_if, txn.n_then, txn.n_else) : NULL;
 
-    if (good && command == NULL)
-        good = problem_set(&problem, ERR_TOO_LARGE, "split the transaction",
-                           "the transaction takes more than %d bytes", COMMAND_SIZE_MAX);
     if (!good && problem.hint[0] == '\0' && problem.err == ERR_BAD_REQUEST)
         snprintf(problem.hint, sizeof problem.hint, "%s", example);
     if (good) {
