@@ -50,6 +50,7 @@ MUST_CHECK enum err statemachine_apply_part(struct statemachine *sm, const struc
                                             bool *done);
 
 raft_index statemachine_applied(const struct statemachine *sm);
+raft_term statemachine_applied_term(const struct statemachine *sm);
 bool statemachine_is_applying(const struct statemachine *sm); /* an entry is unfinished */
 /* Reads of keys show all entries up to this one.  That is the applied index, or the next one if all
  * that is left of it is to delete a range: then reads leave that range out, and need not wait. */
@@ -255,6 +256,8 @@ void auth_list_clear(struct auth_list *list); /* drops its references */
 struct lease {
     struct lease_info info;
     uint64_t n_keys; /* includes the changes of an unfinished entry */
+    raft_term renewed_term;   /* no later term has answered a keepalive; 0: see the next */
+    uint64_t silent_since_ms; /* it has had none since this time on the lease clock */
     /* the node's: */
     uint64_t due_ms;    /* 0: not decided yet; see statemachine_lease_due */
     raft_term term;     /* in which due_ms was set */
@@ -264,6 +267,15 @@ struct lease {
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id);
 uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys);
 struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id); /* next by id */
+/* The lease clock: the time that leaders have counted (src/node/requests/lease_clock.c). */
+uint64_t statemachine_lease_clock(const struct statemachine *sm);
+/* Whether there are leases that were not renewed in this term. */
+enum lease_inheritance {
+    INHERITED_NONE,
+    INHERITED_TIMED,   /* all of them have their `silent_since_ms` */
+    INHERITED_UNTIMED, /* each COMMAND_LEASE_TIME gives it to some thousand more */
+};
+enum lease_inheritance statemachine_inherited_leases(const struct statemachine *sm, raft_term term);
 /* The one with the least due_ms, or NULL. */
 struct lease *statemachine_first_due(const struct statemachine *sm);
 void statemachine_lease_due(struct statemachine *sm, struct lease *lease, uint64_t due_ms);

@@ -98,6 +98,8 @@ enum command_type {
     COMMAND_END_LEASE = 11,  /* it has expired, or was revoked: its keys are deleted */
     COMMAND_KEEP_LEASE = 12, /* answered by the leader; never in the log; no idempotency key */
     COMMAND_EDIT_AUTH = 13,  /* a struct auth_edit */
+    COMMAND_RENEW_LEASE = 14, /* the leader may answer this lease's keepalives in this term */
+    COMMAND_LEASE_TIME = 15,  /* advances the lease clock */
 };
 
 /* A program is a flat list of operations, some of which skip those that follow.  Every write of
@@ -240,6 +242,8 @@ struct blob *command_encode_expiry(const struct lease_info *lease);
 struct blob *command_encode_end_unused_lease(uint64_t id);
 /* `readonly`: reports the remaining time without renewing. */
 struct blob *command_encode_keep_lease(uint64_t id, bool readonly);
+struct blob *command_encode_renew_lease(uint64_t id);
+struct blob *command_encode_lease_time(uint64_t elapsed_ms); /* 1..LEASE_TTL_MAX_MS */
 
 /* Decode a COMMAND_SET_ROLE or COMMAND_SET_TOKEN; slices borrow from `bytes`.  False if invalid. */
 bool role_decode(struct slice bytes, struct auth_role *out);
@@ -303,7 +307,8 @@ struct command {
     struct kv_op *ops;         /* in the caller's array */
     struct member_info member; /* announce */
     uint64_t revision;         /* compact */
-    struct lease_info lease;   /* set lease; end, keep: only the id */
+    uint64_t elapsed_ms;       /* lease time */
+    struct lease_info lease;   /* set lease; end, keep, renew: only the id */
     bool readonly;                 /* keep lease: does not renew it */
     bool if_unused;            /* end lease: only if no key is bound to it */
     struct idempotency idempotency;          /* zeros: it has no idempotency key */

@@ -644,7 +644,7 @@ void node_free(struct node *node)
     void *rest[] = { node->peers,   node->raft,       node->core,     node->outbox,  node->space,
                      node->probes,  node->compaction, node->applying, node->digests, node->writes,
                      node->reads,   node->leases,     node->stamp,    node->promise, node->receipts,
-                     node->promotion, node->retention, node->timers };
+                     node->promotion, node->retention, node->lease_clock, node->timers };
     for (size_t i = 0; i < sizeof rest / sizeof rest[0]; i++)
         free(rest[i]);
     free(node);

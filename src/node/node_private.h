@@ -95,6 +95,7 @@ struct node {
     struct reads *reads;
     struct watches *watches;
     struct lease_times *leases;
+    struct lease_clock *lease_clock;
     struct retention *retention;
     struct stamp *stamp;
     struct promise *promise;

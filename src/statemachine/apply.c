@@ -55,6 +55,12 @@ static enum err dispatch(struct statemachine *sm, const struct record *entry,
     case COMMAND_SET_LEASE:
         leases_grant(sm, command, result);
         return OK;
+    case COMMAND_RENEW_LEASE:
+        result->err = leases_renew(sm, command->lease.id);
+        return OK;
+    case COMMAND_LEASE_TIME:
+        leases_advance_clock(sm, command->elapsed_ms);
+        return OK;
     case COMMAND_COMPACT:
         result->err = mvcc_compact(&sm->mvcc, command->revision);
         return is_store_error(result->err) ? result->err : OK;
@@ -111,6 +117,7 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
     ASSERT(entry->index == sm->applied + 1 && *work > 0);
     blob_unref(sm->replayed);
     sm->replayed = NULL;
+    sm->term = entry->term;
     *result = (struct command_result){ .index = entry->index, .term = entry->term,
                                        .results = sm->results };
     enum err err = apply_entry(sm, entry, work, result, done);

@@ -221,6 +221,11 @@ raft_index statemachine_applied(const struct statemachine *sm)
     return sm->applied;
 }
 
+raft_term statemachine_applied_term(const struct statemachine *sm)
+{
+    return sm->applied_term;
+}
+
 raft_index statemachine_readable(const struct statemachine *sm)
 {
     return sm->applied + (sm->mvcc.doomed_lower != NULL);

@@ -49,6 +49,7 @@ struct statemachine {
     bool urgent; /* the open buffer is to be flushed immediately */
 
     /* the entry that is being applied */
+    raft_term term;
     struct program_run *run;
     uint64_t applied_keys, applied_sum; /* as they were before it */
     struct idempotency idempotency;     /* borrowed from the entry */
@@ -93,6 +94,8 @@ MUST_CHECK enum err leases_load(struct statemachine *sm);
 void leases_fini(struct statemachine *sm);
 void leases_grant(struct statemachine *sm, const struct command *command,
                   struct command_result *result);
+enum err leases_renew(struct statemachine *sm, uint64_t id); /* ERR_NO_LEASE */
+void leases_advance_clock(struct statemachine *sm, uint64_t elapsed_ms);
 /* May this COMMAND_END_LEASE go ahead?  ERR_NO_LEASE, ERR_CONDITION_FAILED. */
 enum err leases_check_end(const struct statemachine *sm, const struct command *command);
 void leases_drop(struct statemachine *sm, uint64_t id); /* after its keys; fine if it is gone */

@@ -45,22 +45,6 @@ static void on_compacted(struct op *op)
     internal_write_done(op);
 }
 
-static void propose(struct node *node, uint64_t revision, uint64_t now_ms)
-{
-    struct op *op = memory_new(sizeof *op);
-    struct blob *plain = command_encode_compact(revision);
-    *op = (struct op){ .type = OP_WRITE,
-                       .deadline_ms = now_ms + PROPOSAL_MS,
-                       .write.local_only = true,
-                       .write.only_term = node->term,
-                       .write.command = command_encode_as_user(0, 0, blob_slice(plain)),
-                       .done = on_compacted,
-                       .user = node };
-    blob_unref(plain);
-    node->retention->check_ms = UINT64_MAX;
-    writes_submit(node, op);
-}
-
 static void warn_of_shortage(struct node *node, uint64_t revision, uint64_t free_bytes,
                              uint64_t now_ms)
 {
@@ -102,7 +86,9 @@ static void compact(struct node *node, uint64_t now_ms)
         return;
     if (is_short && wanted < node->config.history_bytes)
         warn_of_shortage(node, revision, free_bytes, now_ms);
-    propose(node, revision, now_ms);
+    node->retention->check_ms = UINT64_MAX;
+    writes_submit_own(node, command_encode_compact(revision), now_ms + PROPOSAL_MS, on_compacted,
+                      node);
 }
 
 /* ---- sweeping, on every node */

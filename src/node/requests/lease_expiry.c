@@ -9,27 +9,18 @@ enum {
 
 static void propose_expiry(struct node *node, struct lease *lease, uint64_t now_ms)
 {
-    struct op *op = memory_new(sizeof *op);
-    struct blob *plain = command_encode_expiry(&lease->info);
-    *op = (struct op) { .type = OP_WRITE,
-                        .deadline_ms = now_ms + RETRY_MS,
-                        .write.local_only = true,
-                        .write.only_term = node->term,
-                        .write.command = command_encode_as_user(0, 0, blob_slice(plain)),
-                        .done = internal_write_done };
-    blob_unref(plain);
     node->stats.leases_expired += lease->ending != node->term;
     lease->ending = node->term;
     statemachine_lease_due(node->sm, lease, now_ms + RETRY_MS);
-    writes_submit(node, op);
+    writes_submit_own(node, command_encode_expiry(&lease->info), now_ms + RETRY_MS, NULL, NULL);
 }
 
 void leases_run(struct node *node, uint64_t now_ms)
 {
     struct lease *lease = statemachine_first_due(node->sm);
-    if (node->role != RAFT_LEADER || node->stopping)
+    if (node->role != RAFT_LEADER || node->stopping ||
+        !lease_clock_run(node, leases_on_leadership(node, now_ms), now_ms))
         return;
-    leases_on_leadership(node, now_ms);
     for (int checked = 0, expired = 0; lease != NULL && lease->due_ms <= now_ms;
          lease = statemachine_first_due(node->sm)) {
         uint64_t due = leases_due_ms(node, lease, now_ms);
@@ -50,6 +41,8 @@ void leases_run(struct node *node, uint64_t now_ms)
 uint64_t leases_deadline(const struct node *node)
 {
     const struct lease *first = statemachine_first_due(node->sm);
-    return first != NULL && node->role == RAFT_LEADER && !node->stopping ? first->due_ms
-                                                                         : UINT64_MAX;
+    if (first == NULL || node->role != RAFT_LEADER || node->stopping ||
+        statemachine_applied_term(node->sm) != node->term)
+        return UINT64_MAX;
+    return min_u64(first->due_ms, lease_clock_deadline(node));
 }

@@ -6,7 +6,7 @@
  *
  * - A keepalive is answered once a majority has confirmed that this node still leads, as for a
  *   linearizable read.  Any later leader was elected after that moment, and gives each lease its
- *   full time again.
+ *   full time again, less what it has certainly spent without a keepalive (lease_clock.c).
  * - Once the end was proposed it is irreversible in this term: the entry may be applied whatever
  *   this node answers.  A later leader has applied it, or its log does not have it, before it
  *   answers a keepalive.
@@ -26,6 +26,7 @@ struct lease_times {
 void leases_start(struct node *node)
 {
     node->leases = memory_new(sizeof *node->leases);
+    lease_clock_start(node);
 }
 
 static uint64_t full_ms(const struct lease *lease)
@@ -33,16 +34,19 @@ static uint64_t full_ms(const struct lease *lease)
     return lease->info.ttl_ms + lease->info.ttl_ms / DRIFT + 1;
 }
 
-void leases_on_leadership(struct node *node, uint64_t now_ms)
+uint64_t leases_on_leadership(struct node *node, uint64_t now_ms)
 {
     if (node->leases->term != node->term)
         *node->leases = (struct lease_times){ node->term, now_ms };
+    return node->leases->since_ms;
 }
 
 uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint64_t now_ms)
 {
-    uint64_t again_ms = node->leases->since_ms + full_ms(lease);
-    if (lease->due_ms == 0)
+    uint64_t left_ms = full_ms(lease) - min_u64(lease_clock_silence_ms(node, lease), full_ms(lease));
+    uint64_t again_ms = node->leases->since_ms + left_ms;
+    bool is_inherited = lease->renewed_term != node->term && node->leases->term == node->term;
+    if (lease->due_ms == 0 && !is_inherited)
         return now_ms + full_ms(lease);
     return lease->term != node->term && again_ms > lease->due_ms ? again_ms : lease->due_ms;
 }
@@ -106,6 +110,39 @@ static enum err renew(struct node *node, const struct command *command, struct k
     return OK;
 }
 
+/* A keepalive that waits for its COMMAND_RENEW_LEASE. */
+struct first_keepalive {
+    struct node *node;
+    struct op *op;
+};
+
+static void on_renewal_logged(struct op *logged)
+{
+    const struct first_keepalive *waiting = logged->user;
+    struct node *node = waiting->node;
+    struct op *op = waiting->op;
+    free(logged->user);
+    if (logged->err == OK || logged->err == ERR_NO_LEASE) {
+        leases_submit_keepalive(node, op);
+    } else {
+        op->err = logged->err;
+        node->complete(node, op);
+    }
+    internal_write_done(logged);
+}
+
+/* False: the log already says that the lease is being renewed in this term. */
+static bool log_renewal(struct node *node, struct op *op, uint64_t id)
+{
+    if (statemachine_lease(node->sm, id)->renewed_term == node->term)
+        return false;
+    struct first_keepalive *waiting = memory_new(sizeof *waiting);
+    *waiting = (struct first_keepalive){ node, op };
+    writes_submit_own(node, command_encode_renew_lease(id), op->deadline_ms, on_renewal_logged,
+                      waiting);
+    return true;
+}
+
 bool leases_confirmed(struct node *node, struct op *op)
 {
     struct kv_result renewed = { 0 };
@@ -125,6 +162,8 @@ bool leases_confirmed(struct node *node, struct op *op)
                       command.type != COMMAND_KEEP_LEASE
                   ? ERR_BAD_REQUEST
                   : renew(node, &command, &renewed);
+    if (op->err == OK && !command.readonly && log_renewal(node, op, command.lease.id))
+        return true;
     if (op->err == OK) {
         op->outcome = OUTCOME_APPLIED;
         op_set_write_result(op, &result);

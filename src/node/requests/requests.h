@@ -17,6 +17,10 @@ static inline void internal_write_done(struct op *op)
 
 void writes_start(struct node *node);
 void writes_submit(struct node *node, struct op *op);
+/* A write of this node as the leader of this term, for which it vouches.  Takes the command.  `done`
+ * NULL: the outcome does not matter; else it must end with internal_write_done. */
+void writes_submit_own(struct node *node, struct blob *command, uint64_t deadline_ms,
+                       void (*done)(struct op *op), void *user);
 void writes_run(struct node *node); /* proposes what was gathered, or sends it to the leader */
 uint64_t writes_deadline(const struct node *node);
 bool writes_are_proposed(const struct node *node); /* nothing is left to propose */
@@ -36,8 +40,8 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
 /* ---- lease_keepalive.c: keepalives, and lease deadlines */
 
 void leases_start(struct node *node);
-/* This node leads; to be called in its first loop iteration as leader. */
-void leases_on_leadership(struct node *node, uint64_t now_ms);
+/* This node leads; to be called from its first loop iteration as leader on.  Returns since when. */
+uint64_t leases_on_leadership(struct node *node, uint64_t now_ms);
 /* When the lease ends, as far as is known now. */
 uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint64_t now_ms);
 /* Turn an OP_KEEPALIVE into its command, and that command's result into its own. */
@@ -50,6 +54,15 @@ void leases_submit_keepalive(struct node *node, struct op *op);
 /* A majority has confirmed that this node led when the op arrived.  False: the op did not come from
  * leases_submit_keepalive. */
 bool leases_confirmed(struct node *node, struct op *op);
+
+/* ---- lease_clock.c */
+
+void lease_clock_start(struct node *node);
+/* This node has led since `since_ms`.  False: it has not applied all earlier entries yet. */
+bool lease_clock_run(struct node *node, uint64_t since_ms, uint64_t now_ms);
+uint64_t lease_clock_deadline(const struct node *node);
+/* For how long the lease had certainly been without a keepalive when this node was elected. */
+uint64_t lease_clock_silence_ms(const struct node *node, const struct lease *lease);
 
 /* ---- lease_expiry.c */
 

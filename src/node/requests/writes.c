@@ -77,7 +77,7 @@ static uint64_t in_flight(const struct node *node)
     return raft_last_index(node->raft) - statemachine_applied(node->sm);
 }
 
-/* Also true for revoking permissions, which must work when the storage is full. */
+/* Also true for revoking permissions and keeping leases, which must work when the storage is full. */
 static bool only_deletes(const struct command *command)
 {
     struct auth_edit edit;
@@ -89,7 +89,8 @@ static bool only_deletes(const struct command *command)
             return false;
     return command->type == COMMAND_PROGRAM || command->type == COMMAND_DELETE_ROLE ||
            command->type == COMMAND_DELETE_TOKEN || command->type == COMMAND_TIME ||
-           command->type == COMMAND_END_LEASE || command->type == COMMAND_COMPACT;
+           command->type == COMMAND_END_LEASE || command->type == COMMAND_COMPACT ||
+           command->type == COMMAND_RENEW_LEASE || command->type == COMMAND_LEASE_TIME;
 }
 
 static bool is_too_late(const struct node *node, const struct op *op)
@@ -180,6 +181,21 @@ void writes_submit(struct node *node, struct op *op)
     else
         defer(node, op);
     node_wake(node);
+}
+
+void writes_submit_own(struct node *node, struct blob *command, uint64_t deadline_ms,
+                       void (*on_done)(struct op *op), void *user)
+{
+    struct op *op = memory_new(sizeof *op);
+    *op = (struct op){ .type = OP_WRITE,
+                       .deadline_ms = deadline_ms,
+                       .write.local_only = true,
+                       .write.only_term = node->term,
+                       .write.command = command_encode_as_user(0, 0, blob_slice(command)),
+                       .done = on_done != NULL ? on_done : internal_write_done,
+                       .user = user };
+    blob_unref(command);
+    writes_submit(node, op);
 }
 
 /* ---- proposing */

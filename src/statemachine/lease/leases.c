@@ -1,6 +1,7 @@
 /* leases.c - leases, and which keys are bound to them.
  *
- *     TABLE_LEASES        <id>         time to live, owner, grant, number of keys, single
+ *     TABLE_LEASES        <id>         time to live, owner, grant, number of keys, last renewal
+ *                         0            the lease clock
  *     TABLE_LEASE_KEYS    <id><key>    nothing: this key is bound to it
  *
  * The leases are also kept in memory; their keys are not, so there may be any number.  A key's own
@@ -15,22 +16,25 @@
 
 struct entry {
     struct lease lease; /* first: a lease that was passed on is its entry */
-    RB_ENTRY(entry) by_id, by_due, unused;
+    RB_ENTRY(entry) by_id, by_due, by_term, unused;
 };
 RB_HEAD(entries, entry);
 RB_HEAD(due_entries, entry);
+RB_HEAD(term_entries, entry);
 RB_HEAD(unused_entries, entry);
 
 struct leases {
     struct entries all;
     struct due_entries due;
+    struct term_entries by_term; /* by renewed_term: those that are timed come first */
     struct unused_entries unused;
+    uint64_t clock_ms;
     uint32_t n;
     struct shares own_n;
     uint64_t n_keys;
 };
 
-enum { ID_SIZE = 8, ROW_SIZE = 33, DROPPED_PER_ENTRY = BATCH_OPS_MAX };
+enum { ID_SIZE = 8, ROW_SIZE = 49, DROPPED_PER_ENTRY = BATCH_OPS_MAX, TIMED_PER_ENTRY = 4096 };
 
 static int compare_ids(const struct entry *a, const struct entry *b)
 {
@@ -43,9 +47,16 @@ static int compare_due(const struct entry *a, const struct entry *b)
     return order != 0 ? order : compare_ids(a, b);
 }
 
+static int compare_terms(const struct entry *a, const struct entry *b)
+{
+    raft_term one = a->lease.renewed_term, other = b->lease.renewed_term;
+    return one != other ? (one > other) - (one < other) : compare_ids(a, b);
+}
+
 #define OWN static __attribute__((unused)) /* see write_buffer.c */
 RB_GENERATE_INTERNAL(entries, entry, by_id, compare_ids, OWN)
 RB_GENERATE_INTERNAL(due_entries, entry, by_due, compare_due, OWN)
+RB_GENERATE_INTERNAL(term_entries, entry, by_term, compare_terms, OWN)
 RB_GENERATE_INTERNAL(unused_entries, entry, unused, compare_ids, OWN)
 
 /* ---- rows */
@@ -66,21 +77,25 @@ static struct slice encode(const struct lease *lease, unsigned char out[ROW_SIZE
     little_endian_put(out + 8, lease->info.owner, 8);
     little_endian_put(out + 16, lease->info.granted, 8);
     little_endian_put(out + 24, lease->n_keys, 8);
-    out[32] = lease->info.single;
+    little_endian_put(out + 32, lease->renewed_term, 8);
+    little_endian_put(out + 40, lease->silent_since_ms, 8);
+    out[48] = lease->info.single;
     return slice_of(out, ROW_SIZE);
 }
 
 static bool decode(struct slice key, struct slice row, struct lease *out)
 {
     const unsigned char *bytes = row.data;
-    if (key.size != ID_SIZE || row.size != ROW_SIZE || bytes[32] > 1)
+    if (key.size != ID_SIZE || row.size != ROW_SIZE || bytes[48] > 1)
         return false;
     *out = (struct lease){ .info = { .id = big_endian_get(key.data, ID_SIZE),
                                      .ttl_ms = little_endian_get(bytes, 8),
                                      .owner = little_endian_get(bytes + 8, 8),
                                      .granted = little_endian_get(bytes + 16, 8),
-                                     .single = bytes[32] },
-                           .n_keys = little_endian_get(bytes + 24, 8) };
+                                     .single = bytes[48] },
+                           .n_keys = little_endian_get(bytes + 24, 8),
+                           .renewed_term = little_endian_get(bytes + 32, 8),
+                           .silent_since_ms = little_endian_get(bytes + 40, 8) };
     return out->info.id != 0 && out->info.ttl_ms >= LEASE_TTL_MIN_MS &&
            out->info.ttl_ms <= LEASE_TTL_MAX_MS;
 }
@@ -114,6 +129,7 @@ static void keep(struct leases *leases, const struct lease *lease)
     entry->lease = *lease;
     RB_INSERT(entries, &leases->all, entry);
     RB_INSERT(due_entries, &leases->due, entry);
+    RB_INSERT(term_entries, &leases->by_term, entry);
     if (is_unused(entry))
         RB_INSERT(unused_entries, &leases->unused, entry);
     leases->n++;
@@ -128,6 +144,7 @@ static void forget(struct leases *leases, struct entry *entry)
     shares_add(&leases->own_n, entry->lease.info.owner, -1);
     RB_REMOVE(entries, &leases->all, entry);
     RB_REMOVE(due_entries, &leases->due, entry);
+    RB_REMOVE(term_entries, &leases->by_term, entry);
     if (is_unused(entry))
         RB_REMOVE(unused_entries, &leases->unused, entry);
     free(entry);
@@ -138,7 +155,7 @@ static void forget(struct leases *leases, struct entry *entry)
 /* ERR_TOO_LARGE: there are too many. */
 static enum err create(struct statemachine *sm, const struct lease_info *info)
 {
-    const struct lease lease = { .info = *info };
+    const struct lease lease = { .info = *info, .renewed_term = sm->term };
     if (sm->leases->n + shares_get(&sm->leases->own_n, info->owner) >= LEASES_MAX)
         return ERR_TOO_LARGE;
     save(sm, NULL, &lease);
@@ -295,6 +312,67 @@ enum err leases_check_end(const struct statemachine *sm, const struct command *c
     return OK;
 }
 
+/* ---- the lease clock */
+
+static void set_renewal(struct statemachine *sm, struct entry *entry, raft_term term,
+                        uint64_t silent_since_ms)
+{
+    const struct lease before = entry->lease;
+    RB_REMOVE(term_entries, &sm->leases->by_term, entry);
+    entry->lease.renewed_term = term;
+    entry->lease.silent_since_ms = silent_since_ms;
+    RB_INSERT(term_entries, &sm->leases->by_term, entry);
+    save(sm, &before, &entry->lease);
+}
+
+enum err leases_renew(struct statemachine *sm, uint64_t id)
+{
+    struct entry *entry = find(sm, id);
+    if (entry == NULL)
+        return ERR_NO_LEASE;
+    set_renewal(sm, entry, sm->term, 0);
+    return OK;
+}
+
+/* One that was last renewed before this term, and is not timed yet; or NULL. */
+static struct entry *first_untimed(const struct statemachine *sm, raft_term term)
+{
+    struct entry probe = { .lease.renewed_term = 1 };
+    struct entry *entry = RB_NFIND(term_entries, &sm->leases->by_term, &probe);
+    return entry != NULL && entry->lease.renewed_term < term ? entry : NULL;
+}
+
+static struct slice clock_row(uint64_t clock_ms, unsigned char out[8])
+{
+    little_endian_put(out, clock_ms, 8);
+    return clock_ms != 0 ? slice_of(out, 8) : NO_ROW;
+}
+
+void leases_advance_clock(struct statemachine *sm, uint64_t elapsed_ms)
+{
+    unsigned char key[ID_SIZE], old[8], row[8];
+    uint64_t clock_ms = sm->leases->clock_ms;
+    struct entry *entry;
+    for (int i = 0; i < TIMED_PER_ENTRY && (entry = first_untimed(sm, sm->term)) != NULL; i++)
+        set_renewal(sm, entry, 0, clock_ms);
+    sm->leases->clock_ms += elapsed_ms;
+    tables_replace(&sm->mvcc.tables, TABLE_LEASES, row_key(0, NO_ROW, key),
+                   clock_row(clock_ms, old), clock_row(sm->leases->clock_ms, row));
+}
+
+uint64_t statemachine_lease_clock(const struct statemachine *sm)
+{
+    return sm->leases->clock_ms;
+}
+
+enum lease_inheritance statemachine_inherited_leases(const struct statemachine *sm, raft_term term)
+{
+    const struct entry *first = RB_MIN(term_entries, &sm->leases->by_term);
+    if (first == NULL || first->lease.renewed_term >= term)
+        return INHERITED_NONE;
+    return first_untimed(sm, term) != NULL ? INHERITED_UNTIMED : INHERITED_TIMED;
+}
+
 /* ---- for the node */
 
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id)
@@ -337,9 +415,14 @@ bool statemachine_owns_lease(const struct lease *lease, uint64_t token)
 
 /* ---- load and free */
 
-static enum err load_one(void *leases, struct slice key, struct slice row)
+static enum err load_one(void *arg, struct slice key, struct slice row)
 {
+    struct leases *leases = arg;
     struct lease lease;
+    if (key.size == ID_SIZE && big_endian_get(key.data, ID_SIZE) == 0 && row.size == 8) {
+        leases->clock_ms = little_endian_get(row.data, 8);
+        return OK;
+    }
     if (!decode(key, row, &lease))
         return ERR_CORRUPT;
     keep(leases, &lease);

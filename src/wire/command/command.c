@@ -91,7 +91,10 @@ static enum err decode_body(struct slice body, struct kv_op *ops, struct command
     case COMMAND_SET_LEASE:
     case COMMAND_END_LEASE:
     case COMMAND_KEEP_LEASE:
+    case COMMAND_RENEW_LEASE:
         return command_decode_lease(body, out);
+    case COMMAND_LEASE_TIME:
+        return command_decode_lease_time(body, out);
     default:
         return command_decode_auth(body, out);
     }

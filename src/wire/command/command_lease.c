@@ -66,6 +66,31 @@ struct blob *command_encode_keep_lease(uint64_t id, bool readonly)
     return encode(COMMAND_KEEP_LEASE, readonly, id, HEADER_SIZE, &writer);
 }
 
+struct blob *command_encode_renew_lease(uint64_t id)
+{
+    struct writer writer;
+    return encode(COMMAND_RENEW_LEASE, false, id, HEADER_SIZE, &writer);
+}
+
+/* The time takes the place of the id. */
+struct blob *command_encode_lease_time(uint64_t elapsed_ms)
+{
+    struct writer writer;
+    if (elapsed_ms > LEASE_TTL_MAX_MS)
+        return NULL;
+    return encode(COMMAND_LEASE_TIME, false, elapsed_ms, HEADER_SIZE, &writer);
+}
+
+enum err command_decode_lease_time(struct slice bytes, struct command *out)
+{
+    struct reader reader = reader_of(bytes);
+    read_u8(&reader);
+    read_zeros(&reader, 7);
+    *out = (struct command){ .type = COMMAND_LEASE_TIME, .elapsed_ms = read_u64(&reader) };
+    bool valid = out->elapsed_ms > 0 && out->elapsed_ms <= LEASE_TTL_MAX_MS;
+    return valid && reader_ended(&reader) ? OK : ERR_CORRUPT;
+}
+
 enum err command_decode_lease(struct slice bytes, struct command *out)
 {
     struct reader reader = reader_of(bytes);
@@ -78,7 +103,7 @@ enum err command_decode_lease(struct slice bytes, struct command *out)
         lease.owner = read_u64(&reader);
         lease.single = flag == FLAG_SINGLE;
     }
-    if (type != COMMAND_KEEP_LEASE)
+    if (type == COMMAND_SET_LEASE || type == COMMAND_END_LEASE)
         lease.granted = read_u64(&reader);
     if (type == COMMAND_END_LEASE && flag != 0 && lease.granted != 0)
         return ERR_CORRUPT;
@@ -86,7 +111,7 @@ enum err command_decode_lease(struct slice bytes, struct command *out)
                               .lease = lease,
                               .readonly = type == COMMAND_KEEP_LEASE && flag == FLAG_READONLY };
     out->if_unused = type == COMMAND_END_LEASE && flag != 0;
-    bool valid = reader_ended(&reader) && lease.id != 0 && flag <= 1 &&
+    bool valid = reader_ended(&reader) && lease.id != 0 && flag <= (type != COMMAND_RENEW_LEASE) &&
                  (type != COMMAND_SET_LEASE || lease_ttl_valid(lease.ttl_ms));
     return valid ? OK : ERR_CORRUPT;
 }

@@ -11,5 +11,6 @@ static inline bool lease_ttl_valid(uint64_t ttl_ms)
 
 /* Commands about leases.  ERR_CORRUPT: it is none of them. */
 enum err command_decode_lease(struct slice bytes, struct command *out);
+MUST_CHECK enum err command_decode_lease_time(struct slice bytes, struct command *out);
 
 #endif
