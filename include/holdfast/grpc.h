@@ -26,6 +26,8 @@ enum grpc_code {
     GRPC_UNAUTHENTICATED = 16,
 };
 
+enum { GRPC_MESSAGE_MAX = INT32_MAX }; /* what clients and protobuf accept */
+
 struct grpc_stream;
 
 /* NULL: the request came by HTTP/1. */
@@ -44,6 +46,12 @@ bool grpc_input_ended(const struct grpc_stream *stream); /* no more will arrive 
 /* Queues a message of this size, which the caller writes to the returned buffer right away.  NULL:
  * it does not fit into buffered_max. */
 unsigned char *grpc_send(struct grpc_stream *stream, size_t size);
+/* Whether this much fits into buffered_max now. */
+bool grpc_fits(struct grpc_stream *stream, size_t size);
+/* Queues the next piece of a message of `message_size` bytes, whether it fits or not, and takes the
+ * reference.  No other message may be sent until that one is complete, but the call may finish.
+ * False: the message would be longer than announced, or than GRPC_MESSAGE_MAX. */
+bool grpc_send_piece(struct grpc_stream *stream, uint64_t message_size, struct blob *piece);
 /* The send queue is full: wait for `ready` before sending more. */
 bool grpc_is_behind(const struct grpc_stream *stream);
 

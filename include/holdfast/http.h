@@ -152,6 +152,7 @@ bool http_stream_send(struct http_stream *stream, struct blob *bytes);
 /* Ends the response and frees the stream.  If less than the announced size was sent, closes the
  * connection, so that the client notices. */
 void http_stream_end(struct http_stream *stream);
+void http_stream_abort(struct http_stream *stream); /* the same, but it always closes */
 
 /* Takes a connection over from HTTP: answers 101, followed by `first`.  From then on the handler
  * gets all input. */

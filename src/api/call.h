@@ -92,6 +92,7 @@ struct call {
     bool is_probe;                     /* arrived on the probe port, which needs no credential */
     uint64_t client_key;               /* the rate-limit key, if `is_metered` */
     bool is_metered;
+    bool is_audited;                   /* its line was written before the response */
     bool is_over_limit;                /* refused by a rate limit */
     char address[HTTP_PEER_MAX];       /* the client's, once answered, if there is an audit log */
     struct trace_context trace;        /* its span here; zeros: it has none */

@@ -17,6 +17,8 @@ struct rpc_error {
 #define ETCD_CANCELLED ((struct rpc_error){ GRPC_CANCELLED, "context canceled" })
 #define ETCD_EMPTY_KEY ETCD_ERROR(INVALID_ARGUMENT, "key is not provided")
 #define ETCD_NO_USER ETCD_ERROR(INVALID_ARGUMENT, "user name is empty")
+#define ETCD_VIEW_CHANGED                                                                          \
+    ((struct rpc_error){ GRPC_UNAVAILABLE, "the data became unreadable while it was sent: retry" })
 #define ETCD_TOO_LARGE ((struct rpc_error){ GRPC_INVALID_ARGUMENT, ETCD_TOO_LARGE_TEXT })
 
 /* etcd's error for one of ours.  If it has none, the text is `message`, which may be NULL. */

@@ -31,15 +31,3 @@ bool key_range_contains(const struct key_range *range, struct slice key)
     return slice_compare(key, range->lower) >= 0 &&
            (range->upper.size == 0 || slice_compare(key, range->upper) < 0);
 }
-
-Etcd__KeyValue *key_value_of(struct arena *arena, const struct kv_item *item)
-{
-    Etcd__KeyValue *kv = MESSAGE_NEW(arena, key_value);
-    kv->key = field_of(item->key);
-    kv->value = field_of(item->value);
-    kv->create_revision = (int64_t)item->create_revision;
-    kv->mod_revision = (int64_t)item->revision;
-    kv->version = (int64_t)item->version;
-    kv->lease = (int64_t)item->lease;
-    return kv;
-}

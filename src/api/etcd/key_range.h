@@ -16,7 +16,4 @@ struct key_range key_range_of(struct arena *arena, ProtobufCBinaryData key,
                               ProtobufCBinaryData range_end);
 bool key_range_contains(const struct key_range *range, struct slice key);
 
-/* Borrows the item's bytes. */
-Etcd__KeyValue *key_value_of(struct arena *arena, const struct kv_item *item);
-
 #endif

@@ -31,6 +31,7 @@ void *message_unpack(struct arena *arena, const ProtobufCMessageDescriptor *type
 void *message_read_json(struct arena *arena, const ProtobufCMessageDescriptor *type,
                         struct slice *text, struct problem *problem);
 void message_write_json(struct json *out, const char *name, const ProtobufCMessage *message);
+void message_write_members(struct json *out, const ProtobufCMessage *message); /* without braces */
 
 static inline struct slice slice_of_field(ProtobufCBinaryData field)
 {

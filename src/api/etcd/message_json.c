@@ -81,9 +81,8 @@ static void write_value(struct json *out, const char *name, const ProtobufCField
     }
 }
 
-void message_write_json(struct json *out, const char *name, const ProtobufCMessage *message)
+void message_write_members(struct json *out, const ProtobufCMessage *message)
 {
-    json_open(out, name, '{');
     for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
         const void *value = (const char *)message + field->offset;
@@ -98,6 +97,12 @@ void message_write_json(struct json *out, const char *name, const ProtobufCMessa
             json_close(out, ']');
         }
     }
+}
+
+void message_write_json(struct json *out, const char *name, const ProtobufCMessage *message)
+{
+    json_open(out, name, '{');
+    message_write_members(out, message);
     json_close(out, '}');
 }
 

@@ -1,35 +1,43 @@
-/* range_read.c - serves etcd's Range: reads page by page at one revision, then filters, sorts
- * and limits.
+/* range_read.c - scans a range in the node, page by page in one view.
  *
- * As in etcd, `count` is the number of all keys in the range, regardless of the limit and the
- * filters.  So a read always visits the whole range, at the end without values. */
+ * In the order of keys, measuring reads the first page with values, adds up the sizes of the other
+ * items from the index, and lets the node count the keys beyond the limit.  As in etcd, `count` is
+ * the number of all keys in the range, regardless of the limit and the filters.
+ *
+ * In any other order, one scan of the whole range finds each batch of items (sorter.h).  It reads
+ * only the index, unless the order is by value; values are then fetched one by one. */
 #include "range_read.h"
 
-#include <stdlib.h>
+#include "encoder.h"
 
-struct range_read {
-    const Etcd__RangeRequest *request;
-    Etcd__RangeResponse *response;
-    range_done_fn *done;
-    Etcd__Header header;
-};
+#include <sys/param.h>
+
+enum { BATCH_BYTES = 4 * 1024 * 1024 }; /* RANGE_PAGE_BYTES while memory is short */
+
+enum detail { COUNT, KEYS, VALUES };
 
 /* ---- what the request wants */
 
-static bool is_by_key(const Etcd__RangeRequest *request)
+static bool is_by_key(const struct range_read *range)
 {
-    return request->sort_target == ETCD__RANGE_REQUEST__TARGET__KEY;
+    return range->request->sort_target == ETCD__RANGE_REQUEST__TARGET__KEY ||
+           range->request->count_only || !range->keys.ranged;
 }
 
-static bool descends(const Etcd__RangeRequest *request)
+static bool is_by_value(const struct range_read *range)
 {
-    return request->sort_order == ETCD__RANGE_REQUEST__ORDER__DESCEND;
+    return !is_by_key(range) && range->request->sort_target == ETCD__RANGE_REQUEST__TARGET__VALUE;
 }
 
-static bool needs_values(const Etcd__RangeRequest *request)
+static uint64_t limit_of(const Etcd__RangeRequest *request)
 {
-    return !request->count_only &&
-           (!request->keys_only || request->sort_target == ETCD__RANGE_REQUEST__TARGET__VALUE);
+    return request->limit > 0 ? (uint64_t)request->limit : UINT64_MAX;
+}
+
+static bool has_filter(const Etcd__RangeRequest *r)
+{
+    return r->min_mod_revision != 0 || r->max_mod_revision != 0 || r->min_create_revision != 0 ||
+           r->max_create_revision != 0;
 }
 
 static bool is_between(uint64_t revision, int64_t min, int64_t max)
@@ -43,171 +51,385 @@ static bool is_wanted(const Etcd__RangeRequest *r, const struct kv_item *item)
            is_between(item->create_revision, r->min_create_revision, r->max_create_revision);
 }
 
-static bool is_over_limit(const Etcd__RangeRequest *request, const Etcd__RangeResponse *response)
+static enum detail response_detail(const Etcd__RangeRequest *request)
 {
-    return request->limit > 0 && response->n_kvs > (uint64_t)request->limit;
+    return request->count_only ? COUNT : request->keys_only ? KEYS : VALUES;
 }
 
-static int compare_by(Etcd__RangeRequest__Target target, const Etcd__KeyValue *a,
-                      const Etcd__KeyValue *b)
+/* ---- memory */
+
+/* False: memory is short. */
+static bool count_memory(struct call *call, struct range_read *range)
 {
-    switch (target) {
-    case ETCD__RANGE_REQUEST__TARGET__VERSION:
-        return (a->version > b->version) - (a->version < b->version);
-    case ETCD__RANGE_REQUEST__TARGET__CREATE:
-        return (a->create_revision > b->create_revision) -
-               (a->create_revision < b->create_revision);
-    case ETCD__RANGE_REQUEST__TARGET__MOD:
-        return (a->mod_revision > b->mod_revision) - (a->mod_revision < b->mod_revision);
-    case ETCD__RANGE_REQUEST__TARGET__VALUE:
-        return slice_compare(slice_of_field(a->value), slice_of_field(b->value));
-    default:
-        return slice_compare(slice_of_field(a->key), slice_of_field(b->key));
+    rpc_release(call, range->held);
+    range->held = range->page.size + range->sorter.items.size;
+    return range->held == 0 || rpc_reserve(call, range->held);
+}
+
+static void clear_page(struct range_read *range)
+{
+    kv_page_clear(&range->page);
+    range->items = slice_of(NULL, 0);
+    range->n_items = 0;
+}
+
+static void clear_batch(struct range_read *range)
+{
+    kv_page_clear(&range->sorter.items);
+    range->batch_at = 0;
+}
+
+static void add_to_page(struct range_read *range, const struct kv_item *item)
+{
+    kv_page_add(&range->page, item);
+    range->items = kv_page_slice(&range->page);
+    range->n_items++;
+}
+
+static void set_last(struct range_read *range, struct kv_item item)
+{
+    if (!is_by_value(range))
+        item.value.size = 0;
+    kv_page_clear(&range->last);
+    kv_page_add(&range->last, &item);
+}
+
+static void set_after(struct range_read *range, struct blob *after /* takes */)
+{
+    blob_unref(range->after);
+    range->after = after;
+}
+
+void range_page_sent(struct call *call, struct range_read *range)
+{
+    struct kv_item item, last = { 0 };
+    range->n_sent += range->n_items;
+    if (range->n_sent == range->n) {
+        clear_batch(range);
+    } else if (range->n_items > 0) {
+        while (kv_items_next(&range->items, &item))
+            last = item;
+        set_last(range, last);
     }
+    clear_page(range);
+    count_memory(call, range);
 }
 
-static int compare(const void *one, const void *other, void *arg)
+void range_drop_page(struct call *call, struct range_read *range)
 {
-    const Etcd__RangeRequest *request = arg;
-    const Etcd__KeyValue *a = *(Etcd__KeyValue *const *)one, *b = *(Etcd__KeyValue *const *)other;
-    int order = compare_by(request->sort_target, a, b);
-    if (order == 0)
-        return compare_by(ETCD__RANGE_REQUEST__TARGET__KEY, a, b);
-    return descends(request) ? -order : order;
+    if (range->page.size > 0)
+        clear_page(range);
+    clear_batch(range);
+    count_memory(call, range);
 }
 
-static void sort_and_limit(const Etcd__RangeRequest *request, Etcd__RangeResponse *response,
-                           bool sorted)
+void range_clear(struct range_read *range)
 {
-    if (!sorted && response->n_kvs > 1)
-        qsort_r(response->kvs, response->n_kvs, sizeof *response->kvs, compare,
-                (void *)(uintptr_t)request);
-    response->more = is_over_limit(request, response);
-    if (response->more)
-        response->n_kvs = (size_t)request->limit;
-    for (size_t i = 0; request->keys_only && i < response->n_kvs; i++)
-        response->kvs[i]->value.len = 0;
+    clear_page(range);
+    clear_batch(range);
+    kv_page_clear(&range->last);
+    set_after(range, NULL);
 }
 
-/* ---- inside a program */
+/* ---- one operation */
 
-struct kv_op range_op(struct arena *arena, const Etcd__RangeRequest *r)
+static void submit(struct call *call, void (*finish)(struct call *))
 {
-    struct key_range range = key_range_of(arena, r->key, r->range_end);
-    bool filters = r->min_mod_revision != 0 || r->max_mod_revision != 0 ||
-                   r->min_create_revision != 0 || r->max_create_revision != 0;
-    bool needs_all = r->limit <= 0 || filters || !is_by_key(r) || descends(r);
-    uint64_t limit = needs_all ? UINT64_MAX : (uint64_t)r->limit + 1;
-    return (struct kv_op) { .type = KV_RANGE,
-                            .key = range.lower,
-                            .end = range.upper,
-                            .ranged = range.ranged,
-                            .keys_only = !needs_values(r),
-                            .number = r->count_only ? 0 : limit };
+    const struct range_read *range = call->rpc->read;
+    struct read_point *read = &call->op.read;
+    if (range->view.revision != 0) {
+        op_read_at(&call->op, range->view);
+        call->parameters.consistency = CONSISTENCY_STALE; /* a view does not change */
+    } else {
+        read->revision = (uint64_t)MAX(range->request->revision, 0);
+        read->sub = 0;
+        read->resumed = false;
+    }
+    call_submit_op(call, finish);
 }
 
-Etcd__RangeResponse *range_of_result(struct arena *arena, const Etcd__RangeRequest *request,
-                                     const struct kv_result *result)
+static void read_key(struct call *call, struct slice key, void (*finish)(struct call *))
 {
-    Etcd__RangeResponse *response = MESSAGE_NEW(arena, range_response);
-    struct kv_item item;
-    for (struct slice items = result->value; kv_items_next(&items, &item);)
-        if (is_wanted(request, &item))
-            MESSAGE_ADD(arena, response, kvs, key_value_of(arena, &item));
-    response->count = (int64_t)result->count;
-    sort_and_limit(request, response, is_by_key(request) && !descends(request));
-    return response;
+    call_prepare(call, OP_GET)->get.key = key;
+    submit(call, finish);
 }
 
-/* ---- from the node */
-
-static bool has_enough(const struct range_read *read)
+/* Continues the scan.  `wanted`: how many more items the response can take. */
+static void read_page(struct call *call, enum detail detail, uint64_t wanted,
+                      void (*finish)(struct call *))
 {
-    return is_by_key(read->request) && is_over_limit(read->request, read->response);
+    const struct range_read *range = call->rpc->read;
+    const Etcd__RangeRequest *request = range->request;
+    if (!range->keys.ranged) {
+        read_key(call, range->keys.lower, finish);
+        return;
+    }
+    call_prepare(call, OP_LIST)->list.query = (struct list_query){
+        .start = range->keys.lower,
+        .end = range->keys.upper,
+        .after = range->after != NULL ? blob_slice(range->after) : slice_of(NULL, 0),
+        .descending =
+            is_by_key(range) && request->sort_order == ETCD__RANGE_REQUEST__ORDER__DESCEND,
+        .keys_only = detail == KEYS,
+        .count_only = detail == COUNT,
+        .limit = has_filter(request) || wanted > UINT32_MAX ? 0 : (uint32_t)wanted,
+        .bytes_max = RANGE_PAGE_BYTES,
+    };
+    submit(call, finish);
 }
 
-/* False: the call has failed. */
-static bool add(struct call *call, struct kv_item item)
+/* Takes the result of either operation, and advances the scan.  False: the call has failed. */
+static bool take_page(struct call *call, struct list_result *out)
 {
-    struct range_read *read = call->rpc->read;
-    struct arena *arena = &call->rpc->results;
-    read->response->count++;
-    if (!is_wanted(read->request, &item) || has_enough(read))
-        return true;
-    bool fits = rpc_reserve(call, sizeof(Etcd__KeyValue) + item.key.size + item.value.size);
-    if (call->rpc->reserved > RANGE_BYTES_MAX) {
-        rpc_fail(call, (struct rpc_error){ GRPC_RESOURCE_EXHAUSTED,
-                                           "the response would be larger than 64 MiB: read the "
-                                           "range in pages, with a limit" });
+    struct range_read *range = call->rpc->read;
+    struct op *op = &call->op;
+    *out = (struct list_result){ 0 };
+    if (op->err != ERR_KEY_NOT_FOUND && rpc_failed(call, 0))
         return false;
+    if (range->view.revision == 0) {
+        range->view = kv_view_at(op->read.seen_revision);
+        range->revision = range->request->revision > 0 ? call->node.revision
+                                                       : op->read.seen_revision;
     }
-    if (!fits) {
-        rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
-        return false;
+    if (op->type == OP_LIST) {
+        *out = op->list.page;
+        op->list.page = (struct list_result){ 0 };
+    } else if (op->err == OK) {
+        op->get.item.key = op->get.key;
+        kv_page_add(&out->items, &op->get.item);
+        out->n = 1;
     }
-    item.key.data = arena_copy(arena, item.key);
-    item.value.data = arena_copy(arena, item.value);
-    MESSAGE_ADD(arena, read->response, kvs, key_value_of(arena, &item));
+    op_clear_result(op);
+    set_after(range, out->more ? blob_ref(out->last) : NULL);
     return true;
 }
 
-static void finish(struct call *call)
+/* ---- in the order of keys */
+
+/* Makes the page of the wanted items, as many as the response still needs. */
+static void select_items(struct range_read *range, struct list_result *found)
 {
-    struct range_read *read = call->rpc->read;
-    bool is_past = read->request->revision > 0;
-    read->header = rpc_header(call, is_past ? call->node.revision : call->op.read.seen_revision);
-    read->response->header = &read->header;
-    sort_and_limit(read->request, read->response, is_by_key(read->request));
-    call->parameters.consistency = CONSISTENCY_LINEARIZABLE;
-    read->done(call, read->response);
+    uint64_t needed = range->n - range->n_sent;
+    struct kv_item item;
+    if (!has_filter(range->request) && found->n <= needed) {
+        range->page = found->items;
+        range->items = kv_page_slice(&range->page);
+        range->n_items = found->n;
+        found->items = (struct kv_page){ 0 };
+    }
+    for (size_t at = 0; range->n_items < needed && kv_page_next(&found->items, &at, &item);)
+        if (is_wanted(range->request, &item))
+            add_to_page(range, &item);
 }
 
-static void on_key_read(struct call *call)
+static void measure_items(struct range_read *range, struct slice items)
 {
-    call->op.get.item.key = call->op.get.key;
-    if (call->op.err == ERR_KEY_NOT_FOUND || (!rpc_failed(call, 0) && add(call, call->op.get.item)))
-        finish(call);
+    const Etcd__RangeRequest *request = range->request;
+    struct kv_item item;
+    while (kv_items_next(&items, &item)) {
+        if (!is_wanted(request, &item))
+            continue;
+        if (range->n == limit_of(request)) {
+            range->more = true;
+            return;
+        }
+        range->n++;
+        range->bytes += key_value_size(&item, !request->keys_only);
+    }
 }
 
-static void on_listed(struct call *call)
+static void measure_by_key(struct call *call);
+
+static void on_page_measured(struct call *call)
 {
-    struct range_read *read = call->rpc->read;
-    struct list_op *page = &call->op.list;
+    struct range_read *range = call->rpc->read;
+    const Etcd__RangeRequest *request = range->request;
+    bool is_first = range->after == NULL;
+    struct list_result found;
+    if (!take_page(call, &found))
+        return;
+    range->count += found.n;
+    measure_items(range, kv_page_slice(&found.items));
+    if (is_first)
+        select_items(range, &found);
+    if (found.more && range->n == limit_of(request) && !has_filter(request))
+        range->more = true;
+    range->measured = !found.more;
+    list_result_clear(&found);
+    if (!count_memory(call, range) && !range->measured)
+        range_drop_page(call, range);
+    if (range->measured)
+        range->done(call);
+    else
+        rpc_defer(call, measure_by_key);
+}
+
+static void measure_by_key(struct call *call)
+{
+    const struct range_read *range = call->rpc->read;
+    enum detail detail = range->after == NULL ? response_detail(range->request)
+                         : range->more        ? COUNT
+                                              : KEYS;
+    read_page(call, detail, limit_of(range->request) - range->n, on_page_measured);
+}
+
+static void fetch_by_key(struct call *call);
+
+static void on_page_fetched(struct call *call)
+{
+    struct range_read *range = call->rpc->read;
+    struct list_result found;
+    if (!take_page(call, &found))
+        return;
+    select_items(range, &found);
+    list_result_clear(&found);
+    if (range->n_items > 0)
+        range->done(call);
+    else if (range->after != NULL)
+        rpc_defer(call, fetch_by_key);
+    else
+        rpc_fail(call, ETCD_VIEW_CHANGED);
+}
+
+static void fetch_by_key(struct call *call)
+{
+    const struct range_read *range = call->rpc->read;
+    read_page(call, response_detail(range->request), range->n - range->n_sent, on_page_fetched);
+}
+
+/* ---- in another order */
+
+static void scan_for_batch(struct call *call);
+static void fetch_sorted(struct call *call);
+
+static void begin_batch(struct call *call, uint64_t limit)
+{
+    struct range_read *range = call->rpc->read;
+    clear_batch(range);
+    set_after(range, NULL);
+    range->sorter =
+        (struct sorter){ .request = range->request, .limit = limit, .bytes_max = BATCH_BYTES };
+    scan_for_batch(call);
+}
+
+/* Moves items from the batch to the page.  True: it stopped at *next, which lacks its value. */
+static bool fill_page(struct range_read *range, struct kv_item *next)
+{
+    for (size_t at = range->batch_at;
+         range->page.size < RANGE_PAGE_BYTES && kv_page_next(&range->sorter.items, &at, next);
+         range->batch_at = at) {
+        if (!range->request->keys_only && next->value.size != next->value_size)
+            return true;
+        add_to_page(range, next);
+    }
+    return false;
+}
+
+/* The first scan has measured all wanted items.  If they exceed the limit, the size is that of the
+ * first ones: `n_sent` counts those meanwhile. */
+static void measure_batch(struct call *call)
+{
+    struct range_read *range = call->rpc->read;
+    bool is_first = range->n_sent == 0;
+    struct kv_item item = { 0 };
+    if (range->more) {
+        range->bytes = is_first ? 0 : range->bytes;
+        for (size_t at = 0; kv_page_next(&range->sorter.items, &at, &item); range->n_sent++)
+            range->bytes += key_value_size(&item, !range->request->keys_only);
+        if (range->n_sent < range->n) {
+            set_last(range, item);
+            begin_batch(call, range->n - range->n_sent);
+            return;
+        }
+    }
+    if (!is_first)
+        clear_batch(range);
+    kv_page_clear(&range->last);
+    range->n_sent = 0;
+    range->measured = true;
+    fill_page(range, &item);
+    count_memory(call, range);
+    range->done(call);
+}
+
+static void add_to_batch(struct range_read *range, const struct kv_page *items)
+{
+    struct kv_item item, last;
+    bool has_last = kv_page_next(&range->last, &(size_t){ 0 }, &last);
+    for (size_t at = 0; kv_page_next(items, &at, &item);)
+        if (is_wanted(range->request, &item) &&
+            (!has_last || sorter_compare(range->request, &item, &last) > 0))
+            sorter_add(&range->sorter, &item);
+}
+
+static void on_page_scanned(struct call *call)
+{
+    struct range_read *range = call->rpc->read;
+    struct list_result found;
+    if (!take_page(call, &found))
+        return;
+    if (!range->measured && range->n_sent == 0) {
+        range->count += found.n;
+        measure_items(range, kv_page_slice(&found.items));
+    }
+    add_to_batch(range, &found.items);
+    list_result_clear(&found);
+    if (!count_memory(call, range))
+        range->sorter.bytes_max = RANGE_PAGE_BYTES;
+    if (range->after != NULL) {
+        rpc_defer(call, scan_for_batch);
+        return;
+    }
+    sorter_finish(&range->sorter);
+    if (range->sorter.n == 0 && range->n > 0)
+        rpc_fail(call, ETCD_VIEW_CHANGED);
+    else
+        rpc_defer(call, range->measured ? fetch_sorted : measure_batch);
+}
+
+static void scan_for_batch(struct call *call)
+{
+    const struct range_read *range = call->rpc->read;
+    enum detail detail = is_by_value(range)     ? VALUES
+                         : range->after == NULL ? response_detail(range->request)
+                                                : KEYS;
+    read_page(call, detail, UINT64_MAX, on_page_scanned);
+}
+
+static void on_value_fetched(struct call *call)
+{
+    struct range_read *range = call->rpc->read;
     struct kv_item item;
     if (rpc_failed(call, 0))
         return;
-    for (size_t at = 0; kv_page_next(&page->items, &at, &item);)
-        if (!add(call, item))
-            return;
-    if (!page->more) {
-        op_clear_result(&call->op);
-        finish(call);
-        return;
-    }
-    op_next_page(&call->op);
-    page->query.keys_only = page->query.keys_only || has_enough(read);
-    page->query.limit = PAGE_KEYS_MAX;
-    call->op.read.revision = call->op.read.seen_revision;
-    call->parameters.consistency = CONSISTENCY_STALE; /* that revision does not change */
-    call_submit_op(call, on_listed);
+    kv_page_next(&range->sorter.items, &range->batch_at, &item);
+    item.value = call->op.get.item.value;
+    add_to_page(range, &item);
+    op_clear_result(&call->op);
+    rpc_defer(call, fetch_sorted);
 }
 
-static void fetch(struct call *call, uint64_t revision)
+static void fetch_sorted(struct call *call)
 {
-    struct range_read *read = call->rpc->read;
-    struct kv_op op = range_op(&call->rpc->arena, read->request);
-    if (!op.ranged) {
-        call_get(call, op.key, revision, on_key_read);
-        return;
-    }
-    const struct list_query query = {
-        .start = op.key,
-        .end = op.end,
-        .keys_only = op.keys_only,
-        .descending = is_by_key(read->request) && descends(read->request),
-        .limit = op.number > 0 && op.number < PAGE_KEYS_MAX ? (uint32_t)op.number : PAGE_KEYS_MAX,
-    };
-    call_list(call, &query, revision, on_listed);
+    struct range_read *range = call->rpc->read;
+    struct kv_item next;
+    if (fill_page(range, &next))
+        read_key(call, next.key, on_value_fetched);
+    else if (range->n_items > 0)
+        range->done(call);
+    else
+        begin_batch(call, range->n - range->n_sent);
+}
+
+/* ---- measuring and fetching */
+
+static void begin_measuring(struct call *call)
+{
+    const struct range_read *range = call->rpc->read;
+    if (is_by_key(range))
+        measure_by_key(call);
+    else
+        begin_batch(call, limit_of(range->request));
 }
 
 /* The node would wait for a future revision; etcd refuses it. */
@@ -216,38 +438,55 @@ static void check_revision(struct call *call)
     uint64_t revision = (uint64_t)call->rpc->read->request->revision;
     if (rpc_failed(call, 0))
         return;
-    if (revision > call->node.revision && call->op.read.consistency == CONSISTENCY_STALE &&
-        call->node.leader != 0) { /* perhaps this node only lags */
-        call->parameters.consistency = CONSISTENCY_LINEARIZABLE;
-        call_submit(call, OP_BARRIER, check_revision);
-    } else if (revision > call->node.revision) {
-        rpc_fail(call, error_of(ERR_OUT_OF_RANGE, NULL));
-    } else if (revision < call->node.compacted) {
-        rpc_fail(call, error_of(ERR_COMPACTED, NULL));
-    } else {
+    if (revision <= call->node.revision) {
         call->parameters.consistency = CONSISTENCY_STALE;
-        fetch(call, revision);
+        begin_measuring(call);
+    } else if (call->op.read.consistency != CONSISTENCY_LINEARIZABLE && call->node.leader != 0) {
+        call->parameters.consistency = CONSISTENCY_LINEARIZABLE; /* perhaps this node only lags */
+        call_submit(call, OP_BARRIER, check_revision);
+    } else {
+        rpc_fail(call, error_of(ERR_OUT_OF_RANGE, NULL));
     }
 }
 
-void range_read(struct call *call, const Etcd__RangeRequest *request, range_done_fn *done)
+void range_allow_stale(struct call *call)
 {
-    struct rpc *rpc = call->rpc;
-    if (rpc->read == NULL)
-        rpc->read = arena_take(&rpc->arena, sizeof *rpc->read);
-    rpc->read->request = request;
-    rpc->read->response = MESSAGE_NEW(&rpc->results, range_response);
-    rpc->read->done = done;
+    call->parameters.consistency = CONSISTENCY_SERIALIZABLE;
+    /* A member of etcd answers a write after it has applied it; our followers answer earlier. */
+    if (call_node(call)->leader != 0)
+        call->parameters.min_revision = call->worker->written;
+}
+
+void range_measure(struct call *call, struct range_read *range, void (*done)(struct call *))
+{
+    call->rpc->read = range;
     call->op.need.identity = true;
-    if (request->serializable) {
-        call->parameters.consistency = CONSISTENCY_SERIALIZABLE;
-        /* A member of etcd answers a write after it has applied it; our followers answer
-         * earlier. */
-        if (call_node(call)->leader != 0)
-            call->parameters.min_revision = call->worker->written;
-    }
-    if (request->revision > 0)
+    range->done = done;
+    if (range->view.revision == 0 && range->request->revision > 0)
         call_submit(call, OP_BARRIER, check_revision);
     else
-        fetch(call, 0);
+        begin_measuring(call);
+}
+
+void range_measure_known(struct range_read *range, struct slice items)
+{
+    measure_items(range, items);
+    range->measured = true;
+    range->count = items.size > 0;
+    range->n_items = range->n;
+    range->items = range->n > 0 ? items : slice_of(NULL, 0);
+}
+
+void range_fetch(struct call *call, struct range_read *range, void (*done)(struct call *))
+{
+    struct kv_item last;
+    call->rpc->read = range;
+    range->done = done;
+    if (!is_by_key(range)) {
+        fetch_sorted(call);
+        return;
+    }
+    bool has_last = kv_page_next(&range->last, &(size_t){ 0 }, &last);
+    set_after(range, has_last ? blob_copy(last.key) : NULL);
+    fetch_by_key(call);
 }

@@ -1,18 +1,59 @@
-/* range_read.h - the response to a RangeRequest: counted, filtered, sorted and limited. */
+/* range_read.h - the items of a RangeRequest: counted, filtered, sorted and limited.
+ *
+ * gRPC needs a message's size first.  So a range is *measured*, and its items are then *fetched*
+ * from the same view, a page at a time.  Measuring keeps the first page: for a small range that is
+ * all, after one operation.
+ *
+ * Both use call->op.  On an error the call fails, and `done` is not called. */
 #ifndef API_ETCD_RANGE_READ_H
 #define API_ETCD_RANGE_READ_H
 
 #include "key_range.h"
 #include "rpc.h"
+#include "sorter.h"
 
-/* Reads from the node, page by page at one revision.  The response is in rpc->results.  On an error
- * the call fails, and `done` is not called. */
-typedef void range_done_fn(struct call *call, Etcd__RangeResponse *response);
-void range_read(struct call *call, const Etcd__RangeRequest *request, range_done_fn *done);
+enum { RANGE_PAGE_BYTES = 256 * 1024 }; /* but a page has at least one item */
 
-/* Inside a program: the operation that fetches enough, and the response from its result. */
-struct kv_op range_op(struct arena *arena, const Etcd__RangeRequest *request);
-Etcd__RangeResponse *range_of_result(struct arena *arena, const Etcd__RangeRequest *request,
-                                     const struct kv_result *result);
+struct range_read {
+    const Etcd__RangeRequest *request; /* its keys are ignored */
+    struct key_range keys;
+    struct kv_position view; /* zeros: the first operation finds it, as the request says */
+
+    /* after measuring */
+    bool measured;
+    uint64_t count;    /* of all keys in the range */
+    uint64_t n, bytes; /* of the items in the response; see key_value_size */
+    bool more;
+    uint64_t revision; /* for the header, if `view` was zeros */
+
+    /* the page: the next items of the response, for kv_items_next; perhaps none */
+    struct slice items;
+    uint64_t n_items;
+    uint64_t n_sent; /* before these */
+    size_t held;     /* memory that is counted by rpc_reserve */
+
+    /* private */
+    void (*done)(struct call *call);
+    struct kv_page page;  /* holds `items`, unless they are borrowed */
+    struct kv_page last;  /* the item that was sent last */
+    struct blob *after;   /* a scan of the range has come this far; NULL: it has not begun */
+    struct sorter sorter;
+    size_t batch_at;      /* the next item of the sorter's batch */
+};
+
+/* For a client that accepts serializable reads. */
+void range_allow_stale(struct call *call);
+
+/* These two need only `request`, `keys` and perhaps `view` to be set; the rest is zero. */
+void range_measure(struct call *call, struct range_read *range, void (*done)(struct call *));
+/* Measures a range whose only item, if any, is known.  Borrows it as the page. */
+void range_measure_known(struct range_read *range, struct slice items);
+
+/* Reads the next page.  There must be none, and n_sent < n. */
+void range_fetch(struct call *call, struct range_read *range, void (*done)(struct call *));
+void range_page_sent(struct call *call, struct range_read *range);
+/* Frees what can be fetched again. */
+void range_drop_page(struct call *call, struct range_read *range);
+void range_clear(struct range_read *range); /* on any thread; releases no reservation */
 
 #endif

@@ -4,6 +4,9 @@
 
 #include "audit_fields.h"
 
+#include <holdfast/panic.h>
+
+#include <event2/event.h>
 #include <stdlib.h>
 
 /* ---- memory */
@@ -29,17 +32,15 @@ void rpc_release(struct call *call, size_t bytes)
         atomic_fetch_sub(&call->worker->api->reserved, bytes);
 }
 
-void rpc_drop_results(struct call *call)
-{
-    rpc_release(call, call->rpc->reserved);
-    arena_clear(&call->rpc->results);
-}
-
 static void free_rpc(struct call *call)
 {
-    arena_clear(&call->rpc->arena);
-    arena_clear(&call->rpc->results);
-    free(call->rpc);
+    struct rpc *rpc = call->rpc;
+    if (rpc->timer != NULL) /* then no operation is in flight, and this is the worker's thread */
+        event_free(rpc->timer);
+    if (rpc->clear_state != NULL)
+        rpc->clear_state(rpc->state);
+    arena_clear(&rpc->arena);
+    free(rpc);
 }
 
 /* ---- responses */
@@ -73,6 +74,11 @@ static void finish_json(struct call *call, int status, struct json *out)
     json_fini(out);
 }
 
+struct rpc_error rpc_public_error(const struct call *call, struct rpc_error error)
+{
+    return call->rpc->applied && error.code != GRPC_OK ? error_of(ERR_TIMEOUT, NULL) : error;
+}
+
 void rpc_fail(struct call *call, struct rpc_error error)
 {
     struct json out;
@@ -80,6 +86,7 @@ void rpc_fail(struct call *call, struct rpc_error error)
         call->rpc->on_failure(call, error);
         return;
     }
+    error = rpc_public_error(call, error);
     rpc_release(call, call->rpc->reserved);
     if (call->rpc->grpc != NULL) {
         finish_grpc(call, error, 0);
@@ -120,26 +127,53 @@ static uint64_t revision_seen(struct call *call)
     return result != NULL ? result->revision : rpc_revision(call_node(call));
 }
 
+Etcd__Header **rpc_header_slot(void *response)
+{
+    return (void *)((char *)response + offsetof(Etcd__Done, header));
+}
+
+static bool reply_json(struct call *call, encode_fn *encode, const void *arg)
+{
+    struct json out;
+    json_init(&out);
+    encode(&(struct encoder){ .json = &out }, arg);
+    if (!http_reply_fits(call->http, out.size)) {
+        json_fini(&out);
+        return false;
+    }
+    rpc_release(call, call->rpc->reserved);
+    finish_json(call, 200, &out);
+    return true;
+}
+
+bool rpc_reply_encoded(struct call *call, size_t size, encode_fn *encode, const void *arg)
+{
+    if (call->rpc->grpc == NULL)
+        return reply_json(call, encode, arg);
+    unsigned char *bytes = grpc_send(call->rpc->grpc, size);
+    if (bytes == NULL && !call->hung_up)
+        return false;
+    if (bytes != NULL)
+        encode(&(struct encoder){ .at = bytes }, arg);
+    rpc_release(call, call->rpc->reserved);
+    finish_grpc(call, ETCD_OK, size);
+    return true;
+}
+
+static void encode_message(struct encoder *encoder, const void *message)
+{
+    encode_open(encoder, NULL, message, 0);
+    encode_close(encoder);
+}
+
 void rpc_reply(struct call *call, void *response)
 {
     Etcd__Header header = rpc_header(call, revision_seen(call));
-    Etcd__Header **slot = (void *)((char *)response + offsetof(Etcd__Done, header));
-    struct json out;
+    Etcd__Header **slot = rpc_header_slot(response);
     if (*slot == NULL)
         *slot = &header;
-    rpc_release(call, call->rpc->reserved);
-    if (call->rpc->grpc == NULL) {
-        json_init(&out);
-        message_write_json(&out, NULL, response);
-        finish_json(call, 200, &out);
-        return;
-    }
-    size_t size = protobuf_c_message_get_packed_size(response);
-    unsigned char *bytes = grpc_send(call->rpc->grpc, size);
-    enum err unsent = call->is_write ? ERR_TIMEOUT : ERR_OVERLOADED;
-    if (bytes != NULL)
-        protobuf_c_message_pack(response, bytes);
-    finish_grpc(call, bytes != NULL || call->hung_up ? ETCD_OK : error_of(unsent, NULL), size);
+    if (!rpc_reply_encoded(call, encoded_size(encode_message, response), encode_message, response))
+        rpc_fail(call, error_of(call->is_write ? ERR_TIMEOUT : ERR_OVERLOADED, NULL));
 }
 
 void rpc_reply_done(struct call *call)
@@ -149,6 +183,28 @@ void rpc_reply_done(struct call *call)
 }
 
 /* ---- operations */
+
+static void run_deferred(evutil_socket_t fd, short what, void *arg)
+{
+    struct call *call = arg;
+    (void)fd, (void)what;
+    event_free(call->rpc->timer);
+    call->rpc->timer = NULL;
+    if (call->hung_up)
+        rpc_fail(call, ETCD_CANCELLED);
+    else
+        call->rpc->deferred(call);
+}
+
+void rpc_defer(struct call *call, void (*next)(struct call *))
+{
+    struct event_base *base = call->worker->base;
+    call->rpc->deferred = next;
+    call->rpc->timer = evtimer_new(base, run_deferred, call);
+    require_memory(call->rpc->timer != NULL);
+    event_priority_set(call->rpc->timer, event_base_get_npriorities(base) - 1);
+    evtimer_add(call->rpc->timer, &(struct timeval){ 0 });
+}
 
 void rpc_read_available(struct call *call, void (*finish)(struct call *))
 {

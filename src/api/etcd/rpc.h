@@ -7,8 +7,8 @@
 #define API_ETCD_RPC_H
 
 #include "../call.h"
+#include "encoder.h"
 #include "errors.h"
-#include "message.h"
 
 enum { RPC_ARENA_SMALL = 10 * 1024 }; /* a decoded request up to this size is not counted */
 
@@ -26,8 +26,11 @@ struct rpc {
     bool needs_leader;        /* the client would rather try another node than wait for one */
     void *request;
     void *state;              /* the handler's */
+    void (*clear_state)(void *state); /* frees what it owns, on any thread; or NULL */
+    bool applied;             /* the call has changed keys: no error may say otherwise */
+    struct event *timer;      /* while rpc_defer is pending */
+    void (*deferred)(struct call *call);
     struct arena arena;       /* lives as long as the call */
-    struct arena results;     /* the same, or until rpc_drop_results */
     size_t reserved;          /* by rpc_reserve */
     void (*on_failure)(struct call *call, struct rpc_error error); /* replaces rpc_fail; or NULL */
     struct range_read *read;  /* range_read.c's */
@@ -47,7 +50,10 @@ void *rpc_state(struct call *call, size_t size);
  * limit; it is still counted. */
 bool rpc_reserve(struct call *call, size_t bytes);
 void rpc_release(struct call *call, size_t bytes);
-void rpc_drop_results(struct call *call); /* also releases everything */
+
+/* Calls `next` in a later loop iteration, unless the call ends.  Operations may complete within
+ * their submission, so a long series of them goes through here.  None may be in flight. */
+void rpc_defer(struct call *call, void (*next)(struct call *));
 
 /* True: the last operation failed, and the call has ended with its error.  A write also fails if it
  * has fewer than `n_results`, which only a broken leader can cause. */
@@ -60,10 +66,15 @@ void rpc_read_available(struct call *call, void (*finish)(struct call *));
 /* For a header that reports no result: the node's revision, or 0 while it is catching up. */
 uint64_t rpc_revision(const struct node_status *status);
 Etcd__Header rpc_header(struct call *call, uint64_t revision);
+Etcd__Header **rpc_header_slot(void *response);
 /* If the response has no header, it gets one with the revision that the last operation saw. */
 void rpc_reply(struct call *call, void *response);
+/* The same for a response of `size` bytes in protobuf.  False: memory is short; nothing is sent. */
+bool rpc_reply_encoded(struct call *call, size_t size, encode_fn *encode, const void *arg);
 /* A `finish` that responds with the operation's error, or with nothing but a header. */
 void rpc_reply_done(struct call *call);
 void rpc_fail(struct call *call, struct rpc_error error);
+/* What the client is sent for this error: after `applied`, a timeout, which means "unknown". */
+struct rpc_error rpc_public_error(const struct call *call, struct rpc_error error);
 
 #endif

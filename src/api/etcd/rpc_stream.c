@@ -9,6 +9,7 @@
 enum {
     LEADERLESS_MAX_MS = 2000, /* longer than an ordinary election */
     MESSAGES_PER_ITERATION = 64,
+    MEMORY_RETRY_MS = 20,
     BODY_MAX = 4 * KEY_SIZE_MAX, /* in the gateway: a range fits.  Kept as long as the stream */
 };
 
@@ -18,6 +19,9 @@ struct rpc_stream {
     bool woken; /* the timer is set to zero */
     struct http_stream *http; /* the gateway's; NULL once it is closed */
     bool http_is_behind;
+    bool in_line, comma; /* the gateway: the state of the JSON that was sent */
+    size_t wanted;       /* it waits for this much memory; 0: for none */
+    uint64_t wanted_ms;  /* since then; 0: something was sent after the last wait */
     struct call_list children;
     struct arena input;  /* the latest message */
     bool first_taken, input_ended;
@@ -68,44 +72,99 @@ void stream_end_child(struct call *call, struct call *child)
 bool stream_is_behind(const struct call *call)
 {
     const struct rpc *rpc = call->rpc;
-    return rpc->stream->closing ||
+    return rpc->stream->closing || rpc->stream->wanted > 0 ||
            (rpc->grpc != NULL ? grpc_is_behind(rpc->grpc) : rpc->stream->http_is_behind);
 }
 
-/* Each line is one chunk: some clients rely on that. */
-static bool send_line(struct call *call, struct json *line)
+static bool has_memory(struct call *call, size_t size)
+{
+    struct rpc *rpc = call->rpc;
+    if (rpc->stream->closing)
+        return false;
+    return rpc->grpc != NULL ? grpc_fits(rpc->grpc, size)
+                             : http_stream_fits(rpc->stream->http, size);
+}
+
+bool stream_fits(struct call *call, size_t size)
 {
     struct rpc_stream *stream = call->rpc->stream;
-    json_end(line);
-    bool fits = http_stream_fits(stream->http, line->size);
-    if (fits)
-        stream->http_is_behind = !http_stream_send(stream->http, blob_copy(json_slice(line)));
-    call_charge(call, line->size);
-    json_fini(line);
-    return fits;
+    if (has_memory(call, size))
+        return true;
+    stream->wanted = size + 1;
+    if (stream->wanted_ms == 0)
+        stream->wanted_ms = call_now_ms(call);
+    stream_wake(call);
+    return false;
 }
 
-static bool send_json(struct call *call, const ProtobufCMessage *message)
+/* A line that is written at once is one chunk: some clients rely on that. */
+static void write_json(struct call *call, struct json *out)
 {
-    struct json line;
-    json_init_object(&line);
-    message_write_json(&line, "result", message);
-    json_close(&line, '}');
-    return send_line(call, &line);
+    struct rpc_stream *stream = call->rpc->stream;
+    if (out->size > 0) {
+        stream->http_is_behind = !http_stream_send(stream->http, blob_copy(json_slice(out)));
+        stream->in_line = out->data[out->size - 1] != '\n';
+        stream->comma = out->comma;
+    }
+    call_charge(call, out->size);
+    json_fini(out);
 }
 
-static bool send_grpc(struct call *call, const ProtobufCMessage *message)
+static void write_grpc(struct call *call, uint64_t message_size, encode_fn *encode, const void *arg)
 {
-    unsigned char *bytes = grpc_send(call->rpc->grpc, protobuf_c_message_get_packed_size(message));
-    if (bytes != NULL)
-        call_charge(call, protobuf_c_message_pack(message, bytes));
-    return bytes != NULL;
+    struct blob *piece = blob_new(encoded_size(encode, arg));
+    encode(&(struct encoder){ .at = piece->data }, arg);
+    call_charge(call, piece->size);
+    if (!grpc_send_piece(call->rpc->grpc, message_size, piece))
+        rpc_fail(call, ETCD_VIEW_CHANGED);
+}
+
+void stream_write(struct call *call, uint64_t message_size, encode_fn *encode, const void *arg)
+{
+    struct rpc_stream *stream = call->rpc->stream;
+    struct json out;
+    if (stream->closing)
+        return;
+    stream->wanted_ms = 0;
+    if (call->rpc->grpc != NULL) {
+        write_grpc(call, message_size, encode, arg);
+        return;
+    }
+    json_init(&out);
+    out.comma = stream->comma;
+    encode(&(struct encoder){ .json = &out }, arg);
+    write_json(call, &out);
+}
+
+void stream_encode_open(struct encoder *encoder, const ProtobufCMessage *message)
+{
+    static const ProtobufCFieldDescriptor result = { .name = "result" };
+    if (encoder->json != NULL)
+        json_open(encoder->json, NULL, '{');
+    encode_open(encoder, encoder->json != NULL ? &result : NULL, message, 0);
+}
+
+void stream_encode_close(struct encoder *encoder)
+{
+    encode_close(encoder);
+    if (encoder->json != NULL) {
+        json_close(encoder->json, '}');
+        json_end(encoder->json);
+    }
+}
+
+static void encode_message(struct encoder *encoder, const void *message)
+{
+    stream_encode_open(encoder, message);
+    stream_encode_close(encoder);
 }
 
 void stream_send(struct call *call, const void *message)
 {
-    if (!call->rpc->stream->closing &&
-        !(call->rpc->grpc != NULL ? send_grpc : send_json)(call, message))
+    size_t size = protobuf_c_message_get_packed_size(message);
+    if (has_memory(call, size))
+        stream_write(call, size, encode_message, message);
+    else
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
 }
 
@@ -156,29 +215,44 @@ static void close_soon(struct call *call, struct rpc_error error)
     if (stream->closing)
         return;
     stream->closing = true;
+    error = rpc_public_error(call, error);
     /* Clients reopen a stream that was unavailable; any other error ends their watches for good. */
     stream->error.code = error.code == GRPC_RESOURCE_EXHAUSTED ? GRPC_UNAVAILABLE : error.code;
     stream->error.text = arena_copy(&call->rpc->arena, slice_text(error.text));
     stream_wake(call);
 }
 
-static void close_now(struct call *call)
+/* The status 200 is sent already.  So that no client takes a unary response for complete, its body
+ * is left unterminated. */
+static void end_json(struct call *call)
 {
     struct rpc_stream *stream = call->rpc->stream;
     struct json line;
+    if (stream->error.code != GRPC_OK) {
+        json_init(&line);
+        if (stream->in_line)
+            json_end(&line);
+        error_write_json(&line, stream->error, true);
+        json_end(&line);
+        write_json(call, &line);
+    }
+    if (stream->error.code != GRPC_OK && stream->events->is_unary)
+        http_stream_abort(stream->http);
+    else
+        http_stream_end(stream->http);
+}
+
+static void close_now(struct call *call)
+{
+    struct rpc_stream *stream = call->rpc->stream;
     if (stream->events->closed != NULL)
         stream->events->closed(call);
     while (!TAILQ_EMPTY(&stream->children))
         stream_end_child(call, TAILQ_FIRST(&stream->children));
     if (call->rpc->grpc != NULL)
         grpc_finish(call->rpc->grpc, stream->error.code, stream->error.text);
-    if (stream->http != NULL && stream->error.code != GRPC_OK) {
-        json_init(&line);
-        error_write_json(&line, stream->error, true);
-        send_line(call, &line);
-    }
     if (stream->http != NULL)
-        http_stream_end(stream->http);
+        end_json(call);
     rpc_release(call, call->rpc->reserved);
     arena_clear(&stream->input);
     event_free(stream->run_event);
@@ -204,6 +278,17 @@ static void check_leader(struct call *call)
         close_soon(call, error_of(ERR_NO_LEADER, NULL));
 }
 
+static void check_memory(struct call *call)
+{
+    struct rpc_stream *stream = call->rpc->stream;
+    if (has_memory(call, stream->wanted))
+        stream->wanted = 0;
+    else if (call_now_ms(call) - stream->wanted_ms > call->parameters.timeout_ms)
+        close_soon(call, error_of(ERR_OVERLOADED, NULL));
+    else
+        evtimer_add(stream->run_event, &(struct timeval){ .tv_usec = MEMORY_RETRY_MS * 1000 });
+}
+
 static void run_pending(evutil_socket_t fd, short what, void *arg)
 {
     struct call *call = arg;
@@ -211,8 +296,10 @@ static void run_pending(evutil_socket_t fd, short what, void *arg)
     (void)fd, (void)what;
     stream->woken = false;
     stream->received = 0;
-    if (call->rpc->needs_leader)
+    if (call->rpc->needs_leader && !stream->events->is_unary)
         check_leader(call);
+    if (stream->wanted > 0 && !stream->closing)
+        check_memory(call);
     if (stream->closing)
         close_now(call);
     else if (!stream_is_behind(call))
@@ -261,7 +348,8 @@ void stream_open(struct call *call, const struct stream_events *events)
     event_priority_set(stream->run_event, event_base_get_npriorities(worker->base) - 1);
     TAILQ_INIT(&stream->children);
     rpc->on_failure = close_soon;
-    bool too_large = rpc->grpc == NULL && http_request_body(call->http).size > BODY_MAX;
+    bool too_large =
+        !events->is_unary && rpc->grpc == NULL && http_request_body(call->http).size > BODY_MAX;
     if (!respond(call))
         close_soon(call, ETCD_CANCELLED);
     if (too_large)

@@ -12,6 +12,7 @@ struct stream_events {
      * stream_wake, and perhaps at other times.  Not while the client is behind. */
     void (*ready)(struct call *call);
     void (*closed)(struct call *call); /* or NULL.  Then the call and its children end */
+    bool is_unary; /* to the client it is an ordinary call, with one large response */
 };
 
 /* The call may end right away; `closed` is called then, too. */
@@ -23,6 +24,16 @@ void *stream_receive(struct call *call);
 bool stream_input_ended(const struct call *call); /* and all of it was received */
 void stream_send(struct call *call, const void *message);
 bool stream_is_behind(const struct call *call); /* send no more than necessary until `ready` */
+
+/* Whether there is memory to send about this much.  If not, the stream is behind until there is, or
+ * fails when the request's timeout has passed. */
+bool stream_fits(struct call *call, size_t size);
+/* After stream_fits: sends the next piece of a message that has `message_size` bytes in protobuf.
+ * No other message may be sent until it is complete. */
+void stream_write(struct call *call, uint64_t message_size, encode_fn *encode, const void *arg);
+/* encode_open and encode_close for a message of a stream that is not unary. */
+void stream_encode_open(struct encoder *encoder, const ProtobufCMessage *message);
+void stream_encode_close(struct encoder *encoder);
 
 /* A call without a request, for operations that run concurrently, with the stream's identity.  Its
  * `ctx` has this size. */

@@ -6,8 +6,11 @@
  *     skip             over `failure`
  *     failure ...
  *
- * and `prev_kv` becomes a range before the write. */
+ * and `prev_kv` becomes a read before the write.  Reads are deferrable: unless the result is one
+ * small key, the state machine only names a view, and the response is read from there. */
 #include "txn_compiler.h"
+
+#include "kv_response.h"
 
 #define RETURN_ON_ERROR(expression)                                                                \
     do {                                                                                           \
@@ -21,12 +24,21 @@
 static void emit(struct program *program, struct kv_op op)
 {
     MESSAGE_ADD(program->arena, program, ops, op);
+    program->needs_latest = program->needs_latest || kv_op_writes(&op);
 }
 
 static struct kv_op op_on(enum kv_op_type type, struct key_range range)
 {
-    return (struct kv_op){ .type = type, .key = range.lower, .end = range.upper,
-                           .ranged = range.ranged, .number = UINT64_MAX };
+    return (struct kv_op){ .type = type,
+                           .scope = range.ranged ? SCOPE_RANGE : SCOPE_KEY,
+                           .key = range.lower,
+                           .end = range.upper,
+                           .deferrable = type == KV_GET };
+}
+
+static struct key_range keys_of(const struct kv_op *op)
+{
+    return (struct key_range){ op->scope == SCOPE_RANGE, op->key, op->end };
 }
 
 static struct rpc_error check_put(const Etcd__PutRequest *put)
@@ -45,11 +57,13 @@ static struct rpc_error check_put(const Etcd__PutRequest *put)
 static struct rpc_error compile_put(struct program *program, const Etcd__PutRequest *put)
 {
     struct slice key = slice_of_field(put->key);
+    bool keeps = put->ignore_value || put->ignore_lease;
     if (put->prev_kv)
-        emit(program, op_on(KV_RANGE, (struct key_range){ .lower = key }));
+        emit(program, op_on(KV_GET, (struct key_range){ .lower = key }));
     emit(program, (struct kv_op){ .type = KV_SET, .key = key, .value = slice_of_field(put->value),
                                   .lease = (uint64_t)put->lease, .keep_value = put->ignore_value,
-                                  .keep_lease = put->ignore_lease });
+                                  .keep_lease = put->ignore_lease,
+                                  .condition = keeps ? CONDITION_EXISTS : CONDITION_NONE });
     return check_put(put);
 }
 
@@ -57,17 +71,18 @@ static struct rpc_error compile_delete(struct program *program, const Etcd__Dele
 {
     struct key_range range = key_range_of(program->arena, request->key, request->range_end);
     if (request->prev_kv)
-        emit(program, op_on(KV_RANGE, range));
-    emit(program, op_on(range.ranged ? KV_DELETE_RANGE : KV_DELETE, range));
+        emit(program, op_on(KV_GET, range));
+    emit(program, op_on(KV_DELETE, range));
     return request->key.len == 0 ? ETCD_EMPTY_KEY : ETCD_OK;
 }
 
 static struct rpc_error compile_range(struct program *program, const Etcd__RangeRequest *request)
 {
-    if (request->revision > 0)
-        MESSAGE_ADD(program->arena, program, pasts, ((struct past_range){ request, NULL }));
-    else
-        emit(program, range_op(program->arena, request));
+    struct kv_op op = op_on(KV_GET, key_range_of(program->arena, request->key, request->range_end));
+    op.as_of = request->revision > 0 ? (uint64_t)request->revision : 0;
+    emit(program, op);
+    program->has_serializable = program->has_serializable || request->serializable;
+    program->needs_latest = program->needs_latest || !request->serializable;
     return request->key.len == 0 ? ETCD_EMPTY_KEY : ETCD_OK;
 }
 
@@ -82,7 +97,8 @@ static struct rpc_error compile_guard(struct program *program, const Etcd__Compa
     op.relation = relations[c->result];
     op.aspect = aspects[c->target];
     op.number = (uint64_t)numbers[c->target];
-    op.value = slice_of_field(c->value);
+    if (op.aspect == ASPECT_VALUE)
+        op.value = slice_of_field(c->value);
     emit(program, op);
     if (c->key.len == 0)
         return ETCD_EMPTY_KEY;
@@ -128,7 +144,7 @@ static struct rpc_error compile(struct program *program, const Etcd__RequestOp *
 
 static bool overwrites(const struct kv_op *write, const struct kv_op *set)
 {
-    const struct key_range range = { write->ranged, write->key, write->end };
+    const struct key_range range = keys_of(write);
     return set->type == KV_SET && kv_op_writes(write) && key_range_contains(&range, set->key);
 }
 
@@ -153,19 +169,20 @@ static bool writes_twice(const struct program *program)
 struct rpc_error program_compile(struct program *program, const Etcd__RequestOp *request)
 {
     RETURN_ON_ERROR(compile(program, request));
-    if (program->n_ops > BATCH_OPS_MAX || program->n_pasts > PROGRAM_RANGES_MAX)
+    if (program->n_ops > BATCH_OPS_MAX)
         return ETCD_ERROR(INVALID_ARGUMENT, "too many operations in txn request");
     if (writes_twice(program))
         return ETCD_ERROR(INVALID_ARGUMENT, "duplicate key given in txn request");
     return ETCD_OK;
 }
 
-/* ---- responding: the same walk over the request, skipped branches included */
+/* ---- responding: the same walk over the request, along the branches that were taken */
 
 struct cursor {
-    struct arena *arena;
-    const struct kv_result *result;
-    const struct past_range *past;
+    struct call *call;
+    const struct kv_op *ops;
+    const struct kv_result *results;
+    size_t next;       /* index in both */
     uint64_t revision; /* as the next operation sees it */
     uint64_t final_revision;
 };
@@ -177,102 +194,118 @@ static bool changes(const struct kv_result *result)
 
 static const struct kv_result *next_result(struct cursor *at)
 {
-    if (changes(at->result))
+    if (changes(&at->results[at->next]))
         at->revision = at->final_revision;
-    return at->result++;
+    return &at->results[at->next++];
 }
 
-static Etcd__Header *inner_header(const struct cursor *at)
+/* Adds a message to a ResponseOp, or, without one, makes it the whole response. */
+static struct response_part *add_message(struct cursor *at, struct response_part *parent,
+                                         const char *field, void *message)
 {
-    Etcd__Header *header = MESSAGE_NEW(at->arena, header);
-    header->revision = (int64_t)at->revision;
-    return header;
+    if (parent == NULL)
+        return response_begin(at->call, message, at->final_revision);
+    *rpc_header_slot(message) = MESSAGE_NEW(&at->call->rpc->arena, header);
+    return response_add(at->call, parent, field, message);
 }
 
-static Etcd__RangeResponse previous(struct cursor *at, bool wanted)
+static void set_revision(const struct cursor *at, Etcd__Header *inner_header)
+{
+    if (inner_header != NULL)
+        inner_header->revision = (int64_t)at->revision;
+}
+
+/* `request` is NULL for `prev_kv`. */
+static void add_read(struct cursor *at, struct response_part *part, const char *field,
+                     const Etcd__RangeRequest *request)
 {
     static const Etcd__RangeRequest all = ETCD__RANGE_REQUEST__INIT;
-    if (!wanted)
-        return (Etcd__RangeResponse)ETCD__RANGE_RESPONSE__INIT;
-    return *range_of_result(at->arena, &all, next_result(at));
-}
-
-static Etcd__RangeResponse *respond_range(struct cursor *at, const Etcd__RangeRequest *request)
-{
-    Etcd__RangeResponse *response = request->revision > 0
-                                        ? (at->past++)->response
-                                        : range_of_result(at->arena, request, next_result(at));
-    response->header = inner_header(at);
-    return response;
-}
-
-static Etcd__PutResponse *respond_put(struct cursor *at, const Etcd__PutRequest *request)
-{
-    Etcd__PutResponse *response = MESSAGE_NEW(at->arena, put_response);
-    Etcd__RangeResponse before = previous(at, request->prev_kv);
-    response->prev_kv = before.n_kvs > 0 ? before.kvs[0] : NULL;
-    next_result(at);
-    response->header = inner_header(at);
-    return response;
-}
-
-static Etcd__DeleteResponse *respond_delete(struct cursor *at, const Etcd__DeleteRequest *request)
-{
-    Etcd__DeleteResponse *response = MESSAGE_NEW(at->arena, delete_response);
-    Etcd__RangeResponse before = previous(at, request->prev_kv);
-    response->n_prev_kvs = before.n_kvs;
-    response->prev_kvs = before.kvs;
-    response->deleted = (int64_t)next_result(at)->deleted;
-    response->header = inner_header(at);
-    return response;
-}
-
-static Etcd__ResponseOp *respond(struct cursor *at, const Etcd__RequestOp *request);
-
-static Etcd__ResponseOp **respond_all(struct cursor *at, Etcd__RequestOp **requests, size_t n)
-{
-    Etcd__ResponseOp **responses = arena_take(at->arena, n * sizeof *responses);
-    for (size_t i = 0; i < n; i++)
-        responses[i] = respond(at, requests[i]);
-    return responses;
-}
-
-static Etcd__TxnResponse *respond_txn(struct cursor *at, const Etcd__TxnRequest *txn)
-{
-    Etcd__TxnResponse *response = MESSAGE_NEW(at->arena, txn_response);
-    response->header = MESSAGE_NEW(at->arena, header);
-    response->succeeded = true;
-    for (size_t i = 0; i < txn->n_compare; i++)
-        response->succeeded &= next_result(at)->found;
-    Etcd__ResponseOp **success = respond_all(at, txn->success, txn->n_success);
-    next_result(at);
-    Etcd__ResponseOp **failure = respond_all(at, txn->failure, txn->n_failure);
-    response->responses = response->succeeded ? success : failure;
-    response->n_responses = response->succeeded ? txn->n_success : txn->n_failure;
-    return response;
-}
-
-static Etcd__ResponseOp *respond(struct cursor *at, const Etcd__RequestOp *request)
-{
-    Etcd__ResponseOp *response = MESSAGE_NEW(at->arena, response_op);
-    if (request->request_range != NULL)
-        response->response_range = respond_range(at, request->request_range);
-    else if (request->request_put != NULL)
-        response->response_put = respond_put(at, request->request_put);
-    else if (request->request_delete_range != NULL)
-        response->response_delete_range = respond_delete(at, request->request_delete_range);
+    struct range_read *range = response_add_range(at->call, part, field);
+    range->request = request != NULL ? request : &all;
+    range->keys = keys_of(&at->ops[at->next]);
+    const struct kv_result *result = next_result(at);
+    if (result->deferred)
+        range->view = result->view;
     else
-        response->response_txn = respond_txn(at, request->request_txn);
-    return response;
+        range_measure_known(range, result->value);
 }
 
-Etcd__ResponseOp *program_response(const struct program *program, const Etcd__RequestOp *request,
-                                   const struct command_result *result)
+static void respond_range(struct cursor *at, struct response_part *parent,
+                          const Etcd__RangeRequest *request)
 {
-    struct cursor at = { program->arena, result->results, program->pasts, result->revision,
-                         result->revision };
+    Etcd__RangeResponse *response = MESSAGE_NEW(&at->call->rpc->arena, range_response);
+    add_read(at, add_message(at, parent, "response_range", response), "kvs", request);
+    set_revision(at, response->header);
+}
+
+static void respond_put(struct cursor *at, struct response_part *parent,
+                        const Etcd__PutRequest *request)
+{
+    Etcd__PutResponse *response = MESSAGE_NEW(&at->call->rpc->arena, put_response);
+    struct response_part *part = add_message(at, parent, "response_put", response);
+    if (request->prev_kv)
+        add_read(at, part, "prev_kv", NULL);
+    next_result(at);
+    set_revision(at, response->header);
+}
+
+static void respond_delete(struct cursor *at, struct response_part *parent,
+                           const Etcd__DeleteRequest *request)
+{
+    Etcd__DeleteResponse *response = MESSAGE_NEW(&at->call->rpc->arena, delete_response);
+    struct response_part *part = add_message(at, parent, "response_delete_range", response);
+    if (request->prev_kv)
+        add_read(at, part, "prev_kvs", NULL);
+    response->deleted = (int64_t)next_result(at)->deleted;
+    set_revision(at, response->header);
+}
+
+static void respond(struct cursor *at, struct response_part *parent,
+                    const Etcd__RequestOp *request);
+
+static void respond_txn(struct cursor *at, struct response_part *parent,
+                        const Etcd__TxnRequest *txn)
+{
+    struct arena *arena = &at->call->rpc->arena;
+    Etcd__TxnResponse *response = MESSAGE_NEW(arena, txn_response);
+    struct response_part *part = add_message(at, parent, "response_txn", response);
+    size_t first_guard = at->next;
+    bool holds = true;
+    for (size_t i = 0; i < txn->n_compare; i++)
+        holds &= next_result(at)->holds;
+    response->succeeded = holds;
+    if (!holds)
+        at->next = first_guard + 1 + at->ops[first_guard].skip;
+    for (size_t i = 0; i < (holds ? txn->n_success : txn->n_failure); i++)
+        respond(at, response_add(at->call, part, "responses", MESSAGE_NEW(arena, response_op)),
+                holds ? txn->success[i] : txn->failure[i]);
+    if (holds)
+        at->next += 1u + at->ops[at->next].skip;
+}
+
+static void respond(struct cursor *at, struct response_part *parent, const Etcd__RequestOp *request)
+{
+    if (request->request_range != NULL)
+        respond_range(at, parent, request->request_range);
+    else if (request->request_put != NULL)
+        respond_put(at, parent, request->request_put);
+    else if (request->request_delete_range != NULL)
+        respond_delete(at, parent, request->request_delete_range);
+    else
+        respond_txn(at, parent, request->request_txn);
+}
+
+void program_respond(struct call *call, const struct program *program,
+                     const Etcd__RequestOp *request)
+{
+    const struct command_result *result = call->op.write.result;
+    struct cursor at = { .call = call,
+                         .ops = program->ops,
+                         .results = result->results,
+                         .final_revision = result->revision };
     for (uint32_t i = 0; i < result->n; i++)
-        if (changes(&result->results[i]))
-            at.revision = result->revision - 1;
-    return respond(&at, request);
+        call->rpc->applied = call->rpc->applied || changes(&result->results[i]);
+    at.revision = result->revision - call->rpc->applied;
+    respond(&at, NULL, request);
+    response_send(call);
 }

@@ -2,27 +2,22 @@
 #ifndef API_ETCD_TXN_COMPILER_H
 #define API_ETCD_TXN_COMPILER_H
 
-#include "range_read.h"
-
-/* A range at an earlier revision is not part of the program: it is read before that runs. */
-struct past_range {
-    const Etcd__RangeRequest *request;
-    Etcd__RangeResponse *response;
-};
+#include "key_range.h"
+#include "rpc.h"
 
 struct program {
     struct arena *arena;
     struct kv_op *ops;
     size_t n_ops;
-    struct past_range *pasts;
-    size_t n_pasts;
+    bool has_serializable; /* one of its ranges is */
+    bool needs_latest;     /* one is not, or it writes */
 };
 
 /* Fills a program that has only its arena.  It borrows from the request. */
 struct rpc_error program_compile(struct program *program, const Etcd__RequestOp *request);
-/* `result` has one item for each operation, and the past ranges have their responses.  Borrows from
- * both. */
-Etcd__ResponseOp *program_response(const struct program *program, const Etcd__RequestOp *request,
-                                   const struct command_result *result);
+/* Responds from the result in call->op, which has one item for each operation.  The program and the
+ * request live as long as the call. */
+void program_respond(struct call *call, const struct program *program,
+                     const Etcd__RequestOp *request);
 
 #endif

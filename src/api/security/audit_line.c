@@ -316,7 +316,7 @@ static bool has_log(const struct call *call)
 
 void audit_response(struct call *call, int status)
 {
-    if (!has_log(call))
+    if (!has_log(call) || call->is_audited)
         return;
     if (call->dialect != NULL && call->op.credential.kind == CREDENTIAL_NONE && status != 200 &&
         status != 429)

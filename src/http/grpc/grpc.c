@@ -166,25 +166,58 @@ static void resume_output(struct grpc_stream *stream)
     wake(stream->h2);
 }
 
+bool grpc_fits(struct grpc_stream *stream, size_t size)
+{
+    /* A short response is part of STREAM_COST: a write that was applied can always say so. */
+    return stream->ended || stream->closed || (!stream->responding && size <= STREAM_COST / 4) ||
+           fits(stream, size);
+}
+
+static void write_prefix(unsigned char prefix[PREFIX_SIZE], uint64_t message_size)
+{
+    prefix[0] = 0;
+    big_endian_put(prefix + 1, message_size, PREFIX_SIZE - 1);
+}
+
+static void count_output(struct grpc_stream *stream)
+{
+    stream->behind = stream->behind || evbuffer_get_length(stream->output) > BEHIND;
+    recount(stream);
+}
+
 unsigned char *grpc_send(struct grpc_stream *stream, size_t size)
 {
     struct evbuffer_iovec space;
-    if (stream->ended || stream->closed)
-        return NULL;
-    /* A short response is part of STREAM_COST: a write that was applied can always say so. */
-    if ((stream->responding || size > STREAM_COST / 4) && !fits(stream, size))
+    if (stream->ended || stream->closed || !grpc_fits(stream, size))
         return NULL;
     resume_output(stream);
     require_memory(
         evbuffer_reserve_space(stream->output, (ev_ssize_t)(PREFIX_SIZE + size), &space, 1) == 1);
-    unsigned char *prefix = space.iov_base;
-    prefix[0] = 0;
-    big_endian_put(prefix + 1, size, PREFIX_SIZE - 1);
+    write_prefix(space.iov_base, size);
     space.iov_len = PREFIX_SIZE + size;
     evbuffer_commit_space(stream->output, &space, 1);
-    stream->behind = stream->behind || evbuffer_get_length(stream->output) > BEHIND;
-    recount(stream);
-    return prefix + PREFIX_SIZE;
+    count_output(stream);
+    return (unsigned char *)space.iov_base + PREFIX_SIZE;
+}
+
+bool grpc_send_piece(struct grpc_stream *stream, uint64_t message_size, struct blob *piece)
+{
+    unsigned char prefix[PREFIX_SIZE];
+    bool begins = stream->unsent == 0;
+    uint64_t unsent = begins ? message_size : stream->unsent;
+    bool valid = piece->size <= unsent && message_size <= GRPC_MESSAGE_MAX;
+    if (!valid || stream->ended || stream->closed) {
+        blob_unref(piece);
+        return valid;
+    }
+    resume_output(stream);
+    write_prefix(prefix, message_size);
+    if (begins)
+        require_memory(evbuffer_add(stream->output, prefix, PREFIX_SIZE) == 0);
+    stream->unsent = unsent - piece->size;
+    http_add_blob(stream->output, piece);
+    count_output(stream);
+    return true;
 }
 
 bool grpc_is_behind(const struct grpc_stream *stream)

@@ -34,6 +34,7 @@ struct grpc_stream {
     struct evbuffer *input, *output;
     size_t taken;   /* bytes at the front of `input` that the handler has received */
     size_t input_peak, output_peak; /* since the buffer was last empty */
+    uint64_t unsent; /* of a message that is sent in pieces */
     size_t counted; /* its share of h2->bytes */
     uint64_t input_ms, output_ms; /* when the front message began to arrive; last progress */
     bool is_pending;

@@ -141,3 +141,9 @@ void http_stream_end(struct http_stream *stream)
     }
     free(stream);
 }
+
+void http_stream_abort(struct http_stream *stream)
+{
+    stream->missing = 1;
+    http_stream_end(stream);
+}

@@ -108,22 +108,41 @@ static void receive_keepalives(struct call *call)
 
 void etcd_lease_keepalive(struct call *call)
 {
-    static const struct stream_events events = { receive_keepalives, NULL };
+    static const struct stream_events events = { .ready = receive_keepalives };
     rpc_state(call, sizeof(unsigned));
     stream_open(call, &events);
 }
 
 /* ---- the remaining TTL, from the leader, and the keys */
 
-static void reply_with_keys(struct call *call)
+static void on_keys_listed(struct call *call);
+
+static void list_keys(struct call *call)
 {
+    call_submit_op(call, on_keys_listed);
+}
+
+/* A lease's keys have no view that could be measured and then sent, so they are gathered. */
+static void on_keys_listed(struct call *call)
+{
+    const struct list_result *page = &call->op.lease.keys;
     Etcd__LeaseResponse *response = call->rpc->state;
+    struct arena *arena = &call->rpc->arena;
+    size_t before = arena->size;
     struct kv_item item;
     if (rpc_failed(call, 0))
         return;
-    for (size_t at = 0; kv_page_next(&call->op.lease.keys, &at, &item);)
-        MESSAGE_ADD(&call->rpc->arena, response, keys, field_of(item.key));
-    rpc_reply(call, response);
+    for (size_t at = 0; kv_page_next(&page->items, &at, &item);)
+        MESSAGE_ADD(arena, response, keys,
+                    field_of(slice_of(arena_copy(arena, item.key), item.key.size)));
+    if (!page->more) {
+        rpc_reply(call, response);
+    } else if (!rpc_reserve(call, arena->size - before)) {
+        rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
+    } else {
+        op_next_page(&call->op);
+        rpc_defer(call, list_keys);
+    }
 }
 
 static void on_ttl_read(struct call *call)
@@ -143,7 +162,7 @@ static void on_ttl_read(struct call *call)
         return;
     }
     call_prepare(call, OP_LEASE_GET)->lease.id = (uint64_t)lease->id;
-    call_submit_op(call, reply_with_keys);
+    list_keys(call);
 }
 
 void etcd_lease_ttl(struct call *call)
@@ -163,7 +182,7 @@ static void on_listed(struct call *call)
 {
     const struct lease_list_op *page = &call->op.leases;
     Etcd__LeasesResponse *response = call->rpc->state;
-    struct arena *arena = &call->rpc->results;
+    struct arena *arena = &call->rpc->arena;
     if (rpc_failed(call, 0))
         return;
     for (uint32_t i = 0; i < page->n; i++) {

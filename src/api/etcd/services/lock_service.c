@@ -17,7 +17,9 @@ enum {
 
 /* Of Leader and Observe. */
 struct observer {
-    Etcd__RangeRequest oldest; /* reads the oldest candidate */
+    Etcd__RangeRequest oldest; /* selects the oldest candidate */
+    struct range_read candidates;
+    void (*done)(struct call *call, Etcd__LeaderResponse *leader /* NULL: there is none */);
     struct watch_cursor watch;
     int64_t sent_revision; /* the mod_revision that was sent last */
     bool busy;         /* an operation is in flight */
@@ -107,7 +109,7 @@ static void enqueue(struct call *call)
         .type = KV_SET, .key = waiter->key, .lease = lease, .value = slice_of_field(request->value)
     };
     /* The read checks the permission that waiting will need. */
-    const struct kv_op ops[] = { set, { .type = KV_RANGE, .key = waiter->key } };
+    const struct kv_op ops[] = { set, { .type = KV_GET, .key = waiter->key, .deferrable = true } };
     call_write(call, command_encode_program(ops, 2), on_enqueued);
 }
 
@@ -167,6 +169,8 @@ static void write_as_leader(struct call *call, enum kv_op_type type, void (*fini
         return;
     }
     struct slice key = slice_of_field(request->leader->key), value = slice_of_field(request->value);
+    const struct kv_op set = { .type = KV_SET, .key = key, .value = value, .keep_lease = true,
+                               .condition = CONDITION_EXISTS };
     const struct kv_op ops[] = {
         { .type = KV_GUARD,
           .key = key,
@@ -174,7 +178,7 @@ static void write_as_leader(struct call *call, enum kv_op_type type, void (*fini
           .relation = RELATION_EQ,
           .number = (uint64_t)request->leader->rev,
           .skip = 1 },
-        { .type = type, .key = key, .value = value, .keep_lease = type == KV_SET },
+        type == KV_SET ? set : (struct kv_op){ .type = KV_DELETE, .key = key },
     };
     if (check_key(call, request->leader->key, value.size))
         call_write(call, command_encode_program(ops, 2), finish);
@@ -184,7 +188,7 @@ static void on_proclaimed(struct call *call)
 {
     if (rpc_failed(call, 1))
         return;
-    if (call->op.write.result->results[0].found)
+    if (call->op.write.result->results[0].holds)
         rpc_reply_done(call);
     else
         rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "election: not leader" });
@@ -202,6 +206,11 @@ void etcd_resign(struct call *call)
 
 /* ---- Leader and Observe */
 
+static void clear_observer(void *observer)
+{
+    range_clear(&((struct observer *)observer)->candidates);
+}
+
 /* NULL: the call has failed. */
 static struct observer *observer_new(struct call *call)
 {
@@ -209,67 +218,89 @@ static struct observer *observer_new(struct call *call)
     if (!check_request(call))
         return NULL;
     struct observer *observer = rpc_state(call, sizeof *observer);
-    observer->oldest.key = name_with(call, request->name, '/');
-    observer->oldest.range_end = name_with(call, request->name, '/' + 1);
+    call->rpc->clear_state = clear_observer;
+    observer->watch.lower = slice_of_field(name_with(call, request->name, '/'));
+    observer->watch.upper = slice_of_field(name_with(call, request->name, '/' + 1));
+    observer->watch.keys_only = true;
     observer->oldest.sort_target = ETCD__RANGE_REQUEST__TARGET__CREATE;
     observer->oldest.limit = 1;
     return observer;
 }
 
-static Etcd__LeaderResponse *leader_of(struct call *call, const Etcd__RangeResponse *seen)
+static void on_leader_read(struct call *call)
 {
-    Etcd__LeaderResponse *response = MESSAGE_NEW(&call->rpc->results, leader_response);
-    response->header = seen->header;
-    response->kv = seen->kvs[0];
-    return response;
+    struct observer *observer = call->rpc->state;
+    struct range_read *candidates = &observer->candidates;
+    struct slice items = candidates->items;
+    struct kv_item item;
+    if (kv_items_next(&items, &item)) {
+        Etcd__LeaderResponse response = ETCD__LEADER_RESPONSE__INIT;
+        Etcd__Header header = rpc_header(call, candidates->view.revision - 1);
+        Etcd__KeyValue kv = key_value_of(&item);
+        response.header = &header;
+        response.kv = &kv;
+        observer->done(call, &response);
+    } else if (candidates->n > 0) {
+        range_fetch(call, candidates, on_leader_read);
+    } else {
+        observer->done(call, NULL);
+    }
 }
 
-static void reply_leader(struct call *call, Etcd__RangeResponse *seen)
+/* In the view `watch.next`; at first, at the latest revision. */
+static void read_leader(struct call *call, void (*done)(struct call *, Etcd__LeaderResponse *))
 {
-    if (seen->n_kvs == 0)
+    struct observer *observer = call->rpc->state;
+    observer->done = done;
+    observer->candidates = (struct range_read){
+        .request = &observer->oldest,
+        .keys = { true, observer->watch.lower, observer->watch.upper },
+        .view = observer->watch.next,
+    };
+    range_measure(call, &observer->candidates, on_leader_read);
+}
+
+static void reply_leader(struct call *call, Etcd__LeaderResponse *leader)
+{
+    if (leader == NULL)
         rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "election: no leader" });
     else
-        rpc_reply(call, leader_of(call, seen));
+        rpc_reply(call, leader);
 }
 
 void etcd_leader(struct call *call)
 {
-    struct observer *observer = observer_new(call);
-    if (observer != NULL)
-        range_read(call, &observer->oldest, reply_leader);
+    if (observer_new(call) != NULL)
+        read_leader(call, reply_leader);
 }
 
 /* An observer reads the candidates at each revision that changed them, so it misses no leader. */
 static void on_candidates_changed(struct call *call)
 {
     struct observer *observer = call->rpc->state;
-    struct changes_head head;
+    struct kv_change first;
     if (rpc_failed(call, 0))
         return;
-    if (call->op.watch.parts.n == 0) {
+    if (!kv_page_next_change(&call->op.watch.changes, &(size_t){ 0 }, &first)) {
         call_watch(call, &observer->watch, on_candidates_changed);
         return;
     }
-    changes_read_head(blob_slice(call->op.watch.parts.at[0]), &head);
+    observer->watch.next = kv_view_at(first.item.revision);
     op_clear_result(&call->op); /* the client may be slow */
-    observer->oldest.revision = (int64_t)head.at.revision;
-    observer->oldest.serializable = true;
     observer->busy = false;
     stream_wake(call);
 }
 
-static void send_leader(struct call *call, Etcd__RangeResponse *seen)
+static void send_leader(struct call *call, Etcd__LeaderResponse *leader)
 {
     struct observer *observer = call->rpc->state;
-    if (observer->oldest.revision > 0)
-        seen->header->revision = observer->oldest.revision;
-    if (seen->n_kvs > 0 && seen->kvs[0]->mod_revision != observer->sent_revision) {
-        observer->sent_revision = seen->kvs[0]->mod_revision;
-        stream_send(call, leader_of(call, seen));
+    if (leader != NULL && leader->kv->mod_revision != observer->sent_revision) {
+        observer->sent_revision = leader->kv->mod_revision;
+        stream_send(call, leader);
     }
-    observer->watch.revision = (uint64_t)seen->header->revision + 1;
-    observer->watch.part = 0;
-    rpc_drop_results(call);
+    observer->watch.next = observer->candidates.view;
+    range_drop_page(call, &observer->candidates);
+    range_clear(&observer->candidates);
     call_watch(call, &observer->watch, on_candidates_changed);
 }
 
@@ -279,16 +310,12 @@ static void observe(struct call *call)
     if (observer->busy)
         return;
     observer->busy = true;
-    range_read(call, &observer->oldest, send_leader);
+    read_leader(call, send_leader);
 }
 
 void etcd_observe(struct call *call)
 {
-    static const struct stream_events events = { observe, NULL };
-    struct observer *observer = observer_new(call);
-    if (observer == NULL)
-        return;
-    observer->watch.lower = slice_of_field(observer->oldest.key);
-    observer->watch.upper = slice_of_field(observer->oldest.range_end);
-    stream_open(call, &events);
+    static const struct stream_events events = { .ready = observe };
+    if (observer_new(call) != NULL)
+        stream_open(call, &events);
 }

@@ -100,17 +100,24 @@ struct hashing {
     uint64_t latest; /* the store's revision at the start */
 };
 
+static void hash_page(struct call *call);
+
+static void read_next_page(struct call *call)
+{
+    call_submit_op(call, hash_page);
+}
+
 static void hash_page(struct call *call)
 {
     struct hashing *hashing = call->rpc->state;
     struct kv_item item;
     if (rpc_failed(call, 0))
         return;
-    for (size_t at = 0; kv_page_next(&call->op.list.items, &at, &item);)
+    for (size_t at = 0; kv_page_next(&call->op.list.page.items, &at, &item);)
         hashing->hash = checksum(checksum(hashing->hash + item.revision, item.key), item.value);
-    if (call->op.list.more) {
+    if (call->op.list.page.more) {
         op_next_page(&call->op);
-        call_submit_op(call, hash_page);
+        rpc_defer(call, read_next_page);
         return;
     }
     Etcd__Header header = rpc_header(call, hashing->latest);
@@ -133,8 +140,6 @@ static void begin_hashing(struct call *call)
     call->parameters.consistency = CONSISTENCY_STALE; /* that revision does not change */
     if (revision > hashing->latest)
         rpc_fail(call, error_of(ERR_OUT_OF_RANGE, NULL));
-    else if (revision < call->node.compacted)
-        rpc_fail(call, error_of(ERR_COMPACTED, NULL));
     else
         call_list(call, &(struct list_query) { .limit = PAGE_KEYS_MAX }, revision, hash_page);
 }
@@ -157,7 +162,7 @@ static void send_health(struct call *call)
 /* As a stream of one message, because rpc_reply would add a header. */
 static void reply_health(struct call *call)
 {
-    static const struct stream_events events = { send_health, NULL };
+    static const struct stream_events events = { .ready = send_health };
     stream_open(call, &events);
 }
 

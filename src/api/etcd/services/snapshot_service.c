@@ -80,7 +80,7 @@ static void on_closed(struct call *call)
 
 static void on_snapshot_created(struct call *call)
 {
-    static const struct stream_events events = { on_ready, on_closed };
+    static const struct stream_events events = { .ready = on_ready, .closed = on_closed };
     if (rpc_failed(call, 0))
         return;
     struct transfer *transfer = rpc_state(call, sizeof *transfer);

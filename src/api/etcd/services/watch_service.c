@@ -4,11 +4,14 @@
  * behind, changes are dropped and the cursor stays, so a slow client holds no memory.  A response
  * has only whole revisions, because clients resume after the last event that they got.
  *
+ * A revision that takes several pages is read twice: without values for its size, then to send it
+ * as the client reads.  Meanwhile that watcher is the stream's *sender*, and all others wait.
+ *
  * A progress response at revision R promises that every watcher has all events up to R, and none
  * beyond.  So later events are held back until all watchers have passed R. */
 #include "../key_range.h"
-#include "../rpc_stream.h"
 #include "services.h"
+#include "watch_events.h"
 
 #include <bsd/sys/tree.h>
 
@@ -16,7 +19,7 @@ enum {
     NO_WATCHER = -1,
     NOTIFY_MS = 5000,             /* between notifications of an idle watcher that wants them */
     RESUMED_MAX = 16,             /* stalled watchers that resume at a time */
-    FRAGMENT_BYTES = 1024 * 1024,
+    HEAD_SIZE_MAX = 128,          /* of a response without its events */
 };
 
 struct watcher {
@@ -24,13 +27,12 @@ struct watcher {
     TAILQ_ENTRY(watcher) link;
     struct watchers *list;  /* in which it waits without an operation; or NULL */
     struct call *stream, *call;
-    int64_t id;
+    struct event_format format;
     uint64_t next;          /* all events before this revision were sent */
     uint64_t future;        /* the revision that it starts at, if the store was not there yet */
-    bool no_puts, no_deletes, notifies, fragments, resumed;
+    bool notifies, resumed;
     struct watch_cursor watch;
-    struct watch_parts buffered; /* not sent yet */
-    size_t reserved;          /* for these */
+    struct kv_position read_from; /* of its latest operation */
     size_t cost;              /* reserved for the watcher itself */
     unsigned char bounds[];
 };
@@ -47,11 +49,14 @@ struct watching {
     struct watchers stalled; /* until the client catches up */
     struct watchers held;    /* until the progress response is sent */
     unsigned n_resumed;
+    struct watcher *sender;   /* or NULL */
+    struct event_batch batch; /* the sender's revision */
+    struct watcher *created;  /* its confirmation waits for the sender; or NULL */
 };
 
 static int compare_ids(const struct watcher *a, const struct watcher *b)
 {
-    return (a->id > b->id) - (a->id < b->id);
+    return (a->format.watch_id > b->format.watch_id) - (a->format.watch_id < b->format.watch_id);
 }
 
 RB_GENERATE_INTERNAL(watcher_tree, watcher, by_id, compare_ids, static __attribute__((unused)))
@@ -63,7 +68,7 @@ static struct watching *watching_of(const struct watcher *watcher)
 
 static struct watcher *find(struct watching *watching, int64_t id)
 {
-    return RB_FIND(watcher_tree, &watching->all, &(struct watcher){ .id = id });
+    return RB_FIND(watcher_tree, &watching->all, &(struct watcher){ .format.watch_id = id });
 }
 
 static void respond(struct call *call, uint64_t revision, Etcd__WatchResponse response)
@@ -100,11 +105,8 @@ static void move_to_list(struct watcher *watcher, struct watchers *list)
 }
 
 /* It has processed its changes: another stalled watcher may read. */
-static void release_buffered(struct watcher *watcher)
+static void end_resumption(struct watcher *watcher)
 {
-    watch_parts_clear(&watcher->buffered);
-    rpc_release(watcher->stream, watcher->reserved);
-    watcher->reserved = 0;
     if (!watcher->resumed)
         return;
     watcher->resumed = false;
@@ -114,7 +116,7 @@ static void release_buffered(struct watcher *watcher)
 
 static void drop(struct watcher *watcher)
 {
-    release_buffered(watcher);
+    end_resumption(watcher);
     advance(watcher, UINT64_MAX);
     move_to_list(watcher, NULL);
     RB_REMOVE(watcher_tree, &watching_of(watcher)->all, watcher);
@@ -125,7 +127,7 @@ static void drop(struct watcher *watcher)
 static void cancel(struct watcher *watcher, Etcd__WatchResponse response)
 {
     response.canceled = true;
-    response.watch_id = response.created ? NO_WATCHER : watcher->id;
+    response.watch_id = response.created ? NO_WATCHER : watcher->format.watch_id;
     respond(watcher->stream, rpc_revision(worker_node_status(watcher->call->worker)), response);
     drop(watcher);
 }
@@ -148,118 +150,173 @@ static void fail(struct watcher *watcher, enum err err, bool is_new)
 
 /* ---- events */
 
-static uint64_t revision_of(const struct blob *part)
-{
-    struct changes_head head;
-    changes_read_head(blob_slice(part), &head);
-    return head.at.revision;
-}
-
-static Etcd__KeyValue *version_of(struct arena *arena, struct slice key, const struct kv_version *v)
-{
-    return key_value_of(arena, &(struct kv_item){ key, v->value, v->revision, v->create_revision,
-                                                  v->version, v->lease });
-}
-
-static Etcd__Event *event_of(struct arena *arena, const struct kv_change *change, uint64_t revision,
-                             bool with_previous)
-{
-    Etcd__Event *event = MESSAGE_NEW(arena, event);
-    event->type = change->exists ? ETCD__EVENT__TYPE__PUT : ETCD__EVENT__TYPE__DELETE;
-    event->kv = version_of(arena, change->key, &change->after);
-    event->kv->mod_revision = (int64_t)revision;
-    if (with_previous && change->existed && !change->old_omitted)
-        event->prev_kv = version_of(arena, change->key, &change->before);
-    return event;
-}
-
-/* Sends what was gathered of the revisions before `end`. */
-static void send_events(struct watcher *watcher, uint64_t end)
-{
-    Etcd__WatchResponse response = { .watch_id = watcher->id, .fragment = true };
-    struct blob **parts = watcher->buffered.at;
-    struct arena arena = { 0 };
-    struct kv_change change;
-    size_t bytes = 0;
-    for (uint32_t i = 0; i < watcher->buffered.n && revision_of(parts[i]) < end; i++) {
-        for (size_t at = 0; changes_next(blob_slice(parts[i]), &at, &change);) {
-            if (!watch_contains(&watcher->watch, change.key) ||
-                (change.exists ? watcher->no_puts : watcher->no_deletes))
-                continue;
-            Etcd__Event *event =
-                event_of(&arena, &change, revision_of(parts[i]), watcher->watch.previous);
-            size_t size = watcher->fragments ? protobuf_c_message_get_packed_size(&event->base) : 0;
-            if (bytes > 0 && bytes + size > FRAGMENT_BYTES) {
-                respond(watcher->stream, end - 1, response);
-                response.n_events = bytes = 0;
-            }
-            bytes += size;
-            MESSAGE_ADD(&arena, &response, events, event);
-        }
-    }
-    response.fragment = false;
-    if (response.n_events > 0)
-        respond(watcher->stream, end - 1, response);
-    arena_clear(&arena);
-}
-
 static void on_changes(struct call *call);
 
+/* A watcher that a progress response waits for must not wait for changes.  But the revision of that
+ * response may be a delete that is still being applied: then it looks again a little later. */
 static void read_changes(struct watcher *watcher)
 {
+    struct watching *watching = watching_of(watcher);
     struct call *call = watcher->call;
-    watcher->watch.no_wait = watcher->resumed || watcher->watch.part > 0 ||
-                             watcher->next <= watching_of(watcher)->progress;
+    bool lags = watcher->next <= watching->progress;
+    bool is_stuck = watcher->watch.no_wait &&
+                    !kv_position_before(watcher->read_from, watcher->watch.next);
+    watcher->watch.no_wait = watcher->resumed || watching->sender == watcher || (lags && !is_stuck);
+    watcher->read_from = watcher->watch.next;
     atomic_store_explicit(&call->op.cancelled, false, memory_order_relaxed);
-    call->parameters.timeout_ms = watcher->notifies ? NOTIFY_MS : WATCH_WAIT_MAX_MS;
+    call->parameters.timeout_ms = lags && is_stuck    ? 1
+                                  : watcher->notifies ? NOTIFY_MS
+                                                      : WATCH_WAIT_MAX_MS;
     call_watch(call, &watcher->watch, on_changes);
 }
 
-/* Everything before `end` has been read: sends as much of it as may be sent now. */
-static void deliver(struct watcher *watcher, uint64_t end)
+static void move_cursor(struct watcher *watcher, uint64_t revision)
+{
+    watcher->watch.next = (struct kv_position){ revision, 0 };
+}
+
+static void begin_batch(struct watcher *watcher, uint64_t end)
 {
     struct watching *watching = watching_of(watcher);
-    bool behind = stream_is_behind(watcher->stream);
-    uint64_t first = watcher->buffered.n > 0 ? revision_of(watcher->buffered.at[0]) : end;
-    if (first < end && behind) {
-        end = first;
+    watching->batch = (struct event_batch){ .end = end };
+    if (end - 1 > watching->sent)
+        watching->sent = end - 1;
+}
+
+/* Sends as much of the page as may be sent now; its first event is of revision `first`.  Returns
+ * the revision to continue at. */
+static uint64_t deliver(struct watcher *watcher, const struct kv_page *changes, uint64_t first)
+{
+    struct watching *watching = watching_of(watcher);
+    uint64_t end = watcher->watch.next.revision;
+    if (watching->sender != NULL || stream_is_behind(watcher->stream) ||
+        !stream_fits(watcher->stream, changes->size)) {
         move_to_list(watcher, &watching->stalled);
-    } else if (first < end && watching->progress > 0 && end > watching->progress + 1) {
-        end = first > watching->progress ? first : watching->progress + 1;
+        return first;
+    }
+    if (watching->progress > 0 && first > watching->progress) {
+        move_to_list(watcher, &watching->held);
+        return first;
+    }
+    if (first == end) { /* the page ends inside this revision */
+        begin_batch(watcher, first + 1);
+        watching->sender = watcher;
+        watcher->watch.keys_only = true;
+        return first;
+    }
+    if (watching->progress > 0 && end > watching->progress + 1) {
+        end = watching->progress + 1;
         move_to_list(watcher, &watching->held);
     }
-    if (first < end)
-        send_events(watcher, end);
-    else if (watcher->notifies && !watcher->watch.no_wait && !behind && watching->progress == 0 &&
-             end != watcher->future)
-        respond(watcher->stream, end - 1, (Etcd__WatchResponse){ .watch_id = watcher->id });
-    release_buffered(watcher);
-    advance(watcher, end);
-    watcher->watch.revision = end;
-    watcher->watch.part = 0;
+    begin_batch(watcher, end);
+    events_measure(&watcher->format, changes, &watching->batch);
+    events_send(watcher->stream, &watcher->format, changes, &watching->batch);
+    return end;
+}
+
+static void notify(struct watcher *watcher)
+{
+    const struct watching *watching = watching_of(watcher);
+    uint64_t next = watcher->watch.next.revision;
+    if (watcher->notifies && !watcher->watch.no_wait && watching->sender == NULL &&
+        !stream_is_behind(watcher->stream) && watching->progress == 0 && next != watcher->future)
+        respond(watcher->stream, next - 1,
+                (Etcd__WatchResponse){ .watch_id = watcher->format.watch_id });
+}
+
+/* ---- the sender */
+
+static void end_sending(struct watcher *watcher)
+{
+    watching_of(watcher)->sender = NULL;
+    watcher->watch.keys_only = false;
+    stream_wake(watcher->stream);
+}
+
+/* These two return false if the watcher must not read on now. */
+static bool on_page_measured(struct watcher *watcher, const struct kv_page *changes)
+{
+    struct event_batch *batch = &watching_of(watcher)->batch;
+    events_measure(&watcher->format, changes, batch);
+    if (watcher->watch.next.revision < batch->end)
+        return true;
+    if (watcher->stream->rpc->grpc != NULL && !watcher->format.fragments &&
+        batch->bytes > GRPC_MESSAGE_MAX - HEAD_SIZE_MAX) {
+        end_sending(watcher);
+        cancel(watcher, (Etcd__WatchResponse){
+                            .cancel_reason = field_of_text("the events of one revision exceed "
+                                                           "2 GiB: watch with `fragment`") });
+        return false;
+    }
+    watcher->watch.keys_only = false;
+    move_cursor(watcher, batch->end - 1);
+    return true;
+}
+
+static bool on_page_to_send(struct watcher *watcher, const struct kv_page *changes)
+{
+    struct event_batch *batch = &watching_of(watcher)->batch;
+    if (!stream_fits(watcher->stream, changes->size)) {
+        watcher->watch.next = watcher->read_from;
+        return false;
+    }
+    events_send(watcher->stream, &watcher->format, changes, batch);
+    if (batch->n > 0) {
+        if (watcher->watch.next.revision >= batch->end)
+            rpc_fail(watcher->stream, ETCD_VIEW_CHANGED);
+        return !stream_is_behind(watcher->stream);
+    }
+    end_sending(watcher);
+    move_cursor(watcher, batch->end);
+    advance(watcher, batch->end);
+    return true;
+}
+
+/* ---- a completed read */
+
+static void on_read_failed(struct watcher *watcher, enum err err)
+{
+    struct watching *watching = watching_of(watcher);
+    bool is_refusal = err == ERR_COMPACTED || err == ERR_FORBIDDEN;
+    if (watching->sender == watcher && watcher->watch.keys_only) /* nothing is sent yet */
+        end_sending(watcher);
+    if (watching->sender == NULL || !is_refusal) {
+        fail(watcher, err, false);
+    } else if (watching->sender == watcher) { /* the client will resume, and be refused then */
+        rpc_fail(watcher->stream, ETCD_VIEW_CHANGED);
+    } else { /* it will read again, and be refused again */
+        watcher->watch.next = watcher->read_from;
+        end_resumption(watcher);
+        move_to_list(watcher, &watching->stalled);
+    }
+}
+
+static bool on_page(struct watcher *watcher, const struct kv_page *changes)
+{
+    uint64_t first = events_first_revision(&watcher->format, changes);
+    if (first != UINT64_MAX)
+        move_cursor(watcher, deliver(watcher, changes, first));
+    else
+        notify(watcher);
+    end_resumption(watcher);
+    advance(watcher, watcher->watch.next.revision);
+    return watcher->list == NULL;
 }
 
 static void on_changes(struct call *call)
 {
     struct watcher *watcher = call->ctx;
-    const struct watch_cursor *watch = &watcher->watch;
-    const struct watch_parts *parts = &call->op.watch.parts;
-    enum err err = call->op.err;
-    size_t bytes = 0;
-    for (uint32_t i = 0; i < parts->n; i++) {
-        watch_parts_add(&watcher->buffered, parts->at[i]);
-        bytes += parts->at[i]->size;
+    if (call->op.err != OK) {
+        on_read_failed(watcher, call->op.err);
+        return;
     }
-    op_clear_result(&call->op); /* the watcher may be stalled */
-    if (err == OK && watch->part > 0 && watch->revision == watcher->next) { /* a large revision */
-        watcher->reserved += bytes;
-        err = rpc_reserve(watcher->stream, bytes) ? OK : ERR_OVERLOADED;
-    } else if (err == OK) {
-        deliver(watcher, watch->revision);
-    }
-    if (err != OK)
-        fail(watcher, err, false);
-    else if (watcher->list == NULL)
+    struct kv_page changes = call->op.watch.changes; /* a stalled watcher must not hold it */
+    call->op.watch.changes = (struct kv_page){ 0 };
+    bool reads_on = watching_of(watcher)->sender != watcher ? on_page(watcher, &changes)
+                    : watcher->watch.keys_only              ? on_page_measured(watcher, &changes)
+                                                            : on_page_to_send(watcher, &changes);
+    kv_page_clear(&changes);
+    if (reads_on)
         read_changes(watcher);
 }
 
@@ -269,19 +326,18 @@ static void on_changes(struct call *call)
 static void on_first_read(struct call *call)
 {
     struct watcher *watcher = call->ctx;
-    watching_of(watcher)->busy = false;
+    struct watching *watching = watching_of(watcher);
+    watching->created = watching->sender != NULL ? watcher : NULL;
+    if (watching->created != NULL)
+        return;
+    watching->busy = false;
     stream_wake(watcher->stream);
     if (call->op.err != OK && call->op.err != ERR_COMPACTED) {
         fail(watcher, call->op.err, true);
         return;
     }
     respond(watcher->stream, call->node.revision,
-            (Etcd__WatchResponse){ .watch_id = watcher->id, .created = true });
-    if (watcher->next < call->node.compacted) {
-        call->op.err = ERR_COMPACTED;
-        if (call->op.watch.oldest < call->node.compacted)
-            call->op.watch.oldest = call->node.compacted;
-    }
+            (Etcd__WatchResponse){ .watch_id = watcher->format.watch_id, .created = true });
     on_changes(call);
 }
 
@@ -296,7 +352,8 @@ static void read_first(struct call *call)
         watcher->next = call->node.revision + 1;
     if (watcher->next > call->node.revision + 1)
         watcher->future = watcher->next;
-    watcher->watch.revision = watcher->next;
+    move_cursor(watcher, watcher->next);
+    watcher->read_from = watcher->watch.next;
     watcher->watch.no_wait = true;
     call_watch(call, &watcher->watch, on_first_read);
 }
@@ -321,10 +378,10 @@ static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *r
     watcher->next = request->start_revision > 0 ? (uint64_t)request->start_revision : 0;
     watcher->watch.previous = request->prev_kv;
     watcher->notifies = request->progress_notify;
-    watcher->fragments = request->fragment;
+    watcher->format.fragments = request->fragment;
     for (size_t i = 0; i < request->n_filters; i++) {
-        watcher->no_puts |= request->filters[i] == ETCD__WATCH_CREATE__FILTER__NOPUT;
-        watcher->no_deletes |= request->filters[i] == ETCD__WATCH_CREATE__FILTER__NODELETE;
+        watcher->format.no_puts |= request->filters[i] == ETCD__WATCH_CREATE__FILTER__NOPUT;
+        watcher->format.no_deletes |= request->filters[i] == ETCD__WATCH_CREATE__FILTER__NODELETE;
     }
     return watcher;
 }
@@ -355,7 +412,7 @@ static void create(struct call *call, const Etcd__WatchCreate *request)
     while (request->watch_id == 0 && find(watching, watching->next_id) != NULL)
         watching->next_id++;
     struct watcher *watcher = new_watcher(call, request);
-    watcher->id = request->watch_id != 0 ? request->watch_id : watching->next_id++;
+    watcher->format.watch_id = request->watch_id != 0 ? request->watch_id : watching->next_id++;
     RB_INSERT(watcher_tree, &watching->all, watcher);
     watching->busy = true;
     if (rpc_reserve(call, watcher->cost))
@@ -432,16 +489,24 @@ static void on_ready(struct call *call)
 {
     struct watching *watching = call->rpc->state;
     const Etcd__WatchRequest *request;
+    if (watching->sender == NULL && watching->created != NULL)
+        on_first_read(watching->created->call);
+    if (watching->sender != NULL) {
+        if (!watching->sender->call->submitted)
+            read_changes(watching->sender);
+        return;
+    }
     if (watching->progress > 0 && watching->n_lagging == 0)
         end_progress(call);
-    while (watching->n_resumed < RESUMED_MAX && !TAILQ_EMPTY(&watching->stalled)) {
+    while (watching->sender == NULL && !stream_is_behind(call) &&
+           watching->n_resumed < RESUMED_MAX && !TAILQ_EMPTY(&watching->stalled)) {
         struct watcher *watcher = TAILQ_FIRST(&watching->stalled);
         move_to_list(watcher, NULL);
         watcher->resumed = true;
         watching->n_resumed++;
         read_changes(watcher);
     }
-    while (!watching->busy && (request = stream_receive(call)) != NULL)
+    while (watching->sender == NULL && !watching->busy && (request = stream_receive(call)) != NULL)
         serve(call, request);
 }
 
@@ -454,7 +519,7 @@ static void on_closed(struct call *call)
 
 void etcd_watch(struct call *call)
 {
-    static const struct stream_events events = { on_ready, on_closed };
+    static const struct stream_events events = { .ready = on_ready, .closed = on_closed };
     struct watching *watching = rpc_state(call, sizeof *watching);
     TAILQ_INIT(&watching->stalled);
     TAILQ_INIT(&watching->held);

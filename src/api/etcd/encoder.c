@@ -1,0 +1,198 @@
+/* encoder.c - protobuf by hand for KeyValue and Event, which are most of all bytes sent.  All
+ * other fields, and all JSON, are written by their descriptors. */
+#include "encoder.h"
+
+enum { VARINT = 0, DELIMITED = 2 }; /* wire types */
+
+/* Field numbers, as in etcd.proto. */
+enum { KEY = 1, CREATE_REVISION, MOD_REVISION, VERSION, VALUE, LEASE };
+enum { EVENT_TYPE = 1, EVENT_KV, EVENT_PREV_KV };
+
+/* ---- sizes */
+
+static size_t varint_size(uint64_t number)
+{
+    return (size_t)(70 - __builtin_clzll(number | 1)) / 7;
+}
+
+static size_t number_size(uint64_t number)
+{
+    return number == 0 ? 0 : 1 + varint_size(number);
+}
+
+uint64_t nested_size(uint64_t content_size)
+{
+    return 1 + varint_size(content_size) + content_size;
+}
+
+static size_t key_value_content(const struct kv_item *item, bool with_value)
+{
+    size_t value_size = with_value ? item->value_size : 0;
+    return number_size(item->key.size) + item->key.size + number_size(item->create_revision) +
+           number_size(item->revision) + number_size(item->version) + number_size(value_size) +
+           value_size + number_size(item->lease);
+}
+
+size_t key_value_size(const struct kv_item *item, bool with_value)
+{
+    return (size_t)nested_size(key_value_content(item, with_value));
+}
+
+static size_t event_content(const struct kv_change *change)
+{
+    return number_size(change->deleted) + key_value_size(&change->item, true) +
+           (change->has_previous ? key_value_size(&change->previous, true) : 0);
+}
+
+size_t event_size(const struct kv_change *change)
+{
+    return (size_t)nested_size(event_content(change));
+}
+
+size_t encoded_size(encode_fn *encode, const void *arg)
+{
+    struct encoder counter = { 0 };
+    encode(&counter, arg);
+    return counter.size;
+}
+
+/* ---- protobuf; each returns the end of what it wrote */
+
+static unsigned char *put_tagged(unsigned char *at, unsigned field, unsigned type, uint64_t number)
+{
+    *at++ = (unsigned char)(field << 3 | type);
+    for (; number >= 0x80; number >>= 7)
+        *at++ = (unsigned char)(number | 0x80);
+    *at++ = (unsigned char)number;
+    return at;
+}
+
+static unsigned char *put_number(unsigned char *at, unsigned field, uint64_t number)
+{
+    return number == 0 ? at : put_tagged(at, field, VARINT, number);
+}
+
+static unsigned char *put_bytes(unsigned char *at, unsigned field, struct slice bytes)
+{
+    return bytes.size == 0 ? at : slice_copy(put_tagged(at, field, DELIMITED, bytes.size), bytes);
+}
+
+static unsigned char *put_key_value(unsigned char *at, unsigned field, const struct kv_item *item,
+                                    bool with_value)
+{
+    at = put_tagged(at, field, DELIMITED, key_value_content(item, with_value));
+    at = put_bytes(at, KEY, item->key);
+    at = put_number(at, CREATE_REVISION, item->create_revision);
+    at = put_number(at, MOD_REVISION, item->revision);
+    at = put_number(at, VERSION, item->version);
+    if (with_value)
+        at = put_bytes(at, VALUE, item->value);
+    return put_number(at, LEASE, item->lease);
+}
+
+static void put_event(unsigned char *at, unsigned field, const struct kv_change *change)
+{
+    at = put_tagged(at, field, DELIMITED, event_content(change));
+    at = put_number(at, EVENT_TYPE, change->deleted);
+    at = put_key_value(at, EVENT_KV, &change->item, true);
+    if (change->has_previous)
+        put_key_value(at, EVENT_PREV_KV, &change->previous, true);
+}
+
+/* ---- both formats */
+
+static bool is_list(const ProtobufCFieldDescriptor *field)
+{
+    return field != NULL && field->label == PROTOBUF_C_LABEL_REPEATED;
+}
+
+static const char *json_name(const ProtobufCFieldDescriptor *field)
+{
+    return field == NULL || is_list(field) ? NULL : field->name;
+}
+
+void encode_open(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
+                 const ProtobufCMessage *message, uint64_t content_size)
+{
+    if (encoder->json != NULL) {
+        json_open(encoder->json, json_name(field), '{');
+        message_write_members(encoder->json, message);
+        return;
+    }
+    if (field != NULL && encoder->at != NULL)
+        put_tagged(encoder->at + encoder->size, field->id, DELIMITED, content_size);
+    if (field != NULL)
+        encoder->size += 1 + varint_size(content_size);
+    encoder->size += encoder->at != NULL
+                         ? protobuf_c_message_pack(message, encoder->at + encoder->size)
+                         : protobuf_c_message_get_packed_size(message);
+}
+
+void encode_close(struct encoder *encoder)
+{
+    if (encoder->json != NULL)
+        json_close(encoder->json, '}');
+}
+
+void encode_open_list(struct encoder *encoder, const ProtobufCFieldDescriptor *field)
+{
+    if (encoder->json != NULL && is_list(field))
+        json_open(encoder->json, field->name, '[');
+}
+
+void encode_close_list(struct encoder *encoder, const ProtobufCFieldDescriptor *field)
+{
+    if (encoder->json != NULL && is_list(field))
+        json_close(encoder->json, ']');
+}
+
+Etcd__KeyValue key_value_of(const struct kv_item *item)
+{
+    Etcd__KeyValue kv = ETCD__KEY_VALUE__INIT;
+    kv.key = field_of(item->key);
+    kv.value = field_of(item->value);
+    kv.create_revision = (int64_t)item->create_revision;
+    kv.mod_revision = (int64_t)item->revision;
+    kv.version = (int64_t)item->version;
+    kv.lease = (int64_t)item->lease;
+    return kv;
+}
+
+void encode_key_value(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
+                      const struct kv_item *item, bool with_value)
+{
+    if (encoder->json != NULL) {
+        Etcd__KeyValue kv = key_value_of(item);
+        kv.value.len = with_value ? kv.value.len : 0;
+        message_write_json(encoder->json, json_name(field), &kv.base);
+        return;
+    }
+    if (encoder->at != NULL)
+        put_key_value(encoder->at + encoder->size, field->id, item, with_value);
+    encoder->size += key_value_size(item, with_value);
+}
+
+static void write_event_json(struct json *out, const char *name, const struct kv_change *change)
+{
+    Etcd__Event event = ETCD__EVENT__INIT;
+    Etcd__KeyValue kv = key_value_of(&change->item), previous;
+    event.type = change->deleted ? ETCD__EVENT__TYPE__DELETE : ETCD__EVENT__TYPE__PUT;
+    event.kv = &kv;
+    if (change->has_previous) {
+        previous = key_value_of(&change->previous);
+        event.prev_kv = &previous;
+    }
+    message_write_json(out, name, &event.base);
+}
+
+void encode_event(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
+                  const struct kv_change *change)
+{
+    if (encoder->json != NULL) {
+        write_event_json(encoder->json, json_name(field), change);
+        return;
+    }
+    if (encoder->at != NULL)
+        put_event(encoder->at + encoder->size, field->id, change);
+    encoder->size += event_size(change);
+}

@@ -1,0 +1,270 @@
+/* kv_response.c - measures the ranges of a response, then sends it in pieces.  A piece reaches from
+ * where the previous one ended to the first item that is not in memory. */
+#include "kv_response.h"
+
+#include "../security/audit_line.h"
+#include "rpc_stream.h"
+
+struct response_part {
+    struct response_part *parent, *next;   /* `next`: in the order of sending */
+    const ProtobufCFieldDescriptor *field; /* in the parent */
+    ProtobufCMessage *message;
+    uint64_t size; /* in protobuf, with its items and children */
+    struct range_read *range; /* or NULL */
+    const ProtobufCFieldDescriptor *items_field;
+};
+
+struct response {
+    struct response_part root, *newest;
+    Etcd__Header header;
+    uint64_t revision;
+    struct response_part *current; /* being measured, later being sent */
+    bool is_open;                  /* the beginning of `current` was sent */
+    bool fetching;
+    size_t kept; /* bytes of first pages */
+};
+
+/* ---- building */
+
+static void clear_response(void *state)
+{
+    struct response *response = state;
+    for (struct response_part *part = &response->root; part != NULL; part = part->next)
+        if (part->range != NULL)
+            range_clear(part->range);
+}
+
+static const ProtobufCFieldDescriptor *field_named(const struct response_part *part,
+                                                   const char *name)
+{
+    return protobuf_c_message_descriptor_get_field_by_name(part->message->descriptor, name);
+}
+
+struct response_part *response_begin(struct call *call, void *message, uint64_t revision)
+{
+    struct response *response = rpc_state(call, sizeof *response);
+    call->rpc->clear_state = clear_response;
+    response->root.message = message;
+    response->revision = revision;
+    return response->current = response->newest = &response->root;
+}
+
+struct response_part *response_add(struct call *call, struct response_part *parent,
+                                   const char *field, void *message)
+{
+    struct response *response = call->rpc->state;
+    struct response_part *part = arena_take(&call->rpc->arena, sizeof *part);
+    *part = (struct response_part){ .parent = parent,
+                                    .field = field_named(parent, field),
+                                    .message = message };
+    response->newest->next = part;
+    return response->newest = part;
+}
+
+struct range_read *response_add_range(struct call *call, struct response_part *part,
+                                      const char *field)
+{
+    part->items_field = field_named(part, field);
+    part->range = arena_take(&call->rpc->arena, sizeof *part->range);
+    *part->range = (struct range_read){ 0 };
+    return part->range;
+}
+
+/* ---- pieces */
+
+/* No item of this part remains to be fetched. */
+static bool is_in_memory(const struct response_part *part)
+{
+    return part->range == NULL || part->range->n_sent + part->range->n_items == part->range->n;
+}
+
+static void encode_items(struct encoder *encoder, const struct response_part *part)
+{
+    const struct range_read *range = part->range;
+    struct kv_item item;
+    if (range == NULL || range->n_items == 0)
+        return;
+    if (range->n_sent == 0)
+        encode_open_list(encoder, part->items_field);
+    for (struct slice items = range->items; kv_items_next(&items, &item);)
+        encode_key_value(encoder, part->items_field, &item, !range->request->keys_only);
+    if (is_in_memory(part))
+        encode_close_list(encoder, part->items_field);
+}
+
+static void open_part(struct encoder *encoder, const struct response_part *part)
+{
+    if (part->parent != NULL && part->parent->next == part)
+        encode_open_list(encoder, part->field);
+    encode_open(encoder, part->field, part->message, part->size);
+}
+
+/* Closes the parts that end with this one. */
+static void close_parts(struct encoder *encoder, const struct response_part *part)
+{
+    const struct response_part *stays_open = part->next != NULL ? part->next->parent : NULL;
+    for (; part != stays_open; part = part->parent) {
+        encode_close(encoder);
+        if (part->parent != stays_open)
+            encode_close_list(encoder, part->field);
+    }
+}
+
+static void encode_piece(struct encoder *encoder, const void *arg)
+{
+    const struct response *response = arg;
+    for (const struct response_part *part = response->current; part != NULL; part = part->next) {
+        if (part != response->current || !response->is_open)
+            open_part(encoder, part);
+        encode_items(encoder, part);
+        if (!is_in_memory(part))
+            return;
+        close_parts(encoder, part);
+    }
+}
+
+static void piece_sent(struct call *call)
+{
+    struct response *response = call->rpc->state;
+    response->is_open = true;
+    for (struct response_part *part; (part = response->current) != NULL;) {
+        bool ends = is_in_memory(part);
+        if (part->range != NULL)
+            range_page_sent(call, part->range);
+        if (!ends)
+            return;
+        response->current = part->next;
+    }
+}
+
+/* ---- as a stream */
+
+static void send_piece(struct call *call)
+{
+    struct response *response = call->rpc->state;
+    response->fetching = false;
+    if (!stream_fits(call, encoded_size(encode_piece, response))) { /* wait without the pages */
+        for (struct response_part *part = response->current; part != NULL; part = part->next)
+            if (part->range != NULL)
+                range_drop_page(call, part->range);
+        return;
+    }
+    stream_write(call, response->root.size, encode_piece, response);
+    piece_sent(call);
+    if (response->current == NULL)
+        rpc_fail(call, ETCD_OK);
+    else
+        stream_wake(call);
+}
+
+static void on_ready(struct call *call)
+{
+    struct response *response = call->rpc->state;
+    struct range_read *range = response->current->range;
+    if (response->fetching)
+        return;
+    response->fetching = range != NULL && range->n_items == 0 && range->n_sent < range->n;
+    if (response->fetching)
+        range_fetch(call, range, send_piece);
+    else
+        send_piece(call);
+}
+
+/* ---- measuring */
+
+/* Sets the size of a part and of all below it.  Returns the part that follows them. */
+static struct response_part *add_up(struct response_part *part)
+{
+    struct response_part *next = part->next;
+    if (part->range != NULL && part->message->descriptor == &etcd__range_response__descriptor) {
+        Etcd__RangeResponse *message = (Etcd__RangeResponse *)part->message;
+        message->count = (int64_t)part->range->count;
+        message->more = part->range->more;
+    }
+    part->size = protobuf_c_message_get_packed_size(part->message) +
+                 (part->range != NULL ? part->range->bytes : 0);
+    while (next != NULL && next->parent == part) {
+        struct response_part *child = next;
+        next = add_up(child);
+        part->size += nested_size(child->size);
+    }
+    return next;
+}
+
+static void begin_sending(struct call *call)
+{
+    static const struct stream_events events = { .ready = on_ready, .is_unary = true };
+    struct response *response = call->rpc->state;
+    struct response_part *root = response->current = &response->root;
+    bool is_whole = true;
+    if (response->revision == 0 && root->range != NULL)
+        response->revision = root->range->revision;
+    response->header = rpc_header(call, response->revision);
+    *rpc_header_slot(root->message) = &response->header;
+    add_up(root);
+    for (const struct response_part *part = root; part != NULL; part = part->next)
+        is_whole = is_whole && is_in_memory(part);
+    if (call->rpc->grpc != NULL && root->size > GRPC_MESSAGE_MAX)
+        rpc_fail(call, (struct rpc_error){ GRPC_RESOURCE_EXHAUSTED,
+                                           "the response would exceed gRPC's limit of 2 GiB: read "
+                                           "the range in pages, with a limit" });
+    else if (!is_whole || !rpc_reply_encoded(call, (size_t)root->size, encode_piece, response))
+        stream_open(call, &events);
+}
+
+/* False: all ranges are measured. */
+static bool find_unmeasured(struct response *response)
+{
+    while (response->current != NULL &&
+           (response->current->range == NULL || response->current->range->measured))
+        response->current = response->current->next;
+    return response->current != NULL;
+}
+
+static void measure_current(struct call *call);
+
+static void on_measured(struct call *call)
+{
+    struct response *response = call->rpc->state;
+    struct range_read *range = response->current->range;
+    if (response->kept > RANGE_PAGE_BYTES)
+        range_drop_page(call, range);
+    response->kept += range->held;
+    if (find_unmeasured(response))
+        rpc_defer(call, measure_current);
+    else
+        begin_sending(call);
+}
+
+static void measure_current(struct call *call)
+{
+    struct response *response = call->rpc->state;
+    range_measure(call, response->current->range, on_measured);
+}
+
+/* Reads are about to replace the result of the write in call->op.  False: memory is short. */
+static bool save_write_result(struct call *call)
+{
+    struct response *response = call->rpc->state;
+    size_t bytes = 0;
+    audit_response(call, 200);
+    call->is_audited = true;
+    call->parameters.min_revision = response->revision;
+    for (struct response_part *part = &response->root; part != NULL; part = part->next) {
+        if (part->range == NULL || part->range->items.size == 0)
+            continue;
+        part->range->items.data = arena_copy(&call->rpc->arena, part->range->items);
+        bytes += part->range->items.size;
+    }
+    return bytes <= RPC_ARENA_SMALL || rpc_reserve(call, bytes);
+}
+
+void response_send(struct call *call)
+{
+    if (!find_unmeasured(call->rpc->state))
+        begin_sending(call);
+    else if (op_write_result(&call->op) != NULL && !save_write_result(call))
+        rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
+    else
+        measure_current(call);
+}

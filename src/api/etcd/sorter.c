@@ -1,0 +1,83 @@
+/* sorter.c - appends items until it has too many, then sorts them and drops the later ones. */
+#include "sorter.h"
+
+#include <stdlib.h>
+
+enum { SURPLUS = 256 }; /* so that a small limit does not mean a sort for each item */
+
+static int compare_numbers(uint64_t a, uint64_t b)
+{
+    return (a > b) - (a < b);
+}
+
+static int compare_by(Etcd__RangeRequest__Target target, const struct kv_item *a,
+                      const struct kv_item *b)
+{
+    switch (target) {
+    case ETCD__RANGE_REQUEST__TARGET__VERSION:
+        return compare_numbers(a->version, b->version);
+    case ETCD__RANGE_REQUEST__TARGET__CREATE:
+        return compare_numbers(a->create_revision, b->create_revision);
+    case ETCD__RANGE_REQUEST__TARGET__MOD:
+        return compare_numbers(a->revision, b->revision);
+    case ETCD__RANGE_REQUEST__TARGET__VALUE:
+        return slice_compare(a->value, b->value);
+    default:
+        return slice_compare(a->key, b->key);
+    }
+}
+
+int sorter_compare(const Etcd__RangeRequest *request, const struct kv_item *a,
+                   const struct kv_item *b)
+{
+    int order = compare_by(request->sort_target, a, b);
+    if (order == 0)
+        return slice_compare(a->key, b->key);
+    return request->sort_order == ETCD__RANGE_REQUEST__ORDER__DESCEND ? -order : order;
+}
+
+static int compare(const void *a, const void *b, void *sorter)
+{
+    return sorter_compare(((struct sorter *)sorter)->request, a, b);
+}
+
+/* Keeps the first items, until they have `bytes` or reach the limit. */
+static void sort_and_truncate(struct sorter *sorter, size_t bytes)
+{
+    struct kv_page unsorted = sorter->items;
+    size_t n = (size_t)sorter->n, at = 0, kept = 0;
+    if (n == 0)
+        return;
+    struct kv_item *items = memory_grow(NULL, n, sizeof *items);
+    for (size_t i = 0; i < n; i++)
+        kv_page_next(&unsorted, &at, &items[i]);
+    qsort_r(items, n, sizeof *items, compare, sorter);
+    sorter->items = (struct kv_page){ 0 };
+    do {
+        sorter->last_at = sorter->items.size;
+        kv_page_add(&sorter->items, &items[kept++]);
+    } while (kept < n && kept < sorter->limit && sorter->items.size < bytes);
+    sorter->truncated = sorter->truncated || kept < n;
+    sorter->n = kept;
+    free(items);
+    kv_page_clear(&unsorted);
+}
+
+void sorter_add(struct sorter *sorter, const struct kv_item *item)
+{
+    struct kv_item last;
+    size_t at = sorter->last_at;
+    if (sorter->truncated && kv_page_next(&sorter->items, &at, &last) &&
+        sorter_compare(sorter->request, item, &last) > 0)
+        return;
+    kv_page_add(&sorter->items, item);
+    sorter->n++;
+    if (sorter->items.size > sorter->bytes_max ||
+        (sorter->n > SURPLUS && (sorter->n - SURPLUS) / 2 > sorter->limit))
+        sort_and_truncate(sorter, sorter->bytes_max / 2);
+}
+
+void sorter_finish(struct sorter *sorter)
+{
+    sort_and_truncate(sorter, SIZE_MAX);
+}

@@ -1,0 +1,30 @@
+/* sorter.h - finds the first items of a range in the order of a RangeRequest, in bounded memory.
+ *
+ * It is shown all items, in any order, and keeps the first ones that fit: a *batch*.  For the next
+ * batch it is shown all items again. */
+#ifndef API_ETCD_SORTER_H
+#define API_ETCD_SORTER_H
+
+#include "message.h"
+
+#include <holdfast/kv.h>
+
+struct sorter {
+    /* set by the caller; the rest is zero at first */
+    const Etcd__RangeRequest *request;
+    uint64_t limit;   /* of items; not 0 */
+    size_t bytes_max; /* a batch has at least one item; may be lowered at any time */
+
+    struct kv_page items; /* after sorter_finish: the batch, in order.  The caller frees it */
+    uint64_t n;
+    bool truncated; /* an item was dropped, so those after the one at `last_at` are, too */
+    size_t last_at;
+};
+
+/* Items with equal fields are in the order of their keys. */
+int sorter_compare(const Etcd__RangeRequest *request, const struct kv_item *a,
+                   const struct kv_item *b);
+void sorter_add(struct sorter *sorter, const struct kv_item *item); /* copies it */
+void sorter_finish(struct sorter *sorter);
+
+#endif
