@@ -57,7 +57,7 @@ static void apply(struct maker *maker, uint64_t first, uint32_t n)
     }
     struct blob *command = command_encode_program(maker->ops, n);
     if (command == NULL)
-        fail("cannot encode", ERR_TOO_LARGE);
+        fail("the values do not fit into a command", ERR_TOO_LARGE);
     struct record entry = { .index = statemachine_applied(maker->sm) + 1, .term = 1,
                             .kind = RAFT_DATA, .payload = blob_slice(command) };
     struct command_result result;

@@ -69,7 +69,7 @@ START_TEST(versions_count_puts_and_reset_after_a_delete)
     ck_assert(item.version == 4 && item.create_revision == 2 && item.revision == 4);
 
     const struct kv_result *gone = apply_one(&m, op_delete("a"))->results;
-    ck_assert(gone->found && gone->deleted == 1);
+    ck_assert(gone->deleted == 1);
     one = set(&m, "a", "5")->results;
     ck_assert(one->created && one->version == 1 && one->create_revision == 6);
 
@@ -110,13 +110,13 @@ START_TEST(operations_see_earlier_operations_of_their_batch)
     const struct command_result *result = apply_ops(&m, ops, 8);
     ck_assert_int_eq(result->err, OK);
     ck_assert_uint_eq(result->n, 8);
-    ck_assert(slice_equal(result->results[0].value, slice_text("old")));
-    ck_assert_uint_eq(result->results[0].revision, 2);
-    ck_assert(slice_equal(result->results[2].value, slice_text("new")));
-    ck_assert_uint_eq(result->results[2].revision, 3);
-    ck_assert(result->results[4].found);
-    ck_assert(!result->results[5].found && result->results[5].value.size == 0);
-    ck_assert(!result->results[7].found);
+    ck_assert(slice_equal(item_in(&result->results[0]).value, slice_text("old")));
+    ck_assert_uint_eq(item_in(&result->results[0]).revision, 2);
+    ck_assert(slice_equal(item_in(&result->results[2]).value, slice_text("new")));
+    ck_assert_uint_eq(item_in(&result->results[2]).revision, 3);
+    ck_assert_uint_eq(result->results[4].deleted, 1);
+    ck_assert_uint_eq(result->results[5].value.size, 0);
+    ck_assert_uint_eq(result->results[7].deleted, 0);
     ck_assert_uint_eq(statemachine_keys(m.sm), 1);
     ck_assert_str_eq(value_of(&m, "a"), "newer");
     machine_fini(&m);
@@ -131,7 +131,6 @@ START_TEST(one_failed_condition_applies_nothing)
     set(&m, "b", "1");
     machine_flush(&m);
     set(&m, "c", "1");
-    size_t bytes = statemachine_pending_bytes(m.sm);
     struct kv_op ops[] = { op_set("a", "2"), op_delete("b"),          op_delete_prefix(""),
                            op_set("d", "2"), if_revision(op_set("c", "2"), 9) };
     const struct command_result *result = apply_ops(&m, ops, 5);
@@ -141,7 +140,6 @@ START_TEST(one_failed_condition_applies_nothing)
     ck_assert_uint_eq(result->n, 0);
     ck_assert_uint_eq(result->revision, 4);
     ck_assert_uint_eq(statemachine_keys(m.sm), 3);
-    ck_assert_uint_eq(statemachine_pending_bytes(m.sm), bytes);
     ck_assert_str_eq(value_of(&m, "a"), "1");
     ck_assert_str_eq(value_of(&m, "b"), "1");
     ck_assert_str_eq(value_of(&m, "c"), "1");
@@ -194,22 +192,27 @@ END_TEST
 
 START_TEST(a_batch_returns_no_more_than_its_size_limit)
 {
-    static char value[BATCH_RESULT_MAX / 4];
+    enum { GETS = 8, SIZE = BATCH_RESULT_MAX / GETS - KV_ITEM_OVERHEAD - 1 };
+    static char value[SIZE];
     struct machine m;
     machine_init(&m);
-    struct kv_op large = { .type = KV_SET, .key = slice_text("large"),
-                           .value = slice_of(value, sizeof value) };
-    apply_one(&m, large);
-    struct kv_op gets[6];
-    gets[0] = op_set("a", "1");
-    for (int i = 1; i < 6; i++)
-        gets[i] = op_get("large");
-    ck_assert_int_eq(apply_ops(&m, gets, 5)->err, OK);
-    ck_assert_uint_eq(m.result.results[4].value.size, sizeof value);
-    gets[0] = op_set("a", "2");
-    ck_assert_int_eq(apply_ops(&m, gets, 6)->err, ERR_TOO_LARGE);
-    ck_assert_uint_eq(m.result.failed_op, 5);
+    apply_one(&m, (struct kv_op){ KV_SET, .key = slice_text("k"), .value = { value, SIZE } });
+    struct kv_op ops[GETS + 2] = { op_set("a", "1") };
+    for (int i = 1; i <= GETS; i++)
+        ops[i] = op_get("k");
+    ck_assert_int_eq(apply_ops(&m, ops, GETS + 1)->err, OK);
+    ck_assert_uint_eq(item_in(&m.result.results[GETS]).value.size, SIZE);
+    ops[0] = op_set("a", "2");
+    ops[GETS + 1] = op_get("a");
+    ck_assert_int_eq(apply_ops(&m, ops, GETS + 2)->err, ERR_TOO_LARGE);
+    ck_assert_uint_eq(m.result.failed_op, GETS + 1);
     ck_assert_str_eq(value_of(&m, "a"), "1");
+
+    struct kv_op deferrable[2 * GETS];
+    for (int i = 0; i < 2 * GETS; i++)
+        deferrable[i] = (struct kv_op){ KV_GET, .key = slice_text("k"), .deferrable = true };
+    ck_assert_int_eq(apply_ops(&m, deferrable, 2 * GETS)->err, OK);
+    ck_assert(m.result.results[2 * GETS - 1].deferred);
     machine_fini(&m);
 }
 END_TEST
@@ -220,8 +223,8 @@ START_TEST(results_stay_valid_after_a_flush)
     machine_init(&m);
     set(&m, "a", "kept");
     const struct command_result *result = apply_one(&m, op_get("a"));
-    struct slice value = result->results[0].value;
-    machine_flush(&m); /* frees the table in which the value stood */
+    struct slice value = item_in(&result->results[0]).value;
+    machine_flush(&m); /* frees the buffer that held the value */
     ck_assert(slice_equal(value, slice_text("kept")));
     machine_fini(&m);
 }
@@ -272,95 +275,18 @@ START_TEST(a_prefix_of_0xff_bytes_has_no_upper_bound)
 }
 END_TEST
 
-/* Sets keys p/0 .. p/n-1. */
-static void set_many(struct machine *m, uint32_t n)
-{
-    static struct kv_op ops[BATCH_OPS_MAX];
-    static char keys[BATCH_OPS_MAX][16];
-    for (uint32_t done = 0; done < n;) {
-        uint32_t part = n - done < BATCH_OPS_MAX ? n - done : BATCH_OPS_MAX;
-        for (uint32_t i = 0; i < part; i++) {
-            snprintf(keys[i], sizeof keys[i], "p/%07u", done + i);
-            ops[i] = op_set(keys[i], "");
-        }
-        ck_assert_int_eq(apply_ops(m, ops, part)->err, OK);
-        done += part;
-    }
-}
-
-START_TEST(delete_by_prefix_is_bounded)
-{
-    struct machine m;
-    machine_init(&m);
-    set_many(&m, BATCH_PREFIX_KEYS_MAX + 1);
-    machine_flush(&m);
-    struct kv_op ops[] = { op_set("a", "1"), op_delete_prefix("p/") };
-    ck_assert_int_eq(apply_ops(&m, ops, 2)->err, ERR_TOO_LARGE);
-    ck_assert_uint_eq(m.result.failed_op, 1);
-    ck_assert_uint_eq(m.result.failed_revision, 0);
-    ck_assert_uint_eq(statemachine_keys(m.sm), BATCH_PREFIX_KEYS_MAX + 1);
-    ck_assert_uint_eq(statemachine_pending_bytes(m.sm), 0);
-    ck_assert_ptr_null(value_of(&m, "a"));
-
-    struct kv_op parts[] = { op_delete_prefix("p/00"), op_delete_prefix("p/01") };
-    ck_assert_int_eq(apply_ops(&m, parts, 2)->err, ERR_TOO_LARGE); /* 100,000 and 1 */
-    ck_assert_uint_eq(m.result.failed_op, 1);
-    ck_assert_int_eq(apply_one(&m, op_delete("p/0000000"))->err, OK);
-    ck_assert_int_eq(apply_one(&m, op_delete_prefix("p/"))->err, OK);
-    ck_assert_uint_eq(m.result.results[0].deleted, BATCH_PREFIX_KEYS_MAX);
-    ck_assert_uint_eq(statemachine_keys(m.sm), 0);
-    machine_fini(&m);
-}
-END_TEST
-
 START_TEST(prefix_deletes_per_batch_are_limited)
 {
     struct machine m;
-    struct kv_op ops[BATCH_PREFIXES_MAX + 1];
+    struct kv_op ops[PROGRAM_RANGES_MAX + 1];
     machine_init(&m);
     set(&m, "a", "1");
-    for (int i = 0; i <= BATCH_PREFIXES_MAX; i++)
+    for (int i = 0; i <= PROGRAM_RANGES_MAX; i++)
         ops[i] = op_delete_prefix("a");
-    ck_assert_int_eq(apply_ops(&m, ops, BATCH_PREFIXES_MAX + 1)->err, ERR_TOO_LARGE);
-    ck_assert_uint_eq(m.result.failed_op, BATCH_PREFIXES_MAX);
+    ck_assert_int_eq(apply_ops(&m, ops, PROGRAM_RANGES_MAX + 1)->err, ERR_TOO_LARGE);
+    ck_assert_uint_eq(m.result.failed_op, PROGRAM_RANGES_MAX);
     ck_assert_uint_eq(statemachine_keys(m.sm), 1);
-    ck_assert_int_eq(apply_ops(&m, ops, BATCH_PREFIXES_MAX)->err, OK);
-    ck_assert_uint_eq(statemachine_keys(m.sm), 0);
-    machine_fini(&m);
-}
-END_TEST
-
-static unsigned more_parts;
-
-static void count_part(struct machine *m)
-{
-    (void)m;
-    more_parts++;
-}
-
-START_TEST(a_range_deleted_by_a_batch_is_not_scanned_again)
-{
-    enum { KEYS = 10000, PART = 1000 };
-    struct machine m;
-    machine_init(&m);
-    set_many(&m, KEYS);
-    m.part = PART;
-    m.between = count_part;
-    more_parts = 0;
-    const struct kv_op ops[] = {
-        op_delete_prefix("p/0001"),  op_delete_prefix("p/0003"), op_set("p/0001234", "1"),
-        op_delete_prefix("p/00"),    op_set("p/0005", "1"),      op_set("p/0005", "2"),
-        op_delete_prefix("p/0005"),  op_set("p/0006", "1"),      op_delete_prefix("p/"),
-        op_delete_prefix("p/0001"),  op_delete_prefix("p"),      op_set("p/1", "1"),
-        op_delete_prefix(""),        op_delete_prefix("p/"),
-    };
-    const uint64_t deleted[] = { 1000, 1000, 0, KEYS - 2000 + 1, 0, 0, 1, 0, 1, 0, 0, 0, 1, 0 };
-    enum { OPS = sizeof ops / sizeof ops[0] };
-    ck_assert_int_eq(apply_ops(&m, ops, OPS)->err, OK);
-    for (int i = 0; i < OPS; i++)
-        ck_assert_msg(m.result.results[i].deleted == deleted[i], "operation %d deleted %u", i,
-                      (unsigned)m.result.results[i].deleted);
-    ck_assert_uint_le(more_parts, KEYS / PART + 1);
+    ck_assert_int_eq(apply_ops(&m, ops, PROGRAM_RANGES_MAX)->err, OK);
     ck_assert_uint_eq(statemachine_keys(m.sm), 0);
     machine_fini(&m);
 }
@@ -384,17 +310,20 @@ START_TEST(keys_and_values_may_contain_any_bytes)
         { .type = KV_GET, .key = slice_of("\0", 1) },
     };
     ck_assert_int_eq(apply_ops(&m, ops, 4)->err, OK);
-    ck_assert(!m.result.results[2].found);
-    ck_assert(m.result.results[3].found && m.result.results[3].value.size == 0);
+    ck_assert_uint_eq(item_in(&m.result.results[2]).version, 0);
+    ck_assert_uint_eq(item_in(&m.result.results[3]).version, 1); /* empty, not absent */
     for (int flushed = 0; flushed < 2; flushed++) {
+        struct kv_position view = latest_view(&m);
         struct kv_item item;
-        ck_assert_int_eq(statemachine_read_begin(m.sm), OK);
-        ck_assert_int_eq(statemachine_get(m.sm, slice_of(key, sizeof key), &item), OK);
+        struct blob *buffer;
+        ck_assert_int_eq(statemachine_get(m.sm, view, ops[0].key, SIZE_MAX, &item, &buffer), OK);
         ck_assert(slice_equal(item.value, slice_of(value, sizeof value)));
-        ck_assert_int_eq(statemachine_get(m.sm, slice_of("\0", 1), &item), OK);
-        ck_assert_uint_eq(item.value.size, 0); /* empty, not absent */
-        ck_assert_int_eq(statemachine_get(m.sm, slice_of(key, 1), &item), ERR_KEY_NOT_FOUND);
-        statemachine_read_end(m.sm);
+        blob_unref(buffer);
+        ck_assert_int_eq(statemachine_get(m.sm, view, ops[1].key, SIZE_MAX, &item, &buffer), OK);
+        ck_assert_uint_eq(item.value.size, 0);
+        blob_unref(buffer);
+        ck_assert_int_eq(statemachine_get(m.sm, view, slice_of(key, 1), SIZE_MAX, &item, &buffer),
+                         ERR_KEY_NOT_FOUND);
         if (flushed == 0)
             machine_flush(&m);
     }
@@ -450,7 +379,7 @@ START_TEST(published_member_attributes_are_stored)
     expect_members(&m);
     machine_flush(&m);
     announce(&m, 1, "one"); /* again: nothing to write but that it was applied */
-    ck_assert_uint_eq(statemachine_pending_bytes(m.sm), 0);
+    ck_assert_uint_eq(statemachine_unsaved_bytes(m.sm), 0);
     machine_flush(&m);
     machine_crash(&m, 0);
     expect_members(&m);
@@ -486,9 +415,7 @@ int main(void)
         results_stay_valid_after_a_flush,
         delete_by_prefix_deletes_exactly_the_matching_keys,
         a_prefix_of_0xff_bytes_has_no_upper_bound,
-        delete_by_prefix_is_bounded,
         prefix_deletes_per_batch_are_limited,
-        a_range_deleted_by_a_batch_is_not_scanned_again,
         keys_and_values_may_contain_any_bytes,
         an_invalid_command_is_refused_but_advances_the_applied_index,
         published_member_attributes_are_stored,

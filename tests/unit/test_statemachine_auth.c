@@ -1,6 +1,5 @@
 /* test_statemachine_auth.c - roles and tokens as part of the replicated state: the same on every node, after a
  * crash, and when it is fed the log again.  The entry's index is also its time. */
-#include "src/storage/memory/memory_disk.h"
 #include "test_statemachine_support.h"
 
 static struct blob *role_of(const char *name, enum auth_access access, const char *prefix)
@@ -37,13 +36,6 @@ static enum err as(struct machine *m, uint64_t token, struct kv_op op)
     return ops_as(m, token, &op, 1)->err;
 }
 
-static void expect_sound_digest(struct machine *m)
-{
-    uint64_t walked;
-    ck_assert_int_eq(statemachine_walk_digest(m->sm, &walked), OK);
-    ck_assert_uint_eq(walked, statemachine_digest(m->sm));
-}
-
 static void begin(struct machine *m)
 {
     machine_init(m);
@@ -76,7 +68,7 @@ START_TEST(each_operation_of_a_batch_is_authorized)
     ck_assert_int_eq(as(&m, 2, op_set("b", "2")), ERR_FORBIDDEN);
     ck_assert_int_eq(as(&m, 1, op_delete_prefix("app/")), OK);
     ck_assert_int_eq(as(&m, 3, op_get("b")), ERR_UNAUTHENTICATED);
-    expect_sound_digest(&m);
+    expect_verified(&m);
     machine_fini(&m);
 }
 END_TEST
@@ -112,7 +104,7 @@ START_TEST(a_crash_changes_no_authorization_result)
         as(&m, 9, op_set("app/x", "2"));
         uint64_t digest = statemachine_digest(m.sm), clock = statemachine_clock(m.sm);
         machine_crash(&m, kept);
-        expect_sound_digest(&m);
+        expect_verified(&m);
         machine_replay(&m);
         ck_assert_uint_eq(statemachine_digest(m.sm), digest);
         ck_assert_uint_eq(statemachine_clock(m.sm), clock);
@@ -132,7 +124,7 @@ START_TEST(a_deleted_role_is_permanently_revoked_from_its_tokens)
     ck_assert_int_eq(machine_apply(&m, role_of("app", ACCESS_WRITE, ""))->err, OK);
     ck_assert_int_eq(as(&m, 1, op_get("app/a")), ERR_FORBIDDEN);
     ck_assert_int_eq(machine_apply(&m, command_encode_delete_role(slice_text("none")))->err, ERR_NO_ROLE);
-    expect_sound_digest(&m);
+    expect_verified(&m);
     machine_flush(&m);
     machine_crash(&m, 0);
     ck_assert_int_eq(as(&m, 1, op_get("app/a")), ERR_FORBIDDEN);
@@ -153,7 +145,7 @@ START_TEST(names_and_ids_are_unique)
     ck_assert_int_eq(machine_apply(&m, token_of(6, "five", "root", 0))->err, OK); /* the old one has expired */
     ck_assert_int_eq(as(&m, 6, op_set("b", "root")), OK);
     ck_assert_int_eq(as(&m, 5, op_set("b", "root")), ERR_UNAUTHENTICATED);
-    expect_sound_digest(&m);
+    expect_verified(&m);
     machine_fini(&m);
 }
 END_TEST
@@ -192,7 +184,7 @@ START_TEST(roles_and_tokens_are_limited_and_expired_tokens_are_evicted)
         machine_apply(&m, NULL);
     ck_assert_int_eq(machine_apply(&m, token_of(9999, "more", "role7", 0))->err, OK);
     ck_assert_int_eq(machine_apply(&m, command_encode_delete_token(slice_text("token77")))->err, ERR_NO_TOKEN);
-    expect_sound_digest(&m);
+    expect_verified(&m);
     machine_fini(&m);
 }
 END_TEST
@@ -237,10 +229,10 @@ START_TEST(enabling_auth_refuses_later_unauthenticated_entries)
     ck_assert_int_eq(as_user(&m, 1, 0, command_encode_edit(&disable)), ERR_FORBIDDEN);
     ck_assert_int_eq(machine_apply(&m, command_encode_time())->err, OK);
     ck_assert_int_eq(as_user(&m, 0, 0, batch_of(&write, 1)), OK);
-    expect_sound_digest(&m);
+    expect_verified(&m);
     ck_assert_int_eq(as_user(&m, 9, 0, command_encode_edit(&disable)), OK);
     ck_assert_int_eq(machine_apply(&m, batch_of(&write, 1))->err, OK);
-    expect_sound_digest(&m);
+    expect_verified(&m);
     machine_fini(&m);
 }
 END_TEST
@@ -257,7 +249,7 @@ START_TEST(a_password_change_refuses_later_entries_with_the_old_one)
         ck_assert_int_eq(as_user(&m, 1, old, batch_of(&write, 1)), ERR_UNAUTHENTICATED);
         ck_assert_int_eq(as_user(&m, 1, old + 1, batch_of(&write, 1)), OK);
     }
-    expect_sound_digest(&m);
+    expect_verified(&m);
     machine_fini(&m);
 }
 END_TEST

@@ -1,24 +1,14 @@
 /* test_statemachine_digest.c - the digest: the same for the same state however it came about,
  * another for another state, and never apart from the state that it belongs to. */
+#include "src/storage/memory/memory_disk.h"
 #include "test_statemachine_support.h"
 #include "tests/support/memory_faults.h"
-
-#include <inttypes.h>
-
-static uint64_t walked(struct machine *m)
-{
-    uint64_t digest;
-    ck_assert_int_eq(statemachine_walk_digest(m->sm, &digest), OK);
-    return digest;
-}
 
 /* The digest, after a full scan has confirmed it. */
 static uint64_t digest_of(struct machine *m)
 {
-    uint64_t digest = statemachine_digest(m->sm);
-    ck_assert_msg(walked(m) == digest, "entry %" PRIu64 ": kept %016" PRIx64 ", walked %016" PRIx64,
-                  statemachine_applied(m->sm), digest, walked(m));
-    return digest;
+    expect_verified(m);
+    return statemachine_digest(m->sm);
 }
 
 static uint64_t digest_after(const struct kv_op *ops, uint32_t n)
@@ -31,12 +21,24 @@ static uint64_t digest_after(const struct kv_op *ops, uint32_t n)
     return digest;
 }
 
-START_TEST(the_order_of_changes_does_not_matter)
+START_TEST(the_compaction_revision_affects_the_state_digest_and_the_sweep_does_not)
 {
-    const struct kv_op one[] = { op_set("a", "1"), op_set("b", "2"), op_set("c", "3") };
-    const struct kv_op other[] = { op_set("c", "3"), op_set("x", "9"), op_set("b", "2"),
-                                   op_set("a", "1"), op_delete("x") };
-    ck_assert_uint_eq(digest_after(one, 3), digest_after(other, 5));
+    struct machine m;
+    machine_init(&m);
+    set(&m, "a", "1");
+    set(&m, "b", "1");
+    apply_one(&m, op_delete("b"));
+    set(&m, "a", "2");
+    uint64_t before = digest_of(&m);
+    machine_apply(&m, command_encode_compact(5));
+    uint64_t compacted = digest_of(&m);
+    ck_assert_uint_ne(compacted, before);
+    statemachine_begin_sweep(m.sm, 5);
+    while (statemachine_is_sweeping(m.sm)) {
+        ck_assert_int_eq(statemachine_sweep(m.sm, &(uint64_t){ 1 }), OK);
+        ck_assert_uint_eq(digest_of(&m), compacted);
+    }
+    machine_fini(&m);
 }
 END_TEST
 
@@ -165,12 +167,6 @@ START_TEST(the_state_digest_matches_the_state_after_flush_crash_and_replay)
 }
 END_TEST
 
-static void reboot(struct machine *m)
-{
-    statemachine_free(m->sm);
-    ck_assert_int_eq(statemachine_new(m->store, &m->sm), OK);
-}
-
 static void on_foreign_done(void *arg, struct state_job *job)
 {
     (void)arg, (void)job;
@@ -185,22 +181,38 @@ static void write_behind_its_back(struct machine *m, enum state_table table, con
     m->store->ops->drain(m->store, on_foreign_done, NULL);
 }
 
-/* What it is not for, and what finds it. */
+/* Each row in turn is deleted, or replaced by its neighbour's content with a valid checksum. */
 START_TEST(a_full_scan_detects_a_silently_changed_store)
 {
-    struct machine m;
-    static const char row[] = "\2\0\0\0\0\0\0\0" "\2\0\0\0\0\0\0\0" "\1\0\0\0\0\0\0\0" "2";
-    machine_init(&m);
-    set(&m, "a", "1");
-    machine_flush(&m);
-    uint64_t before = digest_of(&m);
-    write_behind_its_back(&m, TABLE_KV, "a", row, 25);
-    reboot(&m);
-    ck_assert_uint_eq(statemachine_digest(m.sm), before);
-    ck_assert_uint_ne(walked(&m), before);
-    write_behind_its_back(&m, TABLE_KV, "a", NULL, 0);
-    ck_assert_uint_ne(walked(&m), before);
-    machine_fini(&m);
+    static const enum state_table tables[] = { TABLE_KEYS, TABLE_REVISIONS };
+    for (int i = 0; i < 2 * 2 * 3; i++) {
+        enum state_table table = tables[i % 2];
+        struct machine m;
+        struct statemachine *sm;
+        struct slice value;
+        machine_init(&m);
+        const struct kv_op ops[] = { op_set("a", "1"), op_set("b", "2"), op_set("c", "3") };
+        for (int k = 0; k < 3; k++)
+            apply_one(&m, ops[k]);
+        machine_flush(&m);
+        struct memory_row *rows[3] = { memory_table_first(&m.disk->tables[table]) };
+        rows[2] = memory_table_next(rows[1] = memory_table_next(rows[0]));
+        ck_assert_int_eq(m.store->ops->read_begin(m.store), OK);
+        ck_assert_int_eq(m.store->ops->get(m.store, table, rows[(i + 1) % 3]->key, &value), OK);
+        m.store->ops->read_end(m.store);
+        struct blob *key = blob_copy(rows[i % 3]->key);
+        if (i < 6)
+            memory_table_delete(m.disk, table, blob_slice(key));
+        else
+            memory_table_set(m.disk, table, blob_slice(key), value);
+        enum err err = statemachine_new(m.store, &sm);
+        if (err == OK)
+            err = statemachine_verify(sm);
+        ck_assert_msg(err == ERR_CORRUPT, "case %d: %s", i, err_text(err));
+        statemachine_free(sm);
+        blob_unref(key);
+        machine_fini(&m);
+    }
 }
 END_TEST
 
@@ -274,7 +286,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        the_order_of_changes_does_not_matter,
+        the_compaction_revision_affects_the_state_digest_and_the_sweep_does_not,
         one_changed_byte_changes_the_state_digest,
         revision_and_version_affect_the_state_digest,
         a_batch_that_fails_leaves_the_state_digest_alone,

@@ -1,8 +1,8 @@
 /* test_statemachine_flush.c - the way of changes into the store: whole or not at all, once, and
  * never without the applied index that goes with them; and what is done when the store fails. */
-#include "src/statemachine/statemachine_private.h"
+#include "src/storage/memory/memory_disk.h"
 #include "test_statemachine_support.h"
-#include "tests/support/memory_faults.h"
+#include "tests/support/counting_store.h"
 
 #include <inttypes.h>
 
@@ -21,11 +21,12 @@ START_TEST(nothing_is_flushed_if_no_entry_was_applied)
 }
 END_TEST
 
-static void expect_change(const struct state_change *change, enum state_table table,
-                          const char *key, const char *value)
+static void expect_meta(const struct state_job *job, const char *key, const char *value)
 {
-    ck_assert_int_eq(change->table, table);
-    ck_assert(slice_equal(change->key, slice_text(key)));
+    const struct state_change *change = job->changes;
+    while (change->table == TABLE_META && !slice_equal(change->key, slice_text(key)))
+        change++;
+    ck_assert_msg(change->table == TABLE_META, "there is no row %s", key);
     ck_assert_msg(slice_equal(change->value, slice_text(value)), "%s is %.*s, should be %s", key,
                   (int)change->value.size, (const char *)change->value.data, value);
 }
@@ -42,23 +43,20 @@ START_TEST(a_flush_is_sorted_and_carries_the_applied_index)
     machine_apply(&m, NULL);
     struct state_job *job = statemachine_seal(m.sm, &applied);
     ck_assert_uint_eq(applied, 4);
-    ck_assert_uint_eq(job->n, 11);
-    expect_change(&job->changes[0], TABLE_META, "applied_index", "4");
-    expect_change(&job->changes[1], TABLE_META, "applied_term", "1");
     char digest[17];
     snprintf(digest, sizeof digest, "%016" PRIx64, statemachine_digest(m.sm));
-    expect_change(&job->changes[2], TABLE_META, "digest", digest);
-    expect_change(&job->changes[3], TABLE_META, "history", "2 4");
-    expect_change(&job->changes[4], TABLE_META, "keys", "1");
-    expect_change(&job->changes[5], TABLE_META, "revision", "4");
-    ck_assert_int_eq(job->changes[6].table, TABLE_KV);
-    ck_assert_uint_eq(job->changes[6].value.size, 24 + 1);
-    ck_assert_mem_eq(job->changes[6].value.data,
-                     "\3\0\0\0\0\0\0\0" "\3\0\0\0\0\0\0\0" "\1\0\0\0\0\0\0\0" "1", 25);
-    ck_assert_int_eq(job->changes[7].table, TABLE_KV);
-    ck_assert_ptr_null(job->changes[7].value.data); /* b was set and deleted */
-    for (int i = 8; i < 11; i++)
-        ck_assert_int_eq(job->changes[i].table, TABLE_HISTORY);
+    expect_meta(job, "applied_index", "4");
+    expect_meta(job, "applied_term", "1");
+    expect_meta(job, "digest", digest);
+    expect_meta(job, "keys", "1");
+    expect_meta(job, "revision", "4");
+    size_t appended = 0;
+    for (const struct state_change *at = job->changes + 1; at < job->changes + job->n; at++) {
+        ck_assert(at[-1].table < at->table ||
+                  (at[-1].table == at->table && slice_compare(at[-1].key, at->key) < 0));
+        appended += at->table == TABLE_REVISIONS;
+    }
+    ck_assert_uint_eq(appended, 3);
     m.store->ops->submit(m.store, job);
     machine_fini(&m);
 }
@@ -72,7 +70,6 @@ START_TEST(an_empty_entry_is_flushed_too)
     machine_flush(&m);
     machine_crash(&m, 0);
     ck_assert_uint_eq(statemachine_applied(m.sm), 1);
-    ck_assert_uint_eq(m.sm->applied_term, 1);
     machine_fini(&m);
 }
 END_TEST
@@ -83,15 +80,15 @@ START_TEST(entries_are_applied_while_a_flush_is_in_flight)
     machine_init(&m);
     memory_disk_hold(m.disk, true);
     set(&m, "a", "1");
-    size_t one = statemachine_pending_bytes(m.sm);
+    size_t one = statemachine_unsaved_bytes(m.sm);
     ck_assert_uint_gt(one, 0);
     ck_assert(machine_submit(&m));
     ck_assert(statemachine_sealed(m.sm));
     ck_assert_uint_eq(statemachine_durable(m.sm), 0);
-    size_t sealed = statemachine_pending_bytes(m.sm);
-    ck_assert_uint_gt(sealed, one); /* the meta rows have come with it */
+    size_t sealed = statemachine_unsaved_bytes(m.sm);
+    ck_assert_uint_ge(sealed, one);
     set(&m, "b", "1");
-    ck_assert_uint_eq(statemachine_pending_bytes(m.sm), sealed + one);
+    ck_assert_uint_eq(statemachine_unsaved_bytes(m.sm), sealed + one);
     ck_assert_uint_eq(statemachine_applied(m.sm), 2);
 
     ck_assert(memory_disk_write(m.disk, true));
@@ -99,12 +96,12 @@ START_TEST(entries_are_applied_while_a_flush_is_in_flight)
     machine_drain(&m);
     ck_assert_uint_eq(statemachine_durable(m.sm), 1);
     ck_assert(!statemachine_sealed(m.sm));
-    ck_assert_uint_eq(statemachine_pending_bytes(m.sm), one);
+    ck_assert_uint_eq(statemachine_unsaved_bytes(m.sm), one);
     ck_assert(machine_submit(&m));
     ck_assert(memory_disk_write(m.disk, true));
     machine_drain(&m);
     ck_assert_uint_eq(statemachine_durable(m.sm), 2);
-    ck_assert_uint_eq(statemachine_pending_bytes(m.sm), 0);
+    ck_assert_uint_eq(statemachine_unsaved_bytes(m.sm), 0);
     ck_assert_str_eq(value_of(&m, "a"), "1");
     ck_assert_str_eq(value_of(&m, "b"), "1");
     machine_fini(&m);
@@ -166,30 +163,65 @@ END_TEST
 
 /* ---- damage */
 
-static void ignore(void *arg, const struct kv_item *item)
+static enum err list_error(struct statemachine *sm, struct list_query query)
 {
-    (void)arg;
-    (void)item;
+    struct list_result result = { 0 };
+    enum err err = statemachine_list(sm, kv_view_at(statemachine_revision(sm)), &query, &result,
+                                     &(uint64_t){ UINT64_MAX });
+    list_result_clear(&result);
+    return err;
 }
+
+static enum err changes_error(struct statemachine *sm)
+{
+    struct changes_query query = { .previous_from = 1, .bytes_max = SIZE_MAX,
+                                   .revision_bytes_max = SIZE_MAX };
+    struct kv_position at = { statemachine_horizon(sm) + 1, 0 };
+    struct kv_page page = { 0 };
+    enum err err = statemachine_changes(sm, &query, &at, &page, &(uint64_t){ UINT64_MAX });
+    kv_page_clear(&page);
+    return err;
+}
+
+START_TEST(a_corrupt_or_missing_value_is_never_served)
+{
+    for (int missing = 0; missing < 2; missing++) {
+        struct machine m;
+        struct kv_item item;
+        machine_init(&m);
+        set(&m, "a", "1");
+        set(&m, "b", "1");
+        set(&m, "c", "1");
+        machine_flush(&m);
+        machine_crash(&m, 0);
+        struct memory_table *revisions = &m.disk->tables[TABLE_REVISIONS];
+        struct slice of_b = memory_table_next(memory_table_first(revisions))->key;
+        if (missing)
+            memory_table_delete(m.disk, TABLE_REVISIONS, of_b);
+        else
+            ck_assert(memory_disk_corrupt_state(m.disk, TABLE_REVISIONS, of_b, 3));
+        ck_assert_int_eq(try_get(m.sm, latest_view(&m), "a", &item), OK);
+        ck_assert_int_eq(try_get(m.sm, latest_view(&m), "b", &item), ERR_CORRUPT);
+        ck_assert_int_eq(list_error(m.sm, (struct list_query){ 0 }), ERR_CORRUPT);
+        ck_assert_int_eq(changes_error(m.sm), ERR_CORRUPT);
+        machine_fini(&m);
+    }
+}
+END_TEST
 
 START_TEST(a_corrupt_row_is_never_served)
 {
     struct machine m;
     struct kv_item item;
-    struct list_query query = { .limit = 10 };
-    struct list_result result;
     machine_init(&m);
     set(&m, "a", "1");
     set(&m, "b", "1");
     machine_flush(&m);
-    ck_assert(memory_disk_corrupt_state(m.disk, TABLE_KV, slice_text("b"), 3));
-    ck_assert_int_eq(statemachine_read_begin(m.sm), OK);
-    ck_assert_int_eq(statemachine_get(m.sm, slice_text("a"), &item), OK);
-    ck_assert_int_eq(statemachine_get(m.sm, slice_text("b"), &item), ERR_CORRUPT);
-    ck_assert_int_eq(statemachine_list(m.sm, &query, ignore, NULL, &result), ERR_CORRUPT);
-    query.descending = true;
-    ck_assert_int_eq(statemachine_list(m.sm, &query, ignore, NULL, &result), ERR_CORRUPT);
-    statemachine_read_end(m.sm);
+    ck_assert(memory_disk_corrupt_state(m.disk, TABLE_KEYS, slice_text("b"), 3));
+    ck_assert_int_eq(try_get(m.sm, latest_view(&m), "a", &item), OK);
+    ck_assert_int_eq(try_get(m.sm, latest_view(&m), "b", &item), ERR_CORRUPT);
+    ck_assert_int_eq(list_error(m.sm, (struct list_query){ 0 }), ERR_CORRUPT);
+    ck_assert_int_eq(list_error(m.sm, (struct list_query){ .descending = true }), ERR_CORRUPT);
 
     /* nor built upon */
     struct kv_op ops[] = { op_set("c", "1"), op_set("b", "2") };
@@ -272,136 +304,76 @@ START_TEST(invalid_member_rows_are_refused_at_start)
 }
 END_TEST
 
-/* ---- a store that fails: a memory store whose reads break off after some calls */
+/* ---- a store that fails */
 
-static struct state_store *inner;
-static int calls_left;
-
-static bool fails(void)
+static enum err act_get(struct statemachine *sm)
 {
-    return calls_left-- <= 0;
+    struct kv_item item;
+    return try_get(sm, kv_view_at(4), "b1", &item);
 }
 
-static enum err failing_read_begin(struct state_store *store)
+static enum err act_list(struct statemachine *sm)
 {
-    (void)store;
-    return fails() ? ERR_IO : inner->ops->read_begin(inner);
+    return list_error(sm, (struct list_query){ 0 });
 }
 
-static void failing_read_end(struct state_store *store)
+static enum err act_sweep(struct statemachine *sm)
 {
-    (void)store;
-    inner->ops->read_end(inner);
-}
-
-static enum err failing_get(struct state_store *store, enum state_table table, struct slice key,
-                            struct slice *value)
-{
-    (void)store;
-    return fails() ? ERR_IO : inner->ops->get(inner, table, key, value);
-}
-
-static struct state_cursor *failing_cursor_open(struct state_store *store, enum state_table table)
-{
-    (void)store;
-    return inner->ops->cursor_open(inner, table);
-}
-
-static void failing_cursor_close(struct state_cursor *cursor)
-{
-    inner->ops->cursor_close(cursor);
-}
-
-static enum err failing_seek(struct state_cursor *cursor, struct slice key, bool backward,
-                             struct slice *found_key, struct slice *value)
-{
-    return fails() ? ERR_IO : inner->ops->seek(cursor, key, backward, found_key, value);
-}
-
-static enum err failing_step(struct state_cursor *cursor, bool backward, struct slice *found_key,
-                             struct slice *value)
-{
-    return fails() ? ERR_IO : inner->ops->step(cursor, backward, found_key, value);
-}
-
-static const struct state_store_ops failing_ops = {
-    .read_begin = failing_read_begin,
-    .read_end = failing_read_end,
-    .get = failing_get,
-    .cursor_open = failing_cursor_open,
-    .cursor_close = failing_cursor_close,
-    .seek = failing_seek,
-    .step = failing_step,
-};
-
-/* Lets the store fail at its first call, its second, and so on, until `action` succeeds. */
-static int failures_until_success(enum err (*action)(struct statemachine **), struct statemachine **sm)
-{
-    for (int calls = 0;; calls++) {
-        calls_left = calls;
-        enum err err = action(sm);
-        if (err == OK)
-            return calls;
-        ck_assert_int_eq(err, ERR_IO);
-        ck_assert_int_lt(calls, 100);
-    }
-}
-
-static enum err act_new(struct statemachine **sm)
-{
-    static struct state_store failing = { .ops = &failing_ops };
-    return statemachine_new(&failing, sm);
-}
-
-static enum err act_list(struct statemachine **sm)
-{
-    struct list_query query = { .limit = 10 };
-    struct list_result result;
-    enum err err = statemachine_read_begin(*sm);
-    if (err != OK)
-        return err;
-    err = statemachine_list(*sm, &query, ignore, NULL, &result);
-    if (err != OK)
-        ck_assert(!result.more);
-    statemachine_read_end(*sm);
+    enum err err = OK;
+    statemachine_begin_sweep(sm, statemachine_compacted(sm));
+    while (err == OK && statemachine_is_sweeping(sm))
+        err = statemachine_sweep(sm, &(uint64_t){ WORK_SLICE });
     return err;
 }
 
-static enum err act_apply(struct statemachine **sm)
+static enum err act_apply(struct statemachine *sm)
 {
-    struct kv_op ops[] = { op_set("a", "2"), op_delete_prefix("b"), op_set("c", "2") };
-    struct blob *command = batch_of(ops, 3);
-    struct record entry = { statemachine_applied(*sm) + 1, 9, RAFT_DATA, 0, blob_slice(command) };
+    struct kv_op ops[] = { op_set("a", "2"), op_delete_prefix("b"), op_set("c", "2"),
+                           if_exists(op_get("absent")) };
+    struct blob *command = batch_of(ops, 4);
+    struct record entry = { statemachine_applied(sm) + 1, 9, RAFT_DATA, 0, blob_slice(command) };
     struct command_result result;
-    size_t bytes = statemachine_pending_bytes(*sm);
-    uint64_t revision = statemachine_revision(*sm);
-    enum err err = statemachine_apply(*sm, &entry, &result);
+    raft_index applied;
+    enum err err = statemachine_apply(sm, &entry, &result);
     if (err != OK) {
-        ck_assert_uint_eq(statemachine_pending_bytes(*sm), bytes);
-        ck_assert_uint_eq(statemachine_revision(*sm), revision);
-        ck_assert_uint_eq(statemachine_applied(*sm), entry.index - 1);
+        ck_assert_uint_eq(statemachine_applied(sm), entry.index - 1);
+        ck_assert_ptr_null(statemachine_seal(sm, &applied));
     }
     blob_unref(command);
     return err;
 }
 
+/* The store fails at its first call, at its second, and so on, until the action needs no more. */
 START_TEST(a_store_that_fails_is_reported_and_nothing_is_applied)
 {
+    enum err (*const actions[])(struct statemachine *) = {
+        act_get, act_list, changes_error, act_sweep, act_apply, statemachine_verify,
+    };
     struct machine m;
     struct member_info member = { 7, slice_text("n"), slice_text("h:1"), slice_text("h:2") };
-    struct statemachine *sm;
     machine_init(&m);
+    set(&m, "a", "0");
     set(&m, "a", "1");
     set(&m, "b1", "1");
     set(&m, "b2", "1");
+    apply_one(&m, op_delete("b1"));
     machine_apply(&m, command_encode_announce(&member));
+    machine_apply(&m, command_encode_compact(4));
     machine_flush(&m);
-    inner = m.store;
-    ck_assert_int_gt(failures_until_success(act_new, &sm), 5);
-    ck_assert_int_gt(failures_until_success(act_list, &sm), 3);
-    ck_assert_int_gt(failures_until_success(act_apply, &sm), 4);
-    ck_assert_uint_eq(statemachine_revision(sm), 5);
-    statemachine_free(sm);
+    for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
+        enum err err = ERR_IO;
+        for (uint64_t failing = 1; err != OK; failing++) {
+            struct counting_store store = counting_store_of(m.store);
+            struct statemachine *sm;
+            store.failing_call = failing;
+            err = statemachine_new(&store.base, &sm);
+            if (err == OK)
+                err = actions[i](sm);
+            ck_assert_msg(err == (store.calls >= failing ? ERR_IO : OK), "action %zu, call %d: %s",
+                          i, (int)failing, err_text(err));
+            statemachine_free(sm);
+        }
+    }
     machine_fini(&m);
 }
 END_TEST
@@ -415,6 +387,7 @@ int main(void)
         entries_are_applied_while_a_flush_is_in_flight,
         the_applied_index_is_stored_atomically_with_its_effects,
         every_entry_is_applied_exactly_once,
+        a_corrupt_or_missing_value_is_never_served,
         a_corrupt_row_is_never_served,
         invalid_meta_rows_are_refused_at_start,
         invalid_member_rows_are_refused_at_start,

@@ -1,175 +1,180 @@
-/* test_statemachine_history.c - the changes of past revisions are all there, in order, as far back as they are kept,
- * wherever they stand. */
+/* test_statemachine_history.c - earlier revisions, changes and compaction, by example. */
 #include "test_statemachine_support.h"
-#include "src/storage/memory/memory_disk.h"
 
-struct seen {
-    uint64_t first, last, n; /* revisions */
-    uint32_t in_memory;
-};
+enum { TEXT_MAX = 1024 };
 
-static bool see(void *arg, const struct changes_head *head, struct slice part, struct blob *shared)
+static void print_version(const struct kv_item *item, char *text)
 {
-    struct seen *seen = arg;
+    size_t used = strlen(text);
+    snprintf(text + used, TEXT_MAX - used, "%.*s@%d,%d,%d", (int)item->value.size,
+             (const char *)item->value.data, (int)item->create_revision, (int)item->revision,
+             (int)item->version);
+}
+
+/* As text: "key:before>after", and each version as value@created,revision,version. */
+static const char *changes_from(struct machine *m, uint64_t revision)
+{
+    static char text[TEXT_MAX];
+    struct changes_query query = { .previous_from = 1, .bytes_max = SIZE_MAX,
+                                   .revision_bytes_max = SIZE_MAX };
+    struct kv_position at = { revision, 0 };
+    struct kv_page page = { 0 };
     struct kv_change change;
-    size_t at = 0;
-    ck_assert(changes_next(part, &at, &change));
-    ck_assert(seen->n == 0 || head->at.revision == seen->last + 1);
-    char value[24];
-    snprintf(value, sizeof value, "%d", (int)head->at.revision);
-    ck_assert(slice_equal(change.after.value, slice_text(value)));
-    seen->first = seen->n == 0 ? head->at.revision : seen->first;
-    seen->last = head->at.revision;
-    seen->n++;
-    seen->in_memory += shared != NULL;
-    return true;
-}
-
-static struct seen read_from(struct machine *m, uint64_t revision)
-{
-    struct seen seen = { 0 };
-    ck_assert_int_eq(statemachine_read_changes(m->sm, (struct change_position){ revision, 0 }, see, &seen), OK);
-    return seen;
-}
-
-/* Each value is the revision that it is set in. */
-static void write_more(struct machine *m, int n)
-{
-    for (int i = 0; i < n; i++) {
-        char value[24];
-        snprintf(value, sizeof value, "%d", (int)statemachine_revision(m->sm) + 1);
-        set(m, i % 2 ? "a" : "b", value);
+    enum err err = statemachine_changes(m->sm, &query, &at, &page, &(uint64_t){ UINT64_MAX });
+    if (err == ERR_COMPACTED)
+        return "compacted";
+    ck_assert(err == OK && at.revision == statemachine_revision(m->sm) + 1 && at.sub == 0);
+    text[0] = '\0';
+    for (size_t i = 0; kv_page_next_change(&page, &i, &change);) {
+        size_t used = strlen(text);
+        snprintf(text + used, TEXT_MAX - used, "%s%.*s:", used > 0 ? " " : "",
+                 (int)change.item.key.size, (const char *)change.item.key.data);
+        if (change.has_previous)
+            print_version(&change.previous, text);
+        if (!change.deleted)
+            print_version(&change.item, strcat(text, ">"));
     }
+    kv_page_clear(&page);
+    return text;
 }
 
-static void expect(struct machine *m, uint64_t first)
-{
-    uint64_t last = statemachine_revision(m->sm);
-    ck_assert_uint_eq(statemachine_first_change(m->sm), first);
-    struct seen seen = read_from(m, first);
-    ck_assert(seen.first == first && seen.last == last && seen.n == last - first + 1);
-    seen = read_from(m, last);
-    ck_assert(seen.first == last && seen.n == 1);
-    ck_assert_uint_eq(read_from(m, last + 1).n, 0);
-    ck_assert_int_eq(statemachine_read_changes(m->sm, (struct change_position){ first - 1, 0 }, see, &seen), ERR_COMPACTED);
-}
-
-START_TEST(the_history_survives_flush_crash_and_restart)
+START_TEST(each_change_comes_with_the_version_that_it_replaced)
 {
     struct machine m;
     machine_init(&m);
-    write_more(&m, 100);
-    expect(&m, 2);
+    set(&m, "a", "1");
+    set(&m, "a", "22");
     machine_flush(&m);
-    expect(&m, 2);
-    ck_assert_uint_eq(read_from(&m, 2).in_memory, 100);
-    write_more(&m, 50);
-    machine_crash(&m, 0);
-    expect(&m, 2);
-    machine_replay(&m);
-    write_more(&m, 50);
-    expect(&m, 2);
-    ck_assert_uint_lt(read_from(&m, 2).in_memory, 200);
-    machine_flush(&m);
-    machine_crash(&m, 0);
-    expect(&m, 2);
-    ck_assert_uint_eq(read_from(&m, 2).in_memory, 0);
+    set(&m, "a", "");
+    apply_one(&m, op_delete("a"));
+    ck_assert_str_eq(changes_from(&m, 2),
+                     "a:>1@2,2,1 a:1@2,2,1>22@2,3,2 a:22@2,3,2>@2,4,3 a:@2,4,3");
     machine_fini(&m);
 }
 END_TEST
 
-START_TEST(the_history_is_trimmed_by_size_and_by_age)
+START_TEST(the_changes_of_a_program_are_in_its_order)
 {
     struct machine m;
     machine_init(&m);
-    statemachine_keep_history(m.sm, 100 * 1000, UINT64_MAX);
-    write_more(&m, 1000);
-    machine_flush(&m);
-    uint64_t bytes = m.disk->state_bytes;
-    statemachine_keep_history(m.sm, 10 * 1000, UINT64_MAX);
-    write_more(&m, 1);
-    machine_flush(&m);
-    machine_crash(&m, 0);
-    uint64_t first = statemachine_first_change(m.sm);
-    ck_assert(first > 700 && first < 950);
-    expect(&m, first);
-    ck_assert_uint_lt(m.disk->state_bytes, bytes / 3);
-
-    statemachine_keep_history(m.sm, UINT64_MAX, 20); /* an entry's time is its index here */
-    write_more(&m, 1);
-    machine_flush(&m);
-    first = statemachine_first_change(m.sm);
-    ck_assert(first <= statemachine_revision(m.sm) - 20 && first >= statemachine_revision(m.sm) - 40);
-    expect(&m, first);
+    set(&m, "p1", "x");
+    set(&m, "p2", "y");
+    struct kv_op ops[] = { op_set("p3", "z"),   op_get("p1"),          op_set("a", "1"),
+                           op_delete("absent"), op_delete_prefix("p"), op_set("a", "2"),
+                           op_delete("a"),      op_set("a", "3") };
+    apply_ops(&m, ops, 8);
+    ck_assert_str_eq(changes_from(&m, 4), "p3:>z@4,4,1 a:>1@4,4,1 p1:x@2,2,1 p2:y@3,3,1 p3:z@4,4,1 "
+                                          "a:1@4,4,1>2@4,4,2 a:2@4,4,2 a:>3@4,4,1");
     machine_fini(&m);
 }
 END_TEST
 
-START_TEST(a_history_size_of_zero_keeps_changes_only_in_memory)
+START_TEST(a_compaction_moves_only_forward_and_not_into_the_future)
 {
     struct machine m;
     machine_init(&m);
-    write_more(&m, 100);
-    machine_flush(&m);
-    statemachine_keep_history(m.sm, 0, 1);
-    write_more(&m, 100);
-    expect(&m, 2);
-    machine_flush(&m);
-    expect(&m, 2);
-    machine_crash(&m, 0);
-    ck_assert_uint_eq(statemachine_first_change(m.sm), 202);
-
-    statemachine_keep_history(m.sm, 0, 1);
-    write_more(&m, 10);
-    statemachine_keep_history(m.sm, 1 << 20, UINT64_MAX); /* begins now; memory has more */
-    write_more(&m, 10);
-    machine_flush(&m);
-    expect(&m, 202);
-    machine_crash(&m, 0);
-    expect(&m, 212);
+    set(&m, "a", "1");
+    set(&m, "a", "2");
+    ck_assert_int_eq(machine_apply(&m, command_encode_compact(4))->err, ERR_OUT_OF_RANGE);
+    ck_assert_int_eq(machine_apply(&m, command_encode_compact(3))->err, OK);
+    ck_assert_int_eq(machine_apply(&m, command_encode_compact(3))->err, ERR_COMPACTED);
+    ck_assert_int_eq(machine_apply(&m, command_encode_compact(2))->err, ERR_COMPACTED);
+    ck_assert_uint_eq(statemachine_compacted(m.sm), 3);
+    ck_assert_uint_eq(statemachine_revision(m.sm), 3);
+    ck_assert_str_eq(value_at(&m, kv_view_at(2), "a"), "1"); /* for a read that is under way */
     machine_fini(&m);
 }
 END_TEST
 
-/* More changes follow than memory keeps, while the disk has not yet read the batch. */
-START_TEST(a_flush_in_flight_survives_switching_the_history_off)
+START_TEST(a_sweep_keeps_the_compaction_revision_with_its_deletes)
 {
     struct machine m;
-    enum { LARGE = 1024 * 1024 };
-    char *large = memory_new(LARGE + 1);
-    raft_index applied;
+    struct kv_item item;
     machine_init(&m);
-    write_more(&m, 100);
-    struct state_job *job = statemachine_seal(m.sm, &applied);
-    statemachine_keep_history(m.sm, 0, 1);
-    write_more(&m, 100);
-    memset(large, 'x', LARGE);
-    for (int i = 0; i < RECENT_BYTES_MAX / LARGE + 2; i++)
-        set(&m, "large", large);
-    write_more(&m, 100);
-    m.store->ops->submit(m.store, job);
-    machine_drain(&m);
+    set(&m, "a", "1");
+    set(&m, "b", "1");
+    set(&m, "c", "1");
+    apply_ops(&m, (struct kv_op[]){ op_delete("a"), op_set("b", "2") }, 2);
+    set(&m, "c", "2");
+    machine_compact(&m, 5);
+    machine_flush(&m);
     machine_crash(&m, 0);
-    ck_assert_uint_eq(statemachine_revision(m.sm), 101);
-    expect(&m, 2);
-    free(large);
+    ck_assert_str_eq(changes_from(&m, 4), "compacted");
+    ck_assert_str_eq(changes_from(&m, 5), "a: b:>2@3,5,2 c:1@4,4,1>2@4,6,2");
+    ck_assert_int_eq(try_get(m.sm, kv_view_at(4), "c", &item), ERR_COMPACTED);
+    ck_assert_str_eq(value_at(&m, kv_view_at(5), "c"), "1");
     machine_fini(&m);
 }
 END_TEST
 
-START_TEST(a_history_with_a_gap_is_discarded)
+static uint64_t find_compaction(struct machine *m, uint64_t bytes, uint64_t time_ms)
+{
+    uint64_t revision;
+    ck_assert_int_eq(statemachine_find_compaction(m->sm, bytes, time_ms, &revision), OK);
+    return revision;
+}
+
+/* Revision r is made at time r - 1, and all have the same size. */
+START_TEST(the_revision_to_compact_at_follows_from_size_and_age)
 {
     struct machine m;
     machine_init(&m);
-    write_more(&m, 10);
+    for (int i = 0; i < 100; i++) {
+        set(&m, "a", "1");
+        if (i == 60)
+            machine_flush(&m);
+    }
+    uint64_t each = statemachine_history_bytes(m.sm) / 100;
+    for (uint64_t kept = 0; kept < 100; kept++) {
+        ck_assert_uint_eq(find_compaction(&m, kept * each, 0), 101 - kept);
+        ck_assert_uint_eq(find_compaction(&m, UINT64_MAX, 101 - kept), 101 - kept);
+    }
+    ck_assert_uint_eq(find_compaction(&m, 10 * each + 1, 0), 90);
+    ck_assert_uint_eq(find_compaction(&m, 10 * each, 50), 91);
+    ck_assert_uint_eq(find_compaction(&m, 70 * each, 50), 50);
+    ck_assert_uint_eq(find_compaction(&m, UINT64_MAX, 0), 0);
+
+    machine_apply(&m, command_encode_compact(71));
+    ck_assert_uint_eq(statemachine_history_bytes(m.sm), 30 * each);
+    ck_assert_uint_eq(statemachine_unswept_bytes(m.sm), 70 * each);
+    ck_assert_uint_eq(find_compaction(&m, 50 * each, 20), 71);
+    machine_fini(&m);
+}
+END_TEST
+
+/* Its tombstones count as history, but the values that it deletes do not. */
+START_TEST(a_large_delete_keeps_its_values_and_adds_little_history)
+{
+    enum { KEYS = 40, SIZE = 400 * 1000 };
+    static char value[SIZE + 1];
+    struct machine m;
+    machine_init(&m);
+    memset(value, 'x', SIZE);
+    for (int i = 0; i < KEYS; i++)
+        set(&m, (char[]){ 'k', (char)('0' + i), '\0' }, value);
+    machine_compact(&m, KEYS + 1);
+    apply_one(&m, op_delete_prefix("k"));
     machine_flush(&m);
-    memory_table_set(m.disk, TABLE_META, slice_text("history"), slice_text("2 9"));
-    machine_crash(&m, 0);
-    ck_assert_uint_eq(statemachine_first_change(m.sm), 12);
-    write_more(&m, 10);
-    machine_flush(&m);
-    machine_crash(&m, 0);
-    expect(&m, 12);
+    ck_assert_uint_lt(statemachine_history_bytes(m.sm), KEYS * 200);
+
+    struct changes_query query = { .previous_from = 1, .bytes_max = WATCH_BYTES,
+                                   .revision_bytes_max = WATCH_REVISION_BYTES };
+    struct kv_position at = kv_view_at(KEYS + 1);
+    int deletes = 0;
+    while (kv_position_before(at, latest_view(&m))) {
+        struct kv_page page = { 0 };
+        struct kv_change change;
+        ck_assert_int_eq(statemachine_changes(m.sm, &query, &at, &page, &(uint64_t){ 1 }), OK);
+        ck_assert_uint_lt(page.size, WATCH_REVISION_BYTES + SIZE + 200);
+        for (size_t i = 0; kv_page_next_change(&page, &i, &change); deletes++)
+            ck_assert(change.deleted && change.has_previous && change.previous.value.size == SIZE);
+        kv_page_clear(&page);
+    }
+    ck_assert_int_eq(deletes, KEYS);
+    struct list_result before =
+        list_at(&m, kv_view_at(KEYS + 1), (struct list_query){ .bytes_max = UINT32_MAX });
+    ck_assert(before.n == KEYS && before.items.size > KEYS * SIZE);
+    list_result_clear(&before);
     machine_fini(&m);
 }
 END_TEST
@@ -177,11 +182,12 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        the_history_survives_flush_crash_and_restart,
-        the_history_is_trimmed_by_size_and_by_age,
-        a_history_size_of_zero_keeps_changes_only_in_memory,
-        a_flush_in_flight_survives_switching_the_history_off,
-        a_history_with_a_gap_is_discarded,
+        each_change_comes_with_the_version_that_it_replaced,
+        the_changes_of_a_program_are_in_its_order,
+        a_compaction_moves_only_forward_and_not_into_the_future,
+        a_sweep_keeps_the_compaction_revision_with_its_deletes,
+        the_revision_to_compact_at_follows_from_size_and_age,
+        a_large_delete_keeps_its_values_and_adds_little_history,
     };
     return run_tests("history", tests, sizeof tests / sizeof tests[0], 60);
 }

@@ -1,7 +1,7 @@
 /* test_statemachine_idempotency.c - idempotency keys: repetitions, windows, bounds, crashes. */
 #include "test_statemachine_support.h"
 
-enum { WINDOW_MS = 10 * 1000, HOUR_MS = 3600 * 1000 };
+enum { WINDOW_MS = 10 * 1000, HOUR_MS = 3600 * 1000, MIB = 1024 * 1024 };
 
 static struct blob *keyed(const char *key, const char *done, uint32_t window_ms, struct kv_op op)
 {
@@ -31,11 +31,11 @@ static bool is_replayed_at(struct machine *m, raft_term term, uint64_t time_ms, 
 
 static void restart(struct machine *m)
 {
-    uint64_t before = statemachine_digest(m->sm), walked;
+    uint64_t before = statemachine_digest(m->sm);
     machine_flush(m);
     machine_crash(m, 0);
-    ck_assert_int_eq(statemachine_walk_digest(m->sm, &walked), OK);
-    ck_assert_uint_eq(walked, before);
+    expect_verified(m);
+    ck_assert_uint_eq(statemachine_digest(m->sm), before);
 }
 
 START_TEST(a_retry_gets_the_first_result)
@@ -49,6 +49,21 @@ START_TEST(a_retry_gets_the_first_result)
     ck_assert_uint_eq(m.result.revision, 2);
     ck_assert_int_eq(machine_apply(&m, keyed("k", "", 1, op_delete("a")))->err, ERR_KEY_REUSED);
     ck_assert_str_eq(value_of(&m, "a"), "later");
+    machine_fini(&m);
+}
+END_TEST
+
+START_TEST(a_retry_gets_the_value_that_was_read_though_it_is_compacted)
+{
+    struct machine m;
+    machine_init(&m);
+    set(&m, "a", "first");
+    machine_apply(&m, keyed("k", "", HOUR_MS, op_get("a")));
+    set(&m, "a", "second");
+    machine_compact(&m, set(&m, "a", "third")->revision);
+    restart(&m);
+    ck_assert(machine_apply(&m, keyed("k", "", HOUR_MS, op_get("a")))->replayed);
+    ck_assert(slice_equal(item_in(&m.result.results[0]).value, slice_text("first")));
     machine_fini(&m);
 }
 END_TEST
@@ -103,7 +118,7 @@ END_TEST
 /* Stores results of about this size until one is refused. */
 static void fill(size_t size, uint64_t expected)
 {
-    static char value[VALUE_SIZE_MAX];
+    static char value[MIB];
     struct machine m;
     struct kv_op large = op_set("large", "");
     char key[24];
@@ -116,7 +131,7 @@ static void fill(size_t size, uint64_t expected)
     }
     ck_assert_uint_eq(statemachine_idempotency_keys(m.sm), expected);
     ck_assert(machine_apply(&m, keyed("0", "", HOUR_MS, op_get("large")))->replayed);
-    ck_assert_uint_eq(m.result.results[0].value.size, size);
+    ck_assert_uint_eq(item_in(&m.result.results[0]).value.size, size);
     ck_assert_int_eq(apply_keyed(&m, "new", "1")->err, ERR_KEYS_FULL);
     ck_assert_ptr_null(value_of(&m, "a"));
     ck_assert(apply_keyed(&m, "new", "")->err == OK && !m.result.replayed);
@@ -126,15 +141,9 @@ static void fill(size_t size, uint64_t expected)
 START_TEST(at_the_limit_new_idempotency_keys_are_refused_and_none_is_dropped)
 {
     fill(1, IDEMPOTENCY_KEYS_MAX);
-    fill(IDEMPOTENCY_BYTES_MAX / 64, 64);
+    fill(MIB, IDEMPOTENCY_BYTES_MAX / MIB);
 }
 END_TEST
-
-static void flush_if_needed(struct machine *m)
-{
-    if (machine_submit(m))
-        machine_drain(m);
-}
 
 START_TEST(a_flush_during_an_entry_does_not_store_its_idempotency_key)
 {
@@ -144,7 +153,7 @@ START_TEST(a_flush_during_an_entry_does_not_store_its_idempotency_key)
     set(&m, "b", "1");
     set(&m, "c", "1");
     m.part = 1;
-    m.between = flush_if_needed;
+    m.between = machine_flush_if_needed;
     machine_apply(&m, keyed("k", "old", HOUR_MS, op_delete_prefix("")));
     uint64_t digest = statemachine_digest(m.sm);
     machine_crash(&m, 0);
@@ -160,10 +169,11 @@ int main(void)
 {
     const TTest *const tests[] = {
         a_retry_gets_the_first_result,
+        a_retry_gets_the_value_that_was_read_though_it_is_compacted,
         acknowledged_idempotency_keys_leave_no_rows_regardless_of_flush_timing,
         a_new_leaders_clock_expires_no_idempotency_key,
         at_the_limit_new_idempotency_keys_are_refused_and_none_is_dropped,
         a_flush_during_an_entry_does_not_store_its_idempotency_key,
     };
-    return run_tests("answers", tests, sizeof tests / sizeof tests[0], 300);
+    return run_tests("idempotency keys", tests, sizeof tests / sizeof tests[0], 300);
 }

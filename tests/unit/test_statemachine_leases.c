@@ -20,16 +20,9 @@ static struct kv_op bound(struct kv_op op, uint64_t lease, uint64_t ttl_ms)
     return op;
 }
 
-static struct blob *txn_of(const struct kv_op *ops, uint32_t n)
-{
-    struct blob *blob = blob_new(command_txn_size(ops, n));
-    command_encode_txn(ops, 0, n, 0, blob->data);
-    return blob;
-}
-
 static enum err run(struct machine *m, const struct kv_op *ops, uint32_t n)
 {
-    return machine_apply(m, txn_of(ops, n))->err;
+    return machine_apply(m, batch_of(ops, n))->err;
 }
 
 static enum err attach(struct machine *m, const char *key, uint64_t lease, uint64_t ttl_ms)
@@ -38,17 +31,10 @@ static enum err attach(struct machine *m, const char *key, uint64_t lease, uint6
     return run(m, &op, 1);
 }
 
-static uint32_t n_keys(struct machine *m, uint64_t id)
+static uint64_t n_keys(struct machine *m, uint64_t id)
 {
     const struct lease *lease = statemachine_lease(m->sm, id);
-    return lease != NULL ? lease->n_keys : UINT32_MAX;
-}
-
-static void expect_sound_digest(struct machine *m)
-{
-    uint64_t walked;
-    ck_assert_int_eq(statemachine_walk_digest(m->sm, &walked), OK);
-    ck_assert_uint_eq(walked, statemachine_digest(m->sm));
+    return lease != NULL ? lease->n_keys : UINT64_MAX;
 }
 
 START_TEST(a_lease_and_its_keys_are_deleted_in_one_revision)
@@ -61,20 +47,13 @@ START_TEST(a_lease_and_its_keys_are_deleted_in_one_revision)
     ck_assert_int_eq(attach(&m, "b", 7, 0), OK);
     ck_assert_uint_eq(item_of(&m, "a").lease, 7);
     ck_assert_uint_eq(n_keys(&m, 7), 2);
-    expect_sound_digest(&m);
+    expect_verified(&m);
     uint64_t revision = statemachine_revision(m.sm);
     ck_assert_int_eq(end(&m, 7)->err, OK);
     ck_assert_uint_eq(statemachine_revision(m.sm), revision + 1);
 
-    /* Watches see it like any other deletion. */
-    const struct change_list *changes = statemachine_changes(m.sm);
-    struct kv_change change;
-    size_t at = 0, deleted = 0;
-    ck_assert_uint_eq(changes->n, 1);
-    while (changes_next(blob_slice(changes->parts[0]), &at, &change))
-        deleted += change.existed && !change.exists;
-    ck_assert_uint_eq(deleted, 2);
-
+    ck_assert_uint_eq(m.result.results[0].deleted, 2);
+    ck_assert_str_eq(value_at(&m, kv_view_at(revision), "b"), "1");
     ck_assert_ptr_null(value_of(&m, "a"));
     ck_assert_ptr_null(value_of(&m, "b"));
     ck_assert_str_eq(value_of(&m, "other"), "1");
@@ -82,7 +61,7 @@ START_TEST(a_lease_and_its_keys_are_deleted_in_one_revision)
     ck_assert_ptr_null(statemachine_lease(m.sm, 7));
     ck_assert_int_eq(end(&m, 7)->err, ERR_NO_LEASE);
     ck_assert_int_eq(attach(&m, "a", 7, 0), ERR_NO_LEASE);
-    expect_sound_digest(&m);
+    expect_verified(&m);
     machine_fini(&m);
 }
 END_TEST
@@ -105,7 +84,7 @@ START_TEST(a_plain_put_detaches_a_key_from_its_lease_and_an_increment_does_not)
     ck_assert_int_eq(end(&m, 7)->err, OK);
     ck_assert_str_eq(value_of(&m, "a"), "2");
     ck_assert_ptr_null(value_of(&m, "n"));
-    expect_sound_digest(&m);
+    expect_verified(&m);
     machine_fini(&m);
 }
 END_TEST
@@ -123,7 +102,7 @@ START_TEST(each_put_with_a_ttl_creates_a_new_lease)
     ck_assert_int_eq(attach(&m, "b", 22, 0), ERR_NO_LEASE); /* it is for `a` alone */
     apply_one(&m, op_delete_prefix(""));
     ck_assert_ptr_null(statemachine_lease(m.sm, 22));
-    expect_sound_digest(&m);
+    expect_verified(&m);
     machine_fini(&m);
 }
 END_TEST
@@ -145,7 +124,7 @@ START_TEST(a_failed_transaction_attaches_and_detaches_no_key)
     ck_assert_int_eq(run(&m, ops, 3), OK);
     ck_assert_uint_eq(n_keys(&m, 7), 1);
     ck_assert_uint_eq(n_keys(&m, 31), 1);
-    expect_sound_digest(&m);
+    expect_verified(&m);
     machine_fini(&m);
 }
 END_TEST
@@ -169,7 +148,7 @@ START_TEST(a_crash_forgets_no_key_of_a_lease)
         end(&m, 8);
         uint64_t digest = statemachine_digest(m.sm);
         machine_crash(&m, kept);
-        expect_sound_digest(&m);
+        expect_verified(&m);
         machine_replay(&m);
         ck_assert_uint_eq(statemachine_digest(m.sm), digest);
         ck_assert_uint_eq(n_keys(&m, 7), 2);
@@ -177,24 +156,41 @@ START_TEST(a_crash_forgets_no_key_of_a_lease)
         ck_assert_int_eq(end(&m, 7)->err, OK);
         ck_assert_uint_eq(statemachine_keys(m.sm), 1);
         ck_assert_str_eq(value_of(&m, "a"), "stays");
-        expect_sound_digest(&m);
+        expect_verified(&m);
         machine_fini(&m);
     }
 }
 END_TEST
 
-START_TEST(keys_per_lease_are_limited)
+START_TEST(a_lease_has_any_number_of_keys)
 {
     struct machine m;
-    char key[16];
+    enum { KEYS = 5000 };
     machine_init(&m);
     grant(&m, 7);
-    for (int i = 0; i < LEASE_KEYS_MAX; i++) {
-        snprintf(key, sizeof key, "k%d", i);
-        ck_assert_int_eq(attach(&m, key, 7, 0), OK);
+    apply_to_many(&m, bound(op_set("", "1"), 7, 0), "k", KEYS);
+    machine_flush(&m);
+    machine_crash(&m, 0);
+    ck_assert_uint_eq(n_keys(&m, 7), KEYS);
+    uint64_t listed = 0;
+    struct blob *after = blob_new(0);
+    for (bool more = true; more;) {
+        struct list_result page = { 0 };
+        while (!page.complete)
+            ck_assert_int_eq(
+                statemachine_lease_keys(m.sm, 7, blob_slice(after), &page, &(uint64_t){ 99 }), OK);
+        listed += page.n;
+        more = page.more;
+        blob_unref(after);
+        after = more ? blob_ref(page.last) : NULL;
+        list_result_clear(&page);
     }
-    ck_assert_int_eq(attach(&m, "more", 7, 0), ERR_TOO_LARGE);
-    ck_assert_int_eq(end(&m, 7)->err, OK);
+    ck_assert_uint_eq(listed, KEYS);
+    uint64_t revision = statemachine_revision(m.sm);
+    m.part = 1000;
+    m.between = machine_flush_if_needed;
+    ck_assert_uint_eq(end(&m, 7)->results[0].deleted, KEYS);
+    ck_assert_uint_eq(statemachine_revision(m.sm), revision + 1);
     ck_assert_uint_eq(statemachine_keys(m.sm), 0);
 
     char longest[KEY_SIZE_MAX + 1];
@@ -218,10 +214,10 @@ START_TEST(inconsistent_lease_rows_cause_no_crash)
         attach(&m, "a", 7, 0);
         attach(&m, "b", 7, 0);
         machine_flush(&m);
-        const char row[] = "l\0\0\0\0\0\0\0\7a";
-        memory_table_delete(m.disk, missing == 0 ? TABLE_AUTH : TABLE_KV, missing == 0 ? slice_of(row, 10) : slice_text("a"));
+        enum state_table table = missing == 0 ? TABLE_LEASE_KEYS : TABLE_KEYS;
+        memory_table_delete(m.disk, table, memory_table_first(&m.disk->tables[table])->key);
         machine_crash(&m, 1);
-        ck_assert_uint_eq(n_keys(&m, 7), missing == 0 ? 1 : 2);
+        ck_assert_int_eq(statemachine_verify(m.sm), ERR_CORRUPT);
         apply_one(&m, op_delete("a"));
         attach(&m, "a", 7, 0);
         ck_assert_int_eq(end(&m, 7)->err, OK);
@@ -235,7 +231,7 @@ END_TEST
 static void make_token(struct machine *m, uint64_t id, const char *name, const char *prefix)
 {
     struct auth_role role = { .name = slice_text(name), .n = 1,
-                              .permissions = { { .scope = SCOPE_PREFIX, .access = ACCESS_WRITE, .key = slice_text(prefix) } } };
+                              .permissions = { { .scope = GRANT_PREFIX, .access = ACCESS_WRITE, .key = slice_text(prefix) } } };
     struct auth_token token = { .id = id, .name = slice_text(name), .n_roles = 1, .roles = { slice_text(name) } };
     memset(token.digest, 7, sizeof token.digest);
     ck_assert_int_eq(machine_apply(m, command_encode_role(&role))->err, OK);
@@ -259,15 +255,15 @@ START_TEST(a_lease_belongs_to_its_identity)
     const struct kv_op ops[] = { bound(op_set("one/a", "1"), 7, 0), bound(op_set("b", "1"), 7, 0) };
     ck_assert_int_eq(as(&m, 1, command_encode_lease(&lease)), OK);
     ck_assert_uint_eq(statemachine_lease(m.sm, 7)->info.owner, 1);
-    ck_assert_int_eq(as(&m, 2, txn_of(&ops[0], 1)), ERR_NO_LEASE);
-    ck_assert_int_eq(as(&m, 1, txn_of(&ops[1], 1)), ERR_FORBIDDEN);
-    ck_assert_int_eq(as(&m, 1, txn_of(&ops[0], 1)), OK);
+    ck_assert_int_eq(as(&m, 2, batch_of(&ops[0], 1)), ERR_NO_LEASE);
+    ck_assert_int_eq(as(&m, 1, batch_of(&ops[1], 1)), ERR_FORBIDDEN);
+    ck_assert_int_eq(as(&m, 1, batch_of(&ops[0], 1)), OK);
     ck_assert_int_eq(as(&m, 2, command_encode_end_lease(7)), ERR_NO_LEASE);
     ck_assert_int_eq(run(&m, &ops[1], 1), OK); /* by an administrator */
     ck_assert_int_eq(as(&m, 1, command_encode_end_lease(7)), ERR_FORBIDDEN);
     ck_assert_int_eq(end(&m, 7)->err, OK);
     ck_assert_uint_eq(statemachine_keys(m.sm), 0);
-    expect_sound_digest(&m);
+    expect_verified(&m);
     machine_fini(&m);
 }
 END_TEST
@@ -280,9 +276,9 @@ int main(void)
         each_put_with_a_ttl_creates_a_new_lease,
         a_failed_transaction_attaches_and_detaches_no_key,
         a_crash_forgets_no_key_of_a_lease,
-        keys_per_lease_are_limited,
-        a_lease_belongs_to_its_identity,
+        a_lease_has_any_number_of_keys,
         inconsistent_lease_rows_cause_no_crash,
+        a_lease_belongs_to_its_identity,
     };
     return run_tests("leases", tests, sizeof tests / sizeof tests[0], 30);
 }

@@ -1,31 +1,27 @@
-/* test_statemachine_list.c - pages of keys out of the open table, the sealed one and the store. */
+/* test_statemachine_list.c - pages of keys from both parts of the write buffer and the store. */
 #include "test_statemachine_support.h"
 #include "tests/support/memory_faults.h"
 
 /* Collects keys as text, "a b c", with values in the form "a=1" unless keys_only. */
 struct page {
     char text[2048];
-    struct list_result result;
+    uint64_t n;
+    size_t bytes;
+    bool more;
 };
-
-static void collect(void *arg, const struct kv_item *item)
-{
-    struct page *page = arg;
-    size_t used = strlen(page->text);
-    int keys_only = item->value.data == NULL;
-    snprintf(page->text + used, sizeof page->text - used, "%s%.*s%s%.*s", used > 0 ? " " : "",
-             (int)item->key.size, (const char *)item->key.data, keys_only ? "" : "=",
-             (int)item->value.size, keys_only ? "" : (const char *)item->value.data);
-}
 
 static struct page list(struct machine *m, struct list_query query)
 {
-    struct page page = { .text = "" };
-    if (query.limit == 0)
-        query.limit = PAGE_KEYS_MAX;
-    ck_assert_int_eq(statemachine_read_begin(m->sm), OK);
-    ck_assert_int_eq(statemachine_list(m->sm, &query, collect, &page, &page.result), OK);
-    statemachine_read_end(m->sm);
+    struct list_result result = list_at(m, latest_view(m), query);
+    struct page page = { "", result.n, result.items.size, result.more };
+    struct kv_item item;
+    for (size_t at = 0; kv_page_next(&result.items, &at, &item);) {
+        size_t used = strlen(page.text);
+        snprintf(page.text + used, sizeof page.text - used, "%s%.*s%s%.*s", used > 0 ? " " : "",
+                 (int)item.key.size, (const char *)item.key.data, query.keys_only ? "" : "=",
+                 (int)item.value.size, item.value.size > 0 ? (const char *)item.value.data : "");
+    }
+    list_result_clear(&result);
     return page;
 }
 
@@ -34,7 +30,7 @@ static void expect(struct machine *m, struct list_query query, const char *text,
     query.keys_only = true;
     struct page page = list(m, query);
     ck_assert_str_eq(page.text, text);
-    ck_assert_int_eq(page.result.more, more);
+    ck_assert_int_eq(page.more, more);
 }
 
 /* Keys a .. i, spread over all three layers, with deleted and overwritten ones among them. */
@@ -74,15 +70,15 @@ static void expect_spread(struct machine *m)
     struct page page = list(m, all);
     ck_assert_str_eq(page.text,
                      "a=store b=sealed c=open e=open f=sealed g=store i=open");
-    ck_assert_uint_eq(page.result.count, 7);
-    ck_assert(!page.result.more);
+    ck_assert_uint_eq(page.n, 7);
+    ck_assert(!page.more);
     all.descending = true;
     ck_assert_str_eq(list(m, all).text,
                      "i=open g=store f=sealed e=open c=open b=sealed a=store");
     all.count_only = true;
     page = list(m, all);
-    ck_assert_uint_eq(page.result.count, 7);
-    ck_assert(!page.result.more && page.text[0] == '\0');
+    ck_assert_uint_eq(page.n, 7);
+    ck_assert(!page.more && page.text[0] == '\0');
 }
 
 START_TEST(lists_merge_unflushed_flushing_and_stored_keys)
@@ -96,7 +92,7 @@ START_TEST(lists_merge_unflushed_flushing_and_stored_keys)
     expect_spread(&m);
     memory_disk_hold(m.disk, false);
     machine_flush(&m);
-    ck_assert_uint_eq(statemachine_pending_bytes(m.sm), 0);
+    ck_assert_uint_eq(statemachine_unsaved_bytes(m.sm), 0);
     expect_spread(&m);
     machine_fini(&m);
 }
@@ -228,114 +224,49 @@ START_TEST(keys_of_maximum_size_work_as_bounds)
     set(&m, "a", "1");
     machine_flush(&m);
     struct list_query query = { .prefix = longest, .limit = 10, .descending = true };
-    ck_assert_uint_eq(list(&m, query).result.count, 1);
+    ck_assert_uint_eq(list(&m, query).n, 1);
     query = (struct list_query){ .after = longest, .limit = 10 };
-    ck_assert_uint_eq(list(&m, query).result.count, 0);
+    ck_assert_uint_eq(list(&m, query).n, 0);
     query.descending = true;
     expect(&m, query, "a", false);
     query = (struct list_query){ .end = longest, .limit = 10 };
     expect(&m, query, "a", false);
+    query.end.size++; /* just after it */
+    ck_assert_uint_eq(list(&m, query).n, 2);
+    query.descending = true;
+    ck_assert_uint_eq(list(&m, query).n, 2);
     machine_fini(&m);
 }
 END_TEST
 
-static void count_bytes(void *arg, const struct kv_item *item)
-{
-    *(size_t *)arg += item->key.size + item->value.size;
-}
-
 START_TEST(a_page_is_bounded_in_bytes)
 {
-    static char value[VALUE_SIZE_MAX];
-    /* a, b and c fill a page to the last byte, keys included */
-    static const size_t sizes[] = { 400000, 400000, PAGE_BYTES_MAX - 800003, 1, VALUE_SIZE_MAX, 1 };
+    enum { EXTRA = KV_ITEM_OVERHEAD + 1 };
+    static char value[PAGE_BYTES_MAX];
+    /* a, b and c fill a page to the last byte */
+    static const size_t sizes[] = { 400000, 400000, PAGE_BYTES_MAX - 800000 - 3 * EXTRA,
+                                    1,      PAGE_BYTES_MAX, 1 };
+    static const struct { const char *after; uint64_t n; bool more; size_t bytes; } pages[] = {
+        { "", 3, true, PAGE_BYTES_MAX },
+        { "c", 1, true, EXTRA + 1 },              /* the next one would pass the bound */
+        { "d", 1, true, EXTRA + PAGE_BYTES_MAX }, /* larger than a page: alone */
+        { "e", 1, false, EXTRA + 1 },
+    };
     char key[2] = "a";
     struct machine m;
     machine_init(&m);
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++, key[0]++)
         apply_one(&m, (struct kv_op){ .type = KV_SET, .key = slice_text(key),
                                       .value = slice_of(value, sizes[i]) });
-    static const struct { const char *after; uint64_t count; bool more; size_t bytes; } pages[] = {
-        { "", 3, true, PAGE_BYTES_MAX },
-        { "c", 1, true, 2 },                  /* the next one would pass the bound */
-        { "d", 1, true, VALUE_SIZE_MAX + 1 }, /* larger than a page: alone */
-        { "e", 1, false, 2 },
-    };
-    ck_assert_int_eq(statemachine_read_begin(m.sm), OK);
     for (size_t i = 0; i < sizeof pages / sizeof pages[0]; i++) {
         struct list_query query = { .limit = 100, .after = slice_text(pages[i].after) };
-        struct list_result result;
-        size_t bytes = 0;
-        ck_assert_int_eq(statemachine_list(m.sm, &query, count_bytes, &bytes, &result), OK);
-        ck_assert_uint_eq(result.count, pages[i].count);
-        ck_assert_int_eq(result.more, pages[i].more);
-        ck_assert_uint_eq(bytes, pages[i].bytes);
+        struct page page = list(&m, query);
+        ck_assert_uint_eq(page.n, pages[i].n);
+        ck_assert_int_eq(page.more, pages[i].more);
+        ck_assert_uint_eq(page.bytes, pages[i].bytes);
         query.keys_only = true; /* what is not delivered does not count */
-        ck_assert_int_eq(statemachine_list(m.sm, &query, count_bytes, &bytes, &result), OK);
-        ck_assert(!result.more);
+        ck_assert(!list(&m, query).more);
     }
-    statemachine_read_end(m.sm);
-    machine_fini(&m);
-}
-END_TEST
-
-/* The store has them until the next flush. */
-START_TEST(deleted_keys_count_toward_the_work_limit_of_a_page)
-{
-    static struct kv_op ops[1000];
-    static char keys[1000][8];
-    struct machine m;
-    machine_init(&m);
-    for (unsigned done = 0; done < 3 * PAGE_WORK_MAX;) {
-        for (uint32_t n = 0; n < 1000; n++, done++) {
-            snprintf(keys[n], sizeof keys[n], "%06u", done);
-            ops[n] = op_set(keys[n], "");
-        }
-        apply_ops(&m, ops, 1000);
-    }
-    machine_flush(&m);
-    set(&m, "last", "");
-    apply_one(&m, op_delete_prefix("0"));
-    for (int descending = 0; descending < 2; descending++) {
-        struct list_query query = { .descending = descending };
-        struct page page = list(&m, query), next = page;
-        int pages = 1;
-        for (; next.result.more; pages++) {
-            query.after = slice_of(page.result.last, page.result.last_size);
-            next = list(&m, query);
-            if (next.result.count > 0)
-                ck_assert_str_eq(next.text, "last=");
-            page = next;
-        }
-        ck_assert_int_eq(pages, 4);
-    }
-    machine_fini(&m);
-}
-END_TEST
-
-/* count_only is the one list without a page: it ends at LIST_COUNT_MAX. */
-START_TEST(counting_is_bounded)
-{
-    static struct kv_op ops[BATCH_OPS_MAX];
-    static char keys[BATCH_OPS_MAX][8];
-    struct machine m;
-    struct list_query query = { .count_only = true };
-    machine_init(&m);
-    for (unsigned done = 0; done < LIST_COUNT_MAX;) {
-        uint32_t n = 0;
-        for (; n < BATCH_OPS_MAX && done < LIST_COUNT_MAX; n++, done++) {
-            snprintf(keys[n], sizeof keys[n], "%06u", done);
-            ops[n] = op_set(keys[n], "");
-        }
-        apply_ops(&m, ops, n);
-    }
-    struct page page = list(&m, query);
-    ck_assert_uint_eq(page.result.count, LIST_COUNT_MAX);
-    ck_assert(!page.result.more);
-    set(&m, "one more", "");
-    page = list(&m, query);
-    ck_assert_uint_eq(page.result.count, LIST_COUNT_MAX);
-    ck_assert(page.result.more);
     machine_fini(&m);
 }
 END_TEST
@@ -350,8 +281,6 @@ int main(void)
         prefixes_bound_both_ends,
         keys_of_maximum_size_work_as_bounds,
         a_page_is_bounded_in_bytes,
-        deleted_keys_count_toward_the_work_limit_of_a_page,
-        counting_is_bounded,
     };
     return run_tests("lists", tests, sizeof tests / sizeof tests[0], 120);
 }

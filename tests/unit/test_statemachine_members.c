@@ -138,9 +138,7 @@ START_TEST(a_removed_member_loses_its_published_attributes_and_is_recorded_as_re
     ck_assert_uint_eq(announced(&m), 2);
     ck_assert(statemachine_was_removed(m.sm, 2));
     restart(&m);
-    uint64_t walked;
-    ck_assert_int_eq(statemachine_walk_digest(m.sm, &walked), OK);
-    ck_assert_uint_eq(statemachine_digest(m.sm), walked); /* or no snapshot would verify */
+    expect_verified(&m); /* or no snapshot would verify */
     ck_assert_uint_eq(announced(&m), 2);
     ck_assert(statemachine_was_removed(m.sm, 2) && !statemachine_was_removed(m.sm, 1));
     ck_assert_int_eq(announce(&m, 2, "a:1"), ERR_BAD_REQUEST); /* late, and changes nothing */

@@ -1,258 +1,553 @@
-/* test_statemachine_model.c - the state machine against the model (kv_model.h).
+/* test_statemachine_model.c - the multi-version store against a list of all changes (kv_model.h).
  *
- * Random commands go to the model and to two state machines, which flush, crash and come back
- * at different random moments: every result, every list and in the end every stored byte must
- * be the same (B50: no answer depends on node-local timing).  One of the two applies its entries in
- * small parts, and counts keys while they are applied. */
+ * One random log goes to the model and to three replicas.  Each replica applies it with its own
+ * budgets.  Between any two slices of work it may seal, flush, sweep, restart, install another
+ * replica's snapshot, or continue one of its reads in progress.  No result and no digest may depend
+ * on any of that (B50).
+ *
+ * HOLDFAST_MODEL_SEEDS sets the number of runs; a failure names the seed that repeats it. */
 #include "test_statemachine_support.h"
-#include "tests/support/kv_model.h"
-#include "tests/support/memory_faults.h"
+#include "tests/storage/harness.h"
+#include "tests/support/kv_check.h"
 
-/* ---- node-local timing */
+#include <inttypes.h>
 
-struct coverage {
-    unsigned seals, flushes, crashes, failed_batches, lists, counts;
-    size_t most_keys;
+enum { REPLICAS = 3, READS = 6, ENTRIES = 400, PARTS_MAX = 1000 * 1000 };
+
+/* An entry of the log, and the state after it. */
+struct entry {
+    struct record record;
+    struct blob *payload, *wanted;
+    uint64_t revision, compacted, keys, leases, saved_results;
+
+    /* From the first replica that applied it: */
+    struct blob *result;
+    uint64_t digest, history_bytes;
 };
 
-static unsigned parts;
+struct read_in_progress {
+    struct checked_read read;
+    raft_index applied, readable; /* after a restart it waits until the replica is there again */
+};
 
-/* A half-applied entry is invisible, and the state before it can be flushed. */
-static void check_between_parts(struct machine *m)
+struct replica {
+    struct harness stores;
+    struct statemachine *sm;
+    struct state_job *unsubmitted; /* sealed; a restart loses it */
+    bool in_entry;                 /* this state machine has begun the next entry */
+    uint64_t work_max;
+    uint32_t flush_every, sweep_every; /* events, on average */
+    raft_index paused_until;           /* the length of the log */
+    struct read_in_progress reads[READS];
+};
+
+struct world {
+    uint64_t seed;
+    struct kv_random random;
+    struct model model;
+    struct entry log[ENTRIES + 16]; /* log[0] is the empty state */
+    raft_index last;
+    struct replica replicas[REPLICAS];
+};
+
+/* A test in which one of these never happened proves little. */
+static struct {
+    uint64_t seals_in_entry, seals_in_sweep, loads_in_entry, loads_in_sweep, other_entries;
+    uint64_t installs, reads_across_loads, reads_compacted, reads_in_entry, reads_ahead;
+    uint64_t reads_deferred, rollbacks, retries_after_compaction, hot_keys;
+} seen;
+
+static bool one_in(struct world *world, uint64_t n)
 {
-    uint64_t walked;
-    ck_assert_int_eq(statemachine_walk_digest(m->sm, &walked), OK);
-    ck_assert_uint_eq(walked, statemachine_digest(m->sm));
-    if (++parts % 3 == 0 && !statemachine_sealed(m->sm))
-        machine_submit(m);
-    if (parts % 5 == 0 && memory_disk_write(m->disk, true))
-        machine_drain(m);
+    return random_one_in(&world->random, n);
 }
 
-/* A few keys at a time; at its end the count is that of the moment. */
-static void count_on(struct machine *m, uint64_t *seed, struct coverage *coverage)
+static uint64_t budget(struct world *world, const struct replica *replica)
 {
-    static struct random_query random;
-    static struct kv_count count;
-    struct list_result at_once;
-    if (statemachine_followed(m->sm) != &count) { /* the first, or it has crashed */
-        model_random_query(seed, &random);
-        random.query.count_only = true;
-        kv_count_begin(&count, &random.query);
-        statemachine_follow(m->sm, &count);
-    }
-    ck_assert_int_eq(statemachine_read_begin(m->sm), OK);
-    ck_assert_int_eq(statemachine_count(m->sm, &count, 4), OK);
-    if (count.complete) {
-        ck_assert_int_eq(statemachine_list(m->sm, &random.query, NULL, NULL, &at_once), OK);
-        ck_assert_uint_eq(count.keys, at_once.count);
-        coverage->counts++;
-        statemachine_follow(m->sm, NULL);
-    }
-    statemachine_read_end(m->sm);
+    uint64_t most = replica->work_max >> random_below(&world->random, 12);
+    return 1 + random_below(&world->random, most + (most == 0));
 }
 
-static void flush_or_crash(struct machine *m, uint64_t *seed, struct coverage *coverage)
+/* ---- the log */
+
+static void append(struct world *world, struct blob *payload /* takes; NULL: a no-op */)
 {
-    if (next_random(seed) % 20 == 0 && !statemachine_sealed(m->sm) && machine_submit(m))
-        coverage->seals++;
-    if (next_random(seed) % 20 == 0 && memory_disk_write(m->disk, true) && next_random(seed) % 2) {
-        machine_drain(m);
-        coverage->flushes++;
+    struct model *model = &world->model;
+    raft_index index = ++world->last;
+    struct entry *entry = &world->log[index];
+    entry->payload = payload;
+    entry->record = (struct record){ index, 1 + index / 100, RAFT_NOOP, 300 * index, { 0 } };
+    if (payload != NULL) {
+        entry->record.kind = RAFT_DATA;
+        entry->record.payload = blob_slice(payload);
     }
-    if (next_random(seed) % 20 == 0)
-        machine_drain(m);
-    if (next_random(seed) % 200 == 0) {
-        machine_crash(m, next_random(seed) % 2);
-        coverage->crashes++;
-        machine_replay(m);
-    }
+    entry->wanted = model_apply(model, &entry->record);
+    entry->revision = model->revision;
+    entry->compacted = model->compacted;
+    entry->keys = model_count(model, model->revision);
+    entry->leases = model->leases.n;
+    entry->saved_results = model->n_saved;
 }
 
-/* The meta rows that identify the store differ; the store wrote them itself. */
-static bool is_ours(enum state_table table, struct slice key)
+/* There are few idempotency keys, so some are used for another request. */
+static struct blob *with_idempotency_key(struct world *world, struct blob *command /* takes */)
 {
-    static const char *const names[] = { "applied_index", "applied_term", "digest", "keys",
-                                         "revision" };
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
-        if (slice_equal(key, slice_text(names[i])))
-            return true;
-    return table != TABLE_META;
+    char key = (char)('a' + random_below(&world->random, 20));
+    char done = (char)('a' + random_below(&world->random, 20));
+    struct idempotency idempotency = { slice_of(&key, 1), slice_of(&done, 1),
+                                       checksum(0, blob_slice(command)),
+                                       IDEMPOTENCY_WINDOW_MAX_MS };
+    struct blob *keyed = command_encode_idempotent(&idempotency, blob_slice(command));
+    blob_unref(command);
+    return keyed;
 }
 
-static void dump_table(struct machine *m, enum state_table table, struct blob **out)
+static struct blob *next_command(struct world *world)
 {
-    const struct state_store_ops *ops = m->store->ops;
-    struct state_cursor *cursor = ops->cursor_open(m->store, table);
-    struct slice key, value;
-    size_t size = 0;
-    unsigned char *bytes = NULL;
-    enum err err = ops->seek(cursor, slice_of(NULL, 0), false, &key, &value);
-    for (; err == OK; err = ops->step(cursor, false, &key, &value)) {
-        if (!is_ours(table, key))
+    struct blob *earlier = world->log[random_below(&world->random, world->last + 1)].payload;
+    if (earlier != NULL && command_is_idempotent(blob_slice(earlier)) && one_in(world, 2))
+        return blob_ref(earlier);
+    if (one_in(world, 100))
+        return one_in(world, 2) ? NULL : blob_copy(slice_text("no command"));
+    struct blob *command = random_command(&world->random, &world->model);
+    return one_in(world, 10) ? with_idempotency_key(world, command) : command;
+}
+
+/* ---- what always holds */
+
+static void check_counters(struct world *world, struct replica *replica)
+{
+    struct statemachine *sm = replica->sm;
+    raft_index applied = statemachine_applied(sm), readable = statemachine_readable(sm);
+    const struct entry *entry = &world->log[applied];
+    uint64_t leased_keys;
+    snprintf(check_context, sizeof check_context,
+             "HOLDFAST_MODEL_SEED=%" PRIu64 ", replica %d, after entry %" PRIu64, world->seed,
+             (int)(replica - world->replicas), applied);
+    EXPECT(readable == applied || (readable == applied + 1 && replica->in_entry));
+    EXPECT(statemachine_durable(sm) <= applied);
+    EXPECT_EQ(statemachine_revision(sm), world->log[readable].revision);
+    EXPECT_EQ(statemachine_applied_revision(sm), entry->revision);
+    EXPECT_EQ(statemachine_compacted(sm), entry->compacted);
+    EXPECT(statemachine_horizon(sm) <= entry->compacted);
+    EXPECT_EQ(statemachine_digest(sm), entry->digest);
+    if (statemachine_is_applying(sm))
+        return;
+    EXPECT_EQ(statemachine_keys(sm), entry->keys);
+    EXPECT_EQ(statemachine_count_leases(sm, &leased_keys), entry->leases);
+    EXPECT_EQ(statemachine_idempotency_keys(sm), entry->saved_results);
+    EXPECT_EQ(statemachine_history_bytes(sm), entry->history_bytes);
+}
+
+static void check_leases(struct world *world, struct replica *replica)
+{
+    uint64_t keys, counted = 0;
+    if (statemachine_is_applying(replica->sm))
+        return;
+    for (const struct lease *lease = statemachine_next_lease(replica->sm, 0); lease != NULL;
+         lease = statemachine_next_lease(replica->sm, lease->info.id)) {
+        check_lease_keys(&world->model, replica->sm, lease->info.id, budget(world, replica));
+        counted += lease->n_keys;
+    }
+    statemachine_count_leases(replica->sm, &keys);
+    EXPECT_EQ(keys, counted);
+}
+
+/* ---- reads */
+
+static void continue_read(struct world *world, struct replica *replica,
+                          struct read_in_progress *slot)
+{
+    struct statemachine *sm = replica->sm;
+    if (statemachine_applied(sm) < slot->applied || statemachine_readable(sm) < slot->readable)
+        return;
+    slot->applied = statemachine_applied(sm);
+    slot->readable = statemachine_readable(sm);
+    seen.reads_in_entry += statemachine_is_applying(sm);
+    seen.reads_ahead += slot->readable > slot->applied;
+    /* Some reads hurry, so that even with a budget of 1 many come to their end. */
+    bool more, hurries = one_in(world, 4);
+    do
+        more = read_step(&slot->read, &world->model, sm, budget(world, replica));
+    while (more && hurries);
+    seen.reads_compacted += slot->read.compacted && slot->read.steps > 1;
+    if (!more)
+        read_clear(&slot->read);
+}
+
+static void begin_read(struct world *world, struct replica *replica, struct read_in_progress *slot,
+                       struct checked_read read)
+{
+    *slot = (struct read_in_progress){ .read = read };
+    continue_read(world, replica, slot);
+}
+
+static void read_something(struct world *world, struct replica *replica)
+{
+    struct read_in_progress *slot = &replica->reads[random_below(&world->random, READS)];
+    struct statemachine *sm = replica->sm;
+    if (slot->read.type != READ_NONE)
+        continue_read(world, replica, slot);
+    else
+        begin_read(world, replica, slot,
+                   read_random(&world->random, &world->model, sm, statemachine_revision(sm)));
+}
+
+/* As the node that serves the request does, but in a slot that may take its time. */
+static void read_deferred_results(struct world *world, struct replica *replica,
+                                  const struct entry *entry, const struct command_result *result)
+{
+    static struct kv_op ops[PROGRAM_OPS_MAX];
+    struct command command;
+    for (uint32_t i = 0; i < result->n; i++) {
+        struct read_in_progress *slot = &replica->reads[random_below(&world->random, READS)];
+        if (!result->results[i].deferred || slot->read.type != READ_NONE)
             continue;
-        bytes = memory_grow(bytes, size + key.size + value.size + 2, 1);
-        bytes[size++] = (unsigned char)key.size;
-        memcpy(bytes + size, key.data, key.size);
-        size += key.size;
-        bytes[size++] = (unsigned char)value.size;
-        if (value.size > 0)
-            memcpy(bytes + size, value.data, value.size);
-        size += value.size;
+        EXPECT_EQ(command_decode(entry->record.payload, ops, &command), OK);
+        begin_read(world, replica, slot, read_deferred(&ops[i], result->results[i].view));
+        seen.reads_deferred++;
     }
-    ck_assert_int_eq(err, ERR_NOT_FOUND);
-    ops->cursor_close(cursor);
-    *out = blob_copy(slice_of(bytes, size));
-    free(bytes);
 }
 
-static void expect_same_bytes(struct machine *a, struct machine *b)
+/* ---- applying */
+
+static void apply_part(struct world *world, struct replica *replica)
 {
-    ck_assert_int_eq(a->store->ops->read_begin(a->store), OK);
-    ck_assert_int_eq(b->store->ops->read_begin(b->store), OK);
-    for (int table = 0; table < STATE_TABLES; table++) {
-        struct blob *one, *other;
-        if (table == TABLE_HISTORY) /* which values it holds itself depends on the flushes */
-            continue;
-        dump_table(a, (enum state_table)table, &one);
-        dump_table(b, (enum state_table)table, &other);
-        ck_assert_msg(slice_equal(blob_slice(one), blob_slice(other)),
-                      "table %d: %zu and %zu bytes", table, one->size, other->size);
-        blob_unref(one);
-        blob_unref(other);
+    struct statemachine *sm = replica->sm;
+    struct entry *entry = &world->log[statemachine_applied(sm) + 1];
+    struct command_result result;
+    uint64_t given = budget(world, replica), work = given;
+    bool done;
+    EXPECT_EQ(statemachine_apply_part(sm, &entry->record, &work, &result, &done), OK);
+    EXPECT(work <= given);
+    EXPECT_EQ(statemachine_applied(sm), entry->record.index - !done);
+    EXPECT(!done || !statemachine_is_applying(sm));
+    replica->in_entry = !done;
+    if (!done)
+        return;
+    check_result(&world->model, entry->record.payload, blob_slice(entry->wanted), &result);
+    struct blob *encoded = result_encode(&result);
+    if (entry->result == NULL) {
+        entry->result = blob_ref(encoded);
+        entry->digest = statemachine_digest(sm);
+        entry->history_bytes = statemachine_history_bytes(sm);
+        seen.rollbacks += result.err != OK && result.failed_op > 20;
+        seen.retries_after_compaction += result.replayed && result.revision < entry->compacted;
     }
-    a->store->ops->read_end(a->store);
-    b->store->ops->read_end(b->store);
+    EXPECT(slice_equal(blob_slice(encoded), blob_slice(entry->result)));
+    blob_unref(encoded);
+    read_deferred_results(world, replica, entry, &result);
 }
 
-static void settle(struct machine *m)
-{
-    memory_disk_hold(m->disk, false);
-    while (memory_disk_write(m->disk, true))
-        ;
-    machine_drain(m);
-    if (machine_submit(m))
-        machine_drain(m);
-    ck_assert_uint_eq(statemachine_durable(m->sm), m->last);
-    ck_assert_uint_eq(statemachine_pending_bytes(m->sm), 0);
-}
+/* ---- flushing and sweeping */
 
-static void check_result(struct machine *m, struct blob *payload, struct slice wanted)
+/* One of the three steps of a flush: seal, submit, complete. */
+static void advance_flush(struct replica *replica)
 {
-    struct blob *got = result_encode(machine_apply(m, blob_ref(payload)));
-    ck_assert_msg(slice_equal(blob_slice(got), wanted), "entry %llu answers otherwise",
-                  (unsigned long long)m->last);
-    blob_unref(got);
-}
-
-/* The one that is kept, that of all items, and that of the other node. */
-static void check_digest(struct machine *machines, int i)
-{
-    uint64_t kept = statemachine_digest(machines[i].sm), walked;
-    ck_assert_int_eq(statemachine_walk_digest(machines[i].sm, &walked), OK);
-    ck_assert_uint_eq(kept, walked);
-    if (i == 1)
-        ck_assert_uint_eq(kept, statemachine_digest(machines[0].sm));
-}
-
-static void run(uint64_t seed, int entries, struct coverage *coverage)
-{
-    static struct model model;
-    struct machine machines[2];
-    uint64_t stir_seeds[2] = { seed + 1000, seed + 2000 };
-    model_init(&model);
-    for (int i = 0; i < 2; i++) {
-        machine_init(&machines[i]);
-        memory_disk_hold(machines[i].disk, true);
+    struct harness *stores = &replica->stores;
+    raft_index applied;
+    if (!statemachine_sealed(replica->sm)) {
+        replica->unsubmitted = statemachine_seal(replica->sm, &applied);
+        EXPECT(replica->unsubmitted == NULL || applied == statemachine_applied(replica->sm));
+        seen.seals_in_entry += statemachine_is_applying(replica->sm);
+        seen.seals_in_sweep += statemachine_is_sweeping(replica->sm);
+    } else if (replica->unsubmitted != NULL) {
+        stores->state->ops->submit(stores->state, replica->unsubmitted);
+        replica->unsubmitted = NULL;
+    } else {
+        wait_state(stores, stores->n_flushed + 1);
+        statemachine_flushed(replica->sm, stores->flushed);
     }
-    machines[1].part = 3;
-    machines[1].between = check_between_parts;
-    for (int entry = 0; entry < entries; entry++) {
-        struct blob *payload = model_random_batch(&seed, &model);
-        struct command_result wanted = model_apply(&model, blob_slice(payload));
-        wanted.index = machines[0].last + 1;
-        wanted.term = 1 + wanted.index / 100;
-        coverage->failed_batches += wanted.err != OK;
-        coverage->most_keys = model.n > coverage->most_keys ? model.n : coverage->most_keys;
-        struct blob *encoded = result_encode(&wanted);
-        for (int i = 0; i < 2; i++) {
-            check_result(&machines[i], payload, blob_slice(encoded));
-            flush_or_crash(&machines[i], &stir_seeds[i], coverage);
-            model_check_gets(&model, machines[i].sm, &seed);
-            ck_assert_uint_eq(statemachine_keys(machines[i].sm), model.n);
-            check_digest(machines, i);
-            if (i == 1)
-                count_on(&machines[i], &seed, coverage);
-            if (next_random(&seed) % 4 == 0) {
-                struct random_query random;
-                model_random_query(&seed, &random);
-                model_check_list(&model, machines[i].sm, &random.query);
-                coverage->lists++;
-            }
+}
+
+static void finish_flush(struct replica *replica)
+{
+    while (statemachine_sealed(replica->sm))
+        advance_flush(replica);
+}
+
+static void flush_all(struct replica *replica)
+{
+    finish_flush(replica);
+    advance_flush(replica);
+    finish_flush(replica);
+    EXPECT_EQ(statemachine_unsaved_bytes(replica->sm), 0);
+    EXPECT_EQ(statemachine_durable(replica->sm), statemachine_applied(replica->sm));
+}
+
+static void advance_sweep(struct world *world, struct replica *replica, bool completely)
+{
+    struct statemachine *sm = replica->sm;
+    uint64_t horizon = statemachine_horizon(sm), revision = statemachine_compacted(sm);
+    if (statemachine_is_sweeping(sm)) {
+        EXPECT_EQ(statemachine_sweep(sm, &(uint64_t){ budget(world, replica) }), OK);
+        EXPECT_EQ(statemachine_horizon(sm), horizon);
+    } else if (horizon < revision) {
+        if (!completely && one_in(world, 2))
+            revision -= random_below(&world->random, revision - horizon);
+        statemachine_begin_sweep(sm, revision);
+        EXPECT_EQ(statemachine_horizon(sm), revision);
+    }
+}
+
+/* ---- restarts and snapshots */
+
+static void load(struct world *world, struct replica *replica)
+{
+    statemachine_free(replica->sm);
+    EXPECT_EQ(statemachine_new(replica->stores.state, &replica->sm), OK);
+    replica->unsubmitted = NULL;
+    replica->in_entry = false;
+    check_counters(world, replica);
+    EXPECT_EQ(statemachine_verify(replica->sm), OK);
+    seen.loads_in_entry += statemachine_is_applying(replica->sm);
+    seen.loads_in_sweep += statemachine_is_sweeping(replica->sm);
+    for (int i = 0; i < READS; i++)
+        seen.reads_across_loads += replica->reads[i].read.type != READ_NONE;
+}
+
+/* Closing writes a batch that was submitted, but reports no completion. */
+static void restart(struct world *world, struct replica *replica)
+{
+    raft_index durable = statemachine_durable(replica->sm);
+    harness_reopen(&replica->stores);
+    load(world, replica);
+    EXPECT(statemachine_applied(replica->sm) >= durable);
+}
+
+/* Leaves part of an entry in the store that is not the log's, as in a backup that is restored. */
+static void restart_in_another_entry(struct world *world, struct replica *replica)
+{
+    struct blob *command = random_command(&world->random, &world->model);
+    struct record other = { statemachine_applied(replica->sm) + 1, 1, RAFT_DATA, 1,
+                            blob_slice(command) };
+    struct command_result result;
+    bool done = false;
+    flush_all(replica);
+    while (!done) {
+        uint64_t work = 1 + random_below(&world->random, 50);
+        EXPECT_EQ(statemachine_apply_part(replica->sm, &other, &work, &result, &done), OK);
+        if (!done && one_in(world, 4))
+            flush_all(replica);
+        done |= one_in(world, 20);
+    }
+    restart(world, replica);
+    seen.other_entries += statemachine_is_applying(replica->sm);
+    blob_unref(command);
+}
+
+static void install_snapshot(struct world *world, struct replica *replica)
+{
+    struct replica *source = &world->replicas[random_below(&world->random, REPLICAS)];
+    struct snapshot_info info;
+    finish_flush(source);
+    if (statemachine_durable(source->sm) <= statemachine_applied(replica->sm))
+        return;
+    finish_flush(replica);
+    snapshot_transfer(&source->stores, &replica->stores, SNAPSHOT_CHUNK_MAX, &info);
+    EXPECT_EQ(info.index, statemachine_durable(source->sm));
+    EXPECT_EQ(info.revision, world->log[info.index].revision);
+    EXPECT_EQ(info.keys, world->log[info.index].keys);
+    EXPECT_EQ(info.digest, world->log[info.index].digest);
+    EXPECT_EQ(snapshot_verify(&replica->stores), OK);
+    snapshot_install(&replica->stores, &info, 1);
+    load(world, replica);
+    EXPECT_EQ(statemachine_applied(replica->sm), info.index);
+    seen.installs++;
+}
+
+/* ---- a run */
+
+static void act_between_parts(struct world *world, struct replica *replica)
+{
+    check_counters(world, replica);
+    if (one_in(world, replica->flush_every))
+        advance_flush(replica);
+    if (one_in(world, replica->sweep_every))
+        advance_sweep(world, replica, false);
+    if (!replica->in_entry || one_in(world, 2))
+        read_something(world, replica);
+    if (one_in(world, 500))
+        EXPECT_EQ(statemachine_verify(replica->sm), OK);
+    if (one_in(world, 100))
+        check_leases(world, replica);
+    check_counters(world, replica);
+}
+
+/* Applies up to the end of the log; unless `completely`, it may stop anywhere before. */
+static void catch_up(struct world *world, struct replica *replica, bool completely)
+{
+    bool stops = !completely && one_in(world, 3);
+    for (uint64_t parts = 0; statemachine_applied(replica->sm) < world->last; parts++) {
+        EXPECT(parts < PARTS_MAX);
+        apply_part(world, replica);
+        act_between_parts(world, replica);
+        if (stops && one_in(world, 10))
+            return;
+    }
+}
+
+static void take_turn(struct world *world, struct replica *replica)
+{
+    act_between_parts(world, replica);
+    if (world->last < replica->paused_until)
+        return;
+    if (world->last == replica->paused_until || one_in(world, 50))
+        install_snapshot(world, replica);
+    catch_up(world, replica, false);
+    if (one_in(world, replica->in_entry ? 10 : 60)) {
+        if (one_in(world, 2))
+            flush_all(replica);
+        restart(world, replica);
+    }
+    if (!replica->in_entry && one_in(world, 50))
+        restart_in_another_entry(world, replica);
+    if (one_in(world, 100))
+        replica->paused_until = world->last + random_below(&world->random, 40);
+}
+
+/* Every replica applies everything, sweeps as far as it may, and ends its reads. */
+static void settle(struct world *world)
+{
+    for (struct replica *replica = world->replicas; replica < world->replicas + REPLICAS;
+         replica++) {
+        struct statemachine *sm = replica->sm;
+        catch_up(world, replica, true);
+        check_everything(&world->model, sm);
+        for (uint64_t parts = 0;
+             statemachine_is_sweeping(sm) || statemachine_horizon(sm) < world->model.compacted;
+             parts++) {
+            EXPECT(parts < PARTS_MAX);
+            advance_sweep(world, replica, true);
         }
-        blob_unref(encoded);
-        blob_unref(payload);
+        for (int i = 0; i < READS; i++)
+            while (replica->reads[i].read.type != READ_NONE)
+                continue_read(world, replica, &replica->reads[i]);
+        flush_all(replica);
+        check_counters(world, replica);
+        check_leases(world, replica);
+        check_everything(&world->model, sm);
     }
-    for (int i = 0; i < 2; i++) {
-        model_check_all(&model, machines[i].sm);
-        settle(&machines[i]);
-        model_check_all(&model, machines[i].sm);
-    }
-    expect_same_bytes(&machines[0], &machines[1]);
-    for (int i = 0; i < 2; i++)
-        machine_fini(&machines[i]);
 }
 
-START_TEST(results_match_the_model)
+/* The compaction revision keeps its own changes; here that is one, of a live key. */
+static void expect_only_live_rows(struct world *world)
 {
-    struct coverage coverage = { 0 };
-    for (uint64_t seed = 1; seed <= 8; seed++)
-        run(seed * 1000003, 1000, &coverage);
-    /* a run in which one of these did not happen proves nothing */
-    ck_assert_uint_gt(coverage.seals, 100);
-    ck_assert_uint_gt(coverage.flushes, 50);
-    ck_assert_uint_gt(coverage.crashes, 20);
-    ck_assert_uint_gt(coverage.failed_batches, 100);
-    ck_assert_uint_gt(coverage.lists, 1000);
-    ck_assert_uint_gt(coverage.counts, 500);
-    ck_assert_uint_gt(parts, 500);
-    ck_assert_uint_gt(coverage.most_keys, 50);
+    append(world, program_of(op_set("last", "1")));
+    append(world, command_encode_compact(world->model.revision));
+    settle(world);
+    uint64_t keys = world->log[world->last].keys;
+    for (int i = 0; i < REPLICAS; i++) {
+        struct state_store *store = world->replicas[i].stores.state;
+        EXPECT_EQ(count_rows(store, TABLE_KEYS), keys);
+        EXPECT_EQ(count_rows(store, TABLE_REVISIONS), keys);
+        EXPECT_EQ(count_rows(store, TABLE_DELETED), 0);
+        EXPECT(count_rows(store, TABLE_VERSIONS) <= keys - (keys == 1));
+        EXPECT(count_rows(store, TABLE_LEASE_KEYS) < keys);
+        EXPECT_EQ(statemachine_history_bytes(world->replicas[i].sm), 0);
+        EXPECT_EQ(statemachine_unswept_bytes(world->replicas[i].sm), 0);
+    }
+}
+
+static struct world *world_new(uint64_t seed, enum kind kind, bool tiny_budgets)
+{
+    static const uint64_t work[REPLICAS] = { 256, 4096, 1 << 20 };
+    struct world *world = memory_new(sizeof *world);
+    world->seed = seed;
+    kv_random_init(&world->random, seed);
+    model_init(&world->model);
+    for (int i = 0; i < REPLICAS; i++) {
+        struct replica *replica = &world->replicas[i];
+        replica->work_max = tiny_budgets ? 1 : work[i];
+        replica->flush_every = (kind == KIND_LMDB ? 8u : 1u) << random_below(&world->random, 6);
+        replica->sweep_every = 1u << random_below(&world->random, 6);
+        harness_init(&replica->stores, kind);
+        EXPECT_EQ(statemachine_new(replica->stores.state, &replica->sm), OK);
+        world->log[0] = (struct entry){ .revision = 1, .digest = statemachine_digest(replica->sm) };
+    }
+    return world;
+}
+
+static void world_free(struct world *world)
+{
+    for (int i = 0; i < REPLICAS; i++) {
+        harness_fini(&world->replicas[i].stores);
+        statemachine_free(world->replicas[i].sm);
+    }
+    for (raft_index i = 1; i <= world->last; i++) {
+        blob_unref(world->log[i].payload);
+        blob_unref(world->log[i].wanted);
+        blob_unref(world->log[i].result);
+    }
+    model_fini(&world->model);
+    kv_random_fini(&world->random);
+    free(world);
+}
+
+static void run(uint64_t seed, enum kind kind, bool tiny_budgets)
+{
+    struct world *world = world_new(seed, kind, tiny_budgets);
+    while (world->last < ENTRIES) {
+        append(world, next_command(world));
+        for (int i = 0; i < REPLICAS; i++)
+            take_turn(world, &world->replicas[i]);
+    }
+    settle(world);
+    seen.hot_keys += world->model.n_changes > 200 * world->model.n_keys;
+    expect_only_live_rows(world);
+    append(world, program_of(op_delete_prefix("")));
+    expect_only_live_rows(world);
+    world_free(world);
+}
+
+static uint64_t number_from(const char *variable, uint64_t otherwise)
+{
+    const char *text = getenv(variable);
+    return text != NULL ? strtoull(text, NULL, 10) : otherwise;
+}
+
+/* `share`: it runs one of that many seeds. */
+static void run_seeds(enum kind kind, bool tiny_budgets, uint64_t share)
+{
+    uint64_t first = number_from("HOLDFAST_MODEL_SEED", 1);
+    uint64_t n = number_from("HOLDFAST_MODEL_SEEDS", getenv("HOLDFAST_MODEL_SEED") ? 1 : 24);
+    memset(&seen, 0, sizeof seen);
+    for (uint64_t i = 0; i * share < n; i++)
+        run(first + i, kind, tiny_budgets);
+    if (n < 8 * share)
+        return;
+    EXPECT(seen.seals_in_entry > 0 && seen.loads_in_entry > 0 && seen.other_entries > 0);
+    EXPECT(seen.seals_in_sweep > 0 && seen.loads_in_sweep > 0);
+    EXPECT(seen.installs > 0 && seen.reads_across_loads > 0 && seen.reads_compacted > 0);
+    EXPECT(seen.reads_in_entry > 0 && seen.reads_ahead > 0 && seen.reads_deferred > 0);
+    EXPECT(seen.rollbacks > 0 && seen.retries_after_compaction > 0 && seen.hot_keys > 0);
+}
+
+START_TEST(replicas_match_the_model)
+{
+    run_seeds(KIND_MEMORY, false, 1);
 }
 END_TEST
 
-/* The same log fed from its beginning makes the same bytes (B50). */
-START_TEST(replaying_the_log_produces_the_same_bytes)
+START_TEST(replicas_match_the_model_with_a_budget_of_one)
 {
-    struct model *model = memory_new(sizeof *model);
-    struct machine a, b;
-    uint64_t seed = 50;
-    model_init(model);
-    machine_init(&a);
-    for (int entry = 0; entry < 500; entry++) {
-        struct blob *payload = model_random_batch(&seed, model);
-        model_apply(model, blob_slice(payload));
-        machine_apply(&a, payload);
-        if (entry % 7 == 0)
-            machine_flush(&a);
-    }
-    machine_init(&b);
-    for (raft_index i = 0; i < a.last; i++)
-        machine_apply(&b, blob_ref(a.log[i]));
-    model_check_all(model, b.sm);
-    settle(&a);
-    settle(&b);
-    expect_same_bytes(&a, &b);
-    machine_fini(&b);
-    machine_fini(&a);
-    free(model);
+    run_seeds(KIND_MEMORY, true, 3);
+}
+END_TEST
+
+START_TEST(replicas_match_the_model_on_lmdb)
+{
+    run_seeds(KIND_LMDB, false, 12);
 }
 END_TEST
 
 int main(void)
 {
     const TTest *const tests[] = {
-        results_match_the_model,
-        replaying_the_log_produces_the_same_bytes,
+        replicas_match_the_model,
+        replicas_match_the_model_with_a_budget_of_one,
+        replicas_match_the_model_on_lmdb,
     };
-    return run_tests("against the model", tests, sizeof tests / sizeof tests[0], 300);
+    double timeout = 300 + 5 * (double)number_from("HOLDFAST_MODEL_SEEDS", 0);
+    return run_tests("against the model", tests, sizeof tests / sizeof tests[0], timeout);
 }

@@ -63,7 +63,8 @@ static inline enum err machine_feed(struct machine *m, raft_index index)
         enum err err = statemachine_apply_part(m->sm, &entry, &work, &m->result, &done);
         if (err != OK || done)
             return err;
-        m->between(m);
+        if (m->between != NULL)
+            m->between(m);
     }
 }
 
@@ -79,9 +80,14 @@ static inline const struct command_result *machine_apply(struct machine *m, stru
 
 static inline struct blob *batch_of(const struct kv_op *ops, uint32_t n)
 {
-    struct blob *blob = blob_new(command_batch_size(ops, n));
-    command_encode_batch(ops, n, blob->data);
-    return blob;
+    struct blob *command = command_encode_program(ops, n);
+    ck_assert_ptr_nonnull(command);
+    return command;
+}
+
+static inline struct blob *program_of(struct kv_op op)
+{
+    return batch_of(&op, 1);
 }
 
 static inline const struct command_result *apply_ops(struct machine *m, const struct kv_op *ops,
@@ -104,7 +110,7 @@ static inline struct kv_op op_delete(const char *key)
 
 static inline struct kv_op op_delete_prefix(const char *prefix)
 {
-    return (struct kv_op){ .type = KV_DELETE_PREFIX, .key = slice_text(prefix) };
+    return (struct kv_op){ .type = KV_DELETE, .scope = SCOPE_PREFIX, .key = slice_text(prefix) };
 }
 
 static inline struct kv_op op_get(const char *key)
@@ -165,6 +171,12 @@ static inline void machine_flush(struct machine *m)
     ck_assert(!statemachine_sealed(m->sm));
 }
 
+static inline void machine_flush_if_needed(struct machine *m)
+{
+    if (machine_submit(m))
+        machine_drain(m);
+}
+
 /* Dies with the first `kept` batches written, and comes back; nothing is fed again yet. */
 static inline void machine_crash(struct machine *m, size_t kept)
 {
@@ -180,37 +192,121 @@ static inline void machine_replay(struct machine *m)
         ck_assert_int_eq(machine_feed(m, statemachine_applied(m->sm) + 1), OK);
 }
 
-/* ---- looking */
+/* Compacts at `revision`, and sweeps up to it. */
+static inline void machine_compact(struct machine *m, uint64_t revision)
+{
+    ck_assert_int_eq(machine_apply(m, command_encode_compact(revision))->err, OK);
+    statemachine_begin_sweep(m->sm, revision);
+    while (statemachine_is_sweeping(m->sm))
+        ck_assert_int_eq(statemachine_sweep(m->sm, &(uint64_t){ WORK_SLICE }), OK);
+}
+
+/* Applies `op` to the keys <prefix>0000000, <prefix>0000001 and so on, in large programs. */
+static inline void apply_to_many(struct machine *m, struct kv_op op, const char *prefix, uint32_t n)
+{
+    static struct kv_op ops[BATCH_OPS_MAX];
+    static char keys[BATCH_OPS_MAX][32];
+    for (uint32_t done = 0; done < n;) {
+        uint32_t part = 0;
+        for (; part < BATCH_OPS_MAX && done < n; part++, done++) {
+            snprintf(keys[part], sizeof keys[part], "%s%07u", prefix, done);
+            ops[part] = op;
+            ops[part].key = slice_text(keys[part]);
+        }
+        ck_assert_int_eq(apply_ops(m, ops, part)->err, OK);
+    }
+}
+
+static inline void set_many(struct machine *m, const char *prefix, uint32_t n)
+{
+    apply_to_many(m, op_set("", "1"), prefix, n);
+}
+
+/* ---- reading */
+
+static inline struct kv_position latest_view(const struct machine *m)
+{
+    return kv_view_at(statemachine_revision(m->sm));
+}
 
 /* The value of a key as text (static storage), or NULL if it is not there. */
-static inline const char *value_of(struct machine *m, const char *key)
+static inline const char *value_at(struct machine *m, struct kv_position view, const char *key)
 {
     static char text[256];
     struct kv_item item;
-    const char *answer = NULL;
-    ck_assert_int_eq(statemachine_read_begin(m->sm), OK);
-    enum err err = statemachine_get(m->sm, slice_text(key), &item);
-    if (err == OK) {
-        ck_assert_uint_lt(item.value.size, sizeof text);
-        memcpy(text, item.value.data, item.value.size);
-        text[item.value.size] = '\0';
-        answer = text;
-    } else {
-        ck_assert_int_eq(err, ERR_KEY_NOT_FOUND);
-    }
-    statemachine_read_end(m->sm);
-    return answer;
+    struct blob *buffer;
+    enum err err = statemachine_get(m->sm, view, slice_text(key), SIZE_MAX, &item, &buffer);
+    if (err == ERR_KEY_NOT_FOUND)
+        return NULL;
+    ck_assert_int_eq(err, OK);
+    ck_assert_uint_lt(item.value.size, sizeof text);
+    *(char *)slice_copy(text, item.value) = '\0';
+    blob_unref(buffer);
+    return text;
+}
+
+static inline const char *value_of(struct machine *m, const char *key)
+{
+    return value_at(m, latest_view(m), key);
+}
+
+/* Reads a key without keeping its value. */
+static inline enum err try_get(struct statemachine *sm, struct kv_position view, const char *key,
+                               struct kv_item *item)
+{
+    struct blob *buffer;
+    enum err err = statemachine_get(sm, view, slice_text(key), SIZE_MAX, item, &buffer);
+    if (err == OK)
+        blob_unref(buffer);
+    item->value = slice_of(NULL, 0);
+    return err;
 }
 
 /* Metadata of a key that is there. */
 static inline struct kv_item item_of(struct machine *m, const char *key)
 {
     struct kv_item item;
-    ck_assert_int_eq(statemachine_read_begin(m->sm), OK);
-    ck_assert_int_eq(statemachine_get(m->sm, slice_text(key), &item), OK);
-    statemachine_read_end(m->sm);
-    item.key = item.value = slice_of(NULL, 0); /* gone with the read */
+    ck_assert_int_eq(try_get(m->sm, latest_view(m), key, &item), OK);
     return item;
+}
+
+/* The one item that a get has returned; zeros if the key was absent. */
+static inline struct kv_item item_in(const struct kv_result *result)
+{
+    struct slice items = result->value;
+    struct kv_item item;
+    return kv_items_next(&items, &item) ? item : (struct kv_item){ 0 };
+}
+
+/* A whole page, for list_result_clear. */
+static inline struct list_result list_at(struct machine *m, struct kv_position view,
+                                         struct list_query query)
+{
+    struct list_result result = { 0 };
+    while (!result.complete)
+        ck_assert_int_eq(statemachine_list(m->sm, view, &query, &result, &(uint64_t){ WORK_SLICE }),
+                         OK);
+    return result;
+}
+
+static inline void expect_verified(struct machine *m)
+{
+    ck_assert_int_eq(statemachine_verify(m->sm), OK);
+}
+
+static inline uint64_t count_rows(struct state_store *store, enum state_table table)
+{
+    struct slice key;
+    uint64_t n = 0;
+    ck_assert_int_eq(store->ops->read_begin(store), OK);
+    struct state_cursor *cursor = store->ops->cursor_open(store, table);
+    enum err err = store->ops->seek(cursor, slice_of(NULL, 0), false, &key, NULL);
+    for (; err == OK; n++)
+        err = store->ops->step(cursor, false, &key, NULL);
+    ck_assert_int_eq(err, ERR_NOT_FOUND);
+    store->ops->cursor_close(cursor);
+    store->ops->read_end(store);
+    return n;
 }
 
 /* Deterministic numbers (splitmix64). */

@@ -1,24 +1,24 @@
 /* test_statemachine_txn.c - transactions: comparisons with the state before, one of two branches, counters, lists. */
-#include "src/storage/memory/memory_disk.h"
 #include "test_statemachine_support.h"
 
 /* ---- short forms */
 
 static struct kv_op compare(const char *key, enum kv_aspect aspect, enum kv_relation relation, uint64_t number)
 {
-    return (struct kv_op){ .type = KV_COMPARE, .key = slice_text(key), .aspect = aspect, .relation = relation,
+    return (struct kv_op){ .type = KV_GUARD, .key = slice_text(key), .aspect = aspect, .relation = relation,
                            .number = number };
 }
 
 static struct kv_op compare_value(const char *key, enum kv_relation relation, const char *value)
 {
-    return (struct kv_op){ .type = KV_COMPARE, .key = slice_text(key), .aspect = ASPECT_VALUE, .relation = relation,
+    return (struct kv_op){ .type = KV_GUARD, .key = slice_text(key), .aspect = ASPECT_VALUE, .relation = relation,
                            .value = slice_text(value) };
 }
 
 static struct kv_op each(struct kv_op comparison)
 {
-    comparison.type = KV_COMPARE_PREFIX;
+    comparison.scope = SCOPE_PREFIX;
+    comparison.holds_if_empty = true;
     return comparison;
 }
 
@@ -29,14 +29,14 @@ static struct kv_op op_add(const char *key, int64_t by)
 
 static struct kv_op op_list(const char *prefix, uint64_t limit)
 {
-    return (struct kv_op){ .type = KV_LIST, .key = slice_text(prefix), .number = limit };
+    return (struct kv_op){ KV_GET, SCOPE_PREFIX, .key = slice_text(prefix), .number = limit };
 }
 
 static struct blob *txn_of(const struct kv_op *ops, uint32_t n_if, uint32_t n_then, uint32_t n_else)
 {
-    struct blob *blob = blob_new(command_txn_size(ops, n_if + n_then + n_else));
-    command_encode_txn(ops, n_if, n_then, n_else, blob->data);
-    return blob;
+    struct blob *command = command_encode_txn(ops, n_if, n_then, n_else);
+    ck_assert_ptr_nonnull(command);
+    return command;
 }
 
 static const struct command_result *apply_txn(struct machine *m, const struct kv_op *ops, uint32_t n_if,
@@ -50,13 +50,6 @@ static bool holds(struct machine *m, struct kv_op comparison)
     const struct command_result *result = apply_txn(m, &comparison, 1, 0, 0);
     ck_assert_int_eq(result->err, OK);
     return !result->otherwise;
-}
-
-static void expect_sound_digest(struct machine *m)
-{
-    uint64_t walked;
-    ck_assert_int_eq(statemachine_walk_digest(m->sm, &walked), OK);
-    ck_assert_uint_eq(walked, statemachine_digest(m->sm));
 }
 
 /* ---- comparisons */
@@ -140,27 +133,32 @@ START_TEST(one_branch_is_applied_and_only_that)
                                  op_set("lock", "me"), op_get("lock"),
                                  op_get("lock"), op_set("missed", "1"), op_delete_prefix("x") };
     const struct command_result *result = apply_txn(&m, ops, 2, 2, 3);
-    ck_assert(result->err == OK && !result->otherwise && result->n == 2 && result->revision == 2);
-    ck_assert(result->results[0].type == KV_SET && result->results[0].created);
-    ck_assert(slice_equal(result->results[1].value, slice_text("me")));
+    ck_assert(result->err == OK && !result->otherwise && result->n == 8 && result->revision == 2);
+    ck_assert(result->results[0].holds && result->results[1].holds);
+    ck_assert(result->results[2].type == KV_SET && result->results[2].created);
+    ck_assert(slice_equal(item_in(&result->results[3]).value, slice_text("me")));
+    for (int i = 4; i < 8; i++)
+        ck_assert_int_eq(result->results[i].type, KV_SKIP);
     ck_assert_ptr_null(value_of(&m, "missed"));
 
     result = apply_txn(&m, ops, 2, 2, 3);
-    ck_assert(result->err == OK && result->otherwise && result->n == 3 && result->revision == 3);
-    ck_assert(slice_equal(result->results[0].value, slice_text("me")));
-    ck_assert(result->results[1].created && result->results[2].deleted == 0);
+    ck_assert(result->err == OK && result->otherwise && result->n == 8 && result->revision == 3);
+    ck_assert(result->results[0].type == KV_GUARD && !result->results[0].holds);
+    for (int i = 1; i < 5; i++)
+        ck_assert_int_eq(result->results[i].type, KV_SKIP);
+    ck_assert(slice_equal(item_in(&result->results[5]).value, slice_text("me")));
+    ck_assert(result->results[6].created && result->results[7].deleted == 0);
     ck_assert_uint_eq(item_of(&m, "lock").version, 1);
-    expect_sound_digest(&m);
+    expect_verified(&m);
 
     result = apply_txn(&m, ops, 2, 2, 0); /* an empty branch changes nothing */
-    ck_assert(result->err == OK && result->otherwise && result->n == 0 && result->revision == 3);
+    ck_assert(result->err == OK && result->otherwise && result->revision == 3);
     result = apply_txn(&m, NULL, 0, 0, 0);
-    ck_assert(result->err == OK && !result->otherwise && result->n == 0 && result->revision == 3);
+    ck_assert(result->err == OK && !result->otherwise && result->revision == 3);
     machine_fini(&m);
 }
 END_TEST
 
-/* What an earlier operation of the other branch would have set or deleted is none of its business. */
 START_TEST(a_transaction_branch_does_not_see_the_other)
 {
     struct machine m;
@@ -171,10 +169,10 @@ START_TEST(a_transaction_branch_does_not_see_the_other)
                                  op_delete_prefix("a/"), op_delete_prefix("b") };
     const struct command_result *result = apply_txn(&m, ops, 1, 2, 2);
     ck_assert(result->err == OK && result->otherwise);
-    ck_assert_uint_eq(result->results[0].deleted, 2);
-    ck_assert_uint_eq(result->results[1].deleted, 0);
+    ck_assert_uint_eq(result->results[4].deleted, 2);
+    ck_assert_uint_eq(result->results[5].deleted, 0);
     ck_assert_uint_eq(statemachine_keys(m.sm), 0);
-    expect_sound_digest(&m);
+    expect_verified(&m);
     machine_fini(&m);
 }
 END_TEST
@@ -192,7 +190,7 @@ START_TEST(a_failure_undoes_the_branch)
     ck_assert_uint_eq(result->revision, 2);
     ck_assert_ptr_null(value_of(&m, "a"));
     ck_assert_ptr_null(value_of(&m, "n"));
-    expect_sound_digest(&m);
+    expect_verified(&m);
     machine_fini(&m);
 }
 END_TEST
@@ -224,8 +222,8 @@ START_TEST(add_increments_a_counter)
     ck_assert_int_eq(add(&m, "n", 1), ERR_OUT_OF_RANGE);
     ck_assert_int_eq(add(&m, "n", 0), OK);
     const struct kv_op twice[] = { op_set("n", "1"), op_add("n", 1), op_add("n", 1), op_get("n") };
-    ck_assert(slice_equal(apply_txn(&m, twice, 0, 4, 0)->results[3].value, slice_text("3")));
-    expect_sound_digest(&m);
+    ck_assert(slice_equal(item_in(&apply_txn(&m, twice, 0, 4, 0)->results[3]).value, slice_text("3")));
+    expect_verified(&m);
     machine_fini(&m);
 }
 END_TEST
@@ -289,7 +287,7 @@ START_TEST(lists_see_the_operations_before_them)
     ck_assert_str_eq(keys_of(&result->results[6]), "");
     ck_assert(!result->results[6].more);
     ck_assert_str_eq(keys_of(&result->results[7]), "b ");
-    expect_sound_digest(&m);
+    expect_verified(&m);
     machine_fini(&m);
 }
 END_TEST
@@ -316,92 +314,39 @@ START_TEST(lists_are_bounded)
 }
 END_TEST
 
-/* ---- much work */
+/* ---- limits */
 
-enum { MANY = 3000 };
-
-static void set_many(struct machine *m, const char *prefix, int from)
+START_TEST(ranges_in_a_transaction_are_limited)
 {
-    struct kv_op ops[1000];
-    static char keys[1000][24];
-    for (int i = 0; i < MANY; i += 1000) {
-        for (int j = 0; j < 1000; j++) {
-            snprintf(keys[j], sizeof keys[j], "%s%05d", prefix, from + i + j);
-            ops[j] = op_set(keys[j], "1");
-        }
-        apply_ops(m, ops, 1000);
-    }
-}
-
-static unsigned parts;
-
-/* Reads see the state before the entry, which the node may flush meanwhile. */
-static void read_and_flush(struct machine *m)
-{
-    parts++;
-    ck_assert_ptr_null(value_of(m, "new"));
-    ck_assert_str_eq(value_of(m, "a/00000"), "1");
-    if (parts % 3 == 0 && !statemachine_sealed(m->sm) && statemachine_unsaved(m->sm))
-        machine_flush(m);
-}
-
-START_TEST(the_result_does_not_depend_on_where_applying_pauses)
-{
-    struct machine m[2];
-    struct blob *answers[2];
-    const struct kv_op ops[] = { each(compare("a/", ASPECT_VERSION, RELATION_EQ, 1)),
-                                 each(compare("a/", ASPECT_VALUE, RELATION_EQ, 0)), /* its value comes below */
-                                 compare("new", ASPECT_EXISTS, RELATION_EQ, 0),
-                                 op_set("new", "1"), op_delete_prefix("a/0"), op_list("a/", 1000), op_list("", 7),
-                                 op_delete("c"), op_add("new", 1) };
-    struct kv_op txn[9];
-    memcpy(txn, ops, sizeof ops);
-    txn[1].value = slice_text("1");
-    for (int i = 0; i < 2; i++) {
-        machine_init(&m[i]);
-        set_many(&m[i], "a/", 0);
-        set_many(&m[i], "a/", 20000);
-        if (i > 0)
-            machine_flush(&m[i]);
-        m[i].part = i > 0 ? 50 : 0;
-        m[i].between = read_and_flush;
-        answers[i] = result_encode(apply_txn(&m[i], txn, 3, 6, 0));
-        ck_assert_int_eq(m[i].result.err, OK);
-        ck_assert(!m[i].result.otherwise);
-        ck_assert_uint_eq(m[i].result.results[1].deleted, MANY);
-        expect_sound_digest(&m[i]);
-    }
-    ck_assert_uint_gt(parts, 100);
-    ck_assert(slice_equal(blob_slice(answers[0]), blob_slice(answers[1])));
-    ck_assert_uint_eq(statemachine_digest(m[0].sm), statemachine_digest(m[1].sm));
-    for (int i = 0; i < 2; i++) {
-        blob_unref(answers[i]);
-        machine_fini(&m[i]);
-    }
+    struct machine m;
+    struct kv_op ops[PROGRAM_RANGES_MAX + 1];
+    machine_init(&m);
+    for (int i = 0; i <= PROGRAM_RANGES_MAX; i++)
+        ops[i] = each(compare("a/", ASPECT_VERSION, RELATION_EQ, 1));
+    ck_assert_int_eq(apply_txn(&m, ops, PROGRAM_RANGES_MAX, 0, 0)->err, OK);
+    ck_assert_int_eq(apply_txn(&m, ops, PROGRAM_RANGES_MAX + 1, 0, 0)->err, ERR_TOO_LARGE);
+    ck_assert_uint_eq(m.result.failed_op, PROGRAM_RANGES_MAX);
+    ops[PROGRAM_RANGES_MAX] = op_list("", 1);
+    ck_assert_int_eq(apply_txn(&m, ops, PROGRAM_RANGES_MAX, 1, 0)->err, ERR_TOO_LARGE);
+    /* A branch that is not taken cannot fail it. */
+    ck_assert_int_eq(apply_txn(&m, ops, PROGRAM_RANGES_MAX, 0, 1)->err, OK);
+    machine_fini(&m);
 }
 END_TEST
 
-START_TEST(prefix_operations_in_a_transaction_are_bounded)
+START_TEST(compared_keys_are_limited)
 {
+    enum { GUARDS = 250, KEYS = PROGRAM_COMPARED_MAX / GUARDS };
     struct machine m;
+    struct kv_op ops[GUARDS];
     machine_init(&m);
-    struct kv_op ops[BATCH_PREFIXES_MAX + 1];
-    char prefixes[BATCH_PREFIXES_MAX + 1][8];
-    for (int i = 0; i <= BATCH_PREFIXES_MAX; i++) {
-        snprintf(prefixes[i], sizeof prefixes[i], "%d/", i);
-        ops[i] = each(compare(prefixes[i], ASPECT_VERSION, RELATION_EQ, 1));
-    }
-    ck_assert_int_eq(apply_txn(&m, ops, BATCH_PREFIXES_MAX, 0, 0)->err, OK);
-    ck_assert_int_eq(apply_txn(&m, ops, BATCH_PREFIXES_MAX + 1, 0, 0)->err, ERR_TOO_LARGE);
-    ck_assert_uint_eq(m.result.failed_op, BATCH_PREFIXES_MAX);
-    ops[BATCH_PREFIXES_MAX] = op_list("", 1);
-    ck_assert_int_eq(apply_txn(&m, ops, BATCH_PREFIXES_MAX, 1, 0)->err, ERR_TOO_LARGE);
-    for (int i = 0; i * MANY <= BATCH_PREFIX_KEYS_MAX; i++)
-        set_many(&m, "k", i * MANY);
-    ck_assert_uint_gt(statemachine_keys(m.sm), BATCH_PREFIX_KEYS_MAX);
-    ck_assert_int_eq(apply_txn(&m, (struct kv_op[]){ each(compare("k", ASPECT_VERSION, RELATION_EQ, 1)) }, 1, 0, 0)->err,
-                     ERR_TOO_LARGE);
-    ck_assert(!holds(&m, each(compare("k", ASPECT_VERSION, RELATION_EQ, 2)))); /* the first key decides */
+    set_many(&m, "k", KEYS);
+    for (int i = 0; i < GUARDS; i++)
+        ops[i] = each(compare("k", ASPECT_VERSION, RELATION_EQ, 1));
+    ck_assert(apply_txn(&m, ops, GUARDS, 0, 0)->err == OK && !m.result.otherwise);
+    set(&m, "k", "1");
+    ck_assert_int_eq(apply_txn(&m, ops, GUARDS, 0, 0)->err, ERR_TOO_LARGE);
+    ck_assert_uint_eq(m.result.failed_op, GUARDS - 1);
     machine_fini(&m);
 }
 END_TEST
@@ -420,8 +365,8 @@ static const struct command_result *txn_as(struct machine *m, uint64_t token, co
 static void make_tokens(struct machine *m)
 {
     struct auth_role role = { .name = slice_text("app"), .n = 2,
-                              .permissions = { { .scope = SCOPE_PREFIX, .access = ACCESS_WRITE, .key = slice_text("app/") },
-                                               { .scope = SCOPE_KEY, .access = ACCESS_READ, .key = slice_text("seen") } } };
+                              .permissions = { { .scope = GRANT_PREFIX, .access = ACCESS_WRITE, .key = slice_text("app/") },
+                                               { .scope = GRANT_KEY, .access = ACCESS_READ, .key = slice_text("seen") } } };
     struct auth_token token = { .id = 1, .name = slice_text("one"), .n_roles = 1, .roles = { slice_text("app") } };
     memset(token.digest, 7, sizeof token.digest);
     ck_assert_int_eq(machine_apply(m, command_encode_role(&role))->err, OK);
@@ -460,7 +405,7 @@ START_TEST(comparisons_and_both_branches_are_authorized)
         ck_assert_int_eq(txn_as(&m, 1, in_then, 1, 2, 1)->err, ERR_FORBIDDEN); /* `else` would be applied */
         ck_assert_uint_eq(m.result.failed_op, 2);
         ck_assert_int_eq(txn_as(&m, 1, in_else, 1, 1, 2)->err, ERR_FORBIDDEN); /* `then` would be applied */
-        ck_assert_uint_eq(m.result.failed_op, 3);
+        ck_assert_uint_eq(m.result.failed_op, 4); /* after the skip */
     }
     ck_assert_uint_eq(statemachine_revision(m.sm), revision);
     const struct kv_op good[] = { yes, compare_value("seen", RELATION_EQ, "1"), each(compare("app/", ASPECT_VERSION, RELATION_EQ, 1)),
@@ -484,8 +429,8 @@ int main(void)
         add_refuses_values_that_are_not_integers,
         lists_see_the_operations_before_them,
         lists_are_bounded,
-        the_result_does_not_depend_on_where_applying_pauses,
-        prefix_operations_in_a_transaction_are_bounded,
+        ranges_in_a_transaction_are_limited,
+        compared_keys_are_limited,
         comparisons_and_both_branches_are_authorized,
     };
     return run_tests("transactions", tests, sizeof tests / sizeof tests[0], 60);
