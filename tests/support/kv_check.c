@@ -234,12 +234,12 @@ static bool step_program(struct checked_read *read, struct model *model, struct 
         read->compacted_at_start = statemachine_compacted(sm);
     }
     enum err err = statemachine_query(sm, read->run, command, work, &got, &done);
-    uint64_t revision = program_run_revision(read->run);
-    EXPECT_EQ(revision, read->view.revision - 1);
+    uint64_t revision = read->view.revision - 1;
     read->compacted = err == ERR_COMPACTED && revision < statemachine_horizon(sm);
     if (read->compacted)
         return false;
     EXPECT_EQ(err, OK);
+    EXPECT_EQ(program_run_revision(read->run), done ? 0 : revision);
     if (!done)
         return true;
     if (got.err == ERR_COMPACTED) { /* a compaction since its start may count */

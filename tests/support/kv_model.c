@@ -130,6 +130,20 @@ static void drop_lease(struct model *model, struct lease_info *lease)
     *lease = model->leases.at[--model->leases.n];
 }
 
+/* The lease of a key with a time to live ends after the entry in which the key leaves it. */
+static void drop_unused_leases(struct model *model)
+{
+    for (size_t i = model->leases.n; i-- > 0;) {
+        bool used = !model->leases.at[i].single;
+        for (size_t k = 0; !used && k < model->n_keys; k++) {
+            const struct kv_item *item = item_at(model, kv_view_at(model->revision), k);
+            used = item != NULL && item->lease == model->leases.at[i].id;
+        }
+        if (!used)
+            drop_lease(model, &model->leases.at[i]);
+    }
+}
+
 /* ---- changing */
 
 /* One command in progress. */
@@ -172,10 +186,6 @@ static const struct kv_item *change(struct run *run, struct slice name, const st
         new.item.version = old != NULL ? old->version + 1 : 1;
         new.item.lease = lease;
     }
-    struct lease_info *left = old != NULL && old->lease != lease ? find_lease(model, old->lease)
-                                                                 : NULL;
-    if (left != NULL && left->single)
-        drop_lease(model, left);
     if (model->n_changes % 1024 == 0)
         model->changes = memory_grow(model->changes, model->n_changes + 1024, sizeof new);
     model->changes[model->n_changes++] = new;
@@ -223,8 +233,6 @@ static enum err run_set(struct run *run, const struct kv_op *op, const struct kv
                         struct kv_result *result)
 {
     const struct lease_info *lease = find_lease(run->model, op->lease);
-    if (op->lease != 0 && op->key.size > LEASED_KEY_SIZE_MAX)
-        return ERR_TOO_LARGE;
     if (op->ttl_ms != 0 && lease != NULL)
         return ERR_BAD_REQUEST;
     if (op->ttl_ms != 0)
@@ -410,8 +418,7 @@ static enum err run_revoke(struct run *run)
         change(run, item->key, NULL, 0);
         run->results[0].deleted++;
     }
-    if ((lease = find_lease(model, asked->id)) != NULL)
-        drop_lease(model, lease);
+    drop_lease(model, lease);
     run->result.n = 1;
     return OK;
 }
@@ -503,6 +510,7 @@ struct blob *model_apply(struct model *model, const struct record *entry)
     } else if (entry->kind == RAFT_DATA) {
         run->result.err = run_command(run);
         run->result.revision = model->revision += run->now.sub > 0;
+        drop_unused_leases(model);
     }
     struct blob *result = run_end(run);
     if (saved == NULL && idempotency->key.size > 0) {

@@ -162,7 +162,7 @@ START_TEST(a_crash_forgets_no_key_of_a_lease)
 }
 END_TEST
 
-START_TEST(a_lease_has_any_number_of_keys)
+START_TEST(a_lease_has_any_number_of_keys_of_any_size)
 {
     struct machine m;
     enum { KEYS = 5000 };
@@ -193,9 +193,8 @@ START_TEST(a_lease_has_any_number_of_keys)
     ck_assert_uint_eq(statemachine_revision(m.sm), revision + 1);
     ck_assert_uint_eq(statemachine_keys(m.sm), 0);
 
-    char longest[KEY_SIZE_MAX + 1];
-    memset(longest, 'k', sizeof longest - 1);
-    longest[sizeof longest - 1] = '\0';
+    char longest[KEY_SIZE_MAX + 1] = "";
+    memset(longest, 'k', KEY_SIZE_MAX);
     ck_assert_int_eq(attach(&m, longest, 52, 5000), OK);
     machine_flush(&m);
     machine_crash(&m, 1);
@@ -276,7 +275,7 @@ int main(void)
         each_put_with_a_ttl_creates_a_new_lease,
         a_failed_transaction_attaches_and_detaches_no_key,
         a_crash_forgets_no_key_of_a_lease,
-        a_lease_has_any_number_of_keys,
+        a_lease_has_any_number_of_keys_of_any_size,
         inconsistent_lease_rows_cause_no_crash,
         a_lease_belongs_to_its_identity,
     };
