@@ -5,7 +5,7 @@
 enum { VARINT = 0, DELIMITED = 2 }; /* wire types */
 
 /* Field numbers, as in etcd.proto. */
-enum { KEY = 1, CREATE_REVISION, MOD_REVISION, VERSION, VALUE, LEASE };
+enum { FIELD_KEY = 1, FIELD_CREATE, FIELD_MOD, FIELD_VERSION, FIELD_VALUE, FIELD_LEASE };
 enum { EVENT_TYPE = 1, EVENT_KV, EVENT_PREV_KV };
 
 /* ---- sizes */
@@ -81,13 +81,13 @@ static unsigned char *put_key_value(unsigned char *at, unsigned field, const str
                                     bool with_value)
 {
     at = put_tagged(at, field, DELIMITED, key_value_content(item, with_value));
-    at = put_bytes(at, KEY, item->key);
-    at = put_number(at, CREATE_REVISION, item->create_revision);
-    at = put_number(at, MOD_REVISION, item->revision);
-    at = put_number(at, VERSION, item->version);
+    at = put_bytes(at, FIELD_KEY, item->key);
+    at = put_number(at, FIELD_CREATE, item->create_revision);
+    at = put_number(at, FIELD_MOD, item->revision);
+    at = put_number(at, FIELD_VERSION, item->version);
     if (with_value)
-        at = put_bytes(at, VALUE, item->value);
-    return put_number(at, LEASE, item->lease);
+        at = put_bytes(at, FIELD_VALUE, item->value);
+    return put_number(at, FIELD_LEASE, item->lease);
 }
 
 static void put_event(unsigned char *at, unsigned field, const struct kv_change *change)

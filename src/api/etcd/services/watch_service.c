@@ -152,21 +152,15 @@ static void fail(struct watcher *watcher, enum err err, bool is_new)
 
 static void on_changes(struct call *call);
 
-/* A watcher that a progress response waits for must not wait for changes.  But the revision of that
- * response may be a delete that is still being applied: then it looks again a little later. */
 static void read_changes(struct watcher *watcher)
 {
     struct watching *watching = watching_of(watcher);
     struct call *call = watcher->call;
-    bool lags = watcher->next <= watching->progress;
-    bool is_stuck = watcher->watch.no_wait &&
-                    !kv_position_before(watcher->read_from, watcher->watch.next);
-    watcher->watch.no_wait = watcher->resumed || watching->sender == watcher || (lags && !is_stuck);
+    watcher->watch.no_wait =
+        watcher->resumed || watching->sender == watcher || watcher->next <= watching->progress;
     watcher->read_from = watcher->watch.next;
     atomic_store_explicit(&call->op.cancelled, false, memory_order_relaxed);
-    call->parameters.timeout_ms = lags && is_stuck    ? 1
-                                  : watcher->notifies ? NOTIFY_MS
-                                                      : WATCH_WAIT_MAX_MS;
+    call->parameters.timeout_ms = watcher->notifies ? NOTIFY_MS : WATCH_WAIT_MAX_MS;
     call_watch(call, &watcher->watch, on_changes);
 }
 
