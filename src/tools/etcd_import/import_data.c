@@ -72,7 +72,6 @@ bool import_fits(struct import_data *data)
     bool fits = is_within("etcd", slice_text(""), data->n_leases, "leases", LEASES_MAX);
     for (size_t i = 0; i < data->n_keys; i++) {
         const struct import_key *key = &data->keys[i];
-        struct import_lease *lease = import_lease_of(data, key);
         fits &= is_within("the key ", blob_slice(key->key), key->key->size, "bytes", KEY_SIZE_MAX);
         fits &= is_within("the value of ", blob_slice(key->key), key->value->size, "bytes",
                           VALUE_SIZE_MAX);
