@@ -39,7 +39,7 @@ struct node_config {
     uint32_t election_min_ms, election_max_ms, heartbeat_ms;
     uint32_t batch_entries;     /* entries in one append message */
     uint32_t linger_ms;         /* batching delay for followers that a commit does not need */
-    uint32_t degraded_after_ms; /* symptoms lasting this long mean degraded; 0: no probes */
+    uint32_t degraded_after_ms; /* symptoms lasting this long mean degraded; 0: never */
     uint32_t flush_ms;          /* longest time that applied state waits for the state store */
     uint64_t log_keep;          /* applied and flushed entries kept for lagging followers */
     uint64_t log_keep_bytes;    /* approximate size limit of those entries */
@@ -115,6 +115,10 @@ bool node_stopped(const struct node *node);
 /* Auth is enabled in the applied state: CREDENTIAL_UNCHECKED counts as CREDENTIAL_NONE.  Any thread
  * may ask. */
 bool node_auth_enabled(const struct node *node);
+
+/* The time that a request may need with the disks and links as they were last measured.  Any thread
+ * may ask. */
+uint32_t node_request_timeout_ms(const struct node *node);
 
 /* Clears the op's previous result, and takes the op until `done`. */
 void node_submit(struct node *node, struct op *op);

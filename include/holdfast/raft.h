@@ -176,7 +176,14 @@ enum raft_event_type {
                        * not ask for it.  RAFT_INVALID: not committed; already dropped: RAFT_OK */
     RAFT_INSTALLED,   /* a verified, durable snapshot shall replace state and log.  RAFT_INVALID: it
                        * holds nothing new (last <= commit), or this server leads; drop it */
+    RAFT_LATENCY,     /* new measurements; they stretch the timeouts, also those that are running */
     RAFT_EVENT_TYPES
+};
+
+/* What a majority of the voters needs. */
+struct raft_latency {
+    uint32_t round_trip_ms; /* from this server */
+    uint32_t write_ms;      /* to make a write durable, or what one has taken so far */
 };
 
 struct raft_event {
@@ -220,6 +227,7 @@ struct raft_event {
             raft_term last_term;
             const struct raft_members *members; /* the configuration as of `last` */
         } installed;
+        struct raft_latency latency;
     };
 };
 
@@ -303,7 +311,8 @@ struct raft_boot {
 struct raft_config {
     raft_id self;
     raft_incarnation incarnation; /* 0 only in tests where, as in the paper, no disk is lost */
-    raft_msec election_min_ms, election_max_ms; /* randomised for each wait; bounds inclusive */
+    raft_msec election_min_ms, election_max_ms; /* randomised for each wait; bounds inclusive.
+                                                 * RAFT_LATENCY may lengthen the wait */
     raft_msec heartbeat_ms;
     uint32_t batch_entries;      /* maximum entries in one append, <= RAFT_BATCH_MAX */
     uint32_t window;             /* appends in flight to one follower, <= RAFT_WINDOW_MAX */
@@ -390,6 +399,15 @@ raft_msec raft_lease(const struct raft *r);
  * is when this server sent a ping that was answered since, never when a message arrived: a message
  * may have waited while the process was paused. */
 raft_msec raft_freshness(const struct raft *r, raft_msec now, raft_index *commit);
+
+/* How long to wait for an answer that needs only the network, and for one that needs disks too:
+ * election_max_ms, or more by the last RAFT_LATENCY. */
+raft_msec raft_network_timeout(const struct raft *r);
+raft_msec raft_commit_timeout(const struct raft *r);
+
+/* The smallest bound on the values of enough voters for a decision.  `values` has one element for
+ * each of raft_members(). */
+uint64_t raft_majority_bound(const struct raft *r, const uint64_t *values);
 
 raft_index raft_last_index(const struct raft *r);
 raft_index raft_first_index(const struct raft *r);

@@ -579,6 +579,7 @@ struct frame {
         struct {
             uint64_t free_bytes; /* 0: it has no space for client writes */
             raft_index last;     /* of its log at that time: later entries must fit, too */
+            uint32_t write_ms;   /* what its latest log write took, or has taken so far */
             struct member_health health;
         } report;
         struct {

@@ -247,6 +247,19 @@ static bool is_preflight(const struct call *call)
            http_request_header(call->http, "Access-Control-Request-Method") != NULL;
 }
 
+/* The default deadline is a floor: slow disks and long distances extend it. */
+static void dispatch_with_deadline(struct call *call)
+{
+    const struct api *api = call->worker->api;
+    if (!(call->parameters.given & PARAM_TIMEOUT) && !api->detached) {
+        uint32_t needed_ms = node_request_timeout_ms(api->node);
+        uint32_t max_ms = api->defaults.timeout_max_ms;
+        if (needed_ms > call->parameters.timeout_ms)
+            call->parameters.timeout_ms = needed_ms < max_ms ? needed_ms : max_ms;
+    }
+    call_dispatch(call);
+}
+
 void route_request(struct call *call, bool from_node)
 {
     struct http_request *request = call->http;
@@ -274,5 +287,5 @@ void route_request(struct call *call, bool from_node)
              !idempotency_read(call, &problem))
         call_fail(call, &problem);
     else
-        call_dispatch(call);
+        dispatch_with_deadline(call);
 }

@@ -14,6 +14,7 @@
 #include "replication/follower_pacing.h"
 #include "peers.h"
 #include "health/health_probes.h"
+#include "health/latency.h"
 #include "replication/leader_promise.h"
 #include "membership/ack_receipt.h"
 #include "replication/entry_timestamp.h"
@@ -29,7 +30,6 @@
 enum {
     APPEND_WINDOW = 64,       /* append messages in flight to one follower */
     SWEEP_MS = 20,            /* resolution of request deadlines */
-    ANNOUNCE_RETRY_MS = 1000,
     GREET_MS = 1000, /* how often a non-voter searches for the leader */
 };
 
@@ -236,6 +236,7 @@ static void start_modules(struct node *node, const struct log_boot *log)
     start_raft(node, log);
     space_start(node);
     probes_start(node);
+    latency_start(node);
     sender_start(node);
     fetch_start(node);
     compact_start(node, log->base);
@@ -364,6 +365,11 @@ bool node_auth_enabled(const struct node *node)
     return node->auth_enabled;
 }
 
+uint32_t node_request_timeout_ms(const struct node *node)
+{
+    return atomic_load_explicit(&node->request_timeout_ms, memory_order_relaxed);
+}
+
 const struct identity *node_identity(const struct node *node)
 {
     return &node->config.identity;
@@ -388,7 +394,7 @@ static void announce(struct node *node, uint64_t now_ms)
 {
     if (now_ms < node->timers->announce_ms || node->leader == 0 || node->stopping)
         return;
-    node->timers->announce_ms = now_ms + ANNOUNCE_RETRY_MS;
+    node->timers->announce_ms = now_ms + node_retry_ms(node);
     if (announced(node)) {
         node->timers->announce_ms = UINT64_MAX;
         return;
@@ -398,7 +404,7 @@ static void announce(struct node *node, uint64_t now_ms)
                                   slice_text(node->config.http_addr) };
     struct op *op = memory_new(sizeof *op);
     *op = (struct op) { .type = OP_WRITE,
-                        .deadline_ms = now_ms + ANNOUNCE_RETRY_MS,
+                        .deadline_ms = now_ms + node_retry_ms(node),
                         .write.command = command_encode_announce(&member),
                         .done = internal_write_done };
     writes_submit(node, op);
@@ -407,7 +413,7 @@ static void announce(struct node *node, uint64_t now_ms)
 /* ---- the state's clock advances only with entries.  In an idle cluster the leader writes one when
  * a token is due to expire. */
 
-enum { CLOCK_CHECK_MS = 60 * 1000, CLOCK_RETRY_MS = 1000 };
+enum { CLOCK_CHECK_MS = 60 * 1000 };
 
 static uint64_t clock_deadline(const struct node *node)
 {
@@ -424,10 +430,10 @@ static void advance_state_clock(struct node *node, uint64_t now_ms)
 {
     if (now_ms < clock_deadline(node))
         return;
-    node->timers->clock_ms = now_ms + CLOCK_RETRY_MS;
+    node->timers->clock_ms = now_ms + node_retry_ms(node);
     struct op *op = memory_new(sizeof *op);
     *op = (struct op) { .type = OP_WRITE,
-                        .deadline_ms = now_ms + CLOCK_RETRY_MS,
+                        .deadline_ms = now_ms + node_retry_ms(node),
                         .write.local_only = true,
                         .write.command = command_encode_time(),
                         .done = internal_write_done };
@@ -505,6 +511,7 @@ void node_reconfigure(struct node *node, const struct node_config *config)
 void node_run(struct node *node)
 {
     uint64_t now_ms = node_now(node);
+    latency_run(node, now_ms);
     core_run(node);
     if (apply_run(node, on_applied)) {
         reads_applied(node);
@@ -643,7 +650,7 @@ void node_free(struct node *node)
     void *rest[] = { node->peers,   node->raft,       node->core,     node->outbox,  node->space,
                      node->probes,  node->compaction, node->applying, node->digests, node->writes,
                      node->reads,   node->leases,     node->stamp,    node->promise, node->receipts,
-                     node->promotion, node->timers };
+                     node->promotion, node->timers, node->latency };
     for (size_t i = 0; i < sizeof rest / sizeof rest[0]; i++)
         free(rest[i]);
     free(node);

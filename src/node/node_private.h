@@ -8,7 +8,7 @@
  *   requests/     client requests: authorization, writes, reads, leases, watches
  *   membership/   configurations, learner promotion, peer identity
  *   snapshot/     sends and fetches snapshots; backups
- *   health/       full disks, diverged data, degraded nodes
+ *   health/       full disks, diverged data, degraded nodes, measured latencies
  *   replication/  steps the Raft core; writes, applies and compacts the log
  *   peers.c       the table of other nodes
  *
@@ -50,7 +50,11 @@ struct node {
     raft_index durable;        /* entries up to here are durable, with no truncation pending */
     raft_ticket durable_ticket; /* the newest write that is durable */
     uint32_t n_log_writes;     /* unfinished, <= LOG_WRITES_MAX */
-    bool disk_stalled;
+
+    /* latency.c */
+    bool disk_stalled;  /* it hangs or is outpaced */
+    bool disk_outpaced; /* a majority does far better: this node must not lead */
+    atomic_uint request_timeout_ms; /* node_request_timeout_ms */
 
     /* Called during a step, so it must not start another.  `new_leader`: the leader or the term
      * changed, or the leader was lost. */
@@ -89,6 +93,7 @@ struct node {
     struct applying *applying;
     struct digests *digests;
     struct probes *probes;
+    struct latency *latency;
     struct snapshot_sender *sender;
     struct fetch *fetch;
     struct writes *writes;
@@ -109,6 +114,11 @@ static inline uint64_t min_u64(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
+static inline uint64_t max_u64(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
 static inline uint64_t node_now(const struct node *node)
 {
     return node->host.now_ms(node->host.arg);
@@ -123,6 +133,12 @@ static inline uint64_t node_ms_ago(const struct node *node, uint64_t ms)
 {
     uint64_t now_ms = node_now(node);
     return now_ms > ms ? now_ms - ms : 0;
+}
+
+/* How long a write of the node's own may take before it is submitted again. */
+static inline uint64_t node_retry_ms(const struct node *node)
+{
+    return max_u64(1000, raft_commit_timeout(node->raft));
 }
 
 /* Another loop iteration is needed (node_run). */

@@ -68,6 +68,8 @@ struct peer {
         uint64_t sent_us, answered_us; /* when the last report left, and the last answered one */
         uint64_t valid_until_ms;       /* of the following */
         struct timings trips;
+        uint32_t round_trip_us; /* the best of them */
+        uint32_t write_ms;      /* as in its last report */
         struct member_health health;
         int64_t clock_ahead_ms;
     } probe;

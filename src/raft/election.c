@@ -18,7 +18,7 @@ bool may_campaign(const struct raft *r)
  * leader of that change may still lead and serve reads under its lease. */
 bool election_due(const struct raft *r)
 {
-    return r->now >= r->election_deadline ||
+    return r->now >= election_deadline(r) ||
            (r->role == RAFT_FOLLOWER && r->members_index <= r->commit && raft_is_only_voter(r) &&
             may_campaign(r));
 }
@@ -58,11 +58,11 @@ void election_tick(struct raft *r)
         return;
     if (!may_campaign(r)) {
         r->leader = 0;
-        election_timer_reset(r);
+        election_timer_reset(r, WAIT_FOR_NETWORK);
     } else if (r->role == RAFT_CANDIDATE && !r->granted[r->self]) {
         /* This server's vote is not durable yet, so no vote was requested.  Another term would only
          * queue behind the write, and with a disk slower than the timeout no election would end. */
-        election_timer_reset(r);
+        election_timer_reset(r, WAIT_FOR_VOTES);
     } else {
         campaign(r, false);
     }
@@ -95,13 +95,23 @@ static bool may_vote(const struct raft *r, raft_id candidate)
     return r->vote == 0 && r->leader == 0;
 }
 
+/* Between distant servers, requests for pre-votes often cross.  If both were granted, the votes
+ * would split, so the lower id wins a tie.  This lasts one round trip, at most half of the wait: a
+ * server that cannot be elected does not block the others. */
+static bool has_precedence(const struct raft *r, const struct raft_msg *msg)
+{
+    return r->role == RAFT_PRECANDIDATE && r->now < r->timer.since + r->latency.round_trip_ms &&
+           r->config.self < msg->from && msg->term == r->term + 1 &&
+           msg->vote.last_term == terms_last(&r->log) && msg->vote.last == r->log.last;
+}
+
 /* Thesis 9.6: answers as in an election, and changes nothing.  A refusal carries this server's
  * term, so that a candidate whose term is too low catches up and is not refused for ever
  * (canonical/raft #281, openraft #1796). */
 static void on_pre_vote(struct raft *r, const struct raft_msg *msg)
 {
     bool in_time = msg->term > r->term || (msg->term == r->term && may_vote(r, msg->from));
-    bool granted = in_time && !leader_is_alive(r) && up_to_date(r, msg);
+    bool granted = in_time && !leader_is_alive(r) && up_to_date(r, msg) && !has_precedence(r, msg);
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 1);
     struct raft_msg *reply = raft_message(r, RAFT_VOTE_REPLY, msg->from);
     reply->term = granted ? msg->term : r->term;
@@ -130,7 +140,7 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
     bool granted = msg->term == r->term && may_vote(r, msg->from) && up_to_date(r, msg);
     if (granted) {
         r->vote = msg->from;
-        election_timer_reset(r);
+        election_timer_reset(r, WAIT_FOR_VOTES);
     }
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 0);
     struct raft_msg *reply = raft_message(r, RAFT_VOTE_REPLY, msg->from);
@@ -158,6 +168,8 @@ void on_vote_reply(struct raft *r, const struct raft_msg *msg)
     }
     r->granted[raft_slot(r, msg->from)] = true;
     r->granted_incarnation[raft_slot(r, msg->from)] = msg->incarnation;
+    if (msg->from == r->config.self)
+        r->timer.since = r->now; /* the requests have waited for the same write */
     if (!granted_by_majority(r))
         return;
     if (pre) {

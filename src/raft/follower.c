@@ -11,7 +11,7 @@ void follow(struct raft *r, raft_id leader)
     r->leader = leader;
     if (r->promised_until < r->now + r->config.election_min_ms)
         r->promised_until = r->now + r->config.election_min_ms;
-    election_timer_reset(r);
+    election_timer_reset(r, WAIT_FOR_NETWORK);
 }
 
 /* The offset of the first entry in the message that the log does not hold; n: it holds all.

@@ -27,11 +27,13 @@ raft_msec raft_quorum_contact(const struct raft *r, raft_msec now)
     return members_reached(r, contact);
 }
 
-/* The start of the leadership and of the configuration in use count as answers of all members. */
+/* The start of the leadership and of the configuration in use count as answers of all members.  A
+ * member's first answer waits until it has stored the term. */
 static raft_msec quorum_deadline(const struct raft *r)
 {
     raft_msec contact = raft_quorum_contact(r, r->now);
-    return (contact > r->quorum_since ? contact : r->quorum_since) + r->config.election_max_ms;
+    return contact > r->quorum_since ? contact + raft_network_timeout(r)
+                                     : r->quorum_since + raft_commit_timeout(r);
 }
 
 void leader_tick(struct raft *r)

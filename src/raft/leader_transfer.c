@@ -42,7 +42,7 @@ enum raft_status on_transfer(struct raft *r, raft_id to)
         return RAFT_INVALID;
     r->transfer_to = r->members.at[slot].id;
     r->transfer_sent = false;
-    r->transfer_deadline = r->now + r->config.election_max_ms;
+    r->transfer_deadline = r->now + raft_commit_timeout(r);
     raft_emit(r, RAFT_TRACE_TRANSFER, r->transfer_to, 1, 0, 0);
     transfer_advance(r);
     return RAFT_OK;

@@ -215,7 +215,7 @@ void members_forget_departed(struct raft *r)
         if (!has_departed(r, i) || left->index > r->commit)
             continue;
         if (left->until == 0)
-            left->until = r->now + DEPARTED_TIMEOUTS * r->config.election_max_ms;
+            left->until = r->now + DEPARTED_TIMEOUTS * raft_commit_timeout(r);
         else if (r->now >= left->until)
             remove_slot(r, i);
     }

@@ -55,7 +55,7 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
         promised = boot->promised_ms;
     if (boot->term > 0)
         r->promised_until = now + promised;
-    election_timer_reset(r);
+    election_timer_reset(r, WAIT_FOR_NETWORK);
 }
 
 /* ---- what the handlers call */
@@ -160,6 +160,9 @@ static enum raft_status dispatch(struct raft *r, const struct raft_event *event)
     case RAFT_INSTALLED:
         return on_installed(r, event->installed.last, event->installed.last_term,
                             event->installed.members);
+    case RAFT_LATENCY:
+        r->latency = event->latency;
+        return RAFT_OK;
     case RAFT_EVENT_TYPES:
         break;
     }
@@ -210,7 +213,7 @@ static raft_msec deadline(const struct raft *r)
 {
     if (r->role == RAFT_LEADER)
         return leader_deadline(r);
-    return election_due(r) ? r->now : r->election_deadline;
+    return election_due(r) ? r->now : election_deadline(r);
 }
 
 enum raft_status raft_step(struct raft *r, const struct raft_event *event,
@@ -281,6 +284,14 @@ uint32_t raft_progress(const struct raft *r, struct raft_progress *out)
         }
     }
     return r->members.n;
+}
+
+uint64_t raft_majority_bound(const struct raft *r, const uint64_t *values)
+{
+    uint64_t inverted[RAFT_MEMBERS_MAX];
+    for (uint32_t i = 0; i < r->members.n; i++)
+        inverted[i] = ~values[i];
+    return ~members_reached(r, inverted);
 }
 
 raft_index raft_last_index(const struct raft *r)

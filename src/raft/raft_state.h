@@ -38,6 +38,11 @@ struct pending_read {
     uint64_t round;
 };
 
+enum election_wait {
+    WAIT_FOR_NETWORK, /* for heartbeats or pre-votes */
+    WAIT_FOR_VOTES,   /* for the result of an election: each vote is written to a disk */
+};
+
 struct raft {
     struct raft_config config;
 
@@ -79,9 +84,14 @@ struct raft {
 
     raft_msec now;
     uint64_t random;
-    raft_msec election_deadline; /* not of a leader */
-    raft_msec promised_until;    /* promised to leaders: no vote for another server before; never
-                                  * falls */
+    struct raft_latency latency;
+    struct { /* the election timer; a leader has none */
+        enum election_wait wait;
+        raft_msec since;
+        uint64_t random;
+    } timer;
+    raft_msec promised_until; /* promised to leaders: no vote for another server before; never
+                               * falls */
 
     /* follower: how fresh the commit index is */
     uint64_t ping; /* sent in every reply until a leader echoes it */
@@ -166,9 +176,12 @@ bool follow_term(struct raft *r, const struct raft_msg *msg, raft_id leader);
 void become_precandidate(struct raft *r);
 void become_candidate(struct raft *r);
 void become_leader(struct raft *r);
-void election_timer_reset(struct raft *r);
 uint32_t granted_count(const struct raft *r);
 bool granted_by_majority(const struct raft *r);
+
+/* ---- timers.c */
+void election_timer_reset(struct raft *r, enum election_wait wait);
+raft_msec election_deadline(const struct raft *r);
 
 /* ---- election.c */
 bool may_campaign(const struct raft *r);

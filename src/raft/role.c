@@ -1,29 +1,6 @@
 /* role.c - the four roles and every change between them; nothing else changes term or role. */
 #include "raft_state.h"
 
-/* splitmix64 (Steele, Lea, Flood 2014): any seed gives a good sequence. */
-static uint64_t random_next(struct raft *r)
-{
-    r->random += UINT64_C(0x9e3779b97f4a7c15);
-    uint64_t z = r->random;
-    z = (z ^ (z >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
-    z = (z ^ (z >> 27)) * UINT64_C(0x94d049bb133111eb);
-    return z ^ (z >> 31);
-}
-
-/* "Election timeouts are chosen randomly from a fixed interval", §5.2: again for each wait.  A
- * server that promised its vote to a leader does not vote for itself either.  The promise may
- * outlast the interval if the server ran with a longer timeout before its restart. */
-void election_timer_reset(struct raft *r)
-{
-    const struct raft_config *c = &r->config;
-    raft_msec spread = c->election_max_ms - c->election_min_ms + 1;
-    raft_msec earliest = r->now + c->election_min_ms;
-    if (earliest < r->promised_until)
-        earliest = r->promised_until;
-    r->election_deadline = earliest + random_next(r) % spread;
-}
-
 uint32_t granted_count(const struct raft *r)
 {
     uint32_t count = 0;
@@ -72,7 +49,7 @@ void become_follower(struct raft *r, raft_term term, raft_id leader)
     if (led) {
         read_fail_all(r);
         transfer_end(r);
-        election_timer_reset(r); /* a leader has none */
+        election_timer_reset(r, WAIT_FOR_NETWORK); /* a leader has none */
     }
 }
 
@@ -110,7 +87,7 @@ void become_precandidate(struct raft *r)
     memset(r->granted, 0, sizeof r->granted);
     r->granted[r->self] = true; /* nothing that a crash could undo depends on it */
     set_role(r, RAFT_PRECANDIDATE, 0);
-    election_timer_reset(r);
+    election_timer_reset(r, WAIT_FOR_NETWORK);
 }
 
 /* Figure 2, Rules for Servers, Candidates: "Increment currentTerm, vote for self, reset election
@@ -122,7 +99,7 @@ void become_candidate(struct raft *r)
     r->vote = r->config.self;
     memset(r->granted, 0, sizeof r->granted);
     set_role(r, RAFT_CANDIDATE, 0);
-    election_timer_reset(r);
+    election_timer_reset(r, WAIT_FOR_VOTES);
     struct raft_msg *msg = raft_message(r, RAFT_VOTE_REPLY, r->config.self);
     msg->vote_reply.granted = true;
     msg->vote_reply.candidate = r->config.incarnation;

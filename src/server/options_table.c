@@ -203,7 +203,7 @@ const struct flag options_table[] = {
       flag_size, AT(identity_bytes), .fallback = "0", .max = TIB, .groups = OPTION_LIVE },
     { "redirect", NULL, "answer 307 to the leader instead of forwarding", flag_true, AT(redirect),
       .fallback = "false" },
-    { "election-timeout", "RANGE", "time without a leader before an election", read_range,
+    { "election-timeout", "RANGE", "minimum time without a leader before an election", read_range,
       AT(election), .fallback = "150-300ms", .min = 10, .max = 5 * 60 * 1000 },
     { "heartbeat-interval", "DURATION", "interval of heartbeats from an idle leader", flag_duration,
       AT(heartbeat_ms), .fallback = "50ms", .min = 1, .max = 60 * 1000 },

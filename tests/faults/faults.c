@@ -139,11 +139,33 @@ static bool fails(enum fault_call call, int file)
     return true;
 }
 
+static _Atomic int64_t busy_until_us;
+
+static int64_t monotonic_us(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return now.tv_sec * 1000000 + now.tv_nsec / 1000;
+}
+
+static void occupy_disk(size_t size)
+{
+    int64_t rate = setting(FAULT_BYTES_PER_MS), now = monotonic_us(), until = busy_until_us;
+    while (rate > 0 &&
+           !atomic_compare_exchange_weak(&busy_until_us, &until,
+                                         (until > now ? until : now) + (int64_t)size * 1000 / rate))
+        continue;
+}
+
 static void wait_for_disk(void)
 {
-    int64_t ms = setting(FAULT_SYNC_DELAY_MS);
-    struct timespec rest = { ms / 1000, ms % 1000 * 1000000 };
-    if (ms <= 0)
+    int64_t now = monotonic_us(), until = busy_until_us;
+    int64_t us = 1000 * setting(FAULT_SYNC_DELAY_MS) + setting(FAULT_FLUSH_US);
+    if (now % 1000 < setting(FAULT_HICCUPS)) /* the microsecond is random enough */
+        us += setting(FAULT_FLUSH_US) + 100000;
+    us += until > now ? until - now : 0;
+    struct timespec rest = { us / 1000000, us % 1000000 * 1000 };
+    if (us <= 0)
         return;
     while (nanosleep(&rest, &rest) != 0 && errno == EINTR)
         continue;
@@ -218,6 +240,7 @@ static ssize_t before_write(int fd, int file, const struct iovec *parts, int n, 
         size_t half = parts[0].iov_len / 2;
         return syscall(SYS_pwrite64, fd, parts[0].iov_base, half, offset);
     }
+    occupy_disk(size);
     if (meta)
         wait_for_disk();
     return -2;

@@ -26,6 +26,10 @@ enum fault_slot {
     FAULT_WALL_READS,
     FAULT_CONNECTS,     /* that were led to another port */
     FAULT_SUSPENDED_MS, /* a setting: time spent suspended, which only CLOCK_BOOTTIME counts */
+    /* settings: the disk itself, without faults */
+    FAULT_FLUSH_US,     /* is added to FAULT_SYNC_DELAY_MS */
+    FAULT_HICCUPS,      /* per mille of the flushes take twice FAULT_FLUSH_US, and 100 ms more */
+    FAULT_BYTES_PER_MS, /* not 0: a flush also waits for all that was written to either file */
     FAULT_SLOTS = 32,
 };
 

@@ -7,6 +7,7 @@
  *     cut FROM TO          bytes from FROM to TO, on any route, are held back
  *     heal FROM TO         they flow again
  *     delay FROM TO MS     bytes from FROM to TO take at least so long; 0: no time
+ *     rate FROM TO KB      and flow at so many kB/s; 0: unlimited
  *     drop FROM TO         connections that FROM made to TO are reset
  *     count                prints the bytes carried since the start
  *     record DIRECTORY     from now on the connecting side's bytes are also written there, each connection
@@ -32,11 +33,20 @@
 
 enum { RECORD_MAX = 4 * 1024 * 1024 };
 enum { NODES_MAX = 16, LINKS_MAX = NODES_MAX * NODES_MAX, PAIRS_MAX = 1024, BUFFER = 32768 };
+enum { IN_FLIGHT_MAX = 1024 * 1024 }; /* on a link with a delay, like a TCP window */
 
 struct link {
     unsigned from, to;
     uint16_t target;
     int listener;
+};
+
+/* The bytes of one read. */
+struct segment {
+    struct segment *next;
+    size_t begin, end;
+    uint64_t due_ms; /* when they may go on */
+    unsigned char bytes[];
 };
 
 /* One direction of a connection. */
@@ -46,9 +56,9 @@ struct pipe {
     bool ended, passed_end; /* `in` has ended; `out` was shut down */
     FILE *record;           /* or NULL */
     size_t recorded;
-    size_t begin, end;
-    uint64_t due_ms;        /* when they may go on */
-    unsigned char bytes[BUFFER];
+    struct segment *first, *last;
+    size_t in_flight;
+    uint64_t busy_until_us;
 };
 
 struct pair {
@@ -62,6 +72,7 @@ static struct pair *pairs[PAIRS_MAX];
 static unsigned n_pairs;
 static bool cut[NODES_MAX][NODES_MAX];
 static unsigned delay_ms[NODES_MAX][NODES_MAX];
+static unsigned bytes_per_ms[NODES_MAX][NODES_MAX];
 static uint64_t carried;
 static char record_in[1024]; /* "": nothing is recorded */
 static unsigned n_records;
@@ -100,6 +111,14 @@ static uint16_t link_open(unsigned from, unsigned to, uint16_t target)
 
 /* ---- connections */
 
+static void segment_drop(struct pipe *pipe)
+{
+    struct segment *first = pipe->first;
+    pipe->first = first->next;
+    pipe->in_flight -= first->end;
+    free(first);
+}
+
 static void pair_close(unsigned at)
 {
     static const struct linger reset = { .l_onoff = 1, .l_linger = 0 };
@@ -109,6 +128,8 @@ static void pair_close(unsigned at)
             fclose(pair->pipes[i].record);
         setsockopt(pair->pipes[i].in, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
         close(pair->pipes[i].in);
+        while (pair->pipes[i].first != NULL)
+            segment_drop(&pair->pipes[i]);
     }
     free(pair);
     pairs[at] = pairs[--n_pairs];
@@ -127,12 +148,11 @@ static FILE *record_new(unsigned from, unsigned to)
     return file;
 }
 
-static void record(struct pipe *pipe)
+static void record(struct pipe *pipe, const unsigned char *bytes, size_t n)
 {
-    size_t n = pipe->end - pipe->begin;
     if (pipe->record == NULL || record_in[0] == '\0' || n > RECORD_MAX - pipe->recorded)
         return;
-    fwrite(pipe->bytes + pipe->begin, 1, n, pipe->record);
+    fwrite(bytes, 1, n, pipe->record);
     pipe->recorded += n;
 }
 
@@ -170,17 +190,18 @@ static bool is_cut(const struct pipe *pipe)
 
 static short wants_in(const struct pipe *pipe)
 {
-    return !pipe->ended && !is_cut(pipe) && pipe->begin == pipe->end ? POLLIN : 0;
+    size_t max = delay_ms[pipe->from][pipe->to] > 0 ? IN_FLIGHT_MAX : 0;
+    return !pipe->ended && !is_cut(pipe) && pipe->in_flight <= max ? POLLIN : 0;
 }
 
 static bool is_full(const struct pipe *pipe)
 {
-    return pipe->begin < pipe->end && !is_cut(pipe);
+    return pipe->first != NULL && !is_cut(pipe);
 }
 
 static short wants_out(const struct pipe *pipe)
 {
-    return is_full(pipe) && now_ms() >= pipe->due_ms ? POLLOUT : 0;
+    return is_full(pipe) && now_ms() >= pipe->first->due_ms ? POLLOUT : 0;
 }
 
 static bool is_error(ssize_t got)
@@ -188,31 +209,53 @@ static bool is_error(ssize_t got)
     return got < 0 && errno != EAGAIN && errno != EINTR && errno != ENOTCONN;
 }
 
+/* The rate applies to each connection by itself, as with fair queueing. */
+static void segment_add(struct pipe *pipe, const unsigned char *bytes, size_t n)
+{
+    struct segment *segment = malloc(sizeof *segment + n);
+    if (segment == NULL)
+        die("memory");
+    unsigned rate = bytes_per_ms[pipe->from][pipe->to];
+    if (pipe->busy_until_us < 1000 * now_ms())
+        pipe->busy_until_us = 1000 * now_ms();
+    pipe->busy_until_us += rate > 0 ? 1000 * n / rate : 0;
+    *segment = (struct segment){
+        .end = n, .due_ms = pipe->busy_until_us / 1000 + delay_ms[pipe->from][pipe->to]
+    };
+    memcpy(segment->bytes, bytes, n);
+    *(pipe->first != NULL ? &pipe->last->next : &pipe->first) = segment;
+    pipe->last = segment;
+    pipe->in_flight += n;
+    record(pipe, bytes, n);
+}
+
 /* Moves what can be moved.  False: the connection broke. */
 static bool pipe_move(struct pipe *pipe)
 {
+    static unsigned char bytes[BUFFER];
     if (is_cut(pipe))
         return true;
     if (wants_in(pipe)) {
-        ssize_t got = read(pipe->in, pipe->bytes, BUFFER);
+        ssize_t got = read(pipe->in, bytes, BUFFER);
         if (is_error(got))
             return false;
-        pipe->begin = 0;
-        pipe->end = got > 0 ? (size_t)got : 0;
         pipe->ended = got == 0;
-        pipe->due_ms = now_ms() + delay_ms[pipe->from][pipe->to];
-        record(pipe);
+        if (got > 0)
+            segment_add(pipe, bytes, (size_t)got);
     }
     if (wants_out(pipe)) {
-        ssize_t put = write(pipe->out, pipe->bytes + pipe->begin, pipe->end - pipe->begin);
+        struct segment *first = pipe->first;
+        ssize_t put = write(pipe->out, first->bytes + first->begin, first->end - first->begin);
         if (is_error(put))
             return false;
         if (put > 0) {
-            pipe->begin += (size_t)put;
+            first->begin += (size_t)put;
             carried += (uint64_t)put;
         }
+        if (first->begin == first->end)
+            segment_drop(pipe);
     }
-    if (pipe->ended && pipe->begin == pipe->end && !pipe->passed_end) {
+    if (pipe->ended && pipe->first == NULL && !pipe->passed_end) {
         pipe->passed_end = true;
         shutdown(pipe->out, SHUT_WR);
     }
@@ -256,6 +299,9 @@ static void run_command(const char *line)
         puts("ok");
     } else if (good && n == 4 && strcmp(word, "delay") == 0) {
         delay_ms[from][to] = port;
+        puts("ok");
+    } else if (good && n == 4 && strcmp(word, "rate") == 0) {
+        bytes_per_ms[from][to] = port;
         puts("ok");
     } else if (good && n == 3 && strcmp(word, "drop") == 0) {
         drop(from, to);
@@ -312,8 +358,8 @@ static int timeout_ms(void)
     for (unsigned i = 0; i < n_pairs; i++)
         for (int k = 0; k < 2; k++) {
             const struct pipe *pipe = &pairs[i]->pipes[k];
-            if (is_full(pipe) && pipe->due_ms > now && pipe->due_ms < first)
-                first = pipe->due_ms;
+            if (is_full(pipe) && pipe->first->due_ms > now && pipe->first->due_ms < first)
+                first = pipe->first->due_ms;
         }
     return first == UINT64_MAX ? -1 : (int)(first - now);
 }

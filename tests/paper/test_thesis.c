@@ -287,6 +287,55 @@ START_TEST(a_leader_with_a_stalled_disk_steps_down)
 }
 END_TEST
 
+static void measure(uint32_t round_trip_ms, uint32_t write_ms)
+{
+    fixture_step(&f, (struct raft_event){ .type = RAFT_LATENCY, .latency = { round_trip_ms, write_ms } });
+}
+
+static void must_wait(raft_msec min_ms, raft_msec max_ms)
+{
+    ck_assert_uint_ge(f.u.deadline, f.now + min_ms);
+    ck_assert_uint_le(f.u.deadline, f.now + max_ms);
+}
+
+START_TEST(latencies_stretch_the_timers_but_not_the_promise)
+{
+    setup(3, 1, 0, TERMS(1));
+    measure(0, 2000);
+    fixture_heartbeat(&f, 2, 1, 0, 0, 1);
+    must_wait(100, 200); /* heartbeats need no disk */
+    measure(300, 2000);
+    must_wait(600, 1200);
+    fixture_heartbeat(&f, 2, 1, 0, 0, 2);
+    ck_assert_uint_eq(SENT(RAFT_HEARTBEAT_REPLY, 2)->heartbeat_reply.promise_ms, 100);
+    fixture_tick(&f, 100);
+    fixture_vote(&f, 3, 2, 1, 1);
+    ck_assert(SENT(RAFT_VOTE_REPLY, 3)->vote_reply.granted);
+    must_wait(4600, 9200);
+    measure(0, 0);
+    must_wait(100, 200);
+    fixture_fini(&f);
+}
+END_TEST
+
+START_TEST(of_crossing_pre_votes_the_lower_id_wins_for_one_round_trip)
+{
+    setup(3, 1, 0, TERMS(1));
+    measure(300, 0);
+    fixture_tick(&f, 1200);
+    ck_assert_int_eq(f.u.role, RAFT_PRECANDIDATE);
+    fixture_tick(&f, 299);
+    fixture_pre_vote(&f, 2, 2, 1, 1);
+    ck_assert(!SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
+    fixture_pre_vote(&f, 3, 2, 2, 1); /* a longer log is no tie */
+    ck_assert(SENT(RAFT_VOTE_REPLY, 3)->vote_reply.granted);
+    fixture_tick(&f, 1);
+    fixture_pre_vote(&f, 2, 2, 1, 1);
+    ck_assert(SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
+    fixture_fini(&f);
+}
+END_TEST
+
 START_TEST(a_candidate_does_not_queue_elections_behind_a_slow_disk)
 {
     fixture_init(&f, 1, 0);
@@ -580,6 +629,8 @@ int main(void)
         a_leadership_transfer_overrides_leader_stickiness,
         a_leader_without_a_majority_steps_down,
         a_leader_with_a_stalled_disk_steps_down,
+        latencies_stretch_the_timers_but_not_the_promise,
+        of_crossing_pre_votes_the_lower_id_wins_for_one_round_trip,
         a_candidate_does_not_queue_elections_behind_a_slow_disk,
         a_single_voter_leads_at_its_first_tick,
         learners_replicate_but_do_not_count,

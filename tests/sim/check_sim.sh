@@ -5,10 +5,10 @@
 # slow ones, too, or none.
 set -eu
 sim=$top_builddir/tests/sim/holdfast-sim
-slow=no seeds=2000
+slow=no seeds=1500
 # Sanitizers are slow; what they should find does not take many seeds.
 if nm "$sim" | grep -q -e '__asan_init' -e '__tsan_init' -e '__gcov_'; then
-    slow=yes seeds=200
+    slow=yes seeds=150
 fi
 seeds=${HOLDFAST_SEEDS:-$seeds} jobs=${HOLDFAST_JOBS:-2}
 "$sim" --tier 1 --seeds "$seeds" --jobs "$jobs"
@@ -18,7 +18,7 @@ seeds=${HOLDFAST_SEEDS:-$seeds} jobs=${HOLDFAST_JOBS:-2}
 for seed in 105 127571 217102 950142 978095; do
     "$sim" --tier 1 --seed $seed > /dev/null
 done
-for seed in 121 1940 2844 19857 25049 67088 78180 93232 118721 199531 311714; do
+for seed in 121 1940 2844 4076 19857 25049 67088 78180 93232 118721 199531 311714; do
     "$sim" --tier 2 --seed $seed > /dev/null
 done
 

@@ -76,6 +76,7 @@ const char *const sim_core_counters[] = {
     [CORE_WIPED_FOR_GOOD] = "recoveries-without-the-wiped-node",
     [CORE_WIPED_STUCK] = "lost-disks-that-prevent-elections",
     [CORE_FORGED_TERMS] = "forged-terms",
+    [CORE_SLOW_MACHINES] = "slow-machines",
     [CORE_COUNTERS] = NULL,
 };
 
@@ -173,6 +174,7 @@ const char *const sim_real_counters[] = {
     [REAL_SNAPSHOT_DISK_FULL] = "disks-full-for-snapshots",
     [REAL_CRASHES_OF_FETCHER] = "crashes-while-fetching",
     [REAL_CRASHES_OF_SENDER] = "crashes-while-sending",
+    [REAL_SLOW_MACHINES] = "slow-machines",
     [REAL_COUNTERS] = NULL,
 };
 

@@ -159,6 +159,6 @@ static bool is_done(struct cluster *cluster, void *arg)
 
 void client_wait(struct client_op *op)
 {
-    bool done = cluster_run_until(op->cluster, is_done, op, 20000);
+    bool done = cluster_run_until(op->cluster, is_done, op, 120000);
     ASSERT(done);
 }

@@ -134,6 +134,12 @@ uint32_t node_members(const struct node *node, struct node_member *out)
     return node->n_members;
 }
 
+uint32_t node_request_timeout_ms(const struct node *node)
+{
+    (void)node;
+    return 0;
+}
+
 bool node_auth_enabled(const struct node *node)
 {
     (void)node;

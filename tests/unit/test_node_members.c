@@ -336,6 +336,27 @@ START_TEST(a_leader_that_is_replaced_transfers_leadership)
 }
 END_TEST
 
+START_TEST(all_voters_can_be_replaced_at_once)
+{
+    struct cluster *cluster = reliable_cluster(2, 9);
+    uint32_t leader = must_lead(cluster);
+    for (uint32_t old = 0; old < 2; old++) {
+        uint32_t new = cluster_add_joiner(cluster, leader);
+        cluster_crash(cluster, new, 0); /* so that both are ready at the same time */
+        struct member_change replace = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, old),
+                                         .new_id = cluster_id(cluster, new) };
+        snprintf(replace.raft_addr, sizeof replace.raft_addr, "%s", cluster_raft_addr(cluster, new));
+        must_change(cluster, leader, replace);
+    }
+    cluster_restart(cluster, 2);
+    cluster_restart(cluster, 3);
+    await_removal(cluster, 0);
+    await_removal(cluster, 1);
+    must_put(cluster, 2, "a", "1");
+    cluster_free(cluster);
+}
+END_TEST
+
 /* ---- refusals */
 
 START_TEST(of_two_concurrent_changes_exactly_one_is_accepted)
@@ -532,6 +553,7 @@ int main(void)
         a_dead_node_is_replaced_in_one_step,
         a_replacement_is_finished_by_the_next_leader,
         a_leader_that_is_replaced_transfers_leadership,
+        all_voters_can_be_replaced_at_once,
         of_two_concurrent_changes_exactly_one_is_accepted,
         a_change_that_would_lose_the_quorum_is_refused_with_the_reason,
         the_last_voter_cannot_be_removed,

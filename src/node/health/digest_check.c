@@ -284,7 +284,7 @@ static void decide(struct node *node)
         d->decided = true;
         return;
     }
-    bool late = node_now(node) >= d->round_ms + node->config.election_max_ms;
+    bool late = node_now(node) >= d->round_ms + raft_network_timeout(node->raft);
     if (d->undecided || 2 * count.n <= count.voters || (count.n < count.voters && !late))
         return;
     d->undecided = true;

@@ -101,7 +101,7 @@ static void raise_alarm(struct node *node, const struct log_stats *log,
 static bool is_responsive(const struct node *node, const struct raft_progress *member)
 {
     return member->last_contact != 0 &&
-           node_now(node) < member->last_contact + node->config.election_max_ms;
+           node_now(node) < member->last_contact + raft_network_timeout(node->raft);
 }
 
 /* What was sent after its report may take its size twice there.  A member that has not reported
@@ -141,7 +141,7 @@ static void check_members(struct node *node)
     uint64_t now_ms = node_now(node);
     if (!space->full || with_space < majority || now_ms < space->next_transfer_ms || node->stopping)
         return;
-    space->next_transfer_ms = now_ms + 10 * (uint64_t)node->config.election_max_ms;
+    space->next_transfer_ms = now_ms + 10 * raft_commit_timeout(node->raft);
     log_warn("out of disk space, handing over leadership", "to=%016" PRIx64, best->id);
     space->transfer_to = best->id;
 }

@@ -5,6 +5,7 @@
 
 #include "../membership/configs.h"
 #include "../peers.h"
+#include "../replication/log_writer.h"
 #include "../replication/raft_core.h"
 #include "diagnosis.h"
 #include "disk_full.h"
@@ -60,7 +61,9 @@ void probes_start(struct node *node)
 
 void probes_on_report(struct node *node, raft_id from, const struct frame *frame)
 {
-    peers_find(node, from)->probe.health = frame->report.health;
+    struct peer *peer = peers_find(node, from);
+    peer->probe.health = frame->report.health;
+    peer->probe.write_ms = frame->report.write_ms;
     if (frame->request == 0)
         return;
     struct frame reply = { .type = FRAME_REPORT_REPLY, .request = frame->request };
@@ -87,6 +90,7 @@ void probes_on_reply(struct node *node, raft_id from, const struct frame *frame)
     uint64_t trip_us = node_now_us(node) - sent_us;
     histogram_add(&node->stats.round_trip_us, trip_us);
     add_sample(&peer->probe.trips, trip_us);
+    peer->probe.round_trip_us = best_sample(&peer->probe.trips);
     peer->probe.answered_us = sent_us;
     peer->probe.valid_until_ms = node_now(node) + SILENT_MS;
     peer->probe.clock_ahead_ms =
@@ -104,6 +108,8 @@ static void send_report(struct node *node, raft_id to, bool measure)
         frame.request = peer->probe.sent_us = node_now_us(node);
     frame.report.free_bytes = space->free_bytes;
     frame.report.last = space->last;
+    frame.report.write_ms =
+        (uint32_t)min_u64(log_writer_latest_ms(node, node_now(node)), UINT32_MAX);
     frame.report.health = node->probes->own;
     peers_send(node, to, LANE_CONTROL, false, &frame);
 }
@@ -141,7 +147,7 @@ static void collect_samples(struct node *node, uint32_t self, uint64_t now_ms)
         all->at[i].health = peer->probe.health;
         all->at[i].clock_ahead_ms = peer->probe.clock_ahead_ms;
         own->peer[own->n] = peer->id;
-        own->round_trip_us[own->n++] = best_sample(&peer->probe.trips);
+        own->round_trip_us[own->n++] = peer->probe.round_trip_us;
     }
     all->at[self].health = *own;
 }
@@ -217,16 +223,16 @@ void probes_run(struct node *node, uint64_t now_ms)
         diagnoses ? (uint32_t)min_u64(degraded_after_ms / ONSET_CHECKS, CHECK_MS) : CHECK_MS;
     every_ms = every_ms > CHECK_MIN_MS ? every_ms : CHECK_MIN_MS;
     probes->check_ms = now_ms + every_ms;
-    if (self < 0 || configs_bootstrapping(node))
+    if (self < 0)
         return;
     bool may_transfer = node->role == RAFT_LEADER && !current->members.joint;
-    if (diagnoses) {
+    if (diagnoses && !configs_bootstrapping(node)) {
         collect_samples(node, (uint32_t)self, now_ms);
         diagnose(probes, degraded_after_ms / every_ms > ONSET_CHECKS ? degraded_after_ms / every_ms
                                                                      : ONSET_CHECKS);
     }
     for (uint32_t i = 0; i < current->members.n; i++)
-        send_report(node, current->members.at[i].id, diagnoses);
+        send_report(node, current->members.at[i].id, true);
     if (may_transfer && (probes->own.degraded & probes->own.symptoms) &&
         now_ms >= probes->transfer_ms)
         transfer_leadership(node, now_ms);

@@ -93,15 +93,29 @@ static bool raise_version(const struct node *node, struct raft_members *wanted)
     return true;
 }
 
-/* A leader that is being replaced transfers leadership first. */
+/* The most advanced voter that answers and is not being replaced; 0: none. */
+static raft_id successor(const struct node *node, const struct plan *plan)
+{
+    struct raft_progress best = { 0 }, member;
+    for (uint32_t i = 0; i < plan->to.members.n; i++)
+        if (plan->to.members.at[i].voter &&
+            core_progress(node, plan->to.members.at[i].id, &member) && member.voter &&
+            plan_is_reachable(node, member.id) && member.match >= best.match)
+            best = member;
+    return best.id;
+}
+
+/* A leader that is being replaced transfers leadership first, unless it would come straight back
+ * because all voters are being replaced. */
 static bool transfers_first(struct node *node, const struct plan *plan, uint64_t now_ms)
 {
-    if (!plan_removes_self(node, plan))
+    raft_id to = plan_removes_self(node, plan) ? successor(node, plan) : 0;
+    if (to == 0)
         return false;
     if (now_ms < node->promotion->next_transfer_ms)
         return true;
-    node->promotion->next_transfer_ms = now_ms + 2 * (uint64_t)node->config.election_max_ms;
-    return core_transfer_leadership(node, 0);
+    node->promotion->next_transfer_ms = now_ms + 2 * raft_commit_timeout(node->raft);
+    return core_transfer_leadership(node, to);
 }
 
 void promotion_run(struct node *node, uint64_t now_ms)

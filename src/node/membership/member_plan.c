@@ -37,7 +37,7 @@ static bool heard_since(const struct node *node, raft_id id, uint64_t since_ms)
 
 bool plan_is_reachable(const struct node *node, raft_id id)
 {
-    return heard_since(node, id, node_ms_ago(node, 2 * (uint64_t)node->config.election_max_ms));
+    return heard_since(node, id, node_ms_ago(node, 2 * raft_network_timeout(node->raft)));
 }
 
 static enum err check_majority(const struct node *node, struct plan *plan,

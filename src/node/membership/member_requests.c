@@ -62,7 +62,7 @@ static bool start_transfer(struct node *node, struct op *op, raft_id to, uint64_
         return false;
     op->change.stage = CHANGE_TRANSFERRING;
     op->change.old_leader = node->config.identity.id;
-    op->change.transfer_until_ms = now_ms + 2 * (uint64_t)node->config.election_max_ms;
+    op->change.transfer_until_ms = now_ms + 2 * raft_commit_timeout(node->raft);
     return true;
 }
 
@@ -97,7 +97,7 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
         op->change.stage = CHANGE_ASKING;
         op->change.asked_ms = now_ms;
     }
-    bool over = now_ms >= op->change.asked_ms + 2 * (uint64_t)node->config.election_max_ms;
+    bool over = now_ms >= op->change.asked_ms + 2 * raft_commit_timeout(node->raft);
     enum err err = plan_change(node, &plan, change);
     /* A node that lost its disk a moment ago still counts as alive at its own address. */
     if (err == ERR_MEMBER_EXISTS && !over && plan_has_learner_at(node, change->raft_addr))

@@ -61,7 +61,7 @@ static raft_index retain_for_followers(struct node *node, raft_index goal, raft_
     for (uint32_t i = 0; i < n; i++) {
         const struct raft_progress *m = &members[i];
         bool alive = m->last_contact != 0 &&
-                     now < m->last_contact + 10 * (uint64_t)node->config.election_max_ms;
+                     now < m->last_contact + 10 * raft_network_timeout(node->raft);
         if (m->id != node->config.identity.id && alive && !m->snapshot && m->match >= floor)
             goal = min_u64(goal, m->match);
     }

@@ -38,6 +38,7 @@ struct log_writer {
     bool dropping;   /* such a write is under way */
     uint64_t write_us, written_ms; /* how long writes of entries take, smoothed; when the last
                                     * ended */
+    uint64_t latest_ms;            /* what the last write of any kind took */
 };
 
 /* ---- the tail */
@@ -196,8 +197,10 @@ static void note_durable(struct node *node, raft_index last)
 void log_writer_done(struct node *node, const struct log_job *job)
 {
     struct log_writer *w = node->log_writer;
+    uint64_t took_us = node_now_us(node) - job->submitted_us;
+    w->latest_ms = took_us / 1000;
     if (job->n > 0) {
-        uint64_t took_us = node_now_us(node) - job->submitted_us, before = w->write_us;
+        uint64_t before = w->write_us;
         histogram_add(&node->stats.log_us, took_us);
         w->written_ms = node_now(node);
         w->write_us = before == 0 ? took_us : before + took_us / SMOOTHING - before / SMOOTHING;
@@ -220,11 +223,17 @@ void log_writer_done(struct node *node, const struct log_job *job)
     }
 }
 
-uint64_t log_writer_stalls_at(const struct node *node)
+struct pending_write log_writer_oldest(const struct node *node, uint64_t now_ms)
 {
-    const struct log_writer *w = node->log_writer;
-    return node->n_log_writes > 0 ? w->writes[w->head].since_ms + node->config.election_max_ms
-                                  : UINT64_MAX;
+    const struct unfinished *write = &node->log_writer->writes[node->log_writer->head];
+    if (node->n_log_writes == 0)
+        return (struct pending_write){ 0 };
+    return (struct pending_write){ now_ms - min_u64(write->since_ms, now_ms), write->last };
+}
+
+uint64_t log_writer_latest_ms(const struct node *node, uint64_t now_ms)
+{
+    return max_u64(node->log_writer->latest_ms, log_writer_oldest(node, now_ms).age_ms);
 }
 
 /* ---- dropping the oldest entries */

@@ -26,8 +26,14 @@ void log_writer_save_row(struct node *node, const char *key, const char *text);
 /* The text that this job stored under `key`; NULL if it did not write that row. */
 const char *log_writer_saved_row(const struct log_job *job, const char *key);
 
-/* When its oldest write will have waited for an election timeout; UINT64_MAX: none waits. */
-uint64_t log_writer_stalls_at(const struct node *node);
+struct pending_write {
+    uint64_t age_ms;
+    raft_index last; /* 0: it has no entries */
+};
+/* The oldest write that is not durable yet; zeroes if there is none. */
+struct pending_write log_writer_oldest(const struct node *node, uint64_t now_ms);
+/* What the latest write took, with its wait in the queue; or the age of the oldest, if greater. */
+uint64_t log_writer_latest_ms(const struct node *node, uint64_t now_ms);
 
 /* Schedules dropping the entries up to `base` with the next write. */
 void log_writer_drop(struct node *node, raft_index base, raft_term base_term);

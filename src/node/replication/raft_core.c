@@ -249,8 +249,7 @@ bool core_progress(const struct node *node, raft_id id, struct raft_progress *ou
 
 uint64_t core_deadline(const struct node *node)
 {
-    return node->disk_stalled ? node->core->update.deadline
-                              : min_u64(node->core->update.deadline, log_writer_stalls_at(node));
+    return node->core->update.deadline;
 }
 
 static void step(struct node *node, struct raft_event event)
@@ -262,14 +261,7 @@ static void step(struct node *node, struct raft_event event)
 /* A leader must step down if its disk hangs (etcd #13527) or its data is wrong. */
 static void check_can_lead(struct node *node)
 {
-    bool stalled = node_now(node) >= log_writer_stalls_at(node);
-    if (stalled && !node->disk_stalled)
-        log_warn("the disk is not responding", "oldest_write_ms=%" PRIu64,
-                 node_now(node) - log_writer_stalls_at(node) + node->config.election_max_ms);
-    else if (!stalled && node->disk_stalled)
-        log_info("the disk is responding again", "");
-    node->disk_stalled = stalled;
-    bool unfit = stalled || statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED;
+    bool unfit = node->disk_outpaced || statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED;
     if (unfit == node->core->unfit)
         return;
     node->core->unfit = unfit;

@@ -135,7 +135,7 @@ static void on_read_index_done(struct op *op)
 void remote_on_read_index(struct node *node, raft_id from, const struct frame *frame)
 {
     struct remote *remote = remote_new(node, from, frame->request, OP_BARRIER, on_read_index_done);
-    remote->op.deadline_ms = node_now(node) + node->config.election_max_ms;
+    remote->op.deadline_ms = node_now(node) + raft_network_timeout(node->raft);
     if (node->role != RAFT_LEADER) {
         refuse(node, &remote->op);
         return;

@@ -49,7 +49,8 @@ void info_submit(struct node *node, struct op *op)
         info_done(node, op, node->stopping ? ERR_SHUTTING_DOWN : ERR_NO_LEADER);
         return;
     }
-    op->deadline_ms = min_u64(op->deadline_ms, node_now(node) + TIMEOUT_MS);
+    uint64_t timeout_ms = max_u64(TIMEOUT_MS, raft_network_timeout(node->raft));
+    op->deadline_ms = min_u64(op->deadline_ms, node_now(node) + timeout_ms);
     op->info.request = ++node->next_request;
     frame.request = op->info.request;
     TAILQ_INSERT_TAIL(&node->infos, op, link);

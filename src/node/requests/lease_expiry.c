@@ -4,7 +4,6 @@
 enum {
     EXPIRED_PER_ITERATION = 256,
     CHECKED_PER_ITERATION = 4096,
-    RETRY_MS = 1000, /* the proposal may have failed */
 };
 
 static void propose_expiry(struct node *node, struct lease *lease, uint64_t now_ms)
@@ -12,7 +11,7 @@ static void propose_expiry(struct node *node, struct lease *lease, uint64_t now_
     struct op *op = memory_new(sizeof *op);
     struct blob *plain = command_encode_expiry(&lease->info);
     *op = (struct op) { .type = OP_WRITE,
-                        .deadline_ms = now_ms + RETRY_MS,
+                        .deadline_ms = now_ms + node_retry_ms(node),
                         .write.local_only = true,
                         .write.only_term = node->term,
                         .write.command = command_encode_as_user(0, 0, blob_slice(plain)),
@@ -20,7 +19,7 @@ static void propose_expiry(struct node *node, struct lease *lease, uint64_t now_
     blob_unref(plain);
     node->stats.leases_expired += lease->ending != node->term;
     lease->ending = node->term;
-    statemachine_lease_due(node->sm, lease, now_ms + RETRY_MS);
+    statemachine_lease_due(node->sm, lease, now_ms + node_retry_ms(node));
     writes_submit(node, op);
 }
 

@@ -283,7 +283,7 @@ void reads_submit_admission(struct node *node, struct op *op)
 
 void reads_submit_auth_recheck(struct node *node, struct op *op)
 {
-    uint64_t until = node_now(node) + (uint64_t)RECHECK_ELECTIONS * node->config.election_max_ms;
+    uint64_t until = node_now(node) + RECHECK_ELECTIONS * raft_network_timeout(node->raft);
     node->n_reads++;
     node->reads->n_rechecks++;
     op->read.stage = READ_AUTH_RECHECK;
@@ -500,7 +500,7 @@ void reads_sweep(struct node *node, uint64_t now_ms)
         expire(node, &round->ops, now_ms, asking);
         /* Retry a request that the leader has not answered. */
         if (round->active && round->asked != 0 && now_ms != UINT64_MAX &&
-            now_ms >= round->begun_ms + node->config.election_max_ms)
+            now_ms >= round->begun_ms + raft_network_timeout(node->raft))
             retry_now(node, round);
     }
     /* The entries they wait for cannot be appended to a full log. */

@@ -70,9 +70,10 @@ void fetch_start(struct node *node)
     node->fetch = memory_new(sizeof *node->fetch);
 }
 
+/* One of them allows for the disks: the sender reads behind its own writes. */
 static uint64_t timeouts(const struct node *node, uint32_t n)
 {
-    return n * (uint64_t)node->config.election_max_ms;
+    return (n - 1) * raft_network_timeout(node->raft) + raft_commit_timeout(node->raft);
 }
 
 static uint32_t chunk_size(const struct node *node)
@@ -311,6 +312,7 @@ static void on_written(struct node *node, const struct snapshot_job *job)
         return;
     }
     fetch->stored += job->size;
+    fetch->progress_ms = node_now(node);
     blob_unref(fetch->window[0].bytes);
     memmove(fetch->window, fetch->window + 1, sizeof fetch->window - sizeof fetch->window[0]);
     fetch->window[WINDOW - 1] = (struct window_slot){ 0 };

@@ -76,7 +76,7 @@ void sender_start(struct node *node)
 
 static uint64_t idle_ms(const struct node *node)
 {
-    return IDLE_TIMEOUTS * (uint64_t)node->config.election_max_ms;
+    return (IDLE_TIMEOUTS - 1) * raft_network_timeout(node->raft) + raft_commit_timeout(node->raft);
 }
 
 /* ---- replies to followers */
@@ -320,8 +320,8 @@ void sender_on_read(struct node *node, raft_id from, const struct frame *frame)
         const struct chunk *chunk = &s->chunks[i];
         if (chunk->state == CHUNK_NONE || chunk->number != receiver->number)
             continue;
-        if (chunk->state == CHUNK_WAITING && chunk->job.offset == offset)
-            return;
+        if (chunk->job.offset == offset)
+            return; /* reading it twice would only delay a slow disk further */
         n++;
     }
     struct chunk *chunk = free_chunk(s);

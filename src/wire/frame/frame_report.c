@@ -1,7 +1,7 @@
 /* frame_report.c - a member's status report: its free space, and what it has measured. */
 #include "frame.h"
 
-enum { HEADER_SIZE = 24, LINK_SIZE = 12 };
+enum { HEADER_SIZE = 28, LINK_SIZE = 12 };
 
 size_t frame_report_size(const struct frame *frame)
 {
@@ -19,6 +19,7 @@ void frame_report_write(struct writer *writer, const struct frame *frame)
     write_u8(writer, health->degraded);
     write_u8(writer, health->n);
     write_zeros(writer, 1);
+    write_u32(writer, frame->report.write_ms);
     for (uint32_t i = 0; i < health->n; i++) {
         write_u64(writer, health->peer[i]);
         write_u32(writer, health->round_trip_us[i]);
@@ -35,6 +36,7 @@ bool frame_report_read(struct reader *reader, struct frame *out)
     health->degraded = read_u8(reader);
     health->n = read_u8(reader);
     read_zeros(reader, 1);
+    out->report.write_ms = read_u32(reader);
     if (health->n > MEMBERS_MAX || (health->symptoms | health->degraded) >> DEGRADATIONS != 0)
         return false;
     for (uint32_t i = 0; i < health->n; i++) {

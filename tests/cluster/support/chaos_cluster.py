@@ -7,6 +7,7 @@ import threading
 from support import disk_faults
 from support.cluster import Cluster, Node
 from support.disk_faults import Faults
+from support.machine import Machine
 
 
 class ChaosNode(Node):
@@ -41,6 +42,7 @@ class ChaosNode(Node):
 class Proxy:
     """Controls tests/faults/holdfast-proxy, which has a separate link for each ordered pair of nodes."""
     kind = "proxy"
+    distance_ms = 0 # one way, without faults
 
     def __init__(self, nodes):
         self.lock = threading.Lock()
@@ -68,7 +70,14 @@ class Proxy:
         self.delay(a, b, 0)
 
     def delay(self, a, b, ms):
-        self.command(f"delay {a.number} {b.number} {ms}")
+        self.command(f"delay {a.number} {b.number} {self.distance_ms + ms}")
+
+    def shape(self, nodes, machine):
+        self.distance_ms = machine.round_trip_ms // 2
+        for a in nodes:
+            for b in nodes:
+                self.delay(a, b, 0)
+                self.command(f"rate {a.number} {b.number} {machine.link_kb_s}")
 
     def drop(self, a, b):
         self.command(f"drop {a.number} {b.number}")
@@ -89,8 +98,9 @@ class ChaosCluster(Cluster):
     node_class = ChaosNode
     client_headers = {} # for the load-generating clients: a token, if they need one
 
-    def __init__(self, n, *extra, network=Proxy, slots=0, **more):
-        super().__init__(max(n, slots), *extra, **more)
+    def __init__(self, n, *extra, network=Proxy, slots=0, machine=None, **more):
+        self.machine = machine or Machine()
+        super().__init__(max(n, slots), *extra, *self.machine.flags(), **more)
         self.slots = [self.node_class(self, node.name, node.http_port, node.raft_port)
                        for node in self.nodes]
         self.unused_addrs = [f"127.0.0.1:{self.ports.take()}" for _ in range(2)]
@@ -99,14 +109,27 @@ class ChaosCluster(Cluster):
         for number, node in enumerate(self.slots):
             self.add_faults(node, number)
         self.network = network(self.slots)
+        self.network.shape(self.slots, self.machine)
         self.nodes = self.slots[:n]
         for node in self.nodes:
             node.line, node.is_founder = node.flags(), True
 
+    @property
+    def commit_s(self):
+        return self.machine.commit_s
+
     def add_faults(self, node, number):
         node.number = number
         node.faults = Faults(os.path.join(self.directory, "faults", node.name))
+        self.machine.apply_to_disk(node.faults)
         self.all_nodes.append(node)
+
+    def set_machine(self, machine):
+        """Changes the speed of all disks and links."""
+        self.machine = machine
+        self.network.shape(self.slots, machine)
+        for node in self.all_nodes:
+            machine.apply_to_disk(node.faults)
 
     def revive(self, node):
         """Restarts the node if it is down and should be a member."""

@@ -235,6 +235,7 @@ class Node:
 class Cluster:
     token = None # sent with every request that has no credential of its own
     tls = None   # the clients' ssl.SSLContext, if the nodes speak https
+    commit_s = 0 # what slow disks and links add to a write
 
     def __init__(self, n, *extra, wrapper=(), keep=False, environment=None):
         self.directory = tempfile.mkdtemp(prefix="holdfast-test-")
@@ -331,7 +332,7 @@ class Cluster:
                         status.get("catching_up"):
                     return None
             try:
-                response = leader.put("ready", b"", timeout=2.0)
+                response = leader.put("ready", b"", timeout=2.0 + 4 * self.commit_s)
             except (OSError, http.client.HTTPException):
                 return None
             return leader if response.status == 200 else None

@@ -80,6 +80,9 @@ class Namespaces:
     def delay(self, a, b, ms):
         """Not implemented: some kernels lack netem."""
 
+    def shape(self, nodes, machine):
+        """The same."""
+
     def close(self, nodes=()):
         for node in nodes:
             node.holder.kill()

@@ -7,6 +7,7 @@
 #ifndef SIM_CORE_CORE_H
 #define SIM_CORE_CORE_H
 
+#include "tests/sim/machine.h"
 #include "tests/sim/sim.h"
 
 #include <holdfast/raft.h>
@@ -135,13 +136,14 @@ enum core_counter {
     CORE_JOINT_LEFT, CORE_PROMOTIONS, CORE_LEADERS_LEAVE, CORE_FINISHED_BY_ANOTHER,
     CORE_ROLLED_BACK, CORE_HEALED_JOINT, CORE_REMOVED_RUNNING,
     CORE_BOOTSTRAPS, CORE_WIPES, CORE_WIPES_BOOTSTRAPPING, CORE_WIPED_FOR_GOOD, CORE_WIPED_STUCK,
-    CORE_FORGED_TERMS, CORE_COUNTERS
+    CORE_FORGED_TERMS, CORE_SLOW_MACHINES, CORE_COUNTERS
 };
 
 struct core_world {
     uint64_t seed, now_us;
     struct sim_random random;
     struct core_options options;
+    struct sim_machine machine;
     uint32_t n;
     bool healed;
     uint64_t healed_us, old_order; /* when; and events added before have smaller orders */

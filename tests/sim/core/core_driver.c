@@ -65,6 +65,7 @@ void core_disk_start(struct core_world *w, uint32_t node)
         return;
     n->writing = n->n_writes; /* a writer that is free takes all that is queued, as one write */
     uint32_t us = sim_between(&w->random, 20, (w->healed ? 2000 : w->options.disk_us) + 20);
+    us += machine_write_us(&w->machine);
     sim_heap_add(&w->heap, w->now_us + us, CORE_DISK, node, n->boot_id, 0);
 }
 
@@ -276,7 +277,7 @@ static const char *event_name(const struct raft_event *event)
 {
     static const char *const names[RAFT_EVENT_TYPES] = { "tick", "recv", "propose", "read",
                                                          "transfer", "unreachable", "sent", "disk", "change",
-                                                         "compacted", "installed" };
+                                                         "compacted", "installed", "latency" };
     return event->type == RAFT_RECV ? raft_msg_type_name(event->recv.msg->type) : names[event->type];
 }
 

@@ -9,15 +9,38 @@
 enum {
     ELECTION_MIN_MS = 100,
     ELECTION_MAX_MS = 200,
-    LIVENESS_US = 10 * ELECTION_MAX_MS * 1000,
+    LIVENESS_TIMEOUTS = 10,
+    SETTLE_TIMEOUTS = 3,
     CATCH_UP_US = 10000,
-    SETTLE_US = 3 * ELECTION_MAX_MS * 1000,
 };
 
 enum fault {
     FAULT_CRASH, FAULT_CRASH_ALL, FAULT_PAUSE, FAULT_ISOLATE, FAULT_DEAF, FAULT_MUTE, FAULT_LINK,
     FAULT_SPLIT, FAULT_HEAL, FAULT_LINK_DELAY, FAULT_TRANSFER, FAULT_STALL, FAULT_WIPE, FAULTS
 };
+
+/* ---- the machine */
+
+/* `n` election timeouts, as long as the machine makes them. */
+static uint64_t timeouts_us(const struct core_world *w, uint32_t n)
+{
+    return n * (ELECTION_MAX_MS * 1000 + 4 * (uint64_t)machine_commit_us(&w->machine));
+}
+
+/* Tier 2 tests the measuring.  Here the core gets the truth, or nonsense as a fault. */
+static void report_latency(struct core_world *w, uint32_t i, bool truthful)
+{
+    struct raft_event event = { .type = RAFT_LATENCY };
+    event.latency.write_ms = truthful ? 2 * w->machine.flush_us / 1000 : sim_swarm(&w->random, 200);
+    event.latency.round_trip_ms = truthful ? w->machine.round_trip_us / 1000 : sim_swarm(&w->random, 100);
+    core_world_step(w, i, &event, NULL);
+}
+
+static void restart(struct core_world *w, uint32_t i, raft_index applied)
+{
+    core_restart(w, i, applied);
+    report_latency(w, i, true);
+}
 
 /* ---- options */
 
@@ -57,6 +80,11 @@ static void draw_options(struct core_world *w)
     bool churn = sim_below(r, 2) == 0;
     o->change = churn ? 20 + sim_swarm(r, 400) : 0;
     o->spares = churn ? sim_below(r, 4) : 0;
+    w->machine = machine_draw(w->seed, false);
+    uint32_t slowness = machine_slowness(&w->machine);
+    w->coverage[CORE_SLOW_MACHINES] += slowness > 1;
+    o->fault_us *= slowness;
+    o->client_us *= slowness;
 }
 
 static uint32_t clock_rate(struct core_world *w, bool wild)
@@ -73,7 +101,7 @@ static void start_nodes(struct core_world *w)
     config.heartbeat_ms = sim_between(r, 10, 30); /* one draw a statement: their order is fixed */
     config.batch_entries = sim_between(r, 1, CORE_BATCH_MAX);
     config.window = sim_between(r, 1, 6);
-    config.pre_vote = sim_below(r, 4) != 0;
+    config.pre_vote = sim_below(r, 4) != 0 || machine_needs_pre_vote(&w->machine);
     config.check_quorum = sim_below(r, 4) != 0;
     w->coverage[CORE_NO_PRE_VOTE] += !config.pre_vote;
     w->coverage[CORE_NO_CHECK_QUORUM] += !config.check_quorum;
@@ -105,7 +133,7 @@ static void start_nodes(struct core_world *w)
         n->clock.real_us = w->now_us;
         n->clock.local_us = 1000000 + sim_below(r, 5000000);
         n->clock.rate = clock_rate(w, o->skewed_clocks);
-        core_restart(w, i, 0);
+        restart(w, i, 0);
     }
 }
 
@@ -115,6 +143,7 @@ static void schedule(struct core_world *w, uint32_t packet, uint64_t at_us)
 {
     const struct raft_msg *msg = &w->packets[packet].msg;
     uint64_t clogged = w->delayed_until[core_slot(msg->from)][core_slot(msg->to)];
+    at_us += w->machine.round_trip_us / 2;
     sim_heap_add(&w->heap, at_us > clogged ? at_us : clogged, CORE_DELIVER, packet, 0, 0);
 }
 
@@ -229,6 +258,24 @@ static void inject_event(struct core_world *w, uint32_t i, enum fault fault)
         event.disk.stalled = sim_below(&w->random, 2) == 0;
     w->coverage[CORE_STALLS] += fault == FAULT_STALL;
     core_world_step(w, i, &event, NULL);
+    if (fault == FAULT_STALL)
+        report_latency(w, i, sim_below(&w->random, 2) == 0);
+}
+
+/* A leader has just appended the configuration without itself, and loses leadership before that
+ * entry gets anywhere (B36).  Random faults hardly ever hit this moment. */
+static void depose_leaving_leader(struct core_world *w)
+{
+    uint32_t i = w->options.change > 0 ? core_leader(w) : w->n;
+    if (i == w->n || !(w->node[i]->update.what & RAFT_NEW_MEMBERS) ||
+        core_all_voters(core_config(w, w->node[i])) >> i & 1 || w->node[i]->paused ||
+        sim_below(&w->random, 2) == 0)
+        return;
+    TRACE("%10" PRIu64 "  n%u is leaving, and is cut off", w->now_us, i + 1);
+    for (uint32_t k = 0; k < w->n; k++)
+        w->cut[i][k] = true;
+    core_world_step(w, i, &(struct raft_event){ .type = RAFT_DISK, .disk.stalled = true }, NULL);
+    core_world_step(w, i, &(struct raft_event){ .type = RAFT_DISK }, NULL);
 }
 
 static enum fault pick_fault(struct core_world *w)
@@ -306,7 +353,7 @@ static void on_node_event(struct core_world *w, const struct sim_event *event)
         return; /* from before a restart */
     if (event->kind == CORE_RESTART) {
         if (!n->up && !((w->minority | w->gone) >> event->a & 1))
-            core_restart(w, event->a, sim_below(&w->random, 2) == 0 ? 0 : n->commit_seen);
+            restart(w, event->a, sim_below(&w->random, 2) == 0 ? 0 : n->commit_seen);
         return;
     }
     if (event->kind == CORE_RESUME) {
@@ -441,9 +488,10 @@ static void heal(struct core_world *w)
         }
         n->paused = n->fetching = false;
         if (!n->up)
-            core_restart(w, i, sim_below(r, 2) == 0 ? 0 : n->commit_seen);
+            restart(w, i, sim_below(r, 2) == 0 ? 0 : n->commit_seen);
         struct raft_event event = { .type = RAFT_DISK };
         core_world_step(w, i, &event, NULL);
+        report_latency(w, i, true);
         n->timer_us = UINT64_MAX;
         core_timer_set(w, i);
     }
@@ -478,7 +526,7 @@ static uint64_t catch_up_us(const struct core_world *w)
         least = w->node[i]->update.commit < least ? w->node[i]->update.commit : least;
         most = w->node[i]->log.last > most ? w->node[i]->log.last : most;
     }
-    return (most - least) * CATCH_UP_US;
+    return (most - least) * (CATCH_UP_US + 2 * (uint64_t)machine_commit_us(&w->machine));
 }
 
 /* The limit that docs/internals/RAFT.md describes ("Membership changes"): a learner by its own log
@@ -505,15 +553,15 @@ static void restart_minority(struct core_world *w)
 {
     for (uint32_t i = 0; i < w->n; i++)
         if (w->minority >> i & 1)
-            core_restart(w, i, 0);
+            restart(w, i, 0);
     w->minority = 0;
 }
 
 static void must_converge(struct core_world *w, const char *when)
 {
-    uint64_t allowed_us = LIVENESS_US + catch_up_us(w), end;
+    uint64_t allowed_us = timeouts_us(w, LIVENESS_TIMEOUTS) + catch_up_us(w), end;
     if (w->options.change > 0 && !w->node[0]->config.pre_vote)
-        allowed_us += 2 * LIVENESS_US; /* a removed node raises terms until there is a leader */
+        allowed_us += 2 * timeouts_us(w, LIVENESS_TIMEOUTS); /* a removed node raises terms until there is a leader */
     end = w->now_us + allowed_us;
     while (!converged(w)) {
         if (w->now_us >= end && waits_for_the_minority(w)) {
@@ -534,7 +582,7 @@ static void pass(struct core_world *w, uint64_t us)
 /* A write and a read, both soon done; no leader is deposed needlessly. */
 static void must_serve(struct core_world *w)
 {
-    pass(w, SETTLE_US); /* a transfer under way may still be given up */
+    pass(w, timeouts_us(w, SETTLE_TIMEOUTS)); /* a transfer under way may still be given up */
     uint32_t leader = core_leader(w);
     MUST(leader < w->n, "I13: a leader was lost without need");
     struct core_node *l = w->node[leader];
@@ -544,7 +592,7 @@ static void must_serve(struct core_world *w)
     uint32_t tag = w->n_reads;
     MUST(core_read(w, leader) == RAFT_OK, "I13: a leader refuses a read");
     must_converge(w, "after one more write");
-    pass(w, SETTLE_US);
+    pass(w, timeouts_us(w, SETTLE_TIMEOUTS));
     MUST(w->committed > last, "I13: a write was not committed");
     MUST(!w->read[tag].open, "I13: a read is never answered");
     MUST(core_leader(w) == leader && l->update.term == term, "I13: a leader was deposed without need");
@@ -568,9 +616,9 @@ static void must_serve_without_a_link(struct core_world *w)
     TRACE("%10" PRIu64 "  the link from n%u to n%u fails", w->now_us, from + 1, to + 1);
     w->cut[from][to] = true;
     w->cut[to][from] = sim_below(&w->random, 2) == 0;
-    pass(w, SETTLE_US);
+    pass(w, timeouts_us(w, SETTLE_TIMEOUTS));
     raft_index before = w->committed;
-    for (uint64_t end = w->now_us + LIVENESS_US; w->committed == before;) {
+    for (uint64_t end = w->now_us + timeouts_us(w, LIVENESS_TIMEOUTS); w->committed == before;) {
         MUST(w->now_us < end, "I13: one failed link stops all writes");
         uint32_t leader = core_leader(w);
         if (leader < w->n && w->node[leader]->n_writes == 0)
@@ -617,7 +665,7 @@ static void must_change(struct core_world *w)
         return;
     if (core_introduce(w, leader, &members)) {
         must_converge(w, "after members were added");
-        pass(w, 10000); /* their first answers may still be in flight */
+        pass(w, 10000 + 2 * machine_commit_us(&w->machine)); /* their first answers may still be in flight */
     }
     core_must_change(w, core_leader(w), &members);
     must_converge(w, "after a change of the members");
@@ -666,8 +714,10 @@ void core_run_seed(uint64_t seed, uint64_t *coverage)
     sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 400000), CORE_FAULT, 0, 0, 0);
     if (w->options.compact_us > 0)
         sim_heap_add(&w->heap, w->now_us + 1, CORE_COMPACT, 0, 0, 0);
-    for (uint32_t i = 0; i < w->options.events && w->highest_term + 64 < CORE_TERMS_MAX; i++)
+    for (uint32_t i = 0; i < w->options.events && w->highest_term + 64 < CORE_TERMS_MAX; i++) {
         run_next_event(w);
+        depose_leaving_leader(w);
+    }
     if (!core_do_without_wiped(w))
         return; /* too many configurations need it: its data is safe, but there is no leader */
     heal(w);

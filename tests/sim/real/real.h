@@ -14,6 +14,7 @@
 #include "src/node/snapshot/snapshots.h"
 #include "src/storage/memory/memory_disk.h"
 #include "tests/linear/linear.h"
+#include "tests/sim/machine.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -117,7 +118,7 @@ enum real_counter {
     REAL_REFUSED_READS, REAL_TXNS, REAL_TXNS_ELSE, REAL_COUNTS, REAL_COUNTS_FAILED,
     REAL_LEASE_RUNS, REAL_LEASES_KEPT, REAL_LEASES_ENDED,
     REAL_WATCH_RUNS, REAL_WATCHED, REAL_WATCHES_COMPACTED,
-    REAL_REPLAYED, REAL_RESENT, REAL_LOCKS_TAKEN, REAL_COUNTERS
+    REAL_REPLAYED, REAL_RESENT, REAL_LOCKS_TAKEN, REAL_SLOW_MACHINES, REAL_COUNTERS
 };
 
 /* A client's request; lives until the node has done it, though its client may have given up. */
@@ -151,15 +152,17 @@ struct real_world {
     uint64_t seed, now_us, sequence;
     struct sim_random random;
     struct real_options options;
+    struct sim_machine machine;
     uint64_t *coverage;
     struct sim_heap heap;
     struct real_node node[SIM_NODES_MAX];
     struct node_peer peers[MEMBERS_MAX];
     bool healed;
-    uint64_t healed_us, old_order;
+    uint64_t healed_us, old_order, longest_timeout_us;
     uint32_t minority; /* healed: nodes that stay down */
     bool cut[SIM_NODES_MAX][SIM_NODES_MAX];
     uint64_t delayed_until[SIM_NODES_MAX][SIM_NODES_MAX];
+    uint64_t busy_until[SIM_NODES_MAX][SIM_NODES_MAX]; /* of each link, by its bandwidth */
     struct real_packet *packets;
     uint32_t n_packets, free_packet;
     struct real_client client[REAL_CLIENTS_MAX];
@@ -264,6 +267,7 @@ void real_auth_committed(struct real_world *w, const struct record *record);
 void real_leases_begin(struct real_world *w);
 void real_leases_next(struct real_world *w);
 void real_leases_committed(struct real_world *w, const struct record *record);
+bool real_leases_remain(const struct real_world *w); /* granted, and not ended */
 uint64_t real_lease_promised_us(const struct real_world *w); /* of LEASE_TTL_MIN_MS */
 
 /* ---- real_retries.c */

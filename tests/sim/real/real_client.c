@@ -490,7 +490,8 @@ bool real_write_one(struct real_world *w, uint32_t node, bool *flag)
     struct kv_op kv = { .type = KV_SET, .key = slice_text("last"), .value = slice_text("write") };
     struct last_write *last = memory_new(sizeof *last);
     last->done = flag;
-    last->op = (struct op){ .type = OP_WRITE, .deadline_ms = real_local_ms(&w->node[node]) + 1000,
+    uint64_t timeout_ms = max_u64(1000, node_request_timeout_ms(w->node[node].node));
+    last->op = (struct op){ .type = OP_WRITE, .deadline_ms = real_local_ms(&w->node[node]) + timeout_ms,
                             .write.command = blob_new(command_batch_size(&kv, 1)), .done = last_done,
                             .user = last };
     command_encode_batch(&kv, 1, last->op.write.command->data);

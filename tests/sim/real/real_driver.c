@@ -129,6 +129,8 @@ static void disk_start(struct real_world *w, uint32_t i)
         uint32_t most = queue == 0 ? w->options.log_us
                         : queue == 1 ? w->options.state_us : w->options.state_us / 8;
         uint64_t at = w->now_us + sim_between(&w->random, 20, 20 + (w->healed ? 3000 : most));
+        /* Most steps of a snapshot transfer flush nothing. */
+        at += machine_write_us(&w->machine) / (queue == 2 ? 8 : 1);
         if (at < m->stalled_until_us)
             at = m->stalled_until_us;
         m->writing[queue] = true;
@@ -277,7 +279,8 @@ void real_disk_done(struct real_world *w, uint32_t i, uint32_t queue)
     else
         memory_disk_write(m->disk, queue == 1);
     /* a writer that is free takes all that is queued, as one write */
-    while (queue < 2 && sim_below(&w->random, 2) == 0 && memory_disk_write(m->disk, queue == 1))
+    bool takes_all = machine_slowness(&w->machine) > 1;
+    while (queue < 2 && (takes_all || sim_below(&w->random, 2) == 0) && memory_disk_write(m->disk, queue == 1))
         ;
     real_check_stored(w, i);
     real_turn(w, i);
@@ -337,7 +340,9 @@ void real_restart(struct real_world *w, uint32_t i)
     struct real_node *m = &w->node[i];
     if (real_is_up(w, i) || m->removed)
         return;
-    struct storage_options storage = { .wake = storage_wake, .wake_arg = m };
+    struct storage_options storage = { .wake = storage_wake, .wake_arg = m,
+                                       .log_map_bytes = w->machine.disk_bytes / 2,
+                                       .state_map_bytes = w->machine.disk_bytes / 2 };
     real_snapshot_start(w, i);
     m->log = log_memory_open(m->disk, &storage);
     m->state = state_memory_open(m->disk, &storage);

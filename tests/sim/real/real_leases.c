@@ -71,6 +71,14 @@ void real_leases_committed(struct real_world *w, const struct record *record)
     }
 }
 
+bool real_leases_remain(const struct real_world *w)
+{
+    for (uint32_t i = 0; w->options.leases && i < LEASES; i++)
+        if (leases[i].granted && leases[i].ended_us == 0)
+            return true;
+    return false;
+}
+
 static void plan_next(struct real_world *w)
 {
     sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 100000), REAL_LEASE, 0, 0, 0);

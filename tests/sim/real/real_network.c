@@ -132,7 +132,8 @@ static void post(struct real_world *w, uint32_t from, uint32_t to, enum lane lan
     struct sim_random *r = &w->random;
     const struct real_options *o = &w->options;
     struct blob *body = make_body(w, &w->node[from], to, &w->node[from].out[to][lane]);
-    uint64_t at = w->now_us + sim_between(r, 50, w->healed ? 4000 : o->delay_us);
+    uint64_t earliest = machine_arrival_us(&w->machine, w->now_us, body->size, &w->busy_until[from][to]);
+    uint64_t at = earliest + sim_between(r, 50, w->healed ? 4000 : o->delay_us);
     if (!w->healed && sim_chance(r, o->late)) {
         at += sim_below(r, o->late_us);
         w->coverage[REAL_LATE]++;
@@ -142,7 +143,7 @@ static void post(struct real_world *w, uint32_t from, uint32_t to, enum lane lan
     uint32_t packet = packet_new(w, from, to, lane, body);
     sim_heap_add(&w->heap, at, REAL_DELIVER, packet, 0, 0);
     if (!w->healed && sim_chance(r, o->duplicate)) {
-        at = w->now_us + sim_between(r, 50, 10 * o->delay_us);
+        at = earliest + sim_between(r, 50, 10 * o->delay_us);
         w->packets[packet].doubled = true;
         packet = packet_new(w, from, to, lane, body);
         w->packets[packet].doubled = true;

@@ -120,6 +120,19 @@ static void draw_options(struct real_world *w)
         o->mix[REAL_GET_LEASE] = 0; /* a lease is promised for clocks within a tenth of each other */
 }
 
+static void draw_machine(struct real_world *w)
+{
+    struct real_options *o = &w->options;
+    w->machine = machine_draw(w->seed, o->lease_stress);
+    uint32_t slowness = machine_slowness(&w->machine);
+    w->coverage[REAL_SLOW_MACHINES] += slowness > 1;
+    o->pre_vote |= machine_needs_pre_vote(&w->machine);
+    o->fault_us *= slowness;
+    o->think_us *= slowness;
+    o->timeout_ms *= slowness;
+    o->safety_ms *= slowness;
+}
+
 static uint32_t clock_rate(struct real_world *w, bool wild)
 {
     if (w->options.lease_stress)
@@ -518,7 +531,18 @@ static bool converged(const struct real_world *w)
 
 static uint64_t deadline_us(const struct real_world *w)
 {
-    return TIMEOUTS * 1000 * (uint64_t)w->options.election_max_ms * w->options.timeouts;
+    uint64_t configured_us = 1000 * (uint64_t)w->options.election_max_ms * w->options.timeouts;
+    return TIMEOUTS * (configured_us + 4 * (uint64_t)machine_commit_us(&w->machine));
+}
+
+/* Timers that were set just after the last fault are as long as that made them. */
+static bool is_in_time(struct real_world *w, uint64_t end)
+{
+    for (uint32_t i = 0; i < w->options.n; i++)
+        if (real_is_up(w, i) && w->now_us < w->healed_us + deadline_us(w))
+            w->longest_timeout_us =
+                max_u64(w->longest_timeout_us, 1000 * raft_commit_timeout(w->node[i].node->raft));
+    return w->now_us < end + 2 * w->longest_timeout_us;
 }
 
 /* Some write goes through within the bound, whichever node gets it. */
@@ -527,9 +551,10 @@ static void must_write(struct real_world *w)
     /* a pending write may finish after this run's last check, so the flag outlives it */
     static bool written;
     written = false;
+    uint64_t retry_us = 150000 * machine_slowness(&w->machine);
     uint64_t end = w->now_us + deadline_us(w), next = w->now_us;
     while (!written) {
-        MUST(w->now_us < end, "I13: no write within ten election timeouts after healing");
+        MUST(is_in_time(w, end), "I13: no write within ten election timeouts after healing");
         if (w->now_us >= next) {
             uint32_t i = sim_below(&w->random, w->options.n);
             if (!real_is_member(w, i)) {
@@ -537,7 +562,7 @@ static void must_write(struct real_world *w)
                 run_next_event(w);
                 continue;
             }
-            next = real_write_one(w, i, &written) ? w->now_us + 150000 : w->now_us;
+            next = real_write_one(w, i, &written) ? w->now_us + retry_us : w->now_us;
         }
         run_next_event(w);
     }
@@ -552,11 +577,11 @@ static void must_converge(struct real_world *w, const char *when)
         if (is_healthy(w, i) && w->node[i].applied < least)
             least = w->node[i].applied;
     uint64_t end = w->now_us + deadline_us(w) + 2500 * (uint64_t)w->options.timeout_ms + 1000000 +
-                   10000 * (w->committed - least);
+                   (10000 + machine_commit_us(&w->machine)) * (w->committed - least);
     if (w->options.log_keep != UINT64_MAX) /* and a snapshot may have to be fetched anew */
         end += 2 * deadline_us(w);
     while (!converged(w)) {
-        MUST(w->now_us < end, "I13: not converged %s", when);
+        MUST(is_in_time(w, end), "I13: not converged %s", when);
         run_next_event(w);
         /* A leader may record a learner's disk after that was lost, and then rightly refuses it. */
         for (uint32_t i = 0; i < w->options.n; i++)
@@ -577,6 +602,34 @@ static void return_minority(struct real_world *w)
         if (back >> i & 1)
             real_restart(w, i);
     must_converge(w, "after the minority came back");
+}
+
+/* No client renews a lease after healing. */
+static void must_end_leases(struct real_world *w)
+{
+    uint64_t end = w->now_us + deadline_us(w) + 3000 * LEASE_TTL_MIN_MS;
+    while (real_leases_remain(w)) {
+        MUST(is_in_time(w, end), "I13: a lease that is not renewed does not end");
+        run_next_event(w);
+    }
+}
+
+/* The term stops growing: soon one leader stays for several writes and an election timeout. */
+static void must_keep_leader(struct real_world *w)
+{
+    enum { WRITES = 3 };
+    for (uint64_t end = w->now_us + deadline_us(w);;) {
+        MUST(is_in_time(w, end), "I13: leaders keep changing after healing");
+        raft_term term = w->led;
+        uint64_t until = w->now_us + 1000 * w->options.election_max_ms;
+        for (int i = 0; i < WRITES; i++)
+            must_write(w);
+        while (w->now_us < until)
+            run_next_event(w);
+        int leader = real_leader(w);
+        if (leader >= 0 && w->node[leader].node->term == term)
+            return;
+    }
 }
 
 /* What the cluster holds in the end belongs to the history: no acknowledged write is missing (I7). */
@@ -611,6 +664,7 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
     struct real_world *w = real_world();
     real_begin(w, seed, coverage);
     draw_options(w);
+    draw_machine(w);
     begin(w);
     for (uint64_t end = w->now_us + 1000 * (uint64_t)w->options.safety_ms; w->now_us < end;)
         run_next_event(w);
@@ -619,6 +673,9 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
         must_write(w);
         must_converge(w, "after healing");
         return_minority(w);
+        must_end_leases(w);
+        must_keep_leader(w);
+        must_converge(w, "in the end");
         real_check_converged(w);
         read_all(w);
     } else { /* a change that needs the lost disk is under way: nobody leads, nothing is lost */

@@ -1,0 +1,112 @@
+/* latency.c - combines the members' measurements into those of a majority, and compares this node's
+ * disk with them.
+ *
+ * A slow disk is not a fault by itself: all disks may be like it, or all may be saturated.  A node
+ * gives up leadership only for a write that a majority has finished without it, long ago by that
+ * majority's own standard. */
+#include "latency.h"
+
+#include "../peers.h"
+#include "../replication/log_writer.h"
+#include "../replication/raft_core.h"
+
+#include <inttypes.h>
+
+enum {
+    WRITE_MAX_MS = 5000,      /* longer measurements stretch no timeout further */
+    ROUND_TRIP_MAX_MS = 2000,
+    HUNG_MS = 10 * 1000,      /* a write that takes this long is a stall on any machine */
+    STALL_TIMES = 4,          /* what a majority needs */
+    STALL_MIN_TIMEOUTS = 3,   /* election timeouts; a shorter hiccup costs less than a failover */
+    REQUEST_TIMES = 8,        /* commits: an election, the queue, and the request's own */
+    DECAY_MS = 1000,
+    DECAY_PART = 8,           /* the peak halves in five seconds */
+};
+
+#define UNKNOWN UINT64_MAX
+
+struct latency {
+    struct raft_latency majority; /* as the Raft core knows it */
+    uint64_t peak_write_ms;       /* of a majority, recently */
+    uint64_t decay_ms;            /* when it falls next */
+};
+
+void latency_start(struct node *node)
+{
+    node->latency = memory_new(sizeof *node->latency);
+}
+
+/* What a majority stays within.  A member that does not answer counts as the slowest one. */
+static uint32_t majority_ms(const struct node *node, uint64_t *ms, uint32_t n, uint32_t limit_ms)
+{
+    uint64_t slowest = 0;
+    for (uint32_t i = 0; i < n; i++)
+        if (ms[i] != UNKNOWN)
+            slowest = max_u64(slowest, ms[i]);
+    return (uint32_t)min_u64(min_u64(raft_majority_bound(node->raft, ms), slowest), limit_ms);
+}
+
+static struct raft_latency measure(const struct node *node, uint64_t now_ms)
+{
+    const struct raft_members *members = raft_members(node->raft, NULL, NULL);
+    uint64_t writes[RAFT_MEMBERS_MAX], trips[RAFT_MEMBERS_MAX];
+    for (uint32_t i = 0; i < members->n; i++) {
+        const struct peer *peer = peers_find(node, members->at[i].id);
+        if (members->at[i].id == node->config.identity.id) {
+            writes[i] = log_writer_latest_ms(node, now_ms);
+            trips[i] = 0;
+        } else if (peer != NULL && now_ms < peer->probe.valid_until_ms) {
+            writes[i] = peer->probe.write_ms;
+            trips[i] = peer->probe.round_trip_us / 1000;
+        } else {
+            writes[i] = trips[i] = UNKNOWN;
+        }
+    }
+    return (struct raft_latency){
+        .write_ms = majority_ms(node, writes, members->n, WRITE_MAX_MS),
+        .round_trip_ms = majority_ms(node, trips, members->n, ROUND_TRIP_MAX_MS),
+    };
+}
+
+static void update_peak(struct latency *latency, uint64_t write_ms, uint64_t now_ms)
+{
+    if (now_ms >= latency->decay_ms) {
+        latency->decay_ms = now_ms + DECAY_MS;
+        latency->peak_write_ms = latency->peak_write_ms * (DECAY_PART - 1) / DECAY_PART;
+    }
+    latency->peak_write_ms = max_u64(latency->peak_write_ms, min_u64(write_ms, WRITE_MAX_MS));
+}
+
+static void check_disk(struct node *node, uint64_t now_ms)
+{
+    struct pending_write oldest = log_writer_oldest(node, now_ms);
+    bool committed = oldest.last != 0 && oldest.last <= node->commit;
+    if (!committed) /* a majority needs at least this long, whatever its last reports say */
+        update_peak(node->latency, oldest.age_ms, now_ms);
+    uint64_t tolerated_ms = max_u64(STALL_MIN_TIMEOUTS * (uint64_t)node->config.election_max_ms,
+                                    STALL_TIMES * node->latency->peak_write_ms);
+    bool hung = oldest.age_ms >= HUNG_MS;
+    node->disk_outpaced = committed && (hung || oldest.age_ms >= tolerated_ms);
+    bool stalled = hung || node->disk_outpaced;
+    if (stalled && !node->disk_stalled)
+        log_warn("the disk is not responding", "oldest_write_ms=%" PRIu64, oldest.age_ms);
+    else if (!stalled && node->disk_stalled)
+        log_info("the disk is responding again", "");
+    node->disk_stalled = stalled;
+}
+
+void latency_run(struct node *node, uint64_t now_ms)
+{
+    struct latency *latency = node->latency;
+    struct raft_latency majority = measure(node, now_ms);
+    if (majority.write_ms != latency->majority.write_ms ||
+        majority.round_trip_ms != latency->majority.round_trip_ms) {
+        latency->majority = majority;
+        core_step(node, &(struct raft_event){ .type = RAFT_LATENCY, .latency = majority }, NULL);
+    }
+    update_peak(latency, majority.write_ms, now_ms);
+    check_disk(node, now_ms);
+    uint64_t commit_ms = latency->peak_write_ms + majority.round_trip_ms;
+    atomic_store_explicit(&node->request_timeout_ms, (uint32_t)(REQUEST_TIMES * commit_ms),
+                          memory_order_relaxed);
+}

@@ -1,0 +1,14 @@
+/* latency.h - how slow the cluster's disks and links are, and what follows from that: the timeouts,
+ * and whether this node's disk has stalled. */
+#ifndef NODE_HEALTH_LATENCY_H
+#define NODE_HEALTH_LATENCY_H
+
+#include "../node_private.h"
+
+void latency_start(struct node *node);
+
+/* Once per loop iteration, before the Raft core's timers are checked.  Sets node->disk_stalled,
+ * node->disk_outpaced and node->request_timeout_ms. */
+void latency_run(struct node *node, uint64_t now_ms);
+
+#endif

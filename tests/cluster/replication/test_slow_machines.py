@@ -1,0 +1,101 @@
+"""With default flags a cluster works on slow disks and over long distances, and only a disk that is far worse than
+the others costs its node the leadership.
+
+HOLDFAST_FLUSH_MS: how slow (200; 1000 in check-long)."""
+import concurrent.futures
+import contextlib
+import http.client
+import os
+import unittest
+
+from support import disk_faults
+from support.chaos_cluster import ChaosCluster
+from support.cluster import env_int, main, wait_for
+from support.machine import Machine
+
+SLOW_DISK = Machine(flush_ms=env_int("HOLDFAST_FLUSH_MS", 200))
+
+
+def stalls(cluster):
+    return sum(node.log().count("the disk is not responding") for node in cluster.nodes)
+
+
+def takes_write(node):
+    with contextlib.suppress(OSError, http.client.HTTPException):
+        return node.put("probe", b"", timeout=30).status == 200
+    return False
+
+
+class SlowMachines(unittest.TestCase):
+    def keeps_its_leader(self, cluster, writes=1, value=b"v"):
+        """Concurrent clients write and read at each node.  A busy test machine may cause an election of its own."""
+        def client(number):
+            node = cluster.nodes[number % len(cluster.nodes)]
+            statuses = [node.put(f"{number}/{i}", value, timeout=60).status for i in range(writes)]
+            return {*statuses, node.get(f"{number}/0", timeout=60).status}
+
+        def undisturbed():
+            before = cluster.nodes[0].status()["term"]
+            with concurrent.futures.ThreadPoolExecutor(6) as pool:
+                statuses = set().union(*pool.map(client, range(6)))
+            return statuses == {200} and cluster.nodes[0].status()["term"] == before
+        wait_for("all requests succeed in one term", undisturbed, 30)
+
+    def fails_over(self, cluster):
+        leader = cluster.wait_leader()
+        term = leader.status()["term"]
+        leader.kill()
+        survivor = cluster.running()[0]
+        wait_for("the others take a write", lambda: takes_write(survivor), 60)
+        self.assertLess(survivor.status()["term"], term + 10, "elections do not time out one after another")
+
+    def test_one_node_serves_on_a_slow_disk(self):
+        with ChaosCluster(1) as cluster:
+            cluster.wait_ready()
+            cluster.set_machine(SLOW_DISK)
+            self.keeps_its_leader(cluster)
+            self.assertEqual(stalls(cluster), 0)
+
+    def test_three_nodes_serve_and_fail_over_on_slow_disks(self):
+        with ChaosCluster(3) as cluster:
+            cluster.wait_ready()
+            cluster.set_machine(SLOW_DISK)
+            self.keeps_its_leader(cluster)
+            self.fails_over(cluster)
+
+    def test_distant_members_bootstrap_serve_and_fail_over(self):
+        with ChaosCluster(3, machine=Machine(round_trip_ms=280)) as cluster:
+            wait_for("the cluster takes a write", lambda: takes_write(cluster.nodes[0]), 60)
+            self.keeps_its_leader(cluster)
+            self.fails_over(cluster)
+
+    def test_saturated_disks_slow_the_clients_down_without_elections(self):
+        with ChaosCluster(3) as cluster:
+            cluster.wait_ready()
+            cluster.set_machine(Machine(disk_mib_s=6))
+            self.keeps_its_leader(cluster, writes=2, value=os.urandom(1 << 20))
+
+    def test_one_hung_disk_costs_its_node_the_leadership(self):
+        with ChaosCluster(3) as cluster:
+            leader = cluster.wait_ready()
+            other = next(node for node in cluster.nodes if node is not leader)
+            leader.faults.set(disk_faults.SYNC_DELAY_MS, 3600 * 1000)
+
+            def replaced():
+                other.put("probe", b"", "?timeout=200ms")
+                return cluster.leader() not in (leader, None)
+            wait_for("another node leads", replaced)
+            wait_for("it takes a write", lambda: takes_write(other))
+            wait_for("the alarm is raised", lambda: "disk_stalled" in leader.status()["alarms"])
+            leader.kill()
+
+    def test_the_default_deadline_grows_with_the_disks_and_an_explicit_one_does_not(self):
+        with ChaosCluster(1, "--timeout=50ms") as cluster:
+            node = cluster.wait_ready()
+            cluster.set_machine(Machine(flush_ms=100))
+            wait_for("a write has enough time", lambda: takes_write(node))
+            self.assertEqual(node.put("k", b"", "?timeout=50ms").status // 100, 5)
+
+
+if __name__ == "__main__":
+    main()
