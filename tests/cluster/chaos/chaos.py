@@ -1,16 +1,19 @@
 """Injects faults into a cluster of real nodes under load, and checks that it stays correct.
 
     tests/run tests/cluster/chaos/chaos.py [--nodes 3|5] [--seconds N] [--seed N]
-        [--faults NAME,...] [--options NAME,...] [--namespaces]
+        [--faults NAME,...] [--options NAME,...] [--namespaces] [--machine FIELD=N,...]
 
 Eight clients record their requests and responses while faults are injected, alone and combined.  At the end
 all nodes must have the same content, and holdfast-linear must find the history linearizable.  Meanwhile clients
 watch (chaos_watchers.py), and no node's revision may go backwards (chaos_revisions.py).  The seed also chooses
-the nodes' options (chaos_options.py).  A run in which too little happened fails: see `Run.check_coverage`.
+the nodes' options (chaos_options.py) and their machine (support/machine.py); the longer the run, the slower that may
+be.  After healing, writes must commit, leases must end and the term must stop growing.  A run in which too
+little happened fails: see `Run.check_coverage`.
 The seed is printed; after a failure all logs and the history are kept."""
 import argparse
 import bisect
 import collections
+import contextlib
 import itertools
 import json
 import os
@@ -27,7 +30,7 @@ import chaos_wipes
 from chaos_clients import ClientPool
 from chaos_revisions import Revisions
 from chaos_watchers import Watchers
-from support import disk_faults as disk, namespaces
+from support import disk_faults as disk, machine as machines, namespaces
 from support.chaos_cluster import ChaosCluster, Proxy, seeded
 from support.cluster import PATIENCE, SEED, wait_for
 
@@ -36,6 +39,8 @@ BEFORE_FIRST_FAULT = 300
 WATCHERS = int(os.environ.get("HOLDFAST_WATCHERS", 5))
 ROUNDS_MIN = 8 # in half a minute; slow machines and instrumented nodes get up to four times as long
 HEAL_S, HEAL_SAMPLES = 4.0, 5
+SLOW_FLUSH_MS = 30 # with queueing and hiccups, a write may take the 250 ms that raise an alarm
+LEASED = "leased/"
 ALL = chaos_faults.ALL + chaos_members.MEMBERS + chaos_wipes.WIPES + chaos_members.SNAPSHOTS
 
 
@@ -44,6 +49,8 @@ class Run:
         self.cluster, self.seconds, self.kinds = cluster, seconds, kinds
         self.seed, self.short_log, self.lying = seed, short_log, lying
         self.rng = seeded(seed, "faults")
+        # On a slow machine, rounds of faults take this many times as long, and so do requests.
+        self.round_scale, self.request_scale = 1 + cluster.commit_s / 0.2, 1 + cluster.commit_s / 0.01
         self.counts = collections.Counter()
         self.problems = []
         self.rounds, self.upcoming = 0, self.initial_order()
@@ -136,7 +143,7 @@ class Run:
                 time.sleep(self.rng.uniform(0, 0.3))
         self.log(" + ".join(map(repr, faults)))
         self.count("alone" if len(faults) == 1 else "mixed")
-        end = time.monotonic() + chaos_faults.ELECTION_S * PATIENCE * 10 ** self.rng.uniform(-0.5, 1)
+        end = time.monotonic() + chaos_faults.ELECTION_S * PATIENCE * self.round_scale * 10 ** self.rng.uniform(-0.5, 1)
         while time.monotonic() < end:
             time.sleep(self.rng.uniform(0.02, 0.15))
             for fault in faults:
@@ -149,19 +156,33 @@ class Run:
             fault.finish()
         self.rounds += 1
         # Mostly it recovers before the next round, sometimes not.
-        time.sleep(self.rng.choice((0.05, 0.5, 1.5)) * PATIENCE)
+        time.sleep(self.rng.choice((0.05, 0.5, 1.5)) * PATIENCE * self.round_scale)
         self.check_processes()
 
     # ---- the run
 
     def inject_faults(self):
         """Injects rounds of faults while the clients run."""
-        begun, min_rounds = time.monotonic(), min(ROUNDS_MIN, self.seconds / 4)
+        begun, min_rounds = time.monotonic(), min(ROUNDS_MIN, self.seconds / 4) / self.round_scale
         while not self.problems and not self.pool.shared.problems:
             passed = time.monotonic() - begun
             if passed > self.seconds and (self.rounds >= min_rounds or passed > 4 * self.seconds):
                 return
+            self.abandon_lease()
             self.round()
+
+    def abandon_lease(self):
+        """Puts a key with a lease that is never renewed, if the cluster happens to work."""
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            response = self.rng.choice(self.cluster.nodes).put(f"{LEASED}{self.rounds}", b"", "?ttl=2s",
+                                                               timeout=0.2 + 4 * self.cluster.commit_s)
+            self.count("leases abandoned", int(response.status == 200))
+
+    def leases_end(self):
+        def ended():
+            response = self.cluster.nodes[0].request("GET", f"/kv?prefix={LEASED}", timeout=30)
+            return response.status == 200 and not response.json()["kvs"]
+        wait_for("the leases that were not renewed have ended", ended, 30 + 10 * self.cluster.commit_s, 0.1)
 
     def execute(self):
         """Runs the test. Returns False if it has already failed."""
@@ -177,6 +198,7 @@ class Run:
         with Watchers(cluster, WATCHERS, self.seed) as watchers, Revisions(cluster) as revisions:
             if not self.run_clients(cluster):
                 return False
+            self.leases_end()
             self.last_write()
             watchers.catch_up()
         self.problems += watchers.problems[:5] + revisions.problems[:5]
@@ -190,8 +212,8 @@ class Run:
     def run_clients(self, cluster):
         with ClientPool(cluster, self.seed) as pool:
             self.pool = pool
-            wait_for(f"{BEFORE_FIRST_FAULT} requests are answered before the first fault",
-                     lambda: pool.answered() >= BEFORE_FIRST_FAULT, 60)
+            wait_for("enough requests are answered before the first fault",
+                     lambda: pool.answered() >= BEFORE_FIRST_FAULT / self.request_scale, 60)
             self.log(f"{pool.answered()} requests were answered, the faults begin")
             self.inject_faults()
             self.log("all is healed")
@@ -205,20 +227,26 @@ class Run:
     def sample_after_healing(self):
         """Measures the clients' success rate after healing; a busy machine may need several samples."""
         for _ in range(HEAL_SAMPLES):
-            before = self.pool.snapshot()
-            time.sleep(HEAL_S * PATIENCE)
+            before, term = self.pool.snapshot(), self.highest_term()
+            time.sleep(HEAL_S * PATIENCE + 10 * self.cluster.commit_s)
             after = self.pool.snapshot()
             healed = {name: after[name] - before[name] for name in after}
             self.healed, self.all_healed = healed["ok"] + healed["condition"], sum(healed.values())
-            if self.serves():
+            stable = self.highest_term() == term
+            if stable and self.serves():
                 return
+        if not stable:
+            self.problem("the term keeps growing after all is healed")
+
+    def highest_term(self):
+        return max((node.status() or {"term": 0})["term"] for node in self.cluster.nodes)
 
     def serves(self):
-        return self.healed >= 0.8 * self.all_healed and self.healed >= 100
+        return self.healed >= 0.8 * self.all_healed and self.healed >= 100 / self.request_scale
 
     def last_write(self):
         for node in self.cluster.nodes:
-            response = node.put("the-last-write", node.name.encode())
+            response = node.put("the-last-write", node.name.encode(), timeout=30)
             if response.status != 200:
                 self.problem(f"after all is healed a write through {node.name} fails: {response}")
 
@@ -245,6 +273,10 @@ class Run:
                                        s["log_last_index"]) for s in statuses}) == 1 and statuses
         statuses = wait_for("all nodes have applied the same entries", same_index, 60)
         lasting = {"clock_wrong", "network_slow"} # clocks stay wrong, and recovery takes time
+        if any(node.faults.get(disk.WALL_MS) for node in self.cluster.nodes):
+            lasting.add("certificate_expires")
+        if self.cluster.machine.flush_ms > SLOW_FLUSH_MS:
+            lasting.add("disk_slow")
         if len({s["digest"] for s in statuses}) != 1 or any(set(s["alarms"]) - lasting for s in statuses):
             self.problem(f"at entry {statuses[0]['applied_index']} the nodes report these digests and alarms: "
                          f"{[(s['name'], s['digest'], s['alarms']) for s in statuses]}")
@@ -348,8 +380,8 @@ class Run:
         self.log(f"{terms} leaders; {counters}; {self.keys} keys at the end")
         self.log(f"after healing {self.healed} of {self.all_healed} requests were answered")
         wanted = [
-            (self.rounds >= self.seconds / 8 / PATIENCE, "enough rounds of faults"),
-            (outcomes["ok"] >= 40 * self.seconds / PATIENCE, "enough requests are answered"),
+            (self.rounds >= self.seconds / 8 / PATIENCE / self.round_scale, "enough rounds of faults"),
+            (outcomes["ok"] >= 40 * self.seconds / PATIENCE / self.request_scale, "enough requests are answered"),
             (terms >= 1 + self.rounds / 5, "enough leader changes"),
             (self.serves(), "most requests are answered after healing"),
             (outcomes["unknown"] + outcomes["failed"] > 0, "some requests meet a fault"),
@@ -387,23 +419,25 @@ def choose_log_keep(kinds, seed):
     return rng.choice((50, 100, 300)) if len(kinds) < len(ALL) or rng.random() < 0.8 else 0
 
 
-def execute(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Proxy, options=None):
+def execute(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Proxy, options=None, machine=None):
     """Runs one chaos test and returns its problems."""
     log_keep = choose_log_keep(kinds, seed)
     if not log_keep:
         kinds = tuple(kind for kind in kinds if kind not in chaos_members.SNAPSHOTS)
     slots = nodes + 2 if any(kind in chaos_members.MEMBERS + chaos_wipes.WIPES for kind in kinds) else nodes
     options = chaos_options.draw(seed) if options is None else options
+    # Half a minute allows commits of 30 ms, five minutes of a second, and ten minutes the slowest machine.
+    machine = machine or machines.draw(seeded(seed, "machine"), (seconds / 300) ** 1.5)
     print(f"chaos: {nodes} nodes, {seconds} s, seed {seed}, network: {network.kind}, log-keep: {log_keep}, "
-          f"options: {','.join(options) or 'none'}", flush=True)
-    cluster = cluster_for(nodes, slots, log_keep, network)
+          f"options: {','.join(options) or 'none'}, {machine}", flush=True)
+    cluster = cluster_for(nodes, slots, log_keep, network, machine)
     with chaos_options.applied(cluster, options):
         return execute_on(cluster, lambda cluster: Run(cluster, seconds, seed, kinds, log_keep > 0, lying), keep)
 
 
-def cluster_for(nodes, slots, log_keep, network=Proxy):
+def cluster_for(nodes, slots, log_keep, network=Proxy, machine=None):
     flags = (f"--log-keep={log_keep}", *chaos_members.SNAPSHOT_FLAGS) if log_keep else ()
-    return ChaosCluster(nodes, "--log-level=info", *flags, network=network, slots=slots)
+    return ChaosCluster(nodes, "--log-level=info", *flags, network=network, slots=slots, machine=machine)
 
 
 def execute_on(cluster, new_run, keep=True):
@@ -443,6 +477,8 @@ def main():
     parser.add_argument("--faults", default="", help="only these, by their names")
     parser.add_argument("--options", type=chaos_options.named,
                         help=f"instead of random ones: none, or some of {','.join(chaos_options.ALL)}")
+    parser.add_argument("--machine", type=machines.named,
+                        help="instead of a random one, for example flush_ms=200,round_trip_ms=280")
     parser.add_argument("--lying-disks", action="store_true",
                         help="flushes do nothing: with 'all lose power' the run must fail")
     parser.add_argument("--namespaces", action="store_true",
@@ -454,7 +490,7 @@ def main():
             print(f"SKIPPED: no network namespaces here: {why_not}")
             return 77
     problems = execute(options.nodes, options.seconds, options.seed, named(options.faults),
-                    lying=options.lying_disks, options=options.options,
+                    lying=options.lying_disks, options=options.options, machine=options.machine,
                     network=namespaces.Namespaces if options.namespaces else Proxy)
     return 1 if problems else 0
 

@@ -170,9 +170,12 @@ class Client(threading.Thread):
         else:
             self.txn()
 
+    def timeout_s(self):
+        return TIMEOUT_S * PATIENCE + 5 * self.shared.cluster.commit_s
+
     def time_limit(self):
         """Half of the time the server is to give up before the client does."""
-        return [f"timeout={int(TIMEOUT_S * PATIENCE * 700)}ms"] if self.rng.random() < 0.5 else []
+        return [f"timeout={int(self.timeout_s() * 700)}ms"] if self.rng.random() < 0.5 else []
 
     # ---- sending
 
@@ -184,7 +187,7 @@ class Client(threading.Thread):
         record["node"] = self.connections.index(connection) + 1
         record["call"] = time.monotonic_ns()
         try:
-            status, response = connection.send(method, target, body, TIMEOUT_S * PATIENCE)
+            status, response = connection.send(method, target, body, self.timeout_s())
             record["return"] = time.monotonic_ns()
             record["status"] = status
             on_response(status, json.loads(response))

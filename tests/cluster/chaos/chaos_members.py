@@ -41,7 +41,8 @@ class Membership:
             return None
         node = rng.choice(running)
         try:
-            response = node.request(method, path, json.dumps(body) if body else None, timeout=4.0)
+            response = node.request(method, path, json.dumps(body) if body else None,
+                                    timeout=4.0 + 8 * self.cluster.commit_s)
             self.last = f"{method} {path} of {node.name}: {response}"
             return response
         except (OSError, http.client.HTTPException) as error:
@@ -185,7 +186,7 @@ class Background(Fault):
 
     def finish(self):
         """After all is healed."""
-        end = time.monotonic() + FINISH_S * PATIENCE
+        end = time.monotonic() + FINISH_S * PATIENCE + 100 * self.cluster.commit_s
         while self.thread.is_alive() and time.monotonic() < end and not self.run.problems:
             self.thread.join(0.2)
             self.cluster.heal_all() # the thread may have isolated a node just now
