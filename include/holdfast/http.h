@@ -49,6 +49,10 @@ struct http_config {
     const char *grpc_too_large; /* if not NULL, gRPC is served too (grpc.h), and this is the error
                                    text for a message above grpc_message_max */
     size_t grpc_message_max;
+    /* If not NULL, the server is for clients: connections and buffered bytes are shared fairly
+     * between them (budget.h), and limits that are reached are recorded (overload.h).  Returns the
+     * client that a new connection belongs to; `arg` is the handler's. */
+    uint64_t (*client_of)(void *arg, const char *address);
     struct tls *tls; /* if not NULL, only TLS is accepted; the handshake has headers_timeout_ms */
 };
 
@@ -177,6 +181,8 @@ void http_tunnel_close(struct http_tunnel *tunnel);
  * bodies are closed if necessary.  False: the connection will be closed after its response.
  * http_reply does not check this itself. */
 bool http_reply_fits(struct http_request *request, size_t size);
+/* From now on the request's connection counts against this client. */
+void http_request_set_client(struct http_request *request, uint64_t client);
 /* Marks the connection as a cluster member's: limits of memory do not apply, and it is the last to
  * be closed for others. */
 void http_request_trust(struct http_request *request);

@@ -1,6 +1,7 @@
 /* api.c - starts and stops the client APIs of a node: creates the HTTP workers, and shuts them
  * down in an order that leaves no call waiting for a node that is gone. */
 #include "call.h"
+#include "client_budgets.h"
 #include "security/password_hasher.h"
 
 #include <holdfast/panic.h>
@@ -49,6 +50,7 @@ enum err api_new(struct event_base *base, const struct api_config *config, struc
     api->browsers.origins = config->allow_origins != NULL ? config->allow_origins : "";
     api->started_ms = config->now_ms(config->arg);
     api->routes = routes_all(&api->n_routes);
+    budgets_init(api);
     api->workers = memory_new_array(config->http_threads + 1, sizeof *api->workers);
     enum err err = start_workers(api, message);
     if (err == OK)
@@ -113,6 +115,7 @@ void api_free(struct api *api)
     for (unsigned i = 0; i < api->n_workers; i++)
         worker_fini(&api->workers[i]);
     task_inbox_fini(&api->inbox);
+    budgets_fini(api);
     free(api->workers);
     free(api);
 }

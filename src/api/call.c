@@ -4,9 +4,11 @@
  * folder uses the node.  On the node's own loop both are plain calls.  A worker thread posts them
  * to the loop and gets them back. */
 #include "call.h"
+#include "client_budgets.h"
 #include "monitoring/trace_spans.h"
 
 #include <holdfast/admission.h>
+#include <holdfast/overload.h>
 
 #include <stdlib.h>
 
@@ -64,6 +66,7 @@ void call_stop_streams(struct worker *worker)
 
 void call_end(struct call *call)
 {
+    call_release_all(call);
     if (call->submitted) {
         call->abandoned = true; /* from here on the node's thread may free it */
         return;
@@ -122,6 +125,14 @@ static void record_token_validity(const struct call *call)
         admission_set_verified(admission, &call->op.credential, is_known);
 }
 
+static void record_overload(const struct op *op)
+{
+    if (op->err == ERR_OVERLOADED && !op->cancelled)
+        overload_record(OVERLOAD_QUEUES);
+    else if (op->err == ERR_KEYS_FULL)
+        overload_record(OVERLOAD_IDEMPOTENCY);
+}
+
 static void on_returned(struct call *call)
 {
     call->submitted = false;
@@ -129,6 +140,8 @@ static void on_returned(struct call *call)
         call_end(call);
         return;
     }
+    call_release_op(call);
+    record_overload(&call->op);
     call->has_node_status = true;
     if (call->idempotency_sent && op_write_result(&call->op) != NULL)
         call->replayed = call->replayed || call->op.write.result->replayed;
@@ -208,8 +221,24 @@ void call_submit_linearizable(struct call *call, void (*finish)(struct call *))
     submit_with(call, &latest, finish);
 }
 
+/* Completes the op as the node would with a full queue. */
+static void refuse_op(struct call *call)
+{
+    call_release_op(call);
+    op_clear_result(&call->op);
+    call->op.err = ERR_OVERLOADED;
+    call->op.outcome = OUTCOME_NOT_APPLIED;
+    call->op.elsewhere = false;
+    call->node = *worker_node_status(call->worker);
+    call->finish(call);
+}
+
 void call_submit_again(struct call *call)
 {
+    if (!call_hold_op(call)) {
+        refuse_op(call);
+        return;
+    }
     call->submitted = true;
     call_to_main(call, call->worker, submit);
 }

@@ -88,7 +88,10 @@ struct call {
     void (*refused)(struct call *);    /* replaces `finish` if the node denies access; or NULL */
     void (*on_denied)(struct call *);  /* the handler's, before that response is sent; or NULL */
     bool is_probe;                     /* arrived on the probe port, which needs no credential */
-    uint64_t client_key;               /* the rate-limit key, if `is_metered` */
+    uint64_t client_key;               /* for rate limits and budgets, if `has_client` */
+    bool has_client;                   /* else it is a peer's, a probe's, or the server's own */
+    uint64_t held[API_BUDGETS];        /* see client_budgets.h */
+    bool gives_way;                    /* it must end, because other clients need what it holds */
     bool is_metered;
     bool is_over_limit;                /* refused by a rate limit */
     char address[HTTP_PEER_MAX];       /* the client's, once answered, if there is an audit log */

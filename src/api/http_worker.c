@@ -1,13 +1,18 @@
 /* http_worker.c - one HTTP event loop: its listeners and their limits, its thread, and its
  * shutdown.  Each complete request becomes a call here and goes to routes.c. */
+#include "client_budgets.h"
+#include "give_way.h"
 #include "handlers.h"
 
+#include <holdfast/admission.h>
+#include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
 #include <holdfast/thread.h>
 
 #include <event2/event.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 enum {
     HEADERS_TIMEOUT_MS = 10 * 1000,
@@ -73,13 +78,14 @@ static struct http_config listen_config(const struct worker *worker)
 {
     const struct api_config *config = &worker->api->config;
     unsigned parts = config->http_threads > 0 ? config->http_threads : 1;
+    size_t buffered_max = memory_budget(HTTP_BUFFERED_MAX);
     return (struct http_config) {
         .headers_max = REQUEST_HEADERS_MAX,
         .body_max = REQUEST_BODY_MAX(config->request_size_max),
         .connections_max = (config->connections_max + parts - 1) / parts,
         .evict_after_ms = EVICT_AFTER_MS,
-        .buffered_max = HTTP_BUFFERED_MAX / parts,
-        .buffered_max_all = HTTP_BUFFERED_MAX,
+        .buffered_max = MAX(buffered_max / parts, 2 * (size_t)REQUEST_BODY_MAX),
+        .buffered_max_all = buffered_max,
         .headers_timeout_ms = HEADERS_TIMEOUT_MS,
         .body_timeout_ms = BODY_TIMEOUT_MS,
         .idle_timeout_ms = IDLE_TIMEOUT_MS,
@@ -102,12 +108,21 @@ static enum err listen_with(struct worker *worker, const struct http_config *htt
     return err;
 }
 
+static uint64_t client_of(void *arg, const char *address)
+{
+    const struct worker *worker = arg;
+    const struct admission *admission = worker->api->config.admission;
+    const struct credential anonymous = { .kind = CREDENTIAL_NONE };
+    return admission != NULL ? admission_client_key(admission, &anonymous, address) : 0;
+}
+
 enum err worker_listen(struct worker *worker, const struct worker *port_owner, char *message)
 {
     struct http_config http = listen_config(worker);
     http.address = worker->api->config.listen;
     http.port_owner = port_owner != NULL ? port_owner->http : NULL;
     http.tls = worker->api->config.tls;
+    http.client_of = client_of;
     http.grpc_too_large = ETCD_TOO_LARGE_TEXT;
     http.grpc_message_max = worker->api->config.request_size_max;
     return listen_with(worker, &http, on_request, &worker->http, message);
@@ -218,6 +233,7 @@ static void on_refresh(int fd, short what, void *worker)
 {
     (void)fd, (void)what;
     worker_node_status(worker);
+    budgets_check(worker); /* the overdraft may be another thread's */
 }
 
 static bool init_worker(struct worker *worker)
@@ -244,7 +260,10 @@ bool worker_init(struct worker *worker, struct api *api, struct event_base *base
     TAILQ_INIT(&worker->streams);
     worker->ops = memory_new_array(BATCH_OPS_MAX, sizeof *worker->ops);
     worker_node_status(worker); /* immediately: there is no other thread yet */
-    return base != NULL || init_worker(worker);
+    if (base == NULL && !init_worker(worker))
+        return false;
+    worker->give_way = evtimer_new(worker->base, give_way, worker);
+    return worker->give_way != NULL;
 }
 
 void worker_fini(struct worker *worker)
@@ -255,6 +274,8 @@ void worker_fini(struct worker *worker)
         call_abandon(call);
     http_server_free(worker->http);
     http_server_free(worker->probes);
+    if (worker->give_way != NULL)
+        event_free(worker->give_way);
     if (worker->base != worker->api->base) {
         task_outbox_fini(&worker->from_main);
         task_outbox_fini(&worker->to_main);

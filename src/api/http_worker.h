@@ -14,6 +14,7 @@
 #include "task_queue.h"
 
 #include <holdfast/api.h>
+#include <holdfast/budget.h>
 #include <holdfast/histogram.h>
 #include <holdfast/limits.h>
 
@@ -42,6 +43,16 @@ struct reply_headers {
         trace[TRACE_PARENT_SIZE + 1];
 };
 
+/* What clients share (client_budgets.h).  Connections and their buffers belong to src/http. */
+enum api_budget {
+    BUDGET_MEMORY, /* bytes that handlers hold: watchers, decoded requests, gathered results */
+    BUDGET_READS,
+    BUDGET_WATCHES,
+    BUDGET_WRITES,
+    BUDGET_LOGINS,
+    API_BUDGETS
+};
+
 struct worker {
     struct api *api;
     bool has_thread; /* it has a thread of its own */
@@ -51,6 +62,7 @@ struct worker {
     bool stopping;
     TAILQ_HEAD(call_list, call) calls; /* not answered yet */
     struct call_list streams;          /* to be ended when the server stops (call_on_stop) */
+    struct event *give_way;            /* a timer, while a budget is overdrawn */
     uint64_t written;                  /* the latest revision that a write in that API returned */
     atomic_uint_fast64_t n_calls;      /* of `calls`; the main loop reads it, too */
 
@@ -81,10 +93,9 @@ struct api {
     struct identity identity; /* the node's */
     struct parameter_defaults defaults;
     atomic_uint slow_ms; /* log requests that take this long; 0: none */
-    atomic_uint logins;     /* that wait for the cluster */
     struct hasher *hasher;  /* NULL until a password is hashed */
     bool hasher_stopped;
-    atomic_size_t reserved; /* see rpc_reserve */
+    struct budget *budgets[API_BUDGETS];
     struct browser_rules browsers;
     uint64_t started_ms;
     bool stopping;

@@ -7,6 +7,7 @@
 
 #include <holdfast/admission.h>
 #include <holdfast/log.h>
+#include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
 
 #include <inttypes.h>
@@ -167,10 +168,10 @@ static void fail_memory_limit(struct call *call)
     if (applied)
         failure.outcome = OUTCOME_APPLIED;
     problem_set(&problem, ERR_OVERLOADED, "",
-                "%slarge requests and responses in flight have reached the memory limit of %d "
-                "bytes",
+                "%slarge requests and responses in flight have reached the memory limit of "
+                "%" PRIu64 " bytes",
                 applied ? "the operations were applied, but their results cannot be sent: " : "",
-                HTTP_BUFFERED_MAX);
+                memory_budget(HTTP_BUFFERED_MAX));
     call->etag = 0;
     call->nosniff = false;
     call_fail_with(call, &failure);

@@ -2,6 +2,8 @@
  * request.  Meanwhile clients wait in the listen backlog. */
 #include "accept.h"
 
+#include <holdfast/overload.h>
+
 #include <event2/listener.h>
 
 static void disable(struct http_server *server)
@@ -16,6 +18,9 @@ void accept_pause(struct http_server *server)
     if (server->paused || server->stopping)
         return;
     server->stats.connections_refused++;
+    server->paused_ms = server->now_ms;
+    if (server->config.client_of != NULL)
+        overload_record(OVERLOAD_CONNECTIONS);
     disable(server);
 }
 

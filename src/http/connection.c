@@ -49,25 +49,44 @@ size_t connection_buffered_by_all(void)
     return buffered_by_all;
 }
 
-void connection_reserve(struct connection *connection, size_t bytes)
+void connection_set_buffered(struct connection *connection, size_t bytes)
 {
     struct http_server *server = connection->server;
-    connection->buffered += bytes;
-    buffered_by_all += bytes;
-    server->buffered += bytes;
+    size_t before = connection->buffered;
+    if (bytes == before)
+        return;
+    if (bytes > before)
+        budget_add(server->byte_budget, connection->client, bytes - before);
+    else
+        budget_remove(server->byte_budget, connection->client, before - bytes);
+    connection->buffered = bytes;
+    buffered_by_all += bytes - before;
+    server->buffered += bytes - before;
     if (server->buffered > server->buffered_peak)
         server->buffered_peak = server->buffered;
     server->stats.bytes_buffered = server->buffered;
 }
 
+void connection_reserve(struct connection *connection, size_t bytes)
+{
+    connection_set_buffered(connection, connection->buffered + bytes);
+}
+
 void connection_release(struct connection *connection)
 {
-    if (connection->buffered == 0)
+    connection_set_buffered(connection, 0);
+}
+
+void connection_set_client(struct connection *connection, uint64_t client)
+{
+    struct http_server *server = connection->server;
+    if (client == connection->client)
         return;
-    buffered_by_all -= connection->buffered;
-    connection->server->buffered -= connection->buffered;
-    connection->server->stats.bytes_buffered = connection->server->buffered;
-    connection->buffered = 0;
+    budget_add(server->connection_budget, client, 1);
+    budget_remove(server->connection_budget, connection->client, 1);
+    budget_add(server->byte_budget, client, connection->buffered);
+    budget_remove(server->byte_budget, connection->client, connection->buffered);
+    connection->client = client;
 }
 
 /* ---- setup */
@@ -101,6 +120,7 @@ struct connection *connection_new(struct http_server *server)
     connection_limit_input(connection, 0);
     TAILQ_INSERT_TAIL(&server->connections, connection, entry);
     defer(connection);
+    budget_add(server->connection_budget, connection->client, 1);
     server->stats.connections_open++;
     server->stats.connections_total++;
     if (server->stats.connections_open >= server->config.connections_max)
@@ -127,6 +147,7 @@ static void on_gone(struct evhttp_connection *evcon, void *arg)
     if (connection->is_deferred)
         TAILQ_REMOVE(&server->deferred, connection, deferred);
     TAILQ_REMOVE(&server->connections, connection, entry);
+    budget_remove(server->connection_budget, connection->client, 1);
     server->stats.connections_open--;
     accept_resume(server);
     free(connection->partial);
@@ -154,6 +175,16 @@ void connection_opened(struct connection *connection)
     set_priority(connection);
 }
 
+static void identify_by_address(struct connection *connection)
+{
+    struct http_server *server = connection->server;
+    char *address = NULL;
+    ev_uint16_t port;
+    evhttp_connection_get_peer(connection->evcon, &address, &port);
+    if (server->config.client_of != NULL && address != NULL)
+        connection_set_client(connection, server->config.client_of(server->arg, address));
+}
+
 static void adopt(struct connection *connection)
 {
     struct http_server *server = connection->server;
@@ -165,6 +196,7 @@ static void adopt(struct connection *connection)
     evhttp_connection_set_closecb(connection->evcon, on_gone, connection);
     connection->fd = bufferevent_getfd(connection->bev);
     ASSERT(connection->fd >= 0);
+    identify_by_address(connection);
     set_priority(connection);
     (void)setsockopt(connection->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     if (!server->config.large_io)

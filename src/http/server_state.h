@@ -15,6 +15,7 @@
 #include "request/head_parser.h"
 #include "request/query.h"
 
+#include <holdfast/budget.h>
 #include <holdfast/http.h>
 #include <holdfast/tls.h>
 
@@ -71,6 +72,8 @@ struct connection {
     struct chunk_scanner chunks; /* BODY, chunked */
     uint64_t body_size;          /* received so far, plus a large head */
     size_t buffered;                 /* its bytes in server->buffered */
+    uint64_t client;             /* that holds it and its bytes in the server's budgets */
+    bool gives_way;              /* it closes after its next response, for other clients */
     bool trusted;                /* http_request_trust */
     bool streaming;                /* it carries a live stream, or gRPC calls */
     bool cancelled;              /* HANDLING: the handler was asked to answer soon, and will */
@@ -111,6 +114,8 @@ struct http_server {
     uint32_t handshakes_failed;
     uint32_t pending;
     size_t buffered;      /* by connections: large bodies and unsent responses */
+    struct budget *connection_budget, *byte_budget;
+    uint64_t paused_ms;   /* when accepting paused, or connections were last asked to give way */
     size_t buffered_peak; /* since memory was last given back */
     uint64_t period_ms, period_requests; /* when the current period of evict.c began */
     struct http_stats stats;

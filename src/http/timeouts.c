@@ -148,6 +148,7 @@ void sweep(evutil_socket_t fd, short what, void *arg)
         else
             check_deadline(c);
     }
+    evict_overdraft(server);
     evict_trim(server);
     if (server->paused && !server->paused_by_owner)
         evict_for_connections(server);

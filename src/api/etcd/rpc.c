@@ -2,6 +2,7 @@
  * the response's memory, and sending the response or the error. */
 #include "rpc.h"
 
+#include "../client_budgets.h"
 #include "audit_fields.h"
 
 #include <stdlib.h>
@@ -16,17 +17,17 @@ void *rpc_state(struct call *call, size_t size)
 bool rpc_reserve(struct call *call, size_t bytes)
 {
     enum { ALWAYS = 4 * 1024 }; /* large reads must not shut out small ones */
-    atomic_size_t *all = &call->worker->api->reserved;
     call->rpc->reserved += bytes;
-    return atomic_fetch_add(all, bytes) + bytes <= HTTP_BUFFERED_MAX ||
-           call->rpc->reserved <= ALWAYS;
+    if (call_hold(call, BUDGET_MEMORY, bytes) || call->rpc->reserved <= ALWAYS)
+        return true;
+    budgets_record(BUDGET_MEMORY);
+    return false;
 }
 
 void rpc_release(struct call *call, size_t bytes)
 {
     call->rpc->reserved -= bytes;
-    if (bytes > 0)
-        atomic_fetch_sub(&call->worker->api->reserved, bytes);
+    call_release(call, BUDGET_MEMORY, bytes);
 }
 
 void rpc_drop_results(struct call *call)

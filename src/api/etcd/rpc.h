@@ -43,7 +43,7 @@ void *rpc_decode(struct call *call, struct arena *arena, struct problem *problem
 
 /* Allocates rpc->state, zeroed. */
 void *rpc_state(struct call *call, size_t size);
-/* Counts memory for a response that is being gathered.  False: the total for all calls is over the
+/* Counts memory for a response that is being gathered.  False: the client is over its share of the
  * limit; it is still counted. */
 bool rpc_reserve(struct call *call, size_t bytes);
 void rpc_release(struct call *call, size_t bytes);

@@ -2,6 +2,7 @@
  * the JSON gateway: backpressure, child calls for concurrent operations, and closing. */
 #include "rpc_stream.h"
 
+#include <holdfast/overload.h>
 #include <holdfast/panic.h>
 
 #include <event2/event.h>
@@ -44,6 +45,8 @@ struct call *stream_child(struct call *call, size_t ctx_size)
     child->op.need = call->op.need;
     child->parameters = call->parameters;
     child->route = call->route;
+    child->client_key = call->client_key;
+    child->has_client = call->has_client;
     child->refused = call->refused;
     memcpy(child->address, call->address, sizeof child->address);
     child->ctx = memory_new(ctx_size);
@@ -112,8 +115,12 @@ void stream_send(struct call *call, const void *message)
 /* Each message counts as a request. */
 static bool is_within_limits(struct call *call)
 {
-    return !call->is_metered || admission_admit(call->worker->api->config.admission,
-                                                call->client_key, 0, call_now_ms(call)) == 0;
+    struct admission *admission = call->worker->api->config.admission;
+    if (!call->is_metered ||
+        admission_admit(admission, call->client_key, 0, call_now_ms(call)) == 0)
+        return true;
+    overload_record(OVERLOAD_RATE);
+    return false;
 }
 
 void *stream_receive(struct call *call)

@@ -3,6 +3,8 @@
 #include "alarms.h"
 #include "tls_status.h"
 
+#include <holdfast/overload.h>
+
 #include <event2/event.h>
 #include <stdio.h>
 
@@ -55,6 +57,21 @@ void info_write_alarms(struct json *out, const struct api *api, const struct nod
     for (int i = 0; i < ALARMS; i++)
         if (raised[i])
             json_text(out, NULL, alarm_name((enum alarm)i));
+    json_close(out, ']');
+}
+
+static void write_limits_reached(struct json *out)
+{
+    json_open(out, "limits_reached", '[');
+    for (enum overload limit = 0; limit < OVERLOADS; limit++) {
+        struct overload_report report = overload_report(limit);
+        if (!report.is_recent)
+            continue;
+        json_open(out, NULL, '{');
+        json_text(out, "limit", report.name);
+        json_u64(out, "total", report.count);
+        json_close(out, '}');
+    }
     json_close(out, ']');
 }
 
@@ -157,6 +174,7 @@ static void status_done(struct call *call)
     write_fetch(&out, status);
     tls_status_write(&out, api, status->wall_ms);
     info_write_alarms(&out, api, status);
+    write_limits_reached(&out);
     if (status->pinned_by != 0)
         json_u64(&out, "pinned_by", (uint64_t)status->pinned_by);
     call_reply_object(call, 200, &out);

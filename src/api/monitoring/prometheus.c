@@ -7,6 +7,7 @@
 #include "metrics.h"
 #include "tls_status.h"
 
+#include <holdfast/overload.h>
 #include <holdfast/panic.h>
 
 #include <inttypes.h>
@@ -178,6 +179,16 @@ static void put_status(FILE *out, const struct api *api, const struct collected 
         fprintf(out, "holdfast_alarm{alarm=\"%s\"} %d\n", alarm_name((enum alarm)i), raised[i]);
 }
 
+static void put_limits(FILE *out)
+{
+    begin(out, "limit_reached_total", "counter", "Times that a limit turned a client away.");
+    for (enum overload limit = 0; limit < OVERLOADS; limit++) {
+        struct overload_report report = overload_report(limit);
+        fprintf(out, "holdfast_limit_reached_total{limit=\"%s\"} %" PRIu64 "\n", report.name,
+                report.count);
+    }
+}
+
 /* How far a member is behind the leader; 0 if that is not known. */
 static uint64_t member_lag(const struct collected *collected, raft_id id)
 {
@@ -289,6 +300,7 @@ static void reply(struct call *call)
     put_table(out, collected);
     put_messages(out, &collected->node);
     put_requests(out, api, collected);
+    put_limits(out);
     put_process(out, api);
     require_memory(fclose(out) == 0);
     call_reply(call, 200, "text/plain; version=0.0.4; charset=utf-8", slice_of(text, size));

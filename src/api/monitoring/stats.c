@@ -2,6 +2,8 @@
 #include "../handlers.h"
 #include "metrics.h"
 
+#include <holdfast/memory_limit.h>
+
 #include <stdio.h>
 #include <string.h>
 
@@ -128,7 +130,7 @@ static void write_connections(struct json *out, const struct api *api,
     json_open(out, "connections", '{');
     write_section(out, "connections", collected);
     json_u64(out, "limit", api->config.connections_max);
-    json_u64(out, "bytes_held_limit", HTTP_BUFFERED_MAX);
+    json_u64(out, "bytes_held_limit", memory_budget(HTTP_BUFFERED_MAX));
     json_close(out, '}');
 }
 

@@ -6,6 +6,8 @@
 
 #include "watch_format.h"
 
+#include <holdfast/memory_limit.h>
+
 enum {
     HEARTBEAT_MS = 15 * 1000,
     POLLED_BYTES_MAX = 2 * COMMAND_SIZE_MAX, /* of one revision in a single response */
@@ -92,7 +94,7 @@ static void send_text(struct call *call, struct blob *text)
         problem_set(&problem, ERR_OVERLOADED,
                     "use from_revision to resume after the last revision received",
                     "large requests and responses in flight have reached the memory limit of %d "
-                    "bytes", HTTP_BUFFERED_MAX);
+                    "bytes", (int)memory_budget(HTTP_BUFFERED_MAX));
         end_with(call, &problem);
         return;
     }

@@ -10,6 +10,7 @@
 #include "audit_line.h"
 
 #include <holdfast/admission.h>
+#include <holdfast/overload.h>
 #include <holdfast/values.h>
 
 #include <inttypes.h>
@@ -161,14 +162,22 @@ static bool identify(struct call *call, struct problem *problem)
     return call->op.credential.kind != CREDENTIAL_NONE || refuse_anonymous(problem);
 }
 
+/* Budgets and rate limits count for the identity, or without one for the address. */
+static void set_client(struct call *call)
+{
+    char address[HTTP_PEER_MAX];
+    http_request_peer(call->http, address);
+    call->client_key =
+        admission_client_key(call->worker->api->config.admission, &call->op.credential, address);
+    call->has_client = true;
+    http_request_set_client(call->http, call->client_key);
+}
+
 static bool is_within_limits(struct call *call, struct problem *problem)
 {
     struct admission *admission = call->worker->api->config.admission;
-    char address[HTTP_PEER_MAX];
     if (!admission_has_limits(admission))
         return true;
-    http_request_peer(call->http, address);
-    call->client_key = admission_client_key(admission, &call->op.credential, address);
     call->is_metered = true;
     size_t bytes = http_request_target(call->http).size + http_request_body(call->http).size;
     uint64_t wait_ms = admission_admit(admission, call->client_key, bytes, call_now_ms(call));
@@ -189,8 +198,10 @@ bool call_admit(struct call *call, bool origin_ok, struct problem *problem)
      * address. */
     struct problem limit, other;
     bool identified = identify(call, origin_ok ? problem : &other);
+    set_client(call);
     if (is_within_limits(call, &limit))
         return origin_ok && identified;
+    overload_record(OVERLOAD_RATE);
     *problem = limit;
     return false;
 }

@@ -53,8 +53,7 @@ static void count_as(struct grpc_stream *stream, size_t bytes)
         return;
     h2->bytes += bytes - stream->counted;
     stream->counted = bytes;
-    connection_release(h2->connection);
-    connection_reserve(h2->connection, h2->bytes > UNCOUNTED ? h2->bytes - UNCOUNTED : 0);
+    connection_set_buffered(h2->connection, h2->bytes > UNCOUNTED ? h2->bytes - UNCOUNTED : 0);
 }
 
 /* A message is one allocation, held until its last byte is read. */

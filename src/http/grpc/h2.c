@@ -148,8 +148,9 @@ static bool is_flooding(const struct h2 *h2)
     const struct http_server *server = h2->connection->server;
     size_t queued = nghttp2_session_get_outbound_queue_size(h2->session);
     bool blocked = evbuffer_get_length(bufferevent_get_output(h2->connection->bev)) > 0;
-    return queued > FRAMES_QUEUED_MAX || (blocked && queued > REFUSALS_QUEUED_MAX &&
-                                          server->buffered > server->config.buffered_max);
+    return queued > FRAMES_QUEUED_MAX ||
+           (blocked && queued > REFUSALS_QUEUED_MAX &&
+            !budget_allows(server->byte_budget, h2->connection->client, 0));
 }
 
 static void on_read(struct bufferevent *bev, void *arg)
@@ -234,7 +235,8 @@ void h2_sweep(struct connection *connection)
         server->now_ms - h2->written_ms > server->config.write_timeout_ms) {
         server->stats.timeouts++;
         connection_abort(connection);
-    } else if (server->now_ms - h2->last_active_ms > server->config.idle_timeout_ms) {
+    } else if (connection->gives_way ||
+               server->now_ms - h2->last_active_ms > server->config.idle_timeout_ms) {
         h2_stop(connection);
     }
 }

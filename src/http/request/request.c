@@ -1,6 +1,8 @@
 /* request.c - one request as the handler sees it: decoded, with lengths. */
 #include "request.h"
 
+#include "../connection.h"
+
 #include <holdfast/percent.h>
 
 #include <holdfast/panic.h>
@@ -169,6 +171,12 @@ const char *http_request_unknown_query(const struct http_request *request, const
             return name;
     }
     return NULL;
+}
+
+void http_request_set_client(struct http_request *request, uint64_t client)
+{
+    if (request->connection != NULL)
+        connection_set_client(request->connection, client);
 }
 
 void http_request_trust(struct http_request *request)

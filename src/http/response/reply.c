@@ -37,6 +37,7 @@ static void write_response(struct connection *connection, struct response *respo
 {
     struct http_server *server = connection->server;
     size_t before = evbuffer_get_length(out);
+    connection->head.close = connection->head.close || connection->gives_way;
     response->close = connection->head.close || server->stopping;
     response->keep_alive10 = connection->head.http10;
     response_write(out, server->date, response, body);

@@ -8,6 +8,7 @@
 
 #include <holdfast/connect.h>
 #include <holdfast/json.h>
+#include <holdfast/overload.h>
 #include <holdfast/readonly.h>
 #include <holdfast/text.h>
 
@@ -90,6 +91,7 @@ struct observed_node {
     double round_trip_us, clock_ahead_ms; /* compared with a majority, as it has measured */
     uint32_t n_unreachable;
     struct observed_link unreachable[MEMBERS_MAX];
+    uint64_t turned_away[OVERLOADS]; /* in total, by each limit that was reached recently */
     bool stopping, fetching, receiving;
     bool bootstrapping; /* waits for the other initial members */
     bool clock_known;

@@ -52,6 +52,19 @@ static void read_unreachable(const cJSON *list, struct observed_node *out)
     }
 }
 
+static void read_limits(const cJSON *list, uint64_t turned_away[OVERLOADS])
+{
+    const cJSON *item;
+    char name[32];
+    cJSON_ArrayForEach(item, list)
+    {
+        copy_text(item, "limit", name, sizeof name);
+        for (enum overload limit = 0; limit < OVERLOADS; limit++)
+            if (strcmp(name, overload_report(limit).name) == 0)
+                turned_away[limit] = number(item, "total");
+    }
+}
+
 bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_t after_ms,
                         struct observed_node *out)
 {
@@ -66,6 +79,7 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     copy_text(json, "version", out->version, sizeof out->version);
     join_alarms(cJSON_GetObjectItemCaseSensitive(json, "alarms"), out->alarms, sizeof out->alarms);
     read_unreachable(cJSON_GetObjectItemCaseSensitive(json, "unreachable"), out);
+    read_limits(cJSON_GetObjectItemCaseSensitive(json, "limits_reached"), out->turned_away);
     out->term = number(json, "term");
     out->heartbeat_ms = number(json, "heartbeat_ms");
     out->log_write_us = number(json, "log_write_us");

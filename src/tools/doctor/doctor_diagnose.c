@@ -630,6 +630,16 @@ static void check_versions(struct report *report, const struct observed_cluster 
     }
 }
 
+static void check_limits(struct report *report, const struct observed_node *node)
+{
+    for (enum overload limit = 0; limit < OVERLOADS; limit++)
+        if (node->turned_away[limit] > 0)
+            warning(report, node_label(node), overload_report(limit).advice,
+                    "its limit on %s has turned clients away within the last ten minutes (%" PRIu64
+                    " times since its start)",
+                    overload_report(limit).what, node->turned_away[limit]);
+}
+
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster)
 {
     check_leader(report, cluster);
@@ -643,6 +653,8 @@ void doctor_diagnose(struct report *report, const struct observed_cluster *clust
             check_alarms(report, &cluster->nodes[i]);
     for (uint32_t i = 0; i < cluster->n_members; i++)
         check_lag(report, cluster, &cluster->members[i]);
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        check_limits(report, &cluster->nodes[i]);
     check_digests(report, cluster);
     check_disks(report, cluster);
     check_clocks(report, cluster);

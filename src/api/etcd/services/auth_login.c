@@ -2,6 +2,7 @@
  *
  * A login writes nothing: the token is derived from the password (admission.h).  A password that is
  * itself a token of that name, or a root token, is returned as it is. */
+#include "../../client_budgets.h"
 #include "../../security/password_hasher.h"
 #include "services.h"
 
@@ -86,7 +87,6 @@ static void on_user_found(struct call *call)
     const Etcd__NameRequest *request = call->rpc->request;
     const struct auth_list *list = call->op.auth.list;
     struct login *login = call->rpc->state;
-    call->worker->api->logins--;
     call->op.credential.kind = call_needs_identity(call) ? CREDENTIAL_NONE : CREDENTIAL_UNCHECKED;
     if (rpc_failed(call, 0))
         return;
@@ -106,8 +106,8 @@ static void on_user_found(struct call *call)
 static void find_user(struct call *call)
 {
     const struct login *login = call->rpc->state;
-    if (++call->worker->api->logins > LOGINS_MAX) {
-        call->worker->api->logins--;
+    if (!call_hold(call, BUDGET_LOGINS, 1)) {
+        budgets_record(BUDGET_LOGINS);
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
         return;
     }

@@ -1,0 +1,68 @@
+/* give_way.c - frees an overdrawn budget at the expense of its largest holder.
+ *
+ * If a tenth of what that client holds is above the limit, each worker ends a tenth of its calls,
+ * the newest first.  The timer repeats until that was enough. */
+#include "give_way.h"
+
+#include "client_budgets.h"
+
+static bool is_etcd_stream(const struct call *call)
+{
+    return call->rpc != NULL && call->stop != NULL;
+}
+
+/* The watches of an etcd stream are held by its children. */
+static bool can_free(const struct call *call, enum api_budget which, uint64_t client)
+{
+    if (call->client_key != client || call->gives_way)
+        return false;
+    if (is_etcd_stream(call))
+        return call->held[BUDGET_MEMORY] > 0;
+    return call->held[which] > 0 && (call->op.type == OP_WATCH || op_is_read(&call->op));
+}
+
+/* The call ends later, so it stays in its list. */
+static void end_soon(struct call *call)
+{
+    call->gives_way = true;
+    if (is_etcd_stream(call))
+        call_fail_err(call, ERR_OVERLOADED, "other clients need what this stream holds");
+    else
+        atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
+}
+
+static void thin_out(struct call_list *calls, enum api_budget which,
+                     const struct budget_excess *excess)
+{
+    struct call *call;
+    uint64_t n = 0;
+    TAILQ_FOREACH (call, calls, link)
+        n += can_free(call, which, excess->client);
+    n = (n * excess->amount + excess->held - 1) / excess->held;
+    TAILQ_FOREACH_REVERSE (call, calls, call_list, link) {
+        if (n == 0)
+            return;
+        if (!can_free(call, which, excess->client))
+            continue;
+        budgets_record(which);
+        end_soon(call);
+        n--;
+    }
+}
+
+static void free_overdraft(struct worker *worker, enum api_budget which)
+{
+    struct budget_excess excess;
+    if (!budget_is_overdrawn(worker->api->budgets[which], &excess))
+        return;
+    thin_out(&worker->streams, which, &excess);
+    thin_out(&worker->calls, which, &excess);
+}
+
+void give_way(int fd, short what, void *worker)
+{
+    (void)fd, (void)what;
+    free_overdraft(worker, BUDGET_MEMORY);
+    free_overdraft(worker, BUDGET_WATCHES);
+    budgets_check(worker);
+}

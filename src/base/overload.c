@@ -1,0 +1,59 @@
+/* overload.c - the limits that turn clients away, and what an operator can do about each. */
+#include <holdfast/clock.h>
+#include <holdfast/log.h>
+#include <holdfast/overload.h>
+
+#include <inttypes.h>
+#include <stdatomic.h>
+
+enum { LOG_EVERY_MS = 60 * 1000, RECENT_MS = 10 * 60 * 1000 };
+
+#define MORE_MEMORY "give the node up to 1GiB of --memory, or spread the clients over more nodes"
+
+static const struct {
+    const char *name, *what, *advice;
+} texts[OVERLOADS] = {
+    [OVERLOAD_CONNECTIONS] = { "connections", "client connections",
+                               "raise --max-connections, and if necessary ulimit -n and --memory" },
+    [OVERLOAD_BUFFERS] = { "buffers", "memory for requests and unread responses", MORE_MEMORY },
+    [OVERLOAD_MEMORY] = { "memory", "memory for watchers and results", MORE_MEMORY },
+    [OVERLOAD_READS] = { "reads", "waiting reads", "spread the clients over more nodes" },
+    [OVERLOAD_WATCHES] = { "watches", "watches", "spread the clients over more nodes" },
+    [OVERLOAD_WRITES] = { "writes", "waiting writes",
+                          "check the disks, or give the node up to 1GiB of --memory" },
+    [OVERLOAD_LOGINS] = { "logins", "waiting logins", "let clients reuse their tokens" },
+    [OVERLOAD_QUEUES] = { "queues", "queued writes, backups or reads of future revisions",
+                          "send fewer at a time, or limit clients with --identity-rate" },
+    [OVERLOAD_IDEMPOTENCY] = { "idempotency", "stored idempotency keys",
+                               "shorten --idempotency-window" },
+    [OVERLOAD_RATE] = { "rate", "the rate of requests",
+                        "raise --request-rate, --request-bytes, --identity-rate or "
+                        "--identity-bytes" },
+};
+
+static struct {
+    atomic_uint_fast64_t count, recent_until_ms, quiet_until_ms;
+} records[OVERLOADS];
+
+void overload_record(enum overload limit)
+{
+    uint64_t now_ms = clock_monotonic_ms(), count = ++records[limit].count;
+    uint_fast64_t quiet_until_ms = records[limit].quiet_until_ms;
+    records[limit].recent_until_ms = now_ms + RECENT_MS;
+    if (now_ms >= quiet_until_ms &&
+        atomic_compare_exchange_strong(&records[limit].quiet_until_ms, &quiet_until_ms,
+                                       now_ms + LOG_EVERY_MS))
+        log_warn("a limit is turning clients away", "limit=%s total=%" PRIu64 " advice=\"%s\"",
+                 texts[limit].name, count, texts[limit].advice);
+}
+
+struct overload_report overload_report(enum overload limit)
+{
+    return (struct overload_report) {
+        .name = texts[limit].name,
+        .what = texts[limit].what,
+        .advice = texts[limit].advice,
+        .count = records[limit].count,
+        .is_recent = clock_monotonic_ms() < records[limit].recent_until_ms,
+    };
+}

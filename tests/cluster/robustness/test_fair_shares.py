@@ -1,0 +1,188 @@
+#!/usr/bin/env python3
+"""A greedy client takes all of a budget.  Other clients must still be served, and the operator must learn of it.
+
+The nodes have little --memory, so that their budgets are small."""
+import contextlib
+import http.client
+import resource
+import socket
+import threading
+import unittest
+
+from support import auth, commands, grpc_client as g
+from support.cluster import PATIENCE, STABLE_LEADER, Cluster, main, metrics, series, wait_for
+from support.watcher import Watch
+
+OTHER = "127.0.0.2" # the greedy client's address, where there are no identities
+LARGE = bytes(500_000)
+
+
+class Shares(unittest.TestCase):
+    def start(self, *flags, n=1, secured=False):
+        self.cluster = Cluster(n, environment=STABLE_LEADER)
+        self.cluster.extra = "--memory=64MiB", *flags
+        if secured:
+            self.cluster.extra += "--auth", f"--root-token-file={auth.root_file(self.cluster)}"
+            self.cluster.token = auth.ROOT
+        self.addCleanup(self.cluster.close_and_check_logs)
+        self.node = self.cluster.start().wait_ready()
+
+    def identity(self, name):
+        auth.set_role(self.node, name, {"prefix": "", "access": "read"})
+        token = auth.make_token(self.node, name, name)["token"]
+        self.assertEqual(self.node.request("GET", "/kv/ready", headers={"Authorization": f"Bearer {token}"}).status, 200)
+        return token
+
+    def channel(self):
+        channel = g.Channel((self.node.host, self.node.http_port))
+        self.addCleanup(channel.close)
+        return channel
+
+    def send_as_other(self, request):
+        """Sends a request from the other address, and reads nothing."""
+        client = socket.socket()
+        self.addCleanup(client.close)
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        client.settimeout(20 * PATIENCE)
+        client.bind((OTHER, 0))
+        client.connect((self.node.host, self.node.http_port))
+        with contextlib.suppress(ConnectionError): # refused halfway
+            client.sendall(request)
+        return client
+
+    def turned_away(self, limit):
+        return series(metrics(self.node))[f'holdfast_limit_reached_total{{limit="{limit}"}}']
+
+    def assert_reported(self, limit, flag):
+        self.assertIn(limit, [each["limit"] for each in self.node.status()["limits_reached"]])
+        wait_for("the log names the limit and its flag",
+                 lambda: any(f"limit={limit} " in line and flag in line for line in self.node.log().splitlines()))
+        token = [f"--token-file={auth.root_file(self.cluster)}"] if self.cluster.token else []
+        self.assertRegex(commands.run("doctor", f"--endpoints={self.node.http_addr}", *token).stdout,
+                         rf"(?s)has turned clients away.*{flag}")
+
+
+class Watchers(Shares):
+    def watch(self, token, n):
+        """A stream with n watchers; None if the node refuses."""
+        stream = self.channel().open(g.WATCH, token=token)
+        try:
+            for _ in range(n):
+                stream.send(create_request={"key": b"watched"})
+            for _ in range(n):
+                self.assertTrue(stream.receive()["created"])
+        except g.Status:
+            return None
+        return stream
+
+    def check_guest_gives_way(self, *flags):
+        self.start(*flags, secured=True)
+        guest, user = self.identity("guest"), self.identity("user")
+        self.node.put("config", LARGE)
+        early = self.watch(user, 1)
+        for n in (400, 50, 5):
+            while self.watch(guest, n):
+                continue
+        self.assert_reported("memory", "--memory")
+        for token in (auth.ROOT, user):
+            read = self.channel().open(g.RANGE, token=token).send(key=b"config").end()
+            self.assertEqual(read.receive()["kvs"][0]["value"], LARGE)
+        before = self.turned_away("memory")
+        late = self.watch(user, 300)
+        self.assertIsNotNone(late)
+        wait_for("a stream of the guest is ended", lambda: self.turned_away("memory") > before)
+        self.node.put("watched", b"changed")
+        for stream in [early] + [late] * 300:
+            self.assertEqual(stream.receive()["events"][0]["kv"]["value"], b"changed")
+
+    def test_idle_watchers_give_way_to_other_identities(self):
+        self.check_guest_gives_way()
+
+    def test_they_also_give_way_on_other_threads(self):
+        self.check_guest_gives_way("--http-threads=2")
+
+
+class Connections(Shares):
+    WATCH = b"GET /watch?key=a HTTP/1.1\r\nHost: localhost\r\n\r\n"
+
+    def test_the_address_with_the_most_streams_loses_them_first(self):
+        self.start("--max-connections=32")
+        with Watch(self.node, key="a") as oldest:
+            for _ in range(100):
+                self.assertTrue(self.send_as_other(self.WATCH).recv(1))
+            self.node.put("a", b"changed")
+            self.assertEqual(len(oldest.next()[1]), 1)
+        self.assert_reported("connections", "--max-connections")
+
+    def test_connections_that_are_never_idle_do_not_keep_others_out(self):
+        self.start("--max-connections=8")
+        stopping, served = threading.Event(), set()
+
+        def keep_busy(number):
+            connection = http.client.HTTPConnection(self.node.host, self.node.http_port, 20, (OTHER, 0))
+            with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
+                while not stopping.wait(0.05):
+                    connection.request("GET", "/kv/ready")
+                    connection.getresponse().read()
+                    served.add(number)
+        self.addCleanup(stopping.set)
+        for number in range(8):
+            threading.Thread(target=keep_busy, args=(number,), daemon=True).start()
+        wait_for("all connections are taken", lambda: len(served) == 8)
+        self.assertEqual(self.node.get("ready", timeout=20).status, 200)
+
+    @unittest.skipIf(resource.getrlimit(resource.RLIMIT_NOFILE)[1] < 8192, "needs 8,192 descriptors")
+    def test_the_default_limit_grows_with_memory(self):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+        self.start("--memory=2GiB")
+        clients = [self.send_as_other(self.WATCH) for _ in range(4500)]
+        for client in clients:
+            self.assertTrue(client.recv(1))
+        self.assertGreaterEqual(self.node.request("GET", "/stats").json()["connections"]["open"], 4500)
+        self.assertEqual(self.node.status()["limits_reached"], [])
+
+
+class Buffers(Shares):
+    def check_others_are_served(self, request):
+        self.start()
+        self.node.put("large", LARGE)
+        wait_for("the budget is used up", lambda: self.send_as_other(request) and self.turned_away("buffers"), every=0)
+        for _ in range(5):
+            self.send_as_other(request)
+            self.assertEqual(self.node.put("large", LARGE * 2).status, 200)
+            self.assertEqual(self.node.get("large").body, LARGE * 2)
+        self.assert_reported("buffers", "--memory")
+
+    def test_unread_responses_do_not_block_large_requests_of_others(self):
+        self.check_others_are_served(b"GET /kv/large?raw HTTP/1.1\r\nHost: localhost\r\n\r\n")
+
+    def test_unfinished_bodies_do_not_block_large_requests_of_others(self):
+        self.check_others_are_served(b"PUT /kv/a?raw HTTP/1.1\r\nHost: localhost\r\nContent-Length: 600000\r\n\r\n" + LARGE)
+
+
+class Requests(Shares):
+    def test_waiting_writes_do_not_fill_the_queue_for_others(self):
+        self.start(n=3)
+        followers = self.cluster.followers()
+        for follower in followers:
+            follower.pause()
+        request = b"PUT /kv/a?raw&timeout=60s HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000\r\n\r\n" + bytes(100_000)
+        for _ in range(60):
+            self.send_as_other(request)
+        wait_for("the budget is used up", lambda: self.turned_away("writes"))
+        # Without a quorum the write waits until its deadline.  It must not be refused at once.
+        self.assertIn(self.node.put("b", bytes(100_000), "?timeout=2s").code(), ("timeout", "no_leader"))
+        for follower in followers:
+            follower.resume()
+        self.cluster.wait_ready()
+        self.assert_reported("writes", "--memory")
+
+    def test_a_rate_limit_is_reported(self):
+        self.start("--identity-rate=20")
+        request = b"GET /kv/ready HTTP/1.1\r\nHost: localhost\r\n\r\n"
+        wait_for("a request is refused", lambda: b" 429 " in self.send_as_other(request).recv(100), every=0)
+        self.assert_reported("rate", "--identity-rate")
+
+
+if __name__ == "__main__":
+    main()

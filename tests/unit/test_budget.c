@@ -1,0 +1,96 @@
+/* test_budget.c - the rule by which clients share a budget. */
+#include <holdfast/budget.h>
+
+#include <check.h>
+#include <stdlib.h>
+
+enum { A = 1, B, C };
+
+static struct budget *budget;
+static struct budget_excess excess;
+
+static void set_up(void)
+{
+    budget = budget_new(100, 150);
+}
+
+static void tear_down(void)
+{
+    budget_free(budget);
+}
+
+static bool take(uint64_t client, uint64_t amount)
+{
+    bool allowed = budget_allows(budget, client, amount);
+    budget_add(budget, client, allowed ? amount : 0);
+    return allowed;
+}
+
+START_TEST(a_single_client_gets_the_limit_and_no_more)
+{
+    ck_assert(!take(A, 101));
+    ck_assert(take(A, 100));
+    ck_assert(!take(A, 1));
+    budget_add(budget, A, 20);
+    ck_assert(!budget_is_overdrawn(budget, &excess)); /* no other client needs it */
+}
+END_TEST
+
+START_TEST(the_largest_holder_gives_way_to_one_with_at_most_half_as_much)
+{
+    ck_assert(take(A, 100));
+    ck_assert(!take(B, 51));
+    ck_assert(!budget_is_overdrawn(budget, &excess));
+    ck_assert(take(B, 30));
+    ck_assert(budget_is_overdrawn(budget, &excess));
+    ck_assert(excess.client == A && excess.held == 100 && excess.amount == 30);
+    budget_remove(budget, A, 30);
+    ck_assert(!budget_is_overdrawn(budget, &excess));
+    ck_assert(!take(A, 1));
+    ck_assert(!take(B, 6));
+    ck_assert(take(B, 5));
+}
+END_TEST
+
+START_TEST(two_greedy_clients_leave_something_for_a_third)
+{
+    while (take(A, 1) || take(B, 1))
+        continue;
+    ck_assert(take(C, 5));
+}
+END_TEST
+
+START_TEST(many_clients_stay_below_the_ceiling)
+{
+    uint64_t total = 0;
+    for (uint64_t client = 0; client < 1000; client++)
+        while (take(client, 1))
+            total++;
+    ck_assert_uint_eq(total, 150);
+}
+END_TEST
+
+START_TEST(what_the_largest_holder_forces_in_does_not_shut_out_others)
+{
+    budget_add(budget, A, 500);
+    ck_assert(take(B, 10));
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("budget");
+    TCase *tcase = tcase_create("shares");
+    suite_add_tcase(suite, tcase);
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_add_test(tcase, a_single_client_gets_the_limit_and_no_more);
+    tcase_add_test(tcase, the_largest_holder_gives_way_to_one_with_at_most_half_as_much);
+    tcase_add_test(tcase, two_greedy_clients_leave_something_for_a_third);
+    tcase_add_test(tcase, many_clients_stay_below_the_ceiling);
+    tcase_add_test(tcase, what_the_largest_holder_forces_in_does_not_shut_out_others);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_NORMAL);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
