@@ -9,7 +9,7 @@ import signal
 import subprocess
 import unittest
 
-from support import auth, commands
+from support import auth, commands, overload
 from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, main, metrics, series, wait_for
 
 MIB = 1 << 20
@@ -76,6 +76,22 @@ class AddressSpace(unittest.TestCase):
             self.assertEqual(node.process.wait(20 * PATIENCE), 2)
             cluster.wrapper = ["prlimit", f"--as={int(re.search(r'ulimit -v ([0-9]+)', node.log())[1]) * 1024}"]
             cluster.start().wait_ready()
+
+
+@unittest.skipIf(SANITIZED, "sanitizers need memory of their own")
+class SmallMemory(unittest.TestCase):
+    def test_a_flood_of_large_writes_leaves_a_quarter_of_128_mib_to_the_kernel(self):
+        def write_large(connection, number):
+            connection.request("PUT", f"/kv/large{number}?raw", bytes(1_000_000))
+
+        def is_over(last):
+            with open(f"/proc/{node.process.pid}/status", encoding="utf-8") as file:
+                self.assertLess(int(re.search(r"RssAnon:\s+(\d+)", file.read())[1]), 96 * 1024, "KiB of heap")
+            return (node.status() or {}).get("revision", 0) >= last
+        with Cluster(1, "--memory=128MiB") as cluster:
+            node = cluster.wait_ready()
+            with overload.repeating(node, 128, write_large):
+                wait_for("twice the memory is written", lambda: is_over(256), 120)
 
 
 class FullPipe(unittest.TestCase):
