@@ -221,14 +221,23 @@ void connection_abort(struct connection *connection)
 void connection_close_gracefully(struct connection *connection)
 {
     connection_drain(connection);
+    /* evhttp leaves a body with a length in the input until it is complete. */
+    if (connection->phase == PHASE_BODY && !connection->head.chunked)
+        connection_release(connection);
     connection_set_phase(connection, PHASE_CLOSING);
     defer(connection);
 }
 
+/* libevent reads 4 KiB at a time, so refused bodies would take as long as accepted ones.  The
+ * kernel discards them without a copy. */
 static void on_closing_read(struct bufferevent *bev, void *arg)
 {
+    char untouched[IO_SIZE_LARGE / 4];
+    struct connection *connection = arg;
     (void)bev;
-    connection_drain(arg);
+    connection_drain(connection);
+    if (!connection->secure)
+        (void)!recv(connection->fd, untouched, sizeof untouched, MSG_TRUNC | MSG_DONTWAIT);
 }
 
 static void on_closing_written(struct bufferevent *bev, void *arg)

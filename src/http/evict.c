@@ -23,9 +23,11 @@ enum {
     TRIM_BYTES = 8 * 1024 * 1024, /* give memory back only after a burst above this */
 };
 
-static uint64_t idle_ms(const struct connection *connection)
+/* A body that is still arriving is not idle, or newer bodies would displace each before its end. */
+static uint64_t idle_ms(const struct connection *c)
 {
-    return connection->server->now_ms - connection->since_ms;
+    bool has_grown = c->phase == PHASE_BODY && c->body_grew_ms > c->since_ms;
+    return c->server->now_ms - (has_grown ? c->body_grew_ms : c->since_ms);
 }
 
 static void record(struct http_server *server, enum overload limit)

@@ -71,6 +71,7 @@ struct connection {
     uint64_t body_left;          /* BODY, with a length */
     struct chunk_scanner chunks; /* BODY, chunked */
     uint64_t body_size;          /* received so far, plus a large head */
+    uint64_t body_grew_ms;       /* when that last passed a multiple of SMALL_BODY_MAX */
     size_t buffered;                 /* its bytes in server->buffered */
     uint64_t client;             /* that holds it and its bytes in the server's budgets */
     bool gives_way;              /* it closes after its next response, for other clients */

@@ -16,6 +16,7 @@
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 enum { CHUNK_SLACK = 64 * 1024 }; /* framing of a chunked body */
 
@@ -60,10 +61,16 @@ static bool count_input(struct connection *connection, size_t size)
     return false;
 }
 
+/* Once it is no longer small, a body counts with its announced length.  Otherwise many bodies that
+ * have just begun would take the memory that any one of them needs to finish. */
 static bool count_body(struct connection *connection, size_t added)
 {
+    uint64_t announced = connection->body_size + connection->body_left;
+    if (connection->body_size % SMALL_BODY_MAX + added >= SMALL_BODY_MAX)
+        connection->body_grew_ms = connection->server->now_ms;
     connection->body_size += added;
-    return count_input(connection, (size_t)connection->body_size);
+    return connection->body_size <= SMALL_BODY_MAX ||
+           count_input(connection, (size_t)MAX(connection->body_size, announced));
 }
 
 /* The last `added` bytes of the input belong to a body. */

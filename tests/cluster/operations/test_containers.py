@@ -90,8 +90,8 @@ class SmallMemory(unittest.TestCase):
             return (node.status() or {}).get("revision", 0) >= last
         with Cluster(1, "--memory=128MiB") as cluster:
             node = cluster.wait_ready()
-            with overload.repeating(node, 128, write_large):
-                wait_for("twice the memory is written", lambda: is_over(256), 120)
+            with overload.repeating(node, 32, write_large):
+                wait_for("more than the memory is written", lambda: is_over(150), 120)
 
 
 class FullPipe(unittest.TestCase):
