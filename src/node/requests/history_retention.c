@@ -15,7 +15,6 @@
 enum {
     STEPS = 8, /* a compaction drops about 1/STEPS of the history, a sweep 1/STEPS of the state */
     CHECK_MS = 100,
-    PROPOSAL_MS = 1000,
     WARN_MS = 60 * 1000,
     SWEEP_DELAY_MIN_MS = 1000, /* reads that have just begun get to hold their revision */
     SWEEP_DELAY_MS = 5000,     /* for each GiB of the state, begun */
@@ -87,8 +86,8 @@ static void compact(struct node *node, uint64_t now_ms)
     if (is_short && wanted < node->config.history_bytes)
         warn_of_shortage(node, revision, free_bytes, now_ms);
     node->retention->check_ms = UINT64_MAX;
-    writes_submit_own(node, command_encode_compact(revision), now_ms + PROPOSAL_MS, on_compacted,
-                      node);
+    writes_submit_own(node, command_encode_compact(revision), now_ms + node_retry_ms(node),
+                      on_compacted, node);
 }
 
 /* ---- sweeping, on every node */

@@ -18,7 +18,6 @@
 enum {
     INTERVAL_MIN_MS = 100,
     INTERVAL_PART = 4, /* of the term so far */
-    PROPOSAL_MS = 5000,
 };
 
 struct lease_clock {
@@ -69,8 +68,8 @@ bool lease_clock_run(struct node *node, uint64_t since_ms, uint64_t now_ms)
     if (now_ms >= lease_clock_deadline(node)) {
         uint64_t elapsed_ms = now_ms - clock->counted_ms;
         clock->counted_ms = now_ms;
-        writes_submit_own(node, command_encode_lease_time(elapsed_ms), now_ms + PROPOSAL_MS, NULL,
-                          NULL);
+        writes_submit_own(node, command_encode_lease_time(elapsed_ms), now_ms + node_retry_ms(node),
+                          NULL, NULL);
     }
     return true;
 }

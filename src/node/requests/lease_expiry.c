@@ -4,15 +4,15 @@
 enum {
     EXPIRED_PER_ITERATION = 256,
     CHECKED_PER_ITERATION = 4096,
-    RETRY_MS = 1000, /* the proposal may have failed */
 };
 
 static void propose_expiry(struct node *node, struct lease *lease, uint64_t now_ms)
 {
     node->stats.leases_expired += lease->ending != node->term;
     lease->ending = node->term;
-    statemachine_lease_due(node->sm, lease, now_ms + RETRY_MS);
-    writes_submit_own(node, command_encode_expiry(&lease->info), now_ms + RETRY_MS, NULL, NULL);
+    statemachine_lease_due(node->sm, lease, now_ms + node_retry_ms(node));
+    writes_submit_own(node, command_encode_expiry(&lease->info), now_ms + node_retry_ms(node), NULL,
+                      NULL);
 }
 
 void leases_run(struct node *node, uint64_t now_ms)
