@@ -532,11 +532,12 @@ static void deliver_forward(struct cluster *cluster, uint32_t from, uint32_t to,
     const struct identity *sender = node_identity(cluster_node(cluster, from));
     struct kv_op kv = { .type = KV_SET, .key = slice_text("k"), .value = slice_text("v") };
     struct frame frame = { .type = FRAME_FORWARD, .request = (UINT64_C(77) << 32) + 1 };
-    unsigned char command[256];
+    struct blob *command = command_encode_program(&kv, 1);
     frame.forward.timeout_ms = 1000;
     frame.forward.term = term;
-    frame.forward.command = slice_of(command, command_encode_batch(&kv, 1, command));
+    frame.forward.command = blob_slice(command);
     struct blob *encoded = frame_encode(&frame);
+    blob_unref(command);
     struct envelope envelope = { .cluster = sender->cluster, .from = sender->id,
                                  .to = node_identity(cluster_node(cluster, to))->id, .n_frames = 1,
                                  .cluster_version = CLUSTER_VERSION_FIRST };

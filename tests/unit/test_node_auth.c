@@ -43,7 +43,7 @@ static void on_done(struct op *op)
     struct request *request = op->user;
     request->done = true;
     request->revision = op_write_result(op) != NULL ? op->write.result->revision : 0;
-    request->returned = op->type == OP_LIST ? op->list.items.size : op->type == OP_COUNT ? (size_t)op->count.keys : 0;
+    request->returned = op->type == OP_LIST ? (size_t)op->list.page.n : 0;
     snprintf(request->why, sizeof request->why, "%s", op->why != NULL ? op->why : "");
     if (op->type != OP_AUTH_LIST || op->auth.list == NULL)
         op_clear(op);
@@ -81,18 +81,11 @@ static enum err submit_command(struct cluster *cluster, uint32_t node, struct cr
     return submit(&request);
 }
 
-static struct blob *batch(const struct kv_op *ops, uint32_t n)
-{
-    struct blob *blob = blob_new(command_batch_size(ops, n));
-    command_encode_batch(ops, n, blob->data);
-    return blob;
-}
-
 static struct request write_ops(struct cluster *cluster, uint32_t node, struct credential credential,
                                 const struct kv_op *ops, uint32_t n)
 {
     struct request request = new_request(cluster, node, credential, OP_WRITE);
-    request.op.write.command = batch(ops, n);
+    request.op.write.command = command_encode_program(ops, n);
     submit(&request);
     return request;
 }
@@ -122,8 +115,8 @@ static enum err list(struct cluster *cluster, uint32_t node, struct credential c
 
 static enum err count(struct cluster *cluster, uint32_t node, struct credential credential, const char *prefix)
 {
-    struct request request = new_request(cluster, node, credential, OP_COUNT);
-    request.op.count.query.prefix = slice_text(prefix);
+    struct request request = new_request(cluster, node, credential, OP_LIST);
+    request.op.list.query = (struct list_query){ .prefix = slice_text(prefix), .count_only = true };
     enum err err = submit(&request);
     ck_assert(err == OK || request.returned == 0);
     return err;
@@ -236,7 +229,7 @@ START_TEST(the_missing_permission_is_named)
     const struct kv_op ops[] = {
         { .type = KV_SET, .key = slice_text("app/new"), .value = slice_text("v") },
         { .type = KV_GET, .key = slice_text("other") },
-        { .type = KV_DELETE_PREFIX, .key = slice_text("a") },
+        { .type = KV_DELETE, .scope = SCOPE_PREFIX, .key = slice_text("a") },
     };
     struct request request = write_ops(cluster, 1, token(WRITER), ops, 3);
     ck_assert_int_eq(request.op.err, ERR_FORBIDDEN);
@@ -368,7 +361,8 @@ START_TEST(unauthenticated_requests_are_refused_before_they_wait)
     for (uint32_t i = 0; i < 9; i++) {
         enum err refused = i < 3 ? ERR_FORBIDDEN : ERR_UNAUTHENTICATED;
         uint64_t begun_ms = cluster_now(cluster);
-        struct watch_cursor watch = { .lower = slice_text("other"), .upper = slice_text("other0"), .revision = 1000 };
+        struct watch_cursor watch = { .lower = slice_text("other"), .upper = slice_text("other0"),
+                                      .next.revision = 1000 };
         struct request request = new_request(cluster, i % 3, anonymous[i / 3], OP_WATCH);
         request.op.watch.cursor = &watch;
         ck_assert_int_eq(submit(&request), refused);

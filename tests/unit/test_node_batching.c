@@ -123,14 +123,12 @@ START_TEST(the_batching_delay_adapts_to_a_changing_load)
 END_TEST
 
 /* The next expensive write is waiting already, and an ordinary one comes every `gap_ms`. */
-static uint64_t pause_ms(uint64_t total_ms, uint64_t apply_ms, uint64_t gap_ms, bool more)
+static uint64_t pause_ms(uint64_t total_ms, uint64_t apply_ms, uint64_t gap_ms)
 {
-    struct kv_result deleted = { .type = KV_DELETE_RANGE, .more = more };
     const uint64_t ended_us = 1000 * total_ms;
     struct cost_pause pause = { 0 };
     uint64_t ms = 0;
-    cost_pause_begin(&pause, &(struct command_result){ .n = 1, .results = &deleted }, 0,
-                     ended_us - 1000 * apply_ms, ended_us);
+    cost_pause_begin(&pause, 0, ended_us - 1000 * apply_ms, ended_us);
     for (; !cost_pause_is_over(&pause, ended_us, ended_us + 1000 * ms); ms++)
         if (ms % gap_ms == 0)
             pause.ordinary_us = ended_us + 1000 * ms;
@@ -139,11 +137,10 @@ static uint64_t pause_ms(uint64_t total_ms, uint64_t apply_ms, uint64_t gap_ms, 
 
 START_TEST(expensive_writes_are_throttled_more_under_load_up_to_a_limit)
 {
-    ck_assert_uint_eq(pause_ms(50, 20, 1000, false), 150);
-    ck_assert_uint_eq(pause_ms(50, 20, 5, false), 600);
-    ck_assert_uint_eq(pause_ms(100, 90, 5, false), 1000);
-    ck_assert_uint_eq(pause_ms(50, 20, 5, true), 150);
-    ck_assert_uint_eq(pause_ms(50, 1, 5, false), 150); /* a slow disk, not much work */
+    ck_assert_uint_eq(pause_ms(50, 20, 1000), 150);
+    ck_assert_uint_eq(pause_ms(50, 20, 5), 600);
+    ck_assert_uint_eq(pause_ms(100, 90, 5), 1000);
+    ck_assert_uint_eq(pause_ms(50, 1, 5), 150); /* a slow disk, not much work */
 }
 END_TEST
 

@@ -1,6 +1,7 @@
 /* test_node_digest.c - a diverged node is detected, refuses clients, does not lead, and still
  * votes.  Without a majority for any digest, no node serves. */
 #include "src/node/health/digest_check.h"
+#include "src/statemachine/mvcc/rows.h"
 #include "src/storage/memory/memory_disk.h"
 #include "tests/support/cluster.h"
 
@@ -90,35 +91,40 @@ static void await_divergence(struct cluster *cluster, uint32_t node, enum state_
                   "node %u: divergence %d, not %d", node, (int)divergence_of(cluster, node), (int)divergence);
 }
 
-/* Changes the value of "a" in the node's store, as no command did; its checksum is right. */
-static void alter(struct cluster *cluster, uint32_t node)
+static struct memory_row *stored_row(struct memory_disk *disk, enum state_table table, const char *key)
+{
+    struct memory_row *row = memory_table_seek(&disk->tables[table], slice_text(key));
+    ck_assert_msg(row != NULL && slice_equal(row->key, slice_text(key)), "the state is flushed");
+    return row;
+}
+
+/* Changes the index row of "a" in the node's store, as no command did; its checksum is right.
+ * Returns the difference that this makes to the sum of the rows. */
+static uint64_t alter(struct cluster *cluster, uint32_t node)
 {
     struct memory_disk *disk = cluster_disk(cluster, node);
-    struct memory_row *row = memory_table_seek(&disk->tables[TABLE_KV], slice_text("a"));
-    ck_assert_msg(row != NULL && slice_equal(row->key, slice_text("a")), "the state is flushed");
-    unsigned char content[64];
-    size_t size = row->stored_size - 8;
-    ck_assert_uint_lt(size, sizeof content);
-    memcpy(content, row->stored, size);
-    content[size - 1] ^= 1;
-    memory_table_set(disk, TABLE_KV, slice_text("a"), slice_of(content, size));
+    const struct memory_row *stored = stored_row(disk, TABLE_KEYS, "a");
+    struct slice before = slice_of(stored->stored, stored->stored_size - 8);
+    unsigned char buf[INDEX_ROW_MAX];
+    struct index_row row;
+    ck_assert(index_row_decode(before, &row));
+    row.value_checksum ^= 1;
+    struct slice after = index_row_encode(&row, buf), key = slice_text("a");
+    uint64_t difference = row_checksum(TABLE_KEYS, key, after) - row_checksum(TABLE_KEYS, key, before);
+    memory_table_set(disk, TABLE_KEYS, key, after);
+    return difference;
 }
 
 /* As if it had been applied so: the stored digest is that of the changed state. */
 static void alter_while_down(struct cluster *cluster, uint32_t node)
 {
+    struct memory_disk *disk = cluster_disk(cluster, node);
+    char text[17] = "";
     cluster_crash(cluster, node, 0);
-    alter(cluster, node);
-    struct state_store *store = state_memory_open(cluster_disk(cluster, node), NULL);
-    struct statemachine *sm;
-    uint64_t digest;
-    char text[17];
-    ck_assert_int_eq(statemachine_new(store, &sm), OK);
-    ck_assert_int_eq(statemachine_walk_digest(sm, &digest), OK);
-    statemachine_free(sm);
-    store->ops->close(store);
+    memcpy(text, stored_row(disk, TABLE_META, "digest")->stored, 16);
+    uint64_t digest = strtoull(text, NULL, 16) + alter(cluster, node);
     snprintf(text, sizeof text, "%016" PRIx64, digest);
-    memory_table_set(cluster_disk(cluster, node), TABLE_META, slice_text("digest"), slice_text(text));
+    memory_table_set(disk, TABLE_META, slice_text("digest"), slice_text(text));
 }
 
 static struct cluster *with_data(uint32_t n, uint64_t seed, uint32_t *leader)

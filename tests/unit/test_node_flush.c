@@ -20,14 +20,7 @@ static void submit(struct cluster *cluster, const struct kv_op *ops, uint32_t n,
 {
     struct op *op = malloc(sizeof *op);
     *op = (struct op){ .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + 5000, .done = done, .user = count };
-    if (command_needs_txn(ops, n)) {
-        uint32_t n_if = ops[0].type >= KV_COMPARE;
-        op->write.command = blob_new(command_txn_size(ops, n));
-        command_encode_txn(ops, n_if, n - n_if, 0, op->write.command->data);
-    } else {
-        op->write.command = blob_new(command_batch_size(ops, n));
-        command_encode_batch(ops, n, op->write.command->data);
-    }
+    op->write.command = command_encode_program(ops, n);
     node_submit(cluster_node(cluster, 0), op);
 }
 
@@ -114,7 +107,7 @@ static void ended(struct op *op)
 static void ended_first(struct op *op)
 {
     ck_assert_uint_eq(*(uint32_t *)op->user, 0);
-    ck_assert_uint_eq(op->count.keys, 10);
+    ck_assert_uint_eq(op->list.page.n, 10);
     op_clear(op);
 }
 
@@ -123,20 +116,21 @@ START_TEST(a_large_count_does_not_block_other_requests)
     struct cluster *cluster = flushed_node();
     uint32_t next = 0, counted = 0;
     set_keys(cluster, &next, 50000);
-    struct op quick = { .type = OP_COUNT, .count.query.prefix = slice_text("0"), .done = ended, .user = &counted,
+    struct op quick = { .type = OP_LIST, .list.query = { .prefix = slice_text("0"), .count_only = true },
+                        .done = ended, .user = &counted,
                         .deadline_ms = cluster_now(cluster) + 1000 };
     struct op ops[] = { quick, quick };
     node_submit(cluster_node(cluster, 0), &ops[0]);
     node_submit(cluster_node(cluster, 0), &ops[1]);
-    quick.count.query.prefix = slice_text("0000000");
+    quick.list.query.prefix = slice_text("0000000");
     quick.done = ended_first;
     node_submit(cluster_node(cluster, 0), &quick);
     while (counted < 2)
         ck_assert(cluster_step(cluster, quick.deadline_ms));
-    ck_assert_ptr_null(quick.count.query.prefix.data); /* ended_first has run */
+    ck_assert_ptr_null(quick.list.query.prefix.data); /* ended_first has run */
     for (int i = 0; i < 2; i++) {
         ck_assert_int_eq(ops[i].err, OK);
-        ck_assert_uint_eq(ops[i].count.keys, 50000);
+        ck_assert_uint_eq(ops[i].list.page.n, 50000);
         op_clear(&ops[i]);
     }
     cluster_free(cluster);
@@ -156,7 +150,7 @@ START_TEST(expensive_deletes_do_not_starve_other_writes)
     enum { DELETES = 5 };
     struct cluster *cluster = flushed_node();
     const struct kv_op ops[] = {
-        { .type = KV_DELETE_PREFIX, .key = slice_text("0") },
+        { .type = KV_DELETE, .scope = SCOPE_PREFIX, .key = slice_text("0") },
         { .type = KV_DELETE, .key = slice_text("0"), .condition = CONDITION_EXISTS },
     };
     uint32_t next = 0, failed = 0;
@@ -173,9 +167,12 @@ START_TEST(expensive_deletes_do_not_starve_other_writes)
 END_TEST
 
 static const struct kv_op failing_delete[] = {
-    { .type = KV_DELETE_PREFIX, .key = { "0", 1 } },
+    { .type = KV_DELETE, .scope = SCOPE_PREFIX, .key = { "0", 1 } },
     { .type = KV_DELETE, .key = { "0", 1 }, .condition = CONDITION_EXISTS },
 };
+
+/* Makes a program go through the log. */
+static const struct kv_op no_change = { .type = KV_DELETE, .key = { "absent", 6 } };
 
 static uint32_t outcomes[ERR_COUNT];
 
@@ -258,8 +255,9 @@ START_TEST(comparisons_on_a_large_value_do_not_starve_other_writes)
     static char value[600 * 1000];
     const struct kv_op set = { .type = KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) };
     const struct kv_op ops[] = {
-        { .type = _i ? KV_COMPARE_PREFIX : KV_COMPARE, .key = set.key, .aspect = ASPECT_VERSION,
-          .relation = RELATION_EQ, .number = 1 },
+        { .type = KV_GUARD, .scope = _i ? SCOPE_PREFIX : SCOPE_KEY, .key = set.key, .aspect = ASPECT_VALUE,
+          .relation = RELATION_NE },
+        { .type = KV_GUARD, .key = set.key, .aspect = ASPECT_VALUE, .relation = RELATION_NE },
         { .type = KV_DELETE, .key = set.key, .condition = CONDITION_REVISION },
     };
     struct cluster *cluster = flushed_node();
@@ -267,32 +265,11 @@ START_TEST(comparisons_on_a_large_value_do_not_starve_other_writes)
     submit(cluster, &set, 1, written, &stored);
     cluster_run(cluster, SOON_MS);
     for (int i = 0; i < 5; i++)
-        submit(cluster, ops, 2, refused, &failed);
+        submit(cluster, ops, 3, refused, &failed);
     set_keys(cluster, &next, 1);
     ck_assert_uint_le(failed, 1);
     cluster_run(cluster, 1000);
     ck_assert_uint_eq(failed, 5);
-    cluster_free(cluster);
-}
-END_TEST
-
-/* A walk verifies the row after its range, too. */
-START_TEST(empty_ranges_before_a_large_value_do_not_starve_other_writes)
-{
-    static char value[600 * 1000];
-    const struct kv_op set = { .type = KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) };
-    const struct kv_op ops[] = { { .type = KV_DELETE_PREFIX, .key = slice_text("a") },
-                                 { .type = KV_LIST, .key = slice_text("b"), .number = 1 } };
-    struct cluster *cluster = flushed_node();
-    uint32_t next = 0, stored = 0, answers = 0;
-    submit(cluster, &set, 1, written, &stored);
-    cluster_run(cluster, FLUSH_MS);
-    for (int i = 0; i < 5; i++)
-        submit(cluster, ops, 2, written, &answers);
-    set_keys(cluster, &next, 1);
-    ck_assert_uint_le(answers, 1);
-    cluster_run(cluster, 1000);
-    ck_assert_uint_eq(answers, 5);
     cluster_free(cluster);
 }
 END_TEST
@@ -334,13 +311,13 @@ START_TEST(gets_of_large_values_in_batches_do_not_starve_other_writes)
     struct cluster *cluster = flushed_node();
     const struct kv_op set = { .type = KV_SET, .key = slice_text("large"), .value = slice_of(value, SIZE) };
     const struct kv_op get = { .type = KV_GET, .key = slice_text("large") };
-    const struct kv_op stored[] = { get, get }, own[] = { set, get, get };
+    const struct kv_op stored[] = { no_change, get, get }, own[] = { set, get, get };
     uint32_t next = 0, stores = 0, answers = 0;
     submit(cluster, &set, 1, written, &stores);
     while (stores == 0)
         ck_assert(cluster_step(cluster, cluster_now(cluster) + 1000));
     for (int i = 0; i < GETS; i++)
-        submit(cluster, i % 2 ? stored : own, i % 2 ? 2 : 3, written, &answers);
+        submit(cluster, i % 2 ? stored : own, 3, written, &answers);
     set_keys(cluster, &next, 1);
     ck_assert_uint_le(answers, 1);
     while (answers < GETS)
@@ -354,10 +331,11 @@ START_TEST(transactions_over_many_keys_do_not_starve_other_writes)
     enum { EACH = 5 };
     static char value[1000];
     struct cluster *cluster = flushed_node();
-    const struct kv_op compare = { .type = KV_COMPARE_PREFIX, .key = slice_text("0"), .aspect = ASPECT_VERSION,
-                                   .relation = RELATION_EQ, .number = 1 };
-    const struct kv_op list = { .type = KV_LIST, .key = slice_text("large"), .number = 100 };
-    const struct kv_op few = { .type = KV_LIST, .key = slice_text("0"), .number = 3 };
+    const struct kv_op compare[] = { { .type = KV_GUARD, .scope = SCOPE_PREFIX, .key = slice_text("0"),
+                                       .aspect = ASPECT_VERSION, .relation = RELATION_EQ, .number = 1 },
+                                     no_change };
+    const struct kv_op list[] = { { KV_GET, SCOPE_PREFIX, slice_text("large"), .number = 100 }, no_change };
+    const struct kv_op few[] = { { KV_GET, SCOPE_PREFIX, slice_text("0"), .number = 3 }, no_change };
     uint32_t next = 0, answers = 0, quick = 0, stored = 0;
     char names[100][16];
     struct kv_op sets[100];
@@ -370,8 +348,8 @@ START_TEST(transactions_over_many_keys_do_not_starve_other_writes)
     while (stored == 0)
         ck_assert(cluster_step(cluster, cluster_now(cluster) + 1000));
     for (int i = 0; i < 2 * EACH; i++)
-        submit(cluster, i % 2 ? &compare : &list, 1, written, &answers);
-    submit(cluster, &few, 1, written, &quick); /* though there are many keys */
+        submit(cluster, i % 2 ? compare : list, 2, written, &answers);
+    submit(cluster, few, 2, written, &quick); /* though there are many keys */
     while (quick == 0)
         ck_assert(cluster_step(cluster, cluster_now(cluster) + 1000));
     ck_assert_uint_le(answers, 2); /* one of each kind */
@@ -394,7 +372,6 @@ int main(void)
     tcase_add_test(one, a_stopping_leader_leaves_expensive_writes_to_its_successor);
     tcase_add_test(one, a_flood_of_expensive_deletes_does_not_starve_other_writes);
     tcase_add_loop_test(one, comparisons_on_a_large_value_do_not_starve_other_writes, 0, 2);
-    tcase_add_test(one, empty_ranges_before_a_large_value_do_not_starve_other_writes);
     tcase_add_test(one, gets_of_large_values_in_batches_do_not_starve_other_writes);
     tcase_add_test(one, transactions_over_many_keys_do_not_starve_other_writes);
     Suite *suite = suite_create("node flush");

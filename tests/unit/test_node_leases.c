@@ -108,7 +108,7 @@ START_TEST(results_stay_valid_after_later_requests_and_node_shutdown)
     struct op ops[] = {
         { .type = OP_WRITE,
           .write.command = command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = TTL_MS }) },
-        { .type = OP_WRITE, .write.command = command_new_batch(steps, 2) },
+        { .type = OP_WRITE, .write.command = command_encode_program(steps, 2) },
         { .type = OP_KEEPALIVE, .keepalive = { .lease = LEASE, .query_only = true } },
         { .type = OP_GET, .get.key = slice_text("k") },
         { .type = OP_LEASE_GET, .lease.id = LEASE },
@@ -125,14 +125,15 @@ START_TEST(results_stay_valid_after_later_requests_and_node_shutdown)
     cluster_free(cluster);
 
     ck_assert_uint_eq(ops[0].write.result->results[0].revision, LEASE);
-    ck_assert(slice_equal(ops[1].write.result->results[1].value, slice_text("first")));
+    struct slice items = ops[1].write.result->results[1].value;
+    struct kv_item item;
+    ck_assert(kv_items_next(&items, &item) && slice_equal(item.value, slice_text("first")));
     ck_assert_uint_eq(ops[2].keepalive.ttl_ms, TTL_MS);
     ck_assert(ops[2].keepalive.remaining_ms > 0 && ops[2].keepalive.remaining_ms <= TTL_MS);
     ck_assert(slice_equal(ops[3].get.item.value, slice_text("first")));
-    struct kv_item item;
     size_t at = 0;
-    ck_assert(kv_page_next(&ops[4].lease.keys, &at, &item) && slice_equal(item.key, slice_text("k")));
-    ck_assert(!kv_page_next(&ops[4].lease.keys, &at, &item));
+    ck_assert(kv_page_next(&ops[4].lease.keys.items, &at, &item) && slice_equal(item.key, slice_text("k")));
+    ck_assert(!kv_page_next(&ops[4].lease.keys.items, &at, &item));
     ck_assert_uint_eq(ops[5].info.view->n, 3);
     for (int i = 0; i < OPS; i++)
         op_clear(&ops[i]);

@@ -323,8 +323,7 @@ static void must_write_batch(struct cluster *cluster, uint32_t node, uint32_t nu
         sets[i] = (struct kv_op){ .type = KV_SET, .key = slice_text(keys[i]), .value = slice_text(value) };
     }
     struct op op = { .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + 15000, .done = note_done,
-                     .user = &done, .write.command = blob_new(command_batch_size(sets, BATCH)) };
-    command_encode_batch(sets, BATCH, op.write.command->data);
+                     .user = &done, .write.command = command_encode_program(sets, BATCH) };
     node_submit(cluster_node(cluster, node), &op);
     while (!done)
         cluster_step(cluster, cluster_now(cluster) + 1);
@@ -337,18 +336,18 @@ struct reader {
     bool done;
 };
 
-/* Counts all groups if `revision` is 0; else reads a key of group 0 at that revision. */
+/* Counts all groups if `revision` is 0; else lists group 0 at that revision. */
 static void begin_read(struct cluster *cluster, uint32_t node, struct reader *reader, uint64_t revision)
 {
     reader->done = false;
-    reader->op = (struct op){ .type = revision != 0 ? OP_GET : OP_COUNT, .read.revision = revision,
+    reader->op = (struct op){ .type = OP_LIST, .read.revision = revision,
                               .read.consistency = CONSISTENCY_STALE, .read.max_stale_ms = UINT64_MAX,
                               .deadline_ms = cluster_now(cluster) + 60000, .done = note_done,
                               .user = &reader->done };
     if (revision != 0)
-        reader->op.get.key = slice_text("b0/7");
+        reader->op.list.query = (struct list_query){ .prefix = slice_text("b0/"), .limit = BATCH };
     else
-        reader->op.count.query.prefix = slice_text("b");
+        reader->op.list.query = (struct list_query){ .prefix = slice_text("b"), .count_only = true };
     node_submit(cluster_node(cluster, node), &reader->op);
 }
 
@@ -358,12 +357,15 @@ static void check_read(struct reader *reader)
     ck_assert(reader->done);
     ck_assert_msg(reader->op.err == OK, "a read failed: %s", err_name(reader->op.err));
     if (reader->op.read.revision == 0) {
-        ck_assert_uint_eq(reader->op.count.keys, GROUPS * BATCH);
+        ck_assert_uint_eq(reader->op.list.page.n, GROUPS * BATCH);
         op_clear(&reader->op);
         return;
     }
     snprintf(value, sizeof value, "%d", (int)(reader->op.read.revision - 2) / GROUPS * GROUPS);
-    ck_assert(slice_equal(reader->op.get.item.value, slice_text(value)));
+    struct kv_item item;
+    ck_assert_uint_eq(reader->op.list.page.n, BATCH);
+    for (size_t at = 0; kv_page_next(&reader->op.list.page.items, &at, &item);)
+        ck_assert(slice_equal(item.value, slice_text(value)));
     op_clear(&reader->op);
 }
 

@@ -231,6 +231,8 @@ void real_client_gives_up(struct real_world *w, uint32_t client, uint64_t call);
 void real_node_lost(struct real_world *w, uint32_t node); /* its results reach no client */
 void real_clients_check(struct real_world *w);
 void real_clients_end(struct real_world *w);
+/* Reads the latest value of the step's key into the step; the value is kept in `text`. */
+enum err real_get(struct statemachine *sm, struct linear_step *step, char text[32]);
 bool real_write_one(struct real_world *w, uint32_t node, bool *done);
 
 /* ---- real_snapshot.c */

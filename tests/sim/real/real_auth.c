@@ -130,7 +130,9 @@ static enum err authorize(const struct command *command)
         return ERR_UNAUTHENTICATED;
     for (uint32_t k = 0; k < command->n; k++) { /* of a transaction everything counts, whatever is applied */
         const struct kv_op *op = &command->ops[k];
-        uint8_t bits = kv_op_has_prefix(op) ? ALL_KEYS : (uint8_t)(1 << number_of(op->key));
+        if (op->type == KV_SKIP)
+            continue;
+        uint8_t bits = op->scope == SCOPE_PREFIX ? ALL_KEYS : (uint8_t)(1 << number_of(op->key));
         if (((kv_op_writes(op) ? rights.write : rights.read) & bits) == 0)
             return ERR_FORBIDDEN;
     }
@@ -156,7 +158,7 @@ static enum err follow(const struct command *command)
 
 void real_auth_committed(struct real_world *w, const struct record *record)
 {
-    static struct kv_op ops[BATCH_OPS_MAX];
+    static struct kv_op ops[PROGRAM_OPS_MAX];
     struct command command;
     if (!w->options.auth)
         return;
@@ -219,7 +221,7 @@ static void done(struct op *op)
     struct real_node *m = &w->node[ask->node];
     if (!m->dying && m->boot_id == ask->boot_id) {
         real_check_commit(w, m);
-        if (op->type == OP_WRITE)
+        if (ask->bits == 0)
             check_write(w, ask);
         else
             check_read(w, ask);
@@ -305,34 +307,32 @@ static struct credential draw_credential(struct sim_random *r)
 /* A comparison, and an operation for each way that it may go. */
 static struct blob *draw_txn(struct sim_random *r)
 {
-    struct kv_op ops[] = { { .type = KV_COMPARE, .aspect = ASPECT_VERSION, .relation = RELATION_LTE },
+    struct kv_op ops[] = { { .type = KV_GUARD, .aspect = ASPECT_VERSION, .relation = RELATION_LTE },
                            { .type = KV_SET, .value = slice_text("value") }, { .type = KV_GET } };
     ops[0].number = sim_below(r, 4);
     for (int i = 0; i < 3; i++)
         ops[i].key = slice_text(keys[sim_below(r, KEYS)]);
     if (sim_below(r, 4) == 0) {
-        ops[0].type = KV_COMPARE_PREFIX;
+        ops[0].scope = SCOPE_PREFIX;
         ops[0].key = slice_text(PREFIX);
     }
-    struct blob *blob = blob_new(command_txn_size(ops, 3));
-    command_encode_txn(ops, 1, 1, 1, blob->data);
-    return blob;
+    return command_encode_txn(ops, 1, 1, 1);
 }
 
-static struct blob *draw_write(struct sim_random *r)
+static struct blob *draw_write(struct sim_random *r, uint8_t *read_bits)
 {
-    static const enum kv_op_type types[] = { KV_SET, KV_SET, KV_SET, KV_DELETE, KV_GET, KV_DELETE_PREFIX };
+    static const enum kv_op_type types[] = { KV_SET, KV_SET, KV_SET, KV_DELETE, KV_GET, KV_DELETE };
     if (sim_below(r, 4) == 0)
         return draw_txn(r);
     struct kv_op op = { .type = types[sim_below(r, sizeof types / sizeof types[0])],
                         .key = slice_text(keys[sim_below(r, KEYS)]) };
     if (op.type == KV_SET)
         op.value = slice_text("value");
-    if (op.type == KV_DELETE_PREFIX)
-        op.key = slice_text(PREFIX);
-    struct blob *blob = blob_new(command_batch_size(&op, 1));
-    command_encode_batch(&op, 1, blob->data);
-    return blob;
+    if (op.type == KV_GET) /* it does not enter the log */
+        *read_bits = (uint8_t)(1 << number_of(op.key));
+    if (op.type == KV_DELETE && sim_below(r, 2) == 0)
+        op = (struct kv_op){ .type = KV_DELETE, .scope = SCOPE_PREFIX, .key = slice_text(PREFIX) };
+    return command_encode_program(&op, 1);
 }
 
 static struct ask *draw_read(struct real_world *w, uint32_t node)
@@ -385,7 +385,7 @@ void real_auth_next(struct real_world *w)
         ask = what < 6 ? ask_new(w, node, OP_WRITE) : draw_read(w, node);
         ask->op.credential = draw_credential(&w->random);
         if (ask->op.type == OP_WRITE)
-            ask->op.write.command = draw_write(&w->random);
+            ask->op.write.command = draw_write(&w->random, &ask->bits);
     }
     real_submit_op(w, node, &ask->op);
 }

@@ -37,7 +37,7 @@ static void steps_of(const struct real_op *op, struct linear_step *steps)
     const struct real_world *w = real_world();
     static const enum linear_kind kinds[] = { [KV_SET] = LINEAR_SET, [KV_DELETE] = LINEAR_DELETE,
                                               [KV_GET] = LINEAR_GET, [KV_ADD] = LINEAR_ADD,
-                                              [KV_COMPARE] = LINEAR_COMPARE };
+                                              [KV_GUARD] = LINEAR_COMPARE };
     for (uint32_t i = 0; i < op->n; i++) {
         const struct kv_op *kv = &op->kv[i];
         steps[i] = (struct linear_step){ .kind = kinds[kv->type], .key = w->key[op->key[i]],
@@ -47,9 +47,9 @@ static void steps_of(const struct real_op *op, struct linear_step *steps)
             steps[i].value = op->value[i];
         if (kv->type == KV_ADD)
             steps[i].by = (int64_t)kv->number;
-        if (kv->type == KV_COMPARE && kv->aspect == ASPECT_VERSION)
+        if (kv->type == KV_GUARD && kv->aspect == ASPECT_VERSION)
             steps[i].version = kv->number;
-        if (kv->type == KV_COMPARE && kv->aspect == ASPECT_EXISTS) {
+        if (kv->type == KV_GUARD && kv->aspect == ASPECT_EXISTS) {
             steps[i].found_known = true;
             steps[i].found = kv->number != 0;
         }
@@ -100,35 +100,54 @@ static void next_soon(struct real_world *w, uint32_t client)
     sim_heap_add(&w->heap, w->now_us + 1 + sim_below(&w->random, 2 * think), REAL_CLIENT, client, 0, 0);
 }
 
+static const char *text_of(struct slice value, char text[32])
+{
+    MUST(value.size < 32, "a value that nobody wrote");
+    slice_copy(text, value);
+    text[value.size] = '\0';
+    return text;
+}
+
+enum err real_get(struct statemachine *sm, struct linear_step *step, char text[32])
+{
+    struct kv_item item;
+    struct blob *buffer;
+    enum err err = statemachine_get(sm, kv_view_at(statemachine_revision(sm)), slice_text(step->key),
+                                    SIZE_MAX, &item, &buffer);
+    if (err == OK) {
+        step->value = text_of(item.value, text);
+        step->revision = item.revision;
+        step->version = item.version;
+    }
+    blob_unref(buffer);
+    return err;
+}
+
 static void record_results(struct real_op *op, const struct command_result *result,
                          struct linear_step *steps, char text[REAL_STEPS_MAX][32])
 {
     struct real_client *client = &real_world()->client[op->client];
     bool txn = op->kind == REAL_TXN; /* a comparison, and an operation in each branch */
     uint32_t first = !txn ? 0 : result->otherwise ? 2 : 1, n = txn ? 1 : op->n;
-    MUST(result->n == n, "a result has %u parts, the request %u", result->n, n);
+    MUST(result->n == op->n + txn, "a result has %u parts, the request %u", result->n, op->n);
+    MUST(!txn || result->results[result->otherwise ? 1 : 3].type == KV_SKIP, "both branches are applied");
     for (uint32_t i = first; i < first + n; i++) {
-        const struct kv_result *r = &result->results[i - first];
+        const struct kv_result *r = &result->results[i + (txn && i == 2)]; /* after the KV_SKIP */
+        struct kv_item item = { .value = r->value, .revision = r->revision, .version = r->version };
+        struct slice items = r->value;
         MUST(r->type == op->kv[i].type, "a result is of another operation");
+        client->revision[op->key[i]] = 0;
         if (r->type == KV_DELETE) {
             steps[i].found_known = true;
             steps[i].revision = result->revision;
-            steps[i].found = r->found;
-            client->revision[op->key[i]] = 0;
+            steps[i].found = r->deleted > 0;
+        }
+        if (r->type == KV_DELETE || (r->type == KV_GET && !kv_items_next(&items, &item)))
             continue;
-        }
-        if (r->type == KV_ADD || (r->type == KV_GET && r->found)) {
-            MUST(r->value.size < sizeof text[i], "a value that nobody wrote");
-            memcpy(text[i], r->value.data, r->value.size);
-            text[i][r->value.size] = '\0';
-            steps[i].value = text[i];
-        }
-        bool sets = r->type == KV_SET || r->type == KV_ADD;
-        if (sets || r->found) {
-            steps[i].revision = r->revision;
-            steps[i].version = r->version;
-        }
-        client->revision[op->key[i]] = sets || r->found ? r->revision : 0;
+        if (r->type != KV_SET)
+            steps[i].value = text_of(item.value, text[i]);
+        steps[i].revision = client->revision[op->key[i]] = item.revision;
+        steps[i].version = item.version;
     }
 }
 
@@ -186,22 +205,10 @@ static bool read_value(struct real_op *op)
     struct real_world *w = real_world();
     struct statemachine *sm = node_statemachine(w->node[op->node].node);
     struct linear_step step;
-    struct kv_item item;
     char text[32];
     steps_of(op, &step);
-    enum err err = statemachine_read_begin(sm);
-    if (err == OK)
-        err = statemachine_get(sm, op->kv[0].key, &item);
-    if (err == OK) {
-        MUST(item.value.size < sizeof text, "a value that nobody wrote");
-        memcpy(text, item.value.data, item.value.size);
-        text[item.value.size] = '\0';
-        step.value = text;
-        step.revision = item.revision;
-        step.version = item.version;
-    }
+    enum err err = real_get(sm, &step, text);
     uint64_t revision = statemachine_revision(sm);
-    statemachine_read_end(sm);
     if (err != OK && err != ERR_KEY_NOT_FOUND) { /* as any reader must; does not return */
         struct node *node = w->node[op->node].node;
         next_soon(w, op->client);
@@ -281,7 +288,7 @@ static void fill_comparison(struct real_world *w, struct real_op *op)
 {
     bool exists = sim_below(&w->random, 2) == 0;
     op->key[0] = sim_below(&w->random, w->options.keys);
-    op->kv[0] = (struct kv_op){ .type = KV_COMPARE, .key = slice_text(w->key[op->key[0]]), .relation = RELATION_EQ,
+    op->kv[0] = (struct kv_op){ .type = KV_GUARD, .key = slice_text(w->key[op->key[0]]), .relation = RELATION_EQ,
                                 .aspect = exists ? ASPECT_EXISTS : ASPECT_VERSION,
                                 .number = sim_below(&w->random, exists ? 2 : 5) };
 }
@@ -348,14 +355,8 @@ static void prepare(struct real_world *w, struct real_op *op, uint32_t node, uin
     if (is_read(op))
         return;
     op->op.write.local_only = w->options.local_only;
-    if (op->kind == REAL_TXN || op->kind == REAL_COUNT) {
-        uint32_t n_if = op->kind == REAL_TXN;
-        op->op.write.command = blob_new(command_txn_size(op->kv, op->n));
-        command_encode_txn(op->kv, n_if, 1, n_if, op->op.write.command->data);
-        return;
-    }
-    op->op.write.command = blob_new(command_batch_size(op->kv, op->n));
-    command_encode_batch(op->kv, op->n, op->op.write.command->data);
+    op->op.write.command = op->kind == REAL_TXN ? command_encode_txn(op->kv, 1, 1, 1)
+                                                : command_encode_program(op->kv, op->n);
 }
 
 static uint32_t pick_node(struct real_world *w)
@@ -491,9 +492,8 @@ bool real_write_one(struct real_world *w, uint32_t node, bool *flag)
     struct last_write *last = memory_new(sizeof *last);
     last->done = flag;
     last->op = (struct op){ .type = OP_WRITE, .deadline_ms = real_local_ms(&w->node[node]) + 1000,
-                            .write.command = blob_new(command_batch_size(&kv, 1)), .done = last_done,
+                            .write.command = command_encode_program(&kv, 1), .done = last_done,
                             .user = last };
-    command_encode_batch(&kv, 1, last->op.write.command->data);
     node_submit(w->node[node].node, &last->op);
     real_turn(w, node);
     return true;

@@ -5,6 +5,8 @@
 
 #include <inttypes.h>
 
+enum { VERIFY_ENTRIES = 32 }; /* between two verifications, which read the whole history */
+
 /* ---- entries */
 
 struct query {
@@ -84,25 +86,15 @@ void real_check_commit(struct real_world *w, struct real_node *m)
     m->commit = node->commit;
 }
 
-static void mix(void *arg, const struct kv_item *item)
-{
-    uint64_t *sum = arg;
-    uint64_t numbers[3] = { item->revision, item->create_revision, item->version };
-    *sum = checksum(*sum, item->key);
-    *sum = checksum(*sum, item->value);
-    *sum = checksum(*sum, slice_of(numbers, sizeof numbers));
-}
-
+/* Of the revision at the applied index. */
 uint64_t real_digest(struct statemachine *sm)
 {
-    struct list_query query = { .limit = PAGE_KEYS_MAX };
-    struct list_result result;
+    struct list_result result = { 0 };
     struct member_info members[MEMBERS_MAX];
-    uint64_t sum = statemachine_revision(sm);
-    if (statemachine_read_begin(sm) != OK)
-        return 0;
-    enum err err = statemachine_list(sm, &query, mix, &sum, &result);
-    statemachine_read_end(sm);
+    uint64_t sum = statemachine_applied_revision(sm), work = UINT64_MAX;
+    enum err err = statemachine_list(sm, kv_view_at(sum), &(struct list_query){ 0 }, &result, &work);
+    sum = checksum(sum, kv_page_slice(&result.items));
+    list_result_clear(&result);
     uint32_t n = statemachine_members(sm, members);
     for (uint32_t i = 0; i < n; i++)
         sum = checksum(sum ^ members[i].id, members[i].http_addr);
@@ -114,14 +106,13 @@ static void check_digest(struct real_world *w, struct real_node *m)
 {
     struct statemachine *sm = m->node->sm;
     raft_index applied = statemachine_applied(sm);
-    uint64_t digest = statemachine_digest(sm), walked;
+    uint64_t digest = statemachine_digest(sm);
     MUST(w->reported[applied] == 0 || w->reported[applied] == digest,
          "I5: n%u reports another digest than others after entry %" PRIu64, m->self + 1, applied);
     w->reported[applied] = digest;
-    if (statemachine_walk_digest(sm, &walked) == OK)
-        MUST(walked == digest, "I5: n%u keeps a digest that is not its state's", m->self + 1);
-    else
-        MUST(m->corrupted, "the state of n%u cannot be read", m->self + 1);
+    if (m->applied == 0 || m->applied / VERIFY_ENTRIES != applied / VERIFY_ENTRIES)
+        MUST(statemachine_verify(sm) == OK || m->corrupted,
+             "I5: the state of n%u does not agree with itself or its digest", m->self + 1);
 }
 
 /* I5: the same entries make the same state. */
@@ -135,16 +126,17 @@ static void check_state(struct real_world *w, struct real_node *m)
          "n%u has a state on disk that is newer than its log", m->self + 1);
     MUST(statemachine_divergence(sm) == DIVERGENCE_NONE, "I5: n%u finds that its state differs", m->self + 1);
     if (!node_is_catching_up(m->node)) {
-        MUST(applied >= m->shown, "I23: n%u shows entry %" PRIu64 " after entry %" PRIu64,
-             m->self + 1, applied, m->shown);
-        m->shown = applied;
+        MUST(statemachine_readable(sm) >= m->shown, "I23: n%u shows entry %" PRIu64 " after entry %" PRIu64,
+             m->self + 1, statemachine_readable(sm), m->shown);
+        m->shown = statemachine_readable(sm);
     }
     if (applied == m->applied)
         return;
+    if (!mutant("applied-differently"))
+        check_digest(w, m);
     m->applied = applied;
     if (mutant("applied-differently"))
         return; /* what the nodes find for themselves */
-    check_digest(w, m);
     uint64_t digest = real_digest(sm);
     MUST(digest != 0 || m->corrupted, "the state of n%u cannot be read", m->self + 1);
     if (digest == 0)

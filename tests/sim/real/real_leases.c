@@ -57,7 +57,7 @@ static void done(struct op *op)
 
 void real_leases_committed(struct real_world *w, const struct record *record)
 {
-    static struct kv_op ops[BATCH_OPS_MAX];
+    static struct kv_op ops[PROGRAM_OPS_MAX];
     struct command command;
     if (!w->options.leases || record->kind != RAFT_DATA || command_decode(record->payload, ops, &command) != OK ||
         command.type != COMMAND_END_LEASE)

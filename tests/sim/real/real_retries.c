@@ -70,7 +70,7 @@ static void answered(struct real_world *w, const struct copy *copy)
     else if (client->hold != NULL)
         client->hold = NULL;
     else if (!result->otherwise)
-        take_lock(w, client, result->results[0].revision);
+        take_lock(w, client, result->results[1].revision);
 }
 
 static void done(struct op *op)
@@ -93,7 +93,7 @@ static struct blob *command_of(const struct real_world *w, uint32_t client_id)
     struct client *client = &clients[client_id];
     struct slice lock = slice_text("locks/l");
     struct kv_op ops[] = {
-        { .type = KV_COMPARE, .key = lock, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ },
+        { .type = KV_GUARD, .key = lock, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ },
         { .type = KV_SET, .key = lock, .lease = ++last_lease, .ttl_ms = LEASE_TTL_MIN_MS },
     };
     uint32_t n_if = client_id >= COUNTERS;
@@ -109,8 +109,7 @@ static struct blob *command_of(const struct real_world *w, uint32_t client_id)
     char key[NAME_SIZE];
     snprintf(key, sizeof key, "%" PRIu64, client->request);
     struct idempotency idempotency = { slice_text(key), slice_text(client->done), client_id, 3600 * 1000 };
-    struct blob *txn = blob_new(command_txn_size(ops, n_if + 1));
-    command_encode_txn(ops, n_if, 1, 0, txn->data);
+    struct blob *txn = command_encode_txn(ops, n_if, 1, 0);
     struct blob *command = command_encode_idempotent(&idempotency, blob_slice(txn));
     blob_unref(txn);
     return command;

@@ -225,7 +225,7 @@ static void corrupt(struct real_world *w, uint32_t i, bool state)
         return;
     if (state) {
         uint32_t key = sim_below(&w->random, w->options.keys);
-        done = memory_disk_corrupt_state(m->disk, TABLE_KV, slice_text(w->key[key]), bit);
+        done = memory_disk_corrupt_state(m->disk, TABLE_KEYS, slice_text(w->key[key]), bit);
     } else {
         raft_index index = 1 + sim_below(&w->random, (uint32_t)m->disk->log.last);
         done = memory_disk_corrupt_log(m->disk, index, bit);
@@ -586,24 +586,16 @@ static void read_all(struct real_world *w)
     while (!is_healthy(w, i) || !real_is_member(w, i) || w->node[i].applied != w->committed)
         i++;
     struct statemachine *sm = w->node[i].node->sm;
-    MUST(statemachine_read_begin(sm) == OK, "the state cannot be read");
     for (uint32_t key = 0; key < w->options.keys; key++) {
-        struct kv_item item;
         char text[32] = "";
         struct linear_step step = { .kind = LINEAR_GET, .key = w->key[key], .revision = LINEAR_NOT_KNOWN,
                                     .version = LINEAR_NOT_KNOWN };
         struct linear_op op = { .process = 99, .call = ++w->sequence, .n = 1, .steps = &step };
         op.end = ++w->sequence;
-        if (statemachine_get(sm, slice_text(w->key[key]), &item) == OK) {
-            MUST(item.value.size < sizeof text, "a value that nobody wrote");
-            memcpy(text, item.value.data, item.value.size);
-            step.value = text;
-            step.revision = item.revision;
-            step.version = item.version;
-        }
+        enum err err = real_get(sm, &step, text);
+        MUST(err == OK || err == ERR_KEY_NOT_FOUND, "the state cannot be read");
         linear_add(w->history, &op);
     }
-    statemachine_read_end(sm);
 }
 
 void real_run_seed(uint64_t seed, uint64_t *coverage)

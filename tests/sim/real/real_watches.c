@@ -35,52 +35,66 @@ static void compare(const struct real_world *w, uint64_t revision, uint32_t key)
              truth[revision].touched[key] ? "changes" : "does not change", w->key[key]);
 }
 
-/* Returns a hash of the changes, and notes which keys they touch. */
-static uint64_t hash_changes(const struct real_world *w, const struct blob *part, bool touched[REAL_KEYS_MAX])
+/* Takes the changes of one revision off the page.  Returns the revision; 0 at the end. */
+static uint64_t next_revision(const struct real_world *w, const struct kv_page *page, size_t *at,
+                              uint64_t *hash, bool touched[REAL_KEYS_MAX])
 {
     struct kv_change change;
-    uint64_t hash = 1;
-    for (size_t at = 0; changes_next(blob_slice(part), &at, &change);) {
-        hash = checksum(hash + change.exists, change.key);
-        hash = checksum(hash + change.before.revision, change.after.value);
+    uint64_t revision = 0;
+    size_t from = *at;
+    memset(touched, 0, REAL_KEYS_MAX * sizeof *touched);
+    for (size_t next = *at; kv_page_next_change(page, &next, &change); *at = next) {
+        if (revision != 0 && change.item.revision != revision)
+            break;
+        revision = change.item.revision;
         for (uint32_t k = 0; k < w->options.keys; k++)
-            touched[k] = touched[k] || slice_equal(change.key, slice_text(w->key[k]));
+            touched[k] = touched[k] || slice_equal(change.item.key, slice_text(w->key[k]));
     }
-    return hash;
+    if (revision != 0)
+        *hash = checksum(1, slice_of(page->bytes + from, *at - from));
+    return revision;
 }
 
-static void see_all(struct real_world *w, const struct query *query, uint64_t revision, const struct blob *part)
+static void see_revision(struct real_world *w, const struct query *query, uint64_t revision, uint64_t hash,
+                         const bool touched[REAL_KEYS_MAX])
 {
     uint64_t *next = &watchers[query->client_id].next;
-    MUST(*next == 0 || revision == *next, "I20: n%u reports revision %" PRIu64 " to a watcher that expects %" PRIu64, query->node + 1, revision,
-         *next);
-    bool touched[REAL_KEYS_MAX] = { false };
-    uint64_t hash = hash_changes(w, part, touched);
+    MUST(revision == *next, "I20: n%u reports revision %" PRIu64 " to a watcher that expects %" PRIu64,
+         query->node + 1, revision, *next);
     MUST(truth[revision].hash == 0 || truth[revision].hash == hash, "I20: n%u reports other changes in revision %" PRIu64,
          query->node + 1, revision);
     truth[revision].hash = hash;
-    memcpy(truth[revision].touched, touched, sizeof touched);
+    memcpy(truth[revision].touched, touched, sizeof truth[revision].touched);
     for (uint32_t k = 0; k < w->options.keys; k++)
         compare(w, revision, k);
     *next = revision + 1;
     w->coverage[REAL_WATCHED]++;
 }
 
+static void see_all(struct real_world *w, const struct query *query)
+{
+    bool touched[REAL_KEYS_MAX];
+    uint64_t revision, hash;
+    for (size_t at = 0; (revision = next_revision(w, &query->op.watch.changes, &at, &hash, touched)) != 0;)
+        see_revision(w, query, revision, hash, touched);
+}
+
 /* All from `from` on, up to what the watch has scanned, was changed in these revisions, and in no
  * other. */
 static void see_key(struct real_world *w, const struct query *query, uint64_t from, uint32_t key)
 {
-    uint32_t i = 0;
-    for (uint64_t revision = from; revision < query->watch.revision && revision < REAL_LOG_MAX; revision++) {
-        struct changes_head head = { 0 };
-        if (i < query->op.watch.parts.n)
-            changes_read_head(blob_slice(query->op.watch.parts.at[i]), &head);
+    const struct kv_page *page = &query->op.watch.changes;
+    bool touched[REAL_KEYS_MAX];
+    size_t at = 0;
+    uint64_t hash, changed = next_revision(w, page, &at, &hash, touched);
+    for (uint64_t revision = from; revision < query->watch.next.revision && revision < REAL_LOG_MAX; revision++) {
         truth[revision].claimed[key] = true;
-        truth[revision].claim[key] = head.at.revision == revision;
-        i += head.at.revision == revision;
+        truth[revision].claim[key] = changed == revision;
+        if (changed == revision)
+            changed = next_revision(w, page, &at, &hash, touched);
         compare(w, revision, key);
     }
-    MUST(i == query->op.watch.parts.n, "I20: n%u repeats a revision, or reports one that it has passed", query->node + 1);
+    MUST(changed == 0, "I20: n%u repeats a revision, or reports one that it has passed", query->node + 1);
 }
 
 static void plan_next(struct real_world *w, uint32_t client_id)
@@ -97,17 +111,14 @@ static void done(struct op *op)
     uint64_t *next = &watchers[query->client_id].next, from = *next;
     watchers[query->client_id].busy = false;
     if (!m->dying && m->boot_id == query->boot_id && op->err == OK) {
-        for (uint32_t i = 0; i < op->watch.parts.n && query->client_id < ALL_KEYS; i++) {
-            struct changes_head head = { 0 };
-            changes_read_head(blob_slice(op->watch.parts.at[i]), &head);
-            see_all(w, query, head.at.revision, op->watch.parts.at[i]);
-        }
-        if (query->client_id >= ALL_KEYS)
+        if (query->client_id < ALL_KEYS)
+            see_all(w, query);
+        else
             see_key(w, query, from, query->client_id % w->options.keys);
-        MUST(watch->revision >= from, "I20: n%u goes back to revision %" PRIu64, query->node + 1, watch->revision);
-        MUST(query->client_id >= ALL_KEYS || watch->revision == *next, "I20: n%u has passed revision %" PRIu64 " without reporting it",
+        MUST(watch->next.revision >= from, "I20: n%u goes back to revision %" PRIu64, query->node + 1, watch->next.revision);
+        MUST(query->client_id >= ALL_KEYS || watch->next.revision == *next, "I20: n%u has passed revision %" PRIu64 " without reporting it",
              query->node + 1, *next);
-        *next = watch->revision;
+        *next = watch->next.revision;
     } else if (!m->dying && m->boot_id == query->boot_id && op->err == ERR_COMPACTED) {
         MUST(op->watch.oldest > from, "I20: n%u has revision %" PRIu64 " and refuses it", query->node + 1, from);
         *next = op->watch.oldest;
@@ -120,7 +131,7 @@ static void done(struct op *op)
 uint64_t real_history_bytes(const struct real_world *w)
 {
     /* It is a part of snapshots, and they must arrive in time. */
-    return w->options.watches && w->seed % 2 == 0 ? HISTORY_PARTS * (uint64_t)w->options.snapshot_chunk : 0;
+    return HISTORY_PARTS * (uint64_t)w->options.snapshot_chunk;
 }
 
 void real_watches_begin(struct real_world *w)
@@ -143,7 +154,7 @@ void real_watches_next(struct real_world *w, uint32_t client_id)
     const char *key = w->key[client_id % w->options.keys];
     struct query *query = memory_new(sizeof *query);
     *query = (struct query){ .node = node, .boot_id = w->node[node].boot_id, .client_id = client_id };
-    query->watch.revision = watchers[client_id].next;
+    query->watch.next.revision = watchers[client_id].next;
     if (client_id >= ALL_KEYS) { /* a key ends before the same with a zero behind it */
         query->watch.lower = slice_text(key);
         query->watch.upper = slice_of(key, strlen(key) + 1);
