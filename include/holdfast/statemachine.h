@@ -113,7 +113,8 @@ void statemachine_flushed(struct statemachine *sm, struct state_job *job);
  *
  * A view (kv.h) must not be beyond kv_view_at(statemachine_revision) (ASSERT).  These functions
  * return ERR_COMPACTED for a view before kv_view_at(statemachine_horizon).  It is up to the caller
- * to refuse a *new* read before statemachine_compacted, so that no answer depends on the sweep. */
+ * to refuse a *new* read before statemachine_compacted, so that no answer depends on the sweep.
+ * Inside the revision of an unfinished entry, only the views of its deferred reads are valid. */
 
 /* OK or ERR_KEY_NOT_FOUND.  The item borrows `key`.  Its value is in *buffer, which the caller
  * owns, unless it is larger than `value_max`: then it is left out, and *buffer is NULL. */

@@ -151,21 +151,24 @@ static bool parse_removed(struct statemachine *sm, struct slice text)
     return true;
 }
 
-/* 0: the row is absent, or not a version that this program supports. */
-static uint16_t load_version(struct statemachine *sm)
+/* Version 0: the row is absent, or not a version that this program supports. */
+static enum err load_version(struct statemachine *sm, uint16_t *out)
 {
     struct slice text;
     uint64_t version;
     enum err err = tables_get_text(&sm->mvcc.tables, META_CLUSTER_VERSION, &text);
     bool valid = err == OK && text_read_number(text, &version);
-    return valid && version <= cluster_version_supported() ? (uint16_t)version : 0;
+    *out = valid && version <= cluster_version_supported() ? (uint16_t)version : 0;
+    return err == ERR_NOT_FOUND ? OK : err;
 }
 
 enum err configuration_load(struct statemachine *sm)
 {
     struct slice text;
-    uint16_t version = load_version(sm);
-    enum err err = tables_get_text(&sm->mvcc.tables, ROW, &text);
+    uint16_t version;
+    enum err err = load_version(sm, &version);
+    if (err == OK)
+        err = tables_get_text(&sm->mvcc.tables, ROW, &text);
     if (err == ERR_NOT_FOUND)
         return OK;
     if (err == OK &&

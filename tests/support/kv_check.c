@@ -314,6 +314,8 @@ struct checked_read read_random(struct kv_random *random, const struct model *mo
                                             READ_LIST, READ_LIST, READ_CHANGES, READ_PROGRAM };
     struct checked_read read = { .type = types[random_below(random, 8)] };
     read.view = random_view(random, model, statemachine_horizon(sm), revision);
+    if (read.view.revision > statemachine_applied_revision(sm))
+        read.view.sub = 0;
     if (read.type == READ_GET) {
         read.key = random_key(random);
         read.value_max = random_one_in(random, 4) ? random_below(random, 20) : SIZE_MAX;

@@ -10,6 +10,9 @@
 #include "tests/storage/harness.h"
 #include "tests/support/kv_check.h"
 
+#include <holdfast/log.h>
+#include <holdfast/node.h>
+
 #include <inttypes.h>
 
 enum { REPLICAS = 3, READS = 6, ENTRIES = 400, PARTS_MAX = 1000 * 1000 };
@@ -209,6 +212,16 @@ static void read_deferred_results(struct world *world, struct replica *replica,
     }
 }
 
+/* A follower may get the leader's result while it is still deleting the entry's last range. */
+static void read_results_early(struct world *world, struct replica *replica,
+                               const struct entry *entry)
+{
+    static struct kv_result results[PROGRAM_OPS_MAX];
+    struct command_result result;
+    EXPECT_EQ(result_decode(blob_slice(entry->wanted), results, &result), OK);
+    read_deferred_results(world, replica, entry, &result);
+}
+
 /* ---- applying */
 
 static void apply_part(struct world *world, struct replica *replica)
@@ -223,6 +236,8 @@ static void apply_part(struct world *world, struct replica *replica)
     EXPECT_EQ(statemachine_applied(sm), entry->record.index - !done);
     EXPECT(!done || !statemachine_is_applying(sm));
     replica->in_entry = !done;
+    if (!done && statemachine_readable(sm) == entry->record.index)
+        read_results_early(world, replica, entry);
     if (!done)
         return;
     check_result(&world->model, entry->record.payload, blob_slice(entry->wanted), &result);
@@ -349,7 +364,8 @@ static void install_snapshot(struct world *world, struct replica *replica)
     EXPECT_EQ(info.revision, world->log[info.index].revision);
     EXPECT_EQ(info.keys, world->log[info.index].keys);
     EXPECT_EQ(info.digest, world->log[info.index].digest);
-    EXPECT_EQ(snapshot_verify(&replica->stores), OK);
+    struct snapshot_job verify = { .type = SNAPSHOT_VERIFY, .checks = &node_state_checks };
+    EXPECT_EQ(snapshot_do(&replica->stores, &verify), OK);
     snapshot_install(&replica->stores, &info, 1);
     load(world, replica);
     EXPECT_EQ(statemachine_applied(replica->sm), info.index);
@@ -442,7 +458,7 @@ static void expect_only_live_rows(struct world *world)
         EXPECT_EQ(count_rows(store, TABLE_KEYS), keys);
         EXPECT_EQ(count_rows(store, TABLE_REVISIONS), keys);
         EXPECT_EQ(count_rows(store, TABLE_DELETED), 0);
-        EXPECT(count_rows(store, TABLE_VERSIONS) <= keys - (keys == 1));
+        EXPECT_EQ(count_rows(store, TABLE_VERSIONS), 0);
         EXPECT(count_rows(store, TABLE_LEASE_KEYS) < keys);
         EXPECT_EQ(statemachine_history_bytes(world->replicas[i].sm), 0);
         EXPECT_EQ(statemachine_unswept_bytes(world->replicas[i].sm), 0);
@@ -484,6 +500,14 @@ static void world_free(struct world *world)
     free(world);
 }
 
+static uint64_t count_changes(const struct model *model, struct slice key)
+{
+    uint64_t n = 0;
+    for (size_t i = 0; i < model->n_changes; i++)
+        n += slice_equal(model->changes[i].item.key, key);
+    return n;
+}
+
 static void run(uint64_t seed, enum kind kind, bool tiny_budgets)
 {
     struct world *world = world_new(seed, kind, tiny_budgets);
@@ -493,7 +517,7 @@ static void run(uint64_t seed, enum kind kind, bool tiny_budgets)
             take_turn(world, &world->replicas[i]);
     }
     settle(world);
-    seen.hot_keys += world->model.n_changes > 200 * world->model.n_keys;
+    seen.hot_keys += count_changes(&world->model, blob_slice(world->random.keys[0])) > 300;
     expect_only_live_rows(world);
     append(world, program_of(op_delete_prefix("")));
     expect_only_live_rows(world);
@@ -548,6 +572,7 @@ int main(void)
         replicas_match_the_model_with_a_budget_of_one,
         replicas_match_the_model_on_lmdb,
     };
+    log_set_level(LOG_LEVEL_ERROR);
     double timeout = 300 + 5 * (double)number_from("HOLDFAST_MODEL_SEEDS", 0);
     return run_tests("against the model", tests, sizeof tests / sizeof tests[0], timeout);
 }
