@@ -1,7 +1,7 @@
 """The same random requests to a real etcd and to a follower of Holdfast: every response, error and
 event must be the same.
 
-HOLDFAST_ETCD_REQUESTS: how many (1,500)."""
+HOLDFAST_ETCD_REQUESTS: how many (1,500).  A tenth as many are on long keys, large values and many keys."""
 import json
 import random
 import shutil
@@ -9,7 +9,7 @@ import subprocess
 import unittest
 
 from support.cluster import Cluster, Connection, env_int, main, wait_for
-from support.grpc_client import COMPACT, DELETE, GRANT, PUT, RANGE, REVOKE, TXN, WATCH, Channel, Status
+from support.grpc_client import COMPACT, DELETE, GRANT, PUT, RANGE, REVOKE, TIME_TO_LIVE, TXN, WATCH, Channel, Status
 
 REQUESTS = env_int("HOLDFAST_ETCD_REQUESTS", 1500)
 # Few enough for etcd's sorting to be stable.
@@ -23,8 +23,8 @@ def some(chance, **fields):
 
 
 class Requests:
-    def __init__(self):
-        self.latest = 1
+    def __init__(self, latest=1):
+        self.latest = latest
 
     def revision(self):
         return max(1, self.latest + 1 - random.randrange(12))
@@ -82,6 +82,41 @@ class Requests:
             (COMPACT, {"revision": self.revision()})], [15, 10, 30, 35, 4, 2, 2, 1, 1])[0]
 
 
+class LargeRequests(Requests):
+    """Ranges, revisions and leases of several pages.  No compaction, so that events keep `prev_kv`."""
+    SLOTS = 2000
+
+    @staticmethod
+    def key(slot):
+        """A tenth of the keys are long and differ only at their ends."""
+        padding = [0, 0, 0, 0, 0, 0, 0, 0, 600, 8192 - 8][slot // 20 % 10]
+        return b"m/%03d" % (slot // 20) + b"k" * padding + b"%03d" % (slot % 20)
+
+    def keys(self):
+        first = random.randrange(self.SLOTS)
+        return {"key": self.key(first), **some(0.8, range_end=self.key(first + random.randrange(self.SLOTS)))}
+
+    def range(self):
+        # etcd's order of equal fields is arbitrary, but all values differ.
+        request = {**super().range(), **some(0.3, limit=random.randrange(600))}
+        return {**request, "sort_target": random.choice([0, 0, 4]) if request["sort_order"] else 0}
+
+    def put(self):
+        size = random.choice([8, 8, 5000, 70_000, 300_000])
+        return {"key": self.key(random.randrange(self.SLOTS)), "value": random.randbytes(size), **some(0.5, prev_kv=1)}
+
+    def next(self):
+        lease, first = random.choice(LEASES), random.randrange(self.SLOTS - 128)
+        many = [{"request_put": {"key": self.key(slot), "value": random.randbytes(random.choice([8, 3000])), "lease": lease}}
+                for slot in range(first, first + 128)]
+        return random.choices([
+            (TXN, {"success": many}), (TXN, self.txn(2)), (PUT, self.put()), (DELETE, self.delete()),
+            (PUT, {**self.put(), "value": random.randbytes(1_400_000)}),
+            (RANGE, self.range()), (RANGE, {**self.range(), "revision": self.revision()}),
+            (GRANT, {"ID": lease, "TTL": 9999}), (REVOKE, {"ID": lease}), (TIME_TO_LIVE, {"ID": lease, "keys": 1})],
+            [35, 12, 10, 3, 2, 15, 8, 3, 1, 4])[0]
+
+
 def without_ids(response):
     if "header" in response:
         response["header"] = response["header"]["revision"]
@@ -90,9 +125,21 @@ def without_ids(response):
 
 def outcome(channel, method, request):
     try:
-        return without_ids(channel.call(method, **request))
+        response = without_ids(channel.call(method, **request))
     except Status as status:
         return status.args
+    if method == TIME_TO_LIVE:
+        response.update(TTL=response["TTL"] > 0, keys=sorted(response.get("keys", [])))
+    return response
+
+
+def abridged(message):
+    """With hashes for long keys and values, so that a difference is readable."""
+    if isinstance(message, dict):
+        return {name: abridged(value) for name, value in message.items()}
+    if isinstance(message, list):
+        return [abridged(each) for each in message]
+    return (message[:8], len(message), hash(message)) if isinstance(message, bytes) and len(message) > 32 else message
 
 
 def events_until_end(watch):
@@ -117,24 +164,27 @@ class SameAsEtcd(unittest.TestCase):
         wait_for("etcd serves", lambda: subprocess.call(["curl", "-fso/dev/null", f"{url}/health"]) == 0, 60)
         return port
 
-    def compare_grpc(self, ours, theirs):
-        requests, refused = Requests(), 0
-        watches = [channel.open(WATCH).send(create_request={"key": b"\0", "range_end": b"\0"})
+    def compare_grpc(self, ours, theirs, requests, n, **watched):
+        refused = 0
+        watches = [channel.open(WATCH).send(create_request={"key": b"\0", "range_end": b"\0", **watched})
                    for channel in (ours, theirs)]
         self.assertEqual(*(without_ids(watch.receive()) for watch in watches))
-        for _ in range(REQUESTS):
+        for _ in range(n):
             method, request = requests.next()
             got = outcome(ours, method, request)
             refused += isinstance(got, tuple)
             if isinstance(got, tuple) and "duplicate key" in got[1]:
                 continue # etcd overlooks some, and then changes a key twice in one revision
-            self.assertEqual(got, outcome(theirs, method, request), f"{method.path} {request}")
+            self.assertEqual(abridged(got), abridged(outcome(theirs, method, request)),
+                             f"{method.path} {abridged(request)}")
             requests.latest = got["header"] if isinstance(got, dict) else requests.latest
-        self.assertLess(refused, REQUESTS / 3)
+        self.assertLess(refused, n / 3)
         for channel in (ours, theirs):
             channel.call(PUT, key=b"end")
         for got, wanted in zip(*map(events_until_end, watches), strict=True):
-            self.assertEqual(got, wanted)
+            self.assertEqual(abridged(got), abridged(wanted))
+        for watch in watches:
+            watch.cancel()
 
     def compare_json(self, ports):
         connections = [Connection(port, 30) for port in ports]
@@ -158,11 +208,17 @@ class SameAsEtcd(unittest.TestCase):
     def test_random_requests_get_the_same_responses_and_events_as_from_etcd(self):
         with Cluster(3, "--election-timeout=3000-4000ms", "--timeout=30s") as cluster:
             ports = [self.start_etcd(cluster), cluster.followers()[0].http_port][::-1]
-            channels = [Channel(("127.0.0.1", port)) for port in ports]
+            channels = [Channel(("127.0.0.1", port), flow_control=True) for port in ports]
             for channel in channels:
                 self.addCleanup(channel.close)
-            self.compare_grpc(*channels)
+            self.compare_grpc(*channels, Requests(), REQUESTS)
             self.compare_json(ports)
+            for channel in channels:
+                channel.call(DELETE, key=b"\0", range_end=b"\0")
+                for lease in LEASES:
+                    outcome(channel, GRANT, {"ID": lease, "TTL": 9999})
+            large = LargeRequests(latest=channels[0].call(RANGE, key=b"a")["header"]["revision"])
+            self.compare_grpc(*channels, large, REQUESTS // 10, prev_kv=1)
 
 
 if __name__ == "__main__":

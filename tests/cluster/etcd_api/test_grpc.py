@@ -2,34 +2,11 @@
 import itertools
 import struct
 import threading
-import unittest
 
 from support import grpc_client as g, overload
 from support.cluster import STABLE_LEADER, Cluster, SharedCluster, main, wait_for
+from support.etcd_channels import WithChannels, under
 from support.hostile import CHECK_MEMORY, MIB, private_bytes
-
-
-class WithChannels(unittest.TestCase):
-    def connect(self, node=None, **options):
-        channel = g.Channel(("127.0.0.1", (node or self.cluster.nodes[0]).http_port), **options)
-        self.addCleanup(channel.close)
-        return channel
-
-    def assert_ends(self, stream, code, text):
-        with self.assertRaises(g.Status) as ended:
-            stream.receive()
-        self.assertEqual(ended.exception.args[0], code, ended.exception)
-        self.assertIn(text, ended.exception.args[1])
-
-    def watch(self, channel, *requests, **metadata):
-        stream = channel.open(g.WATCH, **metadata)
-        for request in requests:
-            self.assertTrue(stream.send(create_request=request).receive()["created"])
-        return stream
-
-
-def under(prefix):
-    return {"key": prefix + b"/", "range_end": prefix + b"0"}
 
 
 class OneNode(WithChannels, SharedCluster):
@@ -145,15 +122,10 @@ class OneNode(WithChannels, SharedCluster):
         channel.call(g.UNLOCK, key=holder["key"])
         self.assertEqual(retry.receive()["key"], b"r/%x" % lease)
 
-    def test_a_lease_key_limit_is_enforced_and_large_responses_are_handled(self):
-        channel = self.connect()
+    def test_a_lease_of_the_rest_api_has_an_id_for_etcd(self):
         lease = int(self.cluster.nodes[0].request("POST", "/leases", '{"ttl":"1h"}').json()["lease"], 16)
         self.assertLess(lease, 1 << 63, "etcdctl takes no negative id")
-        channel.call(g.TXN, success=[{"request_put": {"key": b"f/%d" % i, "lease": lease}} for i in range(1000)])
-        self.assert_ends(channel.start(g.PUT, key=b"f/more", lease=lease), 3, "too large")
-        for i in range(18):
-            channel.call(g.PUT, key=b"f/%d" % i, lease=lease, value=bytes(MIB))
-        self.assertEqual(len(channel.call(g.RANGE, **under(b"f"))["kvs"]), 1000)
+        self.assertEqual(self.connect().call(g.TIME_TO_LIVE, ID=lease)["grantedTTL"], 3600)
 
     def test_no_http1_request_is_served_after_the_http2_preface(self):
         node, channel = self.cluster.nodes[0], self.connect()
@@ -201,18 +173,6 @@ class OneNode(WithChannels, SharedCluster):
                 other.close()
                 written.receive()
         self.assertEqual(channel.call(g.RANGE, key=b"gone")["kvs"][0]["version"], 30)
-
-    def test_a_response_counts_against_the_memory_limit_until_it_is_read(self):
-        self.connect().call(g.PUT, key=b"tail", value=bytes(MIB))
-        channel = self.connect(window=MIB)
-        for _ in range(200):
-            stream = channel.start(g.RANGE, key=b"tail")
-            while stream.status is None and len(stream.input) < MIB:
-                channel.read_frame()
-            stream.input.clear()
-        self.assertIsNotNone(stream.status, "200 MiB were held")
-        channel.close()
-        wait_for("the memory is released", lambda: self.cluster.nodes[0].get("tail").status == 200)
 
     def test_previous_values_cost_little_more_than_events(self):
         channel, costs = self.connect(), []
@@ -274,6 +234,8 @@ class Termination(WithChannels):
             self.assert_ends(watch, 14, "etcdserver: no leader")
             self.assert_ends(channel.open(g.PUT, hasleader="true").send(key=b"a"), 14, "no leader")
             self.assertEqual(channel.call(g.RANGE, key=b"ready", serializable=1)["count"], 1)
+            txn = channel.call(g.TXN, success=[{"request_range": {"key": b"r", "range_end": b"s", "serializable": 1}}])
+            self.assertEqual(txn["responses"][0]["response_range"]["count"], 1)
 
 
 if __name__ == "__main__":

@@ -25,6 +25,7 @@ WATCH = Method("/etcdserverpb.Watch/Watch", "WatchRequest", "WatchResponse")
 GRANT = Method("/etcdserverpb.Lease/LeaseGrant", "GrantRequest", "LeaseResponse")
 REVOKE = Method("/etcdserverpb.Lease/LeaseRevoke", "Lease", "Done")
 KEEP = Method("/etcdserverpb.Lease/LeaseKeepAlive", "Lease", "LeaseResponse")
+TIME_TO_LIVE = Method("/etcdserverpb.Lease/LeaseTimeToLive", "Lease", "LeaseResponse")
 LOCK = Method("/v3lockpb.Lock/Lock", "LockRequest", "LockResponse")
 UNLOCK = Method("/v3lockpb.Lock/Unlock", "UnlockRequest", "Done")
 CAMPAIGN = Method("/v3electionpb.Election/Campaign", "LockRequest", "CampaignResponse")
@@ -139,13 +140,16 @@ class Stream:
     def __init__(self, channel, method, number):
         self.channel, self.method, self.id = channel, method, number
         self.input, self.status = bytearray(), None
+        self.credit = 0 # besides the server's initial window
 
     def send(self, **message):
         return self.send_bytes(prefixed(encode(self.method.request, message)))
 
     def send_bytes(self, data):
         for at in range(0, len(data), 16384):
-            self.channel.write(DATA, 0, self.id, data[at:at + 16384])
+            part = data[at:at + 16384]
+            self.channel.take_credit(self, len(part))
+            self.channel.write(DATA, 0, self.id, part)
         return self
 
     def end(self):
@@ -169,9 +173,10 @@ class Stream:
 
 
 class Channel:
-    """One connection.  A stream gets `window` bytes, and more only after `widen`."""
+    """One connection.  A stream gets `window` bytes, and more only after `widen`.  The server's own
+    windows are ignored, unless `flow_control` is set."""
 
-    def __init__(self, address, timeout=30.0, window=WIDE, tls=None):
+    def __init__(self, address, timeout=30.0, window=WIDE, tls=None, flow_control=False):
         self.socket = socket.create_connection(address, timeout * PATIENCE)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls is not None:
@@ -180,6 +185,8 @@ class Channel:
                             frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", WIDE)))
         self.file = self.socket.makefile("rb")
         self.streams, self.next_id, self.going_away = {}, 1, False
+        self.flow_control, self.credit, self.initial_window = flow_control, 65535, 65535
+        self.received = 0 # of the connection's window
         self.inflater = ctypes.c_void_p()
         NGHTTP2.nghttp2_hd_inflate_new(ctypes.byref(self.inflater))
 
@@ -191,6 +198,12 @@ class Channel:
 
     def write(self, *parts):
         self.socket.sendall(frame(*parts))
+
+    def take_credit(self, stream, size):
+        while self.flow_control and stream.status is None and min(self.credit, self.initial_window + stream.credit) < size:
+            self.read_frame()
+        self.credit -= size
+        stream.credit -= size
 
     def open(self, method, **metadata):
         stream = self.streams[self.next_id] = Stream(self, method, self.next_id)
@@ -226,6 +239,14 @@ class Channel:
         size, kind, flags, number = struct.unpack(">IBBI", b"\0" + self.read(9))
         payload, stream = self.read(size), self.streams.get(number)
         headers = self.inflate(payload) if kind == HEADERS else {}
+        self.received += size if kind == DATA else 0
+        if self.received > WIDE // 2:
+            self.write(WINDOW_UPDATE, 0, 0, struct.pack(">I", self.received))
+            self.received = 0
+        if kind == SETTINGS:
+            self.initial_window = dict(struct.iter_unpack(">HI", payload)).get(4, self.initial_window)
+        if kind == WINDOW_UPDATE and (number == 0 or stream is not None):
+            (stream or self).credit += int.from_bytes(payload, "big")
         if kind in (SETTINGS, PING) and not flags & ACK:
             self.write(kind, ACK, 0, payload if kind == PING else b"")
         elif kind == GOAWAY:

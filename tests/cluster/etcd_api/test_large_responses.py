@@ -1,0 +1,289 @@
+"""Responses and revisions that are larger than the memory a node spends on them.
+
+HOLDFAST_RANGE_KEYS: the keys of the largest delete and of the largest lease."""
+import base64
+import http.client
+import json
+import random
+
+from support import grpc_client as g
+from support.cluster import PATIENCE, Cluster, SharedCluster, env_int, main, wait_for
+from support.etcd_channels import WithChannels, under
+from support.hostile import CHECK_MEMORY, MIB, private_bytes
+
+KEYS = env_int("HOLDFAST_RANGE_KEYS", 30_000)
+NARROW = 65535 # the window of a client that has stopped reading
+VERSION, CREATE, MOD, VALUE = 1, 2, 3, 4
+ASCEND, DESCEND = 1, 2
+
+
+def put_all(channel, items, **fields):
+    """Writes (key, value) pairs, in as few revisions as fit."""
+    puts, size = [], 0
+    for key, value in items:
+        if len(puts) == 1000 or size + len(key) + len(value) > MIB:
+            channel.call(g.TXN, success=puts)
+            puts, size = [], 0
+        puts.append({"request_put": {"key": key, "value": value, **fields}})
+        size += len(key) + len(value)
+    return channel.call(g.TXN, success=puts)["header"]["revision"]
+
+
+def fill(channel, prefix, n, size, **fields):
+    items = [(b"%s/%07d" % (prefix, i), random.randbytes(size)) for i in range(n)]
+    put_all(channel, items, **fields)
+    return items
+
+
+def pairs(kvs):
+    return [(kv["key"], kv.get("value", b"")) for kv in kvs]
+
+
+def json_pairs(kvs):
+    return [(base64.b64decode(kv["key"]), base64.b64decode(kv["value"])) for kv in kvs]
+
+
+def json_range(prefix):
+    return {name: base64.b64encode(key).decode() for name, key in under(prefix).items()}
+
+
+def begun(stream):
+    """Waits for the first bytes of the next message."""
+    while not stream.input and stream.status is None:
+        stream.channel.read_frame()
+    return stream
+
+
+def widened(stream):
+    stream.widen()
+    return stream
+
+
+class Streaming(WithChannels):
+    def assert_same(self, got, wanted):
+        """Without assertEqual's diff, which would take minutes."""
+        self.assertEqual(len(got), len(wanted))
+        self.assertIsNone(next((i for i, each in enumerate(got) if each != wanted[i]), None), "the first difference")
+
+    def assert_grew_less(self, before, limit):
+        if CHECK_MEMORY:
+            self.assertLess(private_bytes(self.cluster.nodes[0].process.pid) - before, limit)
+
+    def heap(self):
+        return private_bytes(self.cluster.nodes[0].process.pid)
+
+    def post(self, path, body):
+        """The gateway's response, of which nothing is read yet."""
+        connection = http.client.HTTPConnection("127.0.0.1", self.cluster.nodes[0].http_port, timeout=30 * PATIENCE)
+        self.addCleanup(connection.close)
+        connection.request("POST", path, json.dumps(body))
+        return connection.getresponse()
+
+
+class OneNode(Streaming, SharedCluster):
+    NODES = 1
+
+    def test_many_slow_clients_get_a_large_range_in_little_memory(self):
+        items = fill(self.connect(), b"list", 100, 200_000)
+        before = self.heap()
+        streams = [begun(self.connect(window=NARROW).start(g.RANGE, **under(b"list"))) for _ in range(40)]
+        gateway = [self.post("/v3/kv/range", json_range(b"list")) for _ in range(10)]
+        self.assert_grew_less(before, 64 * MIB) # of 1,000 MB that are due
+        self.connect().call(g.DELETE, **under(b"list"))
+        for stream in streams[1::4]:
+            stream.channel.close()
+        for stream in streams[2::4]:
+            stream.cancel()
+        for response in gateway[1:]:
+            response.close()
+        for stream in streams[::8]:
+            response = widened(stream).receive()
+            self.assert_same(pairs(response["kvs"]), items)
+            self.assertEqual((response["count"], response.get("more")), (100, None))
+            self.assert_ends(stream, 0, "")
+        self.assert_same(json_pairs(json.load(gateway[0])["kvs"]), items)
+
+    def test_ranges_of_many_pages_are_filtered_sorted_and_limited_also_in_a_transaction(self):
+        channel = self.connect()
+        keys = [b"sort/%04d" % i + b"k" * 5000 for i in range(1000)] # more than one batch of the sorter
+        first = put_all(channel, [(key, random.randbytes(300)) for key in random.sample(keys, len(keys))])
+        put_all(channel, [(key, random.randbytes(random.randrange(600))) for key in random.sample(keys, 300)])
+        everything = channel.call(g.RANGE, **under(b"sort"))["kvs"]
+        self.assert_same([kv["key"] for kv in everything], keys)
+        fields = ["key", "version", "create_revision", "mod_revision", "value"]
+        for request in [{"limit": 700}, {"sort_order": DESCEND, "limit": 999, "keys_only": 1},
+                        {"min_mod_revision": first + 1, "limit": 200}, {"max_create_revision": first - 3},
+                        {"sort_target": MOD, "sort_order": DESCEND}, {"sort_target": CREATE, "limit": 1},
+                        {"sort_target": VERSION, "sort_order": ASCEND, "limit": 950},
+                        {"sort_target": VALUE, "sort_order": DESCEND, "keys_only": 1, "max_mod_revision": first}]:
+            with self.subTest(request):
+                wanted = [kv for kv in everything if kv["create_revision"] <= request.get("max_create_revision", first)
+                          and request.get("min_mod_revision", 0) <= kv["mod_revision"] <= request.get("max_mod_revision", 1 << 62)]
+                wanted.sort(key=lambda kv: kv.get(fields[request.get("sort_target", 0)], b""),
+                            reverse=request.get("sort_order") == DESCEND)
+                wanted = [{name: value for name, value in kv.items() if name != "value" or "keys_only" not in request}
+                          for kv in wanted]
+                alone = channel.call(g.RANGE, **under(b"sort"), **request)
+                inside = channel.call(g.TXN, success=[{"request_range": {**under(b"sort"), **request}}])
+                for response in alone, inside["responses"][0]["response_range"]:
+                    self.assert_same(response["kvs"], wanted[:request.get("limit")])
+                    self.assertEqual((response["count"], "more" in response),
+                                     (1000, len(wanted) > request.get("limit", 1000)))
+
+    def test_each_read_of_a_transaction_sees_the_writes_before_it(self):
+        channel = self.connect()
+        for through_gateway in False, True:
+            items = fill(channel, b"txn", 12, 300_000)
+            coded = (lambda data: base64.b64encode(data).decode()) if through_gateway else bytes
+            every = {name: coded(key) for name, key in under(b"txn").items()}
+            request = {"success": [
+                {"request_range": every},
+                {"request_put": {"key": coded(items[0][0]), "value": coded(b"new"), "prev_kv": True}},
+                {"request_txn": {"success": [{"request_range": {**every, "limit": 2}},
+                                             {"request_delete_range": {**every, "key": coded(items[1][0]), "prev_kv": True}}]}},
+                {"request_range": {"key": coded(items[0][0])}}, {"request_range": every}]}
+            response = json.load(self.post("/v3/kv/txn", request)) if through_gateway else channel.call(g.TXN, **request)
+            decoded, new = json_pairs if through_gateway else pairs, [(items[0][0], b"new")]
+            old, put, nested, one, left = (next(iter(each.values())) for each in response["responses"])
+            self.assert_same(decoded(old["kvs"]), items)
+            self.assert_same(decoded([put["prev_kv"]]), items[:1])
+            self.assert_same(decoded(nested["responses"][0]["response_range"]["kvs"]), new + items[1:2])
+            self.assert_same(decoded(nested["responses"][1]["response_delete_range"]["prev_kvs"]), items[1:])
+            self.assert_same(decoded(one["kvs"] + left["kvs"]), new * 2)
+
+    def test_a_read_only_transaction_needs_no_log_and_ignores_the_other_branch(self):
+        node, channel = self.cluster.nodes[0], self.connect()
+        revision = channel.call(g.PUT, key=b"readonly")["header"]["revision"]
+        before = node.status()["commit_index"]
+        future = [{"request_range": {"key": b"readonly", "revision": revision + 1}}]
+        self.assertIn("succeeded", channel.call(g.TXN, compare=[{"key": b"readonly", "version": 1}], failure=future))
+        self.assert_ends(channel.start(g.TXN, success=future), 11, "future revision")
+        self.assertEqual(node.status()["commit_index"], before)
+
+    def test_the_keys_of_a_large_lease_are_listed_and_deleted_in_one_revision(self):
+        channel = self.connect()
+        lease = channel.call(g.GRANT, TTL=600)["ID"]
+        items = fill(channel, b"leased", KEYS, 1, lease=lease)
+        self.assert_same(channel.call(g.TIME_TO_LIVE, ID=lease, keys=1)["keys"], [key for key, _ in items])
+        watch = self.watch(channel, under(b"leased"))
+        revision = channel.call(g.REVOKE, ID=lease)["header"]["revision"]
+        self.assert_same(watch.receive()["events"],
+                         [{"type": 1, "kv": {"key": key, "mod_revision": revision}} for key, _ in items])
+
+    def test_a_large_revision_reaches_slow_watchers_whole_and_in_little_memory(self):
+        channel = self.connect()
+        items = fill(channel, b"gone", 2000, 10_000)
+        request = {**under(b"gone"), "prev_kv": 1}
+        shared = self.watch(self.connect(window=NARROW), request, {**request, "fragment": 1}, {"key": b"gone/0001000"},
+                            {**request, "filters": [1]})
+        others = [self.watch(self.connect(window=NARROW), request) for _ in range(20)]
+        gateway = self.post("/v3/watch", {"create_request": {**json_range(b"gone"), "prev_kv": True}})
+        gateway.readline()
+        deleted = channel.call(g.DELETE, **under(b"gone"))["header"]["revision"]
+        before = self.heap()
+        for stream in shared, *others:
+            begun(stream)
+        self.assert_grew_less(before, 96 * MIB) # of 460 MB that are due
+        for stream in others:
+            stream.channel.close()
+        channel.call(g.PUT, key=b"gone/after")
+        shared.send(create_request={"key": b"gone/after", "start_revision": deleted}).send(progress_request={}).widen()
+
+        events, fragments, unfinished = {i: [] for i in range(5)}, 0, None
+        while (response := shared.receive()).get("watch_id") != -1:
+            number = response.get("watch_id", 0)
+            self.assertIn(unfinished, (None, number), "fragments are consecutive")
+            unfinished = number if "fragment" in response else None
+            fragments += "fragment" in response
+            self.assertTrue(number == 1 or unfinished is None)
+            events[number].append(response.get("events", []))
+        self.assertGreater(fragments, 15)
+        self.assert_same(pairs(event["prev_kv"] for event in events[0][0]), items)
+        self.assert_same(sum(events[1], []), sum(events[0], []))
+        self.assertEqual([[event["kv"]["key"] for event in sum(events[i], [])] for i in (2, 3, 4)],
+                         [[b"gone/0001000"], [b"gone/after"], [b"gone/after"]])
+        self.assert_same(json_pairs(event["prev_kv"] for event in json.loads(gateway.readline())["result"]["events"]), items)
+        self.assertEqual(len(json.loads(gateway.readline())["result"]["events"]), 1)
+
+
+class WithThreads(OneNode):
+    @classmethod
+    def start(cls):
+        cls.cluster.extra = ["--http-threads=2"]
+        cls.cluster.start()
+
+
+class Interruptions(Streaming):
+    def start(self, *flags):
+        self.cluster = self.enterContext(Cluster(1, *flags))
+        self.cluster.wait_ready()
+        return self.connect()
+
+    def begin_streams(self, prefix):
+        """A range, a watcher and a delete, each in the middle of the same keys."""
+        listing = begun(self.connect(window=NARROW).start(g.RANGE, **under(prefix)))
+        gateway = self.post("/v3/kv/range", json_range(prefix))
+        watch = self.watch(self.connect(window=NARROW), {**under(prefix), "prev_kv": 1})
+        delete = begun(self.connect(window=NARROW).start(g.DELETE, **under(prefix), prev_kv=1))
+        return listing, gateway, begun(watch), delete
+
+    def assert_cut(self, gateway):
+        with self.assertRaises((http.client.IncompleteRead, ConnectionError)):
+            gateway.read()
+
+    def test_streams_continue_past_a_compaction(self):
+        channel = self.start()
+        items = fill(channel, b"old", 100, 200_000)
+        listing, gateway, watch, delete = self.begin_streams(b"old")
+        revision = channel.call(g.PUT, key=b"later")["header"]["revision"]
+        channel.call(g.COMPACT, revision=revision)
+        self.assert_ends(channel.start(g.RANGE, **under(b"old"), revision=revision - 2), 11, "compacted")
+        self.assert_same(pairs(widened(listing).receive()["kvs"]), items)
+        self.assert_same(json_pairs(json.load(gateway)["kvs"]), items)
+        self.assert_same(pairs(event["prev_kv"] for event in widened(watch).receive()["events"]), items)
+        self.assert_same(pairs(widened(delete).receive()["prev_kvs"]), items)
+
+    def test_a_sweep_ends_streams_and_an_applied_write_is_not_reported_as_refused(self):
+        channel = self.start("--quota=48MiB") # only a full node sweeps what is being read
+        fill(channel, b"old", 100, 200_000)
+        listing, gateway, watch, delete = self.begin_streams(b"old")
+        written = []
+
+        def write_one():
+            if self.cluster.nodes[0].put(f"new/{len(written)}", bytes(MIB)).status == 200:
+                written.append(1)
+            return len(written) > 32
+        wait_for("the deleted keys have made way for new ones", write_one, 60)
+        self.assert_ends(widened(listing), 11, "compacted")
+        self.assert_cut(gateway)
+        self.assert_ends(widened(watch), 14, "retry")
+        self.assert_ends(widened(delete), 14, "request timed out")
+
+    def test_a_stop_ends_streams(self):
+        fill(self.start(), b"old", 100, 200_000)
+        listing, gateway, watch, delete = self.begin_streams(b"old")
+        self.cluster.nodes[0].process.terminate()
+        self.assert_cut(gateway)
+        for stream in listing, watch, delete:
+            with self.assertRaises((g.Status, ConnectionError)) as ended:
+                widened(stream).receive()
+            if isinstance(ended.exception, g.Status):
+                self.assertEqual(ended.exception.args, (14, "etcdserver: " + ("request timed out" if stream is delete else "server stopped")))
+        self.assertEqual(self.cluster.nodes[0].process.wait(20 * PATIENCE), 0)
+
+    def test_without_memory_a_response_waits_until_its_deadline(self):
+        self.start(f"--timeout={1000 * PATIENCE:.0f}ms").call(g.PUT, key=b"tail", value=bytes(MIB))
+        channel, unread = self.connect(window=NARROW), []
+        while len(unread) < 200 and begun(stream := channel.start(g.RANGE, key=b"tail")).status is None:
+            unread.append(stream)
+        self.assertEqual(stream.status and stream.status.args, (14, "etcdserver: too many requests"), "200 MiB were held")
+        waiting = channel.start(g.RANGE, key=b"tail")
+        self.assertIn("header", channel.call(g.PUT, key=b"small"))
+        self.assertEqual((waiting.input, waiting.status), (b"", None))
+        for stream in unread:
+            stream.cancel()
+        self.assertEqual(len(widened(waiting).receive()["kvs"][0]["value"]), MIB)
+
+
+if __name__ == "__main__":
+    main()
