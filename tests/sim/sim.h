@@ -156,7 +156,7 @@ bool sim_heap_next(struct sim_heap *heap, struct sim_event *out);
 
 /* ---- coverage counters: events that a long run must have seen */
 
-enum { SIM_COUNTERS_MAX = 96 };
+enum { SIM_COUNTERS_MAX = 128 };
 extern const char *const sim_core_counters[], *const sim_real_counters[]; /* end with NULL */
 
 #endif

@@ -50,6 +50,7 @@ struct member {
     void (*listen)(void *, struct slice);
     void *listen_arg;
     uint32_t boots;
+    uint64_t state_map_bytes; /* 0: as in the options */
 };
 
 struct cluster {
@@ -300,7 +301,9 @@ static void start(struct cluster *cluster, uint32_t i)
     struct member *member = &cluster->members[i];
     struct storage_options storage = { .wake = storage_wake, .wake_arg = member,
                                        .log_map_bytes = cluster->options.log_map_bytes,
-                                       .state_map_bytes = cluster->options.state_map_bytes };
+                                       .state_map_bytes = member->state_map_bytes > 0
+                                                              ? member->state_map_bytes
+                                                              : cluster->options.state_map_bytes };
     member->network.ops = &net_ops;
     member->log = log_memory_open(member->disk, &storage);
     member->state = state_memory_open(member->disk, &storage);
@@ -694,6 +697,11 @@ void cluster_isolate(struct cluster *cluster, uint32_t i, bool isolated)
 void cluster_set_loss(struct cluster *cluster, uint32_t percent)
 {
     cluster->options.loss_percent = percent;
+}
+
+void cluster_set_state_map(struct cluster *cluster, uint32_t i, uint64_t bytes)
+{
+    cluster->members[i].state_map_bytes = bytes;
 }
 
 void cluster_hold_disk(struct cluster *cluster, uint32_t i, bool held)

@@ -48,6 +48,7 @@ int cluster_await_leader(struct cluster *cluster); /* -1 if none within 10 s */
 /* Power failure: what was not yet on the disk is lost, but for the first `kept` writes. */
 void cluster_crash(struct cluster *cluster, uint32_t i, size_t kept);
 void cluster_restart(struct cluster *cluster, uint32_t i);
+void cluster_set_state_map(struct cluster *cluster, uint32_t i, uint64_t bytes); /* from its next start */
 void cluster_wipe(struct cluster *cluster, uint32_t i); /* a down node gets an empty disk */
 struct memory_disk *cluster_disk(struct cluster *cluster, uint32_t i);
 /* A node with an empty disk and a new id, as after a successful join request: it has the initial

@@ -10,6 +10,7 @@
 enum { STEPS_MAX = 1000 * 1000 }; /* a read that needs more makes no progress */
 
 char check_context[128];
+void (*check_on_failure)(const char *text);
 
 void check_fail(const char *file, int line, const char *format, ...)
 {
@@ -18,6 +19,8 @@ void check_fail(const char *file, int line, const char *format, ...)
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
+    if (check_on_failure != NULL)
+        check_on_failure(text);
     ck_abort_msg("%s:%d: %s (%s)", file, line, text, check_context);
     abort();
 }
@@ -56,6 +59,29 @@ static void check_page(const char *what, struct slice got, struct slice wanted)
             check_fail(__FILE__, __LINE__, "%s: item %u is {%s}, and should be {%s}", what, i,
                        describe(has_one, &one, texts[0]), describe(has_other, &other, texts[1]));
     }
+}
+
+void check_item(const struct kv_item *wanted, const struct kv_item *got)
+{
+    struct kv_page pages[2] = { { 0 }, { 0 } };
+    if (got != NULL)
+        kv_page_add(&pages[0], got);
+    if (wanted != NULL)
+        kv_page_add(&pages[1], wanted);
+    check_page("get", kv_page_slice(&pages[0]), kv_page_slice(&pages[1]));
+    kv_page_clear(&pages[0]);
+    kv_page_clear(&pages[1]);
+}
+
+void check_list(const struct model *model, struct kv_position view, const struct list_query *query,
+                const struct list_result *got)
+{
+    struct list_result wanted = model_list(model, view, query);
+    check_page("list", kv_page_slice(&got->items), kv_page_slice(&wanted.items));
+    EXPECT_EQ(got->n, wanted.n);
+    EXPECT_EQ(got->more, wanted.more);
+    EXPECT(!got->more || slice_equal(blob_slice(got->last), blob_slice(wanted.last)));
+    list_result_clear(&wanted);
 }
 
 /* ---- results */
@@ -129,7 +155,6 @@ static bool step_get(struct checked_read *read, const struct model *model, struc
 {
     struct kv_item got;
     struct blob *buffer = NULL;
-    struct kv_page pages[2] = { { 0 }, { 0 } };
     enum err err = statemachine_get(sm, read->view, read->key, read->value_max, &got, &buffer);
     if (is_compacted(read, err, kv_view_at(statemachine_horizon(sm))))
         return false;
@@ -143,11 +168,7 @@ static bool step_get(struct checked_read *read, const struct model *model, struc
         EXPECT(buffer == NULL);
     }
     EXPECT_EQ(got.value_size, wanted.value_size);
-    kv_page_add(&pages[0], &got);
-    kv_page_add(&pages[1], &wanted);
-    check_page("get", kv_page_slice(&pages[0]), kv_page_slice(&pages[1]));
-    kv_page_clear(&pages[0]);
-    kv_page_clear(&pages[1]);
+    check_item(&wanted, &got);
     blob_unref(buffer);
     return false;
 }
@@ -162,18 +183,13 @@ static bool step_list(struct checked_read *read, const struct model *model, stru
     EXPECT_EQ(err, OK);
     if (!got->complete)
         return true;
-    struct list_result wanted = model_list(model, read->view, &read->query);
-    check_page("list", kv_page_slice(&got->items), kv_page_slice(&wanted.items));
-    EXPECT_EQ(got->n, wanted.n);
-    EXPECT_EQ(got->more, wanted.more);
+    check_list(model, read->view, &read->query, got);
     bool more = got->more;
     if (more) {
-        EXPECT(slice_equal(blob_slice(got->last), blob_slice(wanted.last)));
         blob_unref(read->cursor);
         read->cursor = blob_ref(got->last);
         read->query.after = blob_slice(read->cursor);
     }
-    list_result_clear(&wanted);
     list_result_clear(got);
     return more;
 }
@@ -195,11 +211,27 @@ static void add_change(const struct model *model, const struct model_change *cha
     kv_page_add_change(page, &out);
 }
 
+size_t check_changes(const struct model *model, const struct changes_query *query, uint64_t horizon,
+                     struct kv_position from, struct kv_position to, const struct kv_page *got)
+{
+    struct kv_page wanted = { 0 };
+    size_t before_last_revision = 0;
+    for (size_t i = model_find_change(model, from);
+         i < model->n_changes && kv_position_before(model->changes[i].at, to); i++) {
+        if (model->changes[i].at.sub == 0)
+            before_last_revision = wanted.size;
+        add_change(model, &model->changes[i], query, horizon, &wanted);
+    }
+    check_page("changes", kv_page_slice(got), kv_page_slice(&wanted));
+    kv_page_clear(&wanted);
+    return before_last_revision;
+}
+
 static bool step_changes(struct checked_read *read, const struct model *model,
                          struct statemachine *sm, uint64_t *work)
 {
     struct kv_position at = read->view, end = kv_view_at(statemachine_applied_revision(sm));
-    struct kv_page got = { 0 }, wanted = { 0 };
+    struct kv_page got = { 0 };
     uint64_t horizon = statemachine_horizon(sm);
     enum err err = statemachine_changes(sm, &read->changes, &at, &got, work);
     if (is_compacted(read, err, (struct kv_position){ horizon, 0 }))
@@ -208,17 +240,9 @@ static bool step_changes(struct checked_read *read, const struct model *model,
     EXPECT(!kv_position_before(end, at));
     EXPECT(kv_position_before(read->view, at) || !kv_position_before(at, end));
     EXPECT(at.sub == 0 || read->changes.revision_bytes_max < SIZE_MAX);
-    size_t before_last_revision = 0;
-    for (size_t i = model_find_change(model, read->view);
-         i < model->n_changes && kv_position_before(model->changes[i].at, at); i++) {
-        if (model->changes[i].at.sub == 0)
-            before_last_revision = wanted.size;
-        add_change(model, &model->changes[i], &read->changes, horizon, &wanted);
-    }
-    check_page("changes", kv_page_slice(&got), kv_page_slice(&wanted));
-    EXPECT(before_last_revision < read->changes.bytes_max);
+    EXPECT(check_changes(model, &read->changes, horizon, read->view, at, &got) <
+           read->changes.bytes_max);
     kv_page_clear(&got);
-    kv_page_clear(&wanted);
     read->view = at;
     return kv_position_before(at, end);
 }

@@ -13,6 +13,8 @@ extern char check_context[128];
 _Noreturn void check_fail(const char *file, int line, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
+extern void (*check_on_failure)(const char *text); /* instead of failing a test; does not return */
+
 /* Unlike ck_assert, these make no system call when they pass. */
 #define EXPECT(condition) ((condition) ? (void)0 : check_fail(__FILE__, __LINE__, "%s", #condition))
 #define EXPECT_EQ(got, wanted) check_equal(__FILE__, __LINE__, #got, (got), (wanted))
@@ -21,6 +23,14 @@ void check_equal(const char *file, int line, const char *what, uint64_t got, uin
 /* `wanted`: from model_apply or model_query, for this command. */
 void check_result(const struct model *model, struct slice command, struct slice wanted,
                   const struct command_result *got);
+
+/* NULL: the key is absent. */
+void check_item(const struct kv_item *wanted, const struct kv_item *got);
+void check_list(const struct model *model, struct kv_position view, const struct list_query *query,
+                const struct list_result *got);
+/* The changes from `from` up to `to`.  Returns their size without those of the last revision. */
+size_t check_changes(const struct model *model, const struct changes_query *query, uint64_t horizon,
+                     struct kv_position from, struct kv_position to, const struct kv_page *got);
 
 /* A read that takes any number of steps, on one state machine or on its successors. */
 enum read_type { READ_NONE, READ_GET, READ_LIST, READ_CHANGES, READ_PROGRAM, READ_TYPES };

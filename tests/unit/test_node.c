@@ -108,7 +108,7 @@ START_TEST(a_full_store_keeps_refusing_writes_after_a_flush)
         taken += op.err == OK;
         cluster_run(cluster, 3000); /* it is stored, and free space was checked */
     }
-    ck_assert_uint_gt(taken, 10);
+    ck_assert_uint_gt(taken * VALUE, MAP / 2);
     ck_assert_msg(taken * VALUE <= MAP, "%u writes of %d bytes were taken", taken, VALUE);
     cluster_free(cluster);
 }

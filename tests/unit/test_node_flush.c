@@ -11,7 +11,7 @@
 enum {
     FLUSH_MS = 1000, /* of the nodes of tests/support/cluster.c */
     CACHE_ROWS = 80 * 1000, /* small rows for which the nodes' 8 MiB do not suffice... */
-    FEW_ROWS = 8 * 1000,    /* ...and for which they do */
+    FEW_ROWS = 2 * 1000,    /* ...and for which they do */
     SOON_MS = FLUSH_MS / 20,
 };
 
@@ -278,7 +278,8 @@ END_TEST
 static uint64_t expensive_deletes_ms(uint32_t n, bool others_write)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 1, .seed = 3, .disk_min_ms = 1,
-                                                                     .disk_max_ms = 1, .slow_turns = 20 });
+                                                                     .disk_max_ms = 1, .slow_turns = 20,
+                                                                     .cache_bytes = 256 << 20 });
     uint32_t next = 0, failed = 0;
     ck_assert_int_eq(cluster_await_leader(cluster), 0);
     while (next < 90000)

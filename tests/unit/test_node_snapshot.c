@@ -336,11 +336,11 @@ struct reader {
     bool done;
 };
 
-/* Counts all groups if `revision` is 0; else lists group 0 at that revision. */
+/* Counts all groups, long ago, if `revision` is 0; else lists group 0 at that revision. */
 static void begin_read(struct cluster *cluster, uint32_t node, struct reader *reader, uint64_t revision)
 {
     reader->done = false;
-    reader->op = (struct op){ .type = OP_LIST, .read.revision = revision,
+    reader->op = (struct op){ .type = OP_LIST, .read.revision = revision != 0 ? revision : 1 + GROUPS,
                               .read.consistency = CONSISTENCY_STALE, .read.max_stale_ms = UINT64_MAX,
                               .deadline_ms = cluster_now(cluster) + 60000, .done = note_done,
                               .user = &reader->done };
@@ -356,7 +356,7 @@ static void check_read(struct reader *reader)
     char value[24];
     ck_assert(reader->done);
     ck_assert_msg(reader->op.err == OK, "a read failed: %s", err_name(reader->op.err));
-    if (reader->op.read.revision == 0) {
+    if (reader->op.list.query.count_only) {
         ck_assert_uint_eq(reader->op.list.page.n, GROUPS * BATCH);
         op_clear(&reader->op);
         return;
@@ -412,7 +412,7 @@ END_TEST
 START_TEST(a_receiver_that_dies_at_any_moment_has_the_old_or_the_new_state)
 {
     uint32_t resumed = 0, installed = 0;
-    for (uint32_t ms = 1; ms < 160; ms += 2) {
+    for (uint32_t ms = 1; ms < 480; ms += 6) {
         struct cluster *cluster = new_cluster(3, 1000 + ms, KEEP);
         uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 300);
         cluster_restart(cluster, lagging);

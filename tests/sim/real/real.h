@@ -5,7 +5,7 @@
  * real_network.c carries bodies; real_client.c asks and writes the history; real_invariants.c checks the
  * invariants against the oracle (global state that only the simulator knows); real_auth.c checks
  * permissions against a model; real_leases.c keeps leases; real_watches.c watches; real_retries.c
- * repeats writes; real_run.c injects faults. */
+ * repeats writes; real_programs.c and real_store.c compare the store with a model; real_run.c injects faults. */
 #ifndef SIM_REAL_REAL_H
 #define SIM_REAL_REAL_H
 
@@ -93,6 +93,9 @@ struct real_options {
     uint32_t timeouts; /* each start draws an election timeout up to this many times as long */
     bool pre_vote, check_quorum, skewed_clocks, keep_writes, local_only, lease_stress;
     bool auth;             /* roles and tokens come and go */
+    bool programs;         /* clients send random programs, and a model checks all revisions */
+    uint32_t unfinished_crashes; /* a node crashes when its disk holds part of an entry */
+    uint64_t history_bytes, history_age_ms, quota;
     bool leases;           /* clients keep leases */
     bool watches;          /* clients watch */
     bool txns;             /* some writes are transactions or additions, and the first key is a counter */
@@ -116,6 +119,12 @@ enum real_counter {
     REAL_CHANGES_UNDER_WAY, REAL_CHANGES_AT_RISK, REAL_NOTIFIED_REMOVED, REAL_LINGERS,
     REAL_AUTH_RUNS, REAL_TOKEN_WRITES, REAL_FORBIDDEN_WRITES, REAL_REVOKED_WRITES, REAL_TOKEN_READS,
     REAL_REFUSED_READS, REAL_TXNS, REAL_TXNS_ELSE, REAL_COUNTS, REAL_COUNTS_FAILED,
+    REAL_PROGRAM_RUNS, REAL_PROGRAMS, REAL_LATE_FAILURES, REAL_READONLY_PROGRAMS,
+    REAL_DEFERRED_READS, REAL_PAST_READS, REAL_READS_COMPACTED, REAL_READS_OVERTAKEN,
+    REAL_READS_ACROSS_FLUSHES, REAL_READS_ACROSS_SWEEPS, REAL_READS_ACROSS_INSTALLS,
+    REAL_RANGES_WATCHED, REAL_LEADER_COMPACTIONS, REAL_CLIENT_COMPACTIONS, REAL_SWEEPS,
+    REAL_QUOTA_REFUSALS, REAL_UNFINISHED_FLUSHES, REAL_UNFINISHED_LOADS, REAL_SHOWN_EARLY,
+    REAL_AUTH_EDITS,
     REAL_LEASE_RUNS, REAL_LEASES_KEPT, REAL_LEASES_ENDED,
     REAL_WATCH_RUNS, REAL_WATCHED, REAL_WATCHES_COMPACTED,
     REAL_REPLAYED, REAL_RESENT, REAL_LOCKS_TAKEN, REAL_SLOW_MACHINES, REAL_COUNTERS
@@ -190,7 +199,7 @@ struct real_world {
     uint64_t acked_revision;        /* highest revision that a client has seen */
 };
 
-enum real_event { REAL_TIMER, REAL_DELIVER, REAL_DISK, REAL_CLIENT, REAL_FAULT, REAL_CHANGE, REAL_RESTART, REAL_RESUME, REAL_GIVE_UP, REAL_LINGERED, REAL_AUTH, REAL_LEASE, REAL_WATCH,
+enum real_event { REAL_PROGRAM, REAL_TIMER, REAL_DELIVER, REAL_DISK, REAL_CLIENT, REAL_FAULT, REAL_CHANGE, REAL_RESTART, REAL_RESUME, REAL_GIVE_UP, REAL_LINGERED, REAL_AUTH, REAL_LEASE, REAL_WATCH,
     REAL_RETRY };
 
 struct real_world *real_world(void); /* one for all runs of this process */
@@ -264,6 +273,19 @@ void real_auth_begin(struct real_world *w);
 void real_auth_next(struct real_world *w);
 /* Once for each entry, in order. */
 void real_auth_committed(struct real_world *w, const struct record *record);
+/* The entry's identity was allowed to do what it asks. */
+bool real_auth_admitted(const struct real_world *w, raft_index index);
+
+/* ---- real_store.c, real_programs.c */
+void real_store_options(struct real_world *w);
+void real_store_configure(const struct real_world *w, struct node_config *config);
+void real_store_begin(struct real_world *w);
+void real_store_committed(struct real_world *w, const struct record *record);
+void real_store_started(struct real_world *w, uint32_t i);
+void real_store_turn(struct real_world *w, uint32_t i);
+bool real_store_wants_crash(struct real_world *w, uint32_t i); /* after a write to its state */
+void real_store_heal(struct real_world *w);
+void real_programs_next(struct real_world *w, uint32_t client);
 
 /* ---- real_leases.c: the same */
 void real_leases_begin(struct real_world *w);
@@ -277,7 +299,6 @@ void real_retries_begin(struct real_world *w);
 void real_retries_next(struct real_world *w);
 
 /* ---- real_watches.c */
-uint64_t real_history_bytes(const struct real_world *w); /* of each node */
 void real_watches_begin(struct real_world *w);
 void real_watches_next(struct real_world *w, uint32_t client_id);
 

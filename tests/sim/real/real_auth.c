@@ -31,10 +31,11 @@ static struct model {
     bool any; /* there was a role or a token */
     struct {
         bool exists;
-        uint8_t read, write;
+        uint8_t read, write; /* of its permissions: a bit for each key, ALL_KEYS for the prefix */
     } role[ROLES];
     struct {
         uint64_t id, expires_ms;
+        uint32_t generation;
         uint8_t roles;
     } token[TOKENS];
     uint64_t last_id;
@@ -54,13 +55,23 @@ static bool has_expired(uint32_t i)
     return model.token[i].expires_ms != 0 && model.token[i].expires_ms <= model.clock_ms;
 }
 
+static uint8_t implied(uint8_t bits)
+{
+    return (bits & ALL_KEYS) != 0 ? WHOLE : bits;
+}
+
+static uint8_t bit_of(const struct auth_permission *permission)
+{
+    return permission->scope == GRANT_PREFIX ? ALL_KEYS : (uint8_t)(1 << number_of(permission->key));
+}
+
 static struct rights rights_of(uint32_t i)
 {
     struct rights rights = { .id = has_expired(i) ? 0 : model.token[i].id };
     for (uint32_t role = 0; role < ROLES; role++)
         if ((model.token[i].roles >> role & 1) != 0) {
-            rights.read |= model.role[role].read;
-            rights.write |= model.role[role].write;
+            rights.read |= implied(model.role[role].read);
+            rights.write |= implied(model.role[role].write);
         }
     return rights;
 }
@@ -75,7 +86,7 @@ static void set_role(const struct command *command)
     model.role[i].read = model.role[i].write = 0;
     for (uint32_t k = 0; k < role.n; k++) {
         const struct auth_permission *permission = &role.permissions[k];
-        uint8_t bits = permission->scope == GRANT_PREFIX ? WHOLE : (uint8_t)(1 << number_of(permission->key));
+        uint8_t bits = bit_of(permission);
         model.role[i].read |= bits;
         model.role[i].write |= permission->access == ACCESS_WRITE ? bits : 0;
     }
@@ -110,6 +121,7 @@ static enum err set_token(const struct command *command)
     model.token[i].id = token.id;
     model.token[i].expires_ms = token.expires_ms;
     model.token[i].roles = roles;
+    model.token[i].generation = 0;
     model.any = true;
     return OK;
 }
@@ -122,11 +134,62 @@ static enum err delete_token(const struct command *command)
     return err;
 }
 
+static enum err edit_token(const struct auth_edit *edit)
+{
+    uint32_t i = number_of(edit->user);
+    if (model.token[i].id == 0)
+        return ERR_NO_TOKEN;
+    if (edit->kind == EDIT_SET_PASSWORD) {
+        model.token[i].generation++;
+        return OK;
+    }
+    uint8_t bit = (uint8_t)(1 << number_of(edit->role));
+    if (edit->kind == EDIT_GRANT_ROLE && !model.role[number_of(edit->role)].exists)
+        return ERR_NO_ROLE;
+    if (edit->kind == EDIT_REVOKE_ROLE && (model.token[i].roles & bit) == 0)
+        return ERR_CONDITION_FAILED;
+    model.token[i].roles &= (uint8_t)~bit;
+    model.token[i].roles |= edit->kind == EDIT_GRANT_ROLE ? bit : 0;
+    return OK;
+}
+
+static enum err edit_role(const struct auth_edit *edit)
+{
+    uint32_t i = number_of(edit->role);
+    if (edit->kind == EDIT_ADD_ROLE) {
+        if (model.role[i].exists)
+            return ERR_CONDITION_FAILED;
+        model.role[i].exists = model.any = true;
+        model.role[i].read = model.role[i].write = 0;
+        return OK;
+    }
+    uint8_t bit = bit_of(&edit->permission);
+    bool grants = edit->kind == EDIT_GRANT_PERMISSION;
+    if (!model.role[i].exists)
+        return ERR_NO_ROLE;
+    if (!grants && (model.role[i].read & bit) == 0)
+        return ERR_CONDITION_FAILED;
+    model.role[i].read = (uint8_t)((model.role[i].read & ~bit) | (grants ? bit : 0));
+    model.role[i].write &= (uint8_t)~bit;
+    model.role[i].write |= grants && edit->permission.access == ACCESS_WRITE ? bit : 0;
+    return OK;
+}
+
+static enum err edit_auth(const struct command *command)
+{
+    struct auth_edit edit;
+    bool valid = edit_decode(command->subject, &edit);
+    MUST(valid, "an edit that was committed is invalid");
+    enum err err = edit.user.size > 0 ? edit_token(&edit) : edit_role(&edit);
+    real_world()->coverage[REAL_AUTH_EDITS] += err == OK;
+    return err;
+}
+
 static enum err authorize(const struct command *command)
 {
     uint32_t i = (uint32_t)(command->as % TOKENS);
     struct rights rights = rights_of(i);
-    if (rights.id != command->as)
+    if (rights.id != command->as || model.token[i].generation != command->generation)
         return ERR_UNAUTHENTICATED;
     for (uint32_t k = 0; k < command->n; k++) { /* of a transaction everything counts, whatever is applied */
         const struct kv_op *op = &command->ops[k];
@@ -151,6 +214,8 @@ static enum err follow(const struct command *command)
         return set_token(command);
     case COMMAND_DELETE_TOKEN:
         return delete_token(command);
+    case COMMAND_EDIT_AUTH:
+        return edit_auth(command);
     default:
         return command->as != 0 ? authorize(command) : OK;
     }
@@ -171,6 +236,11 @@ void real_auth_committed(struct real_world *w, const struct record *record)
         model.clock_ms = record->time_ms;
     for (uint32_t i = 0; i < TOKENS; i++)
         model.after[record->index].rights[i] = rights_of(i);
+}
+
+bool real_auth_admitted(const struct real_world *w, raft_index index)
+{
+    return !w->options.auth || model.after[index].err == OK;
 }
 
 /* ---- requests */
@@ -243,18 +313,37 @@ static struct ask *ask_new(struct real_world *w, uint32_t node, enum op_type typ
 
 /* ---- what an administrator does */
 
+static struct auth_permission draw_permission(struct sim_random *r)
+{
+    bool all = sim_below(r, 3) == 0;
+    struct auth_permission permission = { .scope = all ? GRANT_PREFIX : GRANT_KEY };
+    permission.access = sim_below(r, 3) == 0 ? ACCESS_READ : ACCESS_WRITE;
+    permission.key = slice_text(all ? PREFIX : keys[sim_below(r, KEYS)]);
+    return permission;
+}
+
+/* Not EDIT_ENABLE, which would lock out the other clients.  A new password equals the old one. */
+static struct blob *draw_edit(struct sim_random *r, const char *role, const char *token)
+{
+    struct auth_edit edit = { .kind = sim_between(r, EDIT_SET_PASSWORD, EDIT_REVOKE_PERMISSION) };
+    if (auth_edit_has_user(edit.kind))
+        edit.user = slice_text(token);
+    if (auth_edit_has_role(edit.kind))
+        edit.role = slice_text(role);
+    if (auth_edit_has_permission(edit.kind))
+        edit.permission = draw_permission(r);
+    if (edit.kind == EDIT_SET_PASSWORD)
+        memset(edit.digest, 7, sizeof edit.digest);
+    return command_encode_edit(&edit);
+}
+
 static struct blob *draw_role(struct sim_random *r)
 {
     static struct auth_role role;
     char name[] = { 'r', (char)('0' + sim_below(r, ROLES)), '\0' };
     role = (struct auth_role){ .name = slice_text(name), .n = sim_between(r, 1, 3) };
-    for (uint32_t i = 0; i < role.n; i++) {
-        bool all = sim_below(r, 3) == 0;
-        role.permissions[i] =
-            (struct auth_permission){ .scope = all ? GRANT_PREFIX : GRANT_KEY,
-                                      .access = sim_below(r, 3) == 0 ? ACCESS_READ : ACCESS_WRITE,
-                                      .key = slice_text(all ? PREFIX : keys[sim_below(r, KEYS)]) };
-    }
+    for (uint32_t i = 0; i < role.n; i++)
+        role.permissions[i] = draw_permission(r);
     return command_encode_role(&role);
 }
 
@@ -277,6 +366,8 @@ static struct blob *draw_administration(struct real_world *w, uint32_t node)
     struct node_status status;
     char role[] = { 'r', (char)('0' + sim_below(r, ROLES)), '\0' };
     char token[] = { 't', (char)('0' + sim_below(r, TOKENS)), '\0' };
+    if (sim_below(r, 3) == 0)
+        return draw_edit(r, role, token);
     switch (sim_below(r, 8)) {
     case 0:
     case 1:

@@ -308,11 +308,10 @@ static struct node_config config_of(struct real_world *w, uint32_t i)
                                   .snapshot_rate = o->snapshot_rate,
                                   .log_keep_bytes = UINT64_MAX,
                                   .cache_bytes = o->cache_bytes,
-                                  .history_bytes = real_history_bytes(w),
-                                  .history_age_ms = 3600 * 1000,
                                   .seed = sim_draw(&w->random),
                                   .pre_vote = o->pre_vote,
                                   .check_quorum = o->check_quorum };
+    real_store_configure(w, &config);
     snprintf(config.http_addr, sizeof config.http_addr, "http.sim:%u", 8000 + i);
     memcpy(config.members, w->peers, o->first * sizeof config.members[0]);
     memcpy(config.secret, config.identity.incarnation, sizeof config.secret);

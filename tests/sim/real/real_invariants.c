@@ -29,6 +29,7 @@ static bool on_entry(void *arg, raft_index index, struct slice bytes)
     if (query->first) {
         real_auth_committed(real_world(), &record);
         real_leases_committed(real_world(), &record);
+        real_store_committed(real_world(), &record);
     }
     return false;
 }
@@ -191,6 +192,7 @@ void real_check_turn(struct real_world *w, uint32_t i)
     check_lease(w, m);
     real_check_commit(w, m);
     check_state(w, m);
+    real_store_turn(w, i);
 }
 
 /* I16: what a node begins with is no less than what it had durably. */
@@ -203,6 +205,7 @@ void real_check_start(struct real_world *w, uint32_t i)
     MUST(m->node->term == m->disk_term, "I16: n%u starts in term %" PRIu64 ", not %" PRIu64, i + 1,
          m->node->term, m->disk_term);
     raft_index applied = statemachine_applied(m->node->sm);
+    real_store_started(w, i);
     w->coverage[REAL_REPLAYS] += applied > 0 && applied < m->disk->log.last;
     MUST(applied <= w->committed, "n%u starts with a state that nobody committed", i + 1);
 }

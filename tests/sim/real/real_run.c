@@ -111,6 +111,7 @@ static void draw_options(struct real_world *w)
     if (o->lease_stress && sim_below(r, 2) == 0)
         stress_promises(o, r);
     real_members_options(w);
+    real_store_options(w);
     o->txns = w->seed % 3 == 2; /* not drawn: the other runs stay what they were */
     o->watches = w->seed % 5 == 3; /* the same */
     o->linger_ms = w->seed % 3 == 0 ? 0 : 1 + (uint32_t)(w->seed / 3 % 20);
@@ -159,6 +160,7 @@ static void begin(struct real_world *w)
           w->seed, o->n, o->clients, o->keys, o->loss, o->duplicate, o->late, o->delay_us, o->log_us,
           o->state_us, o->election_min_ms, o->election_max_ms, o->heartbeat_ms, o->pre_vote,
           o->check_quorum, o->skewed_clocks, o->safety_ms, o->flush_ms, o->lease_stress, o->timeouts);
+    real_store_begin(w);
     real_nodes_start(w);
     real_clients_start(w);
     sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 600000), REAL_FAULT, 0, 0, 0);
@@ -353,6 +355,8 @@ static void disk_done(struct real_world *w, uint32_t i, uint32_t queue)
     bool step = queue == 2 || (real_is_up(w, i) && w->node[i].node->installing);
     if (step && !w->healed)
         real_snapshot_fault(w, crash);
+    if (queue == 1 && !w->healed && real_store_wants_crash(w, i))
+        crash(w, i);
 }
 
 static void on_node_event(struct real_world *w, const struct sim_event *event)
@@ -426,6 +430,10 @@ static void run_next_event(struct real_world *w)
         if (!w->healed)
             real_leases_next(w);
         break;
+    case REAL_PROGRAM:
+        if (!w->healed)
+            real_programs_next(w, event.a);
+        break;
     case REAL_RETRY:
         if (!w->healed)
             real_retries_next(w);
@@ -498,6 +506,7 @@ static void heal(struct real_world *w)
     take_minority_down(w);
     restart_stale_leaders(w);
     real_snapshot_heal(w);
+    real_store_heal(w);
     for (uint32_t i = 0; i < w->options.n; i++) {
         struct real_node *m = &w->node[i];
         m->stalled_until_us = 0;

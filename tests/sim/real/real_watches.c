@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-enum { WATCHERS = 4, ALL_KEYS = 2, HISTORY_PARTS = 50 };
+enum { WATCHERS = 4, ALL_KEYS = 2 };
 
 static struct {
     uint64_t next; /* the first revision that it has not seen; 0: none yet */
@@ -126,12 +126,6 @@ static void done(struct op *op)
     }
     op_clear(op);
     free(query);
-}
-
-uint64_t real_history_bytes(const struct real_world *w)
-{
-    /* It is a part of snapshots, and they must arrive in time. */
-    return HISTORY_PARTS * (uint64_t)w->options.snapshot_chunk;
 }
 
 void real_watches_begin(struct real_world *w)
