@@ -23,6 +23,7 @@ static const char *const keys[KEYS] = { "auth/0", "auth/1", "auth/2" }, PREFIX[]
 
 struct rights {
     uint64_t id; /* of the token; 0: there is none, or it has expired */
+    uint32_t generation; /* of its password */
     uint8_t read, write;
 };
 
@@ -67,7 +68,8 @@ static uint8_t bit_of(const struct auth_permission *permission)
 
 static struct rights rights_of(uint32_t i)
 {
-    struct rights rights = { .id = has_expired(i) ? 0 : model.token[i].id };
+    struct rights rights = { .id = has_expired(i) ? 0 : model.token[i].id,
+                             .generation = model.token[i].generation };
     for (uint32_t role = 0; role < ROLES; role++)
         if ((model.token[i].roles >> role & 1) != 0) {
             rights.read |= implied(model.role[role].read);
@@ -189,7 +191,7 @@ static enum err authorize(const struct command *command)
 {
     uint32_t i = (uint32_t)(command->as % TOKENS);
     struct rights rights = rights_of(i);
-    if (rights.id != command->as || model.token[i].generation != command->generation)
+    if (rights.id != command->as || rights.generation != command->generation)
         return ERR_UNAUTHENTICATED;
     for (uint32_t k = 0; k < command->n; k++) { /* of a transaction everything counts, whatever is applied */
         const struct kv_op *op = &command->ops[k];
@@ -267,6 +269,15 @@ static void check_write(struct real_world *w, const struct ask *ask)
     w->coverage[REAL_REVOKED_WRITES] += wanted == ERR_UNAUTHENTICATED;
 }
 
+/* A read-only program is refused like a write if the password has changed since its submission. */
+static bool has_old_password(const struct op *op, const struct rights *rights)
+{
+    static struct kv_op ops[PROGRAM_OPS_MAX];
+    struct command command;
+    return op->type == OP_WRITE && command_decode(blob_slice(op->write.command), ops, &command) == OK &&
+           command.as != 0 && command.generation != rights->generation;
+}
+
 /* By the state that was read. */
 static void check_read(struct real_world *w, const struct ask *ask)
 {
@@ -275,7 +286,7 @@ static void check_read(struct real_world *w, const struct ask *ask)
     enum err err = ask->op.err == ERR_KEY_NOT_FOUND ? OK : ask->op.err, wanted = OK;
     if (err != OK && err != ERR_UNAUTHENTICATED && err != ERR_FORBIDDEN)
         return;
-    if (applied == 0 || rights->id != ask->op.credential.id)
+    if (applied == 0 || rights->id != ask->op.credential.id || has_old_password(&ask->op, rights))
         wanted = ERR_UNAUTHENTICATED;
     else if ((rights->read & ask->bits) == 0)
         wanted = ERR_FORBIDDEN;
