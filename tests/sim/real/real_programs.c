@@ -283,8 +283,8 @@ static void plan_next(struct real_world *w, uint32_t client)
 {
     bool is_slow = clients[client].request != NULL && !clients[client].request->submitted &&
                    sim_below(&w->random, 8) == 0;
-    sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, is_slow ? LONG_PAUSE_US : PAUSE_US),
-                 REAL_PROGRAM, client, 0, 0);
+    uint64_t pause_us = sim_below(&w->random, is_slow ? LONG_PAUSE_US : PAUSE_US);
+    sim_heap_add(&w->heap, w->now_us + pause_us * machine_slowness(&w->machine), REAL_PROGRAM, client, 0, 0);
 }
 
 void real_programs_begin(struct real_world *w)
@@ -318,7 +318,8 @@ void real_programs_next(struct real_world *w, uint32_t client)
             request = clients[client].request = new_request(w, client, node);
         request->submitted = true;
         request->before = request->cursor;
-        request->op.deadline_ms = real_local_ms(&w->node[node]) + sim_between(&w->random, 50, 600);
+        request->op.deadline_ms = real_local_ms(&w->node[node]) +
+                                  sim_between(&w->random, 50, 600) * machine_slowness(&w->machine);
         TRACE("%10" PRIu64 "  program client %u: op of type %d on n%u", w->now_us, client,
               (int)request->op.type, node + 1);
         real_submit_op(w, node, &request->op);
